@@ -1,9 +1,10 @@
 //! Exploring a model, and what came of it.
 
+use super::depth;
 use serde::Serialize;
 pub use stateright::Expectation;
 use stateright::{Checker, HasDiscoveries, Model, Path};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::fmt::{self, Debug, Display, Formatter};
 use std::hash::Hash;
 use std::sync::Arc;
@@ -20,7 +21,7 @@ pub struct Options {
     pub until: Option<&'static str>,
     /// Called about once a second.
     pub progress: Option<Watcher>,
-    /// Stop after so long, whether all is explored or not. The one thread of a search by one thread
+    /// Stop after so long, whether all is explored or not. A search breadth first by one thread
     /// goes on unheard until the process ends: it does not look at the time.
     pub most: Option<Duration>,
 }
@@ -32,14 +33,14 @@ pub struct Watcher(Arc<dyn Fn(&Progress) + Send + Sync>);
 /// In which order states are visited.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Search {
-    /// Breadth first: shortest traces, more memory.
+    /// Breadth first, by stateright: shortest traces, more memory.
     Breadth,
     /// Depth first: a few bytes a state, traces that ramble.
     Depth,
 }
 
 /// How far a run is.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Progress {
     /// Different states found.
     pub unique_states: usize,
@@ -139,6 +140,13 @@ impl Debug for Watcher {
     }
 }
 
+impl Options {
+    /// Whether a search stops when it has found an example or a counterexample of this property.
+    pub(super) fn stops_at(&self, property: &str, expectation: &Expectation) -> bool {
+        self.until.map_or(expectation.discovery_is_failure(), |until| until == property)
+    }
+}
+
 impl Default for Options {
     fn default() -> Self {
         Options { search: Search::Depth, threads: 2, until: None, progress: None, most: None }
@@ -190,8 +198,8 @@ where
     W::Action: Clone + Debug + PartialEq + Send + Sync,
 {
     let mut report = match options.search {
-        Search::Breadth => explore(model(), options, |builder| builder.spawn_bfs()),
-        Search::Depth => explore(model(), options, |builder| builder.spawn_dfs()),
+        Search::Breadth => breadth_first(model(), options).report(options),
+        Search::Depth => depth::search(&model, options).report(options),
     };
     if options.search == Search::Depth {
         let failed = report.properties.iter_mut();
@@ -201,7 +209,7 @@ where
         for verdict in failed {
             let until = Some(verdict.property);
             let options = Options { until, search: Search::Breadth, ..options.clone() };
-            let again = explore(model(), &options, |builder| builder.spawn_bfs());
+            let again = breadth_first(model(), &options).report(&options);
             let shorter = again.verdict(verdict.property).and_then(|again| again.trace.clone());
             verdict.trace = shorter.or(verdict.trace.take());
         }
@@ -209,19 +217,13 @@ where
     report
 }
 
-fn explore<W, C>(
-    model: W,
-    options: &Options,
-    spawn: impl FnOnce(stateright::CheckerBuilder<W>) -> C,
-) -> Report
+fn breadth_first<W>(model: W, options: &Options) -> Explored
 where
     W: Model + Send + Sync + 'static,
     W::State: Clone + Debug + Hash + PartialEq + Send + Sync + 'static,
     W::Action: Clone + Debug + PartialEq + Send + Sync,
-    C: Checker<W>,
 {
     let start = Instant::now();
-    let properties = model.properties();
     let finish = match options.until {
         Some(property) => HasDiscoveries::AnyOf(BTreeSet::from([property])),
         None => HasDiscoveries::AnyFailures,
@@ -230,22 +232,23 @@ where
     if let Some(most) = options.most {
         builder = builder.timeout(most);
     }
-    let mut checker = spawn(builder);
+    let mut checker = builder.spawn_bfs();
     let handles = checker.handles();
+    let progress = || Progress {
+        unique_states: checker.unique_state_count(),
+        states: checker.state_count(),
+        depth: checker.max_depth(),
+        elapsed: start.elapsed(),
+    };
     let mut reported = Instant::now();
     let is_over = || options.most.is_some_and(|most| start.elapsed() >= most);
     while handles.iter().any(|handle| !handle.is_finished()) && !is_over() {
         std::thread::sleep(Duration::from_millis(2));
-        if let Some(Watcher(progress)) = &options.progress
+        if let Some(watcher) = &options.progress
             && reported.elapsed() >= Duration::from_secs(1)
         {
             reported = Instant::now();
-            progress(&Progress {
-                unique_states: checker.unique_state_count(),
-                states: checker.state_count(),
-                depth: checker.max_depth(),
-                elapsed: start.elapsed(),
-            });
+            watcher.tell(&progress());
         }
     }
     let mut panicked = false;
@@ -253,32 +256,51 @@ where
         panicked |= handle.join().is_err();
     }
     assert!(!panicked, "a checker thread panicked: see the message above");
-    let seconds = start.elapsed().as_secs_f64();
-    let discoveries = checker.discoveries();
-    let is_found = |property: &str| discoveries.contains_key(property);
-    let stopped = match options.until {
-        Some(until) => is_found(until),
-        None => {
-            (properties.iter()).any(|it| it.expectation.discovery_is_failure() && is_found(it.name))
+    Explored::new(checker.model(), checker.discoveries(), progress())
+}
+
+/// What a search has found, and how far it came.
+pub(super) struct Explored {
+    /// Each property, with its example or counterexample if there is one.
+    found: Vec<(&'static str, Expectation, Option<Trace>)>,
+    progress: Progress,
+}
+
+impl Explored {
+    /// These runs were found, each for the property of its name.
+    pub(super) fn new<W>(
+        model: &W,
+        mut runs: HashMap<&'static str, Path<W::State, W::Action>>,
+        progress: Progress,
+    ) -> Self
+    where
+        W: Model<State: Clone + PartialEq, Action: Clone + Debug + PartialEq>,
+    {
+        let found = model.properties().into_iter().map(|property| {
+            let trace = runs.remove(property.name).map(|path| trace_of(model, path));
+            (property.name, property.expectation, trace)
+        });
+        Explored { found: found.collect(), progress }
+    }
+
+    fn report(self, options: &Options) -> Report {
+        let Progress { unique_states, states, depth, elapsed } = self.progress;
+        let mut found = self.found.iter().filter(|(_, _, trace)| trace.is_some());
+        let exhaustive = options.most.is_none_or(|most| elapsed < most)
+            && !found.any(|(property, expectation, _)| options.stops_at(property, expectation));
+        let verdicts = self.found.into_iter().map(|(property, expectation, trace)| {
+            Verdict::new(property, expectation, trace, exhaustive)
+        });
+        Report {
+            name: String::new(),
+            configuration: String::new(),
+            exhaustive,
+            unique_states,
+            states,
+            depth,
+            seconds: elapsed.as_secs_f64(),
+            properties: verdicts.collect(),
         }
-    };
-    let stopped = stopped || is_over();
-    let mut discoveries = discoveries;
-    let verdicts = properties.iter().map(|property| {
-        let path = discoveries.remove(property.name);
-        let trace = path.map(|path| trace_of(checker.model(), path));
-        Verdict::new(property.name, property.expectation.clone(), trace, !stopped)
-    });
-    let properties: Vec<_> = verdicts.collect();
-    Report {
-        name: String::new(),
-        configuration: String::new(),
-        exhaustive: !stopped,
-        unique_states: checker.unique_state_count(),
-        states: checker.state_count(),
-        depth: checker.max_depth(),
-        seconds,
-        properties,
     }
 }
 

@@ -1,0 +1,325 @@
+//! The search depth first, on any number of threads.
+//!
+//! It visits the states that stateright's search visits, and comes to the same verdicts: see
+//! `breadth_first_and_depth_first_and_our_own_graph_agree`. It does less in each state:
+//!
+//! - A thread asks a property only until it has an example or a counterexample of it. Most
+//!   *sometimes* properties are reached within the first thousand states.
+//! - It asks an *eventually* property only of runs that have come to an end.
+//! - Each thread has a model of its own, so no thread waits for the steps that a model remembers.
+//!   Threads share the fingerprints of the states that were seen, and hand each other work.
+
+use super::intern::Mix;
+use super::run::{Explored, Options, Progress};
+use stateright::{Expectation, Model, Path, Property};
+use std::collections::{HashMap, HashSet};
+use std::hash::{BuildHasherDefault, Hash};
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// How many states a thread visits before it looks whether to stop, or to share its work.
+const STINT: usize = 1500;
+
+/// In how many parts the fingerprints are locked: many more than there are threads.
+const PARTS: usize = 1024;
+
+/// Makes fingerprints of states, the same ones in each run. The seeds are digits of pi.
+const FINGERPRINTS: ahash::RandomState = ahash::RandomState::with_seeds(
+    0x243f_6a88_85a3_08d3,
+    0x1319_8a2e_0370_7344,
+    0xa409_3822_299f_31d0,
+    0x082e_fa98_ec4e_6c89,
+);
+
+/// How to get to a state: the place of an initial state, then the place of each action.
+type Way = Vec<u32>;
+
+/// States that were seen and not visited yet. The last one is next.
+type Stack<W> = Vec<(<W as Model>::State, Way)>;
+
+/// What the threads of a search share.
+struct Search<'a, W: Model> {
+    options: &'a Options,
+    seen: Vec<Mutex<HashSet<u64, BuildHasherDefault<Mix>>>>,
+    board: Mutex<Board<W>>,
+    /// Tells that there is spare work, or that the search is over.
+    changed: Condvar,
+}
+
+/// What threads tell each other after each stint.
+struct Board<W: Model> {
+    /// Work that no thread has taken.
+    spare: Stack<W>,
+    /// How many threads have no work. If all have none and nothing is spare, all is visited.
+    idle: usize,
+    is_over: bool,
+    progress: Progress,
+    /// The first example or counterexample of each property that has one.
+    found: HashMap<&'static str, Way>,
+}
+
+/// A thread of a search.
+struct Searcher<'a, W: Model> {
+    search: &'a Search<'a, W>,
+    model: W,
+    /// The properties of which this thread has neither an example nor a counterexample.
+    open: Vec<Property<W>>,
+    stack: Stack<W>,
+    actions: Vec<W::Action>,
+    /// What this thread has counted in this stint.
+    counted: Progress,
+}
+
+/// Visits the states of a model, until all are visited or the options say to stop.
+///
+/// # Panics
+/// When the model does.
+pub(super) fn search<W>(model: impl Fn() -> W, options: &Options) -> Explored
+where
+    W: Model<State: Clone + Hash + PartialEq + Send> + Send,
+    W::Action: Clone + std::fmt::Debug + PartialEq + Send,
+{
+    let start = Instant::now();
+    let (spare, progress, found) = (Vec::new(), Progress::default(), HashMap::new());
+    let search = Search {
+        options,
+        seen: (0..PARTS).map(|_| Mutex::default()).collect(),
+        board: Mutex::new(Board { spare, idle: 0, is_over: false, progress, found }),
+        changed: Condvar::new(),
+    };
+    let mut searchers: Vec<_> =
+        (0..options.threads.max(1)).map(|_| Searcher::new(&search, model())).collect();
+    for (place, state) in (0..).zip(searchers[0].model.init_states()) {
+        searchers[0].see(state, &[], place);
+    }
+    std::thread::scope(|scope| {
+        for searcher in &mut searchers {
+            scope.spawn(|| searcher.work());
+        }
+        search.watch(start);
+    });
+    let (model, board) = (&searchers[0].model, lock(&search.board));
+    let found = board.found.iter().map(|(property, way)| (*property, path(model, way))).collect();
+    Explored::new(model, found, Progress { elapsed: start.elapsed(), ..board.progress })
+}
+
+impl<W: Model> Search<'_, W> {
+    /// Tells the watcher how far the search is, until the search is over or its time is.
+    fn watch(&self, start: Instant) {
+        let _end = End(self);
+        let most = self.options.most.unwrap_or(Duration::MAX);
+        while let Some(left) = most.checked_sub(start.elapsed()) {
+            let pause = left.min(Duration::from_secs(1));
+            let woken = self.changed.wait_timeout_while(lock(&self.board), pause, |it| !it.is_over);
+            let (board, _) = woken.unwrap_or_else(PoisonError::into_inner);
+            if board.is_over {
+                return;
+            }
+            let progress = Progress { elapsed: start.elapsed(), ..board.progress };
+            drop(board);
+            if let Some(watcher) = &self.options.progress {
+                watcher.tell(&progress);
+            }
+        }
+    }
+
+    /// Notes an example or a counterexample of a property.
+    fn note(&self, property: &Property<W>, way: &Way) {
+        let mut board = lock(&self.board);
+        board.found.entry(property.name).or_insert_with(|| way.clone());
+        board.is_over |= self.options.stops_at(property.name, &property.expectation);
+    }
+}
+
+/// Ends a search when it is dropped, so that no thread waits for one that has panicked.
+struct End<'a, W: Model>(&'a Search<'a, W>);
+
+impl<W: Model> Drop for End<'_, W> {
+    fn drop(&mut self) {
+        lock(&self.0.board).is_over = true;
+        self.0.changed.notify_all();
+    }
+}
+
+impl<'a, W> Searcher<'a, W>
+where
+    W: Model<State: Clone + Hash + PartialEq, Action: Clone + PartialEq>,
+{
+    fn new(search: &'a Search<'a, W>, model: W) -> Self {
+        let (open, counted) = (model.properties(), Progress::default());
+        Searcher { search, model, open, stack: Vec::new(), actions: Vec::new(), counted }
+    }
+
+    fn work(&mut self) {
+        let _end = End(self.search);
+        while self.trade() {
+            for _ in 0..STINT {
+                let Some((state, way)) = self.stack.pop() else { break };
+                self.visit(&state, &way);
+            }
+        }
+    }
+
+    /// Hands in what was counted, and gives work away or waits for some. Says whether to go on.
+    fn trade(&mut self) -> bool {
+        let Search { options, board, changed, .. } = self.search;
+        let (mut board, counted) = (lock(board), std::mem::take(&mut self.counted));
+        board.progress.unique_states += counted.unique_states;
+        board.progress.states += counted.states;
+        board.progress.depth = board.progress.depth.max(counted.depth);
+        if self.stack.is_empty() {
+            board.idle += 1;
+            board.is_over |= board.idle >= options.threads && board.spare.is_empty();
+            let woken = changed.wait_while(board, |it| !it.is_over && it.spare.is_empty());
+            board = woken.unwrap_or_else(PoisonError::into_inner);
+            board.idle -= 1;
+            self.stack = std::mem::take(&mut board.spare);
+        } else if board.idle > 0 && board.spare.is_empty() {
+            board.spare = self.stack.drain(..self.stack.len() / 2).collect();
+            changed.notify_all();
+        }
+        !board.is_over
+    }
+
+    /// Takes every step of a state, and asks the open properties of it.
+    fn visit(&mut self, state: &W::State, way: &Way) {
+        self.counted.depth = self.counted.depth.max(way.len());
+        let (mut actions, mut is_end) = (std::mem::take(&mut self.actions), true);
+        self.model.actions(state, &mut actions);
+        for (place, action) in (0..).zip(actions.drain(..)) {
+            if let Some(next) = self.model.next_state(state, action) {
+                is_end &= !self.see(next, way, place);
+            }
+        }
+        self.actions = actions;
+        self.open.retain(|property| {
+            let holds = |state: &W::State| (property.condition)(&self.model, state);
+            let has_held = || path(&self.model, way).into_states().iter().any(holds);
+            let is_found = match property.expectation {
+                Expectation::Always => !holds(state),
+                Expectation::Sometimes => holds(state),
+                Expectation::Eventually => is_end && !holds(state) && !has_held(),
+            };
+            if is_found {
+                self.search.note(property, way);
+            }
+            !is_found
+        });
+    }
+
+    /// Keeps a state for a visit, unless it was seen before. Says whether it is within the model.
+    fn see(&mut self, state: W::State, before: &[u32], place: u32) -> bool {
+        if !self.model.within_boundary(&state) {
+            return false;
+        }
+        self.counted.states += 1;
+        let fingerprint = FINGERPRINTS.hash_one(&state);
+        if lock(&self.search.seen[fingerprint as usize % PARTS]).insert(fingerprint) {
+            self.counted.unique_states += 1;
+            self.stack.push((state, [before, &[place]].concat()));
+        }
+        true
+    }
+}
+
+/// Goes a way once more.
+fn path<W>(model: &W, way: &Way) -> Path<W::State, W::Action>
+where
+    W: Model<State: Clone + PartialEq, Action: Clone + PartialEq>,
+{
+    const SAME: &str = "a model takes the same steps each time";
+    let first = model.init_states().swap_remove(way[0] as usize);
+    let (mut state, mut taken) = (first.clone(), Vec::new());
+    for place in &way[1..] {
+        let mut actions = Vec::new();
+        model.actions(&state, &mut actions);
+        let action = actions.swap_remove(*place as usize);
+        state = model.next_state(&state, action.clone()).expect(SAME);
+        taken.push(action);
+    }
+    Path::from_actions(model, first, &taken).expect(SAME)
+}
+
+/// No thread panics while it has a lock, and the search ends when one panics elsewhere.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::checker::run::{Finding, Options, Report, Search, run};
+    use stateright::{Model, Property};
+    use std::time::Duration;
+
+    /// Walks from one corner of a square of this size to the opposite one.
+    struct Square(u32, Vec<Property<Square>>);
+
+    impl Model for Square {
+        type State = (u32, u32);
+        type Action = (u32, u32);
+
+        fn init_states(&self) -> Vec<(u32, u32)> {
+            vec![(0, 0)]
+        }
+
+        fn actions(&self, _: &(u32, u32), actions: &mut Vec<(u32, u32)>) {
+            actions.extend([(1, 0), (0, 1)]);
+        }
+
+        fn next_state(&self, (x, y): &(u32, u32), (right, up): (u32, u32)) -> Option<(u32, u32)> {
+            Some((x + right, y + up))
+        }
+
+        fn within_boundary(&self, (x, y): &(u32, u32)) -> bool {
+            *x < self.0 && *y < self.0
+        }
+
+        fn properties(&self) -> Vec<Property<Self>> {
+            self.1.clone()
+        }
+    }
+
+    fn explored(size: u32, property: &Property<Square>, options: &Options) -> Report {
+        let inside = Property::<Square>::always("inside", |square, (x, _)| *x < square.0);
+        run(|| Square(size, vec![property.clone(), inside.clone()]), options)
+    }
+
+    #[test]
+    fn any_number_of_threads_finds_what_stateright_does() {
+        type It = Property<Square>;
+        for (property, finding) in [
+            (It::always("it", |_, (x, y)| x + y < 400), Finding::Holds),
+            (It::always("it", |_, at| *at != (170, 3)), Finding::Falls),
+            (It::sometimes("it", |_, at| *at == (170, 3)), Finding::Reached),
+            (It::sometimes("it", |_, at| *at == (200, 0)), Finding::Never),
+            (It::eventually("it", |_, at| *at == (199, 199)), Finding::Holds),
+            (It::eventually("it", |_, (x, y)| x + y == 7), Finding::Holds),
+            (It::eventually("it", |_, at| *at == (200, 0)), Finding::Falls),
+        ] {
+            let depth = [1, 2, 7].map(|threads| (Search::Depth, threads));
+            for (search, threads) in depth.into_iter().chain([(Search::Breadth, 1)]) {
+                let options = Options { search, threads, ..Options::default() };
+                let report = explored(200, &property, &options);
+                assert_eq!(report.properties[0].finding, finding, "{options:?}: {report}");
+                assert_eq!(report.exhaustive, finding != Finding::Falls, "{options:?}: {report}");
+                if report.exhaustive {
+                    let counts = (report.unique_states, report.states, report.depth);
+                    assert_eq!(counts, (200 * 200, 2 * 200 * 199 + 1, 399), "{options:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_search_whose_time_is_over_claims_nothing() {
+        let options = Options { most: Some(Duration::from_millis(1)), ..Options::default() };
+        let report = explored(5000, &Property::always("it", |_, _| true), &options);
+        assert_eq!((report.exhaustive, report.properties[0].finding), (false, Finding::NotJudged));
+    }
+
+    #[test]
+    #[should_panic = "a scoped thread panicked"]
+    fn no_thread_waits_for_one_that_has_panicked() {
+        explored(200, &Property::always("it", |_, _| panic!("on purpose")), &Options::default());
+    }
+}
