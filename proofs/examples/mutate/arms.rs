@@ -2,21 +2,21 @@
 
 use super::copy::Build;
 use super::places::Point;
-use super::report::{Reason, reasons};
+use super::report::{self, Reason};
 use super::run::{Known, unmutated};
 use std::path::Path;
 
-/// Why no model takes an arm.
-pub const ARMS: &str = include_str!("arms.txt");
+/// The file that says why no model takes an arm.
+pub const ARMS: &str = "proofs/examples/mutate/arms.txt";
 
 /// Prints which checks take the arms of which the [place](Point::place) contains `at`.
 ///
 /// # Errors
 /// When no model takes one of them and no reason is given, or when a reason is given for what is no
 /// such arm.
-pub fn arms(folder: &Path, at: &str) -> Result<(), String> {
+pub fn arms(root: &Path, folder: &Path, at: &str) -> Result<(), String> {
     let build = Build::read(folder)?;
-    let reasons = reasons(ARMS).map_err(|why| format!("arms.txt:{why}"))?;
+    let reasons = report::read(root, ARMS)?;
     let known = unmutated(folder, &build).into_iter();
     let (mut models, others): (Vec<_>, Vec<_>) = known.partition(|known| known.check.states > 0);
     models.sort_by_key(|known| known.check.states);

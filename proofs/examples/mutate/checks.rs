@@ -1,17 +1,16 @@
 //! What each mutation has to get past: models, schedules, simulations and unit tests.
 
 use chainring_proofs::catalogue::{self, Effort};
-use chainring_proofs::checker::run::{Options, Search};
+use chainring_proofs::checker::run::Options;
 use chainring_proofs::{mutants, simulations};
 use serde::{Deserialize, Serialize};
 use simulations::Simulation;
 use std::collections::BTreeMap;
-use std::path::Path;
 
 /// The name of the check that is all unit tests of the protocols.
 pub const TESTS: &str = "unit tests";
 
-/// How many seeds are simulated of each system.
+/// How many seeds are one check.
 const SEEDS: u64 = 10;
 
 /// Something that a mutation can be noticed by.
@@ -34,10 +33,10 @@ pub struct Seen {
     pub steps: usize,
 }
 
-/// All checks, in the order in which they are tried: models of at most so many states, the smallest
-/// first, as `results` (RESULTS.md) knows them; then what no states are counted of.
-pub fn all(results: &str, states: usize) -> Vec<Check> {
-    let sizes: BTreeMap<_, _> = results.lines().filter_map(size).collect();
+/// All checks: models of at most so many states, as `results` (RESULTS.md) knows them, schedules,
+/// so many seeds of each system at least, and unit tests.
+pub fn all(results: &str, states: usize, seeds: u64) -> Vec<Check> {
+    let sizes: BTreeMap<_, _> = results.lines().rev().filter_map(size).collect();
     let models = catalogue::all().into_iter().chain(catalogue::endings());
     let models = models.filter(|entry| entry.effort == Effort::Default);
     let models = models.filter_map(|entry| Some((*sizes.get(entry.name)?, entry.name.to_string())));
@@ -45,7 +44,8 @@ pub fn all(results: &str, states: usize) -> Vec<Check> {
     models.sort();
     let schedules = mutants::all().into_iter().filter(|mutant| mutant.schedule.is_some());
     let schedules = schedules.map(|mutant| format!("schedule of {}", mutant.lacks.mutant()));
-    let seeds = Simulation::ALL.iter().map(|it| format!("seeds of {}", it.name()));
+    let from = |first| Simulation::ALL.map(|it| format!("seeds of {} from {first}", it.name()));
+    let seeds = (0..seeds).step_by(SEEDS as usize).flat_map(from);
     let others = schedules.chain(seeds).chain([TESTS.to_string()]).map(|name| (0, name));
     models.into_iter().chain(others).map(|(states, name)| Check { name, states }).collect()
 }
@@ -59,10 +59,12 @@ fn size(row: &str) -> Option<(&str, usize)> {
 
 /// Does one of them, but for unit tests, in this process.
 pub fn one(name: &str) -> Seen {
-    if let Some(name) = name.strip_prefix("seeds of ") {
+    if let Some(seeds) = name.strip_prefix("seeds of ") {
+        let (name, first) = seeds.split_once(" from ").expect("a system and its first seed");
+        let first: u64 = first.parse().expect("a seed");
         let simulation = Simulation::named(name).expect("a simulation");
         let options = simulations::Options { threads: 1, until_failure: true, progress: None };
-        let report = simulation.run(0..SEEDS, None, &options);
+        let report = simulation.run(first..first + SEEDS, None, &options);
         let fell = report.failures.first().map(|failure| failure.property.clone());
         return Seen { fell, states: 0, steps: report.steps as usize };
     }
@@ -75,8 +77,7 @@ pub fn one(name: &str) -> Seen {
         return Seen { fell, states: 0, steps: driven.trace.steps.len() };
     }
     let entry = catalogue::find(name).expect("a model of the catalogue");
-    // Breadth first, a property that falls is looked for once.
-    let options = Options { threads: 1, search: Search::Breadth, ..Options::default() };
+    let options = Options { threads: 1, ..Options::default() };
     let report = entry.run(None, &options);
     let fallen = report.properties.iter().find(|verdict| !verdict.stands);
     // A search that stops at a failure has not reached everything.
@@ -87,9 +88,4 @@ pub fn one(name: &str) -> Seen {
     }
     let fell = fallen.map(|verdict| verdict.property.to_string());
     Seen { fell, states: report.unique_states, steps: report.states }
-}
-
-/// The record of models.
-pub fn results(root: &Path) -> Result<String, String> {
-    std::fs::read_to_string(root.join("RESULTS.md")).map_err(|why| format!("RESULTS.md: {why}"))
 }

@@ -5,15 +5,23 @@ use super::points::Finder;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::{fs, io};
+use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 /// What protocols are not made of: mechanisms have mutants of their own, and which messages are
 /// obsolete, or left out, interpreters alone ask.
 const LEFT_OUT: [&str; 5] = ["mechanism.rs", "obsolete.rs", "prune.rs", "release.rs", "tests.rs"];
+
+/// What models, schedules and simulations are made of.
+const CHECKED: [&str; 4] = [
+    "model/",
+    "proofs/src/",
+    "proofs/examples/mutate/checks.rs",
+    "proofs/examples/mutate/switch.rs",
+];
 
 /// What the mutated protocols ask.
 const SWITCH: &str = include_str!("switch.rs");
@@ -25,9 +33,11 @@ pub struct Build {
     pub program: PathBuf,
     /// The unit tests of the protocols.
     pub tests: PathBuf,
-    /// Stands for the protocols, the proofs and the mutations.
+    /// Stands for the code of the protocols, of the proofs and of the mutations.
     pub digest: u64,
-    /// Stands for the text of each file that is mutated.
+    /// Stands for the unit tests of the protocols.
+    pub tests_digest: u64,
+    /// The [`digest`] of each file that is mutated.
     pub files: BTreeMap<String, u64>,
     /// Every mutation.
     pub points: Vec<Point>,
@@ -56,13 +66,15 @@ type Places = BTreeMap<String, Vec<(Range<usize>, Point)>>;
 /// # Errors
 /// When a file cannot be read or written, or the protocols do not compile without mutations either.
 pub fn build(root: &Path, folder: &Path) -> Result<Build, String> {
-    let files = tracked(root)?;
     let source = folder.join("source");
-    let mut hasher = DefaultHasher::new();
-    for file in &files {
+    let (mut code, mut tested) = (Xxh3::new(), Xxh3::new());
+    for file in &tracked(root)? {
         let bytes = fs::read(root.join(file)).map_err(|why| format!("{file}: {why}"))?;
-        if file.ends_with(".rs") && (file.starts_with("model/") || file.starts_with("proofs/")) {
-            (file, &bytes).hash(&mut hasher);
+        if CHECKED.iter().any(|it| file.starts_with(it)) && !file.ends_with("/tests.rs") {
+            code.update(&digest(&String::from_utf8_lossy(&bytes)).to_le_bytes());
+        }
+        if file.starts_with("model/") {
+            tested.update(&bytes);
         }
         if !is_mutated(file) {
             write(&source.join(file), &bytes)?;
@@ -73,7 +85,7 @@ pub fn build(root: &Path, folder: &Path) -> Result<Build, String> {
     let broken = fs::read_to_string(&remembered).unwrap_or_default();
     let mut broken: BTreeSet<String> = broken.lines().map(str::to_string).collect();
     let (files, points) = loop {
-        let (files, points, places) = mutate(root, &source, &files, &broken)?;
+        let (files, points, places) = mutate(root, &source, &broken)?;
         let found = errors(&source, folder, &places)?;
         if found.is_empty() {
             break (files, points);
@@ -85,13 +97,23 @@ pub fn build(root: &Path, folder: &Path) -> Result<Build, String> {
     };
     let (arms, points): (Vec<_>, Vec<_>) = points.into_iter().partition(Point::is_arm);
     println!("{} mutations and {} arms in {} files", points.len(), arms.len(), files.len());
-    broken.hash(&mut hasher);
+    for point in points.iter().chain(&arms) {
+        code.update(format!("{} {}", point.number, point.what).as_bytes());
+    }
+    // New tests and comments need no new program, which takes minutes to build.
+    let same = Build::read(folder).ok().filter(|it| it.digest == code.digest());
+    // A build that is stopped half way leaves programs that the last record is not of.
+    let _ = fs::remove_file(folder.join("build.json"));
     let program = ["build", "--package", "chainring-proofs", "--example", "mutate"];
     let tests = ["test", "--package", "chainring-model", "--lib", "--no-run"];
     let build = Build {
-        program: executable(&source, folder, &program)?,
+        program: match same {
+            Some(before) => before.program,
+            None => executable(&source, folder, &program)?,
+        },
         tests: executable(&source, folder, &tests)?,
-        digest: hasher.finish(),
+        digest: code.digest(),
+        tests_digest: tested.digest(),
         files,
         points,
         arms,
@@ -101,11 +123,39 @@ pub fn build(root: &Path, folder: &Path) -> Result<Build, String> {
     Ok(build)
 }
 
+/// Stands for the code of a file: lines of comments make no difference, nor does the module of
+/// tests at its end. It is the same on each machine.
+pub fn digest(text: &str) -> u64 {
+    let code = text.split("\n#[cfg(test)]\n").next().unwrap_or_default().lines().map(str::trim);
+    let code = code.filter(|line| !line.is_empty() && !line.starts_with("//"));
+    xxh3_64(code.collect::<Vec<_>>().join("\n").as_bytes())
+}
+
+/// The text of a file of the workspace.
+///
+/// # Errors
+/// When it cannot be read.
+pub fn read(root: &Path, file: &str) -> Result<String, String> {
+    fs::read_to_string(root.join(file)).map_err(|why| format!("{file}: {why}"))
+}
+
+/// The text of each file that is mutated.
+///
+/// # Errors
+/// When one cannot be read.
+pub fn protocols(root: &Path) -> Result<BTreeMap<String, String>, String> {
+    let files = tracked(root)?.into_iter().filter(|file| is_mutated(file));
+    files.map(|file| read(root, &file).map(|text| (file, text))).collect()
+}
+
 /// The files that git knows, or would know.
 fn tracked(root: &Path) -> Result<Vec<String>, String> {
     let mut git = Command::new("git");
     git.current_dir(root).args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"]);
     let output = git.output().map_err(|why| format!("git does not run: {why}"))?;
+    if !output.status.success() {
+        return Err(format!("git ls-files: {}", String::from_utf8_lossy(&output.stderr)));
+    }
     let names = String::from_utf8_lossy(&output.stdout);
     let names = names.split_terminator('\0').map(str::to_string);
     Ok(names.filter(|name| root.join(name).is_file()).collect())
@@ -118,20 +168,10 @@ fn is_mutated(file: &str) -> bool {
 
 type Mutated = (BTreeMap<String, u64>, Vec<Point>, Places);
 
-fn mutate(
-    root: &Path,
-    source: &Path,
-    files: &[String],
-    broken: &BTreeSet<String>,
-) -> Result<Mutated, String> {
+fn mutate(root: &Path, source: &Path, broken: &BTreeSet<String>) -> Result<Mutated, String> {
     let (mut digests, mut points, mut all) = (BTreeMap::new(), Vec::new(), Places::new());
-    let files = files.iter().filter(|file| is_mutated(file));
-    let read = |path: &String| match fs::read_to_string(root.join(path)) {
-        Ok(text) => Ok((path.clone(), text)),
-        Err(why) => Err(format!("{path}: {why}")),
-    };
-    let texts = files.map(read).collect::<Result<Vec<_>, _>>()?;
-    let single = single(texts.iter().map(|(_, text)| text.as_str()));
+    let texts = protocols(root)?;
+    let single = single(texts.values().map(String::as_str));
     for (path, text) in texts {
         let of = Source { path: &path, text: &text, broken, single: &single };
         let edits =
@@ -142,9 +182,7 @@ fn mutate(
         }
         write(&source.join(&path), applied.as_bytes())?;
         all.insert(path.clone(), places.into_iter().zip(edits.points.clone()).collect());
-        let mut hasher = DefaultHasher::new();
-        text.hash(&mut hasher);
-        digests.insert(path.clone(), hasher.finish());
+        digests.insert(path.clone(), digest(&text));
         points.extend(edits.points);
     }
     Ok((digests, points, all))

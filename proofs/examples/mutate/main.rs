@@ -5,6 +5,7 @@
 //! cargo run --release -p chainring-proofs --example mutate -- run --at chain/replica --seconds 600
 //! cargo run --release -p chainring-proofs --example mutate -- report --at chain/replica
 //! cargo run --release -p chainring-proofs --example mutate -- arms --at chain/replica
+//! cargo run --release -p chainring-proofs --example mutate -- changed
 //! ```
 //!
 //! Named mechanisms have mutants, which [`chainring_proofs::mutants`] holds. What no mechanism
@@ -23,6 +24,9 @@
 //! models; with `--in chain-lease-council`, that model alone. `--at` chooses files, or a line of
 //! one: `--at replica/updates.rs:406`.
 //!
+//! `changed` does all that for the files whose code is not that of the score in `docs/mutation.md`,
+//! and writes their score there. It fails where a survivor has no reason. CI runs it.
+//!
 //! `arms` says which models take which arms of the protocols, as far as `run` has done them. Arms
 //! are no mutations, and `run` tries none of them.
 
@@ -33,6 +37,7 @@ mod places;
 mod points;
 mod report;
 mod run;
+mod score;
 #[cfg(test)]
 mod switch;
 mod syntax;
@@ -46,8 +51,14 @@ use std::time::Duration;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const USAGE: &str = "mutate build | run [--at PART] [--seconds N] [--states N | --in CHECK] | \
-                     report [--at PART] | arms [--at PART] | one CHECK";
+const USAGE: &str = "mutate changed | build | run [--at PART] [--seconds N] [--seeds N] \
+                     [--states N | --in CHECK] | report [--at PART] | arms [--at PART] | one CHECK";
+
+/// The score is of the models of up to so many states.
+const STATES: usize = 20_000;
+
+/// The score is of so many seeds of each system.
+const SEEDS: usize = 50;
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -60,8 +71,29 @@ fn main() -> ExitCode {
     }
 }
 
+/// The workspace.
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace")
+}
+
+/// Mutates the files whose code is not that of the score, and writes their score.
+fn changed(root: &Path, folder: &Path) -> Result<(), String> {
+    let files = score::changed(root)?;
+    println!("{} files of the protocols have changed since {}", files.len(), score::PAGE);
+    if !files.is_empty() {
+        copy::build(root, folder)?;
+    }
+    for at in files {
+        let (time, seeds) = (Duration::MAX, SEEDS as u64);
+        let options = run::Options { at, time, states: STATES, seeds, only: None };
+        run::run(root, folder, &options)?;
+        score::record(root, report::report(root, folder, &options.at)?)?;
+    }
+    Ok(())
+}
+
 fn command(arguments: &[String]) -> Result<(), String> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace");
+    let root = root();
     let folder = root.join("target/mutation");
     let option = |name: &str| {
         let place = arguments.iter().position(|argument| argument == name)?;
@@ -76,11 +108,12 @@ fn command(arguments: &[String]) -> Result<(), String> {
         Some("build") => copy::build(root, &folder).map(|_| ()),
         Some("run") => {
             let time = Duration::from_secs(number("--seconds", usize::MAX)? as u64);
-            let states = number("--states", 20_000)?;
-            run::run(root, &folder, &run::Options { at, time, states, only: option("--in") })
+            let (states, seeds) = (number("--states", STATES)?, number("--seeds", SEEDS)? as u64);
+            run::run(root, &folder, &run::Options { at, time, states, seeds, only: option("--in") })
         }
-        Some("report") => report::report(&folder, &at),
-        Some("arms") => arms::arms(&folder, &at),
+        Some("changed") => changed(root, &folder),
+        Some("report") => report::report(root, &folder, &at).map(|_| ()),
+        Some("arms") => arms::arms(root, &folder, &at),
         // What `run` starts for each check: the copy of this program does it.
         Some("one") => {
             let seen = checks::one(arguments.get(1).ok_or(USAGE)?);

@@ -18,6 +18,8 @@ pub struct Point {
     pub number: usize,
     /// The file, relative to the root.
     pub file: String,
+    /// How many points of the file come before it. That stays so while the file's code does.
+    pub rank: usize,
     /// The line, from 1.
     pub line: usize,
     /// The column, from 0.
@@ -102,7 +104,8 @@ impl Edits {
     ) {
         let (number, start) = (self.next, at.start());
         let (file, function) = (of.path.to_string(), function.to_string());
-        let point = Point { number, file, line: start.line, column: start.column, function, what };
+        let (rank, line, column) = (self.points.len(), start.line, start.column);
+        let point = Point { number, file, rank, line, column, function, what };
         if !of.broken.contains(&point.place()) {
             let (before, after) = around(number);
             self.wraps.push((at.byte_range(), before, after));

@@ -1,13 +1,13 @@
 //! What came of all mutations: a table of the files, and the survivors with their reasons.
 
-use super::copy::Build;
+use super::copy::{self, Build};
 use super::places::Point;
 use super::run::{Verdict, verdicts};
-use std::collections::BTreeMap;
+use super::score::{self, Row, Score};
 use std::path::Path;
 
-/// Why survivors are no holes.
-pub const REASONS: &str = include_str!("reasons.txt");
+/// The file that says why survivors are no holes.
+pub const REASONS: &str = "proofs/examples/mutate/reasons.txt";
 
 /// Why a survivor is no hole.
 #[derive(Debug, PartialEq)]
@@ -20,84 +20,73 @@ pub struct Reason {
     pub why: String,
 }
 
-/// How a mutation ended.
-#[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
-enum Fate {
-    Caught,
-    Counted,
-    Same,
-    Untaken,
-}
-
-impl Fate {
-    const ALL: [(Fate, &str); 4] = [
-        (Fate::Caught, "caught"),
-        (Fate::Counted, "other numbers of states or steps only"),
-        (Fate::Same, "no difference"),
-        (Fate::Untaken, "nothing takes it"),
-    ];
-
-    fn of(verdict: &Verdict) -> Self {
-        match verdict {
-            Verdict { caught: Some(_), .. } => Fate::Caught,
-            Verdict { taken: false, .. } => Fate::Untaken,
-            Verdict { differs: Some(_), .. } => Fate::Counted,
-            _ => Fate::Same,
-        }
-    }
-}
-
-/// Prints all that is known of mutations of which the [place](Point::place) contains `at`.
+/// Prints the survivors of which the [place](Point::place) contains `at`, with their reasons, and
+/// the score of the files of which the name does. Returns that score.
 ///
 /// # Errors
-/// When a reason is given for what is caught, or is not there.
-pub fn report(folder: &Path, at: &str) -> Result<(), String> {
+/// When a mutation was not tried, a survivor has no reason, or a reason is of no survivor.
+pub fn report(root: &Path, folder: &Path, at: &str) -> Result<Score, String> {
     let build = Build::read(folder)?;
-    let verdicts = verdicts(folder, &build);
-    let reasons = reasons(REASONS).map_err(|why| format!("reasons.txt:{why}"))?;
-    let points = build.points.iter().filter(|point| point.place().contains(at));
-    let tried: Vec<_> = points.filter_map(|it| Some((it, verdicts.get(&it.place())?))).collect();
-    let reason = |point: &Point| reasons.iter().find(|reason| reason.is_of(point));
-    println!(
-        "| file | mutations | caught | counts only | no difference | not taken | with a reason | score |"
-    );
-    println!("|---|---:|---:|---:|---:|---:|---:|---:|");
-    let mut files = BTreeMap::<&str, Vec<_>>::new();
-    for (point, verdict) in &tried {
-        files.entry(&point.file).or_default().push((Fate::of(verdict), reason(point).is_some()));
-    }
-    for (file, fates) in &files {
-        let count = |wanted| fates.iter().filter(|(fate, _)| *fate == wanted).count();
-        let [caught, counted, same, untaken] = Fate::ALL.map(|(fate, _)| count(fate));
-        let explained = fates.iter().filter(|(fate, why)| *fate != Fate::Caught && *why).count();
-        let score = 100.0 * caught as f64 / (fates.len() - explained).max(1) as f64;
-        let all = fates.len();
-        println!(
-            "| {file} | {all} | {caught} | {counted} | {same} | {untaken} | {explained} | {score:.0} % |"
-        );
-    }
-    for (fate, name) in &Fate::ALL[1..] {
-        println!("\n## {name}\n");
-        for (point, verdict) in tried.iter().filter(|(_, verdict)| Fate::of(verdict) == *fate) {
-            let Point { number, file, line, function, what, .. } = point;
-            let differs = verdict.differs.as_ref().map_or(String::new(), |it| format!(" ({it})"));
-            println!("{number:>4} {file}:{line}: {function}: {what}{differs}");
-            if let Some(reason) = reason(point) {
-                println!("    {}", reason.why);
+    let (verdicts, reasons) = (verdicts(folder, &build), read(root, REASONS)?);
+    let files = build.files.iter().filter(|(file, _)| file.contains(at));
+    let mut score: Score =
+        files.map(|(file, &code)| (file.clone(), Row { code, ..Row::default() })).collect();
+    let (mut wrong, mut untried, mut of_a_line) = (Vec::new(), 0, Row::default());
+    for point in build.points.iter().filter(|point| point.place().contains(at)) {
+        let Point { number, file, line, function, what, .. } = point;
+        let said = format!("{number:>4} {file}:{line}: {function}: {what}");
+        let row = score.get_mut(file).unwrap_or(&mut of_a_line);
+        let reason = reasons.iter().find(|it| it.is_of(point) && it.falls_in().is_none());
+        match (verdicts.get(number), reason) {
+            (None, _) => untried += 1,
+            (Some(Verdict { caught: Some(_), .. }), _) => row.caught += 1,
+            (Some(verdict), Some(reason)) => {
+                row.explained += 1;
+                println!("{said} ({})\n    {}", difference(verdict), reason.why);
+            }
+            (Some(verdict), None) => {
+                row.open += 1;
+                wrong.push(format!("{said} ({}): it has no reason", difference(verdict)));
             }
         }
     }
-    let survives =
-        |point: &Point| verdicts.get(&point.place()).is_none_or(|it| it.caught.is_none());
-    let is_there =
-        |reason: &&Reason| build.points.iter().any(|point| reason.is_of(point) && survives(point));
-    let gone = reasons.iter().filter(|reason| !is_there(reason));
-    let gone: Vec<_> =
-        gone.map(|it| format!("reasons.txt:{}: nothing survives it", it.line)).collect();
-    if gone.is_empty() { Ok(()) } else { Err(gone.join("\n")) }
+    println!("\n{}", score::table(&score));
+    if untried > 0 {
+        wrong.push(format!("{untried} mutations were not tried: `mutate run` comes first"));
+    }
+    let survives = |point: &Point| verdicts.get(&point.number).is_none_or(|it| it.caught.is_none());
+    for reason in reasons.iter().filter(|reason| reason.of[0].contains(at)) {
+        let mut points = build.points.iter().filter(|point| reason.is_of(point));
+        if !points.any(|point| survives(point) || reason.falls_in().is_some()) {
+            wrong.push(format!("{REASONS}:{}: no such mutation survives", reason.line));
+        }
+    }
+    if wrong.is_empty() { Ok(score) } else { Err(wrong.join("\n")) }
+}
+
+/// What the checks have seen of a survivor.
+fn difference(verdict: &Verdict) -> String {
+    match &verdict.differs {
+        Some(check) => format!("other counts in {check}"),
+        None if verdict.passed.is_empty() => "no check takes it".to_string(),
+        None => "no difference".to_string(),
+    }
+}
+
+/// The reasons in a file of the workspace.
+///
+/// # Errors
+/// When it cannot be read, or has a line of another form.
+pub fn read(root: &Path, file: &str) -> Result<Vec<Reason>, String> {
+    reasons(&copy::read(root, file)?).map_err(|why| format!("{file}:{why}"))
 }
 
 impl Reason {
+    /// The model, if the reason is `Falls in MODEL.` That excuses nothing: `run` tries it.
+    pub fn falls_in(&self) -> Option<&str> {
+        self.why.strip_prefix("Falls in ")?.split('.').next()
+    }
+
     /// Whether it is given for this point.
     pub fn is_of(&self, point: &Point) -> bool {
         self.of == [point.file.as_str(), &point.function, &point.what]

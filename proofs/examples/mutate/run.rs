@@ -1,21 +1,37 @@
 //! Tries the mutations, each in processes of its own, and keeps what came of it.
 
 use super::checks::{self, Check, Seen, TESTS};
-use super::copy::Build;
+use super::copy::{self, Build};
 use super::places::Point;
+use super::report::{self, REASONS, Reason};
+use chainring_proofs::catalogue::{self, Effort};
 use chainring_proofs::threads::side_by_side;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io::{Read, Seek, Write};
+use std::io::Write;
+use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-/// How long a check may take with a mutation, beside ten times as long as without: after that it is
-/// taken to have no end.
-const PATIENCE: Duration = Duration::from_secs(3);
+/// How many seconds a check may compute with a mutation, beside ten times as long as it takes
+/// without: after that it is taken to have no end. These are seconds of a processor, so a busy
+/// machine catches no more than an idle one.
+const PATIENCE: f64 = 3.0;
+
+/// How many seconds a check may compute of which it is not known how long it takes.
+const LONGEST: f64 = 600.0;
+
+/// The signal that ends a process whose seconds are used up.
+const SIGXCPU: i32 = 24;
+
+/// The signal that ends a process whose memory or stack is used up.
+const SIGABRT: i32 = 6;
+
+/// The exit code of a process that has panicked.
+const PANICKED: i32 = 101;
 
 /// How many KiB of addresses a check may use: some mutations have no end in memory.
 const MEMORY: u32 = 8 << 20;
@@ -28,21 +44,19 @@ pub struct Options {
     pub time: Duration,
     /// Models of up to so many states.
     pub states: usize,
-    /// Instead, this check alone, whatever its size, for what has survived.
+    /// So many seeds of each system.
+    pub seeds: u64,
+    /// Instead, this check alone, whatever its size.
     pub only: Option<String>,
 }
 
 /// What came of a mutation.
-#[derive(Clone, Debug, Deserialize, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Verdict {
-    /// Which one: see [`Point::place`].
-    pub place: String,
-    /// Stands for the text of its file.
-    pub digest: u64,
-    /// Models of up to so many states were tried.
-    pub states: usize,
-    /// Whether it could make a difference in any check.
-    pub taken: bool,
+    /// Which one: see [`name`].
+    name: String,
+    /// The checks in which it could make a difference, and which it got past.
+    pub passed: BTreeSet<String>,
     /// The check that it was caught by, and how.
     pub caught: Option<String>,
     /// Otherwise, the first check in which the numbers of states or steps are others.
@@ -62,6 +76,16 @@ pub struct Known {
     pub points: BTreeSet<usize>,
 }
 
+impl Known {
+    /// What a verdict calls it. Unit tests that have changed are another check.
+    fn name(&self) -> String {
+        match self.check.name.as_str() {
+            TESTS => format!("{TESTS} {:x}", self.digest),
+            name => name.to_string(),
+        }
+    }
+}
+
 /// Tries what was not tried yet.
 ///
 /// # Errors
@@ -69,53 +93,62 @@ pub struct Known {
 pub fn run(root: &Path, folder: &Path, options: &Options) -> Result<(), String> {
     let (build, start) = (Build::read(folder)?, Instant::now());
     let known = baseline(root, folder, &build, options)?;
-    let verdicts = verdicts(folder, &build);
+    let (verdicts, reasons) = (verdicts(folder, &build), report::read(root, REASONS)?);
     let is_open = |point: &&Point| {
-        let verdict = verdicts.get(&point.place());
         point.place().contains(&options.at)
-            && match verdict {
-                None => options.only.is_none(),
-                Some(it) => {
-                    it.caught.is_none() && (it.states < options.states || options.only.is_some())
-                }
-            }
+            && verdicts.get(&point.number).is_none_or(|verdict| verdict.caught.is_none())
     };
     let open: Vec<_> = build.points.iter().filter(is_open).collect();
     println!("{} mutations to try, with {} checks", open.len(), known.len());
     let results = Mutex::new(append(&folder.join("verdicts.jsonl"))?);
-    let (done, caught) = (Mutex::new(0), Mutex::new(0));
     let tried = side_by_side(&open, |point| {
         if start.elapsed() > options.time {
-            return Ok(());
+            return Ok(None);
         }
-        let verdict = attempt(&build, &known, point, verdicts.get(&point.place()), options)?;
-        *done.lock().expect("whole") += 1;
-        *caught.lock().expect("whole") += usize::from(verdict.caught.is_some());
-        note(&results, &verdict)
+        let new = || Verdict { name: name(&build, point), ..Verdict::default() };
+        let mut verdict = verdicts.get(&point.number).cloned().unwrap_or_else(new);
+        let larger = reasons.iter().filter(|it| it.is_of(point)).filter_map(Reason::falls_in);
+        for model in larger {
+            attempt_larger(&build, model, point, &mut verdict)?;
+        }
+        for known in known.iter().filter(|known| known.points.contains(&point.number)) {
+            attempt(&build, known, point, &mut verdict)?;
+        }
+        note(&results, &verdict).map(|()| Some(verdict.caught.is_some()))
     });
-    tried.into_iter().collect::<Result<(), _>>()?;
-    let (done, caught) = (done.into_inner().expect("whole"), caught.into_inner().expect("whole"));
-    println!("{done} tried, {caught} caught, in {:.0} s", start.elapsed().as_secs_f64());
+    let tried: Vec<_> =
+        tried.into_iter().filter_map(Result::transpose).collect::<Result<_, _>>()?;
+    let caught = tried.iter().filter(|is_caught| **is_caught).count();
+    println!("{} tried, {caught} caught, in {:.0} s", tried.len(), start.elapsed().as_secs_f64());
     Ok(())
 }
 
-/// The newest verdict on each mutation, of files that are as they were.
-pub fn verdicts(folder: &Path, build: &Build) -> BTreeMap<String, Verdict> {
+/// What a mutation is called as long as the code of its file is the same.
+fn name(build: &Build, Point { file, rank, what, .. }: &Point) -> String {
+    format!("{file} {:x} {rank} {what}", build.files[file])
+}
+
+/// The newest verdict on each mutation that has one, by its number.
+pub fn verdicts(folder: &Path, build: &Build) -> BTreeMap<usize, Verdict> {
+    let numbers: BTreeMap<_, _> =
+        build.points.iter().map(|point| (name(build, point), point.number)).collect();
     let verdicts = read::<Verdict>(&folder.join("verdicts.jsonl")).into_iter();
-    let is_valid = |verdict: &Verdict| {
-        let file = verdict.place.split(':').next().unwrap_or_default();
-        build.files.get(file) == Some(&verdict.digest)
-    };
-    verdicts.filter(is_valid).map(|verdict| (verdict.place.clone(), verdict)).collect()
+    verdicts.filter_map(|verdict| Some((*numbers.get(&verdict.name)?, verdict))).collect()
+}
+
+/// Stands for all that a check of this build is made of.
+fn digest(build: &Build, check: &Check) -> u64 {
+    if check.name == TESTS { build.digest ^ build.tests_digest } else { build.digest }
 }
 
 /// All that was checked of this build without a mutation.
 pub fn unmutated(folder: &Path, build: &Build) -> Vec<Known> {
     let known = read::<Known>(&folder.join("baseline.jsonl")).into_iter();
-    known.filter(|known| known.digest == build.digest).collect()
+    known.filter(|known| known.digest == digest(build, &known.check)).collect()
 }
 
-/// Every check without a mutation: what it comes to, and which mutations could matter in it.
+/// Every check without a mutation: what it comes to, and which mutations could matter in it. The
+/// quickest comes first.
 fn baseline(
     root: &Path,
     folder: &Path,
@@ -125,7 +158,7 @@ fn baseline(
     let read = || unmutated(folder, build).into_iter();
     let there: BTreeSet<_> = read().map(|known| known.check.name).collect();
     let states = if options.only.is_some() { usize::MAX } else { options.states };
-    let mut checks = checks::all(&checks::results(root)?, states);
+    let mut checks = checks::all(&copy::read(root, "RESULTS.md")?, states, options.seeds);
     if let Some(only) = &options.only {
         checks.retain(|check| check.name == *only);
         if checks.is_empty() {
@@ -138,107 +171,95 @@ fn baseline(
         let notes = folder.join(format!("notes-{}.txt", check.name.replace(' ', "-")));
         let start = Instant::now();
         let variable = ("MUTATION_NOTES", notes.as_os_str());
-        let seen = observe(build, check, variable, Duration::from_secs(600));
-        let seen = seen.map_err(|why| format!("{} without a mutation: {why}", check.name))?;
+        let seen = observe(build, &check.name, variable, LONGEST)?;
         if seen.fell.is_some() || check.states > 0 && seen.states != check.states {
             return Err(format!("{} without a mutation: {seen:?}", check.name));
         }
         let text = fs::read_to_string(&notes).map_err(|why| format!("{notes:?}: {why}"))?;
         let points = text.lines().filter_map(|line| line.parse().ok()).collect();
         let _ = fs::remove_file(&notes);
-        let (digest, seconds) = (build.digest, start.elapsed().as_secs_f64());
+        let (digest, seconds) = (digest(build, check), start.elapsed().as_secs_f64());
         note(&file, &Known { digest, check: (*check).clone(), seen, seconds, points })
     });
     done.into_iter().collect::<Result<(), _>>()?;
-    let mut known: BTreeMap<_, _> = read().map(|known| (known.check.name.clone(), known)).collect();
-    Ok(checks.iter().filter_map(|check| known.remove(&check.name)).collect())
+    let is_wanted = |known: &Known| checks.iter().any(|check| check.name == known.check.name);
+    let mut known: Vec<_> = read().filter(is_wanted).collect();
+    known.sort_by(|one, other| one.seconds.total_cmp(&other.seconds));
+    Ok(known)
 }
 
-/// Tries a mutation until a check catches it.
+/// Lets a mutation that has survived so far meet a check, unless it has done so before.
 fn attempt(
     build: &Build,
-    known: &[Known],
+    known: &Known,
     point: &Point,
-    before: Option<&Verdict>,
-    options: &Options,
-) -> Result<Verdict, String> {
-    let (place, digest, states) = (point.place(), build.files[&point.file], options.states);
-    let mut verdict = before.cloned().unwrap_or(Verdict {
-        place,
-        digest,
-        states: 0,
-        taken: false,
-        caught: None,
-        differs: None,
-    });
-    let tried = before.map(|before| before.states).filter(|_| options.only.is_none());
-    let number = point.number.to_string();
-    for Known { check, seen, seconds, points, .. } in known {
-        if !points.contains(&point.number) || tried.is_some_and(|tried| check.states <= tried) {
-            continue;
-        }
-        verdict.taken = true;
-        let limit = PATIENCE + Duration::from_secs_f64(seconds * 10.0);
-        let mutated = observe(build, check, ("MUTATION", number.as_ref()), limit);
-        verdict.caught = match mutated {
-            Ok(Seen { fell: Some(property), .. }) => Some(format!("{}: {property}", check.name)),
-            Err(how) => Some(format!("{}: {how}", check.name)),
-            Ok(mutated) => {
-                if mutated != *seen && verdict.differs.is_none() {
-                    verdict.differs = Some(check.name.clone());
-                }
-                None
-            }
-        };
-        if verdict.caught.is_some() {
-            break;
-        }
+    verdict: &mut Verdict,
+) -> Result<(), String> {
+    if verdict.caught.is_some() || verdict.passed.contains(&known.name()) {
+        return Ok(());
     }
-    if options.only.is_none() {
-        verdict.states = states;
+    let (check, number) = (&known.check.name, point.number.to_string());
+    let limit = PATIENCE + known.seconds * 10.0;
+    let seen = observe(build, check, ("MUTATION", number.as_ref()), limit)?;
+    if let Some(how) = seen.fell {
+        verdict.caught = Some(format!("{check}: {how}"));
+        return Ok(());
     }
-    Ok(verdict)
+    if seen != known.seen {
+        verdict.differs.get_or_insert_with(|| check.clone());
+    }
+    verdict.passed.insert(known.name());
+    Ok(())
 }
 
-/// Does a check in a process of its own.
+/// Lets it meet the larger model that is said to catch it. The tests of the proofs show that this
+/// model holds without a mutation.
+fn attempt_larger(
+    build: &Build,
+    model: &str,
+    point: &Point,
+    verdict: &mut Verdict,
+) -> Result<(), String> {
+    if catalogue::find(model).is_none_or(|entry| entry.effort != Effort::Default) {
+        return Err(format!("{REASONS}: `{model}` is no model of the default set"));
+    }
+    if verdict.caught.is_none() && verdict.passed.insert(model.to_string()) {
+        let seen = observe(build, model, ("MUTATION", point.number.to_string().as_ref()), LONGEST)?;
+        verdict.caught = seen.fell.map(|how| format!("{model}: {how}"));
+    }
+    Ok(())
+}
+
+/// Does a check in a process of its own, which may compute for so many seconds.
+///
+/// # Errors
+/// When the process does not start, or is ended from outside: that says nothing of a mutation.
 fn observe(
     build: &Build,
-    check: &Check,
+    check: &str,
     (name, value): (&str, &std::ffi::OsStr),
-    limit: Duration,
+    seconds: f64,
 ) -> Result<Seen, String> {
-    let is_tests = check.name == TESTS;
+    let limits = format!("ulimit -c 0; ulimit -v {MEMORY}; ulimit -S -t {seconds:.0}");
     let mut command = Command::new("sh");
-    command.args(["-c", &format!("ulimit -v {MEMORY}; exec \"$@\""), "sh"]);
-    match is_tests {
-        true => command.arg(&build.tests),
-        false => command.arg(&build.program).args(["one", &check.name]),
+    command.args(["-c", &format!("{limits}; exec \"$@\""), "sh"]);
+    match check {
+        TESTS => command.arg(&build.tests),
+        _ => command.arg(&build.program).args(["one", check]),
     };
-    let io = |why: std::io::Error| format!("it does not run: {why}");
-    let mut output = tempfile::tempfile().map_err(io)?;
-    command.env(name, value).stdout(output.try_clone().map_err(io)?).stderr(Stdio::null());
-    let (mut child, start) = (command.spawn().map_err(io)?, Instant::now());
-    let status = loop {
-        if let Some(status) = child.try_wait().map_err(io)? {
-            break status;
-        }
-        if start.elapsed() > limit {
-            child.kill().and_then(|()| child.wait()).map_err(io)?;
-            return Err("no end".to_string());
-        }
-        std::thread::sleep(Duration::from_millis(1));
-    };
-    let mut text = String::new();
-    output.rewind().and_then(|()| output.read_to_string(&mut text)).map_err(io)?;
-    if is_tests {
-        let failed =
-            text.lines().find_map(|line| line.strip_prefix("test ")?.strip_suffix(" ... FAILED"));
-        return match (failed, status.success()) {
-            (None, true) => Ok(Seen::default()),
-            (failed, _) => Err(failed.unwrap_or("a panic").to_string()),
-        };
+    let output = command.env(name, value).stderr(Stdio::null()).output();
+    let output = output.map_err(|why| format!("{check} does not run: {why}"))?;
+    let text = String::from_utf8_lossy(&output.stdout);
+    let failed =
+        text.lines().find_map(|line| line.strip_prefix("test ")?.strip_suffix(" ... FAILED"));
+    let fell = |how: &str| Ok(Seen { fell: Some(how.to_string()), ..Seen::default() });
+    match (output.status.code(), output.status.signal()) {
+        (Some(0), _) if check == TESTS => Ok(Seen::default()),
+        (Some(0), _) => serde_json::from_str(&text).map_err(|why| format!("{check}: {why}")),
+        (Some(PANICKED), _) => fell(failed.unwrap_or("a panic")),
+        (_, Some(SIGXCPU | SIGABRT)) => fell("no end"),
+        _ => Err(format!("{check} with {name}={value:?} has ended by {}", output.status)),
     }
-    serde_json::from_str(&text).map_err(|_| "a panic".to_string())
 }
 
 fn append(path: &Path) -> Result<File, String> {

@@ -1,9 +1,11 @@
 //! What is mutated, and how the text is that has all mutations.
 
 use super::arms::{ARMS, complaints};
+use super::copy::{digest, protocols};
 use super::places::{Point, Source};
 use super::points::Finder;
-use super::report::{REASONS, reasons};
+use super::report::{self, REASONS, reasons};
+use super::score::{self, Row, Score};
 use super::switch;
 use std::collections::BTreeSet;
 
@@ -69,7 +71,7 @@ fn arms_and_handlers_note_what_they_take() {
 fn an_arm_that_no_model_takes_needs_a_reason() {
     let arm = |line, what: &str| {
         let (file, function) = ("a.rs".to_string(), "f".to_string());
-        Point { number: line, file, line, column: 0, function, what: what.to_string() }
+        Point { number: line, file, rank: line, line, column: 0, function, what: what.to_string() }
     };
     let (one, other) = (arm(1, "arm `X`"), arm(2, "arm `Y`"));
     let given = reasons("[a.rs]\nf: arm `X`\nf: arm `Z`\n    Why.\n").expect("they have reasons");
@@ -107,5 +109,40 @@ fn a_reason_goes_for_all_that_stands_above_it() {
     assert_eq!(whys, [(4, "One reason."), (5, "One reason."), (8, "Another.")]);
     assert_eq!(read[1].of, ["a.rs", "g", "without `h();`"]);
     assert!(reasons("[a.rs]\nf: `x` -> true\n").is_err());
-    assert!([REASONS, ARMS].iter().all(|text| reasons(text).is_ok_and(|all| !all.is_empty())));
+    for file in [REASONS, ARMS] {
+        assert!(!report::read(super::root(), file).expect("they have reasons").is_empty());
+    }
+}
+
+#[test]
+fn a_reason_may_name_the_model_that_catches_a_mutation() {
+    let read = reasons("[a.rs]\nf: x\n    Falls in chain-views.\nf: y\n    It costs a message.\n");
+    let read = read.expect("they have reasons");
+    assert_eq!([read[0].falls_in(), read[1].falls_in()], [Some("chain-views"), None]);
+}
+
+#[test]
+fn comments_and_tests_do_not_change_the_code_of_a_file() {
+    let code = digest("fn f() {\n    g(1);\n}\n");
+    let more = "/// It.\nfn f() {\n    // Why.\n    g(1);\n}\n\n#[cfg(test)]\nmod tests;\n";
+    assert_eq!(code, digest(more));
+    assert_ne!(code, digest("fn f() {\n    g(2);\n}\n"));
+}
+
+/// What stood behind the tests of a file would be in no digest.
+#[test]
+fn tests_stand_at_the_end_of_each_file() {
+    for (file, text) in protocols(super::root()).expect("the files can be read") {
+        let tests = text.split_once("\n#[cfg(test)]\n").map_or("", |(_, tests)| tests);
+        assert!(syn::parse_file(tests).expect("it is Rust").items.len() <= 1, "{file}");
+    }
+}
+
+#[test]
+fn a_score_is_read_as_it_was_written() {
+    let row = |caught, code| Row { caught, explained: 1, open: 0, code };
+    let score = Score::from([("a.rs".to_string(), row(3, 7)), ("b.rs".into(), row(5, u64::MAX))]);
+    let table = score::table(&score);
+    assert!(table.ends_with("| all | 10 | 8 | 2 | 0 | 80 % | - |\n"), "{table}");
+    assert_eq!(score::parse(&format!("# Title\n\n{table}")), score);
 }
