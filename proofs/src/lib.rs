@@ -1,7 +1,7 @@
 //! What Chainring claims about its protocols, and what checks it.
 //!
 //! The actors in here are the values of `chainring-model` that run in production, interpreted by
-//! stateright's checker instead of by a network and a disk:
+//! a model checker instead of by a network and a disk:
 //!
 //! - [`checker`] explores a system of actors, whichever they are: [`checker::model::Checked`] is
 //!   the model around it, [`checker::crash_points`] one that tears an actor's step apart and

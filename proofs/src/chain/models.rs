@@ -709,8 +709,15 @@ fn rivals() -> Vec<Named> {
         .deep(),
         entry(
             "chain-lease-rivals-again",
-            "the same with two ballots each, and a crash of the coordinator that proposes nothing",
+            "the same with a second round, and a crash of the coordinator that proposes nothing",
             duel(2).crashes(1, Mortal::Coordinator(2)).reached([ForgottenGrantAwaited]),
+        )
+        .deep(),
+        entry(
+            "chain-lease-rivals-twice",
+            "two proposers with two ballots each, leases that are granted at once, and a crash of \
+             any coordinator",
+            Setup { swift_leases: true, ..duel(2).impatient().crashes(1, Mortal::Coordinators) },
         )
         .deep(),
     ]

@@ -84,13 +84,13 @@ pub fn is_in_order(system: &System, action: &ActionOf<ProofActor>) -> bool {
 
 impl Setup {
     /// Which messages arrive at once: those inside a process; and heartbeats and grants, where they
-    /// are swift, and otherwise still of those that no coordinator suspects.
+    /// are swift, and otherwise still of those that the first coordinator does not suspect.
     pub(super) fn is_local(&self, Envelope { src, dst, msg }: Envelope<&Msg>) -> bool {
         use coordinator::Msg::{Heartbeat, Lease};
         let is_slow = |replica: Id| {
             let (place, suspects) = (usize::from(replica), &self.suspects);
             let is_suspect = suspects.is_empty() || suspects.contains(&place);
-            !self.swift_leases && (is_suspect || self.rival == Some(place))
+            !self.swift_leases && is_suspect
         };
         match msg {
             Msg::Opened(_) | Msg::Invoke(_) | Msg::Return(_) => !self.slow_clients,

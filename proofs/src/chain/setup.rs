@@ -294,7 +294,7 @@ impl Setup {
     }
 
     /// Where the second coordinator suspects, too: this member, and no other one. So two views may
-    /// be proposed for one epoch.
+    /// be proposed for one epoch. The heartbeats and grants of this member arrive at once.
     pub fn rival(mut self, suspect: usize) -> Self {
         (self.proposers, self.rival) = (2, Some(suspect));
         self

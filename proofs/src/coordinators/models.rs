@@ -32,7 +32,12 @@ pub fn all() -> Vec<Entry<Setup>> {
             "a member that was left out would return, and one coordinator does not hear it",
             Setup { returns: true, ..Setup::of(3, 1) },
         ),
-        Entry::new("coordinators-votes-crash", "the same with a crash", setup(1, 2, 1)).deep(),
+        Entry::new(
+            "coordinators-votes-crash",
+            "as coordinators-votes, with a crash",
+            setup(1, 2, 1),
+        )
+        .deep(),
         Entry::new("coordinators-again", "two epochs, second ballots, and a crash", setup(2, 2, 1))
             .partial(),
     ]

@@ -170,7 +170,10 @@ impl Setup {
         };
         write!(f, ", {count} coordinator{}, {who} suspected at any time{times}", plural(count))?;
         if let Some(rival) = self.rival {
-            write!(f, ", and [{rival}] by the second coordinator")?;
+            write!(
+                f,
+                ", and [{rival}], whose leases are granted at once, by the second coordinator"
+            )?;
         }
         write!(f, ", {views} view change{}", plural(views as usize))?;
         if let Some(rounds) = self.rounds {
