@@ -30,3 +30,6 @@ pub mod witness;
 
 pub use chainring_store as store;
 pub use mechanism::{Intact, Mechanism, Mechanisms, Without};
+
+#[cfg(test)]
+mod tests;
