@@ -33,6 +33,11 @@
 //!   has not happened. (Coordinators decide a view with fewer members only if the chain began with
 //!   fewer, or an operator has said that fewer suffice.)
 //!
+//! Some guards are *defensive*: no property needs them among honest actors. They ask whether an
+//! `Update` is from the predecessor, a `Missing` from the successor, a `Durable` or an `Unsure`
+//! from a replica of the view, `Rows` and `Changes` from the tail, and whether an `Ack` is within
+//! the log. They keep a node with a wrong cluster file from changing a replica.
+//!
 //! The rest of a replica is in `replica/`: `updates` has the way of an update from log to log, disk
 //! to disk and back; `reads` says which replica answers a read; `views` says what happens when the
 //! view changes; `teach` and `learn` say how a chain grows, at the tail and at the learner;
