@@ -220,7 +220,7 @@ mechanisms! {
     LanesTransferred = "operation table left out of the transfer",
     /// A scan ends behind the last operation of the table, also where there is no data.
     TableWhole = "a scan without data ends with its first part",
-    /// A key that was deleted leaves a tombstone while the scan has not come to it.
+    /// A key that was deleted leaves a tombstone until the learner has taken the next part.
     TombstonesKept = "tombstone dropped during the scan",
     /// A learner takes rows and changes of its own teaching only.
     RowsOfThisSince = "rows of an earlier since accepted",

@@ -15,8 +15,8 @@
 //!   the learner's `committed` starts: whatever the tail commits from then on it retains.
 //! - **It merges by index.** A row of a scan may be newer than `committed`, and a change may be
 //!   older than a row that has come already: the one with the higher index stays. What was deleted
-//!   leaves a *tombstone* while the scan has not come to that key, lest a part that was read
-//!   earlier brings it back.
+//!   leaves a *tombstone* until the next part is taken: the tail may have read that part before
+//!   the delete. It reads all later parts afterwards.
 //! - **It takes no changes while it has a log.** A crash may take back that it had committed
 //!   entries as the last replica, and then they are in its log again. Changes show what later
 //!   entries left, and an entry of the log would be applied to that once more. The learner is in
@@ -243,7 +243,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             self.merge(state, key, row, false);
         }
         let place = if last { Place::Done } else { Place::After(end) };
-        state.drop_tombstones(&place, self.part_rows);
+        state.drop_tombstones(self.part_rows);
         state.put_place(this, place.clone());
         state.save_committed(out);
         self.ask(state, this, &place, out);
@@ -272,7 +272,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         {
             return;
         }
-        let place = place.clone();
+        let done = *place == Place::Done;
+        let buries = !done && self.mechanisms.has(Mechanism::TombstonesKept);
         let state = state.to_mut();
         let last = from - 1 + changes.len() as u64;
         let whole = self.mechanisms.has(Mechanism::ChangesWhole);
@@ -284,15 +285,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                     own = Some(row).filter(|_| at == index && self.retain_bytes > 0);
                     continue;
                 }
-                let ahead = match (&key, &place) {
-                    (Key::Tombstone(key), Place::After(Some(after))) => {
-                        Key::Data(key.clone()) > *after
-                    }
-                    (Key::Tombstone(_), Place::After(None)) => true,
-                    _ => false,
-                };
-                let ahead = ahead && self.mechanisms.has(Mechanism::TombstonesKept);
-                self.merge(state, key, row, ahead);
+                self.merge(state, key, row, buries);
             }
             if index > state.committed {
                 if self.mechanisms.lacks(Mechanism::LogBeforeChanges) {
@@ -303,7 +296,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         state.has_committed(last.max(state.committed));
         state.save_committed(out);
-        let (upto, done) = (state.committed, place == Place::Done);
+        let upto = state.committed;
         out.send(src, Msg::Caught(Caught { since: this, upto, done }));
     }
 
@@ -319,9 +312,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Takes a row, unless it is older than the one that is here. A tombstone stays if it is
-    /// `ahead` of the scan. Rows of other tables are not sent.
-    fn merge(&self, state: &mut ReplicaState<S>, key: Key, row: Row, ahead: bool) {
+    /// Takes a row, unless it is older than the one that is here. A tombstone stays if the learner
+    /// `buries`. Rows of other tables are not sent.
+    fn merge(&self, state: &mut ReplicaState<S>, key: Key, row: Row, buries: bool) {
         match (key, row) {
             (Key::Data(key), Row::Data { index, value }) => {
                 if !is_storable(&key, &value) {
@@ -353,7 +346,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                     state.keys -= 1;
                     state.store.delete(&Key::Data(key.clone()));
                 }
-                if ahead {
+                if buries {
                     state.store.put(Key::Tombstone(key), Row::Tombstone { index });
                 }
             }
@@ -429,24 +422,14 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         }
     }
 
-    /// Tombstones are needed ahead of the scan, and nowhere else: removes some of the others, and
-    /// says whether there were any.
-    pub(super) fn drop_tombstones(&mut self, place: &Place, limit: usize) -> bool {
+    /// Removes some tombstones, and says whether there were any. Those that are left do no harm.
+    pub(super) fn drop_tombstones(&mut self, limit: usize) -> bool {
         let first = Key::Tombstone("".into());
-        let behind = match place {
-            Place::After(Some(Key::Data(key))) => {
-                let last = Key::Tombstone(key.clone());
-                self.store.scan(Bound::Included(&first), Bound::Included(&last), limit)
-            }
-            Place::Done => {
-                self.store.scan(Bound::Included(&first), Bound::Excluded(&Key::Term), limit)
-            }
-            Place::Emptying | Place::After(_) | Place::Resuming => return false,
-        };
-        for (key, _) in &behind {
+        let rows = self.store.scan(Bound::Included(&first), Bound::Excluded(&Key::Term), limit);
+        for (key, _) in &rows {
             self.store.delete(key);
         }
-        !behind.is_empty()
+        !rows.is_empty()
     }
 }
 

@@ -27,7 +27,7 @@
 //! again. Its old `Update` is still for the next index, and its old `Durable` would let the tail
 //! commit the entry.
 
-use super::{Held, Place, Replica, ReplicaState, Transfer};
+use super::{Held, Replica, ReplicaState, Transfer};
 use crate::chain::{ChainActor, Key, Msg, Report, Row, Timer, View};
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
@@ -209,7 +209,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if retains {
             state.trim(state.committed, self.retain_bytes, self.part_rows);
         }
-        if state.drop_tombstones(&Place::Done, self.part_rows) || retains {
+        if state.drop_tombstones(self.part_rows) || retains {
             out.save(state.store.clone());
         }
     }
