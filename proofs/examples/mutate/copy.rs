@@ -12,8 +12,8 @@ use std::{fs, io};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 /// What protocols are not made of: mechanisms have mutants of their own, and which messages are
-/// obsolete, or left out, interpreters alone ask.
-const LEFT_OUT: [&str; 5] = ["mechanism.rs", "obsolete.rs", "prune.rs", "release.rs", "tests.rs"];
+/// obsolete the checker alone asks.
+const LEFT_OUT: [&str; 4] = ["mechanism.rs", "obsolete.rs", "prune.rs", "tests.rs"];
 
 /// What models, schedules and simulations are made of.
 const CHECKED: [&str; 4] = [
@@ -126,8 +126,10 @@ pub fn build(root: &Path, folder: &Path) -> Result<Build, String> {
 /// Stands for the code of a file: lines of comments make no difference, nor does the module of
 /// tests at its end. It is the same on each machine.
 pub fn digest(text: &str) -> u64 {
-    let code = text.split("\n#[cfg(test)]\n").next().unwrap_or_default().lines().map(str::trim);
-    let code = code.filter(|line| !line.is_empty() && !line.starts_with("//"));
+    let code = text.lines().take_while(|line| !line.ends_with("mod tests {")).map(str::trim);
+    let is_of_tests = |line: &str| line == "#[cfg(test)]" || line.ends_with("mod tests;");
+    let code =
+        code.filter(|line| !line.is_empty() && !line.starts_with("//") && !is_of_tests(line));
     xxh3_64(code.collect::<Vec<_>>().join("\n").as_bytes())
 }
 

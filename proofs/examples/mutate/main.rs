@@ -15,7 +15,7 @@
 //!
 //! `run` first does every check without a mutation, and notes at which points the mutated value
 //! would have been another one. A mutation is tried only where it could make a difference. It is
-//! *caught* when a property falls, something panics, a unit test fails, or a check has no end.
+//! *caught* when a property falls or is not reached, something panics, or a unit test fails.
 //! Where only the number of states or steps is another one, that is either harmless or a hole; and
 //! so is a mutation that makes no difference.
 //!

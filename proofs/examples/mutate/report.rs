@@ -67,6 +67,7 @@ pub fn report(root: &Path, folder: &Path, at: &str) -> Result<Score, String> {
 /// What the checks have seen of a survivor.
 fn difference(verdict: &Verdict) -> String {
     match &verdict.differs {
+        Some(_) if verdict.is_endless => "a model has no end".to_string(),
         Some(check) => format!("other counts in {check}"),
         None if verdict.passed.is_empty() => "no check takes it".to_string(),
         None => "no difference".to_string(),

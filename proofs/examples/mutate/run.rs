@@ -24,6 +24,9 @@ const PATIENCE: f64 = 3.0;
 /// How many seconds a check may compute of which it is not known how long it takes.
 const LONGEST: f64 = 600.0;
 
+/// What is said of a check that has used up its seconds, or its memory.
+const NO_END: &str = "no end";
+
 /// The signal that ends a process whose seconds are used up.
 const SIGXCPU: i32 = 24;
 
@@ -61,6 +64,10 @@ pub struct Verdict {
     pub caught: Option<String>,
     /// Otherwise, the first check in which the numbers of states or steps are others.
     pub differs: Option<String>,
+    /// Whether a model had no end. That catches nothing: the mutation may have lifted a bound that
+    /// only models have. It meets no other small model then, for those would have no end either.
+    #[serde(default)]
+    pub is_endless: bool,
 }
 
 /// A check without a mutation.
@@ -195,13 +202,19 @@ fn attempt(
     point: &Point,
     verdict: &mut Verdict,
 ) -> Result<(), String> {
-    if verdict.caught.is_some() || verdict.passed.contains(&known.name()) {
+    let is_model = known.check.states > 0;
+    if verdict.caught.is_some()
+        || verdict.passed.contains(&known.name())
+        || verdict.is_endless && is_model
+    {
         return Ok(());
     }
     let (check, number) = (&known.check.name, point.number.to_string());
     let limit = PATIENCE + known.seconds * 10.0;
     let seen = observe(build, check, ("MUTATION", number.as_ref()), limit)?;
-    if let Some(how) = seen.fell {
+    if is_model && seen.fell.as_deref() == Some(NO_END) {
+        verdict.is_endless = true;
+    } else if let Some(how) = &seen.fell {
         verdict.caught = Some(format!("{check}: {how}"));
         return Ok(());
     }
@@ -225,7 +238,7 @@ fn attempt_larger(
     }
     if verdict.caught.is_none() && verdict.passed.insert(model.to_string()) {
         let seen = observe(build, model, ("MUTATION", point.number.to_string().as_ref()), LONGEST)?;
-        verdict.caught = seen.fell.map(|how| format!("{model}: {how}"));
+        verdict.caught = seen.fell.filter(|how| how != NO_END).map(|how| format!("{model}: {how}"));
     }
     Ok(())
 }
@@ -247,7 +260,8 @@ fn observe(
         TESTS => command.arg(&build.tests),
         _ => command.arg(&build.program).args(["one", check]),
     };
-    let output = command.env(name, value).stderr(Stdio::null()).output();
+    let output =
+        command.env(name, value).env_remove("RUST_BACKTRACE").stderr(Stdio::null()).output();
     let output = output.map_err(|why| format!("{check} does not run: {why}"))?;
     let text = String::from_utf8_lossy(&output.stdout);
     let failed =
@@ -257,7 +271,7 @@ fn observe(
         (Some(0), _) if check == TESTS => Ok(Seen::default()),
         (Some(0), _) => serde_json::from_str(&text).map_err(|why| format!("{check}: {why}")),
         (Some(PANICKED), _) => fell(failed.unwrap_or("a panic")),
-        (_, Some(SIGXCPU | SIGABRT)) => fell("no end"),
+        (_, Some(SIGXCPU | SIGABRT)) => fell(NO_END),
         _ => Err(format!("{check} with {name}={value:?} has ended by {}", output.status)),
     }
 }
