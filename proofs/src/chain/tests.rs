@@ -217,7 +217,7 @@ fn parts_of_messages_tell_them_apart() {
 }
 
 #[test]
-#[should_panic(expected = "no actor `r9`")]
 fn a_schedule_that_names_nobody_is_a_mistake() {
-    driven("r9: crash", None);
+    let stuck = driven("r9: crash", None).stuck;
+    assert_eq!(stuck.as_deref(), Some("`r9: crash`: the model has no actor `r9`"));
 }

@@ -35,7 +35,7 @@ use std::fmt::Debug;
 pub struct Followed {
     /// How the property fell, if it did; or how it was reached, if it is one of the *sometimes*.
     pub fell: Option<Verdict>,
-    /// The step that was not possible, if one was not, and what was.
+    /// The step that cannot be read, or that was not possible, and what was.
     pub stuck: Option<String>,
     /// The steps that were taken.
     pub trace: Trace,
@@ -64,7 +64,7 @@ pub fn names<A: Depict>(actors: &[A]) -> Vec<String> {
 /// which the schedule goes furthest.
 ///
 /// # Panics
-/// For a schedule that cannot be read: schedules are part of this crate.
+/// When the model has no property `until`.
 pub fn follow<W, Msg, Timer>(
     model: &W,
     names: &[String],
@@ -123,7 +123,11 @@ where
         });
         possible.collect()
     };
-    for (line, pattern) in parse(schedule, names) {
+    let patterns = match parse(schedule, names) {
+        Ok(patterns) => patterns,
+        Err(why) => return Followed { fell: None, stuck: Some(why), trace },
+    };
+    for (line, pattern) in patterns {
         let steps = possible(&state);
         let fits = |action: &W::Action| pattern.fits(action, names);
         let Some((place, next, action)) = steps.iter().rfind(|(.., action)| fits(action)) else {
@@ -216,26 +220,36 @@ impl Pattern {
 }
 
 /// The steps of a schedule, each with the line that it is from.
-fn parse<'a>(schedule: &'a str, names: &[String]) -> Vec<(&'a str, Pattern)> {
+fn parse<'a>(schedule: &'a str, names: &[String]) -> Result<Vec<(&'a str, Pattern)>, String> {
     let lines = schedule.lines().map(|line| line.split("//").next().unwrap_or_default());
     let lines = lines.flat_map(|line| line.split(';')).map(str::trim);
-    let lines = lines.filter(|line| !line.is_empty());
-    lines.flat_map(|line| patterns(line, names).into_iter().map(move |it| (line, it))).collect()
+    let mut steps = Vec::new();
+    for line in lines.filter(|line| !line.is_empty()) {
+        let no_step = || format!("`{line}` is no step: write `r0: crash`, or `g0 > r0: Request`");
+        let (who, what) = line.split_once(": ").ok_or_else(no_step)?;
+        let stations: Result<Vec<_>, _> = who.split('>').map(|list| ids(list, names)).collect();
+        let stations = stations.map_err(|why| format!("`{line}`: {why}"))?;
+        steps.extend(patterns(&stations, what.trim()).into_iter().map(|step| (line, step)));
+    }
+    Ok(steps)
 }
 
-/// The steps of a line.
-fn patterns(line: &str, names: &[String]) -> Vec<Pattern> {
-    let ids = |list: &str| -> Vec<Id> {
-        let id = |name: &str| {
-            let place = names.iter().position(|known| known == name.trim());
-            Id::from(place.unwrap_or_else(|| panic!("no actor `{}` for `{line}`", name.trim())))
-        };
-        list.split(',').map(id).collect()
+/// The actors of a list.
+fn ids(list: &str, names: &[String]) -> Result<Vec<Id>, String> {
+    let id = |name: &str| {
+        let place = names.iter().position(|known| known == name);
+        place.map(Id::from).ok_or_else(|| format!("the model has no actor `{name}`"))
     };
-    let (who, what) = line.split_once(": ").unwrap_or_else(|| panic!("no colon in `{line}`"));
-    let what = what.trim();
-    let stations: Vec<Vec<Id>> = who.split('>').map(ids).collect();
-    if let [alone] = &stations[..] {
+    let ids: Vec<_> = list.split(',').map(str::trim).map(id).collect::<Result<_, _>>()?;
+    if ids.len() > names.len() {
+        return Err("a list names more actors than the model has".to_string());
+    }
+    Ok(ids)
+}
+
+/// The steps of a line: of these actors, or from each list of them to the next.
+fn patterns(stations: &[Vec<Id>], what: &str) -> Vec<Pattern> {
+    if let [alone] = stations {
         let step = |id: &Id| match what {
             "crash" => Pattern::Crash(*id),
             "recover" => Pattern::Recover(*id),
