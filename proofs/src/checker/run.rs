@@ -286,7 +286,11 @@ impl Explored {
     fn report(self, options: &Options) -> Report {
         let Progress { unique_states, states, depth, elapsed } = self.progress;
         let mut found = self.found.iter().filter(|(_, _, trace)| trace.is_some());
-        let exhaustive = options.most.is_none_or(|most| elapsed < most)
+        // stateright stops when there is nothing left to find.
+        let is_all_found =
+            options.search == Search::Breadth && found.clone().count() == self.found.len();
+        let exhaustive = !is_all_found
+            && options.most.is_none_or(|most| elapsed < most)
             && !found.any(|(property, expectation, _)| options.stops_at(property, expectation));
         let verdicts = self.found.into_iter().map(|(property, expectation, trace)| {
             Verdict::new(property, expectation, trace, exhaustive)
@@ -318,7 +322,7 @@ where
 impl Display for Report {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let Report { name, configuration, depth, seconds, .. } = self;
-        let extent = if self.exhaustive { "exhaustive" } else { "stopped at a failure" };
+        let extent = if self.exhaustive { "exhaustive" } else { "stopped before its end" };
         let [unique_states, states] = [self.unique_states, self.states].map(grouped);
         writeln!(f, "{name}: {configuration}")?;
         writeln!(
