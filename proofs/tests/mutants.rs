@@ -106,6 +106,7 @@ fn a_listing_needs_what_a_read_needs() {
 fn leases_of_three_coordinators_need_what_those_of_one_need() {
     for (lacks, model) in [
         (Mechanism::GrantsAssumed, "chain-lease-acceptor"),
+        (Mechanism::EveryVoteWaits, "chain-lease-rivals-crash"),
         (Mechanism::EveryVoteWaits, "chain-lease-each"),
         (Mechanism::LeaseWait, "chain-lease-each"),
         (Mechanism::LeaseFromSending, "chain-lease-each"),
@@ -113,6 +114,14 @@ fn leases_of_three_coordinators_need_what_those_of_one_need() {
     ] {
         assert_falls(lacks, model, Claim::LeasesEnd);
     }
+}
+
+/// Models in which a whole node crashes, or two write while a ring moves, are the model of no
+/// mutant. They can fail all the same.
+#[test]
+fn crashes_of_nodes_and_writers_of_a_moving_ring_have_controls() {
+    assert_falls(Mechanism::InstallSynced, "chain-views-node", Claim::Held);
+    assert_falls(Mechanism::FetchThenVote, "ring-pair-writers-again", Claim::Linearizable);
 }
 
 /// A claim falls in a model of the protocol that lacks a mechanism.

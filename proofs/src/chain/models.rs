@@ -688,6 +688,7 @@ fn council_of_one_crash() -> Vec<Named> {
 /// small enough for several ballots.
 fn rivals() -> Vec<Named> {
     use Reached::*;
+    let swift = |setup| Setup { swift_leases: true, ..setup };
     let duel = |rounds| {
         let setup = Setup::new(2, []).views(3, 1).suspects([1]).rival(0).rounds(rounds);
         let setup = setup.slow_leases(0).reached([RemovedUnaware, LeaseLapsed, VoteWaits]);
@@ -703,21 +704,20 @@ fn rivals() -> Vec<Named> {
         .deep(),
         entry(
             "chain-lease-rivals-crash",
-            "the same with a crash of any coordinator",
-            duel(1).crashes(1, Mortal::Coordinators).reached([ForgottenGrantAwaited]),
+            "the same with a crash of any coordinator, and leases that are granted at once",
+            swift(duel(1).crashes(1, Mortal::Coordinators)),
+        ),
+        entry(
+            "chain-lease-rivals-node",
+            "the same with a crash of any node: its replica and its coordinator at once",
+            swift(duel(1).crashes(1, Mortal::Whole)),
         )
         .deep(),
         entry(
             "chain-lease-rivals-again",
-            "the same with a second round, and a crash of the coordinator that proposes nothing",
-            duel(2).crashes(1, Mortal::Coordinator(2)).reached([ForgottenGrantAwaited]),
-        )
-        .deep(),
-        entry(
-            "chain-lease-rivals-twice",
-            "two proposers with two ballots each, leases that are granted at once, and a crash of \
-             any coordinator",
-            Setup { swift_leases: true, ..duel(2).impatient().crashes(1, Mortal::Coordinators) },
+            "two proposers with two ballots each, a crash of any coordinator, and leases that are \
+             granted at once",
+            swift(duel(2).impatient().crashes(1, Mortal::Coordinators)),
         )
         .deep(),
     ]
