@@ -53,7 +53,12 @@ pub fn page(command: &str, run: &Run, verdict: &Verdict) -> String {
     page += &over_time(run);
     for (key, place) in verdict.wrong.iter().take(WRONG) {
         let _ = write!(page, "<h2>Around the first answer about {key} that no order explains</h2>");
-        page += &around(run, *place);
+        page += &around(run, &run.seen[*place], "#dc2626");
+    }
+    let answered = run.seen.iter().filter(|seen| !seen.is_refused && seen.call.ended.is_some());
+    if let Some(last) = answered.max_by_key(|seen| seen.call.ended) {
+        page += "<h2>What each client saw: the last operations on one key</h2>";
+        page += &around(run, last, "#93c5fd");
     }
     page += "<h2>What was done</h2><table><tr><th class=\"number\">from, s</th>\
              <th class=\"number\">to, s</th><th>what</th></tr>";
@@ -174,14 +179,13 @@ fn pieces(run: &Run, axis: &Axis) -> (Vec<f64>, Vec<f64>) {
     (answered, slowest.collect())
 }
 
-/// The operations on a key around one of them, a row for each client.
-fn around(run: &Run, place: usize) -> String {
+/// The operations on a key around one of them, which has this colour: a row for each client.
+fn around(run: &Run, chosen: &Seen, colour: &str) -> String {
     /// So many are drawn before it.
     const BEFORE: usize = 24;
-    let wrong = &run.seen[place];
-    let end = wrong.call.ended.unwrap_or(wrong.call.began);
+    let end = chosen.call.ended.unwrap_or(chosen.call.began);
     let mut shown: Vec<&Seen> = (run.seen.iter())
-        .filter(|seen| seen.key == wrong.key && !seen.is_refused && seen.call.began <= end)
+        .filter(|seen| seen.key == chosen.key && !seen.is_refused && seen.call.began <= end)
         .collect();
     // What had ended longest ago explains least.
     shown.sort_by_key(|seen| std::cmp::Reverse(seen.call.ended.unwrap_or(end).min(end)));
@@ -204,7 +208,7 @@ fn around(run: &Run, place: usize) -> String {
         let (x, width) = axis.span(seconds(seen.call.began), ended);
         let y = row as f64 * 24.0;
         let fill = match seen.call.ended {
-            _ if std::ptr::eq(seen, wrong) => "#dc2626",
+            _ if std::ptr::eq(seen, chosen) => colour,
             None => "#cbd5e1",
             Some(_) => "#bfdbfe",
         };
