@@ -75,6 +75,20 @@ fn where_a_path_that_a_check_prints_ends_the_same_property_falls() {
     }
 }
 
+/// By the command that the check prints.
+#[test]
+fn a_run_that_never_ends_is_opened_at_the_end_of_its_cycle() {
+    let (model, mutant) = ("ends-ring", "a gateway of a ring asks once");
+    let out = run(&["check", "--liveness", model, "--mutant", mutant]);
+    let said = String::from_utf8_lossy(&out.stdout);
+    let hint = format!(" explore {model} --mutant \"{mutant}\" --path ");
+    let (_, path) = said.lines().find_map(|line| line.split_once(&hint)).expect(&said);
+    let (_explorer, url) = explorer(&[model, "--mutant", mutant, "--path", path]);
+    let (addr, path) = url.trim_start_matches("http://").split_once('/').expect("a page");
+    let page = get(addr, &format!("/{path}"));
+    assert!(page.contains("<svg") && page.contains("One step back"), "{url}: {page}");
+}
+
 /// How many messages have arrived in a drawing, all of which is on the screen and can be read.
 fn arrows(browser: &mut Browser) -> u64 {
     let drawing = browser.look(DRAWING, &json!([]));

@@ -80,7 +80,8 @@ fn how_to_open(report: &Report, verdict: &Verdict, lacks: Option<Mechanism>) {
     if let Some(lasso) = &verdict.lasso {
         let (me, name, path) = (crate::cli::me(), &report.name, &lasso.path);
         let mutant = lacks.map_or(String::new(), |it| format!(" --mutant \"{}\"", it.mutant()));
-        say!("  `{}`, as a picture:", verdict.claim);
+        say!("  `{}`, as a picture, and step by step in a browser:", verdict.claim);
         say!("    {me} draw {name}{mutant} --path {path}");
+        say!("    {me} explore {name}{mutant} --path {path}");
     }
 }
