@@ -39,6 +39,7 @@ mod passwd;
 mod plan;
 mod reform;
 mod rescue;
+mod script;
 mod shell;
 mod simulate;
 mod status;

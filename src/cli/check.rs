@@ -1,5 +1,6 @@
 //! `chainring check` and `chainring verify-certificate`.
 
+mod bounds;
 mod certificate;
 mod endings;
 mod from;
@@ -11,6 +12,7 @@ pub use certificate::{VerifyArgs, verify};
 use crate::cli::draw;
 use crate::cli::mutant::mechanism;
 use crate::cli::print_json;
+use crate::cli::script;
 use crate::cli::simulate::{SimulateArgs, simulate};
 use certificate::Certificates;
 use chainring_model::Mechanism;
@@ -36,6 +38,10 @@ pub struct CheckArgs {
     /// List the models, with the states and seconds of their last run on record, and stop.
     #[arg(long, conflicts_with_all = ["mutants", "simulate"])]
     list: bool,
+    /// Print how large the models of chains, rings and coordinators are at the most, and stop.
+    #[arg(long, conflicts_with_all = ["list", "mutants", "simulate", "certificate", "json"])]
+    #[arg(conflicts_with_all = ["files", "mutant", "verbose"])]
+    bounds: bool,
     /// Print every property of every model, and what models are made of.
     #[arg(short, long)]
     verbose: bool,
@@ -51,10 +57,15 @@ pub struct CheckArgs {
     /// cycle, and simulated: whether it really goes round.
     #[arg(long, conflicts_with = "simulate")]
     liveness: bool,
-    /// With --liveness, --simulate or --from: ask it of the protocol without a mechanism. This is
-    /// the name of a mutant, as --mutants prints it.
+    /// With --liveness, --simulate, --from or --script: ask it of the protocol without a mechanism.
+    /// This is the name of a mutant, as --mutants prints it.
     #[arg(long, value_name = "MUTANT", conflicts_with = "mutants")]
     mutant: Option<String>,
+    /// Write the steps by which --mutant fails into this file, for `chainring enact`.
+    #[arg(long, value_name = "FILE", requires = "mutant")]
+    #[arg(conflicts_with_all = ["models", "list", "bounds", "verbose", "deep", "mutants"])]
+    #[arg(conflicts_with_all = ["liveness", "certificate", "json", "simulate", "files"])]
+    script: Option<PathBuf>,
     /// Write down all states of each model that holds, to be verified without a search: see
     /// `chainring verify-certificate`.
     #[arg(
@@ -86,11 +97,14 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
         let watch = || screen.watch(Numbered { number: 1, of: 1 }, "the moment", None);
         return from::check(&args.from, lacks, watch, || screen.clear());
     }
+    if let (Some(lacks), Some(file)) = (lacks, &args.script) {
+        return script::write(lacks, file).map(|()| ExitCode::SUCCESS);
+    }
     if let (Some(lacks), false) = (lacks, args.liveness) {
         let (me, mutant) = (crate::cli::me(), lacks.mutant());
         return Err(format!(
-            "--mutant is for --liveness, --simulate or --from. How this one fails in a model: {me} draw \
-             --mutant \"{mutant}\""
+            "--mutant is for --liveness, --simulate, --from or --script. How this one fails in a \
+             model: {me} draw --mutant \"{mutant}\""
         ));
     }
     let effort = match (args.list || args.mutants, args.deep) {
@@ -103,6 +117,13 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
     } else {
         catalogue::select(&args.models, effort)?
     };
+    if args.bounds {
+        say!(
+            "{}\nNo model has all sizes of its row at once: see --list -v.",
+            bounds::table(&entries)
+        );
+        return Ok(ExitCode::SUCCESS);
+    }
     let known = known::known();
     let record = |entry: &Entry| known.get(entry.name).copied();
     if args.list {
@@ -115,7 +136,16 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
     if args.liveness {
         return check_endings(args, &entries, lacks);
     }
-    let certificates = args.certificate.as_deref().map(|file| Certificates::create(file, &entries));
+    check_models(args, &entries, record)
+}
+
+/// Explores these models, one after the other.
+fn check_models(
+    args: &CheckArgs,
+    entries: &[Entry],
+    record: impl Fn(&Entry) -> Option<Known>,
+) -> Result<ExitCode, String> {
+    let certificates = args.certificate.as_deref().map(|file| Certificates::create(file, entries));
     let mut certificates = certificates.transpose()?;
     let screen = Screen::of(args);
     let width = entries.iter().map(|entry| entry.name.len()).max().unwrap_or(0);

@@ -15,21 +15,23 @@ pub mod led;
 mod stage;
 
 use crate::cli::mutant::{self, mechanism};
+use crate::cli::script;
 use chainring::config::{Cluster, Protocol};
 use chainring_proofs::mutants::{self, Mutant};
 use chainring_proofs::picture::Picture;
 use clap::Args;
 use stage::Stage;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 /// What to enact.
 #[derive(Args, Debug)]
 pub struct EnactArgs {
-    /// The name of the mutant whose counterexample is taken; `chainring check --mutants` prints
-    /// them all.
-    mutant: String,
+    /// A file that `chainring check --mutant NAME --script FILE` has written; or the name of a
+    /// mutant, whose counterexample is searched for. `chainring check --mutants` prints all names.
+    #[arg(value_name = "FILE or MUTANT")]
+    run: String,
     /// The program whose nodes take the steps: a build with `--features mutants`. [default: this
     /// program, which has to be one]
     #[arg(long, value_name = "FILE")]
@@ -59,12 +61,16 @@ impl From<&str> for Stop {
 /// Takes a counterexample to a real cluster; success only if clients see there what is wrong, and
 /// do not where the nodes lack nothing.
 pub fn enact(args: &EnactArgs) -> Result<ExitCode, String> {
-    let mutant = mutants::of(mechanism(&args.mutant)?);
-    let lacking = mutant::options(args.program.as_deref(), &args.mutant)?;
-    let catch = mutant.hunt();
-    let trace = catch.report.verdict(catch.property).and_then(|it| it.trace.as_ref());
-    let trace = trace.ok_or_else(|| format!("`{}` does not fail", catch.mutant))?;
-    let picture = mutant.entry.picture(Some(mutant.lacks), &trace.path, Some(catch.property))?;
+    // No mutant's name has a dot or a slash.
+    let file = Path::new(&args.run);
+    let (lacks, scripted) = if file.exists() || args.run.contains(['.', '/']) {
+        script::read(file).map(|(lacks, picture)| (lacks, Some(picture)))?
+    } else {
+        (mechanism(&args.run)?, None)
+    };
+    let lacking = mutant::options(args.program.as_deref(), lacks.mutant())?;
+    let picture = scripted.map_or_else(|| script::counterexample(lacks), Ok)?;
+    let mutant = mutants::of(lacks);
     say!("{}, on real nodes:", picture.title);
     match take(&mutant, &picture, args, lacking) {
         Ok(true) => say!("WRONG, as in the model: no order of the operations explains that\n"),
