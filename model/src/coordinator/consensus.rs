@@ -343,3 +343,6 @@ impl<V: View, S: Store<Key, Row<V>>> StateOf<V, S> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

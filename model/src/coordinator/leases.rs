@@ -90,3 +90,79 @@ impl<V: View, S: Store<Key, Row<V>>> StateOf<V, S> {
             || has_voted_alone && self.accepted.as_ref().is_some_and(|(_, view)| without(view))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::coordinator::Timeouts;
+    use crate::coordinator::tests::*;
+
+    #[test]
+    fn a_heartbeat_costs_one_grant_and_counts_once_and_of_members_alone() {
+        let mut this = coordinator(0, &ALL);
+        let grant = Msg::Lease(Lease { boot: 1, n: 1 });
+        assert_eq!(this.hears(HEAD, heartbeat(1, 1)), [(HEAD, grant)]);
+        assert!(this.ignores(NEWCOMER, heartbeat(1, 1)));
+        let next = teaching(2, &ALL);
+        this.hears(1, install(next.clone()));
+        assert_eq!(this.hears(HEAD, heartbeat(1, 1)), [(HEAD, install(next))]);
+    }
+
+    #[test]
+    fn a_grant_outlives_a_view_that_keeps_its_member() {
+        let mut this = coordinator(0, &ALL);
+        assert!(grants(&mut this, MIDDLE, 1));
+        this.hears(1, install(view(2, &[HEAD, MIDDLE])));
+        assert_eq!(this.hears(1, accept(ballot(1, 1), view(3, &[HEAD]))), []);
+        this.fires(expire(MIDDLE));
+        this.hears(1, accept(ballot(2, 1), view(3, &[HEAD])));
+        assert!(known(&this).accepted.is_some());
+    }
+
+    /// No timer would end that grant, so the member could never be left out again.
+    #[test]
+    fn a_grant_is_forgotten_when_its_member_is_left_out() {
+        let mut this = coordinator(0, &ALL);
+        this.hears(1, install(view(2, &[HEAD, MIDDLE])));
+        assert_eq!(this.timer(&expire(TAIL)), None);
+        this.hears(1, install(view(4, &ALL)));
+        this.hears(1, accept(ballot(1, 1), view(5, &[HEAD, MIDDLE])));
+        assert!(known(&this).accepted.is_some());
+    }
+
+    #[test]
+    fn grants_are_withheld_until_they_have_ended_and_a_proposer_could_ask_again() {
+        let (mut this, timeouts) = (coordinator(0, &ALL), Timeouts::default());
+        let asked = accept(ballot(1, 1), view(2, &[HEAD, MIDDLE]));
+        this.hears(1, asked.clone());
+        let wait = this.timer(&Timer::Drive).expect("the wait has an end");
+        assert!(wait.start >= timeouts.grant + timeouts.drive.end);
+        assert!(this.ignores(1, asked), "a duplicate does not put that end off");
+    }
+
+    #[test]
+    fn grants_go_on_when_a_view_with_their_member_is_voted_for_or_decided() {
+        for other in [accept(ballot(1, 2), teaching(2, &ALL)), install(teaching(2, &ALL))] {
+            let mut this = coordinator(0, &ALL);
+            this.hears(1, accept(ballot(1, 1), view(2, &[HEAD, MIDDLE])));
+            assert!(!grants(&mut this, TAIL, 1));
+            this.hears(2, other);
+            assert!(grants(&mut this, TAIL, 2));
+        }
+    }
+
+    #[test]
+    fn a_wish_that_waited_behind_a_suspicion_is_proposed_when_the_suspect_is_heard() {
+        let mut this = coordinator(0, &[HEAD]);
+        this.fires(suspect(HEAD));
+        this.hears(HEAD, heartbeat(1, 1));
+        assert!(!drives(&this), "no wish has waited");
+        this.fires(suspect(HEAD));
+        assert_eq!(this.hears(NEWCOMER, JOIN), []);
+        this.hears(HEAD, heartbeat(2, 1));
+        assert!(drives(&this));
+        this.cancel(&Timer::Drive);
+        this.hears(HEAD, heartbeat(3, 1));
+        assert!(!drives(&this), "further heartbeats do not put the proposal off");
+    }
+}

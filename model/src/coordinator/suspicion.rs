@@ -276,3 +276,6 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         silence.start + stagger..silence.end + stagger
     }
 }
+
+#[cfg(test)]
+mod tests;

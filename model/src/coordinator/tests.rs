@@ -1,25 +1,105 @@
-//! What a coordinator does, step by step, where no model asks.
+//! What a coordinator does, step by step, where no model asks; and what the tests of its parts
+//! share.
 
 use super::suspicion::CALM;
 use super::*;
 use crate::chain::{Key as ChainKey, Nested, Report, Row as ChainRow, View as Chain};
-use crate::coordinator::msg::{Accept, Heartbeat, Install, Promise, Unheard};
+use crate::coordinator::msg::{Accept, Heartbeat, Install, Lease, Prepare, Promise, Unheard};
 use crate::store::MapStore;
+use crate::tests::Solo;
 use stateright::actor::Command;
 use std::collections::VecDeque;
 
 type ChainStore = Nested<MapStore<ChainKey, ChainRow>>;
 
+/// A coordinator of a chain, by itself.
+pub(super) type One = Solo<Coordinator<Chain, ChainStore>>;
+
+pub(super) const HEAD: usize = 3;
+pub(super) const MIDDLE: usize = 4;
+pub(super) const TAIL: usize = 5;
+pub(super) const NEWCOMER: usize = 6;
+pub(super) const ALL: [usize; 3] = [HEAD, MIDDLE, TAIL];
+pub(super) const JOIN: MsgOf<Chain> = Msg::Report(Report::Join);
+pub(super) const BEGIN_ANEW: MsgOf<Chain> = Msg::Report(Report::BeginAnew { epoch: 1 });
+
 /// A coordinator that has started for the first time, and follows this view.
+pub(super) fn solo(coordinator: Coordinator<Chain, ChainStore>, id: usize, first: Chain) -> One {
+    let mut store = Nested(MapStore::default());
+    Coordinator::init(&mut store, first);
+    Solo::start(coordinator, id, store)
+}
+
+/// The state of such a coordinator.
 fn started(
     coordinator: &Coordinator<Chain, ChainStore>,
     this: Id,
     first: Chain,
 ) -> Cow<'static, StateOf<Chain, ChainStore>> {
-    let mut store = Nested(MapStore::default());
-    Coordinator::init(&mut store, first);
-    let started = coordinator.start(this, Some(store), &mut Out::new());
-    Cow::Owned(started.expect("it has a store"))
+    Cow::Owned(solo(coordinator.clone(), this.into(), first).state.expect("it has a store"))
+}
+
+/// One of the coordinators 0, 1 and 2, configured by default, with these members in epoch 1.
+pub(super) fn coordinator(id: usize, members: &[usize]) -> One {
+    solo(Coordinator::new(Vec::new(), Timeouts::default()), id, view(1, members))
+}
+
+pub(super) fn known(this: &One) -> &StateOf<Chain, ChainStore> {
+    this.state.as_ref().expect("it has a store")
+}
+
+/// A view of the coordinators 0, 1 and 2.
+pub(super) fn view(epoch: u64, members: &[usize]) -> Chain {
+    Chain::new(epoch, Id::vec_from(members.to_vec())).decided_by(Id::vec_from(0..3))
+}
+
+/// The same, which names the newcomer as its learner.
+pub(super) fn teaching(epoch: u64, members: &[usize]) -> Chain {
+    Chain { learner: Some((NEWCOMER.into(), epoch)), ..view(epoch, members) }
+}
+
+pub(super) fn ballot(round: u32, proposer: usize) -> Ballot {
+    Ballot { round, proposer: proposer.into() }
+}
+
+pub(super) fn prepare(ballot: Ballot, decided: Chain) -> MsgOf<Chain> {
+    Msg::Prepare(Prepare { decided, ballot })
+}
+
+pub(super) fn accept(ballot: Ballot, view: Chain) -> MsgOf<Chain> {
+    Msg::Accept(Accept { ballot, view })
+}
+
+pub(super) fn install(view: Chain) -> MsgOf<Chain> {
+    Msg::Install(Install { view })
+}
+
+pub(super) fn heartbeat(n: u64, epoch: u64) -> MsgOf<Chain> {
+    Msg::Heartbeat(Heartbeat { boot: 1, n, epoch })
+}
+
+pub(super) fn suspect(member: usize) -> Timer {
+    Timer::Suspect(member.into())
+}
+
+pub(super) fn expire(member: usize) -> Timer {
+    Timer::Expire(member.into())
+}
+
+/// What coordinator 0 sends when it tells the other two.
+pub(super) fn to_others<M: Clone>(msg: M) -> [(usize, M); 2] {
+    [(1, msg.clone()), (2, msg)]
+}
+
+/// Whether the coordinator is to propose after the usual random wait.
+pub(super) fn drives(this: &One) -> bool {
+    this.timer(&Timer::Drive) == Some(Timeouts::default().drive)
+}
+
+/// A member sends its heartbeat of this number: whether the coordinator grants it a lease.
+pub(super) fn grants(this: &mut One, member: usize, n: u64) -> bool {
+    let sent = this.hears(member, heartbeat(n, known(this).decided.epoch));
+    sent.contains(&(member, Msg::Lease(Lease { boot: 1, n })))
 }
 
 /// Another coordinator has voted for a view without a member that is alive, so that nothing else

@@ -1,0 +1,242 @@
+//! When a coordinator heeds a report, misses a member, suspects one, and gives nodes up.
+
+use super::*;
+use crate::chain::{Report, View as Chain};
+use crate::coordinator::MsgOf;
+use crate::coordinator::msg::{Install, Prepare};
+use crate::coordinator::tests::*;
+use crate::ring;
+use crate::store::MapStore;
+use crate::tests::Solo;
+
+/// A coordinator beside a replica says in epoch 1 that it does not hear a member.
+fn unheard(member: usize, by: usize, beside: usize, n: u64) -> MsgOf<Chain> {
+    let [member, by, beside] = [member, by, beside].map(Id::from);
+    Msg::Unheard(Unheard { member, by, beside: Some(beside), epoch: 1, n })
+}
+
+/// Coordinator 0 is beside the head. Epoch 1 has left out the tail, which it has just missed.
+fn missing_the_tail() -> One {
+    let coordinator = Coordinator::new(Vec::new(), Timeouts::default()).beside(HEAD.into());
+    let mut this = solo(coordinator, 0, view(0, &ALL));
+    this.hears(1, install(view(1, &[HEAD, MIDDLE])));
+    assert_eq!(this.fires(suspect(TAIL)), to_others(unheard(TAIL, 0, HEAD, 0)));
+    this
+}
+
+#[test]
+fn a_later_coordinator_leaves_a_report_to_the_first_one_for_a_while() {
+    let mut this = coordinator(1, &ALL);
+    assert!(this.ignores(HEAD, Msg::Report(Report::Silent { epoch: 0 })), "it is out of date");
+    assert_eq!(this.hears(NEWCOMER, JOIN), []);
+    assert!(drives(&this));
+    assert!(this.ignores(NEWCOMER, JOIN), "a repeated report does not put the proposal off");
+}
+
+#[test]
+fn a_report_that_changes_no_wish_sets_no_timer() {
+    let mut this = coordinator(1, &[HEAD]);
+    this.hears(0, install(teaching(2, &[HEAD])));
+    this.hears(TAIL, JOIN);
+    assert_eq!(this.timer(&Timer::Drive), None, "there is one learner at a time");
+}
+
+#[test]
+fn a_member_that_reports_is_still_awaited() {
+    let mut this = coordinator(0, &ALL);
+    this.hears(HEAD, Msg::Report(Report::Silent { epoch: 1 }));
+    assert!(this.timer(&suspect(HEAD)).is_some());
+}
+
+/// The replica has failed as a learner, another coordinator misses it, and this one is not first.
+#[test]
+fn the_word_to_begin_anew_waits_for_nothing() {
+    let mut this = solo(Coordinator::new(Vec::new(), Timeouts::default()), 1, teaching(0, &[HEAD]));
+    this.hears(2, install(view(1, &[HEAD])));
+    this.fires(suspect(HEAD));
+    this.hears(2, unheard(NEWCOMER, 2, TAIL, 0));
+    let proposal = [0, 2].map(|dst| (dst, prepare(ballot(1, 1), view(1, &[HEAD]))));
+    assert_eq!(this.hears(NEWCOMER, BEGIN_ANEW), proposal);
+}
+
+#[test]
+fn the_word_to_begin_anew_is_not_kept_for_a_later_pause_of_the_member() {
+    let mut this = coordinator(0, &[HEAD]);
+    assert!(this.ignores(NEWCOMER, BEGIN_ANEW), "the member is no suspect");
+    this.fires(suspect(HEAD));
+    this.hears(NEWCOMER, BEGIN_ANEW);
+    this.hears(HEAD, heartbeat(1, 1));
+    this.fires(suspect(HEAD));
+    assert_eq!(this.fires(Timer::Drive), []);
+}
+
+#[test]
+fn a_member_that_was_left_out_is_missed_until_it_reports_or_is_let_in() {
+    let mut this = missing_the_tail();
+    assert_eq!(this.fires(suspect(TAIL)), to_others(unheard(TAIL, 0, HEAD, 1)));
+    this.hears(TAIL, JOIN);
+    assert_eq!(this.timer(&suspect(TAIL)), None);
+    assert!(known(&this).unheard.is_empty());
+
+    let mut this = missing_the_tail();
+    this.hears(1, install(view(3, &ALL)));
+    assert!(known(&this).unheard.is_empty());
+}
+
+#[test]
+fn a_coordinator_ignores_what_it_said_itself_before_a_crash() {
+    let mut this = missing_the_tail();
+    this.restart();
+    assert!(this.ignores(1, unheard(TAIL, 0, HEAD, 0)));
+}
+
+#[test]
+fn a_wish_to_join_is_dropped_when_another_coordinator_misses_the_node() {
+    let mut this = coordinator(1, &[HEAD]);
+    this.hears(TAIL, JOIN);
+    this.hears(2, unheard(TAIL, 2, HEAD, 0));
+    assert_eq!(this.fires(Timer::Drive), []);
+}
+
+#[test]
+fn a_word_at_first_hand_is_passed_on_by_a_coordinator_that_hears_the_member() {
+    let mut this = coordinator(0, &ALL);
+    // It does not matter which replica is beside the speaker, even if it is the missed one.
+    for (n, beside) in (0..).zip(ALL) {
+        let word = unheard(MIDDLE, 2, beside, n);
+        assert_eq!(this.hears(2, word.clone()), to_others(word));
+    }
+    assert_eq!(this.hears(1, unheard(MIDDLE, 2, TAIL, 3)), [], "it comes at second hand");
+    this.fires(suspect(MIDDLE));
+    assert_eq!(this.hears(2, unheard(MIDDLE, 2, TAIL, 4)), []);
+}
+
+#[test]
+fn a_node_that_speaks_through_another_one_is_awaited_anew_if_it_is_a_member() {
+    let mut this = coordinator(0, &[HEAD, MIDDLE]);
+    this.fires(suspect(MIDDLE));
+    this.hears(1, unheard(NEWCOMER, 2, MIDDLE, 0));
+    assert!(this.timer(&suspect(MIDDLE)).is_some());
+    this.hears(2, unheard(NEWCOMER, 1, TAIL, 0));
+    assert_eq!(this.timer(&suspect(TAIL)), None);
+}
+
+/// Models are configured so, and each trace of the past would multiply their states.
+#[test]
+fn without_pause_and_doublings_nothing_is_left_of_a_dropped_learner() {
+    let timeouts = Timeouts { pause: 0, doublings: 0, ..Timeouts::default() };
+    let coordinator = Coordinator::new(Vec::new(), timeouts);
+    let mut this = solo(coordinator.clone(), 0, teaching(1, &ALL));
+    this.hears(NEWCOMER, heartbeat(1, 1));
+    this.fires(suspect(NEWCOMER));
+    this.hears(NEWCOMER, heartbeat(2, 1));
+    this.hears(1, install(view(2, &ALL)));
+    assert_eq!(this.timer(&suspect(NEWCOMER)), None);
+    assert_eq!(this.state, solo(coordinator, 0, view(2, &ALL)).state);
+}
+
+#[test]
+fn coordinators_suspect_one_after_the_other() {
+    let Timeouts { suspect: silence, stagger, .. } = Timeouts::default();
+    for (id, later) in [(0, Duration::ZERO), (1, stagger), (2, stagger * 2)] {
+        let mut this = coordinator(id, &ALL);
+        this.hears(HEAD, heartbeat(1, 1));
+        assert_eq!(this.timer(&suspect(HEAD)), Some(silence.start + later..silence.end + later));
+    }
+}
+
+#[test]
+fn one_suspect_of_two_members_is_no_reason_to_wait_again() {
+    let (mut this, gather) = (coordinator(0, &[HEAD, TAIL]), Timeouts::default().gather);
+    this.fires(suspect(TAIL));
+    assert_eq!(this.timer(&Timer::Drive), Some(gather..gather));
+}
+
+#[test]
+fn a_member_that_a_view_keeps_is_no_cause_for_doubt() {
+    let mut this = coordinator(0, &ALL);
+    this.hears(HEAD, heartbeat(1, 1));
+    this.hears(1, install(view(2, &[HEAD, MIDDLE])));
+    this.hears(HEAD, heartbeat(2, 2));
+    assert_eq!(known(&this).doubt, Doubt::default());
+}
+
+#[test]
+fn calm_is_counted_from_the_newest_false_suspicion() {
+    let (mut this, mut n) = (coordinator(0, &[HEAD]), 0);
+    let mut level_after = |this: &mut One, heartbeats| {
+        for _ in 0..heartbeats {
+            n += 1;
+            this.hears(HEAD, heartbeat(n, 1));
+        }
+        known(this).doubt.level
+    };
+    assert_eq!(level_after(&mut this, CALM), 0);
+    for level in [1, 2] {
+        this.fires(suspect(HEAD));
+        assert_eq!(level_after(&mut this, 1), level);
+        assert_eq!(level_after(&mut this, CALM - 1), level);
+    }
+    assert_eq!(level_after(&mut this, 1), 1);
+}
+
+type OfRing = Coordinator<ring::View, MapStore<Key, Row<ring::View>>>;
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+fn ring_view(epoch: u64) -> ring::View {
+    ring::View::stable(epoch, ring::Ring::of(Id::vec_from(3..6))).decided_by(Id::vec_from(0..3))
+}
+
+fn gone(nodes: &[usize]) -> MsgOf<ring::View> {
+    Msg::Report(ring::Report::Members { gone: nodes.iter().copied().map(Id::from).collect() })
+}
+
+fn give_up(nodes: &[usize]) -> MsgOf<ring::View> {
+    let lost = nodes.iter().copied().map(Id::from).collect();
+    Msg::Report(ring::Report::GiveUp { epoch: 1, lost })
+}
+
+/// Coordinator 0 of a ring of the nodes 3, 4 and 5 was told that two of them are gone.
+fn without_a_majority() -> Solo<OfRing> {
+    let mut store = MapStore::default();
+    OfRing::init(&mut store, ring_view(1));
+    let timeouts = Timeouts { give_up: Some(PATIENCE), ..Timeouts::default() };
+    let mut this = Solo::start(OfRing::new(Vec::new(), timeouts), 0, store);
+    assert_eq!(this.hears(3, gone(&[4])), []);
+    assert_eq!(this.timer(&Timer::GiveUp), None, "two of three serve");
+    assert_eq!(this.hears(3, gone(&[4, 5])), []);
+    assert_eq!(this.timer(&Timer::GiveUp), Some(PATIENCE..PATIENCE));
+    this
+}
+
+#[test]
+fn a_coordinator_proposes_to_give_up_when_its_own_word_makes_a_majority() {
+    let mut this = without_a_majority();
+    assert_eq!(this.hears(1, give_up(&[4, 5])), []);
+    let prepare = Msg::Prepare(Prepare { decided: ring_view(1), ballot: ballot(1, 0) });
+    assert_eq!(this.fires(Timer::GiveUp), [give_up(&[4, 5]), prepare].map(to_others).concat());
+}
+
+#[test]
+fn the_word_to_give_up_is_repeated_and_is_taken_back_when_all_data_is_served() {
+    let mut this = without_a_majority();
+    for _ in 0..2 {
+        assert_eq!(this.fires(Timer::GiveUp), to_others(give_up(&[4, 5])));
+    }
+    assert_eq!(this.hears(3, gone(&[4])), to_others(give_up(&[])));
+    assert_eq!(this.timer(&Timer::GiveUp), None);
+    this.hears(3, gone(&[4, 5]));
+    assert_eq!(this.hears(1, give_up(&[4, 5])), [], "its own word counts no more");
+}
+
+#[test]
+fn the_wait_to_give_up_begins_anew_with_each_view_that_leaves_data_unserved() {
+    let mut this = without_a_majority();
+    this.fires(Timer::GiveUp);
+    this.hears(1, Msg::Install(Install { view: ring_view(2) }));
+    assert_eq!(this.timer(&Timer::GiveUp), Some(PATIENCE..PATIENCE));
+    let view = ring::View::stable(4, ring::Ring::of([Id::from(3)])).decided_by(Id::vec_from(0..3));
+    this.hears(1, Msg::Install(Install { view }));
+    assert_eq!(this.timer(&Timer::GiveUp), None);
+}
