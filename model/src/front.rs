@@ -181,6 +181,12 @@ mod tests {
     }
 
     #[test]
+    fn an_exchange_whose_condition_is_not_met_ends_with_its_read() {
+        let (exchange, found) = (Exchange(Op::Create("b".into())), Outcome::Value("a".into()));
+        assert_eq!(exchange.next(&Exchange::FIRST, found.clone(), &Intact), Next::End(found));
+    }
+
+    #[test]
     fn an_exchange_that_lost_begins_again_and_one_that_is_unknown_ends() {
         let exchange = Exchange(Op::Put("b".into()));
         let after = |last: &Op, outcome| exchange.next(last, outcome, &Intact);

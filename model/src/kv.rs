@@ -324,4 +324,10 @@ mod tests {
         assert_eq!(Op::Put(Value::from(vec![0; MAX_VALUE_BYTES + 1])).check(&key), too_large);
         assert_eq!(Op::Get.check(&Key::from(vec![b'k'; MAX_KEY_BYTES + 1])), too_large);
     }
+
+    #[test]
+    fn bytes_are_read_from_a_format_that_spells_them_as_numbers() {
+        let numbers = de::value::SeqDeserializer::<_, de::value::Error>::new(b"ab".iter().copied());
+        assert_eq!(Bytes::deserialize(numbers).map(Value), Ok(value("ab")));
+    }
 }

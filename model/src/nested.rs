@@ -130,3 +130,25 @@ macro_rules! nested_store {
 }
 
 pub(crate) use {nested_store, with_part};
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::membership::{self, Member};
+    use crate::ring::{Key, Msg, RingActor, Row, Timer};
+    use crate::store::MapStore;
+
+    type Ours = MapStore<Key, Row>;
+
+    #[test]
+    fn a_timer_that_the_inner_actor_cancels_is_cancelled() {
+        let mut inner = Out::<Member<Nested<Ours>>>::new();
+        let mut outer = Out::<RingActor<Ours>>::new();
+        inner.cancel_timer(membership::Timer::Wait);
+        lift(inner, &mut outer, Msg::Members, Timer::Members, |Nested(store)| store);
+        assert!(matches!(
+            outer[..],
+            [Command::CancelTimer(Timer::Members(membership::Timer::Wait))]
+        ));
+    }
+}

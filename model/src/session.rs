@@ -99,6 +99,7 @@ mod tests {
         assert!(!takes(1, 1, 6) && !takes(3, 1, 6), "of another start");
         assert!(Known.is_pending(&id(2, 0, 3)) && !Known.is_pending(&id(1, 0, 3)));
         assert!(!Known.is_pending(&id(2, 1, 5)) && Known.is_newest(&id(2, 1, 5)));
+        assert!(!Known.is_newest(&id(1, 1, 5)), "an earlier start has used the same number");
         assert!(Known.has_come_to(&id(1, 7, 9)) && Known.has_come_to(&id(2, 0, 3)));
         assert!(!Known.has_come_to(&id(2, 0, 4)) && !Known.has_come_to(&id(2, 2, 1)));
         assert_eq!(Known.op_id(Id::from(9), 0, 3), id(2, 0, 3));

@@ -95,6 +95,7 @@ mod tests {
     use crate::mechanism::Intact;
     use crate::ring::Ring;
     use std::collections::BTreeSet;
+    use std::sync::Arc;
 
     fn ballot(n: u64) -> Ballot {
         Ballot { epoch: 1, n, gateway: Id::from(50), incarnation: 1 }
@@ -197,5 +198,46 @@ mod tests {
         assert_eq!(merged(&[3, 2, 2]), [(key.clone(), false)]);
         assert_eq!(merged(&[4, 2]), [(key.clone(), false)]);
         assert_eq!(merged(&[3, 3, 2]), [], "it is deleted");
+        assert_eq!(merged(&[2, 3, 3]), [], "whichever replica has missed the delete");
+    }
+
+    /// One of two replicas has accepted a delete. A third node tells of it, too.
+    #[test]
+    fn agreement_takes_more_than_half_of_the_replicas_and_no_other_node_counts() {
+        let view = View::stable(1, Ring::with((0..2).map(Id::from), 8, 3));
+        let answers = [(0, 2), (1, 3), (2, 3)].map(|(id, n)| {
+            let held = BTreeMap::from([((position(b"k"), "k".into()), n)]);
+            (Id::from(id), page(&view, Id::from(0), &held, None, 9))
+        });
+        let merged = merge(&view, None, &answers.into(), 30, &Intact);
+        assert_eq!(merged, Some((vec![("k".into(), false)], None)));
+    }
+
+    /// Node 0 is the only replica of the positions 11 to 20. Node 1 has the others, and is away.
+    #[test]
+    fn a_page_needs_quorums_of_exactly_the_spans_that_it_touches() {
+        let tokens = Arc::new([(10, Id::from(1)), (20, Id::from(0))].into());
+        let view = View::stable(1, Ring { tokens, replicas: 1 });
+        let is_complete = |first, last| {
+            let page = Page { epoch: 1, rows: Vec::new(), upto: Some((last, "z".into())) };
+            let answers = BTreeMap::from([(Id::from(0), page)]);
+            merge(&view, Some(&(first, "a".into())), &answers, 30, &Intact).is_some()
+        };
+        assert!(is_complete(11, 20));
+        assert!(!is_complete(10, 20));
+        assert!(!is_complete(11, 21));
+    }
+
+    #[test]
+    fn a_page_with_too_many_keys_is_cut_and_the_next_one_begins_there() {
+        let id = Id::from(0);
+        let view = View::stable(1, Ring::with([id], 8, 3));
+        let held = ["a", "b", "c"].map(Key::from).map(|key| ((position(&key), key), 2));
+        let held = BTreeMap::from(held);
+        let keys: Vec<_> = held.keys().map(|(_, key)| (key.clone(), true)).collect();
+        let answers = BTreeMap::from([(id, page(&view, id, &held, None, 9))]);
+        let merged = |limit| merge(&view, None, &answers, limit, &Intact);
+        assert_eq!(merged(2), Some((keys[..2].to_vec(), Some(keys[1].0.clone()))));
+        assert_eq!(merged(3), Some((keys, None)));
     }
 }

@@ -131,6 +131,21 @@ mod tests {
         ids.into_iter().map(Id::from).collect()
     }
 
+    /// A ring of these tokens, each with its owner.
+    fn ring<const N: usize>(tokens: [(u64, usize); N]) -> Ring {
+        let tokens = tokens.map(|(token, id)| (token, Id::from(id)));
+        Ring { tokens: Arc::new(tokens.into()), replicas: REPLICAS }
+    }
+
+    fn changed<const N: usize>(ring: &Ring, members: [usize; N]) -> Ring {
+        ring.changed_to(&members.map(Id::from).into())
+    }
+
+    fn tokens_of(ring: &Ring, id: usize) -> Vec<u64> {
+        let own = ring.tokens.iter().filter(|(_, owner)| **owner == Id::from(id));
+        own.map(|(token, _)| *token).collect()
+    }
+
     /// Stored data depends on these numbers.
     #[test]
     fn positions_are_pinned() {
@@ -167,5 +182,29 @@ mod tests {
         }
         assert!(load.values().all(|load| (2000..4000).contains(load)), "{load:?}");
         assert!((1500..4000).contains(&moved), "{moved}");
+    }
+
+    #[test]
+    fn members_keep_their_tokens_and_a_newcomer_gets_as_many_as_the_richest_has() {
+        let next = changed(&ring([(10, 0), (20, 1), (30, 1)]), [0, 1, 2]);
+        assert_eq!(tokens_of(&next, 0), [10]);
+        assert_eq!(tokens_of(&next, 1), [20, 30]);
+        assert_eq!(tokens_of(&next, 2).len(), 2);
+    }
+
+    /// A view then finds that it is stable by comparing two pointers.
+    #[test]
+    fn a_ring_that_keeps_its_members_is_not_copied() {
+        let ring = Ring::of(ids(0..3));
+        assert!(Arc::ptr_eq(&changed(&ring, [0, 1, 2]).tokens, &ring.tokens));
+    }
+
+    #[test]
+    fn where_a_newcomer_meets_a_member_at_a_token_the_smaller_id_has_it() {
+        let token = tokens_of(&Ring::with(ids([5]), 1, REPLICAS), 5)[0];
+        for (member, owner) in [(4, 4), (6, 5)] {
+            let next = changed(&ring([(10, member), (token, member)]), [member, 5]);
+            assert_eq!(next.tokens[&token], Id::from(owner));
+        }
     }
 }

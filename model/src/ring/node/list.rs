@@ -99,8 +99,9 @@ mod tests {
     use crate::mechanism::Intact;
     use crate::ring::listing::{Page, merge};
     use crate::ring::place::position;
-    use crate::ring::{Content, MAX_KEY_BYTES, Register, Ring, RingState, Timeouts, View};
+    use crate::ring::{Content, Floors, MAX_KEY_BYTES, Register, Ring, RingState, Timeouts, View};
     use crate::store::MapStore;
+    use crate::tests::Solo;
     use stateright::actor::{Actor, Command};
     use std::borrow::Cow;
     use std::collections::BTreeMap;
@@ -120,7 +121,7 @@ mod tests {
         Node::init(&mut store, View::stable(1, Ring::of((0..members).map(Id::from))));
         for n in 0..keys {
             let value = Some(Value::from(vec![b'v'; bytes]));
-            let accepted = Ballot { epoch: 1, n: 1, gateway: Id::from(9), incarnation: 1 };
+            let accepted = ballot(1);
             let content = Content { version: 1, value, recent: Vec::new() };
             let register = Register { promised: accepted, accepted, voted: true, content };
             Node::plant(&mut store, &kv::Key::from(format!("{n}").as_str()), register);
@@ -136,6 +137,25 @@ mod tests {
             }
             _ => None,
         })
+    }
+
+    fn ballot(n: u64) -> Ballot {
+        Ballot { epoch: 1, n, gateway: Id::from(9), incarnation: 1 }
+    }
+
+    fn three() -> View {
+        View::stable(1, Ring::of((0..3).map(Id::from)))
+    }
+
+    /// What one of three nodes lists, if it holds this register of the key `k`.
+    fn answer(id: usize, register: Register) -> (Id, Page) {
+        let mut store = Ours::default();
+        Node::init(&mut store, three());
+        Node::plant(&mut store, &"k".into(), register);
+        let node = Solo::start(RingActor::Node(Node::new(16, Timeouts::default())), id, store);
+        let RingState::Node(state) = node.state else { panic!("it runs") };
+        let (rows, upto) = state.list(node.id, None, 9);
+        (node.id, Page { epoch: 1, rows, upto })
     }
 
     #[test]
@@ -166,31 +186,35 @@ mod tests {
         assert!((40..160).contains(&seen), "{seen} of 300 at one of ten, three replicas each");
     }
 
+    #[test]
+    fn an_answer_has_as_many_keys_as_were_asked_for_and_each_once() {
+        let limit = 2 * READ;
+        let (rows, _) = ask(1, 3 * READ, 1, (None, limit as u32)).expect("an answer");
+        assert_eq!(rows.len(), limit);
+        assert!(rows.is_sorted_by(|one, next| position(&one.key) < position(&next.key)));
+    }
+
+    #[test]
+    fn a_mere_promise_is_not_listed() {
+        let promise = Register { promised: ballot(1), ..Register::missing(&Floors::default()) };
+        assert_eq!(answer(0, promise).1.rows, []);
+    }
+
     /// One of three replicas has accepted a delete, and another one has copied it from there. If
     /// that one had promised a rival a higher ballot before, the rival may write without the
     /// delete: the key is there all the time, and has to be read.
     #[test]
     fn a_copy_below_a_promise_is_no_vote_in_a_listing() {
-        let view = View::stable(1, Ring::of((0..3).map(Id::from)));
-        let key = kv::Key::from("k");
-        let ballot = |n: u64| Ballot { epoch: 1, n, gateway: Id::from(9), incarnation: 1 };
         let page = |id: usize, promised: Ballot, voted: bool| {
-            let (id, mut store) = (Id::from(id), Ours::default());
-            Node::init(&mut store, view.clone());
             let content = Content { version: 2, value: None, recent: Vec::new() };
-            let register = Register { promised, accepted: ballot(2), voted, content };
-            Node::plant(&mut store, &key, register);
-            let node = RingActor::Node(Node::new(16, Timeouts::default()));
-            let state = node.on_start(id, &Some(store), &mut Out::new());
-            let RingState::Node(state) = state else { panic!("it runs") };
-            let (rows, upto) = state.list(id, None, 9);
-            (id, Page { epoch: 1, rows, upto })
+            answer(id, Register { promised, accepted: ballot(2), voted, content })
         };
         let listed = |copy: (Id, Page)| {
             let answers = BTreeMap::from([page(0, ballot(2), true), copy]);
-            merge(&view, None, &answers, 9, &Intact).expect("two of three have answered").0
+            merge(&three(), None, &answers, 9, &Intact).expect("two of three have answered").0
         };
-        assert_eq!(listed(page(1, ballot(3), false)), [(key.clone(), false)]);
+        assert_eq!(listed(page(1, ballot(3), false)), [("k".into(), false)]);
+        assert_eq!(listed(page(1, ballot(3), true)), [], "the promise has told of the vote");
         assert_eq!(listed(page(1, ballot(2), false)), [], "no rival can miss it");
     }
 }

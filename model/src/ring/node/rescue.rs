@@ -91,4 +91,19 @@ mod tests {
             assert_eq!(found, if own.is_empty() { keys.clone() } else { own });
         }
     }
+
+    /// A newcomer has begun with the positions 10 to 20, and not yet with 30 to 40.
+    #[test]
+    fn a_newcomer_does_not_hold_a_span_before_it_has_begun_to_fetch_it() {
+        let (id, ring) = (Id::from(2), |members| Ring::of((0..members).map(Id::from)));
+        let mut store = MapStore::<Key, Row>::default();
+        Node::init(&mut store, View::joint(2, ring(2), ring(3)));
+        for (from, upto, begun) in [(10, 20, true), (30, 40, false)] {
+            let transfer = Transfer { from, begun, ..Transfer::default() };
+            store.put(Key::Transfer(upto), Row::Transfer(transfer));
+        }
+        let state = Node::new(16, Timeouts::default()).rescue(id, store).expect("it starts");
+        let left_out: Vec<_> = (0..50).filter(|at| !state.holds(id, *at)).collect();
+        assert_eq!(left_out, Vec::from_iter(30..=40));
+    }
 }

@@ -1,14 +1,16 @@
 use super::*;
 use crate::kv::Value;
-use crate::ring::{Content, Ring, RingState, Timeouts, View};
+use crate::ring::{Content, Floors, Ring, RingState, Timeouts, View};
 use crate::store::MapStore;
-use stateright::actor::{Actor, Command, model_timeout};
+use crate::tests::{Sent, Solo};
 use std::collections::VecDeque;
+use std::sync::Arc;
 
-type Ours = MapStore<Key, Row>;
-type Net = Vec<RingState<Ours>>;
+type Ours = RingActor<MapStore<Key, Row>>;
 
 const BYTES: usize = 100;
+
+const CIRCLE: Slice = Slice { after: None, upto: None };
 
 fn register(n: u64, bytes: usize) -> Register {
     let accepted = Ballot { epoch: 1, n, gateway: Id::from(99), incarnation: 1 };
@@ -20,113 +22,163 @@ fn name(number: usize) -> kv::Key {
     kv::Key::from(format!("key:{number}").as_str())
 }
 
-fn actor() -> RingActor<Ours> {
-    let repair = Some(model_timeout());
-    RingActor::Node(Node::new(16, Timeouts { repair, ..Timeouts::default() }))
+/// A register that has promised a ballot, and accepted none.
+fn promise() -> Register {
+    Register { promised: register(1, 0).promised, ..Register::missing(&Floors::default()) }
+}
+
+fn place(key: &kv::Key) -> At {
+    (position(key), key.clone())
+}
+
+/// So many keys, in the order of the circle.
+fn names(count: usize) -> Vec<kv::Key> {
+    let mut keys: Vec<_> = (0..count).map(name).collect();
+    keys.sort_by_cached_key(place);
+    keys
+}
+
+fn stable(nodes: usize) -> View {
+    View::stable(1, Ring::of((0..nodes).map(Id::from)))
+}
+
+/// A key of which all nodes of a ring of four are replicas, except this one.
+fn key_without(node: usize) -> kv::Key {
+    let view = stable(4);
+    let fits = |key: &kv::Key| !view.replicas(position(key)).contains(&Id::from(node));
+    (0..100).map(name).find(fits).expect("a quarter of the keys fits")
+}
+
+/// A node that has started with these registers.
+fn start(id: usize, view: View, held: impl IntoIterator<Item = (kv::Key, Register)>) -> Solo<Ours> {
+    let mut store = MapStore::default();
+    Node::init(&mut store, view);
+    for (key, register) in held {
+        Node::plant(&mut store, &key, register);
+    }
+    Solo::start(RingActor::Node(Node::new(16, Timeouts::default())), id, store)
+}
+
+/// The registers of keys that were written once. The messages below speak of the same write.
+fn written(keys: &[kv::Key]) -> impl Iterator<Item = (kv::Key, Register)> {
+    keys.iter().map(|key| (key.clone(), register(1, BYTES)))
+}
+
+fn listed(keys: &[kv::Key]) -> Vec<Listed> {
+    written(keys)
+        .map(|(key, held)| Listed { key, accepted: held.accepted, is_live: true })
+        .collect()
+}
+
+fn slice(after: Option<&kv::Key>, upto: Option<&kv::Key>) -> Slice {
+    Slice { after: after.map(place), upto: upto.map(place) }
+}
+
+fn compare(slice: &Slice, keys: &[kv::Key]) -> Msg {
+    let mut digest = Digest::default();
+    listed(keys).iter().for_each(|row| digest.add(row));
+    Msg::Compare(Compare { epoch: 1, slice: slice.clone(), digest })
+}
+
+fn compared(slice: &Slice, keys: Option<&[kv::Key]>, looked: Option<&kv::Key>) -> Msg {
+    let (rows, looked) = (keys.map(listed), looked.map(place));
+    Msg::Compared(Compared { epoch: 1, slice: slice.clone(), rows, looked })
+}
+
+fn want(keys: &[kv::Key], then: Option<&Slice>) -> Msg {
+    Msg::Want(Want { epoch: 1, keys: keys.to_vec(), then: then.cloned() })
+}
+
+fn copies(keys: &[kv::Key], rest: &[kv::Key], then: Option<&Slice>) -> Msg {
+    let rows = written(keys).map(|(key, Register { accepted, voted, content, .. })| Copied {
+        key,
+        accepted,
+        voted,
+        content,
+    });
+    Msg::Copies(Copies { epoch: 1, rows: rows.collect(), rest: rest.to_vec(), then: then.cloned() })
+}
+
+fn behind(key: &kv::Key) -> Msg {
+    Msg::Behind(Behind { epoch: 1, key: key.clone() })
+}
+
+fn state(node: &mut Solo<Ours>) -> &mut NodeState<MapStore<Key, Row>> {
+    let RingState::Node(state) = &mut node.state else { panic!("it runs") };
+    state
+}
+
+fn held(node: &mut Solo<Ours>, key: &kv::Key) -> Register {
+    state(node).register(position(key), key)
+}
+
+/// The slice that a node of a ring of two compares when its timer ends.
+fn next_slice(node: &mut Solo<Ours>) -> Slice {
+    let sent = node.fires(Timer::Repair);
+    let [(_, Msg::Compare(compare))] = &sent[..] else { panic!("{sent:?}") };
+    compare.slice.clone()
 }
 
 /// So many nodes that hold what `has` says.
-fn net(nodes: usize, keys: usize, has: impl Fn(Id, usize) -> Option<Register>) -> Net {
-    let view = View::stable(1, Ring::of((0..nodes).map(Id::from)));
-    let ids = (0..nodes).map(Id::from);
-    let started = ids.map(|id| {
-        let mut store = Ours::default();
-        Node::init(&mut store, view.clone());
-        for number in 0..keys {
-            let key = name(number);
-            if view.replicas(position(&key)).contains(&id)
-                && let Some(register) = has(id, number)
-            {
-                Node::plant(&mut store, &key, register);
-            }
-        }
-        actor().on_start(id, &Some(store), &mut Out::new())
+fn net(
+    nodes: usize,
+    keys: usize,
+    has: impl Fn(usize, usize) -> Option<Register>,
+) -> Vec<Solo<Ours>> {
+    let view = stable(nodes);
+    let started = (0..nodes).map(|id| {
+        let own = (0..keys).filter(|n| view.replicas(position(&name(*n))).contains(&Id::from(id)));
+        start(id, view.clone(), own.filter_map(|n| Some((name(n), has(id, n)?))))
     });
     started.collect()
 }
 
-/// Lets a node compare and copy until it begins to rest; the number of messages, and the
-/// largest.
-fn round(net: &mut Net, id: Id) -> (usize, usize) {
+/// Lets a node compare and copy until it begins to rest; the number of messages, and the largest.
+fn round(net: &mut [Solo<Ours>], id: usize) -> (usize, usize) {
+    let from = |src, sent: Sent<Ours>| sent.into_iter().map(move |(dst, msg)| (src, dst, msg));
     let (mut messages, mut largest) = (0, 0);
     loop {
-        let mut out = Out::new();
-        let mut state = Cow::Borrowed(&net[usize::from(id)]);
-        actor().on_timeout(id, &mut state, &Timer::Repair, &mut out);
-        if let Cow::Owned(state) = state {
-            net[usize::from(id)] = state;
-        }
-        let sent = |src, out: &Out<RingActor<Ours>>| -> Vec<(Id, Id, Msg)> {
-            let sent = out.iter().filter_map(|command| match command {
-                Command::Send(dst, msg) => Some((src, *dst, msg.clone())),
-                _ => None,
-            });
-            sent.collect()
-        };
-        let mut under_way = VecDeque::from(sent(id, &out));
+        let mut under_way: VecDeque<_> = from(id, net[id].fires(Timer::Repair)).collect();
         while let Some((src, dst, msg)) = under_way.pop_front() {
             messages += 1;
             if let Msg::Copies(Copies { rows, .. }) = &msg {
                 largest = largest.max(rows.iter().map(|row| row.content.bytes()).sum());
             }
-            let mut out = Out::new();
-            let mut state = Cow::Borrowed(&net[usize::from(dst)]);
-            actor().on_msg(dst, &mut state, src, msg, &mut out);
-            if let Cow::Owned(state) = state {
-                net[usize::from(dst)] = state;
-            }
-            under_way.extend(sent(dst, &out));
+            under_way.extend(from(dst, net[dst].hears(src, msg)));
         }
-        let RingState::Node(state) = &net[usize::from(id)] else { panic!("it runs") };
-        if state.walk.upto.is_none() && !state.walk.copied {
+        let walk = &state(&mut net[id]).walk;
+        if walk.upto.is_none() && !walk.copied {
             return (messages, largest);
         }
     }
-}
-
-fn held(net: &Net, id: Id, key: &kv::Key) -> Register {
-    let RingState::Node(state) = &net[usize::from(id)] else { panic!("it runs") };
-    state.register(position(key), key)
 }
 
 /// An answer ends early, and nothing in it was missed: as after a thousand registers below the
 /// floor. Then the rest of the slice is compared.
 #[test]
 fn a_part_without_anything_missed_does_not_end_the_slice() {
-    let net = net(2, 0, |_, _| None);
-    let looked = (position(&name(1)), name(1));
-    let slice = Slice { after: None, upto: None };
-    let rows = Some(Vec::new());
-    let compared = Compared { epoch: 1, slice, rows, looked: Some(looked.clone()) };
-    let mut out = Out::new();
-    let mut state = Cow::Borrowed(&net[0]);
-    actor().on_msg(Id::from(0), &mut state, Id::from(1), Msg::Compared(compared), &mut out);
-    let compares = |command: &Command<_, _, _, _>| {
-        let Command::Send(dst, Msg::Compare(Compare { slice, .. })) = command else {
-            return false;
-        };
-        usize::from(*dst) == 1 && slice.after.as_ref() == Some(&looked)
-    };
-    assert!(out.iter().any(compares));
+    let mut node = start(0, stable(2), []);
+    let sent = node.hears(1, compared(&CIRCLE, Some(&[]), Some(&name(1))));
+    assert_eq!(sent, [(1, compare(&slice(Some(&name(1)), None), &[]))]);
 }
 
 /// A node that has missed everything, and one that has missed some of it, in a ring of ten.
 #[test]
 fn a_round_brings_whatever_was_missed_in_bounded_parts_and_as_copies() {
     const KEYS: usize = 20_000;
-    let (empty, gappy) = (Id::from(0), Id::from(1));
+    let (empty, gappy) = (0, 1);
     let mut net = net(10, KEYS, |id, number| match id {
         id if id == empty => None,
         id if id == gappy && number % 7 == 0 => Some(register(1, BYTES)),
         _ => Some(register(2, BYTES)),
     });
-    let view = View::stable(1, Ring::of((0..10).map(Id::from)));
+    let view = stable(10);
     for id in [empty, gappy] {
         let (_, largest) = round(&mut net, id);
         assert!(largest > 0 && largest <= PART_BYTES + 2 * BYTES, "{largest} bytes");
-        let own = |number: &usize| view.replicas(position(&name(*number))).contains(&id);
+        let own = |number: &usize| view.replicas(position(&name(*number))).contains(&id.into());
         for number in (0..KEYS).filter(own) {
-            let Register { accepted, voted, .. } = held(&net, id, &name(number));
+            let Register { accepted, voted, .. } = held(&mut net[id], &name(number));
             assert_eq!(accepted, register(2, 0).accepted, "{number}");
             assert_eq!(voted, id == gappy && number % 7 != 0, "{number}");
         }
@@ -139,29 +191,193 @@ fn a_round_brings_whatever_was_missed_in_bounded_parts_and_as_copies() {
 #[test]
 fn values_that_fill_a_message_come_one_after_the_other() {
     const LARGE: usize = PART_BYTES;
-    let mut net = net(3, 20, |id, _| (id != Id::from(2)).then(|| register(1, LARGE)));
-    let (_, largest) = round(&mut net, Id::from(2));
+    let mut net = net(3, 20, |id, _| (id != 2).then(|| register(1, LARGE)));
+    let (_, largest) = round(&mut net, 2);
     assert_eq!(largest, LARGE);
     for number in 0..20 {
-        assert_eq!(held(&net, Id::from(2), &name(number)).accepted, register(1, 0).accepted);
+        assert_eq!(held(&mut net[2], &name(number)).accepted, register(1, 0).accepted);
     }
 }
 
 #[test]
 fn what_is_newer_here_or_below_the_floor_is_not_copied() {
     let mut net = net(3, 2, |id, number| {
-        let is_newer_here = number == 0 && id == Id::from(2);
-        (is_newer_here || id != Id::from(2)).then(|| register(if is_newer_here { 9 } else { 3 }, 1))
+        let is_newer_here = number == 0 && id == 2;
+        (is_newer_here || id != 2).then(|| register(if is_newer_here { 9 } else { 3 }, 1))
     });
-    let RingState::Node(state) = &mut net[2] else { panic!("it runs") };
-    state.floors.ballot = register(3, 0).accepted;
-    round(&mut net, Id::from(2));
-    assert_eq!(held(&net, Id::from(2), &name(0)), register(9, 1));
-    assert_eq!(held(&net, Id::from(2), &name(1)).accepted, Ballot::default());
-    let RingState::Node(state) = &mut net[2] else { panic!("it runs") };
-    state.floors.ballot = register(2, 0).accepted;
-    round(&mut net, Id::from(2));
-    let Register { accepted, promised, voted, content } = held(&net, Id::from(2), &name(1));
+    state(&mut net[2]).floors.ballot = register(3, 0).accepted;
+    round(&mut net, 2);
+    assert_eq!(held(&mut net[2], &name(0)), register(9, 1));
+    assert_eq!(held(&mut net[2], &name(1)).accepted, Ballot::default());
+    state(&mut net[2]).floors.ballot = register(2, 0).accepted;
+    round(&mut net, 2);
+    let Register { accepted, promised, voted, content } = held(&mut net[2], &name(1));
     assert_eq!((accepted, promised), (register(3, 0).accepted, register(3, 0).accepted));
     assert_eq!((voted, content.value), (false, Some(Value::from(vec![b'v']))));
+}
+
+#[test]
+fn the_floor_does_not_keep_a_copy_from_replacing_an_older_register() {
+    let mut node = start(0, stable(2), [(name(0), register(0, BYTES))]);
+    state(&mut node).floors.ballot = register(5, 0).accepted;
+    node.hears(1, copies(&[name(0)], &[], None));
+    assert_eq!(held(&mut node, &name(0)), Register { voted: false, ..register(1, BYTES) });
+}
+
+#[test]
+fn a_node_compares_slice_after_slice_and_rests_after_the_last() {
+    let keys = names(SLICE_ROWS + 1);
+    let (first, second) = keys.split_at(SLICE_ROWS);
+    let mut node = start(0, stable(2), written(&keys));
+    for _round in 0..2 {
+        assert_eq!(node.fires(Timer::Repair), [(1, compare(&slice(None, first.last()), first))]);
+        assert_eq!(node.timer(&Timer::Repair), Some(Timeouts::default().slice));
+        assert_eq!(node.fires(Timer::Repair), [(1, compare(&slice(first.last(), None), second))]);
+        assert_eq!(node.timer(&Timer::Repair), Timeouts::default().repair);
+    }
+}
+
+#[test]
+fn large_values_make_a_slice_short() {
+    let (keys, large) = (names(3), register(1, SLICE_BYTES / 2));
+    let mut node = start(0, stable(2), keys.iter().map(|key| (key.clone(), large.clone())));
+    assert_eq!(next_slice(&mut node), slice(None, Some(&keys[1])));
+}
+
+#[test]
+fn copies_make_a_node_compare_the_same_slice_again_but_not_for_ever() {
+    let keys = names(usize::from(AGAIN) + 2);
+    let mut node = start(0, stable(2), [(keys[0].clone(), register(1, SLICE_BYTES))]);
+    let first = next_slice(&mut node);
+    let (missed, last) = keys[1..].split_at(AGAIN.into());
+    for one in missed.chunks(1) {
+        node.hears(1, copies(one, &[], None));
+        assert_eq!(next_slice(&mut node), first);
+    }
+    node.hears(1, copies(last, &[], None));
+    assert_eq!(next_slice(&mut node), slice(Some(&keys[0]), None));
+}
+
+#[test]
+fn a_copy_cuts_the_rest_between_rounds_short() {
+    let mut node = start(0, stable(2), []);
+    assert_eq!(next_slice(&mut node), CIRCLE);
+    node.hears(1, copies(&[name(0)], &[], None));
+    assert_eq!(node.timer(&Timer::Repair), Some(Timeouts::default().slice));
+}
+
+#[test]
+fn a_copy_sets_no_timer_where_rounds_are_turned_off() {
+    let mut node = start(0, stable(2), []);
+    node.actor = RingActor::Node(Node::new(16, Timeouts { repair: None, ..Timeouts::default() }));
+    node.restart();
+    node.hears(1, copies(&[name(0)], &[], None));
+    assert_eq!(node.timer(&Timer::Repair), None);
+}
+
+#[test]
+fn a_joint_view_does_not_repair() {
+    let (has, lacks) = ([key_without(3)], [key_without(2)]);
+    let mut node = start(0, View::joint(1, stable(3).new, stable(4).new), written(&has));
+    assert_eq!(node.fires(Timer::Repair), []);
+    assert_eq!(node.timer(&Timer::Repair), Timeouts::default().repair, "the next view may");
+    assert!(node.ignores(1, compare(&CIRCLE, &[])));
+    assert!(node.ignores(1, compared(&CIRCLE, Some(&lacks), None)));
+    assert!(node.ignores(1, want(&has, None)));
+    assert!(node.ignores(1, copies(&lacks, &[], None)));
+    assert!(node.ignores(99, behind(&lacks[0])));
+}
+
+#[test]
+fn a_node_that_has_left_rests_however_much_it_holds() {
+    let mut node = start(3, stable(3), written(&names(SLICE_ROWS + 1)));
+    assert_eq!(node.fires(Timer::Repair), []);
+    assert_eq!(node.timer(&Timer::Repair), Timeouts::default().repair);
+}
+
+/// Node 0 still holds a key of a range that it has lost.
+#[test]
+fn two_nodes_compare_and_give_only_keys_of_which_both_are_replicas() {
+    let (keys, shared) = ([0, 1, 2].map(key_without), [key_without(2)]);
+    let mut node = start(0, stable(4), written(&keys));
+    let asks = (1, compare(&CIRCLE, &shared));
+    assert!(node.fires(Timer::Repair).contains(&asks));
+    assert_eq!(node.hears(1, copies(&[], &[], Some(&CIRCLE))), [asks]);
+    assert_eq!(node.hears(1, compare(&CIRCLE, &shared)), [(1, compared(&CIRCLE, None, None))]);
+    assert_eq!(node.hears(1, compare(&CIRCLE, &[])), [(1, compared(&CIRCLE, Some(&shared), None))]);
+    assert_eq!(node.hears(1, want(&keys, None)), [(1, copies(&shared, &[], None))]);
+}
+
+#[test]
+fn a_node_takes_only_keys_of_which_it_and_the_giver_are_replicas() {
+    let keys = [0, 1, 2].map(key_without);
+    let (foreign, shared) = keys.split_at(2);
+    let mut node = start(0, stable(4), []);
+    assert_eq!(node.hears(1, compared(&CIRCLE, Some(&keys), None)), [(1, want(shared, None))]);
+    assert!(node.ignores(1, copies(foreign, &[], None)));
+}
+
+#[test]
+fn a_mere_promise_is_neither_compared_nor_given() {
+    let mut node = start(0, stable(2), [(name(0), promise())]);
+    assert_eq!(node.fires(Timer::Repair), [(1, compare(&CIRCLE, &[]))]);
+    assert_eq!(node.hears(1, want(&[name(0)], None)), [(1, copies(&[], &[], None))]);
+}
+
+/// The asker holds exactly the registers that fit into one answer, and lacks the next one.
+#[test]
+fn an_answer_that_is_full_ends_and_does_not_call_the_slice_the_same() {
+    let keys = names(SHOWN + 1);
+    let shown = &keys[..SHOWN];
+    let sent = start(0, stable(2), written(&keys)).hears(1, compare(&CIRCLE, shown));
+    assert_eq!(sent, [(1, compared(&CIRCLE, Some(shown), shown.last()))]);
+}
+
+/// A store panics at a range that ends before it begins.
+#[test]
+fn a_node_outlives_an_answer_that_has_looked_beyond_its_slice() {
+    let keys = names(2);
+    let mut node = start(0, stable(2), written(&keys));
+    node.hears(1, compared(&slice(None, keys.first()), Some(&[]), keys.last()));
+    assert_eq!(next_slice(&mut node), CIRCLE);
+}
+
+#[test]
+fn small_values_come_in_one_message() {
+    let keys = names(3);
+    let mut node = start(0, stable(2), written(&keys));
+    assert_eq!(node.hears(1, want(&keys, None)), [(1, copies(&keys, &[], None))]);
+}
+
+#[test]
+fn a_node_asks_for_the_rest_while_copies_come_and_then_compares_on() {
+    let keys = names(2);
+    let ((first, rest), then) = (keys.split_at(1), slice(keys.last(), None));
+    let mut node = start(0, stable(2), []);
+    assert_eq!(node.hears(1, copies(first, rest, Some(&then))), [(1, want(rest, Some(&then)))]);
+    assert!(node.ignores(1, copies(&[], rest, None)), "to ask again would never end");
+    assert_eq!(node.hears(1, copies(rest, &[], Some(&then))), [(1, compare(&then, &[]))]);
+}
+
+#[test]
+fn a_replica_that_is_behind_asks_the_other_replicas() {
+    let mut node = start(0, stable(4), []);
+    let asks = [1, 3].map(|other| (other, want(&[key_without(2)], None)));
+    assert_eq!(node.hears(99, behind(&key_without(2))), asks);
+    assert!(node.ignores(99, behind(&key_without(0))));
+}
+
+/// Node 0 shares the positions 11 to 20 with node 1, and 21 to 30 with node 2.
+#[test]
+fn a_slice_is_compared_with_the_nodes_that_share_a_position_of_it() {
+    let tokens = [(10, 3), (20, 1), (30, 0), (40, 2)].map(|(token, id)| (token, Id::from(id)));
+    let ring = Ring { tokens: Arc::new(tokens.into()), replicas: 2 };
+    let mut node = start(0, View::stable(1, ring), []);
+    for (first, last, sharing) in
+        [(0, 10, &[][..]), (0, 11, &[1]), (20, 50, &[1, 2]), (21, 50, &[2])]
+    {
+        let slice = Slice { after: Some((first, name(0))), upto: Some((last, name(1))) };
+        let found = state(&mut node).neighbours(Id::from(0), &slice);
+        assert_eq!(found, sharing.iter().copied().map(Id::from).collect(), "{slice:?}");
+    }
 }
