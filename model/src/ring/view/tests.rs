@@ -1,0 +1,236 @@
+//! Views, and what follows them.
+
+use super::*;
+use crate::coordinator::View as _;
+use std::collections::BTreeMap;
+
+fn ids(ids: impl IntoIterator<Item = usize>) -> BTreeSet<Id> {
+    ids.into_iter().map(Id::from).collect()
+}
+
+fn ring(members: impl IntoIterator<Item = usize>) -> Ring {
+    Ring::of(ids(members))
+}
+
+fn reports<const N: usize>(reports: [(usize, Report); N]) -> BTreeMap<Id, Report> {
+    reports.into_iter().map(|(src, report)| (Id::from(src), report)).collect()
+}
+
+fn gone(members: impl IntoIterator<Item = usize>) -> (usize, Report) {
+    (99, Report::Members { gone: ids(members) })
+}
+
+/// The view that follows, which the one before permits.
+fn next<const N: usize>(view: &View, said: [(usize, Report); N]) -> Option<View> {
+    let next = view.next(&BTreeSet::new(), &reports(said));
+    assert!(next.iter().all(|next| view.permits(next)), "{next:?} after {view:?}");
+    next
+}
+
+fn members(view: Option<View>) -> Option<(BTreeSet<Id>, BTreeSet<Id>)> {
+    view.map(|view| (view.old.members(), view.new.members()))
+}
+
+#[test]
+fn a_majority_of_the_coordinators_gives_up_who_is_gone() {
+    let view = View::stable(1, ring(0..3)).decided_by(ids(50..53).into_iter().collect());
+    let vote = |lost| Report::GiveUp { epoch: 1, lost: ids(lost) };
+    let (both, one) = (|| vote(vec![1, 2]), || vote(vec![2]));
+    assert!(view.heeds(Id::from(50), &both()) && !view.heeds(Id::from(1), &both()));
+    assert!(!view.heeds(Id::from(50), &Report::GiveUp { epoch: 2, lost: ids([1]) }));
+    let lost = |view: Option<View>| view.map(|view| view.lost).unwrap_or_default();
+    let two = [gone([1, 2]), (50, both()), (51, both())];
+    assert_eq!(lost(next(&view, two)), ids([1, 2]));
+    assert_eq!(lost(next(&view, [gone([1, 2]), (50, both()), (51, one())])), ids([2]));
+    for none in [
+        [gone([1, 2]), (50, both()), (51, vote(vec![]))],
+        [gone([2]), (50, both()), (51, both())],
+        [gone([]), (50, both()), (51, both())],
+    ] {
+        assert_eq!(lost(next(&view, none)), ids([]));
+    }
+}
+
+/// What is said to be possible is what coordinators would decide.
+#[test]
+fn who_can_be_spared_is_who_may_leave() {
+    for (members, spares) in [(1, false), (2, true), (3, false), (4, true), (5, true)] {
+        let view = View::stable(1, ring(0..members));
+        assert_eq!(view.can_spare_one(), spares, "of {members}");
+        let decided = next(&view, [(0, Report::Leave)]);
+        assert_eq!(decided.is_some(), spares, "of {members}");
+        assert!(decided.is_none_or(|next| !next.new.has(Id::from(0))));
+    }
+    // The newcomer takes the leaver's place.
+    let decided = next(&View::stable(1, ring(0..3)), [(0, Report::Leave), (3, Report::Join)]);
+    assert_eq!(members(decided).map(|(_, new)| new), Some(ids([1, 2, 3])));
+}
+
+#[test]
+fn spans_cover_the_circle_and_agree_with_positions() {
+    let view = View::joint(2, ring(0..4), ring(1..5));
+    let spans = view.spans();
+    assert_eq!(spans.first().map(|span| span.from), Some(0));
+    assert_eq!(spans.last().map(|span| span.upto), Some(u64::MAX));
+    assert!(spans.windows(2).all(|pair| pair[0].upto + 1 == pair[1].from));
+    for span in spans {
+        for at in [span.from, span.from + (span.upto - span.from) / 2] {
+            assert_eq!(view.old.replicas(at), view.old.replicas(span.upto));
+            assert_eq!(view.new.replicas(at), view.new.replicas(span.upto));
+            assert_eq!(view.span_end(at), span.upto);
+        }
+    }
+    assert!(view.newcomers().contains(&Id::from(4)));
+}
+
+#[test]
+fn only_neighbours_that_share_a_ring_follow_each_other() {
+    let [a, b, c] = [ring(0..3), ring(1..4), ring(2..5)];
+    let joint = |epoch, old: &Ring, new: &Ring| View::joint(epoch, old.clone(), new.clone());
+    let stable = |epoch, ring: &Ring| View::stable(epoch, ring.clone());
+    let follows = |next: View, last: View, reported| next.may_follow(&last, reported, false);
+    assert!(follows(joint(2, &a, &b), stable(1, &a), false));
+    assert!(follows(joint(3, &a, &c), joint(2, &a, &b), false));
+    assert!(follows(stable(3, &a), joint(2, &a, &b), false));
+    assert!(follows(stable(3, &b), joint(2, &a, &b), true));
+    assert!(!follows(stable(3, &b), joint(2, &a, &b), false));
+    assert!(!follows(stable(2, &b), stable(1, &a), true));
+    assert!(!follows(joint(3, &b, &c), joint(2, &a, &b), true));
+    assert!(!follows(joint(2, &b, &c), stable(1, &a), true));
+    assert!(!follows(joint(3, &a, &b), stable(1, &a), true));
+    let given_up = View { lost: ids([0]), ..joint(2, &a, &b) };
+    assert!(!follows(given_up.clone(), stable(1, &a), true));
+    assert!(given_up.may_follow(&stable(1, &a), false, true));
+    assert!(!follows(stable(3, &a), given_up, true), "its operations did not ask all of A");
+}
+
+/// Whatever may follow whatever, but for a reform: an operation's quorum in the one shares a
+/// node with every quorum in the other, for every position.
+#[test]
+fn quorums_of_neighbours_intersect() {
+    let rings = [ring(0..1), ring(0..3), ring(1..4), ring(0..4), ring([0, 2, 3, 4])];
+    let mut views: Vec<_> = Vec::new();
+    for epoch in [1, 2] {
+        for old in &rings {
+            views.extend(rings.iter().map(|new| View::joint(epoch, old.clone(), new.clone())));
+        }
+    }
+    let sets: Vec<BTreeSet<Id>> =
+        (0..1_u32 << 5).map(|set| ids((0..5).filter(|member| set & 1 << member != 0))).collect();
+    let quorums = |view: &View, at| -> Vec<&BTreeSet<Id>> {
+        let is_quorum = |set: &&BTreeSet<Id>| view.is_quorum(at, |id| set.contains(&id));
+        sets.iter().filter(is_quorum).collect()
+    };
+    let mut pairs = 0;
+    for last in &views {
+        for next in views.iter().filter(|next| next.may_follow(last, true, false)) {
+            pairs += 1;
+            for at in (0..16).map(|part| part << 60) {
+                let (before, after) = (quorums(last, at), quorums(next, at));
+                let mut all = before.iter().flat_map(|one| after.iter().map(move |o| (one, o)));
+                assert!(all.all(|(one, other)| !one.is_disjoint(other)), "{last:?} {next:?}");
+            }
+        }
+    }
+    assert!(pairs > 100, "{pairs}");
+}
+
+#[test]
+fn a_ring_of_five_loses_two_at_once_and_stabilizes_without_them() {
+    let view = View::stable(1, ring(0..5));
+    let joint = next(&view, [gone([1, 3])]).expect("a joint view");
+    assert_eq!(members(Some(joint.clone())), Some((ids(0..5), ids([0, 2, 4]))));
+    assert_eq!(next(&joint, [gone([1, 3])]), None, "newcomers fetch");
+    let done = |epoch| Report::Stabilized { epoch };
+    assert_eq!(next(&joint, [gone([1, 3]), (0, done(2)), (2, done(2))]), None);
+    let all = [gone([1, 3]), (0, done(2)), (2, done(2)), (4, done(2))];
+    assert_eq!(next(&joint, all), Some(View::stable(3, ring([0, 2, 4]))));
+    assert!(joint.heeds(Id::from(0), &done(2)) && !joint.heeds(Id::from(0), &done(1)));
+}
+
+#[test]
+fn a_ring_is_not_made_smaller_than_its_replica_sets() {
+    let view = View::stable(1, ring(0..3));
+    assert_eq!(next(&view, [gone([2])]), None);
+    assert_eq!(next(&view, [(2, Report::Leave)]), None);
+    let swapped = next(&view, [gone([2]), (3, Report::Join)]);
+    assert_eq!(members(swapped), Some((ids(0..3), ids([0, 1, 3]))));
+    let four = View::stable(1, ring(0..4));
+    assert_eq!(members(next(&four, [gone([1, 2])])), Some((ids(0..4), ids([0, 1, 3]))));
+    let two = View::stable(1, ring(0..2));
+    assert_eq!(next(&two, [gone([1])]), None);
+    assert_eq!(members(next(&two, [(1, Report::Leave)])), Some((ids(0..2), ids([0]))));
+    assert_eq!(next(&View::stable(1, ring([0])), [(0, Report::Leave)]), None);
+}
+
+/// Six nodes keep five copies, and two are gone for good. One of them has to stay, and to fetch
+/// what only the other had.
+#[test]
+fn a_newcomer_takes_the_place_of_one_that_will_never_fetch() {
+    let view = View::stable(1, Ring { replicas: 5, ..ring(0..6) });
+    let joint = next(&view, [gone([1, 2])]).expect("a joint view");
+    assert!(joint.new.has(Id::from(1)) && joint.newcomers().contains(&Id::from(1)));
+    assert_eq!(joint.without_majority(&ids([1, 2])), []);
+    let relieved = next(&joint, [gone([1, 2]), (6, Report::Join)]).expect("a joint view");
+    assert_eq!(members(Some(relieved.clone())), Some((ids(0..6), ids([0, 3, 4, 5, 6]))));
+    // The next one waits, as ever.
+    assert_eq!(next(&relieved, [gone([1, 2]), (7, Report::Join)]), None);
+}
+
+#[test]
+fn a_newcomer_waits_where_the_others_can_fetch_and_passes_one_that_was_given_up() {
+    let five = |members| Ring { replicas: 5, ..ring(members) };
+    let joint = next(&View::stable(1, five(0..5)), [gone([3, 4]), (5, Report::Join)]);
+    assert_eq!(next(&joint.expect("a view"), [gone([3, 4]), (6, Report::Join)]), None);
+    let reform = (98, Report::Reform { epoch: 1, lost: ids([1]) });
+    let reformed = next(&View::stable(1, five(0..6)), [gone([1]), reform]).expect("a view");
+    let relieved = next(&reformed, [gone([4]), (1, Report::Join), (6, Report::Join)]);
+    assert_eq!(members(relieved).map(|(_, new)| new), Some(ids([0, 2, 3, 5, 6])));
+}
+
+#[test]
+fn newcomers_come_one_at_a_time_and_leavers_go_after_the_gone() {
+    let view = View::stable(1, ring(0..5));
+    let joint = next(&view, [(6, Report::Join), (7, Report::Join)]).expect("a joint view");
+    assert_eq!(joint.new.members(), ids([0, 1, 2, 3, 4, 6]));
+    assert_eq!(next(&joint, [(7, Report::Join)]), None);
+    let back = next(&joint, [gone([6])]);
+    assert_eq!(back, Some(View::stable(3, ring(0..5))), "the newcomer is gone");
+    let said = [gone([4]), (0, Report::Leave), (1, Report::Leave)];
+    assert_eq!(members(next(&view, said)).map(|(_, new)| new), Some(ids(0..4)));
+    let said = [(0, Report::Leave), (1, Report::Leave)];
+    assert_eq!(members(next(&view, said)).map(|(_, new)| new), Some(ids(1..5)));
+    // The next change while one is under way: another member is gone.
+    let joint = next(&view, [gone([4])]).expect("a joint view");
+    assert_eq!(members(next(&joint, [gone([3, 4])])), Some((ids(0..5), ids(0..3))));
+}
+
+#[test]
+fn an_operator_gives_up_who_is_gone() {
+    let view = View::stable(1, ring(0..3));
+    assert_eq!(next(&view, [gone([1, 2])]), None, "the range waits");
+    let reform = |epoch, lost| (98, Report::Reform { epoch, lost });
+    let reformed = next(&view, [gone([1, 2]), reform(1, ids([0, 1, 2]))]);
+    let reformed = reformed.expect("a view of the survivors");
+    assert_eq!((reformed.lost.clone(), reformed.new.members()), (ids([1, 2]), ids([0])));
+    assert!(reformed.is_quorum(0, |id| id == Id::from(0)) && !reformed.is_stable());
+    let done = next(&reformed, [gone([1, 2])]).expect("nobody has to fetch");
+    assert_eq!(done, View::stable(3, ring([0])));
+    let joins = next(&reformed, [gone([1, 2]), (4, Report::Join)]);
+    assert_eq!(joins, Some(done), "newcomers wait");
+    let (operator, stale) = reform(0, ids([1, 2]));
+    assert!(!view.heeds(Id::from(operator), &stale));
+}
+
+/// A node that is gone and not named is waited for: what only it has is not lost.
+#[test]
+fn an_operator_gives_up_some_of_those_who_are_gone() {
+    let view = View::stable(1, ring(0..6));
+    let reform = (98, Report::Reform { epoch: 1, lost: ids([1, 2, 5]) });
+    let reformed = next(&view, [gone([1, 2, 3, 4]), reform]).expect("a view of the survivors");
+    assert_eq!((reformed.lost.clone(), reformed.new.members()), (ids([1, 2]), ids([0, 5])));
+    let lives = |id: Id| [0, 5].map(Id::from).contains(&id);
+    let spans = reformed.spans();
+    let waits = spans.iter().filter(|span| !reformed.is_quorum(span.upto, lives)).count();
+    assert!((1..spans.len()).contains(&waits), "{waits} of {}", spans.len());
+}
