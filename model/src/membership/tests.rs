@@ -4,7 +4,10 @@ use super::rumours::CONFIRMATIONS;
 use super::*;
 use crate::membership::msg::{Ack, Compare, Gossip, Ping, Report, Rows, Same, Seek, Tell};
 use crate::store::MapStore;
+use crate::tests::Solo;
 use stateright::actor::Command;
+use std::ops::Range;
+use std::time::Duration;
 
 type Disk = MapStore<Key, Row>;
 type Commands = Vec<Command<Msg, Timer, (), Disk>>;
@@ -85,6 +88,23 @@ fn sent(commands: &Commands) -> Vec<(Id, Msg)> {
         _ => None,
     });
     sent.collect()
+}
+
+/// What is said to other members, without the news.
+fn said(commands: &Commands) -> Vec<(Id, Say)> {
+    let said = sent(commands).into_iter().filter_map(|(dst, msg)| match msg {
+        Msg::Gossip(Gossip { say, .. }) => Some((dst, say)),
+        _ => None,
+    });
+    said.collect()
+}
+
+/// For how long a step sets a timer, if it does.
+fn sets(commands: &Commands, timer: Timer) -> Option<Range<Duration>> {
+    commands.iter().find_map(|command| match command {
+        Command::SetTimer(set, lasts) if *set == timer => Some(lasts.clone()),
+        _ => None,
+    })
 }
 
 /// The member that is pinged for itself.
@@ -354,6 +374,7 @@ fn a_newcomer_goes_on_where_an_answer_was_lost() {
     assert_eq!(compare(&newcomer.hears(0, rows[0].1.clone())), 32);
     assert!(newcomer.hears(0, rows[0].1.clone()).is_empty(), "a duplicate");
     assert_eq!(compare(&newcomer.fires(Timer::Exchange)), 32);
+    assert_eq!(compare(&newcomer.fires(Timer::Exchange)), 32, "until it has an answer");
 }
 
 #[test]
@@ -373,6 +394,7 @@ fn leaving_is_final_until_the_next_start() {
     assert_eq!(reports(&commands), [[100]]);
     assert_eq!(sent(&commands).len(), 3, "a report, and those who hear of it first");
     assert_eq!(member.knows(0), Some(entry(0, 1, Status::Left).entry));
+    assert!(member.hears(0, Msg::Leave).is_empty(), "it has left already");
     member.is_told(1, entry(0, 5, Status::Alive));
     assert_eq!(member.knows(0), Some(entry(0, 6, Status::Left).entry), "in whatever life");
     let again = Running::with(0, [1, 2], member.state().store.clone());
@@ -395,4 +417,147 @@ fn help_keeps_nothing_in_mind() {
     assert_eq!(passed.iter().map(|(dst, _)| *dst).collect::<Vec<_>>(), [id(0)]);
     assert!(helper.says(7, answer, Vec::new()).is_empty(), "it is the target that answers");
     assert_eq!(*helper.state(), before);
+}
+
+#[test]
+fn a_member_helps_only_between_two_others_that_it_knows() {
+    let mut helper = Running::new(1, [0, 2]);
+    let number = Number { start: 1, round: 5 };
+    for target in [0, 1, 7].map(id) {
+        let commands = helper.says(0, Say::Seek(Seek { target, number }), Vec::new());
+        assert!(commands.is_empty(), "{commands:?}");
+    }
+    let for_a_stranger = Say::Ack(Ack { origin: id(7), target: id(2), number });
+    assert!(helper.says(2, for_a_stranger, Vec::new()).is_empty());
+}
+
+#[test]
+fn all_members_but_the_asker_and_the_silent_one_help_in_turn() {
+    let asker = Running::new(0, 0..8);
+    let helpers = (0..16).flat_map(|tries| asker.member.others(id(0), asker.state(), id(1), tries));
+    assert_eq!(helpers.collect::<BTreeSet<_>>(), (2..8).map(id).collect());
+}
+
+#[test]
+fn a_member_waits_for_an_answer_once_for_each_try() {
+    for tries in 0..4 {
+        let mut asker = Running::new(0, [1, 2]);
+        asker.member.timeouts.tries = tries;
+        let mut commands = asker.fires(Timer::Probe);
+        for _ in 0..tries {
+            assert_eq!(sets(&commands, Timer::Wait), Some(Timeouts::default().wait));
+            commands = asker.fires(Timer::Wait);
+        }
+        assert_eq!(sets(&commands, Timer::Wait), None, "after {tries} tries");
+    }
+}
+
+#[test]
+fn only_the_answer_of_the_member_that_was_asked_ends_the_wait() {
+    let mut member = Running::new(0, [1]);
+    member.fires(Timer::Probe);
+    let number = Number { start: 1, round: 1 };
+    let ack = |target| Say::Ack(Ack { origin: id(0), target: id(target), number });
+    member.says(2, ack(2), Vec::new());
+    assert_eq!(pinged(&member.fires(Timer::Wait)), Some(id(1)));
+    let commands = member.says(1, ack(1), Vec::new());
+    assert!(matches!(commands[..], [Command::CancelTimer(Timer::Wait)]), "{commands:?}");
+}
+
+#[test]
+fn a_suspicion_from_hearsay_is_not_saved_nor_told_to_the_suspect_each_period() {
+    let mut member = Running::new(0, [1, 2]);
+    assert!(member.is_told(1, entry(2, 1, suspect(1))).is_empty());
+    let said = said(&member.fires(Timer::Probe));
+    assert!(matches!(said[..], [(_, Say::Ping(_))]), "{said:?}");
+}
+
+#[test]
+fn a_suspicion_lasts_all_its_periods_in_each_life_of_the_suspect() {
+    let mut member = Running::new(0, [1]);
+    let patience = member.member.patience(logarithm(2), 2, 1);
+    for life in [1, 2] {
+        member.is_told(1, entry(1, life, suspect(0)));
+        for _ in 1..patience {
+            member.fires(Timer::Probe);
+        }
+        assert_eq!(member.knows(1), Some(entry(1, life, suspect(0)).entry));
+    }
+    member.fires(Timer::Probe);
+    assert_eq!(member.knows(1), Some(entry(1, 2, Status::Dead).entry));
+}
+
+#[test]
+fn a_suspicion_that_is_heard_again_or_is_of_an_earlier_life_is_no_news() {
+    let mut member = Running::new(0, 0..5);
+    member.is_told(3, entry(2, 2, suspect(3)));
+    member.fires(Timer::Exchange); // which tells the news once
+    let before = member.state().clone();
+    for old in [entry(2, 2, suspect(3)), entry(2, 1, suspect(4))] {
+        member.is_told(4, old);
+        assert_eq!(*member.state(), before, "{old:?}");
+    }
+}
+
+#[test]
+fn a_member_reports_from_its_start_on_if_a_node_is_gone() {
+    let first = Running::new(0, [1, 2]);
+    let mut member = Solo::start(first.member.clone(), 0, first.state().store.clone());
+    assert_eq!(member.restart(), []);
+    let say = Say::Tell(Tell { rows: vec![entry(2, 1, Status::Dead)] });
+    member.hears(1, Msg::Gossip(Gossip { say, news: Vec::new() }));
+    let report = [(COORDINATOR, Msg::Report(Report { gone: [id(102)].into() }))];
+    assert_eq!(member.restart(), report);
+    assert_eq!(member.fires(Timer::Report), report);
+}
+
+#[test]
+fn a_full_table_takes_no_further_member() {
+    let mut member = Running::new(0, 0..MOST_MEMBERS - 1);
+    for further in [MOST_MEMBERS - 1, MOST_MEMBERS] {
+        member.is_told(1, entry(further, 1, Status::Alive));
+        assert_eq!(member.state().table.len(), MOST_MEMBERS);
+    }
+}
+
+#[test]
+fn equal_tables_exchange_no_rows_and_are_seldom_compared_again() {
+    let (mut one, mut other) = (Running::new(0, [1]), Running::new(1, [0]));
+    let begins = one.fires(Timer::Exchange);
+    assert_eq!(sets(&begins, Timer::Exchange), Some(Timeouts::default().join));
+    let same = Say::Same(Same { start: 1, until: None });
+    assert_eq!(said(&other.hears(0, sent(&begins).remove(0).1)), [(id(0), same.clone())]);
+    one.says(1, same, Vec::new());
+    let again = one.fires(Timer::Exchange);
+    assert_eq!(sets(&again, Timer::Exchange), Some(Timeouts::default().exchange));
+    assert_eq!(sent(&again)[0].0, id(1), "a member does not compare with itself");
+}
+
+#[test]
+fn a_table_that_ends_with_a_full_part_learns_the_rows_behind_it() {
+    let (mut short, mut long) = (Running::new(0, 0..PART), Running::new(1, 0..=PART));
+    let begins = short.fires(Timer::Exchange);
+    talk(&mut short, &mut long, begins);
+    assert_eq!(short.state().table, long.state().table);
+}
+
+#[test]
+fn a_member_that_shows_its_rows_is_told_the_newer_and_the_missing_ones_up_to_a_part() {
+    let alive = |member| entry(member, 1, Status::Alive);
+    let mut member = Running::new(0, 0..2 * PART);
+    member.is_told(3, entry(2, 1, Status::Dead));
+    let shown = Rows { start: 1, from: id(0), until: None, rows: (0..3).map(alive).collect() };
+    let lacking = [entry(2, 1, Status::Dead)].into_iter().chain((3..).map(alive));
+    let told = Say::Tell(Tell { rows: lacking.take(PART).collect() });
+    assert_eq!(said(&member.says(1, Say::Rows(shown), Vec::new())), [(id(1), told)]);
+}
+
+#[test]
+fn a_comparison_of_an_earlier_life_does_not_go_on() {
+    let mut member = Running::with(0, [1], Running::new(0, [1]).state().store.clone());
+    let rows = Rows { start: 1, from: id(0), until: None, rows: Vec::new() };
+    for late in [Say::Rows(rows), Say::Same(Same { start: 1, until: None })] {
+        assert!(member.says(1, late, Vec::new()).is_empty());
+        assert!(member.state().exchange.is_joining);
+    }
 }

@@ -1,6 +1,7 @@
 //! Pasts of disks, and witnesses one by one.
 
 use super::*;
+use crate::tests::Solo;
 
 /// A disk with as many records at its starts, and now.
 fn past(starts: &[(u64, u64)], records: u64) -> Past {
@@ -63,4 +64,102 @@ fn a_witness_takes_no_past_that_no_witness_has() {
         witness.on_msg(Id::from(0), &mut after, Id::from(1), Msg::Ask(ask), &mut out);
         assert!(matches!(after, Cow::Borrowed(_)) && out.is_empty());
     }
+}
+
+/// Witness 0 in the second start of its node, with 400 records of the first one.
+fn started(others: &[usize]) -> Solo<Witness> {
+    let witness = Witness::new(others.iter().copied().map(Id::from), Timeouts::default());
+    Solo::start(witness, 0, Memory { own: past(&[(1, 0), (2, 400)], 400), seen: BTreeMap::new() })
+}
+
+/// The question of such a witness, whose disk has so many records now.
+fn ask(records: u64) -> Msg {
+    Msg::Ask(Ask { own: past(&[(1, 0), (2, 400)], records) })
+}
+
+/// An answer to it: the disk was seen with so many records after this start.
+fn seen(start: u64, records: u64) -> Msg {
+    Msg::Answer(Answer { start: 2, seen: Mark { store: 1, start, records } })
+}
+
+#[test]
+fn a_node_waits_until_all_other_witnesses_have_answered() {
+    let mut witness = started(&[1, 2]);
+    assert_eq!(witness.restart(), [(1, ask(400)), (2, ask(400))]);
+    witness.hears(1, seen(1, 400));
+    assert_eq!(witness.state.verdict, Verdict::Open);
+    assert_eq!(witness.timer(&Timer::Again), Some(Timeouts::default().first));
+    assert_eq!(witness.fires(Timer::Again), [(2, ask(400))]);
+    witness.hears(2, seen(1, 400));
+    assert_eq!(witness.state.verdict, Verdict::Sound);
+    assert_eq!((witness.timer(&Timer::Again), witness.timer(&Timer::Patience)), (None, None));
+}
+
+#[test]
+fn an_only_node_waits_for_nothing() {
+    let witness = started(&[]);
+    assert_eq!(witness.state.verdict, Verdict::Sound);
+    assert_eq!((witness.timer(&Timer::Again), witness.timer(&Timer::Patience)), (None, None));
+}
+
+#[test]
+fn a_node_starts_without_a_silent_witness_and_ends_if_that_one_knows_better() {
+    let mut witness = started(&[1]);
+    witness.fires(Timer::Patience);
+    assert_eq!(witness.state.verdict, Verdict::Sound);
+    assert_eq!(witness.fires(Timer::Again), [(1, ask(400))]);
+    assert_eq!(witness.timer(&Timer::Again), Some(Timeouts::default().again), "without haste");
+    witness.hears(1, seen(1, 401));
+    assert!(matches!(witness.state.verdict, Verdict::WentBack { .. }));
+}
+
+#[test]
+fn a_disk_that_went_back_stays_refused_and_its_witness_asks_no_more() {
+    let mut witness = started(&[1, 2]);
+    witness.hears(1, seen(1, 401));
+    assert_eq!(witness.fires(Timer::Again), []);
+    witness.fires(Timer::Patience);
+    witness.hears(2, seen(1, 400));
+    assert!(matches!(witness.state.verdict, Verdict::WentBack { .. }));
+}
+
+#[test]
+fn a_witness_asks_until_the_others_have_seen_how_far_its_disk_has_grown() {
+    let mut witness = started(&[1]);
+    witness.hears(1, seen(1, 400));
+    assert_eq!(witness.hears(0, Msg::Grown(500)), [(1, ask(500))]);
+    witness.hears(1, seen(1, 400)); // a duplicate
+    assert_eq!(witness.fires(Timer::Again), [(1, ask(500))]);
+    witness.hears(1, seen(2, 500));
+    assert_eq!(witness.timer(&Timer::Again), None);
+    assert!(witness.ignores(0, Msg::Grown(500)) && witness.ignores(0, Msg::Grown(450)));
+    assert!(witness.ignores(1, Msg::Grown(600)), "its own disk alone says that");
+}
+
+#[test]
+fn an_answer_counts_only_from_a_witness_that_was_asked_in_this_start() {
+    let witness = started(&[1]);
+    assert!(witness.ignores(7, seen(1, 401)));
+    let late = Msg::Answer(Answer { start: 1, seen: witness.state.memory.own.mark() });
+    assert!(witness.actor.is_obsolete(&witness.state, &late) && witness.ignores(1, late));
+}
+
+#[test]
+fn a_witness_answers_with_the_farthest_mark_and_saves_it_once() {
+    let mut witness = started(&[1]);
+    assert_eq!(witness.hears(1, ask(500)), [(1, seen(2, 500))]);
+    assert_eq!(witness.hears(1, ask(600)), [(1, seen(2, 600))]);
+    witness.restart();
+    witness.disk = None;
+    assert_eq!(witness.hears(1, ask(500)), [(1, seen(2, 600))]);
+    assert_eq!(witness.hears(1, ask(600)), [(1, seen(2, 600))]);
+    assert_eq!(witness.disk, None, "it has saved nothing more");
+}
+
+#[test]
+fn the_witness_of_a_node_that_has_joined_is_told_from_its_first_question_on() {
+    let mut witness = started(&[]);
+    assert_eq!(witness.hears(1, ask(900)), [(1, seen(2, 900)), (1, ask(400))]);
+    witness.hears(1, seen(1, 400));
+    assert_eq!(witness.hears(0, Msg::Grown(500)), [(1, ask(500))]);
 }

@@ -3,6 +3,7 @@
 use super::*;
 use crate::coordinator::View as _;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 fn ids(ids: impl IntoIterator<Item = usize>) -> BTreeSet<Id> {
     ids.into_iter().map(Id::from).collect()
@@ -233,4 +234,119 @@ fn an_operator_gives_up_some_of_those_who_are_gone() {
     let spans = reformed.spans();
     let waits = spans.iter().filter(|span| !reformed.is_quorum(span.upto, lives)).count();
     assert!((1..spans.len()).contains(&waits), "{waits} of {}", spans.len());
+}
+
+#[test]
+fn a_view_is_read_as_it_was_written_and_equal_rings_become_one_in_memory() {
+    let read = |old, new| {
+        View::from(Written { epoch: 1, old, new, lost: ids([]), coordinators: Vec::new() })
+    };
+    assert_eq!(read(ring(0..3), ring(1..4)), View::joint(1, ring(0..3), ring(1..4)));
+    let stable = read(ring(0..3), ring(0..3));
+    assert!(Arc::ptr_eq(&stable.old.tokens, &stable.new.tokens));
+}
+
+#[test]
+fn a_joint_view_asks_both_rings_and_has_the_node_that_comes_on_probation() {
+    let view = View::joint(2, ring(0..3), ring(1..4));
+    assert_eq!(view.replicas(0), ids(0..4));
+    assert_eq!(view.on_probation(), [Id::from(3)]);
+}
+
+/// Nodes 0 and 1 may have acknowledged a write that node 2 lacks.
+#[test]
+fn a_node_that_stays_fetches_only_where_its_replica_set_changes_in_size() {
+    assert_eq!(View::joint(2, ring(0..3), ring([2])).newcomers(), ids([2]));
+    assert_eq!(View::joint(2, ring(0..3), ring(1..4)).newcomers(), ids([3]));
+}
+
+#[test]
+fn a_newcomer_fetches_its_own_spans_and_as_one_where_they_meet_and_have_the_same_replicas() {
+    let placed = |tokens: &[(u64, usize)]| {
+        let tokens = tokens.iter().map(|(token, id)| (*token, Id::from(*id)));
+        Ring { tokens: Arc::new(tokens.collect()), replicas: 1 }
+    };
+    let old = placed(&[(10, 0), (40, 0), (50, 1), (70, 0)]);
+    let new = placed(&[(10, 0), (20, 2), (30, 2), (40, 0), (60, 2), (70, 0)]);
+    let fetches = |new| -> Vec<_> {
+        let spans = View::joint(2, old.clone(), new).fetches(Id::from(2));
+        spans.iter().map(|span| span.from..=span.upto).collect()
+    };
+    assert_eq!(fetches(new), [11..=30, 41..=50, 51..=60], "from node 0, node 1 and node 0");
+    let new = placed(&[(10, 0), (20, 2), (40, 0), (50, 1), (60, 2), (70, 0)]);
+    assert_eq!(fetches(new), [11..=20, 51..=60], "both from node 0");
+}
+
+/// A ring of four that has given up node 1. The others have yet to fetch.
+fn reformed() -> View {
+    View { lost: ids([1]), ..View::joint(2, ring(0..4), ring([0, 2, 3])) }
+}
+
+#[test]
+fn acceptors_refuse_a_view_of_the_wrong_form() {
+    let right = || View { epoch: 3, ..reformed() };
+    assert!(reformed().permits(&right()));
+    for (wrong, why) in [
+        (View { old: ring(0..5), ..right() }, "another old ring"),
+        (View { lost: ids([]), ..right() }, "the lost node counts again"),
+        (View { new: ring(0..3), ..right() }, "the lost node is in the new ring"),
+        (View { new: ring([]), ..right() }, "no node is left"),
+        (View { new: Ring { replicas: 2, ..right().new }, ..right() }, "fewer replicas"),
+        (right().decided_by(vec![Id::from(50)]), "other coordinators"),
+    ] {
+        assert!(!reformed().permits(&wrong), "{why}");
+    }
+}
+
+#[test]
+fn a_report_is_heeded_only_from_a_node_that_it_can_be_true_of() {
+    let view = View::joint(2, ring(0..3), ring(1..4));
+    let heeded = |report| ids((0..5).filter(|src| view.heeds(Id::from(*src), &report)));
+    assert_eq!(heeded(Report::Stabilized { epoch: 2 }), ids([3]));
+    assert_eq!(heeded(Report::Join), ids([0, 4]));
+    assert_eq!(heeded(Report::Leave), ids(0..4));
+}
+
+#[test]
+fn a_newcomer_that_leaves_goes_at_once_and_takes_no_turn_from_a_member() {
+    let joint = View::joint(2, ring(1..5), ring(0..5));
+    assert_eq!(next(&joint, [(0, Report::Leave)]), Some(View::stable(3, ring(1..5))));
+    let both = next(&joint, [(0, Report::Leave), (1, Report::Leave)]);
+    assert_eq!(members(both), Some((ids(1..5), ids(2..5))));
+}
+
+#[test]
+fn a_node_that_is_gone_or_has_joined_keeps_no_other_from_joining() {
+    let said = [gone([3]), (2, Report::Join), (3, Report::Join), (4, Report::Join)];
+    let joint = next(&View::stable(1, ring(0..3)), said);
+    assert_eq!(members(joint), Some((ids(0..3), ids([0, 1, 2, 4]))));
+}
+
+#[test]
+fn a_member_that_comes_back_does_not_stop_its_removal() {
+    let joint = next(&View::stable(1, ring(0..4)), [gone([3])]).expect("a joint view");
+    assert_eq!(next(&joint, [gone([])]), None);
+}
+
+#[test]
+fn a_node_that_was_given_up_fills_no_gap_in_the_new_ring() {
+    assert_eq!(next(&reformed(), [gone([1, 2])]), None, "node 2 stays");
+    let reform = Report::Reform { epoch: 2, lost: ids([2]) };
+    assert!(reformed().heeds(Id::from(98), &reform));
+    let again = next(&reformed(), [gone([2]), (98, reform)]);
+    assert_eq!(members(again), Some((ids(0..4), ids([0, 3]))), "although node 1 is back");
+}
+
+#[test]
+fn a_reform_that_names_no_node_that_is_gone_changes_nothing() {
+    let reform = (98, Report::Reform { epoch: 1, lost: ids([1]) });
+    assert_eq!(next(&View::stable(1, ring(0..3)), [gone([2]), reform]), None);
+}
+
+#[test]
+fn no_view_follows_where_all_nodes_are_gone() {
+    let reform = (98, Report::Reform { epoch: 1, lost: ids(0..3) });
+    assert_eq!(next(&View::stable(1, ring(0..3)), [gone(0..3), reform]), None);
+    let replaced = View { lost: ids([0]), ..View::joint(2, ring([0]), ring([1])) };
+    assert_eq!(next(&replaced, [gone([0, 1])]), None);
 }
