@@ -323,3 +323,6 @@ impl<S: Store<Key, Row>> NodeState<S> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -150,10 +150,129 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ring::{Ballot, Content};
+    use crate::ring::node::install;
+    use crate::ring::node::tests::*;
     use crate::ring::{Ring, Timeouts, View};
     use crate::store::MapStore;
     use stateright::actor::{Actor, Command};
+
+    fn sweep(key: &str, n: u64) -> Msg {
+        let content = tombstone(n).content;
+        Msg::Sweep(Sweep { epoch: 1, key: key.into(), ballot: ballot(n), content })
+    }
+
+    fn held(key: &str, n: u64) -> Msg {
+        Msg::Held(Held { epoch: 1, key: key.into(), ballot: ballot(n) })
+    }
+
+    /// Node 0 has shown its tombstone of `x` in ballot 5, and node 1 holds it. Node 2 has not
+    /// answered yet.
+    fn sweeper() -> Lone {
+        let mut node = start(usual(), 0, stable(1), &[("x", tombstone(5))]);
+        assert_eq!(node.fires(Timer::Sweep), [(1, sweep("x", 5)), (2, sweep("x", 5))]);
+        node.hears(1, held("x", 5));
+        node
+    }
+
+    #[test]
+    fn a_tombstone_is_purged_when_all_replicas_have_said_in_any_round_that_they_hold_it() {
+        let mut node = sweeper();
+        assert!(node.ignores(3, held("x", 5)), "node 3 is no replica");
+        node.fires(Timer::Sweep);
+        assert_eq!(stored(&node, "x"), Some(tombstone(5)));
+        node.hears(2, held("x", 5));
+        assert_eq!(stored(&node, "x"), None);
+        assert!(saved(&node).sweeping.is_empty());
+        assert_eq!(node.fires(Timer::Sweep), []);
+    }
+
+    #[test]
+    fn a_purged_tombstone_counts_as_held_and_does_not_come_back() {
+        let mut node = sweeper();
+        node.hears(2, held("x", 5));
+        assert_eq!(node.hears(1, sweep("x", 5)), [(1, held("x", 5))]);
+        assert_eq!(node.hears(GATEWAY, prepare("x", 5)), [(GATEWAY, refuse(5, 5))]);
+        assert_eq!(node.hears(GATEWAY, accept("x", tombstone(5))), [(GATEWAY, refuse(5, 5))]);
+        assert_eq!(stored(&node, "x"), None);
+    }
+
+    #[test]
+    fn a_tombstone_below_a_promise_is_held_and_is_not_purged() {
+        let mut node = sweeper();
+        node.hears(GATEWAY, prepare("x", 6));
+        assert_eq!(node.hears(1, sweep("x", 5)), [(1, held("x", 5))]);
+        node.hears(2, held("x", 5));
+        assert_eq!(stored(&node, "x"), Some(Register { promised: ballot(6), ..tombstone(5) }));
+    }
+
+    #[test]
+    fn a_key_that_is_written_again_is_swept_no_more() {
+        let mut node = sweeper();
+        node.hears(GATEWAY, accept("x", vote(6)));
+        node.hears(2, held("x", 5));
+        assert_eq!(stored(&node, "x"), Some(vote(6)));
+        assert!(saved(&node).sweeping.is_empty());
+        assert_eq!(node.fires(Timer::Sweep), []);
+    }
+
+    #[test]
+    fn answers_about_an_earlier_tombstone_do_not_count() {
+        let mut node = sweeper();
+        node.hears(GATEWAY, accept("x", tombstone(7)));
+        node.fires(Timer::Sweep);
+        assert!(node.ignores(1, held("x", 5)));
+        node.hears(2, held("x", 7));
+        assert_eq!(stored(&node, "x"), Some(tombstone(7)));
+        node.hears(1, held("x", 7));
+        assert_eq!(stored(&node, "x"), None);
+    }
+
+    #[test]
+    fn answers_of_an_earlier_view_do_not_count() {
+        let mut node = sweeper();
+        node.hears(COUNCIL, install(&stable(3)));
+        node.fires(Timer::Sweep);
+        node.hears(2, Msg::Held(Held { epoch: 3, key: "x".into(), ballot: ballot(5) }));
+        assert_eq!(stored(&node, "x"), Some(tombstone(5)));
+    }
+
+    #[test]
+    fn a_replica_copies_a_tombstone_unless_it_has_promised_a_higher_ballot() {
+        let registers = [("older", vote(1)), ("promised", promise(2)), ("higher", promise(3))];
+        let mut node = start(usual(), 0, stable(1), &registers);
+        for key in ["missing", "older", "promised"] {
+            assert_eq!(node.hears(1, sweep(key, 2)), [(1, held(key, 2))]);
+            assert_eq!(stored(&node, key), Some(Register { voted: false, ..tombstone(2) }));
+        }
+        assert!(node.ignores(1, sweep("higher", 2)));
+    }
+
+    /// The purge of `x` raises the floor above the delete of `y`, which this node has missed.
+    #[test]
+    fn a_tombstone_below_the_floor_replaces_an_older_value() {
+        let mut node = sweeper();
+        node.hears(GATEWAY, accept("y", vote(1)));
+        node.hears(2, held("x", 5));
+        assert_eq!(node.hears(1, sweep("y", 2)), [(1, held("y", 2))]);
+        assert_eq!(stored(&node, "y"), Some(Register { voted: false, ..tombstone(2) }));
+    }
+
+    #[test]
+    fn only_the_replicas_of_a_stable_view_take_part_in_sweeps() {
+        for (id, view) in [(1, joint(1)), (3, stable(1))] {
+            let mut node = start(usual(), id, view, &[("x", tombstone(1))]);
+            assert_eq!(node.fires(Timer::Sweep), []);
+            assert!(saved(&node).sweeping.is_empty());
+            assert_eq!(node.timer(&Timer::Sweep), Timeouts::default().sweep);
+            assert!(node.ignores(2, sweep("x", 1)));
+        }
+    }
+
+    #[test]
+    fn neither_a_value_nor_a_mere_promise_is_swept() {
+        let mut node = start(usual(), 0, stable(1), &[("x", vote(1)), ("y", promise(1))]);
+        assert_eq!(node.fires(Timer::Sweep), []);
+    }
 
     /// Tombstones of keys that have moved elsewhere do not stand in the way of those that are here.
     #[test]
@@ -167,10 +286,7 @@ mod tests {
         let mut store = MapStore::<Key, Row>::default();
         Node::init(&mut store, view.clone());
         for key in others.iter().chain([last]) {
-            let accepted = Ballot { epoch: 1, n: 1, gateway: Id::from(19), incarnation: 1 };
-            let content = Content { version: 1, value: None, recent: Vec::new() };
-            let register = Register { promised: accepted, accepted, voted: true, content };
-            Node::plant(&mut store, key, register);
+            Node::plant(&mut store, key, tombstone(1));
         }
         let timeouts =
             Timeouts { sweep: Some(stateright::actor::model_timeout()), ..Timeouts::default() };

@@ -1,10 +1,232 @@
+//! One node by itself, and beside a coordinator. The tests of fetches and sweeps use these
+//! fixtures, too.
+
 use super::*;
 use crate::coordinator::Coordinator;
-use crate::ring::{Nested, Ring};
+use crate::kv::OpId;
+use crate::ring::{Content, Copied, Nested, Ring, Span};
 use crate::store::MapStore;
+use crate::tests::Solo;
 use stateright::actor::{Actor, Command};
 
 type Ours = MapStore<Key, Row>;
+
+/// A node by itself.
+pub(super) type Lone = Solo<RingActor<Ours>>;
+
+pub(super) const GATEWAY: usize = 19;
+pub(super) const COUNCIL: usize = 99;
+const OPERATOR: usize = 77;
+
+pub(super) const CIRCLE: Span = Span { from: 0, upto: u64::MAX };
+
+/// A node as it is configured by default.
+pub(super) fn usual() -> Node<Ours> {
+    Node::new(16, Timeouts::default())
+}
+
+/// Starts a node of this number in a view, with these registers.
+pub(super) fn start(node: Node<Ours>, id: usize, view: View, held: &[(&str, Register)]) -> Lone {
+    let mut store = Ours::default();
+    Node::init(&mut store, view);
+    for (key, register) in held {
+        Node::plant(&mut store, &(*key).into(), register.clone());
+    }
+    Solo::start(RingActor::Node(node), id, store)
+}
+
+/// The state of a node, which has to have saved its store.
+#[track_caller]
+pub(super) fn saved(node: &Lone) -> &NodeState<Ours> {
+    let RingState::Node(state) = &node.state else { panic!("the node does not run") };
+    assert_eq!(node.disk.as_ref(), Some(&state.store));
+    state
+}
+
+/// The register of a key on a node's disk.
+#[track_caller]
+pub(super) fn stored(node: &Lone, key: &str) -> Option<Register> {
+    let (state, (at, key)) = (saved(node), place(key));
+    state.has(at, &key).then(|| state.register(at, &key))
+}
+
+pub(super) fn place(key: &str) -> (u64, kv::Key) {
+    (position(key.as_bytes()), key.into())
+}
+
+/// Three keys in the order of the circle.
+pub(super) fn three_keys() -> [&'static str; 3] {
+    let mut keys = ["x", "y", "z"];
+    keys.sort_by_key(|key| place(key));
+    keys
+}
+
+/// Nodes 0, 1 and 2 have everything.
+pub(super) fn stable(epoch: u64) -> View {
+    View::stable(epoch, ring(3)).decided_by(vec![council_id()])
+}
+
+/// Node 3 takes the place of node 0, on the whole circle.
+pub(super) fn joint(epoch: u64) -> View {
+    View { new: Ring::of((1..4).map(Id::from)), ..stable(epoch) }
+}
+
+/// A ballot of epoch 1.
+pub(super) fn ballot(n: u64) -> Ballot {
+    Ballot { epoch: 1, n, gateway: Id::from(GATEWAY), incarnation: 1 }
+}
+
+/// A vote for a delete in this ballot.
+pub(super) fn tombstone(n: u64) -> Register {
+    let content = Content { version: n, ..Content::default() };
+    Register { promised: ballot(n), accepted: ballot(n), voted: true, content }
+}
+
+/// A vote for a value in this ballot.
+pub(super) fn vote(n: u64) -> Register {
+    vote_of_size(n, 1)
+}
+
+pub(super) fn vote_of_size(n: u64, bytes: usize) -> Register {
+    let mut register = tombstone(n);
+    register.content.value = Some(vec![b'v'; bytes].into());
+    register
+}
+
+/// A copy of the value of this ballot.
+pub(super) fn copy(n: u64) -> Register {
+    Register { voted: false, ..vote(n) }
+}
+
+/// A register that has promised this ballot, and has accepted nothing.
+pub(super) fn promise(n: u64) -> Register {
+    Register { promised: ballot(n), ..Register::missing(&Floors::default()) }
+}
+
+fn op() -> OpId {
+    OpId { gateway: Id::from(GATEWAY), incarnation: 1, lane: 0, seq: 1 }
+}
+
+pub(super) fn read(epoch: u64, key: &str) -> Msg {
+    Msg::Read(Read { epoch, id: op(), key: key.into() })
+}
+
+pub(super) fn prepare(key: &str, n: u64) -> Msg {
+    Msg::Prepare(Prepare { id: op(), key: key.into(), ballot: ballot(n) })
+}
+
+/// The proposal that leads to this register.
+pub(super) fn accept(key: &str, Register { accepted, content, .. }: Register) -> Msg {
+    Msg::Accept(Accept { id: op(), key: key.into(), ballot: accepted, content })
+}
+
+pub(super) fn refuse(n: u64, promised: u64) -> Msg {
+    Msg::Refuse(Refuse { id: op(), ballot: ballot(n), promised: ballot(promised) })
+}
+
+/// All that an old replica has on the circle, as one part of epoch 2.
+pub(super) fn whole(held: &[(&str, Register)]) -> Rows {
+    let rows = held.iter().cloned().map(|(key, Register { accepted, voted, content, .. })| {
+        Copied { key: key.into(), accepted, voted, content }
+    });
+    let (rows, floors) = (rows.collect(), Floors::default());
+    Rows { epoch: 2, span: CIRCLE, after: None, rows, more: false, floors }
+}
+
+pub(super) fn report(report: Report) -> Msg {
+    Msg::Views(coordinator::Msg::Report(report))
+}
+
+fn ask(epoch: u64) -> Msg {
+    Msg::Views(coordinator::Msg::Ask(Ask { epoch }))
+}
+
+fn belong(wanted: bool) -> Msg {
+    Msg::Belong(Belong { wanted })
+}
+
+#[test]
+fn a_node_sets_no_timer_for_work_that_it_does_not_have() {
+    let timeouts = Timeouts { sweep: None, repair: None, ..Timeouts::default() };
+    let node = start(Node::new(16, timeouts), 1, joint(1).decided_by(Vec::new()), &[]);
+    for timer in [Timer::Sweep, Timer::Repair, Timer::Fetch, Timer::Follow] {
+        assert_eq!(node.timer(&timer), None, "{timer:?}");
+    }
+}
+
+#[test]
+fn a_node_tells_its_view_to_an_actor_that_asks_and_is_behind() {
+    let mut node = start(usual(), 0, stable(3), &[]);
+    assert_eq!(node.hears(GATEWAY, read(2, "x")), [(GATEWAY, install(&stable(3)))]);
+    assert_eq!(node.hears(1, ask(2)), [(1, install(&stable(3)))]);
+    assert!(node.ignores(1, ask(3)));
+    assert!(node.ignores(1, Msg::Rows(whole(&[]))), "a late answer asks for nothing");
+}
+
+#[test]
+fn a_node_asks_for_the_view_of_an_actor_that_is_ahead() {
+    let mut node = start(usual(), 0, stable(1), &[]);
+    assert_eq!(node.hears(GATEWAY, read(2, "x")), [(GATEWAY, ask(1))]);
+}
+
+#[test]
+fn only_a_replica_that_has_nothing_to_fetch_answers_gateways() {
+    for (id, answers) in [(0, true), (1, true), (3, false), (4, false)] {
+        let mut node = start(usual(), id, stable(0), &[]);
+        node.hears(COUNCIL, install(&joint(1)));
+        for msg in [read(1, "x"), prepare("x", 1), accept("x", vote(1))] {
+            assert_eq!(node.ignores(GATEWAY, msg.clone()), !answers, "node {id}: {msg:?}");
+        }
+    }
+}
+
+#[test]
+fn a_node_tells_gateways_whether_it_has_voted_or_copied() {
+    for register in [vote(1), copy(1)] {
+        let mut node = start(usual(), 0, stable(1), &[("x", register.clone())]);
+        let Register { accepted, voted, content, .. } = register;
+        let vote = Vote { epoch: 1, id: op(), accepted, voted, value: content.value.clone() };
+        assert_eq!(node.hears(GATEWAY, read(1, "x")), [(GATEWAY, Msg::Vote(vote))]);
+        let promise = Promise { id: op(), ballot: ballot(2), accepted, voted, content };
+        assert_eq!(node.hears(GATEWAY, prepare("x", 2)), [(GATEWAY, Msg::Promise(promise))]);
+    }
+}
+
+#[test]
+fn a_proposal_turns_its_copy_into_a_vote_unless_a_higher_ballot_was_promised() {
+    let mut node = start(usual(), 0, stable(1), &[("x", copy(1)), ("y", copy(1))]);
+    let accepted = Msg::Accepted(Accepted { id: op(), ballot: ballot(1) });
+    assert_eq!(node.hears(GATEWAY, accept("x", vote(1))), [(GATEWAY, accepted)]);
+    assert_eq!(stored(&node, "x"), Some(vote(1)));
+
+    node.hears(GATEWAY, prepare("y", 2));
+    assert_eq!(node.hears(GATEWAY, accept("y", vote(1))), [(GATEWAY, refuse(1, 2))]);
+}
+
+#[test]
+fn a_new_view_begins_a_new_round_of_repairs() {
+    let held = three_keys().map(|key| (key, vote_of_size(1, 1 << 20)));
+    let mut node = start(usual(), 0, stable(1), &held);
+    let next_slice = |node: &mut Lone| match node.fires(Timer::Repair).pop() {
+        Some((_, Msg::Compare(compare))) => compare.slice,
+        other => panic!("the node does not compare: {other:?}"),
+    };
+    let first = next_slice(&mut node);
+    assert!(first.upto.is_some(), "the round is under way");
+    node.hears(COUNCIL, install(&stable(3)));
+    assert_eq!(next_slice(&mut node), first);
+}
+
+#[test]
+fn a_newcomer_that_still_fetches_reports_each_change_of_its_orders() {
+    let mut node = start(usual(), 3, stable(1), &[]);
+    node.hears(COUNCIL, install(&joint(2)));
+    for (wanted, wish) in [(false, Report::Leave), (true, Report::Stay)] {
+        let sent = node.hears(OPERATOR, belong(wanted));
+        assert_eq!(sent, [(COUNCIL, ask(2)), (COUNCIL, report(wish))]);
+        assert!(node.ignores(OPERATOR, belong(wanted)));
+    }
+}
 
 /// A node, and the only coordinator of its ring, which hears what the node says.
 struct Pair {
@@ -14,11 +236,11 @@ struct Pair {
 }
 
 fn council_id() -> Id {
-    Id::from(99)
+    Id::from(COUNCIL)
 }
 
 fn node() -> RingActor<Ours> {
-    RingActor::Node(Node::new(16, Timeouts::default()))
+    RingActor::Node(usual())
 }
 
 fn council() -> RingActor<Ours> {
@@ -69,8 +291,7 @@ impl Pair {
     /// An operator tells the node whether it is to be in the ring. What it says then is lost.
     fn order(&mut self, wanted: bool) {
         let mut next = Cow::Borrowed(&self.node);
-        let belong = Msg::Belong(Belong { wanted });
-        node().on_msg(self.id, &mut next, Id::from(77), belong, &mut Out::new());
+        node().on_msg(self.id, &mut next, Id::from(OPERATOR), belong(wanted), &mut Out::new());
         self.node = next.into_owned();
     }
 

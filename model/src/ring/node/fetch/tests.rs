@@ -1,0 +1,199 @@
+use super::*;
+use crate::ring::node::install;
+use crate::ring::node::tests::*;
+use crate::ring::{Floors, Ring, Timeouts, Timer, View};
+use std::sync::Arc;
+
+/// Node 3, which has begun to fetch the circle from nodes 0, 1 and 2.
+fn newcomer() -> Lone {
+    let mut node = start(usual(), 3, stable(1), &[]);
+    let sent = sorted(node.hears(COUNCIL, install(&joint(2))));
+    assert_eq!(sent, [0, 1, 2].map(|old| (old, fetch(None))));
+    node
+}
+
+/// A view in which node 3 fetches three spans, span `n` from node `n` alone. Each span has one of
+/// the three keys, and the second span is no wider than its key.
+fn three_spans() -> (View, [Span; 3]) {
+    let (at, _) = place(three_keys()[1]);
+    let tokens = [at - 1, at, u64::MAX].into_iter().zip((0..3).map(Id::from));
+    let old = Ring { tokens: Arc::new(tokens.collect()), replicas: 1 };
+    let view = View { old, new: Ring::with([Id::from(3)], 1, 1), ..stable(2) };
+    let spans = view.fetches(Id::from(3)).try_into().expect("there are three old replicas");
+    (view, spans)
+}
+
+/// More keys than are read from a store at a time, in the order of the circle.
+fn many_keys() -> Vec<String> {
+    let mut keys: Vec<_> = (0..=2 * READ).map(|n| n.to_string()).collect();
+    keys.sort_by_key(|key| place(key));
+    keys
+}
+
+/// The messages in the order of their receivers.
+fn sorted(mut sent: Vec<(usize, Msg)>) -> Vec<(usize, Msg)> {
+    sent.sort();
+    sent
+}
+
+fn fetch(after: Option<&str>) -> Msg {
+    Msg::Fetch(Fetch { epoch: 2, span: CIRCLE, after: after.map(place) })
+}
+
+fn fetch_of(span: Span) -> Msg {
+    Msg::Fetch(Fetch { epoch: 2, span, after: None })
+}
+
+/// A part of the circle that another part follows.
+fn part(after: Option<&str>, held: &[(&str, Register)]) -> Msg {
+    Msg::Rows(Rows { after: after.map(place), more: true, ..whole(held) })
+}
+
+fn last_part(after: Option<&str>, held: &[(&str, Register)]) -> Msg {
+    Msg::Rows(Rows { after: after.map(place), ..whole(held) })
+}
+
+fn nothing_in(span: Span) -> Msg {
+    Msg::Rows(Rows { span, ..whole(&[]) })
+}
+
+fn stabilized() -> (usize, Msg) {
+    (COUNCIL, report(Report::Stabilized { epoch: 2 }))
+}
+
+#[test]
+fn a_newcomer_asks_for_part_after_part_and_reports_when_a_majority_has_given_all() {
+    let ([a, b, _], mut node) = (three_keys(), newcomer());
+    assert_eq!(node.hears(0, part(None, &[(a, vote(1))])), [(0, fetch(Some(a)))]);
+    assert_eq!(node.hears(0, last_part(Some(a), &[(b, vote(1))])), []);
+    assert_eq!(node.hears(1, part(None, &[(a, vote(1))])), [(1, fetch(Some(a)))]);
+    assert_eq!(sorted(node.fires(Timer::Fetch)), [(1, fetch(Some(a))), (2, fetch(None))]);
+    assert_eq!(node.hears(1, last_part(Some(a), &[(b, vote(1))])), [stabilized()]);
+    for key in [a, b] {
+        assert_eq!(stored(&node, key), Some(vote(1)), "both old replicas have voted for {key}");
+    }
+}
+
+#[test]
+fn a_newcomer_goes_on_where_it_has_crashed() {
+    let mut node = newcomer();
+    node.hears(0, part(None, &[("x", vote(1))]));
+    node.hears(1, nothing_in(CIRCLE));
+    let mut sent = sorted(node.restart());
+    sent.retain(|(dst, _)| *dst != COUNCIL);
+    assert_eq!(sent, [(0, fetch(Some("x"))), (2, fetch(None))]);
+    assert_eq!(node.timer(&Timer::Fetch), Some(Timeouts::default().fetch));
+}
+
+#[test]
+fn a_view_that_gives_a_node_nothing_ends_its_fetch_for_good() {
+    let mut node = newcomer();
+    assert_eq!(node.hears(COUNCIL, install(&stable(3))), []);
+    assert_eq!(node.timer(&Timer::Fetch), None);
+    node.restart();
+    assert!(saved(&node).transfers.is_empty());
+}
+
+#[test]
+fn a_newcomer_asks_for_the_next_span_when_one_ends() {
+    let (view, [first, second, third]) = three_spans();
+    let mut node = start(usual().fetching(2), 3, stable(1), &[]);
+    assert_eq!(node.hears(COUNCIL, install(&view)), [(0, fetch_of(first)), (1, fetch_of(second))]);
+    assert_eq!(node.hears(1, nothing_in(second)), [(2, fetch_of(third))]);
+    assert_eq!(node.hears(0, nothing_in(first)), []);
+    assert_eq!(node.hears(2, nothing_in(third)), [stabilized()]);
+}
+
+#[test]
+fn a_newcomer_serves_exactly_the_spans_that_it_has_fetched() {
+    let (view, [first, _, third]) = three_spans();
+    let mut node = start(usual(), 3, stable(1), &[]);
+    node.hears(COUNCIL, install(&view));
+    node.hears(0, nothing_in(first));
+    node.hears(2, nothing_in(third));
+    let served = three_keys().map(|key| !node.ignores(GATEWAY, read(2, key)));
+    assert_eq!(served, [true, false, true]);
+}
+
+#[test]
+fn a_newcomer_takes_only_what_it_has_asked_for() {
+    let node = newcomer();
+    assert!(node.ignores(4, nothing_in(CIRCLE)), "node 4 is no old replica");
+    assert!(node.ignores(0, nothing_in(Span { from: 1, ..CIRCLE })));
+    assert!(node.ignores(0, last_part(Some("x"), &[])));
+}
+
+#[test]
+fn a_newcomer_forgets_all_that_it_held_before() {
+    let keys = many_keys();
+    let held: Vec<_> = keys.iter().map(|key| (key.as_str(), tombstone(1))).collect();
+    let mut node = start(usual(), 3, stable(1), &held);
+    node.hears(COUNCIL, install(&joint(2)));
+    assert_eq!(node.disk, newcomer().disk);
+}
+
+#[test]
+fn a_newcomer_keeps_the_highest_ballot_and_votes_only_where_all_answers_have_voted_for_it() {
+    let [before, key, _] = three_keys();
+    for (one, other, kept) in [
+        (Some(vote(1)), Some(vote(1)), Some(vote(1))),
+        (Some(vote(1)), Some(copy(1)), Some(copy(1))),
+        (Some(vote(1)), Some(vote(2)), Some(copy(2))),
+        (Some(vote(1)), Some(promise(2)), Some(copy(1))),
+        (Some(vote(1)), None, Some(copy(1))),
+        (Some(promise(1)), None, None),
+    ] {
+        for answers in [[&one, &other], [&other, &one]] {
+            let mut node = newcomer();
+            for (src, answer) in answers.into_iter().enumerate() {
+                let mut held = vec![(before, vote(1))];
+                held.extend(answer.clone().map(|register| (key, register)));
+                node.hears(src, last_part(None, &held));
+            }
+            assert_eq!(stored(&node, key), kept, "{answers:?}");
+        }
+    }
+}
+
+#[test]
+fn a_newcomer_saves_the_highest_floors() {
+    let mut node = newcomer();
+    let floors = |n, version| Floors { ballot: ballot(n), version };
+    node.hears(0, Msg::Rows(Rows { floors: floors(2, 10), ..whole(&[]) }));
+    node.hears(1, Msg::Rows(Rows { floors: floors(1, 20), ..whole(&[]) }));
+    node.restart();
+    assert_eq!(saved(&node).floors, floors(2, 20));
+}
+
+#[test]
+fn a_replica_of_a_set_that_shrinks_fetches_and_is_one_of_its_own_sources() {
+    let mut node = start(usual(), 0, stable(1), &[("x", vote(1)), ("y", promise(1))]);
+    let view = View { new: Ring::of([Id::from(0)]), ..stable(2) };
+    assert_eq!(sorted(node.hears(COUNCIL, install(&view))), [(1, fetch(None)), (2, fetch(None))]);
+    assert_eq!(node.hears(1, last_part(None, &[("z", vote(2))])), [stabilized()]);
+    let kept = ["x", "y", "z"].map(|key| stored(&node, key));
+    assert_eq!(kept, [copy(1), promise(1), copy(2)].map(Some));
+}
+
+#[test]
+fn only_an_old_replica_gives_parts() {
+    assert!(newcomer().ignores(4, fetch(None)));
+}
+
+#[test]
+fn a_part_ends_at_its_number_of_registers() {
+    let (keys, most) = (many_keys(), READ + 1);
+    let held: Vec<_> = keys.iter().map(|key| (key.as_str(), vote(1))).collect();
+    let mut node = start(usual().parts(most), 0, joint(2), &held);
+    assert_eq!(node.hears(3, fetch(None)), [(3, part(None, &held[..most]))]);
+    let after = Some(held[most - 1].0);
+    assert_eq!(node.hears(3, fetch(after)), [(3, last_part(after, &held[most..]))]);
+}
+
+#[test]
+fn a_part_ends_with_the_register_that_fills_it() {
+    let held = three_keys().map(|key| (key, vote_of_size(1, PART_BYTES * 2 / 3)));
+    let sent = start(usual(), 0, joint(2), &held).hears(3, fetch(None));
+    let [(3, Msg::Rows(part))] = &sent[..] else { panic!("the node gives no part") };
+    assert_eq!((part.rows.len(), part.more), (2, true));
+}
