@@ -206,3 +206,51 @@ fn said_by_member(msg: membership::Msg) -> Msg {
 
 nested_store!(membership::Key, membership::Row, Key::Members, Row::Members);
 nested_store!(coordinator::Key, coordinator::Row<View>, Key::Views, Row::Views);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ring::{Ring, Timeouts};
+    use crate::store::MapStore;
+    use crate::tests::Solo;
+
+    type Disk = MapStore<Key, Row>;
+
+    #[test]
+    fn a_member_reports_to_its_coordinator_in_the_words_of_the_ring() {
+        let (node, own, coordinator) = (Id::from(0), 1, 2);
+        let mut store = Nested(Disk::default());
+        Member::init(&mut store);
+        let member = Member::new(node, [].into(), Some(coordinator.into()), Default::default());
+        let mut member = Solo::start(RingActor::Member(member), own, store.0);
+        assert!(member.timer(&Timer::Members(membership::Timer::Probe)).is_some());
+        let gone = Report::Members { gone: [node].into() };
+        let report = [(coordinator, Msg::Views(coordinator::Msg::Report(gone)))];
+        assert_eq!(member.hears(own, Msg::Members(membership::Msg::Leave)), report);
+        assert_eq!(member.fires(Timer::Members(membership::Timer::Report)), report);
+    }
+
+    #[test]
+    fn a_coordinator_of_a_ring_takes_up_the_vote_that_it_starts_with() {
+        let coordinators = vec![Id::from(1), Id::from(2)];
+        let view =
+            |epoch| View::stable(epoch, Ring::of([0.into()])).decided_by(coordinators.clone());
+        let mut store = Nested(Disk::default());
+        Coordinator::init(&mut store, view(1));
+        let promised = coordinator::Ballot { round: 1, proposer: Id::from(2) };
+        let accepted = Some((promised, view(2)));
+        store.put(coordinator::Key::Vote, coordinator::Row::Vote { promised, accepted });
+        let actor = RingActor::Coordinator(Coordinator::new(Vec::new(), Default::default()));
+        let sent = Solo::start(actor, 1, store.0).fires(Timer::Views(coordinator::Timer::Drive));
+        assert!(matches!(sent[..], [(2, Msg::Views(coordinator::Msg::Prepare(_)))]), "{sent:?}");
+    }
+
+    #[test]
+    fn asking_for_views_waits_for_company_and_operations_do_not() {
+        let gateway = RingActor::<Disk>::Gateway(Gateway::new(Vec::new(), 1, Timeouts::default()));
+        assert!(gateway.waits_for_company(&Timer::Follow));
+        for timer in [Timer::Resend(0), Timer::Backoff(0), Timer::Deadline(0)] {
+            assert!(!gateway.waits_for_company(&timer), "{timer:?}");
+        }
+    }
+}

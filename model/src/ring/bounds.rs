@@ -110,7 +110,7 @@ mod tests {
     use super::*;
     use crate::kv::OpId;
     use crate::mechanism::Intact;
-    use crate::ring::{Copied, Floors, Key, Node, Ring, RingActor, Row, Timeouts, View};
+    use crate::ring::{Copied, Floors, Key, Listed, Node, Ring, RingActor, Row, Timeouts, View};
     use crate::store::MapStore;
     use stateright::actor::{Actor, Id, Out};
     use std::borrow::Cow;
@@ -189,5 +189,77 @@ mod tests {
         let at = position(b"k");
         assert!(is_believable(&rows("k", Span { from: at, upto: at })));
         assert!(!is_believable(&rows("k", Span { from: at + 1, upto: u64::MAX })));
+    }
+
+    const CIRCLE: Span = Span { from: 0, upto: u64::MAX };
+
+    fn compared(slice: Slice, rows: Vec<Listed>, looked: Option<(u64, kv::Key)>) -> Msg {
+        Msg::Compared(Compared { epoch: 1, slice, rows: Some(rows), looked })
+    }
+
+    fn given(after: Option<(u64, kv::Key)>, rows: Vec<Copied>, floors: Floors) -> Msg {
+        Msg::Rows(Rows { epoch: 1, span: CIRCLE, after, rows, more: false, floors })
+    }
+
+    /// Messages that carry a whole register.
+    fn carrying(key: kv::Key, ballot: Ballot, content: Content) -> Vec<Msg> {
+        let sweep = Sweep { epoch: 1, key: key.clone(), ballot, content: content.clone() };
+        let rows = vec![Copied { key, accepted: ballot, voted: true, content }];
+        vec![
+            Msg::Sweep(sweep),
+            given(None, rows.clone(), Floors::default()),
+            Msg::Copies(Copies { epoch: 1, rows, rest: vec![], then: None }),
+        ]
+    }
+
+    fn listed(key: kv::Key, accepted: Ballot, times: usize) -> Msg {
+        compared(Slice::default(), vec![Listed { key, accepted, is_live: true }; times], None)
+    }
+
+    #[test]
+    fn a_key_has_to_fit_wherever_it_stands() {
+        for (bytes, is_believed) in [(MAX_KEY_BYTES, true), (MAX_KEY_BYTES + 1, false)] {
+            let key = || kv::Key::from(vec![b'k'; bytes]);
+            let slice = || Slice { after: Some((1, key())), upto: None };
+            let mut msgs = carrying(key(), Ballot::default(), Content::default());
+            msgs.extend([
+                listed(key(), Ballot::default(), 1),
+                compared(slice(), vec![], None),
+                compared(Slice::default(), vec![], Some((1, key()))),
+                given(Some((1, key())), vec![], Floors::default()),
+                Msg::Want(Want { epoch: 1, keys: vec![], then: Some(slice()) }),
+                Msg::Copies(Copies { epoch: 1, rows: vec![], rest: vec![key()], then: None }),
+                Msg::Copies(Copies { epoch: 1, rows: vec![], rest: vec![], then: Some(slice()) }),
+            ]);
+            for msg in msgs {
+                assert_eq!(is_believable(&msg), is_believed, "{msg:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn ballots_and_versions_leave_room_to_count_on() {
+        let id = OpId { gateway: Id::from(9), incarnation: 1, lane: 0, seq: 1 };
+        for (far, is_believed) in [(BEYOND - 1, true), (BEYOND, false)] {
+            let mut msgs = vec![listed("k".into(), Ballot { n: far, ..Ballot::default() }, 1)];
+            for (epoch, n, version) in [(far, 1, 1), (1, far, 1), (1, 1, far)] {
+                let ballot = Ballot { epoch, n, ..Ballot::default() };
+                let content = Content { version, ..Content::default() };
+                msgs.extend(carrying("k".into(), ballot, content.clone()));
+                msgs.extend([
+                    given(None, vec![], Floors { ballot, version }),
+                    Msg::Promise(Promise { id, ballot, accepted: ballot, voted: true, content }),
+                ]);
+            }
+            for msg in msgs {
+                assert_eq!(is_believable(&msg), is_believed, "{msg:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_comparison_lists_a_bounded_number_of_registers() {
+        assert!(is_believable(&listed("k".into(), Ballot::default(), SHOWN)));
+        assert!(!is_believable(&listed("k".into(), Ballot::default(), SHOWN + 1)));
     }
 }

@@ -399,3 +399,22 @@ impl Digest {
         self.sum = self.sum.wrapping_add(place::position(&bytes));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_digest_counts_its_registers_in_any_order() {
+        let digest = |keys: [&str; 2]| {
+            let mut digest = Digest::default();
+            for key in keys {
+                digest.add(&Listed { key: key.into(), accepted: Ballot::default(), is_live: true });
+            }
+            digest
+        };
+        assert_eq!(digest(["a", "b"]).count, 2);
+        assert_eq!(digest(["a", "b"]), digest(["b", "a"]));
+        assert_ne!(digest(["a", "b"]), digest(["a", "c"]));
+    }
+}

@@ -140,3 +140,55 @@ impl<M: Mechanisms> Oracle<M> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::MapStore;
+    use crate::tests::Solo;
+
+    type Running = Solo<RingActor<MapStore<Key, Row>>>;
+
+    fn ring(node: usize) -> Ring {
+        Ring::of([Id::from(node)])
+    }
+
+    /// An oracle that may begin to move a ring from node 0 to node 1, finish that, or go back.
+    fn started() -> Running {
+        let plan = [(0, 1), (1, 1), (0, 0)].map(|(old, new)| (ring(old), ring(new))).to_vec();
+        let view = View::stable(1, ring(0));
+        let oracle = Oracle { view, plan, told: Vec::new(), mechanisms: Intact };
+        Solo::start(RingActor::Oracle(oracle), 9, MapStore::default())
+    }
+
+    /// The places of the plan whose timers are set.
+    fn offered(oracle: &Running) -> Vec<u8> {
+        (0..3).filter(|place| oracle.timer(&Timer::Decide(*place)).is_some()).collect()
+    }
+
+    fn report(epoch: u64) -> Msg {
+        Msg::Views(coordinator::Msg::Report(Report::Stabilized { epoch }))
+    }
+
+    #[test]
+    fn a_new_ring_is_decided_alone_when_its_newcomers_have_reported_in_this_epoch() {
+        let mut oracle = started();
+        oracle.fires(Timer::Decide(0));
+        assert_eq!(offered(&oracle), [2]);
+        assert!(oracle.ignores(1, report(1)), "that epoch is over");
+        assert!(oracle.ignores(0, report(2)), "node 0 is no newcomer");
+        oracle.hears(1, report(2));
+        assert_eq!(offered(&oracle), [1, 2]);
+        oracle.fires(Timer::Decide(1));
+        assert!(offered(&oracle).is_empty(), "the way back is closed");
+    }
+
+    #[test]
+    fn an_oracle_tells_its_view_to_actors_that_lag() {
+        let ask = |epoch| Msg::Views(coordinator::Msg::Ask(Ask { epoch }));
+        let mut oracle = started();
+        assert!(oracle.ignores(0, ask(1)));
+        oracle.fires(Timer::Decide(0));
+        assert_eq!(oracle.hears(0, ask(1)), [(0, install(&View::joint(2, ring(0), ring(1))))]);
+    }
+}

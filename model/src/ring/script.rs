@@ -175,3 +175,68 @@ impl Script {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kv::Outcome;
+    use crate::ring::{Ring, RingState};
+    use crate::store::MapStore;
+    use crate::tests::Solo;
+
+    type Running = Solo<RingActor<MapStore<Key, Row>>>;
+
+    const GATEWAY: usize = 4;
+
+    fn started(ops: [Op; 3], lists: Option<Lists>) -> (Script, Running) {
+        let ops = ops.map(|op| ("k".into(), op)).to_vec();
+        let script = Script { gateway: GATEWAY.into(), lane: 0, ops, lists };
+        (script.clone(), Solo::start(RingActor::Script(script), 5, MapStore::default()))
+    }
+
+    fn state(client: &Running) -> &ScriptState {
+        let RingState::Script(state) = &client.state else { panic!("it is a script") };
+        state
+    }
+
+    fn id(incarnation: u32, seq: u64) -> OpId {
+        OpId { gateway: GATEWAY.into(), incarnation, lane: 0, seq }
+    }
+
+    fn ended(id: OpId) -> Msg {
+        Msg::Return(Return { id, outcome: Outcome::Unknown })
+    }
+
+    #[test]
+    fn a_script_goes_on_when_its_operation_ends_or_its_gateway_starts_again() {
+        let get = |id| [(GATEWAY, Msg::Invoke(Invoke { id, key: "k".into(), op: Op::Get }))];
+        let (script, mut client) = started([Op::Get, Op::Get, Op::Get], None);
+        assert!(!script.awaits(state(&client), 1), "its reads are no listings");
+        assert_eq!(client.hears(GATEWAY, Msg::Opened(Opened { incarnation: 2 })), get(id(2, 1)));
+        assert!(client.ignores(GATEWAY, ended(id(1, 1))), "it has given that one up");
+        assert_eq!(client.hears(GATEWAY, ended(id(2, 1))), get(id(2, 2)));
+        assert!(client.ignores(GATEWAY, ended(id(2, 1))), "that is a duplicate");
+        assert!(!script.is_finished(state(&client)));
+        assert_eq!(client.hears(GATEWAY, ended(id(2, 2))), []);
+        assert!(script.is_finished(state(&client)));
+        assert!(!script.is_waiting_for(state(&client), &id(2, 2)));
+    }
+
+    #[test]
+    fn each_listing_needs_a_quorum_of_answers_of_its_own() {
+        let page = |ticket| Msg::Scanned(Scanned { epoch: 1, ticket, rows: vec![], upto: None });
+        let view = View::stable(1, Ring::of([0, 1, 2].map(Id::from)));
+        let lists = Lists { view, mechanisms: Without(None) };
+        let (_, mut client) = started([Op::Delete, Op::Get, Op::Get], Some(lists));
+        assert!(client.ignores(0, page(1)), "a write is no listing");
+        client.hears(GATEWAY, ended(id(1, 1)));
+        for ticket in [2, 3] {
+            let found = Some((ticket, Vec::new()));
+            client.hears(0, page(ticket));
+            assert_ne!(state(&client).found, found);
+            client.hears(1, page(ticket));
+            assert_eq!(state(&client).found, found);
+            assert!(client.ignores(2, page(ticket)), "that listing has ended");
+        }
+    }
+}

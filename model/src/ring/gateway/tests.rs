@@ -1,65 +1,443 @@
+//! One gateway, which is told what its client and the nodes 0, 1 and 2 say about one key.
+
 use super::*;
 use crate::ring::Ring;
 use crate::store::MapStore;
-use stateright::actor::Command;
+use crate::tests::{Sent, Solo};
 
-type Ours = MapStore<Key, Row>;
+type Actor = RingActor<MapStore<Key, Row>>;
 
-/// A gateway of this client that has started, in a ring of these nodes.
-fn started(client: Id, nodes: &[Id]) -> (Gateway<Ours>, GatewayState<Ours>) {
-    let gateway = Gateway::new(vec![client], 16, Timeouts::default());
-    let mut store = Ours::default();
-    Gateway::init(&mut store, View::stable(1, Ring::of(nodes.iter().copied())));
-    let RingState::Gateway(state) = gateway.on_start(&Some(store), &mut Out::new()) else {
-        panic!("it has a store");
-    };
-    (gateway, state)
+const OWN: usize = 4;
+const CLIENT: usize = 5;
+/// Another gateway.
+const RIVAL: usize = 6;
+/// How many operations a register remembers here.
+const REMEMBERED: u64 = 2;
+
+fn ring(nodes: [usize; 3]) -> Ring {
+    Ring::of(nodes.map(Id::from))
+}
+
+fn view(epoch: u64) -> View {
+    View::stable(epoch, ring([0, 1, 2]))
+}
+
+fn started_with(view: View, attempts: Option<u32>, timeouts: Timeouts) -> Solo<Actor> {
+    let mut store = MapStore::default();
+    Gateway::init(&mut store, view);
+    let gateway =
+        Gateway::with(vec![CLIENT.into()], REMEMBERED as usize, attempts, timeouts, Intact);
+    Solo::start(RingActor::Gateway(gateway), OWN, store)
+}
+
+fn started() -> Solo<Actor> {
+    started_with(view(1), None, Timeouts::default())
+}
+
+/// A gateway that has begun its first operation.
+fn doing(op: Op) -> Solo<Actor> {
+    let mut gateway = started();
+    gateway.hears(CLIENT, invoke(op));
+    gateway
+}
+
+/// A gateway whose read has found three different votes, so that it prepares.
+fn completing() -> Solo<Actor> {
+    let mut gateway = doing(Op::Get);
+    for node in 0..3 {
+        gateway.hears(node, Msg::Vote(vote(node as u64)));
+    }
+    gateway
+}
+
+/// The name of the first operation.
+fn id() -> OpId {
+    OpId { gateway: OWN.into(), incarnation: 1, lane: 0, seq: 1 }
+}
+
+fn put() -> Op {
+    Op::Put("new".into())
+}
+
+fn invoke(op: Op) -> Msg {
+    Msg::Invoke(Invoke { id: id(), key: "k".into(), op })
+}
+
+fn own(n: u64) -> Ballot {
+    Ballot { epoch: 1, n, gateway: OWN.into(), incarnation: 1 }
+}
+
+fn rival(n: u64) -> Ballot {
+    Ballot { gateway: RIVAL.into(), ..own(n) }
+}
+
+/// A vote for the rival's ballot of this number.
+fn vote(n: u64) -> Vote {
+    Vote { epoch: 1, id: id(), accepted: rival(n), voted: true, value: Some("old".into()) }
+}
+
+/// What the rival has written, in this version.
+fn old(version: u64) -> Content {
+    Content { version, value: Some("old".into()), recent: Vec::new() }
+}
+
+fn to_all(msg: Msg) -> Sent<Actor> {
+    (0..3).map(|node| (node, msg.clone())).collect()
+}
+
+fn prepares(ballot: Ballot) -> Sent<Actor> {
+    to_all(Msg::Prepare(Prepare { id: id(), key: "k".into(), ballot }))
+}
+
+fn returns(outcome: Outcome) -> (usize, Msg) {
+    (CLIENT, Msg::Return(Return { id: id(), outcome }))
+}
+
+fn returns_old() -> (usize, Msg) {
+    returns(Outcome::Value("old".into()))
+}
+
+fn behind(node: usize) -> (usize, Msg) {
+    (node, Msg::Behind(Behind { epoch: 1, key: "k".into() }))
+}
+
+/// The content that a step has proposed.
+#[track_caller]
+fn proposed(sent: Sent<Actor>) -> Content {
+    let [(0, Msg::Accept(accept)), _, _] = &sent[..] else { panic!("no proposal: {sent:?}") };
+    accept.content.clone()
+}
+
+fn pending(gateway: &Solo<Actor>) -> &Pending {
+    let RingState::Gateway(state) = &gateway.state else { panic!("it has a store") };
+    state.pending(&id()).expect("the operation is under way")
+}
+
+/// The ballot of the attempt that is under way.
+fn ballot(gateway: &Solo<Actor>) -> Ballot {
+    match pending(gateway).phase {
+        Phase::Preparing { ballot, .. } | Phase::Accepting { ballot, .. } => ballot,
+        Phase::Reading { .. } | Phase::Waiting => panic!("no attempt is under way"),
+    }
+}
+
+/// What the nodes 0 and 1 show in their promises.
+#[derive(Clone, Copy, Debug)]
+enum Shown {
+    /// Both have voted for the content.
+    Chosen,
+    /// Node 0 has voted for the content, and node 1 lacks the key.
+    HalfDone,
+    /// Both have voted for the content, in different ballots.
+    InTwoBallots,
+    /// This node holds a copy of what the other one has voted for.
+    CopiedBy(usize),
+    /// Both lack the key; the content tells their floor.
+    Missing,
+}
+
+/// The nodes 0 and 1 promise the ballot that is under way.
+fn promise(gateway: &mut Solo<Actor>, shown: Shown, content: Content) -> Sent<Actor> {
+    let ballot = ballot(gateway);
+    let mut sent = Vec::new();
+    for node in 0..2 {
+        let (accepted, content) = match (shown, node) {
+            (Shown::HalfDone, 1) => (Ballot::default(), Content::default()),
+            (Shown::InTwoBallots, 1) => (own(0), content.clone()),
+            (Shown::Missing, _) => (Ballot::default(), content.clone()),
+            _ => (rival(ballot.n - 1), content.clone()),
+        };
+        let voted = !matches!(shown, Shown::CopiedBy(copier) if copier == node);
+        let promise = Promise { id: id(), ballot, accepted, voted, content };
+        sent.extend(gateway.hears(node, Msg::Promise(promise)));
+    }
+    sent
+}
+
+/// The nodes 0 and 1 accept the ballot that is under way.
+fn accept(gateway: &mut Solo<Actor>) -> Sent<Actor> {
+    let accepted = Msg::Accepted(Accepted { id: id(), ballot: ballot(gateway) });
+    assert_eq!(gateway.hears(0, accepted.clone()), []);
+    gateway.hears(1, accepted)
+}
+
+/// Node 2 refuses the ballot that is under way, because the rival has counted 10 further.
+fn refuse(gateway: &mut Solo<Actor>) -> Sent<Actor> {
+    let ballot = ballot(gateway);
+    gateway.hears(2, Msg::Refuse(Refuse { id: id(), ballot, promised: rival(ballot.n + 10) }))
+}
+
+/// The attempt is refused, and the next one begins after a while.
+fn retry(gateway: &mut Solo<Actor>) {
+    refuse(gateway);
+    gateway.fires(Timer::Backoff(0));
+}
+
+#[test]
+fn a_gateway_serves_only_its_own_clients_and_only_in_its_own_name() {
+    let gateway = started();
+    assert!(!gateway.ignores(CLIENT, invoke(Op::Get)));
+    assert!(gateway.ignores(RIVAL, invoke(Op::Get)));
+    let id = OpId { gateway: RIVAL.into(), ..id() };
+    assert!(gateway.ignores(CLIENT, Msg::Invoke(Invoke { id, key: "k".into(), op: Op::Get })));
 }
 
 #[test]
 fn what_no_store_takes_is_refused() {
-    let (own, client, node) = (Id::from(1), Id::from(2), Id::from(0));
-    let (gateway, state) = started(client, &[node]);
-    let id = OpId { gateway: own, incarnation: 1, lane: 0, seq: 1 };
-    let key = kv::Key::from(vec![b'k'; MAX_KEY_BYTES + 1]);
-    let (mut state, mut out) = (Cow::Owned(state), Out::new());
-    let invoke = Msg::Invoke(Invoke { id, key, op: Op::Get });
-    gateway.on_msg(own, &mut state, client, invoke, &mut out);
-    let outcome = Outcome::Refused(Refusal::TooLarge);
-    let refused = Msg::Return(Return { id, outcome });
-    assert!(matches!(&out[..], [Command::Send(to, said)] if *to == client && *said == refused));
+    let get = |bytes| Msg::Invoke(Invoke { id: id(), key: vec![b'k'; bytes].into(), op: Op::Get });
+    let mut gateway = started();
+    let refused = returns(Outcome::Refused(Refusal::TooLarge));
+    assert_eq!(gateway.hears(CLIENT, get(MAX_KEY_BYTES + 1)), [refused]);
+    assert!(gateway.ignores(CLIENT, get(MAX_KEY_BYTES + 1)), "a call is answered once");
+    assert!(matches!(started().hears(CLIENT, get(MAX_KEY_BYTES))[0], (0, Msg::Read(_))));
+}
+
+#[test]
+fn a_refusal_cannot_use_up_the_ballots() {
+    let refuse = Refuse { id: id(), ballot: own(1), promised: rival(u64::MAX) };
+    assert!(doing(put()).ignores(0, Msg::Refuse(refuse)));
 }
 
 #[test]
 fn replicas_are_given_time_for_large_values() {
-    let (own, client, nodes) = (Id::from(4), Id::from(5), [0, 1, 2].map(Id::from));
-    let (gateway, state) = started(client, &nodes);
     let usual = Timeouts::default().resend;
-    let id = OpId { gateway: own, incarnation: 1, lane: 0, seq: 1 };
-    let ballot = Ballot { epoch: 1, n: 1, gateway: own, incarnation: 1 };
-    // How long the gateway waits before it asks again, when it has heard these answers.
-    let patience = |op: Op, answers: Vec<(Id, Msg)>| {
-        let (mut state, mut out) = (Cow::Owned(state.clone()), Out::new());
-        let invoke = Msg::Invoke(Invoke { id, key: "k".into(), op });
-        gateway.on_msg(own, &mut state, client, invoke, &mut out);
-        for (node, answer) in answers {
-            gateway.on_msg(own, &mut state, node, answer, &mut out);
-        }
-        let set = out.iter().rev().find_map(|command| match command {
-            Command::SetTimer(Timer::Resend(0), after) => Some(after.clone()),
-            _ => None,
-        });
-        set.expect("it asks again")
-    };
-    let value = |bytes: usize| Value::from(vec![0; bytes]);
-    for (bytes, times) in [(1000, 1), (kv::MAX_VALUE_BYTES, 9)] {
-        let longer = usual.start * times..usual.end * times;
-        let value = value(bytes);
-        let vote = Vote { epoch: 1, id, accepted: ballot, voted: true, value: Some(value.clone()) };
-        assert_eq!(patience(Op::Get, vec![(nodes[0], Msg::Vote(vote))]), longer);
-        let (accepted, content) = (Ballot::default(), Content::default());
-        let promise = Msg::Promise(Promise { id, ballot, accepted, voted: false, content });
-        let promises = [nodes[0], nodes[1]].map(|node| (node, promise.clone()));
-        assert_eq!(patience(Op::Put(value), promises.to_vec()), longer);
+    for (bytes, times) in [(1000, 1), (SLOW, 2), (kv::MAX_VALUE_BYTES, 9)] {
+        let longer = Some(usual.start * times..usual.end * times);
+        let value = Value::from(vec![0; bytes]);
+        let mut reader = doing(Op::Get);
+        reader.hears(0, Msg::Vote(Vote { value: Some(value.clone()), ..vote(1) }));
+        assert_eq!(reader.timer(&Timer::Resend(0)), longer);
+        let mut writer = doing(Op::Put(value));
+        promise(&mut writer, Shown::Missing, Content::default());
+        assert_eq!(writer.timer(&Timer::Resend(0)), longer);
     }
+}
+
+#[test]
+fn a_small_vote_does_not_put_off_asking_again() {
+    let mut gateway = doing(Op::Get);
+    gateway.cancel(&Timer::Resend(0));
+    gateway.hears(0, Msg::Vote(vote(1)));
+    assert_eq!(gateway.timer(&Timer::Resend(0)), None);
+}
+
+#[test]
+fn only_silent_replicas_are_asked_again() {
+    let mut gateway = doing(Op::Get);
+    gateway.hears(1, Msg::Vote(vote(1)));
+    let read = Msg::Read(Read { epoch: 1, id: id(), key: "k".into() });
+    assert_eq!(gateway.fires(Timer::Resend(0)), [(0, read.clone()), (2, read)]);
+}
+
+#[test]
+fn a_read_prepares_as_soon_as_all_replicas_have_voted_without_agreement() {
+    let mut gateway = doing(Op::Get);
+    assert_eq!(gateway.hears(0, Msg::Vote(vote(1))), []);
+    assert_eq!(gateway.hears(1, Msg::Vote(vote(2))), []);
+    assert!(gateway.ignores(3, Msg::Vote(vote(2))), "node 3 is no replica");
+    assert_eq!(gateway.hears(2, Msg::Vote(vote(3))), prepares(own(1)));
+}
+
+#[test]
+fn a_read_tells_a_replica_once_that_it_is_behind() {
+    let mut gateway = doing(Op::Get);
+    gateway.hears(0, Msg::Vote(vote(1)));
+    gateway.hears(1, Msg::Vote(vote(2)));
+    assert_eq!(gateway.hears(2, Msg::Vote(vote(2))), [behind(0), returns_old()]);
+    assert!(gateway.ignores(0, Msg::Vote(vote(1))));
+}
+
+#[test]
+fn a_replica_that_votes_late_is_told_if_it_is_behind() {
+    let mut gateway = doing(Op::Get);
+    gateway.hears(0, Msg::Vote(vote(2)));
+    assert_eq!(gateway.hears(1, Msg::Vote(vote(2))), [returns_old()]);
+    assert!(gateway.ignores(2, Msg::Vote(vote(2))) && gateway.ignores(2, Msg::Vote(vote(3))));
+    assert!(gateway.ignores(3, Msg::Vote(vote(1))), "node 3 is no replica");
+    let earlier = Vote { id: OpId { seq: 0, ..id() }, ..vote(1) };
+    assert!(gateway.ignores(2, Msg::Vote(earlier)), "that read may have been of another key");
+    assert_eq!(gateway.hears(2, Msg::Vote(vote(1))), [behind(2)]);
+    gateway.hears(0, install(&view(2)));
+    assert!(gateway.ignores(2, Msg::Vote(vote(1))), "its epoch is over");
+}
+
+#[test]
+fn a_read_repairs_nothing_in_a_joint_view_or_where_repairs_are_off() {
+    let joint = View::joint(1, ring([0, 1, 2]), ring([1, 2, 3]));
+    let off = Timeouts { repair: None, ..Timeouts::default() };
+    for (view, timeouts) in [(joint, Timeouts::default()), (view(1), off)] {
+        let mut gateway = started_with(view, None, timeouts);
+        gateway.hears(CLIENT, invoke(Op::Get));
+        gateway.hears(0, Msg::Vote(vote(1)));
+        gateway.hears(1, Msg::Vote(vote(2)));
+        assert_eq!(gateway.hears(2, Msg::Vote(vote(2))), [returns_old()]);
+    }
+}
+
+/// A read and a write that `old` refuses, both preparing, each with what its client is to be told.
+fn changing_nothing() -> [(Solo<Actor>, (usize, Msg)); 2] {
+    let exists = returns(Outcome::Refused(Refusal::Exists));
+    [(completing(), returns_old()), (doing(Op::Create("new".into())), exists)]
+}
+
+#[test]
+fn a_chosen_content_answers_reads_and_refusals_at_once() {
+    for (mut gateway, answer) in changing_nothing() {
+        assert_eq!(promise(&mut gateway, Shown::Chosen, old(1)), [answer]);
+    }
+}
+
+#[test]
+fn a_content_in_doubt_is_accepted_unchanged_before_it_answers_reads_and_refusals() {
+    for shown in [Shown::HalfDone, Shown::InTwoBallots, Shown::CopiedBy(0), Shown::CopiedBy(1)] {
+        for (mut gateway, answer) in changing_nothing() {
+            assert_eq!(proposed(promise(&mut gateway, shown, old(1))), old(1), "{shown:?}");
+            assert_eq!(accept(&mut gateway), [answer]);
+        }
+    }
+}
+
+#[test]
+fn a_write_that_was_proposed_is_refused_only_when_its_proposal_is_outranked() {
+    let mut gateway = doing(Op::Create("new".into()));
+    proposed(promise(&mut gateway, Shown::HalfDone, Content { value: None, ..old(2) }));
+    retry(&mut gateway);
+    assert_eq!(proposed(promise(&mut gateway, Shown::Chosen, old(1))), old(1));
+    assert_eq!(accept(&mut gateway), [returns(Outcome::Refused(Refusal::Exists))]);
+}
+
+#[test]
+fn a_write_that_finds_itself_chosen_ends_at_once() {
+    let mut gateway = doing(put());
+    let content = proposed(promise(&mut gateway, Shown::Chosen, old(1)));
+    retry(&mut gateway);
+    assert_eq!(promise(&mut gateway, Shown::Chosen, content), [returns(Outcome::Done)]);
+}
+
+/// A write has proposed on version 0, and again on the last version that would remember it, which
+/// was shown in this way. Its third attempt finds one version more.
+fn third_attempt(second: Shown) -> Sent<Actor> {
+    let mut gateway = doing(put());
+    proposed(promise(&mut gateway, Shown::Missing, Content::default()));
+    retry(&mut gateway);
+    proposed(promise(&mut gateway, second, Content { version: REMEMBERED, ..Content::default() }));
+    retry(&mut gateway);
+    promise(&mut gateway, Shown::Chosen, old(REMEMBERED + 1))
+}
+
+#[test]
+fn a_write_that_the_register_may_have_forgotten_is_unknown() {
+    assert_eq!(third_attempt(Shown::HalfDone), [returns(Outcome::Unknown)]);
+    assert_eq!(third_attempt(Shown::Missing), [returns(Outcome::Unknown)], "no floor is chosen");
+}
+
+#[test]
+fn a_content_that_was_chosen_without_a_write_settles_its_earlier_attempts() {
+    assert_eq!(proposed(third_attempt(Shown::Chosen)).value, Some("new".into()));
+}
+
+#[test]
+fn a_read_is_answered_however_much_was_written_between_its_attempts() {
+    let mut gateway = completing();
+    promise(&mut gateway, Shown::HalfDone, old(1));
+    retry(&mut gateway);
+    assert_eq!(promise(&mut gateway, Shown::Chosen, old(100)), [returns_old()]);
+}
+
+#[test]
+fn answers_to_an_earlier_proposal_do_not_count() {
+    let mut gateway = doing(put());
+    promise(&mut gateway, Shown::Chosen, old(1));
+    retry(&mut gateway);
+    proposed(promise(&mut gateway, Shown::Chosen, old(2)));
+    let (id, ballot) = (id(), own(1));
+    assert!(gateway.ignores(0, Msg::Accepted(Accepted { id, ballot })));
+    assert!(gateway.ignores(2, Msg::Refuse(Refuse { id, ballot, promised: rival(11) })));
+}
+
+#[test]
+fn a_gateway_catches_up_at_the_first_refusal_and_waits_and_leaps_at_the_second() {
+    let mut gateway = doing(put());
+    assert_eq!(refuse(&mut gateway), prepares(own(12)));
+    assert_eq!(refuse(&mut gateway), []);
+    assert_eq!(gateway.timer(&Timer::Resend(0)), None);
+    assert_eq!(gateway.fires(Timer::Backoff(0)), prepares(own(23 + STRIDE)));
+}
+
+#[test]
+fn the_wait_doubles_up_to_a_bound_and_is_short_once_the_write_was_proposed() {
+    let Range { start, end } = Timeouts::default().backoff;
+    let mut gateway = started_with(view(1), None, Timeouts { doublings: 3, ..Timeouts::default() });
+    gateway.hears(CLIENT, invoke(put()));
+    refuse(&mut gateway);
+    for times in [2, 4, 8, 8] {
+        refuse(&mut gateway);
+        assert_eq!(gateway.timer(&Timer::Backoff(0)), Some(start..end * times));
+        gateway.fires(Timer::Backoff(0));
+    }
+    promise(&mut gateway, Shown::Chosen, old(1));
+    refuse(&mut gateway);
+    assert_eq!(gateway.timer(&Timer::Backoff(0)), Some(start..end));
+}
+
+#[test]
+fn an_operation_is_given_up_when_its_last_attempt_is_refused() {
+    let is_given_up = |solo: &Solo<Actor>| {
+        let RingActor::Gateway(gateway) = &solo.actor else { panic!("it is a gateway") };
+        gateway.is_given_up(pending(solo))
+    };
+    for attempts in 1..=3 {
+        let mut gateway = started_with(view(1), Some(attempts), Timeouts::default());
+        gateway.hears(CLIENT, invoke(put()));
+        for _ in 1..attempts {
+            promise(&mut gateway, Shown::Chosen, old(1));
+            refuse(&mut gateway);
+            assert!(!is_given_up(&gateway), "an attempt is left");
+            gateway.fires(Timer::Backoff(0));
+        }
+        assert!(!is_given_up(&gateway), "the last attempt is under way");
+        assert_eq!(refuse(&mut gateway), []);
+        assert!(is_given_up(&gateway));
+        assert_eq!(gateway.timer(&Timer::Resend(0)), None);
+        assert_eq!(gateway.timer(&Timer::Backoff(0)), None);
+    }
+}
+
+#[test]
+fn a_write_is_unknown_at_its_deadline_only_if_it_was_proposed() {
+    let unavailable = returns(Outcome::Refused(Refusal::Unavailable));
+    assert_eq!(doing(put()).fires(Timer::Deadline(0)), [unavailable]);
+    let mut gateway = doing(put());
+    promise(&mut gateway, Shown::Chosen, old(1));
+    assert_eq!(gateway.fires(Timer::Deadline(0)), [returns(Outcome::Unknown)]);
+}
+
+#[test]
+fn an_idle_gateway_without_coordinators_has_no_timer() {
+    let mut gateway = doing(put());
+    promise(&mut gateway, Shown::Chosen, old(1));
+    assert_eq!(accept(&mut gateway), [returns(Outcome::Done)]);
+    for timer in [Timer::Resend(0), Timer::Backoff(0), Timer::Deadline(0), Timer::Follow] {
+        assert_eq!(gateway.timer(&timer), None, "{timer:?}");
+    }
+}
+
+#[test]
+fn a_new_view_ends_the_wait_for_a_rival() {
+    let mut gateway = doing(put());
+    refuse(&mut gateway);
+    refuse(&mut gateway);
+    let sent = gateway.hears(0, install(&view(2)));
+    assert_eq!(sent, prepares(Ballot { epoch: 2, ..ballot(&gateway) }));
+    assert_eq!(gateway.timer(&Timer::Backoff(0)), None);
+}
+
+#[test]
+fn a_gateway_keeps_its_view_across_a_crash_and_tells_it_to_nodes_that_lag() {
+    let ask = |epoch| Msg::Views(coordinator::Msg::Ask(Ask { epoch }));
+    let mut gateway = started();
+    gateway.hears(0, install(&view(2)));
+    gateway.restart();
+    assert_eq!(gateway.hears(1, ask(1)), [(1, install(&view(2)))]);
+    assert!(gateway.ignores(1, ask(2)) && gateway.ignores(1, ask(3)));
 }
