@@ -88,9 +88,6 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     ) {
         let Some(rest) = &self.timeouts.repair else { return };
         if !state.view.is_stable() || !state.view.new.has(id) {
-            if state.walk != Walk::default() {
-                state.to_mut().walk = Walk::default();
-            }
             return out.set_timer(Timer::Repair, rest.clone());
         }
         let Walk { from, upto, copied, again } = state.walk.clone();
@@ -228,11 +225,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
         if is_new {
             let state = state.to_mut();
-            state.walk.copied = true;
+            let is_first = !std::mem::replace(&mut state.walk.copied, true);
             out.save(state.store.clone());
-            if self.timeouts.repair.is_some() {
-                // The walk waits for as long as copies come in, and then looks at the same slice
-                // again.
+            // The walk waits for the copies that it has asked for, and then looks at the same slice
+            // again. Single copies that reads bring do not put it off again and again.
+            if self.timeouts.repair.is_some() && (is_first || !rest.is_empty() || then.is_some()) {
                 out.set_timer(Timer::Repair, self.timeouts.slice.clone());
             }
         }

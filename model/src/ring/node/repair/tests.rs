@@ -267,6 +267,20 @@ fn a_copy_cuts_the_rest_between_rounds_short() {
 }
 
 #[test]
+fn the_walk_waits_for_its_own_copies_and_not_for_those_that_reads_bring() {
+    let mut node = start(0, stable(2), []);
+    node.hears(1, copies(&[name(0)], &[], None));
+    let mut puts_off = |copies| {
+        node.cancel(&Timer::Repair);
+        node.hears(1, copies);
+        node.timer(&Timer::Repair).is_some()
+    };
+    assert!(!puts_off(copies(&[name(1)], &[], None)));
+    assert!(puts_off(copies(&[name(2)], &[name(3)], None)));
+    assert!(puts_off(copies(&[name(3)], &[], Some(&CIRCLE))));
+}
+
+#[test]
 fn a_copy_sets_no_timer_where_rounds_are_turned_off() {
     let mut node = start(0, stable(2), []);
     node.actor = RingActor::Node(Node::new(16, Timeouts { repair: None, ..Timeouts::default() }));
