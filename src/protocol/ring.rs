@@ -120,11 +120,18 @@ impl Protocol for RingProtocol {
         const WHOLE: u64 = 256;
         let mut hasher = Xxh3::new();
         match state {
-            RingState::Node(NodeState { store, view, floors, transfers, sweeping, walk })
-                if !step.is_multiple_of(WHOLE) =>
-            {
+            RingState::Node(NodeState {
+                store,
+                view,
+                floors,
+                transfers,
+                sweeping,
+                unswept,
+                walk,
+            }) if !step.is_multiple_of(WHOLE) => {
                 let transfers = (transfers.len(), transfers.first_key_value());
-                (store, view.epoch, floors, transfers, sweeping.len(), walk).hash(&mut hasher);
+                let sweeps = (sweeping.len(), unswept);
+                (store, view.epoch, floors, transfers, sweeps, walk).hash(&mut hasher);
             }
             RingState::Gateway(GatewayState { store, incarnation, view, n, lanes })
                 if !step.is_multiple_of(WHOLE) =>

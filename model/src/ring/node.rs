@@ -59,6 +59,8 @@ pub struct NodeState<S> {
     pub transfers: BTreeMap<u64, Transfer>,
     /// Which other replicas hold the tombstones that it shows around. Volatile.
     pub sweeping: BTreeMap<kv::Key, (Ballot, BTreeSet<Id>)>,
+    /// The tombstone with which it goes on showing them; `None` for the first of all. Volatile.
+    pub unswept: Option<Key>,
     /// Where it compares what it holds with its other replicas. Volatile.
     pub walk: Walk,
 }
@@ -107,7 +109,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         Node { spans: spans.max(1), ..self }
     }
 
-    /// The same, sending so many registers at a time to newcomers: at least one.
+    /// The same, sending so many registers at a time to newcomers: at least one. It shows no more
+    /// tombstones at a time, either.
     pub fn parts(self, rows: usize) -> Self {
         Node { part_rows: rows.max(1), ..self }
     }
@@ -140,7 +143,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         });
         let transfers = transfers.collect();
         let (sweeping, walk) = (BTreeMap::new(), Walk::default());
-        let state = NodeState { store, view, floors, transfers, sweeping, walk };
+        let state = NodeState { store, view, floors, transfers, sweeping, unswept: None, walk };
         if !state.view.is_stable() && !state.view.fetches(id).is_empty() {
             out.set_timer(Timer::Fetch, self.timeouts.fetch.clone());
             self.fetch_on(id, &state, out);

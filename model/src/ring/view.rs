@@ -42,7 +42,7 @@
 //!
 //! A member that was gone and comes back does not stop its own removal: its replacement is under
 //! way, and going back and forth with every suspicion would never end. It asks to join when it is
-//! out.
+//! out. (Only if another member departs meanwhile may the next view take it in again.)
 //!
 //! # Reforming
 //!

@@ -4,6 +4,9 @@
 //! A tombstone is needed as long as an actor may hold what it outranks. When all replicas of a
 //! stable view hold it, only late messages do; and those the *floors* refuse,
 //! which a purge raises. See the section "Deletes" of the [module of the ring](crate::ring).
+//!
+//! Some tombstones stay: those below a promise, which a refused write leaves, and those of which a
+//! replica is away. So a node shows its tombstones in turns, and none waits behind another one.
 
 use super::{Node, NodeState, put};
 use crate::kv;
@@ -17,11 +20,11 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
-/// How many tombstones one round of sweeping shows to other nodes.
+/// How many tombstones a node shows to other nodes at a time.
 const SWEPT: usize = 64;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
-    /// Shows tombstones to the other replicas: those that it has not accepted a promise beyond.
+    /// Shows the next tombstones to the other replicas.
     pub(super) fn on_sweep_timer(
         &self,
         id: Id,
@@ -35,11 +38,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             return;
         }
         let epoch = state.view.epoch;
-        let (first, last) = (Key::Tombstone(0, "".into()), Key::Register(0, "".into()));
-        let tombstones = state.store.scan(Bound::Included(&first), Bound::Excluded(&last), SWEPT);
-        for (key, _) in tombstones {
+        for key in self.next_tombstones(state) {
             let Key::Tombstone(at, key) = key else { continue };
-            let Register { accepted: ballot, content, .. } = state.register(at, &key);
+            let register = state.register(at, &key);
+            let ballot = register.accepted;
             let replicas = state.view.replicas(at);
             if !replicas.contains(&id) {
                 // It lives elsewhere now. Before it is here again, whatever is here is forgotten.
@@ -48,15 +50,37 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
                 out.save(state.store.clone());
                 continue;
             }
+            if replicas.len() == 1 {
+                if self.is_settled(&register) {
+                    self.purge(state.to_mut(), at, &key, &register, out);
+                }
+                continue;
+            }
             if state.sweeping.get(&key).is_none_or(|(swept, _)| *swept != ballot) {
                 let sweeping = &mut state.to_mut().sweeping;
                 sweeping.insert(key.clone(), (ballot, BTreeSet::new()));
             }
             for replica in replicas.into_iter().filter(|replica| *replica != id) {
-                let (key, content) = (key.clone(), content.clone());
+                let (key, content) = (key.clone(), register.content.clone());
                 out.send(replica, Msg::Sweep(Sweep { epoch, key, ballot, content }));
             }
         }
+    }
+
+    /// The tombstones whose turn it is. The node forgets what it has heard of those before them.
+    fn next_tombstones(&self, state: &mut Cow<'_, NodeState<S>>) -> Vec<Key> {
+        let (first, end) = (Key::Tombstone(0, "".into()), Key::Register(0, "".into()));
+        let from = Bound::Included(state.unswept.as_ref().unwrap_or(&first));
+        let most = SWEPT.min(self.part_rows);
+        let rows = state.store.scan(from, Bound::Excluded(&end), most + 1);
+        let mut keys = rows.into_iter().map(|(key, _)| key);
+        let (shown, unswept) = (keys.by_ref().take(most).collect(), keys.next());
+        if state.unswept != unswept {
+            let state = state.to_mut();
+            state.unswept = unswept;
+            state.sweeping.clear();
+        }
+        shown
     }
 
     /// Another replica would purge a tombstone. Takes it as a copy, which is always safe, unless
@@ -108,20 +132,23 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         {
             return;
         }
-        let own = self.mechanisms.has(Mechanism::PurgePromise);
         let state = state.to_mut();
         let Some((_, held)) = state.sweeping.get_mut(&key) else { return };
         held.insert(src);
         let all = self.mechanisms.lacks(Mechanism::PurgeAll)
             || replicas.iter().all(|replica| *replica == id || held.contains(replica));
         let register = state.register(at, &key);
-        let is_settled = register.accepted == ballot && (!own || register.promised == ballot);
         if register.accepted != ballot {
             state.sweeping.remove(&key); // written again since
-        } else if all && is_settled {
+        } else if all && self.is_settled(&register) {
             state.sweeping.remove(&key);
             self.purge(state, at, &key, &register, out);
         }
+    }
+
+    /// Whether this node has promised no ballot above a tombstone: a purge would forget that.
+    fn is_settled(&self, register: &Register) -> bool {
+        register.promised == register.accepted || self.mechanisms.lacks(Mechanism::PurgePromise)
     }
 
     /// Forgets a tombstone, and raises the floors so that what is missing reads as it has to.
@@ -203,6 +230,30 @@ mod tests {
         assert_eq!(node.hears(1, sweep("x", 5)), [(1, held("x", 5))]);
         node.hears(2, held("x", 5));
         assert_eq!(stored(&node, "x"), Some(Register { promised: ballot(6), ..tombstone(5) }));
+    }
+
+    /// Each key was deleted twice. The second delete was refused, and has left its promise.
+    #[test]
+    fn tombstones_that_stay_are_shown_in_turns_with_all_others() {
+        let mut keys: Vec<_> = (0..=SWEPT).map(|n| n.to_string()).collect();
+        keys.sort_by_key(|key| position(key.as_bytes()));
+        let stays = Register { promised: ballot(6), ..tombstone(5) };
+        let registers: Vec<_> = keys.iter().map(|key| (key.as_str(), stays.clone())).collect();
+        let mut node = start(usual(), 0, stable(1), &registers);
+        for turn in [&keys[..SWEPT], &keys[SWEPT..], &keys[..SWEPT]] {
+            let shown = turn.iter().flat_map(|key| [(1, sweep(key, 5)), (2, sweep(key, 5))]);
+            assert_eq!(node.fires(Timer::Sweep), shown.collect::<Vec<_>>());
+            assert_eq!(saved(&node).sweeping.len(), turn.len());
+        }
+    }
+
+    #[test]
+    fn an_only_replica_purges_by_itself_what_is_below_no_promise() {
+        let stays = Register { promised: ballot(6), ..tombstone(5) };
+        let alone = View::stable(1, Ring::of([Id::from(0)]));
+        let mut node = start(usual(), 0, alone, &[("x", tombstone(5)), ("y", stays.clone())]);
+        assert_eq!(node.fires(Timer::Sweep), []);
+        assert_eq!([stored(&node, "x"), stored(&node, "y")], [None, Some(stays)]);
     }
 
     #[test]
