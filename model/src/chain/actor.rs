@@ -261,8 +261,9 @@ nested_store!(coordinator::Key, coordinator::Row<View>, Key::Views, Row::Views);
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chain::msg::{Ack, Durable, Missing, Redirect};
-    use crate::chain::{Term, Timeouts};
+    use crate::chain::Timeouts;
+    use crate::chain::msg::{Missing, Redirect};
+    use crate::chain::replica::tests::{TERM, ack, done, durable, update};
     use crate::coordinator::msg::Install;
     use crate::release::uncovered;
     use crate::store::MapStore;
@@ -274,8 +275,7 @@ mod tests {
     fn a_message_covers_an_earlier_one_of_its_kind_alone() {
         let actor: Tested = ChainActor::Replica(Replica::new(Timeouts::default()));
         let missing = Msg::Missing(Missing { epoch: 1, next: 1 });
-        let durable = |index| Msg::Durable(Durable { term: Term::default(), index });
-        let ack = |index| Msg::Ack(Ack { epoch: 1, index });
+        let durable = |index| durable(TERM, index);
         assert!(!actor.is_covered(&missing, &durable(1)));
         assert!(!actor.is_covered(&ack(1), &durable(1)) && !actor.is_covered(&durable(1), &ack(1)));
         for [earlier, later] in [[durable(1), durable(2)], [ack(1), ack(2)]] {
@@ -346,5 +346,22 @@ mod tests {
         assert!(
             out.iter().any(|it| matches!(it, Command::SetTimer(timer, _) if *timer == suspect))
         );
+    }
+
+    /// Else the disks of a chain would sync one after the other.
+    #[test]
+    fn what_a_replica_tells_others_of_a_write_waits_for_no_disk() {
+        let actor: Tested = ChainActor::Replica(Replica::new(Timeouts::default()));
+        for msg in [update(TERM, 1), durable(TERM, 1), ack(1), done(1)] {
+            assert!(actor.leaves_at_once(Id::from(0), Id::from(1), &msg), "{msg:?}");
+            assert!(!actor.is_barrier(&msg), "{msg:?}");
+        }
+    }
+
+    #[test]
+    fn only_timers_of_routine_wait_for_company() {
+        let actor: Tested = ChainActor::Replica(Replica::new(Timeouts::default()));
+        let timers = [Timer::Heartbeat, Timer::Follow, Timer::Lapse(0), Timer::Resend];
+        assert_eq!(timers.map(|timer| actor.waits_for_company(&timer)), [true, true, false, false]);
     }
 }

@@ -410,44 +410,111 @@ impl<S> Sessions for GatewayState<S> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::MapStore;
-    use stateright::actor::Command;
+    use crate::chain::replica::tests::{
+        COORDINATOR, GATEWAY, Ours, STRANGER, Tested, done, entry, op_id, request, view,
+    };
+    use crate::tests::Solo;
 
-    /// What a gateway says when its client reads this key, and when no reply comes. Its chain lacks
-    /// a copy.
-    fn said(key: kv::Key) -> [Vec<(Id, Msg)>; 2] {
-        let (own, client, view) = (Id::from(1), Id::from(2), View::new(1, vec![Id::from(0)]));
-        let gateway = Gateway::new(client, None, view, Timeouts::default()).copies(2);
-        let mut store = MapStore::<Key, Row>::default();
+    const CLIENT: usize = 5;
+
+    /// A gateway near replica 1, of a chain that keeps two copies.
+    fn configured(view: View) -> ChainActor<Ours> {
+        let gateway = Gateway::new(CLIENT.into(), Some(Id::from(1)), view, Timeouts::default());
+        ChainActor::Gateway(gateway.copies(2))
+    }
+
+    fn started(chain: &[usize]) -> Tested {
+        let mut store = Ours::default();
         Gateway::init(&mut store);
-        let ChainState::Gateway(state) = gateway.on_start(&Some(store), &mut Out::new()) else {
-            panic!("it has a store");
-        };
-        let mut state = Cow::Owned(state);
-        let id = OpId { gateway: own, incarnation: 1, lane: 0, seq: 1 };
-        let invoke = Msg::Invoke(Invoke { id, key, op: Op::Get, reads: Reads::Any });
-        let (mut first, mut again) = (Out::new(), Out::new());
-        gateway.on_msg(own, &mut state, client, invoke, &mut first);
-        gateway.on_timeout(own, &mut state, &Timer::Retry(0), &mut again);
-        [first, again].map(|out| {
-            let sent = out.into_iter().filter_map(|command| match command {
-                Command::Send(dst, msg) => Some((dst, msg)),
-                _ => None,
-            });
-            sent.collect()
-        })
+        Solo::start(configured(view(5, chain, None)), GATEWAY, store)
+    }
+
+    fn read() -> Invoke {
+        Invoke { id: op_id(1), key: "x".into(), op: Op::Get, reads: Reads::Any }
+    }
+
+    fn write() -> Invoke {
+        Invoke { op: entry(1).op, ..read() }
+    }
+
+    fn returned(outcome: Outcome) -> (usize, Msg) {
+        (CLIENT, Msg::Return(Return { id: op_id(1), outcome }))
+    }
+
+    fn asks(epoch: u64) -> (usize, Msg) {
+        (COORDINATOR, Msg::Views(coordinator::Msg::Ask(Ask { epoch })))
     }
 
     #[test]
     fn what_no_store_takes_is_refused() {
-        let [first, _] = said(vec![b'k'; kv::MAX_KEY_BYTES + 1].into());
-        let refused = Outcome::Refused(Refusal::TooLarge);
-        assert!(matches!(&first[..], [(_, Msg::Return(it))] if it.outcome == refused));
+        let invoke = Invoke { key: vec![b'k'; kv::MAX_KEY_BYTES + 1].into(), ..read() };
+        let sent = started(&[0]).hears(CLIENT, Msg::Invoke(invoke));
+        assert_eq!(sent, [returned(Outcome::Refused(Refusal::TooLarge))]);
+    }
+
+    #[test]
+    fn a_gateway_serves_its_own_client_under_its_own_name_alone() {
+        let (gateway, id) = (started(&[0]), OpId { gateway: STRANGER.into(), ..op_id(1) });
+        assert!(gateway.ignores(STRANGER, Msg::Invoke(read())));
+        assert!(gateway.ignores(CLIENT, Msg::Invoke(Invoke { id, ..read() })));
     }
 
     #[test]
     fn a_chain_that_lacks_a_copy_is_asked_again_for_reads() {
-        let [_, again] = said("x".into());
-        assert!(matches!(&again[..], [(_, Msg::Request(_))]));
+        let mut gateway = started(&[0]);
+        gateway.hears(CLIENT, Msg::Invoke(read()));
+        assert!(matches!(gateway.fires(Timer::Retry(0))[..], [(0, Msg::Request(_))]));
+    }
+
+    #[test]
+    fn a_read_goes_to_the_nearest_member_that_may_answer_it() {
+        for (chain, reads, asked) in [
+            (&[0, 1, 2][..], Reads::Any, 1),
+            (&[0, 1, 2], Reads::Tail, 2),
+            (&[0, 2], Reads::Any, 2),
+        ] {
+            let sent = started(chain).hears(CLIENT, Msg::Invoke(Invoke { reads, ..read() }));
+            assert!(matches!(sent[..], [(dst, Msg::Request(_))] if dst == asked), "{sent:?}");
+        }
+    }
+
+    #[test]
+    fn at_its_deadline_only_a_write_that_was_sent_is_unknown() {
+        let unavailable = Outcome::Refused(Refusal::Unavailable);
+        for (chain, invoke, outcome) in [
+            (&[0, 1][..], write(), Outcome::Unknown),
+            (&[0, 1], read(), unavailable.clone()),
+            (&[0], write(), unavailable),
+        ] {
+            let mut gateway = started(chain);
+            gateway.hears(CLIENT, Msg::Invoke(invoke));
+            gateway.fires(Timer::Retry(0));
+            assert_eq!(gateway.fires(Timer::Deadline(0)), [returned(outcome)]);
+            assert_eq!(gateway.timer(&Timer::Retry(0)), None);
+        }
+    }
+
+    #[test]
+    fn a_redirected_write_goes_to_the_new_head_at_once_and_leaves_no_timer() {
+        let mut gateway = started(&[0, 1, 2]);
+        gateway.hears(CLIENT, Msg::Invoke(write()));
+        let redirect = Msg::Redirect(Redirect { view: view(6, &[1, 2], None) });
+        assert_eq!(gateway.hears(0, redirect), [(1, request(entry(1)))]);
+        assert_eq!(gateway.hears(2, done(1)), [returned(Outcome::Done)]);
+        assert_eq!(gateway.timer(&Timer::Retry(0)), None);
+        assert_eq!(gateway.timer(&Timer::Deadline(0)), None);
+    }
+
+    #[test]
+    fn a_gateway_keeps_asking_what_follows_the_newest_view_that_it_has_known() {
+        let mut gateway = started(&[0, 1]);
+        assert_eq!(gateway.fires(Timer::Follow), [asks(5)]);
+        gateway.installs(view(6, &[1], None));
+        assert_eq!(gateway.fires(Timer::Follow), [asks(6)]);
+        gateway.restart();
+        assert_eq!(gateway.fires(Timer::Follow), [asks(6)]);
+        gateway.actor = configured(view(8, &[1, 2], None));
+        gateway.restart();
+        assert_eq!(gateway.fires(Timer::Follow), [asks(8)]);
     }
 }

@@ -153,4 +153,12 @@ mod tests {
         assert_eq!(lease.asked.len(), usize::from(SLOTS));
         assert!(!lease.awaits(Id::from(7), 12) && lease.awaits(Id::from(7), 13));
     }
+
+    #[test]
+    fn a_timer_ends_its_own_heartbeat_alone() {
+        let mut lease = Lease::default();
+        let ((first, slot), (second, _)) = (lease.ask(true), lease.ask(true));
+        lease.lapse(slot);
+        assert!(!lease.awaits(Id::from(7), first) && lease.awaits(Id::from(7), second));
+    }
 }

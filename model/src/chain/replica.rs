@@ -674,4 +674,4 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

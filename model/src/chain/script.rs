@@ -157,3 +157,62 @@ impl Script {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::chain::ChainState;
+    use crate::chain::replica::tests::{GATEWAY, Ours, Tested, op_id};
+    use crate::kv::Outcome;
+    use crate::tests::Solo;
+
+    /// A script of one lane that deletes a key and then reads, by a listing at replica 0 or not.
+    fn started(lists: bool) -> Tested {
+        let lanes = vec![vec![("x".into(), Op::Delete), ("x".into(), Op::Get)]];
+        let lists = lists.then(|| (vec![Id::from(0)], 8));
+        let script = Script { gateway: GATEWAY.into(), reads: Reads::Any, lanes, lists };
+        Solo::start(ChainActor::Script(script), 5, Ours::default())
+    }
+
+    fn is_finished(client: &Tested) -> bool {
+        match (&client.actor, &client.state) {
+            (ChainActor::Script(script), ChainState::Script(state)) => script.is_finished(state),
+            _ => panic!("it is no script"),
+        }
+    }
+
+    fn returned(id: OpId) -> Msg {
+        Msg::Return(Return { id, outcome: Outcome::Done })
+    }
+
+    fn scanned(ticket: u64) -> Msg {
+        Msg::Scanned(Scanned { ticket, keys: Vec::new(), total: 0 })
+    }
+
+    #[test]
+    fn a_script_gives_up_what_was_under_way_when_its_gateway_starts_again() {
+        let mut client = started(false);
+        let id = OpId { incarnation: 2, ..op_id(1) };
+        let next = Msg::Invoke(Invoke { id, key: "x".into(), op: Op::Get, reads: Reads::Any });
+        assert_eq!(
+            client.hears(GATEWAY, Msg::Opened(Opened { incarnation: 2 })),
+            [(GATEWAY, next)]
+        );
+        assert!(client.ignores(GATEWAY, returned(op_id(1))), "it is of the first start");
+        assert!(!is_finished(&client));
+        client.hears(GATEWAY, returned(id));
+        assert!(is_finished(&client));
+    }
+
+    #[test]
+    fn a_page_ends_only_the_listing_that_asked_for_it() {
+        for lists in [false, true] {
+            let mut client = started(lists);
+            assert!(client.ignores(0, scanned(1)), "a delete is under way");
+            client.hears(GATEWAY, returned(op_id(1)));
+            assert!(client.ignores(0, scanned(1)), "it is of another ticket");
+            client.hears(0, scanned(2));
+            assert_eq!(is_finished(&client), lists);
+        }
+    }
+}

@@ -55,3 +55,17 @@ impl Progress {
         self.claimed = self.claimed.max(index);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_commit_raises_what_is_below_it_and_lowers_nothing() {
+        let mut progress = Progress::default();
+        for index in [3, 2] {
+            progress.commit(index);
+            assert_eq!(progress, Progress::since(Term::default(), 3));
+        }
+    }
+}

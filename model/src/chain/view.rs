@@ -369,14 +369,16 @@ impl coordinator::View for View {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use coordinator::View as _;
 
-    fn view(epoch: u64, chain: &[usize], learner: Option<(usize, u64)>) -> View {
+    pub const COORDINATOR: usize = 9;
+
+    pub fn view(epoch: u64, chain: &[usize], learner: Option<(usize, u64)>) -> View {
         let mut view = View::new(epoch, chain.iter().copied().map(Id::from).collect());
         view.learner = learner.map(|(learner, since)| (Id::from(learner), since));
-        view.decided_by(vec![Id::from(9)])
+        view.decided_by(vec![Id::from(COORDINATOR)])
     }
 
     /// Only of one member that is not heard, and from one that is neither that nor its learner.
@@ -429,6 +431,12 @@ mod tests {
             (view(7, &[0, 1], None), false),
             (view(6, &[0, 1, 2, 4], None), false),
             (view(6, &[0, 1], Some((2, 5))), false),
+            (view(6, &[0, 1, 2], Some((4, 4))), false),
+            (view(6, &[0, 1, 2], Some((1, 6))), false),
+            (view(6, &[0, 1], None).decided_by(vec![Id::from(8)]), false),
+            (View { allowed: Some(1), ..view(6, &[0, 1], None) }, false),
+            (View { allowed: Some(3), ..view(6, &[0, 1, 2], None) }, false),
+            (now.begun_anew(Id::from(4)), false),
         ] {
             assert_eq!(now.permits(&next), permitted, "{next:?}");
         }
@@ -442,6 +450,9 @@ mod tests {
         for (learner, suspects, reports, wished) in [
             (None, &[1][..], vec![], Some(view(6, &[0, 2], None))),
             (None, &[0, 1, 2], vec![], None),
+            (None, &[], vec![(1, Report::Join)], None),
+            (Some((3, 4)), &[], vec![(4, Report::Join)], None),
+            (Some((3, 4)), &[0], vec![], Some(view(6, &[1, 2], Some((3, 4))))),
             (None, &[], vec![(3, Report::Join)], Some(view(6, &[0, 1, 2], Some((3, 6))))),
             (Some((3, 4)), &[], vec![(2, ready())], Some(view(6, &[0, 1, 2, 3], None))),
             (Some((3, 4)), &[], vec![(1, ready())], None),
@@ -516,5 +527,41 @@ mod tests {
         let more = View::new(5, (0..3).map(Id::from).collect());
         let next = more.next_keeping(2, &nobody, &said(lost(&[1]))).expect("a view");
         assert_eq!(next.allowed, None, "two are left, as is to be");
+    }
+
+    #[test]
+    fn a_wish_to_join_begins_no_chain_anew() {
+        let joins = BTreeMap::from([(Id::from(2), Report::Join)]);
+        assert_eq!(view(5, &[0], None).next(&[Id::from(0)].into(), &joins), None);
+        assert!(
+            View::is_urgent(&Report::BeginAnew { epoch: 5 }) && !View::is_urgent(&Report::Join)
+        );
+    }
+
+    #[test]
+    fn a_chain_that_was_begun_anew_abandons_nothing_by_naming_a_learner() {
+        let begun = view(5, &[0], None).begun_anew(Id::from(1));
+        let next = View { epoch: 7, learner: Some((Id::from(2), 7)), ..begun.clone() };
+        assert!(!begun.abandons(&next));
+    }
+
+    #[test]
+    fn a_report_is_heeded_only_if_it_fits_the_view_and_its_sender() {
+        let now = view(5, &[0, 1], Some((2, 4)));
+        for (src, report, is_heeded) in [
+            (3, Report::Join, true),
+            (1, Report::Join, false),
+            (1, Report::Ready { since: 4 }, true),
+            (1, Report::Ready { since: 2 }, false),
+            (0, Report::Ready { since: 4 }, false),
+            (1, Report::Silent { epoch: 5 }, true),
+            (1, Report::Silent { epoch: 4 }, false),
+            (3, Report::Silent { epoch: 5 }, false),
+            (3, Report::BeginAnew { epoch: 5 }, false),
+        ] {
+            assert_eq!(now.heeds(Id::from(src), &report), is_heeded, "{src} {report:?}");
+        }
+        let silent = Report::Silent { epoch: 5 };
+        assert!(!view(5, &[0, 1], None).heeds(Id::from(1), &silent), "no replica follows it");
     }
 }

@@ -186,4 +186,12 @@ mod tests {
         assert!(within(None, None) && within(None, Some("b")) && within(Some("a"), Some("c")));
         assert!(!within(Some("b"), None) && !within(None, Some("a")) && !within(Some("c"), None));
     }
+
+    #[test]
+    fn a_key_is_written_by_the_gateways_of_its_entries_alone() {
+        let mut window = Window::default();
+        window.push(4, entry(1, 0, 1, "a"));
+        let writes = |gateway: usize, key: &str| window.is_written_by(gateway.into(), &key.into());
+        assert!(writes(7, "a") && !writes(7, "b") && !writes(8, "a"));
+    }
 }

@@ -140,3 +140,97 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::chain::msg::Scan;
+    use crate::chain::replica::tests::*;
+    use crate::chain::{Entry, Timer};
+    use crate::kv::Outcome;
+
+    /// A member of the chain 0, 1 that has a lease, the keys `v`, `w` and `x`, and these rows.
+    fn member(own: usize, rows: impl IntoIterator<Item = (Key, Row)>) -> Tested {
+        let rows = ["v", "w", "x"].map(|key| data(key, 0)).into_iter().chain(rows);
+        let mut member = started(replica(), own, view(5, &[0, 1], Some((2, 5))), rows);
+        member.gets_grant_of(COORDINATOR);
+        member
+    }
+
+    fn get(key: &str, reads: Reads) -> Msg {
+        Msg::Request(Request { id: op_id(9), key: key.into(), op: Op::Get, reads })
+    }
+
+    fn found() -> (usize, Msg) {
+        (GATEWAY, Msg::Reply(Reply { id: op_id(9), outcome: Outcome::Value("a".into()) }))
+    }
+
+    fn scan(after: Option<&str>, limit: u32) -> Msg {
+        Msg::Scan(Scan { ticket: 1, after: after.map(Into::into), limit })
+    }
+
+    #[test]
+    fn a_clean_key_is_read_at_any_member_and_a_dirty_one_at_the_tail() {
+        let (mut head, mut tail) = (member(0, []), member(1, []));
+        head.writes(entry(1));
+        tail.hears(0, update(TERM, 1));
+        assert_eq!(head.hears(GATEWAY, get("w", Reads::Any)), [found()]);
+        assert_eq!(head.hears(GATEWAY, get("x", Reads::Any)), [(1, get("x", Reads::Any))]);
+        assert_eq!(tail.hears(0, get("x", Reads::Any)), [found()]);
+    }
+
+    #[test]
+    fn a_tail_that_is_in_doubt_or_has_handed_over_reads_clean_keys_alone() {
+        let mut handed_over = member(1, [HANDED_OVER]);
+        handed_over.hears(0, update(TERM, 1));
+        for mut tail in [member(1, history(0, [1])), handed_over] {
+            assert!(tail.ignores(GATEWAY, get("x", Reads::Any)));
+            assert_eq!(tail.hears(GATEWAY, get("w", Reads::Any)), [found()]);
+        }
+    }
+
+    #[test]
+    fn an_eventual_read_needs_neither_a_lease_nor_a_clean_key() {
+        let mut head = member(0, history(0, [1]));
+        head.fires(Timer::Lapse(0));
+        assert_eq!(head.hears(GATEWAY, get("x", Reads::Eventual)), [found()]);
+    }
+
+    #[test]
+    fn a_replica_outside_the_chain_redirects_reads_and_lists_nothing() {
+        let view = view(5, &[0], None).decided_by(Vec::new()); // so reads need no lease
+        let mut outside = started(replica(), 1, view.clone(), []);
+        assert_eq!(
+            outside.hears(GATEWAY, get("x", Reads::Eventual)),
+            [(GATEWAY, Msg::Redirect(Redirect { view }))]
+        );
+        assert!(outside.ignores(GATEWAY, scan(None, 1)));
+    }
+
+    #[test]
+    fn a_listing_goes_to_the_tail_exactly_if_its_stretch_is_dirty() {
+        let (mut head, mut tail) = (member(0, []), member(1, []));
+        head.writes(Entry { key: "y".into(), ..entry(1) });
+        for (after, limit, is_dirty) in [
+            (None, 3, false),
+            (None, 4, true), // a page that is not full goes to the end
+            (Some("y"), 4, false),
+            (Some("y"), 0, true), // a count is of all keys
+        ] {
+            let mut sent = head.hears(GATEWAY, scan(after, limit));
+            if is_dirty {
+                let [(1, passed)] = &sent[..] else { panic!("{after:?} {limit}: {sent:?}") };
+                sent = tail.hears(0, passed.clone());
+            }
+            assert!(matches!(sent[..], [(GATEWAY, Msg::Scanned(_))]), "{after:?} {limit}");
+        }
+    }
+
+    #[test]
+    fn a_page_is_bounded_whatever_the_client_asks_for() {
+        let mut head = member(0, (0..SCAN_KEYS).map(|key| data(&key.to_string(), 0)));
+        let sent = head.hears(GATEWAY, scan(None, u32::MAX));
+        let [(_, Msg::Scanned(page))] = &sent[..] else { panic!("{sent:?}") };
+        assert_eq!(page.keys.len(), SCAN_KEYS as usize);
+    }
+}

@@ -1,64 +1,226 @@
+//! Tests of a replica as a whole, and what the tests of its parts share.
+
 use super::*;
-use crate::chain::Reads;
-use crate::chain::msg::Durable;
+use crate::chain::msg::{Ack, Caught, Durable, Update};
+pub use crate::chain::view::tests::{COORDINATOR, view};
+use crate::chain::{Reads, Report, Term};
+use crate::coordinator;
+use crate::coordinator::msg::Install;
 use crate::store::MapStore;
+use crate::tests::{Sent, Solo};
 
 pub type Ours = MapStore<Key, Row>;
+pub type Tested = Solo<ChainActor<Ours>>;
 
-/// A replica that starts with this view, and with these rows beside it; and what it puts out
-/// then.
-pub fn started(
-    replica: &Replica<Ours>,
-    own: Id,
-    view: View,
-    rows: impl IntoIterator<Item = (Key, Row)>,
-) -> (ReplicaState<Ours>, Out<ChainActor<Ours>>) {
-    let (mut store, mut out) = (Ours::default(), Out::new());
-    Replica::init(&mut store, view);
-    rows.into_iter().for_each(|(key, row)| store.put(key, row));
-    let ChainState::Replica(state) = replica.on_start(own, &Some(store), &mut out) else {
-        panic!("it has a store");
-    };
-    (state, out)
+pub const GATEWAY: usize = 4;
+pub const STRANGER: usize = 7;
+
+/// Of the first start of a head. Tests begin in this epoch, and so do their teachings.
+pub const TERM: Term = Term { epoch: 5, boot: 1, last: 0 };
+
+pub const HANDED_OVER: (Key, Row) = (Key::Transfer, Row::Transfer(Transfer::HandedOver));
+
+pub fn replica() -> Replica<Ours> {
+    Replica::new(Timeouts::default())
 }
 
-/// The head of this chain, which retains so much, after so many writes of so many bytes.
-fn written(chain: Vec<Id>, retained: usize, writes: u64, bytes: usize) -> ReplicaState<Ours> {
-    let (own, gateway) = (Id::from(0), Id::from(4));
-    let replica = Replica::new(Timeouts::default()).retaining(retained);
-    let view = View::new(1, chain).decided_by(vec![Id::from(9)]);
-    let (state, _) = started(&replica, own, view, []);
-    let (mut state, value) = (Cow::Owned(state), kv::Value::from(vec![b'v'; bytes]));
-    for seq in 1..=writes {
-        let id = OpId { gateway, incarnation: 1, lane: 0, seq };
-        let (op, reads) = (Op::Put(value.clone()), Reads::Any);
-        let request = Msg::Request(Request { id, key: "x".into(), op, reads });
-        replica.on_msg(own, &mut state, gateway, request, &mut Out::new());
-        let durable = Msg::Durable(Durable { term: state.progress.term, index: seq });
-        replica.on_msg(own, &mut state, own, durable, &mut Out::new());
+/// A replica that retains so many entries for members that return.
+pub fn retaining(entries: usize) -> Replica<Ours> {
+    replica().retaining(entries * retained_bytes(&"x".into()))
+}
+
+/// A replica that starts with this view, and with these rows beside it.
+pub fn started(
+    replica: Replica<Ours>,
+    own: usize,
+    view: View,
+    rows: impl IntoIterator<Item = (Key, Row)>,
+) -> Tested {
+    let mut store = Ours::default();
+    Replica::init(&mut store, view);
+    rows.into_iter().for_each(|(key, row)| store.put(key, row));
+    Solo::start(ChainActor::Replica(replica), own, store)
+}
+
+impl Tested {
+    pub fn knows(&self) -> &ReplicaState<Ours> {
+        let ChainState::Replica(state) = &self.state else { panic!("it is no replica that runs") };
+        state
     }
-    replica.on_timeout(own, &mut state, &Timer::Heartbeat, &mut Out::new());
-    state.into_owned()
+
+    pub fn installs(&mut self, view: View) -> Sent<ChainActor<Ours>> {
+        self.hears(COORDINATOR, Msg::Views(coordinator::Msg::Install(Install { view })))
+    }
+
+    /// A coordinator grants the newest heartbeat.
+    pub fn gets_grant_of(&mut self, src: usize) {
+        let Lease { boot, n, .. } = self.knows().lease;
+        self.hears(src, Msg::Views(coordinator::Msg::Lease(coordinator::msg::Lease { boot, n })));
+    }
+
+    /// A head logs an entry. Returns what it says when its disk has that.
+    pub fn writes(&mut self, entry: Entry) -> Sent<ChainActor<Ours>> {
+        self.hears(GATEWAY, request(entry));
+        self.hears(self.id.into(), durable(self.knows().progress.term, self.knows().last()))
+    }
+
+    pub fn saved(&self, key: Key) -> Option<Row> {
+        self.disk.as_ref()?.get(&key)
+    }
+
+    /// The indexes of the log on the disk.
+    pub fn log(&self) -> Vec<u64> {
+        let keys = self
+            .disk
+            .iter()
+            .flat_map(|disk| disk.keys(Bound::Unbounded, Bound::Unbounded, usize::MAX));
+        keys.filter_map(|key| if let Key::Log(index) = key { Some(index) } else { None }).collect()
+    }
+}
+
+pub fn op_id(seq: u64) -> OpId {
+    OpId { gateway: Id::from(GATEWAY), incarnation: 1, lane: 0, seq }
+}
+
+/// The gateway's write of this number, to `x`.
+pub fn entry(seq: u64) -> Entry {
+    Entry { id: op_id(seq), key: "x".into(), op: Op::Put("a".into()) }
+}
+
+pub fn long_entry(seq: u64, bytes: usize) -> Entry {
+    Entry { op: Op::Put(vec![b'v'; bytes].into()), ..entry(seq) }
+}
+
+/// The rows of a replica that has committed so far, and has these entries in its log.
+pub fn history(committed: u64, log: impl IntoIterator<Item = u64>) -> Vec<(Key, Row)> {
+    let log = log.into_iter().map(|index| (Key::Log(index), Row::Entry(entry(index))));
+    log.chain([(Key::Committed, Row::Committed { index: committed, keys: 0 })]).collect()
+}
+
+pub fn data(key: &str, index: u64) -> (Key, Row) {
+    (Key::Data(key.into()), Row::Data { index, value: "a".into() })
+}
+
+pub fn long_data(key: &str, bytes: usize) -> (Key, Row) {
+    (Key::Data(key.into()), Row::Data { index: 1, value: vec![b'v'; bytes].into() })
+}
+
+pub fn tombstone(key: &str, index: u64) -> (Key, Row) {
+    (Key::Tombstone(key.into()), Row::Tombstone { index })
+}
+
+pub fn touched(index: u64) -> (Key, Row) {
+    (Key::Log(index), Row::Touched { id: op_id(index), key: "x".into() })
+}
+
+pub fn learning(place: Place) -> (Key, Row) {
+    (Key::Transfer, Row::Transfer(Transfer::Learning { since: TERM.epoch, place }))
+}
+
+pub fn request(Entry { id, key, op }: Entry) -> Msg {
+    Msg::Request(Request { id, key, op, reads: Reads::Any })
+}
+
+pub fn done(seq: u64) -> Msg {
+    Msg::Reply(Reply { id: op_id(seq), outcome: Outcome::Done })
+}
+
+pub fn update(term: Term, index: u64) -> Msg {
+    Msg::Update(Update { term, index, entry: entry(index) })
+}
+
+pub fn durable(term: Term, index: u64) -> Msg {
+    Msg::Durable(Durable { term, index })
+}
+
+pub fn ack(index: u64) -> Msg {
+    Msg::Ack(Ack { epoch: TERM.epoch, index })
+}
+
+pub fn caught(upto: u64, done: bool) -> Msg {
+    Msg::Caught(Caught { since: TERM.epoch, upto, done })
+}
+
+pub fn report(report: Report) -> Msg {
+    Msg::Views(coordinator::Msg::Report(report))
 }
 
 #[test]
-fn no_value_stays_in_the_log() {
-    let log = |retained| {
-        let state = written(vec![Id::from(0)], retained, 3, KEPT_BYTES + 9);
-        assert_eq!(state.committed, 3);
-        let (first, last) = (Key::Log(0), Key::Log(u64::MAX));
-        state.store.scan(Bound::Included(&first), Bound::Included(&last), 9)
-    };
-    assert_eq!(log(0), []);
-    let kept = log(1 << 20);
-    assert!(!kept.is_empty());
-    assert!(kept.iter().all(|(_, row)| matches!(row, Row::Touched { .. })));
+fn a_member_behind_the_head_redirects_a_write() {
+    let view = view(5, &[0, 1], None);
+    let mut tail = started(replica(), 1, view.clone(), []);
+    assert_eq!(
+        tail.hears(GATEWAY, request(entry(1))),
+        [(GATEWAY, Msg::Redirect(Redirect { view }))]
+    );
+}
+
+#[test]
+fn a_head_logs_nothing_while_a_copy_is_missing() {
+    let head = started(replica().copies(3), 0, view(5, &[0, 1], None), []);
+    assert!(head.ignores(GATEWAY, request(entry(1))));
+}
+
+#[test]
+fn a_head_logs_nothing_that_no_store_takes() {
+    let head = started(replica(), 0, view(5, &[0, 1], None), []);
+    assert!(head.ignores(STRANGER, request(long_entry(1, kv::MAX_VALUE_BYTES + 1))));
+}
+
+#[test]
+fn an_only_member_needs_a_lease_to_take_a_write_and_to_reply() {
+    let head = |view| started(replica().alone_with_lease(), 0, view, []);
+    let mut alone = head(view(5, &[0], None));
+    assert!(alone.ignores(GATEWAY, request(entry(1))));
+    alone.gets_grant_of(COORDINATOR);
+    assert_eq!(alone.writes(entry(1)), [(GATEWAY, done(1))]);
+    alone.hears(GATEWAY, request(entry(2)));
+    alone.fires(Timer::Lapse(0));
+    assert_eq!(alone.hears(0, durable(TERM, 2)), []);
+    assert!(!head(view(5, &[0, 1], None)).ignores(GATEWAY, request(entry(1))), "it is one of two");
+}
+
+#[test]
+fn no_long_value_stays_in_the_log() {
+    for (retained, row) in [(0, None), (8, Some(touched(1).1))] {
+        let mut alone = started(retaining(retained), 0, view(5, &[0], None), []);
+        assert_eq!(alone.writes(long_entry(1, KEPT_BYTES + 9)), [(GATEWAY, done(1))]);
+        assert_eq!(alone.saved(Key::Log(1)), row);
+    }
+}
+
+#[test]
+fn a_member_retains_the_newest_entries_up_to_its_bound() {
+    for (retained, log, first) in [(0, &[][..], 6), (2, &[4, 5], 4)] {
+        // The learner is the tail's: the head retains nothing for it.
+        let mut head = started(retaining(retained), 0, view(5, &[0, 1], Some((2, 5))), []);
+        for seq in 1..=5 {
+            head.writes(entry(seq));
+            head.hears(1, ack(seq));
+        }
+        assert_eq!((&head.log()[..], head.knows().retained), (log, first));
+        head.restart();
+        assert_eq!(head.knows().retained, first);
+    }
 }
 
 #[test]
 fn long_values_fill_a_window() {
-    let state = written(vec![Id::from(0), Id::from(1)], 0, 70, kv::MAX_VALUE_BYTES);
-    assert_eq!(state.window.len(), 64);
+    let mut head = started(replica(), 0, view(5, &[0, 1], None), []);
+    let long = long_entry(1, kv::MAX_VALUE_BYTES);
+    for seq in 1..=70 {
+        head.writes(Entry { id: op_id(seq), ..long.clone() });
+    }
+    assert_eq!(head.knows().window.len(), 64);
+}
+
+#[test]
+fn what_is_retained_is_counted_in_a_bounded_number_of_stretches() {
+    let (mut held, key, entries) = (Held::default(), "x".into(), 4 * STRETCHES);
+    for index in 1..=entries as u64 {
+        held.add(index, &key, entries * retained_bytes(&key));
+    }
+    assert_eq!(held.stretches.len(), STRETCHES);
 }
 
 /// What is missing in the middle is missing for good: a member that returns is told to begin

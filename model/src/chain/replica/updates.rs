@@ -448,3 +448,6 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         self.committed < self.doubt
     }
 }
+
+#[cfg(test)]
+mod tests;

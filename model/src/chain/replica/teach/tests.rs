@@ -1,23 +1,180 @@
 use super::*;
-use crate::chain::replica::tests::started;
-use crate::chain::{Timeouts, View};
-use stateright::actor::Command;
+use crate::chain::Timeouts;
+use crate::chain::replica::tests::*;
+use crate::kv::Outcome;
+
+const LEARNER: usize = 1;
+
+/// An only member that starts with a learner, and with these rows.
+fn tail(replica: Replica<Ours>, rows: impl IntoIterator<Item = (Key, Row)>) -> Tested {
+    started(replica, 0, view(5, &[0], Some((LEARNER, 5))), rows)
+}
+
+fn fetch(after: Option<Key>) -> Msg {
+    Msg::Fetch(Fetch { since: 5, after })
+}
+
+fn resume(upto: u64) -> Msg {
+    Msg::Resume(Resume { since: 5, upto, last: op_id(upto) })
+}
+
+fn lane(number: u32) -> (Key, Row) {
+    (
+        Key::Lane(Id::from(GATEWAY), number),
+        Row::Lane { incarnation: 1, seq: 1, outcome: Outcome::Done },
+    )
+}
+
+/// How many rows each part of a whole scan has.
+fn parts(mut tail: Tested) -> Vec<usize> {
+    let (mut after, mut sizes) = (None, Vec::new());
+    loop {
+        let sent = tail.hears(LEARNER, fetch(after));
+        let [(LEARNER, Msg::Rows(part))] = &sent[..] else { panic!("{sent:?}") };
+        sizes.push(part.rows.len());
+        if part.last {
+            return sizes;
+        }
+        after = part.rows.last().map(|(key, _)| key.clone());
+    }
+}
+
+/// Of how many entries a learner is told that has caught up with none.
+fn told(mut tail: Tested) -> usize {
+    let sent = tail.hears(LEARNER, caught(0, false));
+    let [(LEARNER, Msg::Changes(Changes { changes, .. }))] = &sent[..] else { panic!("{sent:?}") };
+    changes.len()
+}
 
 #[test]
 fn a_learner_that_says_nothing_is_reported_again_and_again() {
-    let (own, learner, judge) = (Id::from(0), Id::from(1), Id::from(9));
-    for handed_over in [false, true] {
-        let mut view = View::new(5, vec![own]).decided_by(vec![judge]);
-        view.learner = Some((learner, 5));
-        let replica = Replica::new(Timeouts::default());
-        let row = (Key::Transfer, Row::Transfer(Transfer::HandedOver));
-        let (state, first) = started(&replica, own, view, handed_over.then_some(row));
-        let mut then = Out::new();
-        replica.on_timeout(own, &mut Cow::Borrowed(&state), &Timer::Silence, &mut then);
-        let silent = Msg::Views(coordinator::Msg::Report(Report::Silent { epoch: 5 }));
-        assert!(then.iter().any(|it| matches!(it, Command::Send(_, msg) if *msg == silent)));
-        for out in [first, then] {
-            assert!(out.iter().any(|it| matches!(it, Command::SetTimer(Timer::Silence, _))));
-        }
+    let coordinator::Timeouts { suspect, suspect_newcomer, .. } = Timeouts::default().views;
+    let impatient = suspect.start * IMPATIENCE..suspect.end * IMPATIENCE;
+    for (row, wait) in [(None, suspect_newcomer), (Some(HANDED_OVER), impatient)] {
+        let mut tail = tail(replica(), row);
+        assert_eq!(
+            tail.fires(Timer::Silence),
+            [(COORDINATOR, report(Report::Silent { epoch: 5 }))]
+        );
+        assert_eq!(tail.timer(&Timer::Silence), Some(wait));
     }
+}
+
+#[test]
+fn a_tail_waits_anew_whenever_its_learner_speaks_and_as_long_as_it_has_one() {
+    let mut tail = started(replica(), 0, view(4, &[0], None), []);
+    tail.installs(view(5, &[0], Some((LEARNER, 5))));
+    assert!(tail.timer(&Timer::Silence).is_some());
+    for msg in [resume(1), fetch(None), caught(0, false)] {
+        tail.cancel(&Timer::Silence);
+        tail.hears(LEARNER, msg.clone());
+        assert!(tail.timer(&Timer::Silence).is_some(), "{msg:?}");
+    }
+    tail.installs(view(6, &[0], None));
+    assert_eq!(tail.timer(&Timer::Silence), None);
+}
+
+#[test]
+fn only_the_tail_teaches() {
+    let head = started(replica(), 0, view(5, &[0, 2], Some((LEARNER, 5))), []);
+    assert!(head.ignores(LEARNER, fetch(None)));
+    assert_eq!(head.timer(&Timer::Silence), None);
+}
+
+#[test]
+fn a_scan_has_all_rows_in_parts_of_bounded_size() {
+    assert_eq!(parts(tail(replica().parts(2), (0..3).map(lane))), [2, 1]);
+    let rows = [lane(0), data("a", 1), data("b", 1), data("c", 1)];
+    assert_eq!(parts(tail(replica().parts(2), rows)), [2, 2]);
+    let long = ["a", "b", "c"].map(|key| long_data(key, PART_BYTES * 2 / 3));
+    assert_eq!(parts(tail(replica(), long)), [2, 1]);
+}
+
+#[test]
+fn changes_end_where_a_message_is_full_or_the_log_has_a_gap() {
+    assert_eq!(told(tail(replica(), history(4, 1..=4))), 4);
+    assert_eq!(told(tail(replica(), history(4, [1, 3, 4]))), 1);
+    let long = history(4, 1..=4).into_iter().chain([long_data("x", PART_BYTES * 2 / 3)]);
+    assert_eq!(told(tail(replica(), long)), 2);
+}
+
+#[test]
+fn a_learner_that_has_caught_up_is_told_of_the_next_entry_unasked() {
+    for (retained, own) in [(0, None), (8, Some(touched(1)))] {
+        let mut tail = tail(retaining(retained), []);
+        let changes = vec![[data("x", 1), lane(0)].into_iter().chain(own).collect()];
+        let changes = Msg::Changes(Changes { since: 5, from: 1, changes });
+        assert_eq!(tail.writes(entry(1)), [(GATEWAY, done(1)), (LEARNER, changes)]);
+        assert_eq!(tail.writes(entry(2)), [(GATEWAY, done(2))], "the learner is behind now");
+    }
+}
+
+#[test]
+fn a_tail_retains_beyond_its_bound_exactly_what_its_learner_lacks() {
+    for retained in [0, 1] {
+        let mut tail = tail(retaining(retained), []);
+        for seq in 1..=3 {
+            tail.writes(entry(seq));
+        }
+        tail.fires(Timer::Heartbeat);
+        tail.writes(entry(4));
+        assert_eq!(tail.log(), [1, 2, 3, 4]);
+        tail.hears(LEARNER, caught(1, false));
+        assert_eq!(tail.log(), [2, 3, 4]);
+    }
+}
+
+#[test]
+fn a_tail_retains_nothing_for_its_learner_that_the_learner_has_committed() {
+    let mut tail = tail(replica(), history(1, [1]).into_iter().chain([HANDED_OVER]));
+    tail.writes(entry(2));
+    tail.hears(LEARNER, ack(2));
+    assert_eq!(tail.log(), [1]);
+    tail.hears(LEARNER, caught(2, true));
+    assert!(tail.log().is_empty());
+}
+
+#[test]
+fn a_learner_goes_on_only_where_the_tail_retains_its_last_entry_and_all_since() {
+    let mut tail = tail(retaining(8), history(5, [1, 4, 5]));
+    for (upto, goes_on) in [(1, false), (3, false), (4, true), (5, true), (6, false)] {
+        let resumed = Msg::Resumed(Resumed { since: 5, goes_on });
+        assert_eq!(tail.hears(LEARNER, resume(upto)), [(LEARNER, resumed)], "{upto}");
+    }
+}
+
+#[test]
+fn a_tail_in_doubt_does_not_make_a_learner_begin_anew() {
+    let mut tail = started(retaining(8), 2, view(5, &[0, 2], Some((LEARNER, 5))), history(0, [1]));
+    assert_eq!(tail.hears(LEARNER, resume(1)), []);
+    tail.hears(0, ack(1));
+    let resumed = Msg::Resumed(Resumed { since: 5, goes_on: true });
+    assert_eq!(tail.hears(LEARNER, resume(1)), [(LEARNER, resumed)]);
+}
+
+#[test]
+fn a_tail_hands_over_when_its_learner_lacks_few_entries_and_few_bytes() {
+    let long = kv::MAX_VALUE_BYTES;
+    for (replica, bytes, few) in [(replica().parts(2), 1, 2), (replica(), long, LITTLE / long)] {
+        let last = few as u64 + 1;
+        let rows = history(last, 1..=last).into_iter().chain([long_data("x", bytes)]);
+        let mut tail = tail(replica, rows);
+        tail.hears(LEARNER, caught(0, true));
+        assert_eq!(tail.saved(Key::Transfer), None);
+        tail.hears(LEARNER, caught(1, true));
+        assert_eq!(tail.saved(Key::Transfer), Some(HANDED_OVER.1));
+    }
+}
+
+#[test]
+fn a_tail_passes_its_window_on_when_it_hands_over_and_not_before() {
+    let mut tail = tail(replica(), []);
+    tail.writes(entry(1));
+    tail.hears(GATEWAY, request(entry(2)));
+    assert_eq!(tail.hears(LEARNER, caught(1, false)), []);
+    let window = [(LEARNER, update(TERM, 2)), (LEARNER, durable(TERM, 1))];
+    let ready = [(COORDINATOR, report(Report::Ready { since: 5 }))];
+    assert_eq!(tail.hears(LEARNER, caught(1, true)), [&window[..], &ready].concat());
+    assert_eq!(tail.hears(LEARNER, caught(1, true)), ready, "it hands over once");
+    assert_eq!(tail.fires(Timer::Resend), window);
 }

@@ -1,67 +1,174 @@
 use super::*;
-use crate::chain::replica::tests::started;
-use crate::chain::{Entry, Timeouts};
-use crate::kv::{Op, OpId};
-use stateright::actor::Command;
+use crate::chain::Place;
+use crate::chain::Term;
+use crate::chain::replica::tests::*;
+
+/// The view with which replica 1 begins the chain anew.
+fn begun(epoch: u64) -> View {
+    View { allowed: Some(0), ..view(epoch, &[1], None) }
+}
 
 /// A removed member begins the chain anew: it commits what it had received, counts from far
 /// beyond the lost history, retains nothing of the old one, and takes nothing before it has a
 /// lease.
 #[test]
 fn a_history_that_begins_anew_shares_no_index_with_the_lost_one() {
-    let (lost, own, coordinator) = (Id::from(0), Id::from(1), Id::from(9));
-    let replica = Replica::new(Timeouts::default()).retaining(1 << 20).alone_with_lease();
-    let old = View::new(5, vec![lost, own]).decided_by(vec![coordinator]);
-    let id = OpId { gateway: Id::from(4), incarnation: 1, lane: 0, seq: 1 };
-    let entry = |seq| Entry { id: OpId { seq, ..id }, key: "x".into(), op: Op::Put("a".into()) };
-    let rows = [
-        (Key::Committed, Row::Committed { index: 3, keys: 0 }),
-        (Key::Log(3), Row::Touched { id, key: "x".into() }),
-        (Key::Log(4), Row::Entry(entry(2))),
-    ];
-    let (mut state, _) = started(&replica, own, old.clone(), rows);
-    let install = |state: &mut ReplicaState<_>, view: View| {
-        let mut cow = Cow::Borrowed(&*state);
-        let msg = Msg::Views(coordinator::Msg::Install(Install { view }));
-        replica.on_msg(own, &mut cow, coordinator, msg, &mut Out::new());
-        *state = cow.into_owned();
-    };
-    install(&mut state, View { epoch: 6, chain: vec![lost], ..old.clone() });
-    assert!(state.is_whole() && state.committed == 3);
-    let learner = Some((Id::from(2), 7));
-    install(&mut state, View { epoch: 7, chain: vec![lost], learner, ..old.clone() });
-    assert!(state.is_whole() && state.committed == 3, "another one learns, and it keeps all");
-    let begun = View { epoch: 8, chain: vec![own], allowed: Some(0), ..old };
-    install(&mut state, begun);
-    assert_eq!((state.committed, state.keys, state.last()), (8 << 40, 1, 8 << 40));
-    let log = (Bound::Included(&Key::Log(0)), Bound::Included(&Key::Log(u64::MAX)));
-    assert_eq!(state.store.scan(log.0, log.1, 9), []);
-    assert!(!replica.may_acknowledge(own, &state), "it has no lease yet");
+    let replica = retaining(8).alone_with_lease();
+    let mut removed = started(replica, 1, view(5, &[0, 1], None), history(3, [3, 4]));
+    for next in [view(6, &[0], None), view(7, &[0], Some((2, 7)))] {
+        removed.installs(next);
+        assert!(removed.knows().is_whole() && removed.knows().committed == 3, "it keeps all");
+    }
+    removed.installs(begun(8));
+    let (state, first) = (removed.knows(), 8 << 40);
+    assert_eq!((state.committed, state.keys, state.last()), (first, 1, first));
+    assert_eq!((removed.log(), state.retained, state.held.bytes), (vec![], first + 1, 0));
+    assert!(removed.ignores(GATEWAY, request(entry(5))), "it has no lease yet");
+    removed.gets_grant_of(COORDINATOR);
+    removed.writes(entry(5));
+    removed.installs(View { learner: Some((Id::from(2), 9)), ..begun(9) });
+    assert_eq!(removed.log(), [first + 1], "the history begins once");
+}
+
+#[test]
+fn a_history_of_any_epoch_begins_at_an_index_that_learners_believe() {
+    let mut removed = started(replica(), 1, view(5, &[0], None), []);
+    removed.installs(begun(1 << 30));
+    assert!(removed.knows().committed < u64::MAX / 2);
+}
+
+#[test]
+fn a_replica_commits_nothing_when_another_one_begins_the_chain_anew() {
+    let mut removed = started(replica(), 2, view(5, &[0], None), history(3, [4]));
+    removed.installs(begun(6));
+    assert_eq!((removed.knows().committed, removed.log()), (3, vec![4]));
+}
+
+#[test]
+fn a_learner_that_finds_itself_the_only_member_goes_on_with_its_history() {
+    let rows = history(3, [3]).into_iter().chain([learning(Place::Done)]);
+    let mut learner = started(retaining(8), 1, view(5, &[0], Some((1, 5))), rows);
+    learner.installs(view(7, &[1], None));
+    assert_eq!((learner.knows().committed, learner.log()), (3, vec![3]));
+    assert!(learner.knows().is_whole());
+    assert_eq!((learner.saved(Key::Transfer), learner.timer(&Timer::Learn)), (None, None));
 }
 
 /// An operator says that the chain is to begin anew from a removed replica: it tells the
 /// coordinators, if that word is about the view that it knows, and if its copy is whole.
 #[test]
 fn an_operators_word_is_passed_on_from_a_whole_copy_alone() {
-    let (own, coordinator, operator) = (Id::from(1), Id::from(9), Id::from(77));
-    let replica = Replica::new(Timeouts::default());
-    let view = View::new(5, vec![Id::from(0)]).decided_by(vec![coordinator]);
-    let (mut state, _) = started(&replica, own, view, []);
-    let learns = |place| Some(Transfer::Learning { since: 4, place });
-    for (transfer, epoch, is_told) in [
-        (None, 5, true),
-        (None, 4, false),
-        (learns(Place::After(None)), 5, false),
-        (learns(Place::Resuming), 5, true),
+    for (own, place, epoch, is_told) in [
+        (1, None, 6, true),
+        (1, None, 5, false),
+        (1, Some(Place::After(None)), 6, false),
+        (1, Some(Place::Resuming), 6, true),
+        (0, None, 6, false),
+        (2, None, 6, false),
     ] {
-        state.transfer = transfer;
-        let (mut cow, mut out) = (Cow::Borrowed(&state), Out::new());
-        let word = Msg::Views(coordinator::Msg::Report(Report::BeginAnew { epoch }));
-        replica.on_msg(own, &mut cow, operator, word.clone(), &mut out);
-        let told = out.iter().any(|command| match command {
-            Command::Send(dst, msg) => (*dst, msg) == (coordinator, &word),
-            _ => false,
-        });
-        assert_eq!(told, is_told, "{epoch} {:?}", state.transfer);
+        let rows = place.clone().map(learning);
+        let mut asked = started(replica(), own, view(6, &[0], Some((2, 6))), rows);
+        let word = report(Report::BeginAnew { epoch });
+        let told = asked.hears(STRANGER, word.clone()).contains(&(COORDINATOR, word));
+        assert_eq!(told, is_told, "{own} {place:?} {epoch}");
     }
+}
+
+#[test]
+fn a_head_sends_its_window_to_a_new_successor_at_once() {
+    let mut head = started(replica(), 0, view(5, &[0, 1, 2], None), []);
+    head.gets_grant_of(COORDINATOR);
+    head.writes(entry(1));
+    let term = Term { epoch: 6, last: 1, ..TERM };
+    assert_eq!(
+        head.installs(view(6, &[0, 2], None)),
+        [(2, update(term, 1)), (2, durable(term, 1))]
+    );
+}
+
+#[test]
+fn a_tail_is_in_doubt_after_an_install_exactly_if_another_replica_was_the_last() {
+    for (before, row, is_in_doubt) in [
+        (view(5, &[0, 1, 2], None), None, true),
+        (view(5, &[0, 1], Some((2, 5))), Some(HANDED_OVER), true),
+        (view(5, &[0, 1], Some((2, 5))), None, false),
+    ] {
+        let mut member = started(replica(), 1, before.clone(), row);
+        member.hears(0, update(TERM, 1));
+        member.installs(view(6, &[0, 1], None));
+        assert_eq!(member.knows().is_in_doubt(), is_in_doubt, "{before:?}");
+    }
+}
+
+#[test]
+fn a_handover_lasts_as_long_as_its_teaching() {
+    for (learner, lasts) in [(Some((2, 5)), true), (Some((2, 7)), false), (None, false)] {
+        let mut tail = started(replica(), 1, view(5, &[0, 1], Some((2, 5))), [HANDED_OVER]);
+        tail.installs(view(7, &[1], learner));
+        assert_eq!(tail.saved(Key::Transfer).is_some(), lasts, "{learner:?}");
+    }
+}
+
+#[test]
+fn what_was_retained_for_a_learner_that_is_gone_goes_a_part_at_a_time() {
+    let mut tail = started(replica().parts(2), 0, view(5, &[0], Some((1, 5))), history(5, 1..=5));
+    tail.gets_grant_of(COORDINATOR);
+    tail.installs(view(6, &[0], None));
+    assert_eq!(tail.log(), [3, 4, 5]);
+    for left in [&[5][..], &[]] {
+        tail.fires(Timer::Heartbeat);
+        assert_eq!(tail.log(), left);
+    }
+}
+
+#[test]
+fn a_member_removes_the_tombstones_that_its_scan_has_left() {
+    let rows = [tombstone("a", 1), tombstone("b", 1)];
+    let mut member = started(replica().parts(1), 0, view(5, &[0], None), rows.clone());
+    member.fires(Timer::Heartbeat);
+    assert_eq!(rows.map(|(key, _)| member.saved(key)), [None, None]);
+}
+
+#[test]
+fn members_and_learners_send_heartbeats_again_and_again_and_save_nothing_for_it() {
+    for (own, retained, log) in [(0, 0, None), (0, 1, Some(1)), (2, 0, None)] {
+        let mut idle =
+            started(retaining(retained), own, view(5, &[0, 1], Some((2, 5))), history(1, log));
+        idle.disk = None;
+        for n in [2, 3] {
+            let heartbeat = coordinator::msg::Heartbeat { boot: 1, n, epoch: 5 };
+            let heartbeat = Msg::Views(coordinator::Msg::Heartbeat(heartbeat));
+            assert_eq!(idle.fires(Timer::Heartbeat), [(COORDINATOR, heartbeat)]);
+        }
+        assert!(idle.disk.is_none());
+    }
+}
+
+#[test]
+fn a_removed_member_asks_for_views_and_to_join_at_once_and_again() {
+    let mut removed = started(replica(), 1, view(5, &[0, 1], None), []);
+    let ask = Msg::Views(coordinator::Msg::Ask(Ask { epoch: 6 }));
+    let asks = [(COORDINATOR, ask), (COORDINATOR, report(Report::Join))];
+    assert_eq!(removed.installs(view(6, &[0], None)), asks);
+    assert_eq!(removed.fires(Timer::Heartbeat), asks);
+}
+
+/// No timer would end that lease.
+#[test]
+fn a_late_grant_gives_a_removed_member_no_lease() {
+    let mut removed = started(replica(), 1, view(5, &[0, 1], None), []);
+    removed.installs(view(6, &[0], None));
+    assert_eq!(removed.timer(&Timer::Lapse(0)), None);
+    removed.gets_grant_of(COORDINATOR);
+    assert!(!removed.knows().lease.is_live());
+}
+
+#[test]
+fn a_lease_takes_the_grants_of_most_coordinators() {
+    let view = view(5, &[0], None).decided_by([9, 10, 11].map(Id::from).into());
+    let mut member = started(replica(), 0, view, []);
+    member.gets_grant_of(9);
+    assert!(!member.knows().lease.is_live());
+    member.gets_grant_of(11);
+    assert!(member.knows().lease.is_live());
 }
