@@ -72,7 +72,7 @@ pub struct Walk {
     pub from: Option<(u64, kv::Key)>,
     /// With which register it ends; `None` where the circle does, and with it the round.
     pub upto: Option<(u64, kv::Key)>,
-    /// Whether copies have come in since: it is compared again.
+    /// Whether copies of the slice have come in since: it is compared again.
     pub copied: bool,
     /// How often it was compared again.
     pub again: u8,

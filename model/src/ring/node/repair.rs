@@ -78,6 +78,14 @@ struct Reach<'a> {
     bytes: usize,
 }
 
+impl Walk {
+    /// Whether a key is in the slice that is compared.
+    fn has(&self, key: kv::Key) -> bool {
+        let at = Some((position(&key), key));
+        self.from < at && (self.upto.is_none() || at <= self.upto)
+    }
+}
+
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     /// It is time to compare the next slice with its other replicas, or to begin another round.
     pub(super) fn on_repair_timer(
@@ -211,7 +219,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         if !state.view.is_stable() {
             return;
         }
-        let (is_given, mut is_new) = (!rows.is_empty(), false);
+        let (is_given, mut is_new, mut is_of_slice) = (!rows.is_empty(), false, false);
         for Copied { key, accepted, content, .. } in rows {
             if !self.may_copy(id, state, src, &key, accepted) {
                 continue;
@@ -222,11 +230,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             let state = state.to_mut();
             put(&mut state.store, &key, Register { promised, accepted, voted, content });
             is_new = true;
+            is_of_slice |= state.walk.has(key);
         }
         if is_new {
-            let state = state.to_mut();
-            let is_first = !std::mem::replace(&mut state.walk.copied, true);
             out.save(state.store.clone());
+        }
+        if is_of_slice {
+            let is_first = !std::mem::replace(&mut state.to_mut().walk.copied, true);
             // The walk waits for the copies that it has asked for, and then looks at the same slice
             // again. Single copies that reads bring do not put it off again and again.
             if self.timeouts.repair.is_some() && (is_first || !rest.is_empty() || then.is_some()) {

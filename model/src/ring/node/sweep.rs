@@ -7,6 +7,7 @@
 //!
 //! Some tombstones stay: those below a promise, which a refused write leaves, and those of which a
 //! replica is away. So a node shows its tombstones in turns, and none waits behind another one.
+//! Where there are several turns, all replicas have to answer within one of them.
 
 use super::{Node, NodeState, put};
 use crate::kv;

@@ -246,16 +246,29 @@ fn large_values_make_a_slice_short() {
 
 #[test]
 fn copies_make_a_node_compare_the_same_slice_again_but_not_for_ever() {
-    let keys = names(usize::from(AGAIN) + 2);
-    let mut node = start(0, stable(2), [(keys[0].clone(), register(1, SLICE_BYTES))]);
+    let mut keys = names(usize::from(AGAIN) + 2);
+    let end = keys.pop().expect("there are keys");
+    let mut node = start(0, stable(2), [(end.clone(), register(1, SLICE_BYTES))]);
     let first = next_slice(&mut node);
-    let (missed, last) = keys[1..].split_at(AGAIN.into());
+    let (missed, last) = keys.split_at(AGAIN.into());
     for one in missed.chunks(1) {
         node.hears(1, copies(one, &[], None));
         assert_eq!(next_slice(&mut node), first);
     }
     node.hears(1, copies(last, &[], None));
-    assert_eq!(next_slice(&mut node), slice(Some(&keys[0]), None));
+    assert_eq!(next_slice(&mut node), slice(Some(&end), None));
+}
+
+#[test]
+fn only_copies_of_its_slice_keep_a_node_there() {
+    let keys = names(4);
+    let at = |place: usize| Some((position(&keys[place]), keys[place].clone()));
+    for (key, stays) in keys.chunks(1).zip([false, true, true, false]) {
+        let mut node = start(0, stable(2), []);
+        state(&mut node).walk = Walk { from: at(0), upto: at(2), ..Walk::default() };
+        node.hears(1, copies(key, &[], None));
+        assert_eq!(next_slice(&mut node).after, at(if stays { 0 } else { 2 }), "{key:?}");
+    }
 }
 
 #[test]
