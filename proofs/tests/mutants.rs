@@ -121,7 +121,7 @@ fn leases_of_three_coordinators_need_what_those_of_one_need() {
 #[test]
 fn crashes_of_nodes_and_writers_of_a_moving_ring_have_controls() {
     assert_falls(Mechanism::InstallSynced, "chain-views-node", Claim::Held);
-    assert_falls(Mechanism::FetchThenVote, "ring-pair-writers-again", Claim::Linearizable);
+    assert_falls(Mechanism::PromiseKept, "ring-pair-writers", Claim::Linearizable);
 }
 
 /// A claim falls in a model of the protocol that lacks a mechanism.

@@ -34,6 +34,10 @@ fn smallest() -> Vec<Setup> {
             .of_two()
             .crashes(1, Mortal::Nodes)
             .syncs(),
+        Setup::new([Client::new(0, [Op::Get, put("a"), Op::Get])])
+            .attempts(1)
+            .of_two()
+            .crashes(1, Mortal::Gateways),
         Setup::new([Client::new(0, [Op::Delete])])
             .attempts(1)
             .sweeps()

@@ -711,8 +711,7 @@ fn rivals() -> Vec<Named> {
             "chain-lease-rivals-node",
             "the same with a crash of any node: its replica and its coordinator at once",
             swift(duel(1).crashes(1, Mortal::Whole)),
-        )
-        .deep(),
+        ),
         entry(
             "chain-lease-rivals-again",
             "two proposers with two ballots each, a crash of any coordinator, and leases that are \

@@ -27,12 +27,14 @@ pub fn all() -> Vec<Named> {
         faults_alone(),
         purges(),
         purges_early(),
+        purges_in_turn(),
         repairs(),
         repairs_beside(),
         moves(),
         moves_two(),
         moves_late(),
         moves_in_parts(),
+        moves_to_one(),
         pairs(),
         pairs_coordinated(),
         pairs_told(),
@@ -402,6 +404,101 @@ fn purges_early() -> Vec<Named> {
             .sweeps()
             .reached([CopyHeld, Purged]),
     )]
+}
+
+/// Several tombstones, and few replicas.
+fn purges_in_turn() -> Vec<Named> {
+    use Reached::*;
+    let sweeps = |clients: Vec<Client>| Setup::new(clients).of_two().attempts(1).sweeps();
+    let count = |gateway| Client::new(gateway, [Op::Increment(1), Op::Get]);
+    vec![
+        entry(
+            "ring-purge-behind",
+            "a tombstone below a promise stays, the one behind it is purged, and a client writes",
+            sweeps(vec![count(0)])
+                .behind(Planted { promised: 2, ..Planted::tombstone(1) })
+                .planted([0, 1], Planted::tombstone(1))
+                .reached([Purged, PurgedByAll]),
+        ),
+        entry(
+            "ring-purge-floor",
+            "a node has missed a delete, and the purge of another key raises its floor above it",
+            sweeps(vec![Client::new(0, [Op::Get])])
+                .behind(Planted::tombstone(3))
+                .planted([0], Planted::tombstone(2))
+                .planted([1], Planted::value(1, "1"))
+                .attempts(2)
+                .reached([CopyHeld, PurgedByAll]),
+        ),
+        entry(
+            "ring-purge-alone",
+            "an only replica purges a tombstone at any moment, while two gateways write",
+            Setup { nodes: 1, ring: vec![0], ..sweeps(vec![count(0), count(1)]) }
+                .planted([0], Planted::tombstone(1))
+                .attempts(2)
+                .reached([PurgedByAll]),
+        ),
+        entry(
+            "ring-purge-other",
+            "two gateways count up a new key, which has another version at a node that has purged",
+            Setup {
+                floored: Some(2),
+                ..Setup::new([0, 1].map(|it| Client::new(it, [Op::Increment(1)])))
+            }
+            .recent(1)
+            .attempts(3),
+        )
+        .deep(),
+    ]
+}
+
+/// Keys that move to one node, so that no other replica makes good what that one lacks.
+fn moves_to_one() -> Vec<Named> {
+    use Reached::*;
+    let value = Planted::value(1, "1");
+    let reader = || Setup::new([Client::new(0, [Op::Get])]).reached([ReadFound]);
+    let moves = |old: &[usize], new: &[usize]| {
+        Setup { ring: old.to_vec(), ..reader() }.plan(&[(old, new), (new, new)])
+    };
+    let missed = |new: &[usize]| {
+        let setup = moves(&[0, 1, 2], new).attempts(1);
+        setup.planted([0, 1], Planted::value(2, "2")).planted([2], value)
+    };
+    vec![
+        entry(
+            "ring-move-merged",
+            "a newcomer fetches spans that meet as one, and the key is in the later of them",
+            moves(&[0], &[1]).planted([0], value).spans("k", 1, 4),
+        ),
+        entry(
+            "ring-move-between",
+            "a node fetches two spans, and keeps its key between them",
+            moves(&[0, 1], &[1]).planted([1], value).spans("k", 1, 4),
+        ),
+        entry(
+            "ring-move-shrinks",
+            "three replicas shrink to the one that has missed a write",
+            missed(&[2]),
+        ),
+        entry(
+            "ring-move-newest",
+            "an only newcomer fetches from three replicas, one of which has missed a write",
+            missed(&[3]),
+        ),
+        entry(
+            "ring-pair-stay-fetch",
+            "a newcomer is told to leave and to stay while it fetches the only copy of a key",
+            reader()
+                .attempts(2)
+                .of_two()
+                .nodes(3)
+                .planted([0, 1], value)
+                .spans("y", 1, 4)
+                .leaves(2)
+                .stays()
+                .views(1, 2),
+        ),
+    ]
 }
 
 /// Replicas that have missed a write, and get it all the same.

@@ -12,9 +12,10 @@ use chainring_model::kv::{Key as ClientKey, Op, OpId, Value};
 use chainring_model::ring::msg::{Accept, Belong, Copies};
 use chainring_model::ring::place::position;
 use chainring_model::ring::{
-    Ballot, Content, Copied, Floors, Gateway, Lists, Msg, Nested, Node, Oracle, Register, Report,
-    Ring, RingActor, Script, Timeouts, View,
+    Ballot, Content, Copied, Floors, Gateway, Key, Lists, Msg, Nested, Node, Oracle, Register,
+    Report, Ring, RingActor, Row, Script, Timeouts, View,
 };
+use chainring_model::store::Store;
 use stateright::actor::{Envelope, Id, model_timeout};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -90,10 +91,14 @@ pub struct Setup {
     /// Whether newcomers get one register at a time; the ring's nodes hold another key then, which
     /// comes before the one that it is all about, or [after it](Setup::first_of_parts).
     pub parts: bool,
+    /// What they hold of that other key, if it is no value; see [`Setup::behind`].
+    pub before: Option<Planted>,
     /// Whether every node holds many other keys, all before that one; see [`Setup::crowded`].
     pub crowded: bool,
     /// What nodes hold of the key at the beginning.
     pub planted: Vec<(usize, Planted)>,
+    /// The node whose floor of versions the purge of another key has raised.
+    pub floored: Option<usize>,
     /// Whether tombstones are swept, at any moment.
     pub sweeps: bool,
     /// Where what was missed is made good: which nodes compare what they hold with others', at any
@@ -247,8 +252,10 @@ impl Setup {
             replicas: 3,
             fetching: None,
             parts: false,
+            before: None,
             crowded: false,
             planted: Vec::new(),
+            floored: None,
             sweeps: false,
             repairs: None,
             late: None,
@@ -313,6 +320,13 @@ impl Setup {
     /// still has the other one to give.
     pub fn first_of_parts(mut self) -> Self {
         self.key = KEY_FIRST;
+        self.parts()
+    }
+
+    /// With this tombstone before the key that it is all about, at each node of the ring. A node
+    /// shows one tombstone at a time.
+    pub fn behind(mut self, tombstone: Planted) -> Self {
+        self.before = Some(tombstone);
         self.parts()
     }
 
@@ -465,8 +479,12 @@ impl Setup {
                 Node::plant(&mut store, &self.key.into(), self.register(*planted));
             }
             if self.parts && self.ring.contains(&number) {
-                let before = Planted::value(1, "0").register(1);
+                let before = self.before.unwrap_or(Planted::value(1, "0")).register(1);
                 Node::plant(&mut store, &KEY_BEFORE.into(), before);
+            }
+            if self.floored == Some(number) {
+                let floors = Floors { version: self.recent as u64, ..Floors::default() };
+                store.put(Key::Floors, Row::Floors(floors));
             }
             for other in self.crowd() {
                 Node::plant(&mut store, &other, Planted::value(1, "0").register(1));

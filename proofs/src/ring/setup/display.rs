@@ -14,7 +14,10 @@ impl Display for Setup {
         if let Some(spans) = self.fetching {
             write!(f, ", {} replicas, spans fetched {spans} at a time", self.replicas)?;
         }
-        if self.parts {
+        if let Some(Planted { n, promised, .. }) = self.before {
+            let promise = if promised > n { " below a promise" } else { "" };
+            write!(f, ", two keys, swept one at a time, the first with tombstone#{n}{promise}")?;
+        } else if self.parts {
             let which = if self.comes_first() { ", the planted one first" } else { "" };
             write!(f, ", two keys, fetched one at a time{which}")?;
         }
@@ -112,6 +115,9 @@ impl Setup {
             if promised > n {
                 write!(f, " and promised #{promised}")?;
             }
+        }
+        if let Some(node) = self.floored {
+            write!(f, ", node {node} has purged another key")?;
         }
         if self.crowded {
             f.write_str(", every node has many other keys")?;
