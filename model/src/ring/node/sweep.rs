@@ -181,8 +181,6 @@ mod tests {
     use crate::ring::node::install;
     use crate::ring::node::tests::*;
     use crate::ring::{Ring, Timeouts, View};
-    use crate::store::MapStore;
-    use stateright::actor::{Actor, Command};
 
     fn sweep(key: &str, n: u64) -> Msg {
         let content = tombstone(n).content;
@@ -326,33 +324,19 @@ mod tests {
         assert_eq!(node.fires(Timer::Sweep), []);
     }
 
-    /// Tombstones of keys that have moved elsewhere do not stand in the way of those that are here.
+    /// Tombstones of keys that have moved elsewhere take no turns from those that are here.
     #[test]
     fn tombstones_that_live_elsewhere_are_not_shown_again_and_again() {
-        let id = Id::from(0);
         let view = View::stable(1, Ring::of((0..10).map(Id::from)));
-        let is_own = |key: &kv::Key| view.replicas(position(key)).contains(&id);
-        let keys = (0..1000).map(|n| kv::Key::from(format!("{n}").as_str()));
-        let (own, others): (Vec<_>, Vec<_>) = keys.partition(is_own);
-        let last = own.iter().max_by_key(|key| position(key)).expect("some keys are its own");
-        let mut store = MapStore::<Key, Row>::default();
-        Node::init(&mut store, view.clone());
-        for key in others.iter().chain([last]) {
-            Node::plant(&mut store, key, tombstone(1));
+        let is_own = |key: &String| view.replicas(position(key.as_bytes())).contains(&Id::from(0));
+        let (own, others): (Vec<_>, Vec<_>) = (0..300).map(|n| n.to_string()).partition(is_own);
+        let keys = others.iter().chain(&own[..1]);
+        let held: Vec<_> = keys.map(|key| (key.as_str(), tombstone(1))).collect();
+        let mut node = start(usual(), 0, view, &held);
+        for turns in [held.len().div_ceil(SWEPT), 1, 1] {
+            let sent = (0..turns).flat_map(|_| node.fires(Timer::Sweep));
+            let shown: Vec<_> = sent.map(|(_, msg)| msg).collect();
+            assert_eq!(shown, [sweep(&own[0], 1), sweep(&own[0], 1)]);
         }
-        let timeouts =
-            Timeouts { sweep: Some(stateright::actor::model_timeout()), ..Timeouts::default() };
-        let node = RingActor::Node(Node::new(16, timeouts));
-        let mut state = Cow::Owned(node.on_start(id, &Some(store), &mut Out::new()));
-        let mut shown = BTreeSet::new();
-        for _ in 0..=others.len() / SWEPT {
-            let mut out = Out::new();
-            node.on_timeout(id, &mut state, &Timer::Sweep, &mut out);
-            shown.extend(out.iter().filter_map(|command| match command {
-                Command::Send(_, Msg::Sweep(Sweep { key, .. })) => Some(key.clone()),
-                _ => None,
-            }));
-        }
-        assert_eq!(shown, BTreeSet::from([last.clone()]));
     }
 }

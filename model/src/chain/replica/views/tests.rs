@@ -31,6 +31,12 @@ fn a_history_that_begins_anew_shares_no_index_with_the_lost_one() {
 }
 
 #[test]
+fn a_replica_without_coordinators_has_no_heartbeats() {
+    let fixed = View { coordinators: Vec::new(), ..view(5, &[0], None) };
+    assert_eq!(started(replica(), 0, fixed, []).timer(&Timer::Heartbeat), None);
+}
+
+#[test]
 fn a_history_of_any_epoch_begins_at_an_index_that_learners_believe() {
     let mut removed = started(replica(), 1, view(5, &[0], None), []);
     removed.installs(begun(1 << 30));
