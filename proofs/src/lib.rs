@@ -43,7 +43,6 @@ pub mod checker {
     pub mod checked;
     pub mod clock;
     pub mod crash_points;
-    mod depth;
     pub mod disks;
     pub mod entry;
     pub mod explore;

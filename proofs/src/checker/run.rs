@@ -1,6 +1,7 @@
 //! Exploring a model, and what came of it.
 
-use super::depth;
+mod depth;
+
 use serde::Serialize;
 pub use stateright::Expectation;
 use stateright::{Checker, HasDiscoveries, Model, Path};
@@ -142,7 +143,7 @@ impl Debug for Watcher {
 
 impl Options {
     /// Whether a search stops when it has found an example or a counterexample of this property.
-    pub(super) fn stops_at(&self, property: &str, expectation: &Expectation) -> bool {
+    fn stops_at(&self, property: &str, expectation: &Expectation) -> bool {
         self.until.map_or(expectation.discovery_is_failure(), |until| until == property)
     }
 }
@@ -260,7 +261,7 @@ where
 }
 
 /// What a search has found, and how far it came.
-pub(super) struct Explored {
+struct Explored {
     /// Each property, with its example or counterexample if there is one.
     found: Vec<(&'static str, Expectation, Option<Trace>)>,
     progress: Progress,
@@ -268,7 +269,7 @@ pub(super) struct Explored {
 
 impl Explored {
     /// These runs were found, each for the property of its name.
-    pub(super) fn new<W>(
+    fn new<W>(
         model: &W,
         mut runs: HashMap<&'static str, Path<W::State, W::Action>>,
         progress: Progress,

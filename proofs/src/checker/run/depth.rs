@@ -9,8 +9,8 @@
 //! - Each thread has a model of its own, so no thread waits for the steps that a model remembers.
 //!   Threads share the fingerprints of the states that were seen, and hand each other work.
 
-use super::intern::Mix;
-use super::run::{Explored, Options, Progress};
+use super::{Explored, Options, Progress};
+use crate::checker::intern::Mix;
 use stateright::{Expectation, Model, Path, Property};
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasherDefault, Hash};
