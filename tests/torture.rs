@@ -24,7 +24,7 @@ fn torture(protocol: &str, seconds: u32, more: &[&str]) -> String {
     let report = std::fs::read_to_string(&report).expect("the report is written");
     assert!(report.starts_with("<!doctype html>") && report.ends_with("</html>\n"));
     assert!(report.contains("RIGHT: ") && !report.contains("http"), "it needs nothing else");
-    assert!(report.contains(">client "), "operations are bars, a row for each client");
+    assert!(report.contains(">client "), "operations are bars, client by client");
     said
 }
 

@@ -179,10 +179,12 @@ fn pieces(run: &Run, axis: &Axis) -> (Vec<f64>, Vec<f64>) {
     (answered, slowest.collect())
 }
 
-/// The operations on a key around one of them, which has this colour: a row for each client.
+/// The operations on a key around one of them, which has this colour: a row each, by client.
 fn around(run: &Run, chosen: &Seen, colour: &str) -> String {
     /// So many are drawn before it.
     const BEFORE: usize = 24;
+    /// How wide a letter is, about.
+    const LETTER: f64 = 6.5;
     let end = chosen.call.ended.unwrap_or(chosen.call.began);
     let mut shown: Vec<&Seen> = (run.seen.iter())
         .filter(|seen| seen.key == chosen.key && !seen.is_refused && seen.call.began <= end)
@@ -191,22 +193,18 @@ fn around(run: &Run, chosen: &Seen, colour: &str) -> String {
     shown.sort_by_key(|seen| std::cmp::Reverse(seen.call.ended.unwrap_or(end).min(end)));
     let open = shown.iter().take_while(|seen| seen.call.ended.is_none_or(|ended| ended >= end));
     shown.truncate(open.count() + BEFORE);
-    shown.sort_by_key(|seen| seen.call.began);
+    shown.sort_by_key(|seen| (seen.call.ended.is_none(), seen.process, seen.call.began));
     let known = shown.iter().filter(|seen| seen.call.ended.is_some());
     let from = known.map(|seen| seen.call.began).min().unwrap_or(0);
     let axis = Axis { from: seconds(from), to: seconds(end), left: LEFT, right: WIDTH - 40.0 };
-    let mut processes: Vec<_> = shown.iter().map(|seen| seen.process).collect();
-    processes.sort_unstable();
-    processes.dedup();
     let mut drawn = String::new();
-    for (row, process) in processes.iter().enumerate() {
-        drawn += &text(0.0, row as f64 * 24.0 + 14.0, "name", &format!("client {process}"));
-    }
-    for seen in shown {
-        let row = processes.binary_search(&seen.process).unwrap_or(0);
+    for (row, seen) in shown.iter().copied().enumerate() {
         let ended = seen.call.ended.map_or(axis.to, seconds);
         let (x, width) = axis.span(seconds(seen.call.began), ended);
         let y = row as f64 * 24.0;
+        if row == 0 || shown[row - 1].process != seen.process {
+            drawn += &text(0.0, y + 14.0, "name", &format!("client {}", seen.process));
+        }
         let fill = match seen.call.ended {
             _ if std::ptr::eq(seen, chosen) => colour,
             None => "#cbd5e1",
@@ -218,9 +216,10 @@ fn around(run: &Run, chosen: &Seen, colour: &str) -> String {
             "<rect x=\"{x:.1}\" y=\"{y}\" width=\"{width:.1}\" height=\"20\" rx=\"2\" fill=\"{fill}\"><title>{0}</title></rect>",
             escaped(&said)
         );
-        drawn += &text(x + 3.0, y + 14.0, "", &said);
+        drawn += &text((x + 3.0).min(WIDTH - LETTER * said.len() as f64), y + 14.0, "", &said);
     }
-    let y = processes.len() as f64 * 24.0 + 4.0;
+    let y = shown.len() as f64 * 24.0 + 4.0;
     drawn += &axis.ticks(y);
-    format!("<svg viewBox=\"0 0 {WIDTH} {}\">{drawn}</svg>", y + 20.0)
+    let legend = "A bar lasts from a call to its answer. The outcome of a grey one is unknown.";
+    format!("<p>{legend}</p><svg viewBox=\"0 0 {WIDTH} {}\">{drawn}</svg>", y + 20.0)
 }
