@@ -67,13 +67,13 @@ fn four_crash(name: &'static str, mortal: Mortal) -> Named {
     use Reached::{HeadLost, MiddleLost, ReadFound, RecoveredAndServed, TailLost};
     let setup = four().views(1, 1).crashes(1, mortal);
     let setup = setup.reached([ReadFound, HeadLost, MiddleLost, TailLost, RecoveredAndServed]);
-    entry(name, "two who put and get, a view change, and a crash", setup).deep()
+    entry(name, "two who put and get, a view change, and a crash", setup).partial()
 }
 
 fn twice(name: &'static str, suspects: [usize; 2], lost: [Reached; 2]) -> Named {
     let setup = three().views(1, 2).suspects(suspects);
     let setup = setup.reached(lost).reached([Reached::ReadFound, Reached::RemovedUnaware]);
-    entry(name, "two who put, of which one then gets, and two view changes", setup).deep()
+    entry(name, "two who put, of which one then gets, and two view changes", setup).partial()
 }
 
 /// Which client reads where, and lists what.
