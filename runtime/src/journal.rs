@@ -48,6 +48,7 @@
 //! the journal would have room for some more. What was acknowledged is in the journal, and a start
 //! goes on from there.
 
+mod direct;
 mod file;
 mod follow;
 mod start;

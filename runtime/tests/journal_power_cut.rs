@@ -95,7 +95,8 @@ fn operations() -> usize {
 
 /// Runs commits under watch: the files before them, what happened, and the content after each.
 fn history() -> (Vec<Vec<u8>>, Vec<Event>, Vec<State>) {
-    let dir = power::quick_dir();
+    // On a disk, so that records go past the system's cache as a node's do.
+    let dir = tempfile::tempdir().unwrap();
     init(dir.path());
     let mut journal = open(dir.path()).unwrap();
     let mut stores = load(&mut journal);

@@ -17,6 +17,8 @@
 //!
 //! A block is what a disk writes at least, and what the system's cache does. So no write can hurt a
 //! record before it, and a record takes no more of the disk's time than if it was packed.
+//!
+//! Records go past the system's cache where the file system allows that (module `direct`).
 
 use std::fs::{File, OpenOptions, Permissions};
 use std::io;
@@ -26,6 +28,7 @@ use std::path::{Path, PathBuf};
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::direct::Direct;
 use crate::disk::{DiskError, is_at_its_place};
 
 /// What records begin at multiples of.
@@ -42,6 +45,8 @@ const MOST_RECORDS: u64 = 1 << 20;
 /// A file of a journal, and where its next record goes.
 pub(super) struct JournalFile {
     file: File,
+    /// The same file for records, where they can go past the system's cache.
+    direct: Option<Direct>,
     path: PathBuf,
     pub header: Header,
     /// Where the last record that was read begins.
@@ -114,8 +119,7 @@ impl JournalFile {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create_new(true).mode(OWNERS);
         let file = options.open(path).map_err(refused)?;
-        let mut made =
-            JournalFile { file, path: path.to_path_buf(), header, last: BLOCK, end: BLOCK };
+        let mut made = JournalFile::of(file, path, header);
         made.fill(0, header.size).map_err(refused)?;
         made.begin(header)?;
         Ok(made)
@@ -148,7 +152,12 @@ impl JournalFile {
             let what = format!("it was truncated: it had {} bytes, and has {length}", header.size);
             return Err(damaged(what));
         }
-        Ok(JournalFile { file, path: path.to_path_buf(), header, last: BLOCK, end: BLOCK })
+        Ok(JournalFile::of(file, path, header))
+    }
+
+    fn of(file: File, path: &Path, header: Header) -> Self {
+        let direct = Direct::open(&file, path, BLOCK);
+        JournalFile { file, direct, path: path.to_path_buf(), header, last: BLOCK, end: BLOCK }
     }
 
     /// Begins another turn, when nothing in the file is needed any more. It may grow.
@@ -203,7 +212,11 @@ impl JournalFile {
         let sum = xxh3_64_with_seed(&record[8..], self.header.drawn);
         record[..8].copy_from_slice(&sum.to_le_bytes());
         let refused = |why| DiskError::io("write to", &self.path, why);
-        self.file.write_all_at(record, self.end as u64).map_err(refused)?;
+        let written = match &mut self.direct {
+            Some(direct) => direct.write(record, self.end as u64),
+            None => self.file.write_all_at(record, self.end as u64),
+        };
+        written.map_err(refused)?;
         self.sync()?;
         self.end += record.len().next_multiple_of(BLOCK);
         Ok(())

@@ -1,0 +1,89 @@
+//! Writes that go past the system's cache (`O_DIRECT`).
+//!
+//! A record is synced as soon as it is written, and is read at the next start only. So the cache
+//! has nothing to give, and it costs: the system copies the record, marks its pages, looks for
+//! marked pages at the sync, and writes them back. That is up to half of the processor time that a
+//! sync takes.
+//!
+//! Such a write is no more durable than any other. The sync after it empties the disk's own cache.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+/// How many bytes are written at a time, at most.
+const PIECE: usize = 1 << 20;
+
+/// A file that takes whole blocks only, from memory that begins at a multiple of a block.
+pub(super) struct Direct {
+    file: File,
+    block: usize,
+    /// Has such memory somewhere in its first block.
+    buffer: Vec<u8>,
+}
+
+impl Direct {
+    /// Opens a file once more, for blocks of this size. `None` if its file system does not say that
+    /// it takes them, or the path leads to another file by now.
+    #[cfg(any(target_os = "linux", target_os = "android"))]
+    pub fn open(same: &File, path: &Path, block: usize) -> Option<Self> {
+        use rustix::fs::{AtFlags, Mode, OFlags, StatxFlags, open, statx};
+
+        // Numbers that the system does not know are 0, of which no block is a multiple.
+        let about = statx(same, "", AtFlags::EMPTY_PATH, StatxFlags::DIOALIGN).ok()?;
+        let needs = [about.stx_dio_mem_align, about.stx_dio_offset_align];
+        needs.iter().all(|need| block.is_multiple_of(*need as usize)).then_some(())?;
+        let flags = OFlags::WRONLY | OFlags::DIRECT | OFlags::CLOEXEC;
+        let file = File::from(open(path, flags, Mode::empty()).ok()?);
+        crate::disk::is_at_its_place(same, path).ok()?;
+        Some(Direct { file, block, buffer: Vec::new() })
+    }
+
+    /// Other systems write through their cache.
+    #[cfg(not(any(target_os = "linux", target_os = "android")))]
+    pub fn open(_: &File, _: &Path, _: usize) -> Option<Self> {
+        None
+    }
+
+    /// Writes bytes at the beginning of a block, and zeros up to the end of the last one.
+    pub fn write(&mut self, bytes: &[u8], at: u64) -> io::Result<()> {
+        for (piece, at) in bytes.chunks(PIECE).zip((at..).step_by(PIECE)) {
+            let length = piece.len().next_multiple_of(self.block);
+            self.buffer.resize(self.buffer.len().max(self.block + length), 0);
+            let address = self.buffer.as_ptr().addr();
+            let start = address.next_multiple_of(self.block) - address;
+            let blocks = &mut self.buffer[start..start + length];
+            blocks[..piece.len()].copy_from_slice(piece);
+            blocks[piece.len()..].fill(0);
+            self.file.write_all_at(blocks, at)?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BLOCK: usize = 4096;
+
+    #[test]
+    fn whole_blocks_are_written_and_no_others() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("file");
+        let mut expected = vec![0xff; 3 * PIECE];
+        std::fs::write(&path, &expected).unwrap();
+        let file = File::options().write(true).open(&path).unwrap();
+        // Where the file system takes no such writes, the same bytes go through the cache.
+        let direct = Direct::open(&file, &path, BLOCK);
+        let mut direct = direct.unwrap_or(Direct { file, block: BLOCK, buffer: Vec::new() });
+        for (at, length) in [(2, 2 * PIECE + 1), (0, 1), (3, BLOCK), (5, BLOCK + 1)] {
+            let bytes: Vec<u8> = (0..length).map(|place| (place % 241 + at) as u8).collect();
+            direct.write(&bytes, (at * BLOCK) as u64).unwrap();
+            expected[at * BLOCK..][..length.next_multiple_of(BLOCK)].fill(0);
+            expected[at * BLOCK..][..length].copy_from_slice(&bytes);
+            assert!(std::fs::read(&path).unwrap() == expected, "{length} bytes at block {at}");
+        }
+    }
+}
