@@ -32,6 +32,17 @@ use super::{LONGEST_KEY, Position};
 /// How many bytes of writes a table takes before another one is begun.
 pub(super) const FULL: usize = 8 << 20;
 
+/// A table that outgrows so many bytes gets room for a full one at once.
+const SMALL: usize = 256 << 10;
+/// That room: the last write of a table may go beyond [`FULL`].
+const ROOM: usize = FULL + SMALL;
+
+/// The room of tables that have gone, emptied. The allocator would give it back to the system, and
+/// the next table would have to ask for each of its pages. A file of the journal fills two tables,
+/// and they go together.
+static SPARE: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
+const MOST_SPARE: usize = 2;
+
 /// What is before the sealed part of a frame.
 const HEAD: usize = 8;
 /// "No earlier write of this key".
@@ -104,11 +115,10 @@ pub(super) fn hash(key: &[u8]) -> u64 {
 }
 
 impl Table {
-    /// A table for the writes after `start`, with room for as many as another one has.
+    /// A table for the writes after `start`, with an index for as many as another one has.
     pub fn after(start: Position, like: Option<&Table>) -> Arc<Self> {
         let mut writes = Writes::default();
         if let Some(like) = like.map(Table::read) {
-            writes.bytes.reserve(like.bytes.len());
             writes.marks.reserve(like.marks.len());
             writes.newest.reserve(like.newest.len(), |_| 0);
         }
@@ -224,7 +234,26 @@ impl Table {
     }
 }
 
+impl Drop for Writes {
+    fn drop(&mut self) {
+        let mut spare = (self.bytes.capacity() == ROOM).then(|| lock(&SPARE));
+        if let Some(spare) = spare.as_mut().filter(|spare| spare.len() < MOST_SPARE) {
+            self.bytes.clear();
+            spare.push(std::mem::take(&mut self.bytes));
+        }
+    }
+}
+
 impl Writes {
+    /// Moves the bytes once, where they would be copied each time that their number doubles.
+    fn make_room(&mut self) {
+        if self.bytes.len() >= SMALL && self.bytes.capacity() < ROOM {
+            let mut room = lock(&SPARE).pop().unwrap_or_else(|| Vec::with_capacity(ROOM));
+            room.extend_from_slice(&self.bytes);
+            self.bytes = room;
+        }
+    }
+
     /// Where a write begins, or would.
     fn place(&self, write: usize) -> usize {
         self.marks.get(write).map_or(self.end, |mark| mark.at as usize)
@@ -328,6 +357,7 @@ impl Writer<'_> {
     }
 
     fn begin(&mut self, key: &[u8], kind: u8) {
+        self.writes.make_room();
         let Writes { bytes, end, .. } = &mut *self.writes;
         bytes.truncate(*end);
         bytes.extend_from_slice(&[0; HEAD]);
@@ -521,7 +551,30 @@ pub(super) fn under<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::io::Write;
     use std::ops::RangeBounds;
+
+    #[test]
+    fn a_table_in_the_room_of_another_has_its_own_writes_alone() {
+        for fill in 0..4_u8 {
+            let (table, mut tip) = (Table::after(Position::default(), None), Position::default());
+            let key = |number: usize| [fill, (number >> 8) as u8, number as u8];
+            let rows = SMALL / 1000 + 50;
+            for number in 0..rows {
+                let row = |to: &mut Vec<u8>| to.write_all(&[fill; 1000]);
+                tip = table.writer(tip).unwrap().put(&key(number), row).unwrap();
+            }
+            assert_eq!(table.read().bytes.capacity(), ROOM);
+            let part = table.part(0, tip.stamp);
+            let mut numbers = (0..rows).rev();
+            for write in part.newest() {
+                let number = numbers.next().unwrap();
+                assert_eq!((write.key, write.row), (&key(number)[..], Some(&[fill; 1000][..])));
+            }
+            assert_eq!(numbers.next(), None);
+        }
+        assert!(lock(&SPARE).len() <= MOST_SPARE);
+    }
 
     #[test]
     fn kinds_deny_no_range_that_has_a_key() {
