@@ -53,12 +53,22 @@ pub(super) fn left<'a>(
 
 /// The checksum of a write: of its key, of whether it is a put or a delete, and of its row.
 pub(super) fn seal(key: &[u8], row: Option<&[u8]>) -> u32 {
-    let mut crc = crc32fast::Hasher::new();
+    /// So many bytes are put side by side first: short pieces take a checksum much longer.
+    const SHORT: usize = 256;
     // Keys are at most 511 bytes, so no two writes give the checksum the same bytes.
-    crc.update(&(key.len() as u16).to_le_bytes());
-    crc.update(key);
-    crc.update(&[u8::from(row.is_some())]);
-    crc.update(row.unwrap_or_default());
+    let (length, kind) = ((key.len() as u16).to_le_bytes(), [u8::from(row.is_some())]);
+    let pieces = [&length[..], key, &kind, row.unwrap_or_default()];
+    let mut crc = crc32fast::Hasher::new();
+    if pieces.iter().map(|piece| piece.len()).sum::<usize>() <= SHORT {
+        let (mut bytes, mut end) = ([0; SHORT], 0);
+        for piece in pieces {
+            bytes[end..end + piece.len()].copy_from_slice(piece);
+            end += piece.len();
+        }
+        crc.update(&bytes[..end]);
+    } else {
+        pieces.into_iter().for_each(|piece| crc.update(piece));
+    }
     crc.finalize()
 }
 
