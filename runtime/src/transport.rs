@@ -5,7 +5,7 @@
 //! or a stranger does to it stays small:
 //!
 //! - **Packing.** Messages that one actor releases together for the same peer share datagrams up to
-//!   [`TransportConfig::mtu`].
+//!   [`TransportConfig::mtu`]. The datagrams for all peers leave in one system call.
 //! - **Large messages** are cut into fragments and put together again; only what is missing is
 //!   repeated. This repair is an optimization and no promise: a message of a thousand fragments
 //!   would otherwise hardly ever arrive. One that does not make it within
@@ -30,6 +30,7 @@
 //! ([`Endpoint::attach`]). `wire` describes the bytes.
 
 mod book;
+mod bundle;
 mod counters;
 mod large;
 mod lossy;

@@ -11,6 +11,7 @@ use serde::Serialize;
 use stateright::actor::Id;
 
 use super::book::Reader;
+use super::bundle::Bundle;
 use super::counters::{Tally, add};
 use super::large::Large;
 use super::lossy::LossyLink;
@@ -40,10 +41,8 @@ pub(super) struct Carrier {
 impl Carrier {
     /// Seals a datagram in its place, and sends it. Without a link to the peer it is lost.
     pub fn send(&self, datagram: &mut [u8], to: SocketAddr) {
-        if self.seals.seal(datagram, to) {
+        if self.seal(datagram, to) {
             self.send_sealed(datagram, to);
-        } else {
-            add(&self.counters.no_link, 1);
         }
     }
 
@@ -55,10 +54,40 @@ impl Carrier {
             }),
             Some(link) => link.send(&self.socket, datagram, to),
         };
-        match result {
-            Ok(()) => {
+        self.count(to, result.map(|()| datagram.len()));
+    }
+
+    /// Seals a datagram in its place, and lets it leave with a bundle.
+    fn send_with(&self, bundle: &mut Bundle, datagram: &mut [u8], to: SocketAddr) {
+        if self.lossy.is_some() {
+            self.send(datagram, to);
+        } else if self.seal(datagram, to) {
+            bundle.push(datagram, to);
+        }
+        if bundle.is_full() {
+            self.send_all(bundle);
+        }
+    }
+
+    fn send_all(&self, bundle: &mut Bundle) {
+        bundle.send(&self.socket, |to, sent| self.count(to, sent));
+    }
+
+    /// Whether there is a link to seal it for.
+    fn seal(&self, datagram: &mut [u8], to: SocketAddr) -> bool {
+        let is_sealed = self.seals.seal(datagram, to);
+        if !is_sealed {
+            add(&self.counters.no_link, 1);
+        }
+        is_sealed
+    }
+
+    /// Counts a datagram of which so many bytes have left.
+    fn count(&self, to: SocketAddr, sent: io::Result<usize>) {
+        match sent {
+            Ok(length) => {
                 add(&self.counters.datagrams_sent, 1);
-                add(&self.counters.bytes_sent, datagram.len() as u64);
+                add(&self.counters.bytes_sent, length as u64);
             }
             Err(error) => {
                 add(&self.counters.send_failed, 1);
@@ -105,14 +134,15 @@ impl Carrier {
 /// The outbox that leads onto the wire. Each actor has its own; all of a node send through one
 /// socket.
 ///
-/// Messages are encoded as they come, straight into the datagram for their peer. It goes when it is
-/// full, or at the next flush.
+/// Messages are encoded as they come, straight into the datagram for their peer. It goes at the
+/// next flush, or earlier if many are full.
 pub struct Post<Msg> {
     carrier: Arc<Carrier>,
     book: Reader,
     /// Where each `Id`'s peer is in `peers`.
     places: hashbrown::HashMap<Id, usize>,
     peers: Vec<Peer>,
+    bundle: Bundle,
     msg: PhantomData<fn(Msg)>,
 }
 
@@ -124,7 +154,8 @@ struct Peer {
 
 impl<Msg> Post<Msg> {
     pub(super) fn new(carrier: Arc<Carrier>, book: Reader) -> Self {
-        Self { carrier, book, places: Default::default(), peers: Vec::new(), msg: PhantomData }
+        let (places, peers, bundle) = Default::default();
+        Self { carrier, book, places, peers, bundle, msg: PhantomData }
     }
 
     fn place(&mut self, dst: Id) -> Option<usize> {
@@ -169,7 +200,8 @@ impl<Msg: Serialize> Outbox<Msg> for Post<Msg> {
             // mostly kept.
             let bytes = datagram[message..].to_vec();
             datagram.truncate(record);
-            dispatch(carrier, *address, datagram);
+            dispatch(carrier, &mut self.bundle, *address, datagram);
+            carrier.send_all(&mut self.bundle);
             datagram.shrink_to(carrier.mtu.max(64 << 10));
             add(&carrier.counters.large_sent, 1);
             let mut send = |datagram: &mut [u8], to| carrier.send(datagram, to);
@@ -187,7 +219,7 @@ impl<Msg: Serialize> Outbox<Msg> for Post<Msg> {
         if datagram.len() > carrier.mtu {
             // The new record does not fit any more: the others go, and it begins the next datagram.
             let end = datagram.len();
-            carrier.send(&mut datagram[..record], *address);
+            carrier.send_with(&mut self.bundle, &mut datagram[..record], *address);
             datagram.copy_within(record..end, HEADER);
             datagram.truncate(HEADER + end - record);
         }
@@ -195,8 +227,9 @@ impl<Msg: Serialize> Outbox<Msg> for Post<Msg> {
 
     fn flush(&mut self) {
         for Peer { address, datagram } in &mut self.peers {
-            dispatch(&self.carrier, *address, datagram);
+            dispatch(&self.carrier, &mut self.bundle, *address, datagram);
         }
+        self.carrier.send_all(&mut self.bundle);
         if self.book.refresh() {
             self.places.clear();
             self.peers.clear();
@@ -204,10 +237,10 @@ impl<Msg: Serialize> Outbox<Msg> for Post<Msg> {
     }
 }
 
-/// Sends a datagram, if it has any record, and empties it.
-fn dispatch(carrier: &Carrier, address: SocketAddr, datagram: &mut Vec<u8>) {
+/// Lets a datagram leave with a bundle, if it has any record, and empties it.
+fn dispatch(carrier: &Carrier, bundle: &mut Bundle, address: SocketAddr, datagram: &mut Vec<u8>) {
     if datagram.len() > HEADER {
-        carrier.send(datagram, address);
+        carrier.send_with(bundle, datagram, address);
     }
     datagram.clear();
 }
