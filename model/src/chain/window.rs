@@ -5,17 +5,17 @@ use crate::kv::{Key, OpId};
 use stateright::actor::Id;
 use std::collections::btree_map::Entry::Occupied;
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::Bound;
+use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// The entries above `committed`, by index, and two indexes over them, so that a request costs a
-/// few look-ups however long the window is. All of it is volatile: the entries are mirrors of the
-/// store's log.
+/// The entries above `committed`, by index, and what finds them by key and by lane. All of it is
+/// volatile: the entries are mirrors of the store's log.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Window {
-    /// With their indexes, in ascending order.
+    /// With their indexes, in ascending order. A key is *dirty* exactly if one of them touches it.
     entries: VecDeque<(u64, Entry)>,
-    /// How many entries touch a key. Invariant: a key is *dirty* exactly if it is in here.
-    dirty: BTreeMap<Key, u32>,
+    /// The [`mark`] of each entry's key, in the same order. A read goes through all of them, which
+    /// is quick, and a write has no map of keys to keep up to date.
+    marks: VecDeque<u32>,
     /// The newest entry of each lane of each gateway, and its index.
     lanes: BTreeMap<(Id, u32), (OpId, u64)>,
     /// Of all keys and values here.
@@ -25,13 +25,16 @@ pub struct Window {
 impl Window {
     /// Adds an entry; its index is greater than all that are here.
     pub(super) fn push(&mut self, index: u64, entry: Entry) {
-        let id = entry.id;
+        let (id, mark) = (entry.id, mark(&entry.key));
         self.bytes += entry.bytes();
-        *self.dirty.entry(entry.key.clone()).or_default() += 1;
         self.lanes.insert((id.gateway, id.lane), (id, index));
         match self.place(index) {
-            Err(place) => self.entries.insert(place, (index, entry)),
-            Ok(place) => self.entries[place].1 = entry, // only a mutant has one there
+            Err(place) => {
+                self.entries.insert(place, (index, entry));
+                self.marks.insert(place, mark);
+            }
+            // Only a mutant has one there.
+            Ok(place) => (self.entries[place].1, self.marks[place]) = (entry, mark),
         }
     }
 
@@ -40,13 +43,8 @@ impl Window {
         self.entries.front().filter(|(lowest, _)| *lowest <= upto)?;
         let (index, entry) = self.entries.pop_front()?;
         let id = entry.id;
+        self.marks.pop_front();
         self.bytes -= entry.bytes();
-        if let Occupied(mut count) = self.dirty.entry(entry.key.clone()) {
-            *count.get_mut() -= 1;
-            if *count.get() == 0 {
-                count.remove();
-            }
-        }
         if let Occupied(newest) = self.lanes.entry((id.gateway, id.lane))
             && newest.get().1 == index
         {
@@ -57,6 +55,9 @@ impl Window {
 
     /// Where the entry at an index is, or would be.
     fn place(&self, index: u64) -> Result<usize, usize> {
+        if self.last() < Some(index) {
+            return Err(self.len()); // as with each new entry
+        }
         self.entries.binary_search_by_key(&index, |(index, _)| *index)
     }
 
@@ -112,7 +113,10 @@ impl Window {
 
     /// Whether an entry here touches the key.
     pub fn is_dirty(&self, key: &Key) -> bool {
-        self.dirty.contains_key(key)
+        let mark = mark(key);
+        let mut marked = self.marks.iter().zip(&self.entries);
+        self.marks.contains(&mark)
+            && marked.any(|(it, (_, entry))| *it == mark && entry.key == *key)
     }
 
     /// Whether an entry of this gateway touches the key.
@@ -122,15 +126,21 @@ impl Window {
 
     /// Whether an entry here touches a key behind `after`, up to `upto`; without them, any.
     pub fn is_dirty_within(&self, after: Option<&Key>, upto: Option<&Key>) -> bool {
-        let after = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let behind = self.dirty.range((after, Bound::Unbounded)).next();
-        behind.is_some_and(|(key, _)| upto.is_none_or(|upto| key <= upto))
+        let is_within = |key| after < Some(key) && upto.is_none_or(|upto| key <= upto);
+        self.entries.iter().any(|(_, entry)| is_within(&entry.key))
     }
 
     /// The newest operation here of the same lane as `id`.
     pub(super) fn newest(&self, id: &OpId) -> Option<OpId> {
         self.lanes.get(&(id.gateway, id.lane)).map(|(newest, _)| *newest)
     }
+}
+
+/// A short hash of a key. Keys with different marks are different.
+fn mark(key: &Key) -> u32 {
+    let mut hasher = DefaultHasher::new();
+    key[..].hash(&mut hasher);
+    hasher.finish() as u32
 }
 
 #[cfg(test)]
@@ -172,6 +182,26 @@ mod tests {
         assert_eq!(window, before);
         assert_eq!(window.get(4), Some(&entry(1, 0, 1, "a")));
         assert_eq!((window.cut(0), window), (vec![4], Window::default()));
+    }
+
+    #[test]
+    fn a_key_that_has_the_mark_of_a_dirty_one_is_clean() {
+        let mut seen = BTreeMap::new();
+        let mut names = (0..).map(|number: u32| number.to_string());
+        let pair = |name: String| Some((seen.insert(mark(&name[..].into()), name.clone())?, name));
+        let (one, other) = names.find_map(pair).unwrap();
+        let mut window = Window::default();
+        window.push(4, entry(1, 0, 1, &one));
+        assert!(window.is_dirty(&one[..].into()) && !window.is_dirty(&other[..].into()));
+    }
+
+    /// As only a mutant has it.
+    #[test]
+    fn an_entry_that_takes_the_place_of_another_makes_its_own_key_dirty() {
+        let mut window = Window::default();
+        window.push(4, entry(1, 0, 1, "a"));
+        window.push(4, entry(1, 0, 2, "b"));
+        assert!(window.is_dirty(&"b".into()) && !window.is_dirty(&"a".into()));
     }
 
     #[test]
