@@ -26,11 +26,17 @@ mod system {
     /// anew for the same thing.
     const SLACK: Duration = Duration::from_micros(100);
 
+    /// How often an alarm is put off at most. To set it is a system call, and in a virtual machine
+    /// a dear one; under load what is due next changes with each turn.
+    const PUT_OFF: Duration = Duration::from_millis(4);
+
     /// An alarm, which rings once each time that it is set.
     pub struct Alarm {
         timer: AsyncFd<OwnedFd>,
         /// When it rings, or has rung. Invariant: it has not rung before.
         at: Instant,
+        /// When it was set.
+        since: Instant,
     }
 
     impl Alarm {
@@ -43,10 +49,10 @@ mod system {
             let timer = timerfd_create(TimerfdClockId::Monotonic, flags)?;
             #[expect(deprecated, reason = "it is sound for a descriptor that is owned")]
             let timer = AsyncFd::with_interest(timer, Interest::READABLE)?;
-            Ok(Alarm { timer, at: Instant::now() })
+            Ok(Alarm { timer, at: Instant::now(), since: Instant::now() })
         }
 
-        /// Lets it ring after this pause, and at no other time.
+        /// Lets it ring after this pause. It may ring sooner, if it has just been set for that.
         ///
         /// # Errors
         /// When the system does not take the time.
@@ -54,7 +60,8 @@ mod system {
             let now = Instant::now();
             let at = now + pause;
             let differs = at.max(self.at) - at.min(self.at);
-            if self.at > now && differs <= SLACK {
+            let stays = differs <= SLACK || self.at < at && now < self.since + PUT_OFF;
+            if self.at > now && stays {
                 return Ok(());
             }
             // None at all would mean never.
@@ -62,7 +69,7 @@ mod system {
             let it_value = Timespec::try_from(pause).map_err(io::Error::other)?;
             let time = Itimerspec { it_interval: Timespec::default(), it_value };
             timerfd_settime(self.timer.get_ref(), TimerfdTimerFlags::empty(), &time)?;
-            self.at = at;
+            (self.at, self.since) = (at, now);
             Ok(())
         }
 
