@@ -9,6 +9,7 @@ use std::future::poll_fn;
 use std::io;
 use std::net::UdpSocket;
 use std::task::{Poll, Waker};
+use std::time::{Duration, Instant};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
@@ -28,7 +29,7 @@ where
 {
     let socket = socket(&receiver).map_err(DriverError::Socket)?;
     let mut alarm = Alarm::new().map_err(DriverError::Socket)?;
-    let mut arrived = true;
+    let (mut arrived, mut pace) = (true, Pace::default());
     loop {
         let more = arrived && receiver.turn();
         let next = actors.turn()?;
@@ -48,7 +49,8 @@ where
             continue;
         };
         alarm.set(pause).map_err(DriverError::Socket)?;
-        arrived = poll_fn(|cx| {
+        let began = Instant::now();
+        let mut woken = poll_fn(|cx| {
             // What arrives from here on is seen by the next wait: the receiver takes all there is.
             let readable = socket.poll_read_ready(cx);
             let arrived = readable.is_ready();
@@ -60,8 +62,47 @@ where
             let waker = if arrived || due { Waker::noop() } else { cx.waker() };
             let called = actors.poll_ready(waker).is_ready();
             if arrived || due || called { Poll::Ready(arrived || due) } else { Poll::Pending }
-        })
-        .await;
+        });
+        arrived = tokio::select! {
+            biased;
+            arrived = &mut woken => arrived,
+            () = stay_awake(began), if pace.is_brisk() => woken.await,
+        };
+        pace.note(began.elapsed(), arrived);
+    }
+}
+
+/// How long the thread stays awake for a client that asks briskly: about what it costs to fall
+/// asleep and to be woken in a virtual machine.
+const AWAKE: Duration = Duration::from_micros(100);
+
+/// How many waits in a row have to be that short before it does.
+const BRISK: u8 = 8;
+
+/// How many waits in a row a client has ended soon.
+///
+/// A client that reads again as soon as it is answered spends half of its time waiting for the
+/// node to wake up. So the node looks for the next command for a moment before it sleeps. That
+/// gives nothing where other nodes have a part in each operation: they may need the processor.
+#[derive(Default)]
+struct Pace(u8);
+
+impl Pace {
+    /// Notes how long a wait was, and whether a datagram or the alarm has ended it.
+    fn note(&mut self, waited: Duration, arrived: bool) {
+        self.0 = if waited < AWAKE && !arrived { BRISK.min(self.0 + 1) } else { 0 };
+    }
+
+    fn is_brisk(&self) -> bool {
+        self.0 == BRISK
+    }
+}
+
+/// Keeps the thread from sleeping for a moment. Any other thread that has work gets the processor.
+async fn stay_awake(since: Instant) {
+    while since.elapsed() < AWAKE {
+        tokio::task::yield_now().await; // looks at all sockets
+        std::thread::yield_now();
     }
 }
 
@@ -73,4 +114,24 @@ fn socket<Msg>(receiver: &Receiver<Msg>) -> io::Result<AsyncFd<UdpSocket>> {
     socket.set_nonblocking(true)?;
     #[expect(deprecated, reason = "it is sound for a socket, which keeps its descriptor open")]
     AsyncFd::with_interest(socket, Interest::READABLE)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_stays_awake_only_while_clients_alone_end_its_waits_soon() {
+        let mut pace = Pace::default();
+        for (waited, arrived) in [(AWAKE, false), (Duration::ZERO, true)] {
+            for _ in 0..BRISK {
+                assert!(!pace.is_brisk());
+                pace.note(AWAKE / 2, false);
+            }
+            (0..1000).for_each(|_| pace.note(AWAKE / 2, false));
+            assert!(pace.is_brisk());
+            pace.note(waited, arrived);
+            assert!(!pace.is_brisk());
+        }
+    }
 }
