@@ -4,6 +4,7 @@
 //! cluster = 42            # datagrams and stores of other clusters are refused
 //! protocol = "chain"      # or "ring"
 //! mtu = 1400              # optional: the largest datagram
+//! loops = 1               # optional: on how many threads a node computes
 //! min-copies = 2          # optional, for chains only: see `Cluster::copies`
 //! retain-bytes = 16777216 # optional, for chains only: see `Cluster::retains`
 //! sealed = false          # optional, on loopback only: see `Cluster::sealed`
@@ -87,6 +88,9 @@ use thiserror::Error;
 use toml::Spanned;
 use xxhash_rust::xxh3::xxh3_64;
 
+/// The most [loops](Cluster::loops) that a node can have.
+pub const MOST_LOOPS: u32 = 64;
+
 /// A cluster file that makes sense.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Cluster {
@@ -96,6 +100,9 @@ pub struct Cluster {
     pub protocol: Protocol,
     /// The largest datagram, in bytes of payload.
     pub mtu: usize,
+    /// On how many threads a node computes, from 1 to [`MOST_LOOPS`]. The first has the actors. If
+    /// there are more, they have the clients' connections. Each node's file may say another number.
+    pub loops: u32,
     /// How many copies a chain keeps, where that is not the default.
     pub min_copies: Option<u32>,
     /// How long to wait for what, where that is not the default.
@@ -229,6 +236,8 @@ struct File {
     protocol: Protocol,
     #[serde(default = "default_mtu")]
     mtu: Spanned<usize>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    loops: Option<Spanned<u32>>,
     #[serde(default, rename = "min-copies", skip_serializing_if = "Option::is_none")]
     min_copies: Option<Spanned<u32>>,
     #[serde(default, rename = "retain-bytes", skip_serializing_if = "Option::is_none")]
@@ -299,6 +308,7 @@ impl Cluster {
             cluster: file.cluster,
             protocol: file.protocol,
             mtu: file.mtu.into_inner(),
+            loops: file.loops.map_or(1, Spanned::into_inner),
             min_copies: file.min_copies.map(Spanned::into_inner),
             timeouts: file.timeouts.map(Spanned::into_inner).unwrap_or_default(),
             retain_bytes: file.retain_bytes.map(Spanned::into_inner),
@@ -322,6 +332,7 @@ impl Cluster {
             cluster: self.cluster,
             protocol: self.protocol,
             mtu: Spanned::new(unspanned.clone(), self.mtu),
+            loops: (self.loops != 1).then(|| Spanned::new(unspanned.clone(), self.loops)),
             min_copies: self.min_copies.map(|copies| Spanned::new(unspanned.clone(), copies)),
             timeouts: timeouts.map(|timeouts| Spanned::new(unspanned.clone(), timeouts)),
             retain_bytes: self.retain_bytes.map(|bytes| Spanned::new(unspanned.clone(), bytes)),
@@ -656,6 +667,7 @@ door = 5
             ("\"127.0.0.1:6381\"", "\"localhost\"", 15, "invalid socket address syntax"),
             ("protocol = \"chain\"", "protocol = \"raft\"", 2, "unknown variant `raft`"),
             ("cluster = 42", "cluster = 42\nmtu = 9", 2, "mtu = 9 is not between"),
+            ("cluster = 42", "cluster = 42\nloops = 0", 2, "loops = 0 is not between 1 and 64"),
             ("cluster = 42", "cluster = 42\nmin-copies = 0", 2, "no copy would hold"),
             ("cluster = 42", "cluster = 42\nmin-copies = 3", 2, "has 2 members"),
             ("cluster = 42", "cluster = ", 1, ""),

@@ -42,7 +42,7 @@
 //! # }
 //! ```
 //!
-//! The program speaks to its node as to any other, by a Redis client. A node computes on one
+//! The program speaks to its node as to any other, by a Redis client. Its actors compute on one
 //! thread. So give it a tokio runtime of that kind (`Builder::new_current_thread`), on a thread
 //! where nothing else blocks: without a turn for a while, it loses its lease and its place. A node
 //! on another machine gets its stores by [`stores::init`], once in its life, and never because they

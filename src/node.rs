@@ -3,7 +3,8 @@
 //!
 //! One thread computes for all of them: actors, datagrams and clients' connections take turns on it
 //! (`turns`), so that what a client asks passes from its connection to the gateway, the replica and
-//! back without waking another thread. A second thread makes stores durable.
+//! back without waking another thread. A second thread makes stores durable. The cluster file can
+//! give the connections threads of their own (`loops`).
 //!
 //! The actors are the values that the proofs check, over a [`Store`]; here the store is LMDB, the
 //! interpreter is the [driver](chainring_runtime::driver), and a gateway's client is a `Door`. A
@@ -20,6 +21,7 @@ mod descriptors;
 mod follow;
 mod keys;
 mod links;
+mod loops;
 mod terms;
 mod turns;
 mod witness;
@@ -45,6 +47,7 @@ use chainring_runtime::trace::TraceFile;
 use chainring_runtime::transport::{
     AddressBook, Endpoint, Key, Post, Transport, TransportConfig, TransportCounters, TransportError,
 };
+use loops::Loops;
 use serde::Serialize;
 use stateright::actor::Id;
 use std::future::Future;
@@ -78,6 +81,9 @@ pub enum NodeError {
         /// What the operating system said.
         source: io::Error,
     },
+    /// When the threads for connections cannot be had.
+    #[error("could not start the node's loops: {0}. Ask for fewer `loops` in the cluster file")]
+    Loops(#[source] io::Error),
     /// When the file has no users and needs some, or the certificate cannot be used.
     #[error("{0}")]
     Door(String),
@@ -164,6 +170,7 @@ struct Running<P: Operate> {
     coordinator: Option<Id>,
     transport: Arc<OnceLock<Transport>>,
     server: Option<Server<Front<P>>>,
+    loops: Loops,
     /// Tasks beside the actors; they end with the node.
     beside: JoinSet<()>,
     resp: SocketAddr,
@@ -292,8 +299,10 @@ impl<P: Operate> Running<P> {
         beside.spawn(watch_disks(Arc::clone(&context)));
         beside.spawn(P::warn(Arc::clone(&context)));
         let (coordinator, server, resp) = (node.coordinator(), None, node.resp);
-        let running = Running { actors, inboxes, coordinator, transport, server, beside, resp };
-        running.open(context, terms).await
+        let loops = Loops::start(cluster.loops).map_err(NodeError::Loops)?;
+        Running { actors, inboxes, coordinator, transport, server, loops, beside, resp }
+            .open(context, terms)
+            .await
     }
 
     /// Waits until the actors have started, and opens the front door.
@@ -313,7 +322,10 @@ impl<P: Operate> Running<P> {
         let failed = |source| NodeError::Resp { address, source };
         let server = Server::bind(address, Front::of(context), terms).await.map_err(failed)?;
         self.resp = server.local_addr().map_err(failed)?;
-        self.server = Some(server);
+        self.server = Some(match self.loops.handle() {
+            Some(loops) => server.on(loops),
+            None => server,
+        });
         Ok(self)
     }
 

@@ -16,6 +16,7 @@ mod guard;
 mod harness;
 mod links;
 mod listings;
+mod loops;
 mod lossy;
 mod lost_member;
 mod min_copies;

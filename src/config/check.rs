@@ -1,6 +1,6 @@
 //! What a cluster file must be to make sense: each mistake with where it is and what to do.
 
-use super::{File, NodeConfig, Protocol};
+use super::{File, MOST_LOOPS, NodeConfig, Protocol};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::ops::Range;
@@ -17,6 +17,11 @@ pub(super) fn file(file: &File, length: usize) -> Result<(), Mistake> {
     let mtu = *file.mtu.get_ref();
     if !(256..=65_507).contains(&mtu) {
         return Err((file.mtu.span(), format!("mtu = {mtu} is not between 256 and 65507")));
+    }
+    if let Some(loops) = &file.loops
+        && !(1..=MOST_LOOPS).contains(loops.get_ref())
+    {
+        return Err((loops.span(), format!("loops = {loops} is not between 1 and {MOST_LOOPS}")));
     }
     if let Some(timeouts) = &file.timeouts
         && let Some(mistake) = timeouts.get_ref().mistake()

@@ -137,11 +137,12 @@ impl Cluster {
             (Some(known), Some(named)) if known != *named => node.clone(),
             (known, _) => NodeConfig { store: known, ..node.clone() },
         };
-        // Each node keeps its own bounds of its front door, from its start on; its users and
-        // certificates are its own business.
+        // Each node keeps its own loops and bounds of its front door, from its start on; its users
+        // and certificates are its own business.
         let same = Cluster {
             nodes: kept.into_iter().map(as_known).collect(),
             given_out: self.given_out,
+            loops: self.loops,
             door: self.door,
             tls: self.tls.clone(),
             users: self.users.clone(),

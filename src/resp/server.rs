@@ -14,6 +14,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream, ToSocketAddrs};
+use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
 
@@ -30,6 +31,8 @@ pub struct Server<S> {
     listener: TcpListener,
     service: S,
     shared: Arc<Shared>,
+    /// Where connections are served, if that is not where they are accepted.
+    elsewhere: Option<Handle>,
 }
 
 impl<S: Service> Server<S> {
@@ -44,7 +47,13 @@ impl<S: Service> Server<S> {
         terms: impl Into<Terms>,
     ) -> io::Result<Self> {
         let listener = TcpListener::bind(addr).await?;
-        Ok(Server { listener, service, shared: Arc::new(Shared::new(terms.into())) })
+        let shared = Arc::new(Shared::new(terms.into()));
+        Ok(Server { listener, service, shared, elsewhere: None })
+    }
+
+    /// The same, with its connections on the threads of this runtime.
+    pub fn on(self, runtime: Handle) -> Self {
+        Server { elsewhere: Some(runtime), ..self }
     }
 
     /// Where it listens; tells the port if 0 was asked for.
@@ -58,7 +67,8 @@ impl<S: Service> Server<S> {
     /// Serves connections until `shutdown` ends; then accepts and reads no more, lets operations in
     /// flight answer for [`Limits::drain_time`](super::Limits::drain_time), and closes.
     pub async fn serve(self, shutdown: impl Future<Output = ()>) {
-        let Server { listener, service, shared } = self;
+        let Server { listener, service, shared, elsewhere } = self;
+        let runtime = elsewhere.clone().unwrap_or_else(Handle::current);
         let (stop, stopped) = watch::channel(());
         let mut connections = JoinSet::new();
         let hall = Arc::new(Semaphore::new(ENTERING));
@@ -71,7 +81,7 @@ impl<S: Service> Server<S> {
                         tracing::error!(%error, "a connection's task failed");
                     }
                 }
-                accepted = listener.accept() => match accepted {
+                accepted = accept(&listener, elsewhere.as_ref()) => match accepted {
                     Ok((stream, peer)) => {
                         // The semaphore is never closed.
                         let entering = Arc::clone(&hall).acquire_owned().await.ok();
@@ -82,7 +92,7 @@ impl<S: Service> Server<S> {
                             shared.clone(),
                             stopped.clone(),
                         );
-                        connections.spawn(serve);
+                        connections.spawn_on(serve, &runtime);
                     }
                     Err(error) => {
                         // Out of descriptors, say: connected clients go on meanwhile.
@@ -99,6 +109,17 @@ impl<S: Service> Server<S> {
             tracing::warn!(left = shared.connected(), "connections cut at shutdown");
         }
     }
+}
+
+/// The next connection. The runtime that is to serve it waits for its socket, too.
+async fn accept(
+    listener: &TcpListener,
+    elsewhere: Option<&Handle>,
+) -> io::Result<(TcpStream, SocketAddr)> {
+    let (stream, peer) = listener.accept().await?;
+    let Some(runtime) = elsewhere else { return Ok((stream, peer)) };
+    let (stream, _within) = (stream.into_std()?, runtime.enter());
+    Ok((TcpStream::from_std(stream)?, peer))
 }
 
 /// A place for one more connection. Where all are taken, the stranger that came first gives up its

@@ -131,6 +131,7 @@ impl Plan {
             cluster: fresh_number()?,
             protocol: self.protocol,
             mtu: 16 << 10,
+            loops: 1,
             min_copies: None,
             timeouts: TimeoutsConfig::default(),
             ring,
