@@ -7,6 +7,8 @@ mod resp;
 pub use grpc::{Grpc, LARGEST_BATCH, LARGEST_VALUE, REQUEST};
 pub use resp::Resp;
 
+use std::ops::Range;
+
 /// What the beginning of the bytes that have come answers.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Answer {
@@ -50,19 +52,34 @@ struct Template {
     bytes: Vec<u8>,
     /// Where the digits of the key end.
     digits_end: usize,
+    /// Where the letters are that are drawn for each request.
+    drawn: Range<usize>,
 }
+
+/// How many letters of a value are drawn for each write. A store may do less for a value that the
+/// key has already: a chain does.
+const DRAWN: usize = 8;
 
 impl Template {
     /// The request is what stands before the key's name, the name, and what stands behind it.
     fn new(before: &[u8], after: &[u8]) -> Self {
         let bytes = [before, b"key:000000000000", after].concat();
-        Template { bytes, digits_end: before.len() + KEY }
+        Template { bytes, digits_end: before.len() + KEY, drawn: 0..0 }
+    }
+
+    /// The same, where it has a value of this size with so many bytes behind it.
+    fn with_value(self, size: usize, behind: usize) -> Self {
+        let end = self.bytes.len() - behind;
+        Template { drawn: end - size.min(DRAWN)..end, ..self }
     }
 
     /// Appends the request for this key, and says where it begins.
     fn append(&self, out: &mut Vec<u8>, mut key: u64) -> usize {
         let start = out.len();
         out.extend_from_slice(&self.bytes);
+        for (letter, die) in out[start..][self.drawn.clone()].iter_mut().zip(dice()) {
+            *letter = b'a' + die % 26;
+        }
         let mut place = start + self.digits_end;
         while key > 0 {
             place -= 1;
@@ -73,7 +90,11 @@ impl Template {
     }
 }
 
-/// The value that is written to every key: letters that look like no pattern.
+fn dice() -> [u8; DRAWN] {
+    fastrand::u64(..).to_le_bytes()
+}
+
+/// What every value is made from: letters that look like no pattern.
 fn value(size: usize) -> Vec<u8> {
     let mut dice = fastrand::Rng::with_seed(1);
     std::iter::repeat_with(|| dice.alphanumeric() as u8).take(size).collect()

@@ -129,6 +129,7 @@ impl Grpc {
         after_key.push(rest as u8);
         after_key.extend_from_slice(&value(size));
         let (put, range) = (Request::new("Put", &after_key), Request::new("Range", &[]));
+        let put = Request { template: put.template.with_value(size, 0), ..put };
         let requests = Rc::new(Requests { put, range });
         Grpc { requests, first: 1, asked: Vec::new(), taken: 0 }
     }

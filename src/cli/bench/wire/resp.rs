@@ -32,8 +32,8 @@ impl Resp {
     /// so many replicas have them; and that sets its `read-policy`.
     pub fn new(size: usize, wait: Option<u32>, read_policy: Option<&'static str>) -> Self {
         let behind = [format!("\r\n${size}\r\n").into_bytes(), value(size), b"\r\n".to_vec()];
-        let set =
-            Template::new(format!("*3\r\n$3\r\nSET\r\n${KEY}\r\n").as_bytes(), &behind.concat());
+        let before = format!("*3\r\n$3\r\nSET\r\n${KEY}\r\n");
+        let set = Template::new(before.as_bytes(), &behind.concat()).with_value(size, 2);
         let get = Template::new(format!("*2\r\n$3\r\nGET\r\n${KEY}\r\n").as_bytes(), b"\r\n");
         let requests = Rc::new(Requests { set, get, size });
         Resp { requests, wait, read_policy, unheard: 0, next: 0, writes: false }
@@ -140,11 +140,24 @@ mod tests {
         resp.ask(&mut out, 123_456_789_012, false);
         resp.end(&mut out);
         let text = String::from_utf8(out).expect("all of it is text");
-        let value = String::from_utf8(value(3)).expect("letters");
+        let value = &text.split_once("70\r\n$3\r\n").expect("a value").1[..3];
+        assert!(value.bytes().all(|byte| byte.is_ascii_lowercase()), "{value}");
         let config = "*4\r\n$6\r\nCONFIG\r\n$3\r\nSET\r\n$11\r\nread-policy\r\n$3\r\nany\r\n";
         let set = format!("*3\r\n$3\r\nSET\r\n$16\r\nkey:000000000070\r\n$3\r\n{value}\r\n");
         let get = "*2\r\n$3\r\nGET\r\n$16\r\nkey:123456789012\r\n";
         assert_eq!(text, format!("{config}{set}{get}*3\r\n$4\r\nWAIT\r\n$1\r\n2\r\n$1\r\n0\r\n"));
+    }
+
+    #[test]
+    fn no_write_has_the_value_of_the_one_before() {
+        let mut resp = Resp::new(100, None, None);
+        let [one, other] = [(); 2].map(|()| {
+            let mut out = Vec::new();
+            resp.ask(&mut out, 7, true);
+            out
+        });
+        let same = one.len() - 10;
+        assert!(one != other && one[..same] == other[..same] && other.ends_with(b"\r\n"));
     }
 
     #[test]
