@@ -125,6 +125,19 @@ fn other_stores_are_measured_in_turn_with_ours() {
 }
 
 #[test]
+fn other_builds_and_other_settings_are_measured_in_turn_with_ours() {
+    let others = ["--against", "traced,two-loops", "--before", env!("CARGO_BIN_EXE_chainring")];
+    let (text, json) =
+        bench(&[&others[..], &["--clients", "3", "--reads", "50", "--rounds", "1"]].concat());
+    let ratios = json["cases"][0]["ratios"].as_array().expect("ratios");
+    let to: Vec<_> = ratios.iter().filter_map(|ratio| ratio["to"].as_str()).collect();
+    assert_eq!(to, ["chain before", "traced", "two-loops"], "{text}");
+    let out = output(chainring().args(["bench", "--before", "/nowhere/chainring"]));
+    assert!(!out.status.success());
+    assert!(String::from_utf8_lossy(&out.stderr).contains("/nowhere/chainring: there is no such"));
+}
+
+#[test]
 fn a_store_that_is_not_installed_is_asked_for() {
     let empty = tempfile::tempdir().expect("a temporary directory");
     for (name, package) in [("etcd", "etcd-server"), ("redis", "redis-server")] {

@@ -41,6 +41,9 @@ pub struct BenchArgs {
     /// Which stores of others, beside them.
     #[arg(long, value_delimiter = ',')]
     against: Vec<Other>,
+    /// Another build of this program. It runs each of our clusters once more, to be compared with.
+    #[arg(long, value_name = "PROGRAM", conflicts_with = "preset")]
+    before: Option<PathBuf>,
     /// How many clients. Each of these numbers is measured by itself.
     #[arg(long, value_delimiter = ',', default_value = "1,16,64,256")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
@@ -162,6 +165,12 @@ fn check(args: &BenchArgs) -> Result<(), String> {
     if matches!(args.preset, Some(Preset::Generator)) && args.html.is_some() {
         return Err(NO_PAGE.to_string());
     }
+    if let Some(program) = args.before.as_ref().filter(|program| !program.is_file()) {
+        let program = program.display();
+        return Err(format!(
+            "--before {program}: there is no such file. Name a build of chainring"
+        ));
+    }
     if args.against.contains(&Other::Etcd) {
         let (value, pipeline) = (args.value as usize, args.pipeline as usize);
         let (largest, batch) = (wire::LARGEST_VALUE, wire::LARGEST_BATCH);
@@ -216,7 +225,14 @@ fn start(args: &BenchArgs, dir: &Path) -> Result<Vec<System>, String> {
             if args.nodes.len() > 1 {
                 system.name = format!("{} of {nodes}", system.name);
             }
+            let name = format!("{} before", system.name);
             systems.push(system);
+            if let Some(program) = &args.before {
+                let dir = place(others.len() + systems.len());
+                let mut before = System::before(program, ((*protocol).into(), *nodes), &dir)?;
+                before.name = name;
+                systems.push(before);
+            }
         }
     }
     systems.extend(others);

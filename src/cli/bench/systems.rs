@@ -25,6 +25,10 @@ pub enum Other {
     Redis,
     /// Our own chain of three with `sealed = false`: what it costs to seal links.
     Unsealed,
+    /// Our own chain of three whose nodes record every step: what a trace costs.
+    Traced,
+    /// Our own chain of three with `loops = 2`: what a thread for connections gives.
+    TwoLoops,
 }
 
 /// A store that runs.
@@ -62,24 +66,39 @@ const START_TIME: Duration = Duration::from_secs(60);
 impl System {
     /// Starts a cluster of ours with its data in this directory.
     pub fn ours(protocol: Protocol, nodes: u32, dir: &Path) -> Result<Self, String> {
-        let plan = Plan { protocol, nodes: Some(nodes), resp_port: Some(0), ..Plan::default() };
-        Self::of(&plan.prepare(dir)?, dir)
+        Self::of(&prepare(protocol, nodes, dir)?, How::default(), dir)
     }
 
-    /// Starts a chain of three whose links are not sealed.
-    fn unsealed(dir: &Path) -> Result<Self, String> {
-        let plan = Plan { nodes: Some(3), resp_port: Some(0), ..Plan::default() };
-        let cluster = Cluster { sealed: false, ..plan.prepare(dir)? };
+    /// Starts the same with the nodes of another build, to be compared with.
+    pub fn before(
+        program: &Path,
+        (protocol, nodes): (Protocol, u32),
+        dir: &Path,
+    ) -> Result<Self, String> {
+        let how = How { program: Some(program.to_path_buf()), ..How::default() };
+        let system = Self::of(&prepare(protocol, nodes, dir)?, how, dir)?;
+        let what = format!("the same {} of {nodes}, run by {}", system.name, program.display());
+        Ok(System { what, is_ours: false, ..system })
+    }
+
+    /// Starts a chain of three that differs from the usual one in its file, or in how it is run.
+    fn variant(
+        name: &str,
+        (change, how): (fn(&mut Cluster), How),
+        dir: &Path,
+    ) -> Result<Self, String> {
+        let mut cluster = prepare(Protocol::Chain, 3, dir)?;
+        change(&mut cluster);
         let file = dir.join(CLUSTER_FILE);
         let written = config::write(&file, &cluster.to_text());
         written.map_err(|error| format!("cannot write {}: {error}", file.display()))?;
-        Ok(System { name: "unsealed".to_string(), is_ours: false, ..Self::of(&cluster, dir)? })
+        Ok(System { name: name.to_string(), is_ours: false, ..Self::of(&cluster, how, dir)? })
     }
 
     /// Starts the nodes of this cluster.
-    fn of(cluster: &Cluster, dir: &Path) -> Result<Self, String> {
+    fn of(cluster: &Cluster, how: How, dir: &Path) -> Result<Self, String> {
         let (protocol, nodes) = (cluster.protocol, cluster.nodes.len());
-        let mut processes = Processes::new(dir, How::default());
+        let mut processes = Processes::new(dir, how);
         processes.start(cluster.nodes.iter().map(|node| node.id))?;
         let synced = match protocol {
             Protocol::Chain => "every write is synced by all of them",
@@ -100,10 +119,13 @@ impl System {
 
     /// Starts a store of others, in the same way.
     pub fn other(which: Other, dir: &Path) -> Result<Self, String> {
+        let how = How { trace: which == Other::Traced, ..How::default() };
         match which {
             Other::Etcd => etcd::start(dir),
             Other::Redis => redis::start(dir),
-            Other::Unsealed => Self::unsealed(dir),
+            Other::Unsealed => Self::variant("unsealed", (|it| it.sealed = false, how), dir),
+            Other::Traced => Self::variant("traced", (|_| (), how), dir),
+            Other::TwoLoops => Self::variant("two-loops", (|it| it.loops = 2, how), dir),
         }
     }
 
@@ -184,4 +206,9 @@ impl System {
             }
         }
     }
+}
+
+/// Makes the file and the stores of a cluster of ours, on free ports.
+fn prepare(protocol: Protocol, nodes: u32, dir: &Path) -> Result<Cluster, String> {
+    Plan { protocol, nodes: Some(nodes), resp_port: Some(0), ..Plan::default() }.prepare(dir)
 }
