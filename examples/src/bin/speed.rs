@@ -24,14 +24,23 @@ Written by `just bench`, from what the commands print. [Benchmarks](docs/benchma
 compared, and how to read the tables.";
 
 /// The parts of the section: a name for the files, a title, and the options of `chainring bench`.
-const PARTS: [(&str, &str, &str); 7] = [
-    ("stores", "Beside etcd and Redis", "--protocol chain,ring --against etcd,redis"),
+const PARTS: [(&str, &str, &str); 8] = [
+    (
+        "stores",
+        "Beside etcd and Redis",
+        "--protocol chain,ring --against etcd,redis --clients 1,64 --reads 0,50,100",
+    ),
     (
         "pipelines",
         "Sixteen operations at once",
         "--protocol chain,ring --against redis --clients 50 --pipeline 16 --reads 0,100 --keys 100000",
     ),
-    ("lengths", "What a node costs", "--nodes 1,2,3,5,7 --clients 1,64 --reads 0,100"),
+    ("lengths", "What a node costs", "--nodes 1,2,3,5,7 --clients 1,64 --reads 0,100 --seconds 1"),
+    (
+        "settings",
+        "What a trace costs, and what a second loop gives",
+        "--against traced,two-loops --clients 64 --reads 0,100",
+    ),
     ("few", "Ten thousand keys", "--clients 64 --reads 0,100"),
     ("many", "Ten million keys", "--clients 64 --reads 0,100 --keys 10000000"),
     ("seed", "Chains under more and more updates", "--preset seed"),
