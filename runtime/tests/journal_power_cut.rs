@@ -95,7 +95,7 @@ fn operations() -> usize {
 
 /// Runs commits under watch: the files before them, what happened, and the content after each.
 fn history() -> (Vec<Vec<u8>>, Vec<Event>, Vec<State>) {
-    // On a disk, so that records go past the system's cache as a node's do.
+    // Where this is on a disk, records go past the system's cache as a node's do.
     let dir = tempfile::tempdir().unwrap();
     init(dir.path());
     let mut journal = open(dir.path()).unwrap();

@@ -77,6 +77,14 @@ mod tests {
         let file = File::options().write(true).open(&path).unwrap();
         // Where the file system takes no such writes, the same bytes go through the cache.
         let direct = Direct::open(&file, &path, BLOCK);
+        #[cfg(target_os = "linux")]
+        {
+            use rustix::fs::{AtFlags, OFlags, StatxFlags, fcntl_getfl, statx};
+            let about = statx(&file, "", AtFlags::EMPTY_PATH, StatxFlags::DIOALIGN).unwrap();
+            let flags = direct.as_ref().map(|direct| fcntl_getfl(&direct.file).unwrap());
+            let is_direct = flags.is_some_and(|flags| flags.contains(OFlags::DIRECT));
+            assert_eq!(is_direct, (1..=BLOCK as u32).contains(&about.stx_dio_offset_align));
+        }
         let mut direct = direct.unwrap_or(Direct { file, block: BLOCK, buffer: Vec::new() });
         for (at, length) in [(2, 2 * PIECE + 1), (0, 1), (3, BLOCK), (5, BLOCK + 1)] {
             let bytes: Vec<u8> = (0..length).map(|place| (place % 241 + at) as u8).collect();
