@@ -26,8 +26,8 @@ mod system {
     /// anew for the same thing.
     const SLACK: Duration = Duration::from_micros(100);
 
-    /// How often an alarm is put off at most. To set it is a system call, and in a virtual machine
-    /// a dear one; under load what is due next changes with each turn.
+    /// For so long after it was set, an alarm is not moved to a later time. So it may ring early.
+    /// Under load what is due next changes with each turn, and each move is a system call.
     const PUT_OFF: Duration = Duration::from_millis(4);
 
     /// An alarm, which rings once each time that it is set.
@@ -52,7 +52,7 @@ mod system {
             Ok(Alarm { timer, at: Instant::now(), since: Instant::now() })
         }
 
-        /// Lets it ring after this pause. It may ring sooner, if it has just been set for that.
+        /// Lets it ring after this pause. It may ring earlier: see [`PUT_OFF`].
         ///
         /// # Errors
         /// When the system does not take the time.

@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
-/// Turns a node's actors until they have ended, and receives for them. Nothing in here waits for a
-/// lock or another thread, but where a turn waits for the disk.
+/// Turns a node's actors until they have ended, and receives for them. Nothing in here waits for
+/// another thread, but where a turn waits for the disk, or for a moment at the lock of the inbox.
 ///
 /// # Errors
 /// When the actors ended by themselves: why.
@@ -79,7 +79,7 @@ const AWAKE: Duration = Duration::from_micros(100);
 /// How many waits in a row have to be that short before it does.
 const BRISK: u8 = 8;
 
-/// How many waits in a row a client has ended soon.
+/// How many waits in a row were short, and ended by the inbox: under reads, by a client.
 ///
 /// A client that reads again as soon as it is answered spends half of its time waiting for the
 /// node to wake up. So the node looks for the next command for a moment before it sleeps. That
@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_stays_awake_only_while_clients_alone_end_its_waits_soon() {
+    fn a_node_stays_awake_only_while_its_inbox_alone_ends_its_waits_soon() {
         let mut pace = Pace::default();
         for (waited, arrived) in [(AWAKE, false), (Duration::ZERO, true)] {
             for _ in 0..BRISK {
