@@ -322,10 +322,7 @@ impl<P: Operate> Running<P> {
         let failed = |source| NodeError::Resp { address, source };
         let server = Server::bind(address, Front::of(context), terms).await.map_err(failed)?;
         self.resp = server.local_addr().map_err(failed)?;
-        self.server = Some(match self.loops.handle() {
-            Some(loops) => server.on(loops),
-            None => server,
-        });
+        self.server = Some(server.on(self.loops.handles.clone()));
         Ok(self)
     }
 

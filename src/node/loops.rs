@@ -7,34 +7,41 @@
 //! An operation then passes from one thread to another and back. That pays where the first loop is
 //! always busy, and there are processors to spare.
 
-use std::io;
-use tokio::runtime::{Builder, Handle, Runtime};
+use std::sync::mpsc;
+use std::{io, thread};
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::watch;
 
 /// The threads, if there are any. They end when this is dropped, and their connections with them.
-pub(super) struct Loops(Option<Runtime>);
+pub(super) struct Loops {
+    /// The ways to them.
+    pub handles: Vec<Handle>,
+    _alive: watch::Sender<()>,
+}
 
 impl Loops {
     /// Starts all but the first of so many loops.
     ///
     /// # Errors
-    /// When there are too many open files.
+    /// When the system gives no more threads, or no more descriptors.
     pub fn start(loops: u32) -> io::Result<Self> {
-        let start = || {
-            let mut builder = Builder::new_multi_thread();
-            builder.worker_threads(loops as usize - 1).thread_name("door").enable_all().build()
-        };
-        (loops > 1).then(start).transpose().map(Loops)
-    }
-
-    /// The way to them.
-    pub fn handle(&self) -> Option<Handle> {
-        self.0.as_ref().map(|runtime| runtime.handle().clone())
+        let alive = watch::Sender::new(());
+        let handles = (1..loops).map(|_| start(alive.subscribe())).collect::<io::Result<_>>()?;
+        Ok(Loops { handles, _alive: alive })
     }
 }
 
-impl Drop for Loops {
-    /// Waits for nothing: this is the thread of the actors.
-    fn drop(&mut self) {
-        self.0.take().into_iter().for_each(Runtime::shutdown_background);
-    }
+/// Starts a loop that runs until the sender of `alive` is dropped.
+fn start(mut alive: watch::Receiver<()>) -> io::Result<Handle> {
+    let (tell, told) = mpsc::channel();
+    // Its runtime is made on its own thread, because it cannot be dropped inside another one.
+    let run = move || match Builder::new_current_thread().enable_all().build() {
+        Ok(runtime) => {
+            let _ = tell.send(Ok(runtime.handle().clone())); // the caller waits for this
+            let _ = runtime.block_on(alive.changed()); // an error is the end
+        }
+        Err(why) => drop(tell.send(Err(why))),
+    };
+    thread::Builder::new().name("door".to_string()).spawn(run)?;
+    told.recv().map_err(io::Error::other)?
 }

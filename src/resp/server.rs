@@ -31,8 +31,8 @@ pub struct Server<S> {
     listener: TcpListener,
     service: S,
     shared: Arc<Shared>,
-    /// Where connections are served, if that is not where they are accepted.
-    elsewhere: Option<Handle>,
+    /// Where connections are served, in turn; without any, where they are accepted.
+    elsewhere: Vec<Handle>,
 }
 
 impl<S: Service> Server<S> {
@@ -48,12 +48,12 @@ impl<S: Service> Server<S> {
     ) -> io::Result<Self> {
         let listener = TcpListener::bind(addr).await?;
         let shared = Arc::new(Shared::new(terms.into()));
-        Ok(Server { listener, service, shared, elsewhere: None })
+        Ok(Server { listener, service, shared, elsewhere: Vec::new() })
     }
 
-    /// The same, with its connections on the threads of this runtime.
-    pub fn on(self, runtime: Handle) -> Self {
-        Server { elsewhere: Some(runtime), ..self }
+    /// The same, where these runtimes take the connections in turn.
+    pub fn on(self, runtimes: Vec<Handle>) -> Self {
+        Server { elsewhere: runtimes, ..self }
     }
 
     /// Where it listens; tells the port if 0 was asked for.
@@ -68,7 +68,7 @@ impl<S: Service> Server<S> {
     /// flight answer for [`Limits::drain_time`](super::Limits::drain_time), and closes.
     pub async fn serve(self, shutdown: impl Future<Output = ()>) {
         let Server { listener, service, shared, elsewhere } = self;
-        let runtime = elsewhere.clone().unwrap_or_else(Handle::current);
+        let mut elsewhere = elsewhere.iter().cycle().peekable();
         let (stop, stopped) = watch::channel(());
         let mut connections = JoinSet::new();
         let hall = Arc::new(Semaphore::new(ENTERING));
@@ -81,7 +81,7 @@ impl<S: Service> Server<S> {
                         tracing::error!(%error, "a connection's task failed");
                     }
                 }
-                accepted = accept(&listener, elsewhere.as_ref()) => match accepted {
+                accepted = accept(&listener, elsewhere.peek().copied()) => match accepted {
                     Ok((stream, peer)) => {
                         // The semaphore is never closed.
                         let entering = Arc::clone(&hall).acquire_owned().await.ok();
@@ -92,7 +92,10 @@ impl<S: Service> Server<S> {
                             shared.clone(),
                             stopped.clone(),
                         );
-                        connections.spawn_on(serve, &runtime);
+                        match elsewhere.next() {
+                            Some(runtime) => connections.spawn_on(serve, runtime),
+                            None => connections.spawn(serve),
+                        };
                     }
                     Err(error) => {
                         // Out of descriptors, say: connected clients go on meanwhile.
