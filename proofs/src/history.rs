@@ -126,7 +126,7 @@ impl<Msg> Recorder<Msg> for () {
 }
 
 /// What all clients saw. Cloning it copies a pointer.
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub struct History {
     seen: Arc<Seen>,
     /// Of `seen`; what the history is hashed and memoized by.
@@ -692,6 +692,19 @@ impl Recorder<ring::Msg> for History {
             | ring::Msg::Want(_)
             | ring::Msg::Copies(_)
             | ring::Msg::Behind(_) => false,
+        }
+    }
+}
+
+impl Clone for History {
+    fn clone(&self) -> Self {
+        History { seen: Arc::clone(&self.seen), digest: self.digest }
+    }
+
+    /// Most steps leave a history as it is: then not even a count of references changes.
+    fn clone_from(&mut self, source: &Self) {
+        if !Arc::ptr_eq(&self.seen, &source.seen) {
+            *self = source.clone();
         }
     }
 }

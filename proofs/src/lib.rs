@@ -50,6 +50,7 @@ pub mod checker {
     mod idle;
     pub mod intern;
     pub mod liveness;
+    pub(crate) mod memo;
     pub mod model;
     pub mod reduce;
     mod retell;

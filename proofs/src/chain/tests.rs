@@ -53,7 +53,8 @@ fn steps_are_those_of_stateright() {
                     }
                     next
                 });
-                let ours = model.step(&state.system, &action);
+                let mut system = state.system.clone();
+                let ours = model.step(&mut system, &action).map(|touched| (system, touched));
                 let ours = ours.map(|(next, _)| next.to_stateright());
                 assert!(ours == expected, "{action:?} in {theirs:?}");
                 steps += usize::from(ours.is_some());

@@ -1,6 +1,6 @@
 //! What invariants look at: a system of chain actors, whichever model interprets it.
 
-use crate::checker::intern::Interned;
+use crate::checker::intern::{Interned, QuickMap};
 use crate::checker::model::Checked;
 use crate::checker::state as system;
 use crate::checker::state::CheckedState;
@@ -16,7 +16,7 @@ use chainring_model::store::{MapStore, Store};
 use stateright::Model;
 use stateright::actor::{Envelope, Id};
 use std::cell::RefCell;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 /// The epoch of the view that every model begins with.
@@ -322,7 +322,7 @@ struct Saved {
 pub fn member(id: Id, store: &ProofStore) -> Option<Rc<Member>> {
     /// How many a thread remembers at the most.
     const REMEMBERED: usize = 1 << 16;
-    type Known = HashMap<(Id, u64), Option<Rc<Member>>>;
+    type Known = QuickMap<(Id, u64), Option<Rc<Member>>>;
     thread_local! {
         static KNOWN: RefCell<Known> = RefCell::default();
     }
@@ -343,7 +343,7 @@ fn saved(system: &impl Sight) -> Rc<Saved> {
     type Digests = Vec<Option<u64>>;
     thread_local! {
         static NEWEST: RefCell<Option<(Digests, Rc<Saved>)>> = RefCell::default();
-        static KNOWN: RefCell<HashMap<Digests, Rc<Saved>>> = RefCell::default();
+        static KNOWN: RefCell<QuickMap<Digests, Rc<Saved>>> = RefCell::default();
     }
     let digests = || system.stores().map(|store| store.map(MapStore::digest));
     let newest = NEWEST.with_borrow(|newest| {

@@ -1,13 +1,18 @@
 //! A system of actors, as it is checked: the actors and what they start from, what can go wrong,
 //! what is claimed, and what is left out. [`model`](super::model) explores it.
 
-use super::intern::{Interned, Table};
-use super::state::{EnvelopeOf, Internable, System};
+use super::clock::Clock;
+use super::disks::{ChangeOf, DisksOf};
+use super::intern::Interned;
+use super::memo::Memo;
+use super::state::{EnvelopeOf, Internable, System, Timing};
 use crate::claim::Claim;
 use crate::history::Recorder;
 use chainring_model::prune::Prune;
+use smallvec::SmallVec;
 use stateright::Property;
 use stateright::actor::{Actor, ActorModel, ActorModelAction, Envelope, Id, LossyNetwork, Network};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(super) use super::state::{Reception, Step};
@@ -49,21 +54,48 @@ where
     pub(super) assumption: Option<Assumption<A, H>>,
     pub(super) witness: Option<Witness<A, H>>,
     pub(super) properties: Vec<Property<Self>>,
-    pub(super) starts: Known<(Option<usize>, Id), &'static Step<A>>,
-    pub(super) receptions: Known<(usize, EnvelopeOf<A>), Reception<A>>,
-    pub(super) timeouts: Known<(usize, Timed<A>), Option<&'static Step<A>>>,
-    pub(super) reminders: Known<(usize, usize, Id), &'static [Reminder<A>]>,
-    pub(super) records: Known<(u64, EnvelopeOf<A>, bool), Option<H>>,
+    pub(super) known: Box<Known<A, H>>,
 }
+
+/// What a model has found out, each by the parts of a system that it follows from. A number is the
+/// address of such a part, or the digest of a history.
+pub(super) struct Known<A: Internable, H> {
+    pub(super) starts: Memo<(Option<usize>, Id), &'static Step<A>>,
+    pub(super) receptions: Memo<(usize, EnvelopeOf<A>), Reception<A>>,
+    pub(super) timeouts: Memo<(usize, Timed<A>), Option<&'static Step<A>>>,
+    pub(super) reminders: Memo<(usize, usize, Id), &'static [Reminder<A>]>,
+    pub(super) records: Memo<(u64, EnvelopeOf<A>, bool), Option<H>>,
+    pub(super) timings: Memo<(Id, Time<A>, Timing<A>), Time<A>>,
+    pub(super) lost_timers: Memo<(Id, usize), Time<A>>,
+    pub(super) crashed: Memo<(Id, usize, bool), Interned<Vec<bool>>>,
+    pub(super) disks: Memo<(usize, ChangeOf<A>), Interned<DisksOf<A>>>,
+}
+
+impl<A: Internable, H> Default for Known<A, H> {
+    fn default() -> Self {
+        Known {
+            starts: Memo::default(),
+            receptions: Memo::default(),
+            timeouts: Memo::default(),
+            reminders: Memo::default(),
+            records: Memo::default(),
+            timings: Memo::default(),
+            lost_timers: Memo::default(),
+            crashed: Memo::default(),
+            disks: Memo::default(),
+        }
+    }
+}
+
+/// The timers of an actor, and the clock of all.
+pub(super) type Time<A> =
+    (Interned<BTreeSet<<A as Actor>::Timer>>, Interned<Clock<<A as Actor>::Timer>>);
 
 /// Whose timer.
 pub(super) type Timed<A> = (Id, <A as Actor>::Timer);
 
 /// A timer that is set again when it ends, and the step that its actor takes then.
 pub(super) type Reminder<A> = (<A as Actor>::Timer, &'static Step<A>);
-
-/// What is known already.
-pub(super) type Known<K, V> = Table<K, Option<V>>;
 
 /// Which messages arrive at once.
 pub(super) type Local<A> = Arc<dyn Fn(Envelope<&<A as Actor>::Msg>) -> bool + Send + Sync>;
@@ -75,10 +107,21 @@ pub(super) type Spent<A, H> = Arc<dyn Fn(&System<A, H>, &EnvelopeOf<A>) -> bool 
 pub(super) type EquivalentSenders<A> =
     Arc<dyn Fn(&EnvelopeOf<A>) -> Option<Interned<Vec<Id>>> + Send + Sync>;
 
-/// The system that stands for all that differ from it in nothing but the names of its actors, and
-/// which actor each of them was before.
-pub(super) type Representative<A, H> =
-    Arc<dyn Fn(&System<A, H>) -> Option<(System<A, H>, Vec<usize>)> + Send + Sync>;
+/// How the system is found that stands for all that differ from it in nothing but the names of its
+/// actors.
+pub(super) struct Representative<A: Internable, H> {
+    pub(super) order: OrderOf<A, H>,
+    pub(super) reorder: Reorder<A, H>,
+}
+
+/// Which actor each of the first ones of a system was before they changed places.
+pub type Places = SmallVec<[usize; 8]>;
+
+/// In which order the actors of a system are to be, if that is another one.
+type OrderOf<A, H> = Arc<dyn Fn(&System<A, H>) -> Option<Places> + Send + Sync>;
+
+/// Puts them into an order.
+type Reorder<A, H> = Arc<dyn Fn(&mut System<A, H>, &[usize]) + Send + Sync>;
 
 /// Of whose time an actor's timer is, where it is measured.
 pub(super) type Measured<A> = fn(Id, &<A as Actor>::Timer) -> Option<Id>;
@@ -169,11 +212,7 @@ where
             assumption: None,
             witness: None,
             properties: Vec::new(),
-            starts: Table::default(),
-            receptions: Table::default(),
-            timeouts: Table::default(),
-            reminders: Table::default(),
-            records: Table::default(),
+            known: Box::default(),
         }
     }
 
@@ -200,9 +239,9 @@ where
     }
 
     /// The actors that are in one process with this one, and it.
-    pub(super) fn process(&self, id: Id) -> Vec<Id> {
+    pub(super) fn process(&self, id: Id) -> SmallVec<[Id; 4]> {
         let process = self.processes.iter().find(|process| process.contains(&id));
-        process.cloned().unwrap_or_else(|| vec![id])
+        SmallVec::from_slice(process.map_or(&[id], Vec::as_slice))
     }
 
     /// Lets the network lose messages for good, other than local ones. Without this it merely may
@@ -218,6 +257,7 @@ where
         local: impl Fn(Envelope<&A::Msg>) -> bool + Send + Sync + 'static,
     ) -> Self {
         self.local = Arc::new(local);
+        self.known = Box::default(); // receptions say what is local
         self
     }
 
@@ -253,18 +293,17 @@ where
         self
     }
 
-    /// Which system stands for one that differs from it in nothing but the names of its actors, and
-    /// which actor each of the first ones was before; nothing if it does itself. (Ip & Dill,
-    /// "Better Verification Through Symmetry", 1996.) Paths of such a model change names as they
-    /// go; pictures of them do not.
+    /// Which system stands for one that differs from it in nothing but the names of its actors.
+    /// `order` says which actor each of the first ones is there, or nothing if the system stands
+    /// for itself; `reorder` lets them change places. (Ip & Dill, "Better Verification Through
+    /// Symmetry", 1996.) Paths of such a model change names as they go; pictures of them do not.
     pub fn representative(
         mut self,
-        representative: impl Fn(&System<A, H>) -> Option<(System<A, H>, Vec<usize>)>
-        + Send
-        + Sync
-        + 'static,
+        order: impl Fn(&System<A, H>) -> Option<Places> + Send + Sync + 'static,
+        reorder: impl Fn(&mut System<A, H>, &[usize]) + Send + Sync + 'static,
     ) -> Self {
-        self.representative = Some(Arc::new(representative));
+        let (order, reorder) = (Arc::new(order), Arc::new(reorder));
+        self.representative = Some(Representative { order, reorder });
         self
     }
 
@@ -272,6 +311,7 @@ where
     /// earlier for less time ends first.
     pub fn measured(mut self, measured: Measured<A>) -> Self {
         self.measured = measured;
+        self.known = Box::default(); // timings depend on it
         self
     }
 

@@ -131,8 +131,7 @@ where
                 next.crashes += 1;
                 for id in self.process(*id) {
                     tell::<A>(|| Told::Crashes(id));
-                    next.system.crash(id, self.down(id));
-                    self.forget_own(&mut next.system, id);
+                    self.crash(&mut next.system, id);
                     next.undone.remove(&id);
                     self.lose_disk(&mut next.system, id);
                 }
@@ -165,7 +164,7 @@ where
         let storage = state.system.actor_storages[index].map(|saved| Interned::get(saved).clone());
         let started = self.inner.actors[index].on_start(id, &storage, &mut out);
         self.believe(&mut state.system, id, started);
-        state.system.set_crashed(id, false);
+        self.set_crashed(&mut state.system, id, false);
         self.decide(state, id, out, order);
     }
 

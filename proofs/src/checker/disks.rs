@@ -38,6 +38,25 @@ struct Unsynced<Msg: 'static, Storage: 'static> {
 /// Of these actors.
 pub type DisksOf<A> = Disks<<A as Actor>::Msg, <A as Actor>::Storage>;
 
+/// What can happen to disks.
+#[derive(Clone, Eq, Hash, PartialEq)]
+pub(super) enum Change<Saved, Sent> {
+    /// When an actor saves this.
+    Save(Id, Saved),
+    /// When a message has to wait for what its actor has saved so far.
+    Wait(Sent),
+    /// When the disk of an actor has so many more of its saves.
+    Sync(Id, usize),
+    /// When an actor crashes.
+    Lose(Id),
+    /// When no actor can crash any more.
+    SpareAll,
+}
+
+/// To the disks of these actors.
+pub(super) type ChangeOf<A> =
+    Change<Interned<<A as Actor>::Storage>, Envelope<Interned<<A as Actor>::Msg>>>;
+
 impl<Msg: Ord, Storage> Disks<Msg, Storage> {
     /// Disks that have everything, of actors of which these may crash.
     pub(super) fn new(doomed: BTreeSet<Id>) -> Self {
@@ -58,23 +77,6 @@ impl<Msg: Ord, Storage> Disks<Msg, Storage> {
     pub(super) fn released(&self, id: Id) -> impl Iterator<Item = &Envelope<Interned<Msg>>> {
         let mut queue = self.queues.get(&id).into_iter().flatten();
         queue.find(|unsynced| unsynced.is_awaited()).into_iter().flat_map(|oldest| &oldest.waiting)
-    }
-
-    /// An actor saves this, and these messages wait for it.
-    pub(super) fn save(
-        &mut self,
-        id: Id,
-        saved: Interned<Storage>,
-        waiting: BTreeSet<Envelope<Interned<Msg>>>,
-    ) {
-        self.queues.entry(id).or_default().push_back(Unsynced { saved, waiting });
-    }
-
-    /// Lets a message wait for what its actor has saved so far.
-    pub(super) fn wait(&mut self, envelope: Envelope<Interned<Msg>>) {
-        if let Some(newest) = self.queues.get_mut(&envelope.src).and_then(VecDeque::back_mut) {
-            newest.waiting.insert(envelope);
-        }
     }
 
     /// Whether the disk of an actor has everything.
@@ -105,24 +107,34 @@ impl<Msg: Ord, Storage> Disks<Msg, Storage> {
         Some(self.queues.get(&id)?.back()?.saved)
     }
 
-    /// The disk of an actor has so many more of its saves: which is the newest of these?
-    pub(super) fn sync(&mut self, id: Id, count: usize) -> Option<Interned<Storage>> {
-        let queue = self.queues.get_mut(&id)?;
-        let newest = queue.drain(..count.min(queue.len())).next_back();
-        if queue.is_empty() {
-            self.queues.remove(&id);
+    /// The newest of so many of the oldest saves of an actor.
+    pub(super) fn newest_of(&self, id: Id, count: usize) -> Option<Interned<Storage>> {
+        Some(self.queues.get(&id)?.iter().take(count).next_back()?.saved)
+    }
+
+    /// Something happens to the disks.
+    pub(super) fn change(&mut self, change: Change<Interned<Storage>, Envelope<Interned<Msg>>>) {
+        match change {
+            Change::Save(id, saved) => {
+                let unsynced = Unsynced { saved, waiting: BTreeSet::new() };
+                self.queues.entry(id).or_default().push_back(unsynced);
+            }
+            Change::Wait(envelope) => {
+                let queue = self.queues.get_mut(&envelope.src);
+                if let Some(newest) = queue.and_then(VecDeque::back_mut) {
+                    newest.waiting.insert(envelope);
+                }
+            }
+            Change::Sync(id, count) => {
+                if let Some(queue) = self.queues.get_mut(&id).filter(|it| it.len() > count) {
+                    queue.drain(..count);
+                } else {
+                    self.queues.remove(&id);
+                }
+            }
+            Change::Lose(id) => drop(self.queues.remove(&id)),
+            Change::SpareAll => self.doomed.clear(),
         }
-        Some(newest?.saved)
-    }
-
-    /// No actor can crash any more.
-    pub(super) fn spare_all(&mut self) {
-        self.doomed.clear();
-    }
-
-    /// An actor crashes.
-    pub(super) fn lose(&mut self, id: Id) {
-        self.queues.remove(&id);
     }
 }
 

@@ -14,7 +14,8 @@
 //! In a state that is not settled every step is taken. After a crash, for example, an actor may
 //! have to say again what another one knew before: it does so in the next step that touches it.
 
-use super::checked::{Action, ActionIn, Checked, Step};
+use super::checked::{Action, ActionIn, Checked, Reception, Step};
+use super::run::Spare;
 use super::state::{CheckedState, Internable};
 use super::step::Touched;
 use super::told::is_heard;
@@ -29,24 +30,31 @@ where
 {
     /// Whether an action of a state is known to lead back to it. One that is not known to may do so
     /// all the same.
-    pub(super) fn is_idle(&self, last: &CheckedState<A, H>, action: &ActionIn<A>) -> bool {
+    pub(super) fn is_idle(
+        &self,
+        last: &CheckedState<A, H>,
+        action: &ActionIn<A>,
+        spare: &mut Spare<CheckedState<A, H>>,
+    ) -> bool {
         let (system, Action::Step(action)) = (&last.system, action) else { return false };
-        if !self.sends_eagerly() || is_heard() {
+        if is_heard() {
             return false; // what is listened to is told by taking it
         }
         let only_sends = |id: Id, step: &Step<A>| {
-            system.disks.have_all_of(id) && self.only_sends(system, id, step)
+            self.sends_eagerly()
+                && system.disks.have_all_of(id)
+                && self.only_sends(system, id, step)
         };
-        let is_known = || {
+        let mut is_known = || {
             let seen = self.witness.and_then(|seen| seen(system, Some(action), system));
-            seen.is_none() && self.is_settled(last)
+            seen.is_none() && self.is_settled(last, spare)
         };
         match action {
             ActorModelAction::Deliver { src, dst, msg } => {
                 let envelope = Envelope { src: *src, dst: *dst, msg: *msg };
                 let begins = || self.record(&system.history, &envelope, true).is_some();
-                let step = self.recall(system, &envelope).step;
-                step.is_none_or(|step| only_sends(*dst, step) && !begins() && is_known())
+                let Reception { stays, step, .. } = self.recall(system, &envelope);
+                step.is_none_or(|step| stays && only_sends(*dst, step) && !begins() && is_known())
             }
             ActorModelAction::Timeout(id, timer) => {
                 let step = self.expire(system, *id, timer);
@@ -61,16 +69,22 @@ where
 
     /// Whether a state is settled. While an actor is down, others may say to it what it knew
     /// before: then it is not even asked.
-    fn is_settled(&self, state: &CheckedState<A, H>) -> bool {
+    fn is_settled(
+        &self,
+        state: &CheckedState<A, H>,
+        spare: &mut Spare<CheckedState<A, H>>,
+    ) -> bool {
         let is_represented = || {
             let representative = self.representative.as_ref();
-            representative.is_some_and(|representative| representative(&state.system).is_some())
+            representative.is_some_and(|it| (it.order)(&state.system).is_some())
         };
         *state.is_settled.get_or_init(|| {
             !state.system.crashed.contains(&true) && !is_represented() && {
-                let mut next = state.clone();
+                let mut next = spare.copy(state);
                 self.tidy(&mut next, Touched(u64::MAX));
-                next == *state
+                let is_settled = next == *state;
+                spare.keep(next);
+                is_settled
             }
         })
     }
@@ -103,7 +117,8 @@ mod tests {
             for state in Graph::of(&model).states() {
                 let mut actions = Vec::new();
                 model.actions(state, &mut actions);
-                for action in actions.into_iter().filter(|action| model.is_idle(state, action)) {
+                let is_idle = |action: &_| model.is_idle(state, action, &mut Spare::default());
+                for action in actions.into_iter().filter(is_idle) {
                     let (next, _) = listen::<A, _>(|| model.next_state(state, action.clone()));
                     assert!(next.is_none(), "{action:?} leads from {state:?} to {next:?}");
                     idle += 1;

@@ -118,11 +118,11 @@ impl<T: Debug> Debug for Interned<T> {
 }
 
 /// What one lock of a [`Table`] guards.
-type Part<K, V> = HashMap<Hashed<K>, V, BuildHasherDefault<Mix>>;
+type Part<K, V> = QuickMap<Hashed<K>, V>;
 
 /// A map that threads share, in parts that are locked one by one. For keys that are addresses or
 /// digests.
-pub struct Table<K, V>(Vec<Mutex<Part<K, V>>>);
+struct Table<K, V>(Vec<Mutex<Part<K, V>>>);
 
 /// A key and its digest, which is all that the map of its part hashes.
 #[derive(Eq, PartialEq)]
@@ -148,7 +148,7 @@ impl<K, V> Default for Table<K, V> {
 
 impl<K: Eq + Hash, V: Default> Table<K, V> {
     /// Uses what is under a key, which is the default at first.
-    pub fn with<R>(&self, key: K, f: impl FnOnce(&mut V) -> R) -> R {
+    fn with<R>(&self, key: K, f: impl FnOnce(&mut V) -> R) -> R {
         let digest = BuildHasherDefault::<Mix>::default().hash_one(&key);
         let part = &self.0[(digest >> 32) as usize % PARTS];
         // A thread that panicked did so between two changes of a map: the map is whole.
@@ -157,11 +157,15 @@ impl<K: Eq + Hash, V: Default> Table<K, V> {
     }
 }
 
+/// A map whose keys are addresses or digests.
+pub(crate) type QuickMap<K, V> = HashMap<K, V, BuildHasherDefault<Mix>>;
+
 /// A quick hash of a few numbers: multiply, fold, rotate.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Mix(u64);
 
 impl Hasher for Mix {
+    #[inline]
     fn write(&mut self, bytes: &[u8]) {
         for chunk in bytes.chunks(8) {
             let mut word = [0; 8];
@@ -170,11 +174,13 @@ impl Hasher for Mix {
         }
     }
 
+    #[inline]
     fn write_u64(&mut self, word: u64) {
         let product = u128::from(self.0 ^ word) * 0x9e37_79b9_7f4a_7c15;
         self.0 = ((product as u64) ^ (product >> 64) as u64).rotate_left(23);
     }
 
+    #[inline]
     fn write_usize(&mut self, word: usize) {
         self.write_u64(word as u64);
     }

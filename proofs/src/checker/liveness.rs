@@ -71,6 +71,7 @@ mod simulated;
 pub use report::{Exported, Lasso, Report, Verdict};
 
 use super::checked::{Action, ActionIn, Checked, Pruning, Step};
+use super::reduce::Heard;
 use super::run::{Options, Progress, Watcher};
 use super::schedule::show;
 use super::state::{CheckedState, Effect, EffectOf, EnvelopeOf, Internable, System};
@@ -216,7 +217,8 @@ where
         };
         effects.retain(|effect| !waits(effect));
         self.ask(&mut next.system, &mut effects, instant);
-        self.drop_obsolete(&mut next, touched);
+        self.hear(&mut next.system, touched);
+        self.drop_obsolete(&mut next, touched, &mut Heard::new());
         next.system.history = self.inner.init_history.clone();
         let possible = self.assumption.as_ref().is_none_or(|possible| possible(&next.system));
         possible.then_some((next, effects))
@@ -270,7 +272,7 @@ where
                 let saved = saved.map(|saved| super::intern::Interned::get(saved).clone());
                 let (actor, mut out) = (&self.inner.actors[usize::from(*id)], Out::new());
                 let state = actor.on_start(*id, &saved, &mut out);
-                commands(Some(Step::of(actor, *id, Cow::Owned(state), out)))
+                commands(Some(Step::of(actor, *id, None, Cow::Owned(state), out)))
             }
             ActorModelAction::Drop(_)
             | ActorModelAction::Crash(_)

@@ -23,6 +23,7 @@
 use super::checked::{ActionIn, ActionOf};
 use super::disks::Disks;
 use super::intern::Interned;
+use super::run::{Explorable, Spare};
 use super::schedule;
 use super::state::{CheckedState, EnvelopeOf, Internable, System, opened};
 use super::stateright::to_stateright;
@@ -60,7 +61,7 @@ where
     fn first_state(&self, doomed: BTreeSet<Id>) -> CheckedState<A, H> {
         if let Some(begun) = &self.begun {
             let mut system = begun.clone();
-            system.change_disks(|disks| *disks = Disks::new(doomed));
+            system.disks = Interned::new(Disks::new(doomed));
             let mut state = CheckedState::new(system);
             self.tidy(&mut state, Touched(u64::MAX));
             return state;
@@ -69,7 +70,7 @@ where
         let down = ids().map(|id| Interned::new(self.down(id))).collect();
         let history = self.inner.init_history.clone();
         let mut system = System::new(down, self.stores.clone(), history);
-        system.change_disks(|disks| *disks = Disks::new(doomed));
+        system.disks = Interned::new(Disks::new(doomed));
         for Envelope { src, dst, msg } in self.in_flight.iter().cloned() {
             system.network.insert(Envelope { src, dst, msg: Interned::new(msg) });
         }
@@ -87,6 +88,71 @@ where
         }
         self.tidy(&mut state, Touched(u64::MAX));
         state
+    }
+
+    /// Makes a copy of a state the one after an action. Says whether the action is a step.
+    fn advance(
+        &self,
+        last: &CheckedState<A, H>,
+        action: &ActionIn<A>,
+        next: &mut CheckedState<A, H>,
+    ) -> bool {
+        let Some(mut touched) = self.act(&mut next.system, action) else { return false };
+        if let Action::Step(ActorModelAction::Crash(id)) | Action::CrashAfter(id, _) = action {
+            next.crashes += 1;
+            for id in self.process(*id) {
+                self.lose_disk(&mut next.system, id);
+            }
+            if next.crashes == self.crashes {
+                self.sync_all(&mut next.system, &mut touched);
+            }
+        }
+        self.tidy(next, touched);
+        let step = match action {
+            Action::Step(step) => Some(step),
+            Action::Sync(_) | Action::CrashAfter(..) | Action::Perform(_) => None,
+        };
+        let seen = self.witness.and_then(|seen| seen(&last.system, step, &next.system));
+        if let Some(history) = seen {
+            next.system.history = history;
+        }
+        if self.pruning == Pruning::On
+            && let Some(representative) = &self.representative
+            && let Some(order) = (representative.order)(&next.system)
+        {
+            tell::<A>(|| Told::Reorders(order.to_vec()));
+            (representative.reorder)(&mut next.system, &order);
+        }
+        next != last
+    }
+}
+
+impl<A, H> Explorable for Checked<A, H>
+where
+    A: Prune + Internable,
+    H: Recorder<A::Msg>,
+{
+    fn successor(
+        &self,
+        last: &Self::State,
+        action: Self::Action,
+        spare: &mut Spare<Self::State>,
+    ) -> Option<Self::State> {
+        let possible = |next: &CheckedState<A, H>| {
+            self.assumption.as_ref().is_none_or(|assumption| assumption(&next.system))
+        };
+        if let Some(order) = self.order {
+            return self.next_between_commands(last, &action, order).filter(possible);
+        }
+        if self.is_idle(last, &action, spare) {
+            return None;
+        }
+        let mut next = spare.copy(last);
+        if self.advance(last, &action, &mut next) && possible(&next) {
+            return Some(next);
+        }
+        spare.keep(next);
+        None
     }
 }
 
@@ -155,44 +221,7 @@ where
     }
 
     fn next_state(&self, last: &Self::State, action: Self::Action) -> Option<Self::State> {
-        let possible = |next: &CheckedState<A, H>| {
-            self.assumption.as_ref().is_none_or(|assumption| assumption(&next.system))
-        };
-        if let Some(order) = self.order {
-            return self.next_between_commands(last, &action, order).filter(possible);
-        }
-        if self.is_idle(last, &action) {
-            return None;
-        }
-        let (system, mut touched) = self.happen(&last.system, &action)?;
-        let crashes = last.crashes + u8::from(action.is_crash());
-        let (retired, spent) = (last.retired.clone(), last.spent.clone());
-        let mut next = CheckedState { crashes, retired, spent, ..CheckedState::new(system) };
-        if let Action::Step(ActorModelAction::Crash(id)) | Action::CrashAfter(id, _) = action {
-            for id in self.process(id) {
-                self.lose_disk(&mut next.system, id);
-            }
-            if crashes == self.crashes {
-                self.sync_all(&mut next.system, &mut touched);
-            }
-        }
-        self.tidy(&mut next, touched);
-        let step = match &action {
-            Action::Step(step) => Some(step),
-            Action::Sync(_) | Action::CrashAfter(..) | Action::Perform(_) => None,
-        };
-        let seen = self.witness.and_then(|seen| seen(&last.system, step, &next.system));
-        if let Some(history) = seen {
-            next.system.history = history;
-        }
-        if self.pruning == Pruning::On
-            && let Some(representative) = &self.representative
-            && let Some((system, order)) = representative(&next.system)
-        {
-            tell::<A>(|| Told::Reorders(order));
-            next.system = system;
-        }
-        (next != *last && possible(&next)).then_some(next)
+        self.successor(last, action, &mut Spare::default())
     }
 
     fn format_action(&self, action: &Self::Action) -> String {

@@ -231,13 +231,14 @@ use super::step::Touched;
 use super::told::{Told, tell};
 use crate::history::Recorder;
 use chainring_model::prune::Prune;
+use smallvec::SmallVec;
 use stateright::actor::{ActorModelAction, Envelope, Id, LossyNetwork};
 use std::collections::BTreeSet;
 
 pub use super::checked::Pruning;
 
-/// A message, and the step that its receiver takes when it arrives.
-pub(super) type Heard<A> = (EnvelopeOf<A>, &'static Step<A>);
+/// Messages, each with the step that its receiver takes when it arrives.
+pub(super) type Heard<A> = SmallVec<[(EnvelopeOf<A>, &'static Step<A>); 16]>;
 
 /// Why an actor sends what changes nothing else.
 pub(super) enum Cause<A: Internable> {
@@ -305,20 +306,23 @@ where
             }
         }
         let unseen = self.unseen.as_ref().filter(|_| self.pruning == Pruning::On);
-        let is_swift = |envelope: &EnvelopeOf<A>| {
-            (self.local)(opened(envelope)) || unseen.is_some_and(|unseen| unseen(system, envelope))
-        };
-        system.network.iter().find_map(|envelope| {
-            let index = usize::from(envelope.dst);
-            let is_up = system.crashed.get(index) == Some(&false);
-            if !touched.has(envelope.dst) || !is_up || !is_swift(envelope) {
+        self.hear(system, touched);
+        system.network.iter_heard().find_map(|(envelope, reception)| {
+            let Reception { is_local, stays, step, .. } = reception?;
+            let step = step.filter(|_| touched.has(envelope.dst))?;
+            let is_swift = is_local || unseen.is_some_and(|unseen| unseen(system, envelope));
+            if !is_swift || system.crashed[usize::from(envelope.dst)] {
                 return None;
             }
-            let step = self.recall(system, envelope).step?;
-            let changes = !step.keeps(system.actor_states[index]);
             let says = |envelope: &EnvelopeOf<A>| !system.network.contains(&self.one_of(envelope));
-            (changes || step.sent().any(says)).then_some((*envelope, step))
+            (!stays || step.sent().any(says)).then_some((*envelope, step))
         })
+    }
+
+    /// Notes beside each message to a touched actor what the actor makes of it.
+    pub(super) fn hear(&self, system: &mut System<A, H>, touched: Touched) {
+        let receive = |envelope: &EnvelopeOf<A>| self.receive_by(&system.actor_states, envelope);
+        system.network.hear(&system.actor_states, |envelope| touched.has(envelope.dst), receive);
     }
 
     /// Delivers what is local, drops or retires what has become obsolete, and sends what can be
@@ -326,26 +330,28 @@ where
     pub(super) fn tidy(&self, state: &mut CheckedState<A, H>, mut touched: Touched) {
         while touched != Touched(0) {
             self.deliver_local(&mut state.system, &mut touched);
-            let heard = self.drop_obsolete(state, touched);
+            let mut heard = Heard::new();
+            self.drop_obsolete(state, touched, &mut heard);
             touched = self.saturate(&mut state.system, touched, &heard);
         }
     }
 
-    /// Drops or retires what has become obsolete. Returns what is left, where it is dropped, that
-    /// the touched actors would do something about, and stay in their states.
+    /// Drops or retires what has become obsolete; the touched actors were [asked](Self::hear) about
+    /// all messages. Notes as `heard` what is left, where it is dropped, that they would do
+    /// something about, and stay in their states.
     pub(super) fn drop_obsolete(
         &self,
         state: &mut CheckedState<A, H>,
         touched: Touched,
-    ) -> Vec<Heard<A>> {
+        heard: &mut Heard<A>,
+    ) {
         match self.pruning {
             Pruning::Off => {}
             Pruning::Audit => self.retire(state, touched),
             Pruning::On | Pruning::Steps | Pruning::Senders => {
-                return self.drop_useless(&mut state.system, touched);
+                self.drop_useless(&mut state.system, touched, heard);
             }
         }
-        Vec::new()
     }
 
     /// Remembers the messages that have become obsolete or spent.
@@ -357,35 +363,25 @@ where
         state.spent.extend(either.filter(|envelope| self.is_spent(system, envelope)));
     }
 
-    /// Drops the messages that have become obsolete or spent. Returns the others that the touched
+    /// Drops the messages that have become obsolete or spent. Notes the others that the touched
     /// actors would do something about, and stay in their states.
-    fn drop_useless(&self, system: &mut System<A, H>, touched: Touched) -> Vec<Heard<A>> {
-        let (mut useless, mut heard) = (Vec::new(), Vec::new());
-        let is_spent = |system: &System<A, H>, envelope: &EnvelopeOf<A>| {
-            self.pruning == Pruning::On
-                && touched.has_either(envelope)
-                && self.is_spent(system, envelope)
-        };
-        let is_touched = |envelope: &EnvelopeOf<A>| touched.has(envelope.dst);
-        let receive = |envelope: &EnvelopeOf<A>| self.receive_by(&system.actor_states, envelope);
-        system.network.hear(&system.actor_states, is_touched, receive);
-        for (envelope, reception) in system.network.iter_heard() {
-            let reception = reception.filter(|_| is_touched(envelope));
+    fn drop_useless(&self, system: &mut System<A, H>, touched: Touched, heard: &mut Heard<A>) {
+        let mut useless = SmallVec::<[usize; 16]>::new();
+        let spends = self.pruning == Pruning::On && self.spent.is_some();
+        for (place, (envelope, reception)) in system.network.iter_heard().enumerate() {
+            let reception = reception.filter(|_| touched.has(envelope.dst));
             let reception = reception.map(|it| Self::confirmed(system, envelope, it));
             let is_obsolete =
                 reception.is_some_and(|it| it.is_obsolete) && self.stays_obsolete(system, envelope);
-            if is_obsolete || is_spent(system, envelope) {
-                useless.push(*envelope);
-            } else if let Some(step) = reception.and_then(|it| it.step)
-                && step.keeps(system.actor_states[usize::from(envelope.dst)])
+            if is_obsolete
+                || spends && touched.has_either(envelope) && self.is_spent(system, envelope)
             {
+                useless.push(place);
+            } else if let Some(Reception { stays: true, step: Some(step), .. }) = reception {
                 heard.push((*envelope, step));
             }
         }
-        if !useless.is_empty() {
-            system.network.retain(|envelope| !useless.contains(envelope));
-        }
-        heard
+        system.network.remove_at(&useless);
     }
 
     /// What a receiver makes of a message.
@@ -399,7 +395,7 @@ where
         envelope: &EnvelopeOf<A>,
         reception: Reception<A>,
     ) -> Reception<A> {
-        let Reception { is_obsolete, step } = reception;
+        let Reception { is_obsolete, step, .. } = reception;
         assert!(!is_obsolete || step.is_none(), "{envelope:?} is not obsolete in {system:?}");
         reception
     }
@@ -409,7 +405,7 @@ where
     fn stays_obsolete(&self, system: &System<A, H>, envelope: &EnvelopeOf<A>) -> bool {
         let id = envelope.dst;
         let is_obsolete =
-            |storage| self.receive_in(self.restarted(id, storage), envelope).is_obsolete;
+            |storage| self.receive_in(self.restarted(id, Some(storage)), envelope).is_obsolete;
         system.disks.have_all_of(id) || {
             let oldest = system.actor_storages[usize::from(id)];
             oldest.into_iter().chain(system.disks.between(id)).all(is_obsolete)
@@ -471,12 +467,12 @@ where
 
     /// Sends what the touched actors can send without changing anything else, on their own or
     /// because of what they have heard. Returns the receivers.
-    fn saturate(&self, system: &mut System<A, H>, touched: Touched, heard: &[Heard<A>]) -> Touched {
+    fn saturate(&self, system: &mut System<A, H>, touched: Touched, heard: &Heard<A>) -> Touched {
         let mut receivers = Touched(0);
         if !self.sends_eagerly() {
             return receivers;
         }
-        let mut sent = Vec::new();
+        let mut sent = SmallVec::<[_; 8]>::new();
         let mut send = |system: &System<A, H>, id, cause: Cause<A>, step: &Step<A>| {
             if self.only_sends(system, id, step) {
                 sent.extend(step.sent().map(|envelope| (cause, *envelope)));
@@ -523,14 +519,12 @@ where
             return &[]; // a client, or a gateway that waits for nothing
         }
         let parts = (Interned::address(state), Interned::address(timers), id);
-        self.reminders.with(parts, |known| {
-            *known.get_or_insert_with(|| {
-                let reminder = |timer: &A::Timer| {
-                    let step = self.expire(system, id, timer)?;
-                    (step.keeps(state) && step.sets(timer)).then(|| (timer.clone(), step))
-                };
-                Vec::leak(timers.iter().filter_map(reminder).collect())
-            })
+        self.known.reminders.get(parts, || {
+            let reminder = |timer: &A::Timer| {
+                let step = self.expire(system, id, timer)?;
+                (step.keeps(state) && step.sets(timer)).then(|| (timer.clone(), step))
+            };
+            Vec::leak(timers.iter().filter_map(reminder).collect())
         })
     }
 
@@ -562,7 +556,7 @@ where
             system.crashed.get(usize::from(envelope.dst)) == Some(&false)
         };
         retired.iter().filter(up).all(|envelope| {
-            let Reception { is_obsolete, step } = self.receive(system, envelope);
+            let Reception { is_obsolete, step, .. } = self.receive(system, envelope);
             is_obsolete && step.is_none()
         }) && spent.iter().filter(up).all(|it| self.first_use(system, it, spent).is_none())
     }

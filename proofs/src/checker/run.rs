@@ -1,6 +1,7 @@
 //! Exploring a model, and what came of it.
 
 mod depth;
+mod seen;
 
 use serde::Serialize;
 pub use stateright::Expectation;
@@ -10,6 +11,23 @@ use std::fmt::{self, Debug, Display, Formatter};
 use std::hash::Hash;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+/// A model that [`run`] explores. Any model of stateright can be one: nothing has to be
+/// implemented.
+pub trait Explorable: Model {
+    /// What [`Model::next_state`] says, perhaps made of a spare state.
+    fn successor(
+        &self,
+        last: &Self::State,
+        action: Self::Action,
+        _spare: &mut Spare<Self::State>,
+    ) -> Option<Self::State> {
+        self.next_state(last, action)
+    }
+}
+
+/// States that are not needed any more. Their memory is used for others.
+pub struct Spare<State>(Vec<State>);
 
 /// How to explore.
 #[derive(Clone, Debug)]
@@ -123,6 +141,31 @@ pub struct Trace {
     pub path: String,
 }
 
+impl<State: Clone> Spare<State> {
+    /// More states than this are not kept.
+    const MOST: usize = 256;
+
+    /// A copy of a state, made of a spare one if there is any.
+    pub fn copy(&mut self, state: &State) -> State {
+        let Some(mut copy) = self.0.pop() else { return state.clone() };
+        copy.clone_from(state);
+        copy
+    }
+
+    /// Keeps a state that is not needed any more.
+    pub fn keep(&mut self, state: State) {
+        if self.0.len() < Self::MOST {
+            self.0.push(state);
+        }
+    }
+}
+
+impl<State> Default for Spare<State> {
+    fn default() -> Self {
+        Spare(Vec::new())
+    }
+}
+
 impl Watcher {
     /// Tells this function.
     pub fn new(told: impl Fn(&Progress) + Send + Sync + 'static) -> Self {
@@ -194,7 +237,7 @@ impl Verdict {
 /// the trace is short.
 pub fn run<W>(model: impl Fn() -> W, options: &Options) -> Report
 where
-    W: Model + Send + Sync + 'static,
+    W: Explorable + Send + Sync + 'static,
     W::State: Clone + Debug + Hash + PartialEq + Send + Sync + 'static,
     W::Action: Clone + Debug + PartialEq + Send + Sync,
 {
@@ -378,6 +421,8 @@ mod tests {
 
     /// A number that grows for ever, a state a millisecond.
     struct Endless;
+
+    impl Explorable for Endless {}
 
     impl Model for Endless {
         type State = u64;

@@ -89,12 +89,21 @@ pub(super) struct Step<A: Internable> {
     /// Its next state, where that is another one.
     pub(super) state: Option<Interned<A::State>>,
     pub(super) effects: Vec<EffectOf<A>>,
+    /// What the step does to timers, if anything: also that the timer which fired is over.
+    pub(super) timing: Option<Timing<A>>,
 }
+
+/// Commands that set and cancel timers.
+pub(super) type Timing<A> = Interned<Vec<EffectOf<A>>>;
 
 /// What an actor makes of a message.
 pub(super) struct Reception<A: Internable> {
     /// Whether it says that the message can never matter again.
     pub(super) is_obsolete: bool,
+    /// Whether the message is local: it arrives in the step that sends it.
+    pub(super) is_local: bool,
+    /// Whether it stays in its state.
+    pub(super) stays: bool,
     /// Nothing for a no-op.
     pub(super) step: Option<&'static Step<A>>,
 }
@@ -166,28 +175,9 @@ impl<A: Internable, H: Recorder<A::Msg>> System<A, H> {
         self.clock = Interned::new(clock);
     }
 
-    /// What disks have yet to get changes.
-    pub fn change_disks(&mut self, change: impl FnOnce(&mut DisksOf<A>)) {
-        let mut disks = Interned::get(self.disks).clone();
-        change(&mut disks);
-        self.disks = Interned::new(disks);
-    }
-
     /// What an actor has saved last, whether its disk has that or not.
     pub fn newest_storage(&self, id: Id) -> Option<Interned<A::Storage>> {
         self.disks.newest(id).or(self.actor_storages[usize::from(id)])
-    }
-
-    /// An actor crashes: from now on its state is this.
-    pub fn crash(&mut self, id: Id, down: A::State) {
-        let index = usize::from(id);
-        self.actor_states[index] = Interned::new(down);
-        self.timers_set[index] = Interned::new(BTreeSet::new());
-        self.change_clock(|clock| clock.crash(id));
-        if !self.disks.have_all_of(id) {
-            self.change_disks(|disks| disks.lose(id));
-        }
-        self.set_crashed(id, true);
     }
 
     /// An actor is down from now on, or up.
@@ -291,7 +281,7 @@ impl<A: Internable> Envelopes<A> {
         envelope: &EnvelopeOf<A>,
         states: &[Interned<A::State>],
     ) -> Option<Reception<A>> {
-        let (of, reception) = self.0.iter().find(|it| it.envelope == *envelope)?.heard?;
+        let (of, reception) = self.0.iter().find(|it| it.is(envelope))?.heard?;
         let state = states.get(usize::from(envelope.dst))?;
         (of == Interned::address(*state)).then_some(reception)
     }
@@ -299,7 +289,7 @@ impl<A: Internable> Envelopes<A> {
     /// Whether a message is under way.
     pub fn contains(&self, envelope: &EnvelopeOf<A>) -> bool {
         // By addresses; a search would compare what messages say.
-        self.iter().any(|other| other == envelope)
+        self.0.iter().any(|it| it.is(envelope))
     }
 
     /// Adds a message.
@@ -310,17 +300,16 @@ impl<A: Internable> Envelopes<A> {
         }
     }
 
-    /// The same messages from and to others.
-    pub fn readdressed(&self, other: impl Fn(Id) -> Id) -> Self {
-        let readdressed = self.iter().map(|envelope| Envelope {
-            src: other(envelope.src),
-            dst: other(envelope.dst),
-            msg: envelope.msg,
-        });
-        let mut envelopes: Vec<_> = readdressed.collect();
-        envelopes.sort();
-        let under_way = envelopes.into_iter().map(|envelope| UnderWay { envelope, heard: None });
-        Envelopes(under_way.collect())
+    /// Actors get other names, each one its own.
+    pub fn readdress(&mut self, other: impl Fn(Id) -> Id) {
+        for UnderWay { envelope, heard } in &mut self.0 {
+            let (src, dst) = (other(envelope.src), other(envelope.dst));
+            if (src, dst) != (envelope.src, envelope.dst) {
+                (envelope.src, envelope.dst, *heard) = (src, dst, None);
+            }
+        }
+        // The messages from one actor to another one are in order still.
+        self.0.sort_by_key(|it| (it.envelope.src, it.envelope.dst));
     }
 
     /// Drops a message.
@@ -328,9 +317,23 @@ impl<A: Internable> Envelopes<A> {
         self.retain(|other| other != envelope);
     }
 
+    /// Drops the messages at these places, which ascend.
+    pub(super) fn remove_at(&mut self, places: &[usize]) {
+        for place in places.iter().rev() {
+            self.0.remove(*place);
+        }
+    }
+
     /// Drops the messages that are not wanted.
     pub fn retain(&mut self, mut wanted: impl FnMut(&EnvelopeOf<A>) -> bool) {
         self.0.retain(|it| wanted(&it.envelope));
+    }
+}
+
+impl<A: Internable> UnderWay<A> {
+    /// Whether it is this message. Few messages say the same, so that is compared first.
+    fn is(&self, Envelope { src, dst, msg }: &EnvelopeOf<A>) -> bool {
+        self.envelope.msg == *msg && self.envelope.src == *src && self.envelope.dst == *dst
     }
 }
 
@@ -352,6 +355,16 @@ impl<A: Internable> Clone for Envelopes<A> {
         envelopes.extend_from_slice(&self.0);
         Envelopes(envelopes)
     }
+
+    fn clone_from(&mut self, source: &Self) {
+        copy(&mut self.0, &source.0);
+    }
+}
+
+/// Makes a vector a copy of another one, in the memory that it has.
+fn copy<T: Copy>(vector: &mut Vec<T>, source: &[T]) {
+    vector.clear();
+    vector.extend_from_slice(source);
 }
 
 impl<A: Internable> PartialEq for Envelopes<A> {
@@ -385,6 +398,25 @@ impl<A: Internable, H: Clone> Clone for System<A, H> {
             actor_storages: self.actor_storages.clone(),
             disks: self.disks,
         }
+    }
+
+    fn clone_from(&mut self, source: &Self) {
+        let System {
+            actor_states,
+            network,
+            timers_set,
+            clock,
+            crashed,
+            history,
+            actor_storages,
+            disks,
+        } = self;
+        copy(actor_states, &source.actor_states);
+        network.clone_from(&source.network);
+        copy(timers_set, &source.timers_set);
+        (*clock, *crashed, *disks) = (source.clock, source.crashed, source.disks);
+        history.clone_from(&source.history);
+        copy(actor_storages, &source.actor_storages);
     }
 }
 
@@ -463,6 +495,11 @@ impl<A: Internable, H> CheckedState<A, H> {
         }
     }
 
+    /// Whether it has nothing that only audits and crash points need.
+    fn is_plain(&self) -> bool {
+        self.retired.is_empty() && self.spent.is_empty() && self.undone.is_empty()
+    }
+
     /// Whether the actor is between two of its commands, so that its store is ahead of the saved
     /// one.
     pub fn is_mid_step(&self, id: Id) -> bool {
@@ -480,6 +517,15 @@ impl<A: Internable, H: Clone> Clone for CheckedState<A, H> {
             undone: self.undone.clone(),
             is_settled: OnceLock::new(), // a copy is there to be changed
         }
+    }
+
+    fn clone_from(&mut self, source: &Self) {
+        if !self.is_plain() || !source.is_plain() {
+            return *self = source.clone();
+        }
+        let CheckedState { system, crashes, is_settled, retired: _, spent: _, undone: _ } = self;
+        system.clone_from(&source.system);
+        (*crashes, *is_settled) = (source.crashes, OnceLock::new());
     }
 }
 

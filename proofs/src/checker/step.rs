@@ -1,6 +1,7 @@
 //! What an actor makes of an event, and how a system takes a step.
 
 use super::checked::{Action, ActionIn, ActionOf, Checked, Reception, Step};
+use super::disks::Change;
 use super::intern::{Interned, Mix};
 use super::state::{Effect, EffectOf, EnvelopeOf, Internable, System, effects, opened};
 use super::told::{Told, tell};
@@ -8,6 +9,7 @@ use crate::history::Recorder;
 use chainring_model::prune::Prune;
 use stateright::actor::{ActorModelAction, Envelope, Id, Out, is_no_op, is_no_op_with_timer};
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::hash::{BuildHasher, BuildHasherDefault};
 
 /// The actors whose state has changed, and those that were sent something: for the others
@@ -60,7 +62,8 @@ where
     ) -> Reception<A> {
         match states.get(usize::from(envelope.dst)) {
             Some(state) => self.receive_in(*state, envelope),
-            None => Reception { is_obsolete: true, step: None }, // addressed to no actor
+            // It is addressed to no actor.
+            None => Reception { is_obsolete: true, is_local: false, stays: true, step: None },
         }
     }
 
@@ -70,41 +73,43 @@ where
         state: Interned<A::State>,
         envelope: &EnvelopeOf<A>,
     ) -> Reception<A> {
-        let (id, actor) = (envelope.dst, &self.inner.actors[usize::from(envelope.dst)]);
-        self.receptions.with((Interned::address(state), *envelope), |known| {
-            *known.get_or_insert_with(|| {
-                let receive = |src| {
-                    let mut next = Cow::Borrowed(Interned::get(state));
-                    let mut out = Out::new();
-                    actor.on_msg(id, &mut next, src, Interned::get(envelope.msg).clone(), &mut out);
-                    let is_obsolete = actor.is_obsolete(id, &state, src, &envelope.msg);
-                    (is_obsolete, (!is_no_op(&next, &out)).then(|| Step::of(actor, id, next, out)))
-                };
-                let (is_obsolete, step) = receive(envelope.src);
-                for other in self.senders(envelope) {
-                    let is_alike = receive(*other) == (is_obsolete, step);
-                    assert!(is_alike, "{envelope:?} is another one from {other:?} in {state:?}");
-                }
-                Reception { is_obsolete, step }
-            })
+        *self.known.receptions.get((Interned::address(state), *envelope), || {
+            let (id, actor) = (envelope.dst, &self.inner.actors[usize::from(envelope.dst)]);
+            let receive = |src| {
+                let mut next = Cow::Borrowed(Interned::get(state));
+                let mut out = Out::new();
+                actor.on_msg(id, &mut next, src, Interned::get(envelope.msg).clone(), &mut out);
+                let is_obsolete = actor.is_obsolete(id, &state, src, &envelope.msg);
+                let is_step = !is_no_op(&next, &out);
+                (is_obsolete, is_step.then(|| Step::of(actor, id, None, next, out)))
+            };
+            let (is_obsolete, step) = receive(envelope.src);
+            for other in self.senders(envelope) {
+                let is_alike = receive(*other) == (is_obsolete, step);
+                assert!(is_alike, "{envelope:?} is another one from {other:?} in {state:?}");
+            }
+            let stays = step.is_none_or(|step| step.keeps(state));
+            Reception { is_obsolete, is_local: (self.local)(opened(envelope)), stays, step }
         })
     }
 
     /// What an actor does when it starts and finds this on its disk.
     fn started(&self, id: Id, storage: Option<Interned<A::Storage>>) -> &'static Step<A> {
-        self.starts.with((storage.map(Interned::address), id), |known| {
-            *known.get_or_insert_with(|| {
-                let storage = storage.map(|saved| Interned::get(saved).clone());
-                let (actor, mut out) = (&self.inner.actors[usize::from(id)], Out::new());
-                let state = actor.on_start(id, &storage, &mut out);
-                Step::of(actor, id, Cow::Owned(state), out)
-            })
+        self.known.starts.get((storage.map(Interned::address), id), || {
+            let storage = storage.map(|saved| Interned::get(saved).clone());
+            let (actor, mut out) = (&self.inner.actors[usize::from(id)], Out::new());
+            let state = actor.on_start(id, &storage, &mut out);
+            Step::of(actor, id, None, Cow::Owned(state), out)
         })
     }
 
     /// The state in which an actor starts that finds this on its disk.
-    pub(super) fn restarted(&self, id: Id, storage: Interned<A::Storage>) -> Interned<A::State> {
-        self.started(id, Some(storage)).state.expect("to start is to have a new state")
+    pub(super) fn restarted(
+        &self,
+        id: Id,
+        storage: Option<Interned<A::Storage>>,
+    ) -> Interned<A::State> {
+        self.started(id, storage).state.expect("to start is to have a new state")
     }
 
     /// What an actor makes of a timer; nothing if all it does is to set it again.
@@ -116,13 +121,12 @@ where
     ) -> Option<&'static Step<A>> {
         let index = usize::from(id);
         let state = system.actor_states[index];
-        self.timeouts.with((Interned::address(state), (id, timer.clone())), |known| {
-            *known.get_or_insert_with(|| {
-                let mut next = Cow::Borrowed(Interned::get(state));
-                let (actor, mut out) = (&self.inner.actors[index], Out::new());
-                actor.on_timeout(id, &mut next, timer, &mut out);
-                (!is_no_op_with_timer(&next, &out, timer)).then(|| Step::of(actor, id, next, out))
-            })
+        *self.known.timeouts.get((Interned::address(state), (id, timer.clone())), || {
+            let mut next = Cow::Borrowed(Interned::get(state));
+            let (actor, mut out) = (&self.inner.actors[index], Out::new());
+            actor.on_timeout(id, &mut next, timer, &mut out);
+            let is_step = !is_no_op_with_timer(&next, &out, timer);
+            is_step.then(|| Step::of(actor, id, Some(timer), next, out))
         })
     }
 
@@ -133,15 +137,14 @@ where
         history: &H,
         envelope: &EnvelopeOf<A>,
         is_received: bool,
-    ) -> Option<H> {
+    ) -> Option<&H> {
         if !H::heeds(&envelope.msg) {
             return None;
         }
         let digest = BuildHasherDefault::<Mix>::default().hash_one(history);
-        self.records.with((digest, *envelope, is_received), |known| {
-            let record = if is_received { H::received } else { H::sent };
-            known.get_or_insert_with(|| record(history, opened(envelope))).clone()
-        })
+        let record = if is_received { H::received } else { H::sent };
+        let key = (digest, *envelope, is_received);
+        self.known.records.get(key, || record(history, opened(envelope))).as_ref()
     }
 
     /// An actor takes a step that is durable at once.
@@ -156,14 +159,13 @@ where
         for effect in &step.effects {
             match effect {
                 Effect::Send(envelope) => self.send(system, envelope, touched),
-                effect @ (Effect::Set(..) | Effect::Cancel(_) | Effect::Save(_)) => {
-                    self.perform(system, id, effect)
-                }
+                Effect::Save(storage) => system.actor_storages[usize::from(id)] = Some(*storage),
+                Effect::Set(..) | Effect::Cancel(_) => {}
             }
         }
     }
 
-    /// An actor is in another state.
+    /// An actor is in the state that a step leads to, and has set and cancelled its timers.
     pub(super) fn change(
         &self,
         step: &Step<A>,
@@ -171,11 +173,44 @@ where
         id: Id,
         touched: &mut Touched,
     ) {
+        let index = usize::from(id);
         if let Some(state) = step.state {
             tell::<A>(|| Told::Becomes(id, state));
-            system.actor_states[usize::from(id)] = state;
+            system.actor_states[index] = state;
             touched.add(id);
         }
+        if let Some(timing) = step.timing {
+            let key = (id, (system.timers_set[index], system.clock), timing);
+            (system.timers_set[index], system.clock) = *self.known.timings.get(key, || {
+                let mut next = system.clone();
+                timing.iter().for_each(|effect| self.perform(&mut next, id, effect));
+                (next.timers_set[index], next.clock)
+            });
+        }
+    }
+
+    /// An actor crashes, and loses all that is not on its disk.
+    pub(super) fn crash(&self, system: &mut System<A, H>, id: Id) {
+        let (index, clock) = (usize::from(id), system.clock);
+        system.actor_states[index] = self.restarted(id, None);
+        let key = (id, Interned::address(clock));
+        (system.timers_set[index], system.clock) = *self.known.lost_timers.get(key, || {
+            let mut clock = Interned::get(clock).clone();
+            clock.crash(id);
+            (Interned::new(BTreeSet::new()), Interned::new(clock))
+        });
+        self.change_disks(system, Change::Lose(id));
+        self.set_crashed(system, id, true);
+        self.forget_own(system, id);
+    }
+
+    /// An actor is down from now on, or up.
+    pub(super) fn set_crashed(&self, system: &mut System<A, H>, id: Id, is_down: bool) {
+        let key = (id, Interned::address(system.crashed), is_down);
+        system.crashed = *self.known.crashed.get(key, || {
+            system.set_crashed(id, is_down);
+            system.crashed
+        });
     }
 
     /// A message leaves its actor.
@@ -188,7 +223,7 @@ where
         tell::<A>(|| Told::Sends(*envelope));
         touched.add(envelope.dst);
         if let Some(history) = self.record(&system.history, envelope, false) {
-            system.history = history;
+            system.history.clone_from(history);
         }
         system.network.insert(self.one_of(envelope));
     }
@@ -223,7 +258,7 @@ where
         touched: &mut Touched,
     ) {
         if let Some(history) = self.record(&system.history, envelope, true) {
-            system.history = history;
+            system.history.clone_from(history);
         }
         let actor = &self.inner.actors[usize::from(envelope.dst)];
         let is_barrier = actor.is_barrier(&envelope.msg);
@@ -243,7 +278,7 @@ where
         let index = usize::from(id);
         let step = self.started(id, system.actor_storages[index]);
         tell::<A>(|| Told::Starts(id));
-        system.set_crashed(id, false);
+        self.set_crashed(system, id, false);
         if self.inner.actors[index].starts_durably() {
             self.take_whole(step, system, id, touched);
         } else {
@@ -251,89 +286,92 @@ where
         }
     }
 
-    /// Takes an action.
+    /// The system after an action.
     pub(super) fn happen(
         &self,
         last: &System<A, H>,
         action: &ActionIn<A>,
     ) -> Option<(System<A, H>, Touched)> {
+        let mut next = last.clone();
+        self.act(&mut next, action).map(|touched| (next, touched))
+    }
+
+    /// Takes an action. Nothing for one that is no step.
+    pub(super) fn act(&self, system: &mut System<A, H>, action: &ActionIn<A>) -> Option<Touched> {
         match action {
-            Action::Step(step) => self.step(last, step),
+            Action::Step(step) => self.step(system, step),
             Action::Sync(id) => {
-                let (mut next, mut touched) = (last.clone(), Touched(0));
-                self.sync(&mut next, *id, &mut touched);
-                Some((next, touched))
+                let mut touched = Touched(0);
+                self.sync(system, *id, &mut touched);
+                Some(touched)
             }
             Action::CrashAfter(id, count) => {
-                let mut next = last.clone();
-                self.keep(&mut next, *id, *count, &mut Touched(0));
-                self.step(&next, &ActorModelAction::Crash(*id))
+                self.keep(system, *id, *count, &mut Touched(0));
+                self.step(system, &ActorModelAction::Crash(*id))
             }
             Action::Perform(_) => None,
         }
     }
 
     /// Takes an action as stateright does; but the actors of a process crash and recover as one.
-    pub(crate) fn step(
-        &self,
-        last: &System<A, H>,
-        action: &ActionOf<A>,
-    ) -> Option<(System<A, H>, Touched)> {
+    pub(crate) fn step(&self, system: &mut System<A, H>, action: &ActionOf<A>) -> Option<Touched> {
         let mut touched = Touched(0);
-        let mut next;
         match action {
             ActorModelAction::Deliver { src, dst, msg } => {
                 let envelope = Envelope { src: *src, dst: *dst, msg: *msg };
-                if *last.crashed.get(usize::from(*dst))? {
+                if *system.crashed.get(usize::from(*dst))? {
                     return None;
                 }
-                let step = self.recall(last, &envelope).step?;
-                next = last.clone();
-                self.deliver(step, &mut next, &envelope, &mut touched);
+                let step = self.recall(system, &envelope).step?;
+                self.deliver(step, system, &envelope, &mut touched);
             }
             ActorModelAction::Timeout(id, timer) => {
-                let step = self.expire(last, *id, timer)?;
+                let step = self.expire(system, *id, timer)?;
                 tell::<A>(|| Told::Fires(*id, timer.clone()));
-                next = last.clone();
-                if !step.sets(timer) {
-                    next.cancel(*id, timer);
-                }
-                self.stop(&mut next, *id, timer);
-                self.take(step, &mut next, *id, &mut touched);
+                self.take(step, system, *id, &mut touched);
             }
             ActorModelAction::Drop(envelope) => {
                 tell::<A>(|| Told::Loses(*envelope));
-                next = last.clone();
-                next.network.remove(envelope);
+                system.network.remove(envelope);
             }
             ActorModelAction::Crash(id) => {
-                next = last.clone();
                 for id in self.process(*id) {
                     tell::<A>(|| Told::Crashes(id));
-                    next.crash(id, self.down(id));
-                    self.forget_own(&mut next, id);
+                    self.crash(system, id);
                     touched.add(id);
                 }
             }
             ActorModelAction::Recover(id) => {
-                next = last.clone();
                 for id in self.process(*id) {
-                    self.start_up(&mut next, id, &mut touched);
+                    self.start_up(system, id, &mut touched);
                 }
             }
             ActorModelAction::SelectRandom { .. } => return None,
         }
-        Some((next, touched))
+        Some(touched)
     }
 }
 
 impl<A: Internable> Step<A> {
-    pub(super) fn of(actor: &A, id: Id, state: Cow<'_, A::State>, out: Out<A>) -> &'static Self {
+    /// The step in which an actor gets into a state and puts out commands, perhaps because a timer
+    /// has `fired`.
+    pub(super) fn of(
+        actor: &A,
+        id: Id,
+        fired: Option<&A::Timer>,
+        state: Cow<'_, A::State>,
+        out: Out<A>,
+    ) -> &'static Self {
         let state = match state {
             Cow::Borrowed(_) => None,
             Cow::Owned(state) => Some(Interned::new(state)),
         };
-        Box::leak(Box::new(Step { state, effects: effects(actor, id, out) }))
+        let effects = effects(actor, id, out);
+        let timed = effects.iter().filter(|it| matches!(it, Effect::Set(..) | Effect::Cancel(_)));
+        let over = fired.cloned().map(Effect::Cancel);
+        let timing: Vec<_> = over.into_iter().chain(timed.cloned()).collect();
+        let timing = (!timing.is_empty()).then(|| Interned::new(timing));
+        Box::leak(Box::new(Step { state, effects, timing }))
     }
 
     /// Whether the actor stays in the state that it is in.

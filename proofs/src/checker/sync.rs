@@ -2,6 +2,7 @@
 //! releases.
 
 use super::checked::{Checked, Step};
+use super::disks::{Change, ChangeOf};
 use super::intern::Interned;
 use super::reduce::Cause;
 use super::state::{Effect, EnvelopeOf, Internable, System};
@@ -9,6 +10,7 @@ use super::step::Touched;
 use super::told::{Told, tell};
 use crate::history::Recorder;
 use chainring_model::prune::Prune;
+use smallvec::SmallVec;
 use stateright::actor::{Envelope, Id};
 use std::collections::BTreeSet;
 
@@ -63,7 +65,7 @@ where
             return self.take_whole(step, system, id, touched);
         }
         self.change(step, system, id, touched);
-        let (mut saved, mut waiting) = (None, BTreeSet::new());
+        let (mut saved, mut waiting) = (None, SmallVec::<[_; 4]>::new());
         for effect in &step.effects {
             match effect {
                 Effect::Send(envelope) => {
@@ -72,21 +74,34 @@ where
                         self.send(system, envelope, touched);
                     } else {
                         tell::<A>(|| Told::Waits(*envelope));
-                        waiting.insert(*envelope);
+                        waiting.push(*envelope);
                     }
                 }
                 Effect::Save(storage) => saved = Some(*storage),
-                effect @ (Effect::Set(..) | Effect::Cancel(_)) => self.perform(system, id, effect),
+                Effect::Set(..) | Effect::Cancel(_) => {}
             }
         }
         let newest = system.disks.newest(id).or(system.actor_storages[usize::from(id)]);
         if let Some(saved) = saved.filter(|saved| Some(*saved) != newest) {
-            system.change_disks(|disks| disks.save(id, saved, waiting));
-        } else if system.disks.have_all_of(id) {
-            waiting.iter().for_each(|envelope| self.send(system, envelope, touched));
-        } else if !waiting.is_empty() {
-            system.change_disks(|disks| waiting.into_iter().for_each(|it| disks.wait(it)));
+            self.change_disks(system, Change::Save(id, saved));
         }
+        if system.disks.have_all_of(id) {
+            waiting.sort(); // they leave in the order in which a disk releases them
+            waiting.dedup();
+            waiting.iter().for_each(|envelope| self.send(system, envelope, touched));
+        } else {
+            waiting.iter().for_each(|it| self.change_disks(system, Change::Wait(*it)));
+        }
+    }
+
+    /// Something happens to the disks of a system.
+    pub(super) fn change_disks(&self, system: &mut System<A, H>, change: ChangeOf<A>) {
+        let disks = system.disks;
+        system.disks = *self.known.disks.get((Interned::address(disks), change.clone()), || {
+            let mut disks = Interned::get(disks).clone();
+            disks.change(change);
+            Interned::new(disks)
+        });
     }
 
     /// Whether a message is neither under way, nor waits for its actor's disk, and can matter.
@@ -122,7 +137,7 @@ where
             return true;
         }
         tell::<A>(|| Told::Waits(*envelope));
-        system.change_disks(|disks| disks.wait(*envelope));
+        self.change_disks(system, Change::Wait(*envelope));
         false
     }
 
@@ -146,8 +161,8 @@ where
         count: usize,
         touched: &mut Touched,
     ) {
-        let mut kept = None;
-        system.change_disks(|disks| kept = disks.sync(id, count));
+        let kept = system.disks.newest_of(id, count);
+        self.change_disks(system, Change::Sync(id, count));
         if let Some(saved) = kept {
             system.actor_storages[usize::from(id)] = Some(saved);
             touched.add(id); // what is obsolete to an actor may depend on what a crash leaves of it
@@ -162,7 +177,7 @@ where
                 self.sync(system, id, touched);
             }
         }
-        system.change_disks(|disks| disks.spare_all());
+        self.change_disks(system, Change::SpareAll);
     }
 
     /// The sets of actors that may crash in a run; each set has an initial state. Processes with

@@ -56,7 +56,7 @@ pub use refused_for_good::{is_refused_for_good, refused_for_good};
 
 use super::world::{Held, PLENTY, Sight};
 use super::world::{RingModel, System};
-use crate::checker::intern::{Interned, Mix};
+use crate::checker::intern::{Interned, Mix, QuickMap};
 use chainring_model::kv::Key;
 use chainring_model::ring::msg::Accept;
 use chainring_model::ring::place::position;
@@ -64,7 +64,6 @@ use chainring_model::ring::{Ballot, Content, Msg, Ring, View};
 use held::is_held;
 use stateright::Property;
 use std::cell::RefCell;
-use std::collections::HashMap;
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 
@@ -112,7 +111,7 @@ fn judged(system: &System, recent: usize) -> Judged {
     /// Verdicts that a thread remembers at the most.
     const REMEMBERED: usize = 1 << 20;
     thread_local! {
-        static KNOWN: RefCell<HashMap<u64, Judged>> = RefCell::default();
+        static KNOWN: RefCell<QuickMap<u64, Judged>> = RefCell::default();
     }
     let mut hasher = Mix::default();
     (&system.history, recent).hash(&mut hasher);

@@ -42,8 +42,9 @@ impl Setup {
         model = model.equivalent_senders(move |envelope| this.equivalent_senders(envelope));
         let this = Arc::clone(&reductions);
         model = model.spent(move |system, envelope| this.is_spent(system, envelope));
-        let this = Arc::clone(&reductions);
-        model = model.representative(move |system| this.representative(system));
+        let (this, same) = (Arc::clone(&reductions), Arc::clone(&reductions));
+        let reorder = move |system: &mut System, order: &[usize]| same.reorder(system, order);
+        model = model.representative(move |system| this.representative(system), reorder);
         let this = self.clone();
         model = model.scope(move |system, action| this.is_in_scope(system, action));
         model = model.persistent_set(move |system, action| reductions.is_in_order(system, action));
@@ -99,7 +100,12 @@ impl Setup {
     /// The same system with its nodes in every order in which it goes on in the same way.
     pub fn images(&self, model: &RingModel, system: &System) -> Vec<System> {
         let reductions = self.reductions(model.actors().to_vec().into(), Without(None));
-        reductions.orders().iter().map(|order| reductions.reordered(system, order)).collect()
+        let image = |order: &Vec<usize>| {
+            let mut image = system.clone();
+            reductions.reorder(&mut image, order);
+            image
+        };
+        reductions.orders().iter().map(image).collect()
     }
 
     /// Whether registers remember enough for every outcome to be known: an operation and all that

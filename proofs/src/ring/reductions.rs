@@ -14,7 +14,9 @@
 pub(super) mod scope;
 
 use super::world::{Action, ProofActor, ProofStore, System};
-use crate::checker::intern::{Interned, Mix, Table};
+use crate::checker::checked::Places;
+use crate::checker::intern::{Interned, Mix};
+use crate::checker::memo::Memo;
 use crate::checker::state::EnvelopeOf;
 use chainring_model::coordinator;
 use chainring_model::coordinator::msg::Install;
@@ -28,11 +30,12 @@ use chainring_model::ring::{
     Span, Timer,
 };
 use chainring_model::{Mechanism, Mechanisms, Without};
+use smallvec::SmallVec;
 use stateright::actor::{Actor, ActorModelAction, Command, Envelope, Id, Out};
 use std::borrow::Cow;
-use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::hash::{Hash, Hasher};
+use std::hash::{BuildHasher, BuildHasherDefault};
+use std::mem::discriminant;
 use std::sync::Arc;
 
 /// What can be left out of the models of these actors.
@@ -54,6 +57,12 @@ pub struct Reductions {
     obsolete: Known<bool>,
     /// Whether all that a message makes its receiver do is to count, by the receiver's state.
     steps: Known<bool>,
+    /// Whether a message comes in order, by its receiver's state and the others of its kind.
+    orderly: Memo<(usize, EnvelopeOf<ProofActor>, Kin), Option<bool>>,
+    /// What an actor is occupied with, by its state and its timers.
+    occupations: Memo<(Id, usize, usize), Option<Occupation>>,
+    /// The state of a node when nodes have changed places.
+    renamed: Memo<(usize, Places), Interned<RingState<ProofStore>>>,
 }
 
 /// What holds for ever, once it does.
@@ -66,7 +75,10 @@ struct Lasts {
 }
 
 /// What is known of a state of an actor and a message to it.
-type Known<V> = Table<(usize, EnvelopeOf<ProofActor>), Option<V>>;
+type Known<V> = Memo<(usize, EnvelopeOf<ProofActor>), V>;
+
+/// The messages of one kind that are under way to an actor, with their senders.
+type Kin = SmallVec<[(Id, Interned<Msg>); 3]>;
 
 /// The answer to a message, if there is one.
 type Answer = Option<Interned<Msg>>;
@@ -102,9 +114,21 @@ impl Reductions {
             ]),
             epochs: has(&[Mechanism::RingEpochCheck]),
         };
-        let (answers, obsolete, steps) = (Table::default(), Table::default(), Table::default());
         let ids = Interned::new((0..actors.len()).map(Id::from).collect());
-        Reductions { actors, ids, lasts, is_lossy, one_by_one, symmetric, answers, obsolete, steps }
+        Reductions {
+            actors,
+            ids,
+            lasts,
+            is_lossy,
+            one_by_one,
+            symmetric,
+            answers: Memo::default(),
+            obsolete: Memo::default(),
+            steps: Memo::default(),
+            orderly: Memo::default(),
+            occupations: Memo::default(),
+            renamed: Memo::default(),
+        }
     }
 
     /// The actors from which a message is the same to its receiver.
@@ -157,8 +181,8 @@ impl Reductions {
         }
         let state = |id: Id| system.actor_states.get(usize::from(id)).copied();
         let (Some(asked), Some(sender)) = (state(dst), state(src)) else { return false };
-        let answer = self.answers.with((Interned::address(asked), *envelope), |known| {
-            *known.get_or_insert_with(|| answer(&asked, &msg, self.lasts).map(Interned::new))
+        let answer = *self.answers.get((Interned::address(asked), *envelope), || {
+            answer(&asked, &msg, self.lasts).map(Interned::new)
         });
         let Some(answer) = answer else { return false };
         if let Msg::Views(coordinator::Msg::Install(_)) = &*answer
@@ -168,11 +192,8 @@ impl Reductions {
             return true;
         }
         let answer = Envelope { src: dst, dst: src, msg: answer };
-        self.obsolete.with((Interned::address(sender), answer), |known| {
-            *known.get_or_insert_with(|| {
-                let actor = &self.actors[usize::from(src)];
-                actor.is_obsolete(src, &sender, dst, &answer.msg)
-            })
+        *self.obsolete.get((Interned::address(sender), answer), || {
+            self.actors[usize::from(src)].is_obsolete(src, &sender, dst, &answer.msg)
         })
     }
 
@@ -193,14 +214,14 @@ impl Reductions {
                 | ActorModelAction::SelectRandom { .. } => false,
             },
             (Some((id, Occupation::Counts)), ActorModelAction::Deliver { src, dst, msg }) => {
-                *dst == id && self.counts(system, *src, *dst, msg) == Some(true)
+                *dst == id && self.counts(system, *src, *dst, *msg) == Some(true)
             }
             (Some((id, Occupation::Counts)), ActorModelAction::Timeout(of, timer)) => {
                 *of == id && matches!(timer, Timer::Resend(_)) && is_read_through(self, system, id)
             }
             (Some(_), _) => false,
             (None, ActorModelAction::Deliver { src, dst, msg }) => {
-                self.counts(system, *src, *dst, msg) != Some(false)
+                self.counts(system, *src, *dst, *msg) != Some(false)
                     || !self.only_counts(system, *src, *dst, *msg)
             }
             // Nothing is lost, and what was dropped is spent: only a read that has its quorum needs
@@ -216,68 +237,55 @@ impl Reductions {
         let index = usize::from(dst);
         let state = system.actor_states[index];
         let envelope = Envelope { src, dst, msg };
-        self.steps.with((Interned::address(state), envelope), |known| {
-            *known.get_or_insert_with(|| {
-                let mut next = Cow::Borrowed(Interned::get(state));
-                let mut out = Out::new();
-                self.actors[index].on_msg(dst, &mut next, src, (*msg).clone(), &mut out);
-                let is_fetched = matches!(&*msg, Msg::Rows(_));
-                !out.iter().any(|command| match command {
-                    Command::Send(..) => true,
-                    Command::Save(_) => !is_fetched,
-                    Command::SetTimer(..) | Command::CancelTimer(_) => false,
-                    Command::ChooseRandom(..) => false,
-                })
+        *self.steps.get((Interned::address(state), envelope), || {
+            let mut next = Cow::Borrowed(Interned::get(state));
+            let mut out = Out::new();
+            self.actors[index].on_msg(dst, &mut next, src, (*msg).clone(), &mut out);
+            let is_fetched = matches!(&*msg, Msg::Rows(_));
+            !out.iter().any(|command| match command {
+                Command::Send(..) => true,
+                Command::Save(_) => !is_fetched,
+                Command::SetTimer(..) | Command::CancelTimer(_) => false,
+                Command::ChooseRandom(..) => false,
             })
         })
     }
 
-    /// Which actors are occupied, and with what. Remembered of the newest system, for one action is
-    /// asked about after the other.
+    /// The first actor that is occupied, and with what.
     fn who_is_occupied(&self, system: &System) -> Option<(Id, Occupation)> {
-        type Known = (Vec<(usize, usize)>, Option<(Id, Occupation)>);
-        thread_local! {
-            static NEWEST: RefCell<Known> = RefCell::default();
-        }
-        let parts = || {
-            let states = system.actor_states.iter().zip(&system.timers_set);
-            states.map(|(state, timers)| (Interned::address(*state), Interned::address(*timers)))
-        };
-        NEWEST.with_borrow_mut(|(newest, who)| {
-            if !newest.iter().copied().eq(parts()) {
-                let mut ids = (0..self.actors.len()).map(Id::from);
-                *newest = parts().collect();
-                *who = ids.find_map(|id| self.occupied(system, id).map(|with| (id, with)));
-            }
-            *who
+        let actors = system.actor_states.iter().zip(&system.timers_set).enumerate();
+        let mut counting = actors.filter(|(_, (state, _))| match &***state {
+            RingState::Node(node) => !node.sweeping.is_empty() || !node.transfers.is_empty(),
+            RingState::Gateway(_) => true,
+            RingState::Stopped
+            | RingState::Coordinator(_)
+            | RingState::Member(_)
+            | RingState::Oracle(_)
+            | RingState::Script(_) => false,
+        });
+        counting.find_map(|(id, (state, timers))| {
+            let id = Id::from(id);
+            let key = (id, Interned::address(*state), Interned::address(*timers));
+            Some((id, (*self.occupations.get(key, || self.occupied(system, id)))?))
         })
     }
 
-    /// The system that stands for all in which the nodes have changed places: they are in the order
-    /// of what there is to be known of them. (Any order would do; this one is the same for most
-    /// that are the same.) And which node each of them was before.
-    pub fn representative(&self, system: &System) -> Option<(System, Vec<usize>)> {
+    /// The order of the nodes that stands for all, if they are in another one: that of what there
+    /// is to be known of them. (Any order would do; this one is the same for most systems that are
+    /// the same.)
+    pub fn representative(&self, system: &System) -> Option<Places> {
         if self.symmetric.is_empty() || self.is_lossy || self.who_is_occupied(system).is_some() {
             return None;
         }
         let nodes = 0..1 + self.symmetric.iter().flatten().max().copied().unwrap_or(0);
         let is_node = |id: Id| usize::from(id) < nodes.end;
-        let digest = |part: &dyn Fn(&mut Mix)| {
-            let mut hasher = Mix::default();
-            part(&mut hasher);
-            hasher.finish()
+        let digest = BuildHasherDefault::<Mix>::default();
+        let own = |node: usize| {
+            let (state, timers) = (system.actor_states[node], system.timers_set[node]);
+            digest.hash_one((state, timers, system.actor_storages[node], system.crashed[node]))
         };
-        let mut known: Vec<u64> = (nodes.clone())
-            .map(|node| {
-                digest(&|hasher| {
-                    system.actor_states[node].hash(hasher);
-                    system.timers_set[node].hash(hasher);
-                    system.actor_storages[node].hash(hasher);
-                    system.crashed[node].hash(hasher);
-                })
-            })
-            .collect();
-        let own = known.clone();
+        let own: SmallVec<[u64; 8]> = nodes.clone().map(own).collect();
+        let mut known = SmallVec::<[u64; 8]>::from_slice(&own);
         for envelope in system.network.iter() {
             for (id, other, is_sender) in
                 [(envelope.src, envelope.dst, true), (envelope.dst, envelope.src, false)]
@@ -288,24 +296,21 @@ impl Reductions {
                     } else {
                         usize::from(other) as u64
                     };
-                    let said = digest(&|hasher| {
-                        (other, is_sender).hash(hasher);
-                        envelope.msg.hash(hasher);
-                    });
+                    let said = digest.hash_one((other, is_sender, envelope.msg));
                     let known = &mut known[usize::from(id)];
                     *known = known.wrapping_add(said);
                 }
             }
         }
-        let mut order: Vec<usize> = nodes.collect();
+        let mut order: Places = nodes.collect();
         for group in &self.symmetric {
-            let mut sorted = group.clone();
+            let mut sorted = Places::from_slice(group);
             sorted.sort_by_key(|node| known[*node]);
             for (place, node) in group.iter().zip(sorted) {
                 order[*place] = node;
             }
         }
-        (!order.is_sorted()).then(|| (self.reordered(system, &order), order))
+        (!order.is_sorted()).then_some(order)
     }
 
     /// In which orders the nodes can be.
@@ -334,36 +339,36 @@ impl Reductions {
         orders
     }
 
-    /// The same system, where the first node is what the node `order[0]` was before, and so on.
-    pub fn reordered(&self, system: &System, order: &[usize]) -> System {
+    /// The first node becomes what the node `order[0]` was before, and so on.
+    pub fn reorder(&self, system: &mut System, order: &[usize]) {
         let place = |id: Id| {
             let place = order.iter().position(|old| *old == usize::from(id));
             place.map_or(id, Id::from)
         };
-        let mut next = system.clone();
-        next.network = system.network.readdressed(place);
-        for (new, old) in order.iter().enumerate() {
-            next.actor_states[new] = match &*system.actor_states[*old] {
-                RingState::Node(state) if !state.sweeping.is_empty() => {
-                    let mut state = state.clone();
-                    for (_, held) in state.sweeping.values_mut() {
+        system.network.readdress(place);
+        let node = |old: &usize| {
+            let (state, timers) = (system.actor_states[*old], system.timers_set[*old]);
+            (state, timers, system.crashed[*old], system.actor_storages[*old])
+        };
+        let nodes: SmallVec<[_; 8]> = order.iter().map(node).collect();
+        for (new, (state, timers, is_down, storage)) in nodes.into_iter().enumerate() {
+            system.actor_states[new] = state;
+            if let RingState::Node(node) = &*state
+                && !node.sweeping.is_empty()
+            {
+                let key = (Interned::address(state), Places::from_slice(order));
+                system.actor_states[new] = *self.renamed.get(key, || {
+                    let mut node = node.clone();
+                    for (_, held) in node.sweeping.values_mut() {
                         *held = held.iter().map(|id| place(*id)).collect();
                     }
-                    Interned::new(RingState::Node(state))
-                }
-                RingState::Stopped
-                | RingState::Node(_)
-                | RingState::Gateway(_)
-                | RingState::Coordinator(_)
-                | RingState::Member(_)
-                | RingState::Oracle(_)
-                | RingState::Script(_) => system.actor_states[*old],
-            };
-            next.timers_set[new] = system.timers_set[*old];
-            next.set_crashed(Id::from(new), system.crashed[*old]);
-            next.actor_storages[new] = system.actor_storages[*old];
+                    Interned::new(RingState::Node(node))
+                });
+            }
+            system.timers_set[new] = timers;
+            system.set_crashed(Id::from(new), is_down);
+            system.actor_storages[new] = storage;
         }
-        next
     }
 
     /// What an actor has begun that is to be ended before anything else happens.
@@ -404,7 +409,7 @@ impl Reductions {
     /// The same of what a newcomer fetches.
     fn counts_rows(
         &self,
-        system: &System,
+        kin: &Kin,
         state: &NodeState<ProofStore>,
         src: Id,
         dst: Id,
@@ -423,11 +428,7 @@ impl Reductions {
         if is_enough(&known) {
             return Some(true);
         }
-        let count = Count::Rows(*epoch, *span);
-        let others = system.network.iter().filter(|envelope| {
-            envelope.dst == dst && envelope.src != src && count.is_one(&envelope.msg)
-        });
-        let others: BTreeSet<Id> = others.map(|envelope| envelope.src).collect();
+        let others = Count::Rows(*epoch, *span).senders(kin);
         let mut later = known;
         later.extend(others.iter().filter(|other| **other > src));
         let with = |one: &Id| {
@@ -440,15 +441,31 @@ impl Reductions {
 
     /// Whether a message that counts at its receiver comes in order, with all that is needed after
     /// it; nothing if it does not count.
-    fn counts(&self, system: &System, src: Id, dst: Id, msg: &Msg) -> Option<bool> {
-        let index = usize::from(dst);
-        let others = |count: &Count| -> BTreeSet<Id> {
-            let others = system.network.iter().filter(|envelope| {
-                envelope.dst == dst && envelope.src != src && count.is_one(&envelope.msg)
-            });
-            others.map(|envelope| envelope.src).collect()
-        };
-        match (self.actors.get(index)?, &*system.actor_states[index]) {
+    fn counts(&self, system: &System, src: Id, dst: Id, msg: Interned<Msg>) -> Option<bool> {
+        if !matches!(
+            *msg,
+            Msg::Vote(_) | Msg::Promise(_) | Msg::Accepted(_) | Msg::Held(_) | Msg::Rows(_)
+        ) {
+            return None;
+        }
+        let state = *system.actor_states.get(usize::from(dst))?;
+        let others = system.network.iter().filter(|it| it.dst == dst && it.src != src);
+        let kin = others.filter(|it| discriminant(&*it.msg) == discriminant(&*msg));
+        let kin: Kin = kin.map(|it| (it.src, it.msg)).collect();
+        let key = (Interned::address(state), Envelope { src, dst, msg }, Kin::from_slice(&kin));
+        *self.orderly.get(key, || self.counts_among(&kin, &state, src, dst, &msg))
+    }
+
+    /// The same, where these messages of its kind are under way from other senders.
+    fn counts_among(
+        &self,
+        kin: &Kin,
+        state: &RingState<ProofStore>,
+        src: Id,
+        dst: Id,
+        msg: &Msg,
+    ) -> Option<bool> {
+        match (&self.actors[usize::from(dst)], state) {
             (RingActor::Gateway(gateway), RingState::Gateway(state)) => {
                 let pending = pending_for(state, msg)?;
                 let count = Count::Quorum(pending);
@@ -467,7 +484,7 @@ impl Reductions {
                 if known.last() > Some(&src) {
                     return Some(false);
                 }
-                let others = others(&count);
+                let others = count.senders(kin);
                 all.extend(others.iter().filter(|other| **other > src));
                 let with = |last: &Id| {
                     let mut all = all.clone();
@@ -479,7 +496,7 @@ impl Reductions {
             (RingActor::Node(_), RingState::Node(state)) => {
                 let (key, ballot) = match msg {
                     Msg::Held(Held { key, ballot, .. }) => (key, ballot),
-                    Msg::Rows(_) => return self.counts_rows(system, state, src, dst, msg),
+                    Msg::Rows(_) => return self.counts_rows(kin, state, src, dst, msg),
                     Msg::Opened(_)
                     | Msg::Invoke(_)
                     | Msg::Return(_)
@@ -508,7 +525,7 @@ impl Reductions {
                 if swept != ballot || held.contains(&src) || !awaited.contains(&src) {
                     return None;
                 }
-                let mut all = others(&Count::Held(key, *ballot));
+                let mut all = Count::Held(key, *ballot).senders(kin);
                 all.retain(|other| *other > src);
                 all.extend(held);
                 all.insert(src);
@@ -528,6 +545,11 @@ enum Occupation {
 }
 
 impl Count<'_> {
+    /// The senders of those of these messages that are counted.
+    fn senders(&self, kin: &Kin) -> BTreeSet<Id> {
+        kin.iter().filter(|(_, msg)| self.is_one(msg)).map(|(src, _)| *src).collect()
+    }
+
     /// Whether a message is of those that are counted.
     fn is_one(&self, msg: &Msg) -> bool {
         match self {

@@ -1,6 +1,6 @@
 //! What properties look at: a system of ring actors.
 
-use crate::checker::intern::Interned;
+use crate::checker::intern::{Interned, QuickMap};
 use crate::checker::model::Checked;
 use crate::checker::state::{self, CheckedState};
 use crate::history::History;
@@ -13,7 +13,7 @@ use chainring_model::ring::{
 use chainring_model::store::{MapStore, Store};
 use stateright::actor::{ActorModelAction, Envelope, Id};
 use std::cell::RefCell;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 /// The epoch that models begin in.
@@ -131,7 +131,7 @@ impl Held {
 pub fn nodes(system: &System) -> Vec<Rc<Held>> {
     /// Nodes that a thread remembers at the most.
     const REMEMBERED: usize = 1 << 16;
-    type Known = HashMap<(Id, Interned<ProofStore>), Option<Rc<Held>>>;
+    type Known = QuickMap<(Id, Interned<ProofStore>), Option<Rc<Held>>>;
     thread_local! {
         static KNOWN: RefCell<Known> = RefCell::default();
     }

@@ -8,39 +8,63 @@
 //! - It asks an *eventually* property only of runs that have come to an end.
 //! - Each thread has a model of its own, so no thread waits for the steps that a model remembers.
 //!   Threads share the fingerprints of the states that were seen, and hand each other work.
+//! - A new state is made in the memory of one that was visited, or seen before.
 
-use super::{Explored, Options, Progress};
-use crate::checker::intern::Mix;
+use super::seen::{Access, Fingerprint, Seen};
+use super::{Explorable, Explored, Options, Progress, Spare};
 use stateright::{Expectation, Model, Path, Property};
-use std::collections::{HashMap, HashSet};
-use std::hash::{BuildHasherDefault, Hash};
+use std::collections::HashMap;
+use std::hash::Hash;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// How many states a thread visits before it looks whether to stop, or to share its work.
-const STINT: usize = 1500;
-
-/// In how many parts the fingerprints are locked: many more than there are threads.
-const PARTS: usize = 1024;
-
-/// Makes fingerprints of states, the same ones in each run. The seeds are digits of pi.
-const FINGERPRINTS: ahash::RandomState = ahash::RandomState::with_seeds(
-    0x243f_6a88_85a3_08d3,
-    0x1319_8a2e_0370_7344,
-    0xa409_3822_299f_31d0,
-    0x082e_fa98_ec4e_6c89,
-);
+const STINT: usize = 256;
 
 /// How to get to a state: the place of an initial state, then the place of each action.
 type Way = Vec<u32>;
 
-/// States that were seen and not visited yet. The last one is next.
-type Stack<W> = Vec<(<W as Model>::State, Way)>;
+/// States that were seen and not visited yet.
+struct Stack<State> {
+    /// The last one is next. Each has its way: so many places of `way`, and then a place of its own.
+    states: Vec<(State, usize, u32)>,
+    /// The way to the state that was visited last. Depth first, all states follow from one on it.
+    way: Way,
+}
+
+impl<State> Stack<State> {
+    fn new() -> Self {
+        Stack { states: Vec::new(), way: Vec::new() }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.states.is_empty()
+    }
+
+    /// Adds a state that follows from the one that is visited, by the action at this place.
+    fn push(&mut self, state: State, place: u32) {
+        self.states.push((state, self.way.len(), place));
+    }
+
+    /// The next state to visit. From now on `way` leads to it.
+    fn pop(&mut self) -> Option<State> {
+        let (state, before, place) = self.states.pop()?;
+        self.way.truncate(before);
+        self.way.push(place);
+        Some(state)
+    }
+
+    /// Takes the older half away.
+    fn split(&mut self) -> Self {
+        let states = self.states.drain(..self.states.len() / 2).collect();
+        Stack { states, way: self.way.clone() }
+    }
+}
 
 /// What the threads of a search share.
 struct Search<'a, W: Model> {
     options: &'a Options,
-    seen: Vec<Mutex<HashSet<u64, BuildHasherDefault<Mix>>>>,
+    seen: Seen,
     board: Mutex<Board<W>>,
     /// Tells that there is spare work, or that the search is over.
     changed: Condvar,
@@ -49,7 +73,7 @@ struct Search<'a, W: Model> {
 /// What threads tell each other after each stint.
 struct Board<W: Model> {
     /// Work that no thread has taken.
-    spare: Stack<W>,
+    spare: Stack<W::State>,
     /// How many threads have no work. If all have none and nothing is spare, all is visited.
     idle: usize,
     is_over: bool,
@@ -64,8 +88,11 @@ struct Searcher<'a, W: Model> {
     model: W,
     /// The properties of which this thread has neither an example nor a counterexample.
     open: Vec<Property<W>>,
-    stack: Stack<W>,
+    stack: Stack<W::State>,
     actions: Vec<W::Action>,
+    /// What follows from the state that is visited, each with the place of its action.
+    successors: Vec<(W::State, Fingerprint, u32)>,
+    spare: Spare<W::State>,
     /// What this thread has counted in this stint.
     counted: Progress,
 }
@@ -76,22 +103,23 @@ struct Searcher<'a, W: Model> {
 /// When the model does.
 pub(super) fn search<W>(model: impl Fn() -> W, options: &Options) -> Explored
 where
-    W: Model<State: Clone + Hash + PartialEq + Send> + Send,
+    W: Explorable<State: Clone + Hash + PartialEq + Send> + Send,
     W::Action: Clone + std::fmt::Debug + PartialEq + Send,
 {
     let start = Instant::now();
-    let (spare, progress, found) = (Vec::new(), Progress::default(), HashMap::new());
+    let (spare, progress, found) = (Stack::new(), Progress::default(), HashMap::new());
     let search = Search {
         options,
-        seen: (0..PARTS).map(|_| Mutex::default()).collect(),
+        seen: Seen::default(),
         board: Mutex::new(Board { spare, idle: 0, is_over: false, progress, found }),
         changed: Condvar::new(),
     };
     let mut searchers: Vec<_> =
         (0..options.threads.max(1)).map(|_| Searcher::new(&search, model())).collect();
     for (place, state) in (0..).zip(searchers[0].model.init_states()) {
-        searchers[0].see(state, &[], place);
+        searchers[0].meet(state, place);
     }
+    drop(searchers[0].keep_new(search.seen.access(0)));
     std::thread::scope(|scope| {
         for searcher in &mut searchers {
             scope.spawn(|| searcher.work());
@@ -143,19 +171,32 @@ impl<W: Model> Drop for End<'_, W> {
 
 impl<'a, W> Searcher<'a, W>
 where
-    W: Model<State: Clone + Hash + PartialEq, Action: Clone + PartialEq>,
+    W: Explorable<State: Clone + Hash + PartialEq, Action: Clone + PartialEq>,
 {
     fn new(search: &'a Search<'a, W>, model: W) -> Self {
         let (open, counted) = (model.properties(), Progress::default());
-        Searcher { search, model, open, stack: Vec::new(), actions: Vec::new(), counted }
+        let (stack, actions, successors) = (Stack::new(), Vec::new(), Vec::new());
+        Searcher {
+            search,
+            model,
+            open,
+            stack,
+            actions,
+            successors,
+            spare: Spare::default(),
+            counted,
+        }
     }
 
     fn work(&mut self) {
         let _end = End(self.search);
         while self.trade() {
+            let mut seen = self.search.seen.access(0);
             for _ in 0..STINT {
-                let Some((state, way)) = self.stack.pop() else { break };
-                self.visit(&state, &way);
+                let Some(state) = self.stack.pop() else { break };
+                self.visit(&state);
+                self.spare.keep(state);
+                seen = self.keep_new(seen);
             }
         }
     }
@@ -173,25 +214,26 @@ where
             let woken = changed.wait_while(board, |it| !it.is_over && it.spare.is_empty());
             board = woken.unwrap_or_else(PoisonError::into_inner);
             board.idle -= 1;
-            self.stack = std::mem::take(&mut board.spare);
+            self.stack = std::mem::replace(&mut board.spare, Stack::new());
         } else if board.idle > 0 && board.spare.is_empty() {
-            board.spare = self.stack.drain(..self.stack.len() / 2).collect();
+            board.spare = self.stack.split();
             changed.notify_all();
         }
         !board.is_over
     }
 
     /// Takes every step of a state, and asks the open properties of it.
-    fn visit(&mut self, state: &W::State, way: &Way) {
-        self.counted.depth = self.counted.depth.max(way.len());
-        let (mut actions, mut is_end) = (std::mem::take(&mut self.actions), true);
+    fn visit(&mut self, state: &W::State) {
+        let mut actions = std::mem::take(&mut self.actions);
         self.model.actions(state, &mut actions);
         for (place, action) in (0..).zip(actions.drain(..)) {
-            if let Some(next) = self.model.next_state(state, action) {
-                is_end &= !self.see(next, way, place);
+            if let Some(next) = self.model.successor(state, action, &mut self.spare) {
+                self.meet(next, place);
             }
         }
         self.actions = actions;
+        let (way, is_end) = (&self.stack.way, self.successors.is_empty());
+        self.counted.depth = self.counted.depth.max(way.len());
         self.open.retain(|property| {
             let holds = |state: &W::State| (property.condition)(&self.model, state);
             let has_held = || path(&self.model, way).into_states().iter().any(holds);
@@ -207,18 +249,28 @@ where
         });
     }
 
-    /// Keeps a state for a visit, unless it was seen before. Says whether it is within the model.
-    fn see(&mut self, state: W::State, before: &[u32], place: u32) -> bool {
-        if !self.model.within_boundary(&state) {
-            return false;
+    /// Notes a state as a successor, if it is within the model.
+    fn meet(&mut self, state: W::State, place: u32) {
+        if self.model.within_boundary(&state) {
+            let fingerprint = Fingerprint::of(&state);
+            self.successors.push((state, fingerprint, place));
         }
-        self.counted.states += 1;
-        let fingerprint = FINGERPRINTS.hash_one(&state);
-        if lock(&self.search.seen[fingerprint as usize % PARTS]).insert(fingerprint) {
-            self.counted.unique_states += 1;
-            self.stack.push((state, [before, &[place]].concat()));
+    }
+
+    /// Keeps the successors for a visit that were not seen before.
+    fn keep_new(&mut self, seen: Access<'a>) -> Access<'a> {
+        let mut seen = seen.for_adding(self.successors.len());
+        self.counted.states += self.successors.len();
+        self.successors.iter().for_each(|(_, fingerprint, _)| seen.fetch(*fingerprint));
+        for (state, fingerprint, place) in self.successors.drain(..) {
+            if seen.insert(fingerprint) {
+                self.counted.unique_states += 1;
+                self.stack.push(state, place);
+            } else {
+                self.spare.keep(state);
+            }
         }
-        true
+        seen
     }
 }
 
@@ -247,12 +299,14 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 #[cfg(test)]
 mod tests {
-    use crate::checker::run::{Finding, Options, Report, Search, run};
+    use crate::checker::run::{Explorable, Finding, Options, Report, Search, run};
     use stateright::{Model, Property};
     use std::time::Duration;
 
     /// Walks from one corner of a square of this size to the opposite one.
     struct Square(u32, Vec<Property<Square>>);
+
+    impl Explorable for Square {}
 
     impl Model for Square {
         type State = (u32, u32);
