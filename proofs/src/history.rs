@@ -31,6 +31,7 @@ use chainring_model::coordinator;
 use chainring_model::kv::{Key, Op, OpId, Outcome, Refusal, Value};
 use chainring_model::ring;
 use linearizable::Linearizations;
+use smallvec::SmallVec;
 use stateright::actor::{Envelope, Id};
 use std::collections::hash_map::DefaultHasher;
 use std::collections::{BTreeMap, BTreeSet};
@@ -490,6 +491,20 @@ impl Decisions {
     pub fn advance(&self) -> bool {
         !self.went_back
     }
+}
+
+/// Whether views of the same epoch are the same.
+pub(crate) fn is_one_an_epoch<'a, V: coordinator::View + 'a>(
+    mut views: impl Iterator<Item = &'a V>,
+) -> bool {
+    let mut known = SmallVec::<[&V; 8]>::new();
+    views.all(|view| match known.iter().find(|known| known.epoch() == view.epoch()) {
+        Some(known) => *known == view,
+        None => {
+            known.push(view);
+            true
+        }
+    })
 }
 
 /// What a listing counts as, in the history of each key.

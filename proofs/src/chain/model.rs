@@ -3,10 +3,13 @@
 use super::invariants::{leases_end, nothing_given_up, of_chain};
 use super::reductions::{Senders, equivalent_senders, is_in_order, is_unseen, measured};
 use super::setup::Setup;
-use super::world::{ChainModel, System, World, decided, finished, installed, members};
+use super::world::{ChainModel, ProofStore, System, World, decided, finished, installed, members};
+use crate::checker::intern::Interned;
+use crate::checker::memo::Remembered;
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
 use crate::checker::run::{Options, Report, run};
+use crate::checker::state::Saves;
 use crate::claim::{Claim, without};
 use crate::history::History;
 use chainring_model::chain::Timer;
@@ -100,13 +103,20 @@ impl Setup {
     }
 }
 
+/// Whether a disk has another view than before. Without that a step does nothing to views.
+static MOVES: Remembered<Saves<ProofStore>, bool> = Remembered::new(|saves| {
+    let [before, after] = saves.map(|store| store.map(Interned::get));
+    before.and_then(decided) != after.and_then(decided)
+        || before.and_then(installed) != after.and_then(installed)
+});
+
 /// What a step does to views.
 fn witness<Msg>(
     before: &System,
     _: Option<&ActorModelAction<Msg, Timer, ()>>,
     after: &System,
 ) -> Option<History> {
-    if before.actor_storages == after.actor_storages {
+    if !after.saved_since(before).any(|saves| MOVES.of(saves)) {
         return None;
     }
     let mut decisions = after.history.decisions().clone();

@@ -6,7 +6,7 @@
 
 use super::setup::Setup;
 use super::world::FIRST_EPOCH;
-use super::world::{CouncilState, ProofActor, System, messages};
+use super::world::{CouncilState, ProofActor, ProofStore, System, messages};
 use crate::checker::checked::ActionOf;
 use crate::checker::intern::Interned;
 use crate::checker::state::EnvelopeOf;
@@ -66,10 +66,9 @@ pub fn equivalent_senders(senders: Senders, msg: &Msg) -> Option<Interned<Vec<Id
 
 /// Whether no actor can tell when a replica hears this. True for a `Durable` to a replica with a
 /// successor: the replica only passes it on, and the network may delay that message, too.
-pub fn is_unseen(system: &System, envelope: &EnvelopeOf<ProofActor>) -> bool {
+pub fn is_unseen(state: &ChainState<ProofStore>, envelope: &EnvelopeOf<ProofActor>) -> bool {
     let Msg::Durable(Durable { term, .. }) = &*envelope.msg else { return false };
-    let Some(state) = system.actor_states.get(usize::from(envelope.dst)) else { return false };
-    let ChainState::Replica(state) = &**state else { return false };
+    let ChainState::Replica(state) = state else { return false };
     *term == state.progress.term && state.view.successor(envelope.dst).is_some()
 }
 

@@ -13,6 +13,7 @@ use chainring_model::chain::{
 use chainring_model::coordinator::{self, StateOf};
 use chainring_model::kv::{self, OpId, Outcome, Value};
 use chainring_model::store::{MapStore, Store};
+use smallvec::SmallVec;
 use stateright::Model;
 use stateright::actor::{Envelope, Id};
 use std::cell::RefCell;
@@ -71,9 +72,8 @@ pub trait Sight {
     /// What each actor has saved last, by id, whether its disk has that or not.
     fn newest_stores(&self) -> impl Iterator<Item = Option<&ProofStore>>;
 
-    /// Where it is stored what an actor believes, and what it has saved last; nothing if it can
-    /// change there.
-    fn places(&self, _id: Id) -> Option<(usize, usize)> {
+    /// This system, if it is made of parts that are stored for good.
+    fn interned(&self) -> Option<&System> {
         None
     }
 
@@ -102,9 +102,8 @@ impl Sight for System {
         ids.map(|id| self.newest_storage(id).map(Interned::get))
     }
 
-    fn places(&self, id: Id) -> Option<(usize, usize)> {
-        let state = Interned::address(self.actor_states[usize::from(id)]);
-        Some((state, self.newest_storage(id).map_or(0, Interned::address)))
+    fn interned(&self) -> Option<&System> {
+        Some(self)
     }
 
     fn messages(&self) -> impl Iterator<Item = Envelope<&Msg>> {
@@ -335,36 +334,42 @@ pub fn member(id: Id, store: &ProofStore) -> Option<Rc<Member>> {
     })
 }
 
-/// Remembered by the digests of all stores, for the same ones occur in many systems; and of the
-/// newest system, for one property asks after the other.
+/// Remembered of the newest system that is interned, for one property asks after the other.
 fn saved(system: &impl Sight) -> Rc<Saved> {
+    type Newest = (Vec<Option<Interned<ProofStore>>>, Option<Rc<Saved>>);
+    thread_local! {
+        static NEWEST: RefCell<Newest> = const { RefCell::new((Vec::new(), None)) };
+    }
+    let Some(System { actor_storages, .. }) = system.interned() else { return by_digests(system) };
+    NEWEST.with_borrow_mut(|(stores, saved)| {
+        if stores != actor_storages {
+            stores.clone_from(actor_storages);
+            *saved = None;
+        }
+        Rc::clone(saved.get_or_insert_with(|| by_digests(system)))
+    })
+}
+
+/// Remembered by the digests of all stores, for the same ones occur in many systems.
+fn by_digests(system: &impl Sight) -> Rc<Saved> {
     /// How many a thread remembers at the most.
     const REMEMBERED: usize = 1 << 13;
-    type Digests = Vec<Option<u64>>;
+    type Digests = SmallVec<[u64; 12]>;
     thread_local! {
-        static NEWEST: RefCell<Option<(Digests, Rc<Saved>)>> = RefCell::default();
         static KNOWN: RefCell<QuickMap<Digests, Rc<Saved>>> = RefCell::default();
     }
-    let digests = || system.stores().map(|store| store.map(MapStore::digest));
-    let newest = NEWEST.with_borrow(|newest| {
-        let (of, saved) = newest.as_ref()?;
-        digests().eq(of.iter().copied()).then(|| Rc::clone(saved))
-    });
-    newest.unwrap_or_else(|| {
-        let of: Digests = digests().collect();
-        let saved = KNOWN.with_borrow_mut(|known| {
-            if known.len() > REMEMBERED {
-                known.clear();
-            }
-            let saved = known.entry(of.clone()).or_insert_with(|| {
-                let members = system.stores().enumerate();
-                let members = members.filter_map(|(id, store)| member(Id::from(id), store?));
-                Rc::new(Saved::of(system.stores().flatten(), members.collect()))
-            });
-            Rc::clone(saved)
+    // Of a store that is missing as much can be read as of an empty one, whose digest is 0.
+    let digests = system.stores().map(|store| store.map_or(0, MapStore::digest));
+    KNOWN.with_borrow_mut(|known| {
+        if known.len() > REMEMBERED {
+            known.clear();
+        }
+        let saved = known.entry(digests.collect()).or_insert_with(|| {
+            let members = system.stores().enumerate();
+            let members = members.filter_map(|(id, store)| member(Id::from(id), store?));
+            Rc::new(Saved::of(system.stores().flatten(), members.collect()))
         });
-        NEWEST.set(Some((of, Rc::clone(&saved))));
-        saved
+        Rc::clone(saved)
     })
 }
 

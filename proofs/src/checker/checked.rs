@@ -44,7 +44,7 @@ where
     pub(super) begun: Option<System<A, H>>,
     pub(super) pruning: Pruning,
     pub(super) local: Local<A>,
-    pub(super) unseen: Option<Spent<A, H>>,
+    pub(super) unseen: Option<Unseen<A>>,
     pub(super) spent: Option<Spent<A, H>>,
     pub(super) equivalent: Option<EquivalentSenders<A>>,
     pub(super) representative: Option<Representative<A, H>>,
@@ -99,6 +99,9 @@ pub(super) type Reminder<A> = (<A as Actor>::Timer, &'static Step<A>);
 
 /// Which messages arrive at once.
 pub(super) type Local<A> = Arc<dyn Fn(Envelope<&<A as Actor>::Msg>) -> bool + Send + Sync>;
+
+/// Which messages may as well arrive at once at a receiver in this state.
+pub(super) type Unseen<A> = fn(&<A as Actor>::State, &EnvelopeOf<A>) -> bool;
 
 /// Which messages can lead to nothing any more.
 pub(super) type Spent<A, H> = Arc<dyn Fn(&System<A, H>, &EnvelopeOf<A>) -> bool + Send + Sync>;
@@ -263,11 +266,9 @@ where
 
     /// Which messages may as well arrive at once: only what their receiver says then can tell when
     /// they arrived, and the network may delay that.
-    pub fn unseen(
-        mut self,
-        unseen: impl Fn(&System<A, H>, &EnvelopeOf<A>) -> bool + Send + Sync + 'static,
-    ) -> Self {
-        self.unseen = Some(Arc::new(unseen));
+    pub fn unseen(mut self, unseen: Unseen<A>) -> Self {
+        self.unseen = Some(unseen);
+        self.known = Box::default(); // receptions say what is unseen
         self
     }
 

@@ -80,7 +80,8 @@ impl<Timer: Clone + Ord> Clock<Timer> {
 
     /// Whether a timer may fire now: it waits for no other one.
     pub fn may_fire(&self, id: Id, timer: &Timer) -> bool {
-        !self.waits.iter().any(|((waiting, this), _)| (*waiting, this) == (id, timer))
+        self.waits.is_empty()
+            || !self.waits.iter().any(|((waiting, this), _)| (*waiting, this) == (id, timer))
     }
 }
 

@@ -8,11 +8,12 @@
 //! This module shares no code with stateright's checkers, so that its count of states checks
 //! theirs.
 
+use crate::checker::intern::{QuickMap, fingerprint};
 use crate::checker::run::{Report, Trace, Verdict};
 use crate::claim::Claim;
 use stateright::{Expectation, Model};
+use std::collections::VecDeque;
 use std::collections::hash_map::{DefaultHasher, Entry};
-use std::collections::{HashMap, VecDeque};
 use std::fmt::Debug;
 use std::hash::{Hash, Hasher};
 use std::time::Instant;
@@ -41,11 +42,11 @@ where
     /// Visits every state. States are told apart by 64 bits of hash, as stateright does.
     pub fn of(model: &W) -> Self {
         let mut nodes: Vec<Node<W>> = Vec::new();
-        let mut known: HashMap<u64, usize> = HashMap::new();
+        let mut known: QuickMap<u64, usize> = QuickMap::default();
         let mut queue = VecDeque::new();
         let mut edges = 0;
         for state in model.init_states() {
-            if let Entry::Vacant(vacant) = known.entry(digest(&state)) {
+            if let Entry::Vacant(vacant) = known.entry(fingerprint(&state)) {
                 queue.push_back(*vacant.insert(nodes.len()));
                 nodes.push(Node { state, depth: 1, parent: None, predecessors: Vec::new() });
             }
@@ -58,7 +59,7 @@ where
                     continue;
                 };
                 edges += 1;
-                match known.entry(digest(&state)) {
+                match known.entry(fingerprint(&state)) {
                     Entry::Occupied(to) => nodes[*to.get()].predecessors.push(from),
                     Entry::Vacant(vacant) => {
                         queue.push_back(*vacant.insert(nodes.len()));

@@ -82,7 +82,7 @@ where
             !state.system.crashed.contains(&true) && !is_represented() && {
                 let mut next = spare.copy(state);
                 self.tidy(&mut next, Touched(u64::MAX));
-                let is_settled = next == *state;
+                let is_settled = *next == *state;
                 spare.keep(next);
                 is_settled
             }

@@ -157,6 +157,19 @@ impl<K: Eq + Hash, V: Default> Table<K, V> {
     }
 }
 
+/// A quick hash of 64 bits that tells states apart, the same in each run. The seeds are digits of
+/// pi.
+#[inline]
+pub fn fingerprint(value: impl Hash) -> u64 {
+    const SEEDED: ahash::RandomState = ahash::RandomState::with_seeds(
+        0x243f_6a88_85a3_08d3,
+        0x1319_8a2e_0370_7344,
+        0xa409_3822_299f_31d0,
+        0x082e_fa98_ec4e_6c89,
+    );
+    SEEDED.hash_one(value)
+}
+
 /// A map whose keys are addresses or digests.
 pub(crate) type QuickMap<K, V> = HashMap<K, V, BuildHasherDefault<Mix>>;
 

@@ -30,6 +30,32 @@ const FIRST: usize = 64;
 /// How many tables there can be: no memory holds the last one.
 const TABLES: usize = 32;
 
+/// A function that remembers its values while the process lives. It is no closure, so it can read
+/// nothing of a state but its argument: [interned](super::intern) parts, and numbers.
+pub struct Remembered<K, V> {
+    function: fn(K) -> V,
+    memo: Memo<K, V>,
+}
+
+impl<K: Copy + Eq + Hash, V: Copy> Remembered<K, V> {
+    /// This function, which was not called yet.
+    pub const fn new(function: fn(K) -> V) -> Self {
+        Remembered { function, memo: Memo::new() }
+    }
+
+    /// Its value for an argument.
+    pub fn of(&self, argument: K) -> V {
+        *self.memo.get(argument, || (self.function)(argument))
+    }
+}
+
+impl<K, V> Memo<K, V> {
+    const fn new() -> Self {
+        let tables = [const { OnceLock::new() }; TABLES];
+        Memo { tables, newest: AtomicUsize::new(0), count: Mutex::new(0) }
+    }
+}
+
 impl<K: Clone + Eq + Hash, V: Clone> Memo<K, V> {
     /// The value for a key. It is computed if it is not known, and has to follow from the key.
     #[inline]
@@ -42,6 +68,7 @@ impl<K: Clone + Eq + Hash, V: Clone> Memo<K, V> {
     }
 
     #[cold]
+    #[inline(never)]
     fn add(&self, key: K, compute: impl FnOnce() -> V) -> &V {
         let value = compute();
         let mut count = self.count.lock().unwrap_or_else(PoisonError::into_inner);
@@ -62,8 +89,7 @@ impl<K: Clone + Eq + Hash, V: Clone> Memo<K, V> {
 
 impl<K, V> Default for Memo<K, V> {
     fn default() -> Self {
-        let tables = [const { OnceLock::new() }; TABLES];
-        Memo { tables, newest: AtomicUsize::new(0), count: Mutex::new(0) }
+        Memo::new()
     }
 }
 

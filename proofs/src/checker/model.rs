@@ -25,13 +25,14 @@ use super::disks::Disks;
 use super::intern::Interned;
 use super::run::{Explorable, Spare};
 use super::schedule;
-use super::state::{CheckedState, EnvelopeOf, Internable, System, opened};
+use super::state::{CheckedState, EnvelopeOf, Internable, Reception, System, opened};
 use super::stateright::to_stateright;
 use super::step::Touched;
 use super::told::{Told, listen, tell};
 use crate::history::Recorder;
 use crate::picture;
 use chainring_model::prune::Prune;
+use smallvec::SmallVec;
 use stateright::actor::{ActorModelAction, Envelope, Id, LossyNetwork};
 use stateright::{Model, Path, Property};
 use std::collections::BTreeSet;
@@ -137,12 +138,12 @@ where
         last: &Self::State,
         action: Self::Action,
         spare: &mut Spare<Self::State>,
-    ) -> Option<Self::State> {
+    ) -> Option<Box<Self::State>> {
         let possible = |next: &CheckedState<A, H>| {
             self.assumption.as_ref().is_none_or(|assumption| assumption(&next.system))
         };
         if let Some(order) = self.order {
-            return self.next_between_commands(last, &action, order).filter(possible);
+            return self.next_between_commands(last, &action, order).filter(possible).map(Box::new);
         }
         if self.is_idle(last, &action, spare) {
             return None;
@@ -153,6 +154,10 @@ where
         }
         spare.keep(next);
         None
+    }
+
+    fn fingerprint(state: &Self::State) -> u64 {
+        state.fingerprint()
     }
 }
 
@@ -180,15 +185,20 @@ where
                 actions.push(Action::Step(action));
             }
         };
-        let far = || system.network.iter().filter(|envelope| !(self.local)(opened(envelope)));
+        let is_local = |envelope, known: Option<Reception<A>>| {
+            known.map_or_else(|| (self.local)(opened(envelope)), |known| known.is_local)
+        };
+        let far = || system.network.iter_heard().filter(|(it, known)| !is_local(it, *known));
+        let far = || far().map(|(envelope, _)| envelope);
         if self.inner.lossy_network == LossyNetwork::Yes {
             let others = far().filter(|envelope| !self.is_to_itself(envelope));
             others.for_each(|envelope| step(ActorModelAction::Drop(*envelope)));
         }
         // A barrier waits for the disk.
+        let awaited: SmallVec<[Id; 4]> = system.disks.awaited().collect();
         let waits = |envelope: &EnvelopeOf<A>| {
             let actor = &self.inner.actors[usize::from(envelope.dst)];
-            system.disks.awaited().any(|id| id == envelope.dst) && actor.is_barrier(&envelope.msg)
+            awaited.contains(&envelope.dst) && actor.is_barrier(&envelope.msg)
         };
         let known = |envelope: &&EnvelopeOf<A>| usize::from(envelope.dst) < count;
         for envelope in far().filter(known).filter(|envelope| !waits(envelope)) {
@@ -208,12 +218,12 @@ where
         let is_first = |id: &Id| self.process(*id).first() == Some(id);
         let crashed = ids().filter(|id| system.crashed[usize::from(*id)] && is_first(id));
         crashed.for_each(|id| step(ActorModelAction::Recover(id)));
-        actions.extend(system.disks.awaited().map(Action::Sync));
+        actions.extend(awaited.iter().copied().map(Action::Sync));
         let crashes = |action: &ActionIn<A>| match action {
             Action::Step(ActorModelAction::Crash(id)) => Some(*id),
             Action::Step(_) | Action::Sync(_) | Action::CrashAfter(..) | Action::Perform(_) => None,
         };
-        let crashing: Vec<_> = actions.iter().filter_map(crashes).collect();
+        let crashing: SmallVec<[Id; 8]> = actions.iter().filter_map(crashes).collect();
         for id in crashing {
             let silent = 1..=system.disks.silent(id);
             actions.extend(silent.map(|count| Action::CrashAfter(id, count)));
@@ -221,7 +231,7 @@ where
     }
 
     fn next_state(&self, last: &Self::State, action: Self::Action) -> Option<Self::State> {
-        self.successor(last, action, &mut Spare::default())
+        self.successor(last, action, &mut Spare::default()).map(|next| *next)
     }
 
     fn format_action(&self, action: &Self::Action) -> String {

@@ -295,6 +295,9 @@ where
         system: &mut System<A, H>,
         touched: Touched,
     ) -> Option<(EnvelopeOf<A>, &'static Step<A>)> {
+        if !self.hear(system, touched) {
+            return None;
+        }
         let own = |system: &System<A, H>| {
             let mut network = system.network.iter().filter(|_| !self.hears_late);
             network.find(|envelope| self.is_to_itself(envelope)).copied()
@@ -305,12 +308,10 @@ where
                 return Some((own, step));
             }
         }
-        let unseen = self.unseen.as_ref().filter(|_| self.pruning == Pruning::On);
-        self.hear(system, touched);
         system.network.iter_heard().find_map(|(envelope, reception)| {
-            let Reception { is_local, stays, step, .. } = reception?;
+            let Reception { is_local, is_unseen, stays, step, .. } = reception?;
             let step = step.filter(|_| touched.has(envelope.dst))?;
-            let is_swift = is_local || unseen.is_some_and(|unseen| unseen(system, envelope));
+            let is_swift = is_local || is_unseen && self.pruning == Pruning::On;
             if !is_swift || system.crashed[usize::from(envelope.dst)] {
                 return None;
             }
@@ -319,10 +320,11 @@ where
         })
     }
 
-    /// Notes beside each message to a touched actor what the actor makes of it.
-    pub(super) fn hear(&self, system: &mut System<A, H>, touched: Touched) {
+    /// Notes beside each message to a touched actor what the actor makes of it. Says whether any
+    /// message may have to arrive at once.
+    pub(super) fn hear(&self, system: &mut System<A, H>, touched: Touched) -> bool {
         let receive = |envelope: &EnvelopeOf<A>| self.receive_by(&system.actor_states, envelope);
-        system.network.hear(&system.actor_states, |envelope| touched.has(envelope.dst), receive);
+        system.network.hear(&system.actor_states, |envelope| touched.has(envelope.dst), receive)
     }
 
     /// Delivers what is local, drops or retires what has become obsolete, and sends what can be
@@ -369,15 +371,19 @@ where
         let mut useless = SmallVec::<[usize; 16]>::new();
         let spends = self.pruning == Pruning::On && self.spent.is_some();
         for (place, (envelope, reception)) in system.network.iter_heard().enumerate() {
-            let reception = reception.filter(|_| touched.has(envelope.dst));
-            let reception = reception.map(|it| Self::confirmed(system, envelope, it));
-            let is_obsolete =
-                reception.is_some_and(|it| it.is_obsolete) && self.stays_obsolete(system, envelope);
-            if is_obsolete
-                || spends && touched.has_either(envelope) && self.is_spent(system, envelope)
-            {
+            let is_spent = || spends && self.is_spent(system, envelope);
+            if !touched.has(envelope.dst) {
+                if spends && touched.has(envelope.src) && is_spent() {
+                    useless.push(place);
+                }
+                continue;
+            }
+            let reception = reception.expect("touched actors were asked");
+            let Reception { is_obsolete, stays, step, .. } =
+                Self::confirmed(system, envelope, reception);
+            if is_obsolete && self.stays_obsolete(system, envelope) || is_spent() {
                 useless.push(place);
-            } else if let Some(Reception { stays: true, step: Some(step), .. }) = reception {
+            } else if let Some(step) = step.filter(|_| stays) {
                 heard.push((*envelope, step));
             }
         }
@@ -421,9 +427,17 @@ where
         self.heard(system, envelope).is_obsolete && self.stays_obsolete(system, envelope)
     }
 
+    #[inline]
     pub(super) fn is_spent(&self, system: &System<A, H>, envelope: &EnvelopeOf<A>) -> bool {
-        let is_spent = self.spent.as_ref().is_some_and(|spent| spent(system, envelope))
-            && [envelope.src, envelope.dst].iter().all(|id| system.disks.have_all_of(*id));
+        self.spent.as_ref().is_some_and(|spent| spent(system, envelope))
+            && self.stays_spent(system, envelope)
+    }
+
+    /// Whether a message that the model calls spent is so, too, if one of its two actors crashes.
+    /// Then it has to lead to nothing.
+    #[inline(never)]
+    fn stays_spent(&self, system: &System<A, H>, envelope: &EnvelopeOf<A>) -> bool {
+        let is_spent = [envelope.src, envelope.dst].iter().all(|id| system.disks.have_all_of(*id));
         if is_spent && self.pruning == Pruning::On {
             let leads_on = self.first_use(system, envelope, &BTreeSet::new());
             assert!(

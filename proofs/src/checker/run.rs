@@ -3,6 +3,7 @@
 mod depth;
 mod seen;
 
+use super::intern::fingerprint;
 use serde::Serialize;
 pub use stateright::Expectation;
 use stateright::{Checker, HasDiscoveries, Model, Path};
@@ -14,20 +15,25 @@ use std::time::{Duration, Instant};
 
 /// A model that [`run`] explores. Any model of stateright can be one: nothing has to be
 /// implemented.
-pub trait Explorable: Model {
+pub trait Explorable: Model<State: Hash> {
     /// What [`Model::next_state`] says, perhaps made of a spare state.
     fn successor(
         &self,
         last: &Self::State,
         action: Self::Action,
         _spare: &mut Spare<Self::State>,
-    ) -> Option<Self::State> {
-        self.next_state(last, action)
+    ) -> Option<Box<Self::State>> {
+        self.next_state(last, action).map(Box::new)
+    }
+
+    /// What the search depth first tells a state from all others by.
+    fn fingerprint(state: &Self::State) -> u64 {
+        fingerprint(state)
     }
 }
 
 /// States that are not needed any more. Their memory is used for others.
-pub struct Spare<State>(Vec<State>);
+pub struct Spare<State>(Vec<Box<State>>);
 
 /// How to explore.
 #[derive(Clone, Debug)]
@@ -146,14 +152,14 @@ impl<State: Clone> Spare<State> {
     const MOST: usize = 256;
 
     /// A copy of a state, made of a spare one if there is any.
-    pub fn copy(&mut self, state: &State) -> State {
-        let Some(mut copy) = self.0.pop() else { return state.clone() };
-        copy.clone_from(state);
+    pub fn copy(&mut self, state: &State) -> Box<State> {
+        let Some(mut copy) = self.0.pop() else { return Box::new(state.clone()) };
+        State::clone_from(&mut copy, state);
         copy
     }
 
     /// Keeps a state that is not needed any more.
-    pub fn keep(&mut self, state: State) {
+    pub fn keep(&mut self, state: Box<State>) {
         if self.0.len() < Self::MOST {
             self.0.push(state);
         }

@@ -3,7 +3,7 @@
 
 use crate::checker::clock::Clock;
 use crate::checker::disks::{Disks, DisksOf};
-use crate::checker::intern::{Intern, Interned};
+use crate::checker::intern::{Intern, Interned, fingerprint};
 use crate::history::Recorder;
 use crate::picture::Depict;
 use chainring_model::release::{Release, uncovered};
@@ -36,6 +36,12 @@ impl<A> Internable for A where
 /// A message under way.
 pub type EnvelopeOf<A> = Envelope<Interned<<A as Actor>::Msg>>;
 
+/// An actor, what it believes, and what it has saved last.
+pub type Mind<A> = (Id, Interned<<A as Actor>::State>, Option<Interned<<A as Actor>::Storage>>);
+
+/// What a disk had before a step, and what it has afterwards.
+pub type Saves<Storage> = [Option<Interned<Storage>>; 2];
+
 /// The state of a system.
 pub struct System<A: Internable, H> {
     /// What each actor believes.
@@ -58,7 +64,11 @@ pub struct System<A: Internable, H> {
 
 /// The messages that are under way, in order: a message is here once, and may arrive any number of
 /// times.
-pub struct Envelopes<A: Internable>(Vec<UnderWay<A>>);
+pub struct Envelopes<A: Internable> {
+    all: Vec<UnderWay<A>>,
+    /// Invariant: the sum of the fingerprints of all.
+    sum: u64,
+}
 
 /// A message under way, and what is known of it.
 struct UnderWay<A: Internable> {
@@ -102,6 +112,8 @@ pub(super) struct Reception<A: Internable> {
     pub(super) is_obsolete: bool,
     /// Whether the message is local: it arrives in the step that sends it.
     pub(super) is_local: bool,
+    /// Whether it may as well arrive at once, because no actor can tell.
+    pub(super) is_unseen: bool,
     /// Whether it stays in its state.
     pub(super) stays: bool,
     /// Nothing for a no-op.
@@ -127,7 +139,7 @@ impl<A: Internable, H: Recorder<A::Msg>> System<A, H> {
         history: H,
     ) -> Self {
         System {
-            network: Envelopes(Vec::new()),
+            network: Envelopes { all: Vec::new(), sum: 0 },
             timers_set: vec![Interned::new(BTreeSet::new()); down.len()],
             clock: Interned::new(Clock::default()),
             crashed: Interned::new(vec![true; down.len()]),
@@ -178,6 +190,18 @@ impl<A: Internable, H: Recorder<A::Msg>> System<A, H> {
     /// What an actor has saved last, whether its disk has that or not.
     pub fn newest_storage(&self, id: Id) -> Option<Interned<A::Storage>> {
         self.disks.newest(id).or(self.actor_storages[usize::from(id)])
+    }
+
+    /// Each actor, with what it believes and what it has saved last.
+    pub fn minds(&self) -> impl Iterator<Item = Mind<A>> {
+        let states = self.actor_states.iter().enumerate();
+        states.map(|(id, state)| (Id::from(id), *state, self.newest_storage(Id::from(id))))
+    }
+
+    /// What each actor's disk had in an earlier system and what it has now, where that differs.
+    pub fn saved_since(&self, before: &Self) -> impl Iterator<Item = Saves<A::Storage>> {
+        let storages = before.actor_storages.iter().zip(&self.actor_storages);
+        storages.filter(|(before, now)| before != now).map(|(before, now)| [*before, *now])
     }
 
     /// An actor is down from now on, or up.
@@ -240,7 +264,7 @@ pub fn opened<Msg>(envelope: &Envelope<Interned<Msg>>) -> Envelope<&Msg> {
 impl<A: Internable> Envelopes<A> {
     /// The messages, in order.
     pub fn iter(&self) -> impl Iterator<Item = &EnvelopeOf<A>> {
-        self.0.iter().map(|it| &it.envelope)
+        self.all.iter().map(|it| &it.envelope)
     }
 
     /// The messages, in order, without their being shared.
@@ -253,26 +277,37 @@ impl<A: Internable> Envelopes<A> {
     pub(super) fn iter_heard(
         &self,
     ) -> impl Iterator<Item = (&EnvelopeOf<A>, Option<Reception<A>>)> {
-        self.0.iter().map(|it| (&it.envelope, it.heard.map(|(_, reception)| reception)))
+        self.all.iter().map(|it| (&it.envelope, it.heard.map(|(_, reception)| reception)))
     }
 
     /// Asks what receivers in these states make of messages, of those that are `wanted`. A receiver
-    /// that is in the same state as when it was asked last is not asked again.
+    /// that is in the same state as when it was asked last is not asked again. Says whether any
+    /// message is from an actor to itself, or is wanted and makes a step that is local or unseen.
     pub(super) fn hear(
         &mut self,
         states: &[Interned<A::State>],
         wanted: impl Fn(&EnvelopeOf<A>) -> bool,
         receive: impl Fn(&EnvelopeOf<A>) -> Reception<A>,
-    ) {
-        for UnderWay { envelope, heard } in &mut self.0 {
+    ) -> bool {
+        let mut is_any_near = false;
+        for UnderWay { envelope, heard } in &mut self.all {
+            is_any_near |= envelope.src == envelope.dst;
             if wanted(envelope) {
                 let state = states.get(usize::from(envelope.dst));
                 let address = state.map_or(0, |state| Interned::address(*state));
-                if heard.is_none_or(|(of, _)| of != address) {
-                    *heard = Some((address, receive(envelope)));
-                }
+                let (_, it) = match heard {
+                    Some(known) if known.0 == address => known,
+                    Some(_) | None => heard.insert((address, receive(envelope))),
+                };
+                is_any_near |= (it.is_local || it.is_unseen) && it.step.is_some();
             }
         }
+        is_any_near
+    }
+
+    /// A fingerprint of all messages. It is kept up to date, so no message is read for it.
+    pub fn fingerprint(&self) -> u64 {
+        self.sum
     }
 
     /// What the receiver of a message makes of it, if it was asked in the state that it is in now.
@@ -281,7 +316,7 @@ impl<A: Internable> Envelopes<A> {
         envelope: &EnvelopeOf<A>,
         states: &[Interned<A::State>],
     ) -> Option<Reception<A>> {
-        let (of, reception) = self.0.iter().find(|it| it.is(envelope))?.heard?;
+        let (of, reception) = self.all.iter().find(|it| it.is(envelope))?.heard?;
         let state = states.get(usize::from(envelope.dst))?;
         (of == Interned::address(*state)).then_some(reception)
     }
@@ -289,27 +324,30 @@ impl<A: Internable> Envelopes<A> {
     /// Whether a message is under way.
     pub fn contains(&self, envelope: &EnvelopeOf<A>) -> bool {
         // By addresses; a search would compare what messages say.
-        self.0.iter().any(|it| it.is(envelope))
+        self.all.iter().any(|it| it.is(envelope))
     }
 
     /// Adds a message.
     pub fn insert(&mut self, envelope: EnvelopeOf<A>) {
         if !self.contains(&envelope) {
-            let place = self.0.partition_point(|other| other.envelope < envelope);
-            self.0.insert(place, UnderWay { envelope, heard: None });
+            let place = self.all.partition_point(|other| other.envelope < envelope);
+            self.all.insert(place, UnderWay { envelope, heard: None });
+            self.sum = self.sum.wrapping_add(fingerprint(envelope));
         }
     }
 
     /// Actors get other names, each one its own.
     pub fn readdress(&mut self, other: impl Fn(Id) -> Id) {
-        for UnderWay { envelope, heard } in &mut self.0 {
+        for UnderWay { envelope, heard } in &mut self.all {
             let (src, dst) = (other(envelope.src), other(envelope.dst));
             if (src, dst) != (envelope.src, envelope.dst) {
+                self.sum = self.sum.wrapping_sub(fingerprint(&envelope));
                 (envelope.src, envelope.dst, *heard) = (src, dst, None);
+                self.sum = self.sum.wrapping_add(fingerprint(&envelope));
             }
         }
         // The messages from one actor to another one are in order still.
-        self.0.sort_by_key(|it| (it.envelope.src, it.envelope.dst));
+        self.all.sort_by_key(|it| (it.envelope.src, it.envelope.dst));
     }
 
     /// Drops a message.
@@ -320,13 +358,15 @@ impl<A: Internable> Envelopes<A> {
     /// Drops the messages at these places, which ascend.
     pub(super) fn remove_at(&mut self, places: &[usize]) {
         for place in places.iter().rev() {
-            self.0.remove(*place);
+            self.sum = self.sum.wrapping_sub(fingerprint(self.all.remove(*place).envelope));
         }
     }
 
     /// Drops the messages that are not wanted.
     pub fn retain(&mut self, mut wanted: impl FnMut(&EnvelopeOf<A>) -> bool) {
-        self.0.retain(|it| wanted(&it.envelope));
+        for dropped in self.all.extract_if(.., |it| !wanted(&it.envelope)) {
+            self.sum = self.sum.wrapping_sub(fingerprint(dropped.envelope));
+        }
     }
 }
 
@@ -351,13 +391,14 @@ const ROOM: usize = 4;
 impl<A: Internable> Clone for Envelopes<A> {
     /// A copy is made to take a step: what is sent then needs no more memory.
     fn clone(&self) -> Self {
-        let mut envelopes = Vec::with_capacity(self.0.len() + ROOM);
-        envelopes.extend_from_slice(&self.0);
-        Envelopes(envelopes)
+        let mut envelopes = Vec::with_capacity(self.all.len() + ROOM);
+        envelopes.extend_from_slice(&self.all);
+        Envelopes { all: envelopes, sum: self.sum }
     }
 
     fn clone_from(&mut self, source: &Self) {
-        copy(&mut self.0, &source.0);
+        copy(&mut self.all, &source.all);
+        self.sum = source.sum;
     }
 }
 
@@ -369,13 +410,13 @@ fn copy<T: Copy>(vector: &mut Vec<T>, source: &[T]) {
 
 impl<A: Internable> PartialEq for Envelopes<A> {
     fn eq(&self, other: &Self) -> bool {
-        self.0.len() == other.0.len() && self.iter().eq(other.iter())
+        self.all.len() == other.all.len() && self.iter().eq(other.iter())
     }
 }
 
 impl<A: Internable> Hash for Envelopes<A> {
     fn hash<S: Hasher>(&self, hasher: &mut S) {
-        self.0.len().hash(hasher);
+        self.all.len().hash(hasher);
         self.iter().for_each(|envelope| envelope.hash(hasher));
     }
 }
@@ -493,6 +534,30 @@ impl<A: Internable, H> CheckedState<A, H> {
             undone: BTreeMap::new(),
             is_settled: OnceLock::new(),
         }
+    }
+
+    /// What a search tells it from other states by. It covers what its hash does, more quickly.
+    pub(super) fn fingerprint(&self) -> u64
+    where
+        H: Hash,
+    {
+        let CheckedState { system, crashes, retired, spent, undone, is_settled: _ } = self;
+        let System {
+            actor_states,
+            network,
+            timers_set,
+            clock,
+            crashed,
+            history,
+            actor_storages,
+            disks,
+        } = system;
+        // Four hashes that do not wait for each other are computed at the same time.
+        let actors =
+            (fingerprint(actor_states), fingerprint(timers_set), fingerprint(actor_storages));
+        let rare = (!self.is_plain()).then(|| fingerprint((retired, spent, undone)));
+        let rest = fingerprint((clock, crashed, history, disks, crashes, rare));
+        fingerprint((actors, network.fingerprint(), rest))
     }
 
     /// Whether it has nothing that only audits and crash points need.

@@ -63,7 +63,13 @@ where
         match states.get(usize::from(envelope.dst)) {
             Some(state) => self.receive_in(*state, envelope),
             // It is addressed to no actor.
-            None => Reception { is_obsolete: true, is_local: false, stays: true, step: None },
+            None => Reception {
+                is_obsolete: true,
+                is_local: false,
+                is_unseen: false,
+                stays: true,
+                step: None,
+            },
         }
     }
 
@@ -89,7 +95,9 @@ where
                 assert!(is_alike, "{envelope:?} is another one from {other:?} in {state:?}");
             }
             let stays = step.is_none_or(|step| step.keeps(state));
-            Reception { is_obsolete, is_local: (self.local)(opened(envelope)), stays, step }
+            let is_local = (self.local)(opened(envelope));
+            let is_unseen = self.unseen.is_some_and(|unseen| unseen(&state, envelope));
+            Reception { is_obsolete, is_local, is_unseen, stays, step }
         })
     }
 
@@ -132,6 +140,7 @@ where
 
     /// What the history becomes with a message that is sent or received, where that is another one.
     /// Remembered by the digest of the history, which is what tells histories apart anyway.
+    #[inline]
     pub(super) fn record(
         &self,
         history: &H,

@@ -6,11 +6,11 @@
 //! | [`epochs_advance`] | van Renesse & Guerraoui, "Replication Techniques for Availability" (2010), section 5 |
 //! | [`durable`] | Lamport, "Paxos Made Simple", section 2.5: acceptors answer from stable storage |
 
-use super::world::{CoordinatorsModel, State, Votes};
-use crate::checker::intern::Interned;
+use super::world::{CoordinatorsModel, ProofActor, State, Votes};
+use crate::checker::memo::Remembered;
+use crate::checker::state::Mind;
 use crate::claim::Claim;
 use stateright::Property;
-use stateright::actor::Id;
 
 /// Every property of coordinators by themselves.
 pub fn of_coordinators() -> Vec<Property<CoordinatorsModel>> {
@@ -31,17 +31,15 @@ pub fn epochs_advance() -> Property<CoordinatorsModel> {
 /// What a coordinator promised, and what it voted for, is what it has saved.
 pub fn durable() -> Property<CoordinatorsModel> {
     Claim::Durable.always(|_, state: &State| {
-        let actors = state.system.actor_states.iter().zip(&state.system.actor_storages);
-        let whole = actors.enumerate().filter(|(id, _)| !state.is_mid_step(Id::from(*id)));
-        let mut up =
-            whole.filter_map(|(_, (state, saved))| Some((Interned::get(*state).as_ref()?, saved)));
-        up.all(|(state, saved)| {
-            let vote = match state.store.get_vote() {
-                Some((promised, accepted)) => (Some(promised), accepted),
-                None => (None, None),
-            };
-            saved.as_deref() == Some(&state.store)
-                && vote == (state.promised, state.accepted.clone())
-        })
+        state.system.minds().all(|mind| state.is_mid_step(mind.0) || IS_DURABLE.of(mind))
     })
 }
+
+static IS_DURABLE: Remembered<Mind<ProofActor>, bool> = Remembered::new(|(_, state, saved)| {
+    let Some(state) = &*state else { return true };
+    let vote = match state.store.get_vote() {
+        Some((promised, accepted)) => (Some(promised), accepted),
+        None => (None, None),
+    };
+    saved.as_deref() == Some(&state.store) && vote == (state.promised, state.accepted.clone())
+});

@@ -1,8 +1,9 @@
 //! What properties of coordinators by themselves look at.
 
 use crate::checker::intern::Interned;
+use crate::checker::memo::Remembered;
 use crate::checker::model::Checked;
-use crate::checker::state::{CheckedState, System};
+use crate::checker::state::{CheckedState, Saves, System};
 use crate::history::Decisions;
 use chainring_model::Without;
 use chainring_model::chain::View;
@@ -52,13 +53,17 @@ fn decided(saved: &Option<Interned<ProofStore>>) -> Option<&View> {
     }
 }
 
+/// Whether a disk has another view than before. Without that a step does nothing to views.
+static MOVES: Remembered<Saves<ProofStore>, bool> =
+    Remembered::new(|[before, after]| decided(&before) != decided(&after));
+
 /// What a step does to views.
 pub fn witness<Msg>(
     before: &System<ProofActor, Decisions>,
     _: Option<&ActorModelAction<Msg, Timer, ()>>,
     after: &System<ProofActor, Decisions>,
 ) -> Option<Decisions> {
-    if before.actor_storages == after.actor_storages {
+    if !after.saved_since(before).any(|saves| MOVES.of(saves)) {
         return None;
     }
     let mut decisions = after.history.clone();

@@ -56,14 +56,14 @@ pub use refused_for_good::{is_refused_for_good, refused_for_good};
 
 use super::world::{Held, PLENTY, Sight};
 use super::world::{RingModel, System};
-use crate::checker::intern::{Interned, Mix, QuickMap};
+use crate::checker::intern::{Interned, Mix, QuickMap, fingerprint};
 use chainring_model::kv::Key;
 use chainring_model::ring::msg::Accept;
 use chainring_model::ring::place::position;
 use chainring_model::ring::{Ballot, Content, Msg, Ring, View};
 use held::is_held;
 use stateright::Property;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 
@@ -105,9 +105,22 @@ struct Judged {
     refused_for_good: bool,
 }
 
+/// Remembered of the newest system, for one property asks after the other.
+fn judged(system: &System, recent: usize) -> Judged {
+    thread_local! {
+        static NEWEST: Cell<Option<(u64, Judged)>> = const { Cell::new(None) };
+    }
+    let System { history, actor_storages, network, .. } = system;
+    let parts = fingerprint((history, recent, actor_storages, network.fingerprint()));
+    let newest = NEWEST.get().filter(|(of, _)| *of == parts);
+    let judged = newest.map_or_else(|| judge(system, recent), |(_, judged)| judged);
+    NEWEST.set(Some((parts, judged)));
+    judged
+}
+
 /// Judges the contents of a state: what nodes hold, what is being proposed, and what clients were
 /// told. Memoized by these: many states have them in common.
-fn judged(system: &System, recent: usize) -> Judged {
+fn judge(system: &System, recent: usize) -> Judged {
     /// Verdicts that a thread remembers at the most.
     const REMEMBERED: usize = 1 << 20;
     thread_local! {

@@ -5,10 +5,13 @@ use super::reached::Reached;
 use super::reductions::Reductions;
 use super::reductions::scope::{is_local, is_within};
 use super::setup::{Client, Mortal, Setup};
-use super::world::{Action, ProofActor, RingModel, System, decided, installed};
+use super::world::{Action, ProofActor, ProofStore, RingModel, System, decided, installed};
+use crate::checker::intern::Interned;
+use crate::checker::memo::Remembered;
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
 use crate::checker::run::{Options, Report, run};
+use crate::checker::state::Saves;
 use crate::claim::{Claim, without};
 use crate::history::History;
 use chainring_model::ring::RingState;
@@ -124,10 +127,17 @@ impl Setup {
     }
 }
 
+/// Whether a disk has another view than before. Without that a step does nothing to views.
+static MOVES: Remembered<Saves<ProofStore>, bool> = Remembered::new(|saves| {
+    let [before, after] = saves.map(|store| store.map(Interned::get));
+    before.and_then(decided) != after.and_then(decided)
+        || before.and_then(installed) != after.and_then(installed)
+});
+
 /// What a step does to views, and whether a listing ends with it.
 fn witness(before: &System, _: Option<&Action>, after: &System) -> Option<History> {
     let listed = listed(before, after);
-    if before.actor_storages == after.actor_storages {
+    if !after.saved_since(before).any(|saves| MOVES.of(saves)) {
         return listed;
     }
     let history = listed.as_ref().unwrap_or(&after.history);

@@ -43,6 +43,8 @@ pub struct Reductions {
     actors: Arc<[ProofActor]>,
     /// All of them.
     ids: Interned<Vec<Id>>,
+    /// Those that can be occupied: nodes and gateways.
+    counting: Vec<Id>,
     /// Whether what a node has promised it never forgets, and old epochs are over.
     lasts: Lasts,
     is_lossy: bool,
@@ -115,9 +117,12 @@ impl Reductions {
             epochs: has(&[Mechanism::RingEpochCheck]),
         };
         let ids = Interned::new((0..actors.len()).map(Id::from).collect());
+        let counts = |id: &usize| matches!(actors[*id], RingActor::Node(_) | RingActor::Gateway(_));
+        let counting = (0..actors.len()).filter(counts).map(Id::from).collect();
         Reductions {
             actors,
             ids,
+            counting,
             lasts,
             is_lossy,
             one_by_one,
@@ -174,11 +179,16 @@ impl Reductions {
 
     /// Whether all that a message can do is to be answered, and its sender does not care for any
     /// answer.
+    #[inline]
     pub fn is_spent(&self, system: &System, envelope: &EnvelopeOf<ProofActor>) -> bool {
+        // This is asked of every message: of most without a look into a table.
+        is_question(&envelope.msg) && self.is_answered(system, envelope)
+    }
+
+    /// The same of a question.
+    #[inline(never)]
+    fn is_answered(&self, system: &System, envelope: &EnvelopeOf<ProofActor>) -> bool {
         let Envelope { src, dst, msg } = *envelope;
-        if !is_question(&msg) {
-            return false; // without a look into a table: this is asked of every message
-        }
         let state = |id: Id| system.actor_states.get(usize::from(id)).copied();
         let (Some(asked), Some(sender)) = (state(dst), state(src)) else { return false };
         let answer = *self.answers.get((Interned::address(asked), *envelope), || {
@@ -253,20 +263,14 @@ impl Reductions {
 
     /// The first actor that is occupied, and with what.
     fn who_is_occupied(&self, system: &System) -> Option<(Id, Occupation)> {
-        let actors = system.actor_states.iter().zip(&system.timers_set).enumerate();
-        let mut counting = actors.filter(|(_, (state, _))| match &***state {
-            RingState::Node(node) => !node.sweeping.is_empty() || !node.transfers.is_empty(),
-            RingState::Gateway(_) => true,
-            RingState::Stopped
-            | RingState::Coordinator(_)
-            | RingState::Member(_)
-            | RingState::Oracle(_)
-            | RingState::Script(_) => false,
-        });
-        counting.find_map(|(id, (state, timers))| {
-            let id = Id::from(id);
-            let key = (id, Interned::address(*state), Interned::address(*timers));
-            Some((id, (*self.occupations.get(key, || self.occupied(system, id)))?))
+        self.counting.iter().find_map(|id| {
+            let index = usize::from(*id);
+            let (state, timers) = (system.actor_states[index], system.timers_set[index]);
+            if matches!(&*state, RingState::Node(it) if it.sweeping.is_empty() && it.transfers.is_empty()) {
+                return None; // as most nodes are
+            }
+            let key = (*id, Interned::address(state), Interned::address(timers));
+            Some((*id, (*self.occupations.get(key, || self.occupied(system, *id)))?))
         })
     }
 

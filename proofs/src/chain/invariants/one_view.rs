@@ -2,12 +2,12 @@
 
 use crate::chain::world::{Sight, World, messages, views};
 use crate::claim::Claim;
+use crate::history::is_one_an_epoch;
+use chainring_model::chain::Msg;
 use chainring_model::chain::msg::Redirect;
-use chainring_model::chain::{Msg, View};
 use chainring_model::coordinator;
 use chainring_model::coordinator::msg::{Install, Prepare};
 use stateright::Property;
-use std::collections::BTreeMap;
 
 /// No two views are ever decided for one epoch, and no other ones are told of or installed.
 pub fn one_view<W: World>() -> Property<W> {
@@ -41,9 +41,6 @@ pub fn one_view<W: World>() -> Property<W> {
             | Msg::Resumed(_)
             | Msg::Durable(_) => None,
         });
-        let mut known: BTreeMap<u64, &View> = BTreeMap::new();
-        let mut all = saved.iter().chain(told);
-        system.history().decisions().are_unique()
-            && all.all(|view| *known.entry(view.epoch).or_insert(view) == view)
+        system.history().decisions().are_unique() && is_one_an_epoch(saved.iter().chain(told))
     })
 }

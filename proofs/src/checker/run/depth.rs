@@ -10,7 +10,7 @@
 //!   Threads share the fingerprints of the states that were seen, and hand each other work.
 //! - A new state is made in the memory of one that was visited, or seen before.
 
-use super::seen::{Access, Fingerprint, Seen};
+use super::seen::{Access, Seen};
 use super::{Explorable, Explored, Options, Progress, Spare};
 use stateright::{Expectation, Model, Path, Property};
 use std::collections::HashMap;
@@ -27,7 +27,7 @@ type Way = Vec<u32>;
 /// States that were seen and not visited yet.
 struct Stack<State> {
     /// The last one is next. Each has its way: so many places of `way`, and then a place of its own.
-    states: Vec<(State, usize, u32)>,
+    states: Vec<(Box<State>, usize, u32)>,
     /// The way to the state that was visited last. Depth first, all states follow from one on it.
     way: Way,
 }
@@ -42,12 +42,12 @@ impl<State> Stack<State> {
     }
 
     /// Adds a state that follows from the one that is visited, by the action at this place.
-    fn push(&mut self, state: State, place: u32) {
+    fn push(&mut self, state: Box<State>, place: u32) {
         self.states.push((state, self.way.len(), place));
     }
 
     /// The next state to visit. From now on `way` leads to it.
-    fn pop(&mut self) -> Option<State> {
+    fn pop(&mut self) -> Option<Box<State>> {
         let (state, before, place) = self.states.pop()?;
         self.way.truncate(before);
         self.way.push(place);
@@ -90,8 +90,8 @@ struct Searcher<'a, W: Model> {
     open: Vec<Property<W>>,
     stack: Stack<W::State>,
     actions: Vec<W::Action>,
-    /// What follows from the state that is visited, each with the place of its action.
-    successors: Vec<(W::State, Fingerprint, u32)>,
+    /// What follows from the state that is visited, with fingerprints and places of actions.
+    successors: Vec<(Box<W::State>, u64, u32)>,
     spare: Spare<W::State>,
     /// What this thread has counted in this stint.
     counted: Progress,
@@ -117,7 +117,7 @@ where
     let mut searchers: Vec<_> =
         (0..options.threads.max(1)).map(|_| Searcher::new(&search, model())).collect();
     for (place, state) in (0..).zip(searchers[0].model.init_states()) {
-        searchers[0].meet(state, place);
+        searchers[0].meet(Box::new(state), place);
     }
     drop(searchers[0].keep_new(search.seen.access(0)));
     std::thread::scope(|scope| {
@@ -250,9 +250,9 @@ where
     }
 
     /// Notes a state as a successor, if it is within the model.
-    fn meet(&mut self, state: W::State, place: u32) {
+    fn meet(&mut self, state: Box<W::State>, place: u32) {
         if self.model.within_boundary(&state) {
-            let fingerprint = Fingerprint::of(&state);
+            let fingerprint = W::fingerprint(&state);
             self.successors.push((state, fingerprint, place));
         }
     }

@@ -3,8 +3,6 @@
 //! Most states that a search makes were seen before. A thread finds that out by reading alone, so
 //! processors do not take lines of their caches from each other.
 
-use crate::checker::intern::Mix;
-use std::hash::{Hash, Hasher};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 
@@ -13,10 +11,6 @@ const RESERVED: usize = 1024;
 
 /// A slot without a fingerprint.
 const EMPTY: u64 = 0;
-
-/// What a state is known by: the same in each run.
-#[derive(Clone, Copy)]
-pub(super) struct Fingerprint(u64);
 
 /// A set of fingerprints that threads share.
 #[derive(Default)]
@@ -35,14 +29,6 @@ pub(super) struct Access<'a> {
     slots: RwLockReadGuard<'a, Vec<AtomicU64>>,
     /// How many more slots this thread may fill.
     left: usize,
-}
-
-impl Fingerprint {
-    pub(super) fn of(state: &impl Hash) -> Self {
-        let mut lanes = Lanes::default();
-        state.hash(&mut lanes);
-        Fingerprint(lanes.finish().max(EMPTY + 1))
-    }
 }
 
 impl Seen {
@@ -88,12 +74,13 @@ impl Access<'_> {
 
     /// Brings the slot of a fingerprint into the cache. A processor waits for several slots at once
     /// if they are asked for one after the other.
-    pub(super) fn fetch(&self, Fingerprint(fingerprint): Fingerprint) {
+    pub(super) fn fetch(&self, fingerprint: u64) {
         std::hint::black_box(self.slots[home(fingerprint, self.slots.len())].load(Relaxed));
     }
 
     /// Adds a fingerprint, and says whether it is new. Of all threads, one is told so.
-    pub(super) fn insert(&mut self, Fingerprint(fingerprint): Fingerprint) -> bool {
+    pub(super) fn insert(&mut self, fingerprint: u64) -> bool {
+        let fingerprint = fingerprint.max(EMPTY + 1);
         let mut place = home(fingerprint, self.slots.len());
         loop {
             let slot = &self.slots[place];
@@ -126,55 +113,10 @@ fn after(place: usize, slots: usize) -> usize {
     if place + 1 == slots { 0 } else { place + 1 }
 }
 
-/// Four hashes that take words in turn, so that a processor works on four words at once.
-struct Lanes([Mix; 4]);
-
-/// Where lanes begin, and how they are made one: digits of pi.
-const SEEDS: [u64; 4] =
-    [0x243f_6a88_85a3_08d3, 0x1319_8a2e_0370_7344, 0xa409_3822_299f_31d0, 0x082e_fa98_ec4e_6c89];
-
-impl Default for Lanes {
-    #[inline]
-    fn default() -> Self {
-        Lanes(SEEDS.map(|seed| {
-            let mut lane = Mix::default();
-            lane.write_u64(seed);
-            lane
-        }))
-    }
-}
-
-impl Hasher for Lanes {
-    #[inline]
-    fn write(&mut self, bytes: &[u8]) {
-        let [mut first, second, third, fourth] = self.0;
-        first.write(bytes);
-        self.0 = [second, third, fourth, first];
-    }
-
-    #[inline]
-    fn write_u64(&mut self, word: u64) {
-        let [mut first, second, third, fourth] = self.0;
-        first.write_u64(word);
-        self.0 = [second, third, fourth, first];
-    }
-
-    #[inline]
-    fn write_usize(&mut self, word: usize) {
-        self.write_u64(word as u64);
-    }
-
-    #[inline]
-    fn finish(&self) -> u64 {
-        let [a, b, c, d] = SEEDS;
-        let [first, second, third, fourth] = self.0.map(|lane| lane.finish());
-        ahash::RandomState::with_seeds(a, b, c, d).hash_one((first, second, third, fourth))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::checker::intern::fingerprint;
 
     #[test]
     fn one_thread_alone_is_told_that_a_state_is_new() {
@@ -183,7 +125,7 @@ mod tests {
             let (mut access, mut new) = (seen.access(0), 0);
             for state in 0..100_000_u64 {
                 access = access.for_adding(1);
-                new += usize::from(access.insert(Fingerprint::of(&[state / 300, state % 300])));
+                new += usize::from(access.insert(fingerprint(state)));
             }
             new
         };

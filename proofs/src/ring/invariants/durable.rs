@@ -1,20 +1,29 @@
 //! Persist, then speak (etcd-io/raft, `doc.go`; Lamport, "Paxos Made Simple", section 2.5:
 //! acceptors answer from stable storage).
 
+use crate::checker::memo::Remembered;
+use crate::checker::state::Mind;
 use crate::claim::Claim;
-use crate::ring::world::{RingModel, State};
+use crate::ring::world::{Held, ProofActor, ProofStore, RingModel, State};
 use crate::ring::world::{Sight, decided};
 use chainring_model::ring::RingState;
 use stateright::Property;
 use stateright::actor::Id;
+use std::rc::Rc;
 
 /// What an actor acts on is what it has saved, where its disk has that.
 pub fn durable() -> Property<RingModel> {
     Claim::Durable.always(|_, state: &State| {
         let is_unsaved = |id| state.system.disks.newest(id).is_some();
-        is_durable(&state.system, |id| state.is_mid_step(id) || is_unsaved(id))
+        let mut whole = state.system.minds().filter(|(id, ..)| !state.is_mid_step(*id));
+        whole.all(|mind| is_unsaved(mind.0) || IS_SAVED.of(mind))
     })
 }
+
+static IS_SAVED: Remembered<Mind<ProofActor>, bool> = Remembered::new(|(id, actor, saved)| {
+    let held = saved.and_then(|saved| Held::of(id, &saved));
+    is_saved(&actor, saved.as_deref(), held.as_ref())
+});
 
 /// Whether a live actor's store equals its saved one, and what it mirrors in memory equals
 /// its store. An actor that is between two of its commands is not asked.
@@ -22,7 +31,19 @@ pub fn is_durable(system: &impl Sight, is_mid_step: impl Fn(Id) -> bool) -> bool
     let nodes = system.nodes();
     let actors = system.states().zip(system.stores()).enumerate();
     let mut whole = actors.filter(|(id, _)| !is_mid_step(Id::from(*id)));
-    whole.all(|(id, (actor, saved))| match actor {
+    whole.all(|(id, (actor, saved))| {
+        let held = nodes.iter().find(|held| usize::from(held.id) == id);
+        is_saved(actor, saved, held.map(Rc::as_ref))
+    })
+}
+
+/// The same of one actor. `held` is what its saved store holds, if it is a node's.
+fn is_saved(
+    actor: &RingState<ProofStore>,
+    saved: Option<&ProofStore>,
+    held: Option<&Held>,
+) -> bool {
+    match actor {
         RingState::Stopped | RingState::Script(_) | RingState::Oracle(_) => true,
         RingState::Member(member) => saved == Some(&member.store.0),
         RingState::Gateway(gateway) => saved == Some(&gateway.store),
@@ -31,13 +52,11 @@ pub fn is_durable(system: &impl Sight, is_mid_step: impl Fn(Id) -> bool) -> bool
                 && saved.and_then(decided) == Some(&coordinator.decided)
         }
         RingState::Node(node) => {
-            let Some(held) = nodes.iter().find(|held| usize::from(held.id) == id) else {
-                return false;
-            };
+            let Some(held) = held else { return false };
             saved == Some(&node.store)
                 && held.view == node.view
                 && held.floors == node.floors
                 && held.fetching != node.transfers.is_empty()
         }
-    })
+    }
 }

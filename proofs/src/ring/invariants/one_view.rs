@@ -2,12 +2,12 @@
 //! instance.
 
 use crate::claim::Claim;
+use crate::history::is_one_an_epoch;
 use crate::ring::world::Sight;
 use crate::ring::world::{RingModel, State};
 use chainring_model::coordinator;
 use chainring_model::ring::{Msg, RingState};
 use stateright::Property;
-use std::collections::BTreeMap;
 
 /// No two views are decided, told of or installed for one epoch.
 pub fn one_view() -> Property<RingModel> {
@@ -16,8 +16,7 @@ pub fn one_view() -> Property<RingModel> {
 
 /// Whether there is one view an epoch, and no actor is ahead of those that decide.
 pub fn is_one_view(system: &impl Sight) -> bool {
-    let mut known = BTreeMap::new();
-    let mut views = system.states().filter_map(RingState::view);
+    let views = system.states().filter_map(RingState::view);
     let told = system.messages().filter_map(|envelope| match envelope.msg {
         Msg::Views(coordinator::Msg::Install(coordinator::msg::Install { view })) => Some(view),
         Msg::Opened(_)
@@ -45,6 +44,5 @@ pub fn is_one_view(system: &impl Sight) -> bool {
         | Msg::Copies(_)
         | Msg::Behind(_) => None,
     });
-    system.history().decisions().are_unique()
-        && views.by_ref().chain(told).all(|view| *known.entry(view.epoch).or_insert(view) == view)
+    system.history().decisions().are_unique() && is_one_an_epoch(views.chain(told))
 }
