@@ -149,7 +149,8 @@ fn what_was_dropped_would_lead_to_nothing() {
 fn a_message_that_leads_to_something_is_not_spent() {
     let setup = Setup::new([Client::new(0, [put("a")])]).attempts(1).of_two();
     let model = setup.model(Without(None), Pruning::On);
-    let model = model.spent(|_, envelope| matches!(&*envelope.msg, Msg::Accept(_)));
+    let model =
+        model.spent(|_, msg| matches!(msg, Msg::Accept(_)).then(|| msg.clone()), |_, _| true);
     Graph::of(&model);
 }
 

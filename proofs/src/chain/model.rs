@@ -61,7 +61,9 @@ impl Setup {
             model = model.witness(witness).measured(measured);
         }
         if !self.lossy {
-            model = model.unseen(is_unseen).persistent_set(is_in_order);
+            model = model.unseen(is_unseen).persistent_set(|system, actions| {
+                actions.retain(|action| action.step().is_none_or(|step| is_in_order(system, step)));
+            });
         }
         let (actors, stores): (Vec<_>, Vec<_>) = self.actors(mechanisms).into_iter().unzip();
         let senders = Senders::among(&actors);

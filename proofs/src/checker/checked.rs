@@ -5,7 +5,7 @@ use super::clock::Clock;
 use super::disks::{ChangeOf, DisksOf};
 use super::intern::Interned;
 use super::memo::Memo;
-use super::state::{EnvelopeOf, Internable, System, Timing};
+use super::state::{Arrival, EnvelopeOf, Internable, System, Timing};
 use crate::claim::Claim;
 use crate::history::Recorder;
 use chainring_model::prune::Prune;
@@ -15,7 +15,7 @@ use stateright::actor::{Actor, ActorModel, ActorModelAction, Envelope, Id, Lossy
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-pub(super) use super::state::{Reception, Step};
+pub(super) use super::state::{Reception, Sent, Step};
 
 /// A system of actors, as it is checked.
 ///
@@ -50,7 +50,7 @@ where
     pub(super) representative: Option<Representative<A, H>>,
     pub(super) measured: Measured<A>,
     pub(super) scope: Option<Scope<A, H>>,
-    pub(super) persistent: Option<Scope<A, H>>,
+    pub(super) persistent: Option<Persistent<A, H>>,
     pub(super) assumption: Option<Assumption<A, H>>,
     pub(super) witness: Option<Witness<A, H>>,
     pub(super) properties: Vec<Property<Self>>,
@@ -61,7 +61,7 @@ where
 /// address of such a part, or the digest of a history.
 pub(super) struct Known<A: Internable, H> {
     pub(super) starts: Memo<(Option<usize>, Id), &'static Step<A>>,
-    pub(super) receptions: Memo<(usize, EnvelopeOf<A>), Reception<A>>,
+    pub(super) receptions: Memo<Arrival, Reception<A>>,
     pub(super) timeouts: Memo<(usize, Timed<A>), Option<&'static Step<A>>>,
     pub(super) reminders: Memo<(usize, usize, Id), &'static [Reminder<A>]>,
     pub(super) records: Memo<(u64, EnvelopeOf<A>, bool), Option<H>>,
@@ -103,8 +103,19 @@ pub(super) type Local<A> = Arc<dyn Fn(Envelope<&<A as Actor>::Msg>) -> bool + Se
 /// Which messages may as well arrive at once at a receiver in this state.
 pub(super) type Unseen<A> = fn(&<A as Actor>::State, &EnvelopeOf<A>) -> bool;
 
-/// Which messages can lead to nothing any more.
-pub(super) type Spent<A, H> = Arc<dyn Fn(&System<A, H>, &EnvelopeOf<A>) -> bool + Send + Sync>;
+/// Which messages can lead to nothing any more: see [`Checked::spent`].
+pub(super) struct Spent<A: Internable, H> {
+    pub(super) answer: Answer<A>,
+    pub(super) is_useless: Useless<A, H>,
+}
+
+/// What stands for all answers of an actor in this state to a message.
+type Answer<A> = Arc<
+    dyn Fn(&<A as Actor>::State, &<A as Actor>::Msg) -> Option<<A as Actor>::Msg> + Send + Sync,
+>;
+
+/// Whether such an answer can matter no more.
+type Useless<A, H> = Arc<dyn Fn(&System<A, H>, &EnvelopeOf<A>) -> bool + Send + Sync>;
 
 /// The actors from which a message would be the same.
 pub(super) type EquivalentSenders<A> =
@@ -134,6 +145,9 @@ pub(super) type Scope<A, H> = Arc<
     dyn Fn(&System<A, H>, &ActionOf<A>) -> bool + Send + Sync, // of the state before it
 >;
 
+/// Leaves out the actions of a state that can come later.
+pub(super) type Persistent<A, H> = Arc<dyn Fn(&System<A, H>, &mut Vec<ActionIn<A>>) + Send + Sync>;
+
 /// Which states are possible in the world that a model stands for.
 pub(super) type Assumption<A, H> = Arc<dyn Fn(&System<A, H>) -> bool + Send + Sync>;
 
@@ -153,6 +167,16 @@ pub enum Action<Step> {
     Sync(Id),
     /// An actor crashes when its disk has so many more of its saves, which no message waits for.
     CrashAfter(Id, usize),
+}
+
+impl<Step> Action<Step> {
+    /// The step of a system that this is, if it is one.
+    pub fn step(&self) -> Option<&Step> {
+        match self {
+            Action::Step(step) => Some(step),
+            Action::Perform(_) | Action::Sync(_) | Action::CrashAfter(..) => None,
+        }
+    }
 }
 
 impl<Msg, Timer, Random> Action<ActorModelAction<Msg, Timer, Random>> {
@@ -260,28 +284,29 @@ where
         local: impl Fn(Envelope<&A::Msg>) -> bool + Send + Sync + 'static,
     ) -> Self {
         self.local = Arc::new(local);
-        self.known = Box::default(); // receptions say what is local
-        self
+        self.anew()
     }
 
     /// Which messages may as well arrive at once: only what their receiver says then can tell when
     /// they arrived, and the network may delay that.
     pub fn unseen(mut self, unseen: Unseen<A>) -> Self {
         self.unseen = Some(unseen);
-        self.known = Box::default(); // receptions say what is unseen
-        self
+        self.anew()
     }
 
     /// Which messages are spent: whatever they still lead to is a no-op, now and for ever. They are
     /// dropped, as obsolete messages are, and the checker asserts that they lead to nothing now.
-    /// The function may look at the states of sender and receiver, and at what the sender is being
-    /// sent.
+    ///
+    /// `answer` says what stands for all answers of a receiver to a message that leaves it as it is
+    /// for ever. `is_useless` says whether that answer can matter no more: it may look at the state
+    /// of the actor that the answer goes to, and at what this actor is being sent.
     pub fn spent(
         mut self,
-        spent: impl Fn(&System<A, H>, &EnvelopeOf<A>) -> bool + Send + Sync + 'static,
+        answer: impl Fn(&A::State, &A::Msg) -> Option<A::Msg> + Send + Sync + 'static,
+        is_useless: impl Fn(&System<A, H>, &EnvelopeOf<A>) -> bool + Send + Sync + 'static,
     ) -> Self {
-        self.spent = Some(Arc::new(spent));
-        self
+        self.spent = Some(Spent { answer: Arc::new(answer), is_useless: Arc::new(is_useless) });
+        self.anew()
     }
 
     /// From which actors a message would be the same to its receiver. It counts as sent by the
@@ -291,7 +316,7 @@ where
         senders: impl Fn(&EnvelopeOf<A>) -> Option<Interned<Vec<Id>>> + Send + Sync + 'static,
     ) -> Self {
         self.equivalent = Some(Arc::new(senders));
-        self
+        self.anew()
     }
 
     /// Which system stands for one that differs from it in nothing but the names of its actors.
@@ -312,8 +337,7 @@ where
     /// earlier for less time ends first.
     pub fn measured(mut self, measured: Measured<A>) -> Self {
         self.measured = measured;
-        self.known = Box::default(); // timings depend on it
-        self
+        self.anew()
     }
 
     /// Leaves out actions: so many timers of a kind, and no more. This is a bound, and stands in
@@ -332,11 +356,11 @@ where
         self
     }
 
-    /// Which actions stand for all in a state: the others can come later. It is asked only with
-    /// [`Pruning::On`].
+    /// Which steps stand for all in a state: the function leaves out the others, which can come
+    /// later. It is asked only with [`Pruning::On`].
     pub fn persistent_set(
         mut self,
-        persistent: impl Fn(&System<A, H>, &ActionOf<A>) -> bool + Send + Sync + 'static,
+        persistent: impl Fn(&System<A, H>, &mut Vec<ActionIn<A>>) + Send + Sync + 'static,
     ) -> Self {
         self.persistent = Some(Arc::new(persistent));
         self
@@ -347,11 +371,18 @@ where
         self.scope.as_ref().is_none_or(|scope| scope(system, action))
     }
 
-    /// Whether an action is taken in a state: it is in scope, and stands for what is not taken.
-    pub(super) fn is_taken(&self, system: &System<A, H>, action: &ActionOf<A>) -> bool {
-        let persistent = self.persistent.as_ref().filter(|_| self.pruning == Pruning::On);
-        self.is_in_scope(system, action)
-            && persistent.is_none_or(|persistent| persistent(system, action))
+    /// Leaves out the actions of a state that others stand for.
+    pub(super) fn postpone(&self, system: &System<A, H>, actions: &mut Vec<ActionIn<A>>) {
+        if let Some(persistent) = self.persistent.as_ref().filter(|_| self.pruning == Pruning::On) {
+            persistent(system, actions);
+        }
+    }
+
+    /// Whether others stand for this action.
+    pub(super) fn is_postponed(&self, system: &System<A, H>, action: ActionOf<A>) -> bool {
+        let mut actions = vec![Action::Step(action)];
+        self.postpone(system, &mut actions);
+        actions.is_empty()
     }
 
     /// Assumes something about the world: states without it do not occur.
@@ -372,7 +403,7 @@ where
     /// With these messages under way at the start.
     pub fn in_flight(mut self, envelopes: impl IntoIterator<Item = Envelope<A::Msg>>) -> Self {
         self.in_flight.extend(envelopes);
-        self
+        self.anew()
     }
 
     /// Where this actor starts when all others have started: its timers may wait for theirs.
@@ -409,6 +440,12 @@ where
     /// Where this is not claimed.
     pub fn not_claiming(mut self, claim: Claim) -> Self {
         self.properties.retain(|property| property.name != claim.name());
+        self
+    }
+
+    /// The same, which has found nothing out yet: something has changed that steps depend on.
+    fn anew(mut self) -> Self {
+        *self.known = Known::default();
         self
     }
 

@@ -146,11 +146,7 @@ where
             }
             Action::Sync(_) | Action::CrashAfter(..) => return None,
         }
-        let step = match action {
-            Action::Step(step) => Some(step),
-            Action::Perform(_) | Action::Sync(_) | Action::CrashAfter(..) => None,
-        };
-        let seen = self.witness.and_then(|seen| seen(&last.system, step, &next.system));
+        let seen = self.witness.and_then(|seen| seen(&last.system, action.step(), &next.system));
         if let Some(history) = seen {
             next.system.history = history;
         }

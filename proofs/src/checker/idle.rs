@@ -53,7 +53,7 @@ where
             ActorModelAction::Deliver { src, dst, msg } => {
                 let envelope = Envelope { src: *src, dst: *dst, msg: *msg };
                 let begins = || self.record(&system.history, &envelope, true).is_some();
-                let Reception { stays, step, .. } = self.recall(system, &envelope);
+                let Reception { stays, step, .. } = *self.recall(system, &envelope);
                 step.is_none_or(|step| stays && only_sends(*dst, step) && !begins() && is_known())
             }
             ActorModelAction::Timeout(id, timer) => {

@@ -217,7 +217,6 @@ where
         };
         effects.retain(|effect| !waits(effect));
         self.ask(&mut next.system, &mut effects, instant);
-        self.hear(&mut next.system, touched);
         self.drop_obsolete(&mut next, touched, &mut Heard::new());
         next.system.history = self.inner.init_history.clone();
         let possible = self.assumption.as_ref().is_none_or(|possible| possible(&next.system));
@@ -272,7 +271,7 @@ where
                 let saved = saved.map(|saved| super::intern::Interned::get(saved).clone());
                 let (actor, mut out) = (&self.inner.actors[usize::from(*id)], Out::new());
                 let state = actor.on_start(*id, &saved, &mut out);
-                commands(Some(Step::of(actor, *id, None, Cow::Owned(state), out)))
+                commands(Some(self.step_of(*id, None, Cow::Owned(state), out)))
             }
             ActorModelAction::Drop(_)
             | ActorModelAction::Crash(_)

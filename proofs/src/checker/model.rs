@@ -109,11 +109,7 @@ where
             }
         }
         self.tidy(next, touched);
-        let step = match action {
-            Action::Step(step) => Some(step),
-            Action::Sync(_) | Action::CrashAfter(..) | Action::Perform(_) => None,
-        };
-        let seen = self.witness.and_then(|seen| seen(&last.system, step, &next.system));
+        let seen = self.witness.and_then(|seen| seen(&last.system, action.step(), &next.system));
         if let Some(history) = seen {
             next.system.history = history;
         }
@@ -181,11 +177,11 @@ where
         let count = self.inner.actors.len();
         let ids = || (0..count).map(Id::from);
         let mut step = |action: ActionOf<A>| {
-            if self.is_taken(system, &action) {
+            if self.is_in_scope(system, &action) {
                 actions.push(Action::Step(action));
             }
         };
-        let is_local = |envelope, known: Option<Reception<A>>| {
+        let is_local = |envelope, known: Option<&Reception<A>>| {
             known.map_or_else(|| (self.local)(opened(envelope)), |known| known.is_local)
         };
         let far = || system.network.iter_heard().filter(|(it, known)| !is_local(it, *known));
@@ -218,6 +214,7 @@ where
         let is_first = |id: &Id| self.process(*id).first() == Some(id);
         let crashed = ids().filter(|id| system.crashed[usize::from(*id)] && is_first(id));
         crashed.for_each(|id| step(ActorModelAction::Recover(id)));
+        self.postpone(system, actions);
         actions.extend(awaited.iter().copied().map(Action::Sync));
         let crashes = |action: &ActionIn<A>| match action {
             Action::Step(ActorModelAction::Crash(id)) => Some(*id),

@@ -224,11 +224,11 @@
 //! step that sends a local message does not count as one that only sends.
 
 use super::checked::Checked;
-use super::checked::{Reception, Reminder, Step};
+use super::checked::{Reception, Reminder, Sent, Step};
 use super::intern::Interned;
-use super::state::{CheckedState, Effect, EffectOf, EnvelopeOf, Internable, System, opened};
+use super::state::{CheckedState, Effect, EffectOf, EnvelopeOf, Internable, System};
 use super::step::Touched;
-use super::told::{Told, tell};
+use super::told::{Told, is_heard, tell};
 use crate::history::Recorder;
 use chainring_model::prune::Prune;
 use smallvec::SmallVec;
@@ -270,18 +270,19 @@ where
 
     /// The message that stands for this one.
     pub(crate) fn one_of(&self, envelope: &EnvelopeOf<A>) -> EnvelopeOf<A> {
+        self.under_way(&self.sent(envelope))
+    }
+
+    /// What is under way when a message was sent: the message that stands for it.
+    pub(super) fn under_way(&self, sent: &Sent<A>) -> EnvelopeOf<A> {
         let is_one = matches!(self.pruning, Pruning::On | Pruning::Senders);
-        if !is_one || self.equivalent.is_none() {
-            return *envelope;
-        }
-        let src = self.senders(envelope).first().copied().unwrap_or(envelope.src);
-        Envelope { src, ..*envelope }
+        if is_one { Envelope { src: sent.first, ..sent.envelope } } else { sent.envelope }
     }
 
     /// Delivers what is local, until nothing of it changes anything.
     pub(super) fn deliver_local(&self, system: &mut System<A, H>, touched: &mut Touched) {
         while let Some((envelope, step)) = self.next_local(system, *touched) {
-            if (self.local)(opened(&envelope)) || self.is_to_itself(&envelope) {
+            if is_heard() && self.sent(&envelope).is_near {
                 tell::<A>(|| Told::AtOnce);
             }
             self.deliver(step, system, &envelope, touched);
@@ -309,20 +310,20 @@ where
             }
         }
         system.network.iter_heard().find_map(|(envelope, reception)| {
-            let Reception { is_local, is_unseen, stays, step, .. } = reception?;
+            let Reception { is_local, is_unseen, stays, step, .. } = *reception?;
             let step = step.filter(|_| touched.has(envelope.dst))?;
             let is_swift = is_local || is_unseen && self.pruning == Pruning::On;
             if !is_swift || system.crashed[usize::from(envelope.dst)] {
                 return None;
             }
-            let says = |envelope: &EnvelopeOf<A>| !system.network.contains(&self.one_of(envelope));
-            (!stays || step.sent().any(says)).then_some((*envelope, step))
+            let says = |sent: &Sent<A>| !system.network.contains(&self.under_way(sent));
+            (!stays || step.sent.iter().any(says)).then_some((*envelope, step))
         })
     }
 
     /// Notes beside each message to a touched actor what the actor makes of it. Says whether any
     /// message may have to arrive at once.
-    pub(super) fn hear(&self, system: &mut System<A, H>, touched: Touched) -> bool {
+    fn hear(&self, system: &mut System<A, H>, touched: Touched) -> bool {
         let receive = |envelope: &EnvelopeOf<A>| self.receive_by(&system.actor_states, envelope);
         system.network.hear(&system.actor_states, |envelope| touched.has(envelope.dst), receive)
     }
@@ -338,9 +339,8 @@ where
         }
     }
 
-    /// Drops or retires what has become obsolete; the touched actors were [asked](Self::hear) about
-    /// all messages. Notes as `heard` what is left, where it is dropped, that they would do
-    /// something about, and stay in their states.
+    /// Drops or retires what has become obsolete. Notes as `heard` what is left, where it is
+    /// dropped, that the touched actors would do something about, and stay in their states.
     pub(super) fn drop_obsolete(
         &self,
         state: &mut CheckedState<A, H>,
@@ -359,10 +359,15 @@ where
     /// Remembers the messages that have become obsolete or spent.
     fn retire(&self, state: &mut CheckedState<A, H>, touched: Touched) {
         let system = &state.system;
-        let heard = system.network.iter().filter(|envelope| touched.has(envelope.dst));
-        state.retired.extend(heard.filter(|envelope| self.is_obsolete_for_good(system, envelope)));
-        let either = system.network.iter().filter(|envelope| touched.has_either(envelope));
-        state.spent.extend(either.filter(|envelope| self.is_spent(system, envelope)));
+        for envelope in system.network.iter().filter(|envelope| touched.has_either(envelope)) {
+            let reception = self.receive(system, envelope);
+            if touched.has(envelope.dst) && self.is_obsolete_for_good(system, envelope, reception) {
+                state.retired.insert(*envelope);
+            }
+            if self.is_spent(system, envelope, reception) {
+                state.spent.insert(*envelope);
+            }
+        }
     }
 
     /// Drops the messages that have become obsolete or spent. Notes the others that the touched
@@ -370,44 +375,39 @@ where
     fn drop_useless(&self, system: &mut System<A, H>, touched: Touched, heard: &mut Heard<A>) {
         let mut useless = SmallVec::<[usize; 16]>::new();
         let spends = self.pruning == Pruning::On && self.spent.is_some();
-        for (place, (envelope, reception)) in system.network.iter_heard().enumerate() {
-            let is_spent = || spends && self.is_spent(system, envelope);
-            if !touched.has(envelope.dst) {
-                if spends && touched.has(envelope.src) && is_spent() {
-                    useless.push(place);
-                }
+        for (place, envelope) in system.network.iter().enumerate() {
+            let is_touched = touched.has(envelope.dst);
+            if !(is_touched || spends && touched.has(envelope.src)) {
                 continue;
             }
-            let reception = reception.expect("touched actors were asked");
-            let Reception { is_obsolete, stays, step, .. } =
-                Self::confirmed(system, envelope, reception);
-            if is_obsolete && self.stays_obsolete(system, envelope) || is_spent() {
+            let known = system.network.heard_at(place, &system.actor_states);
+            let reception = known.unwrap_or_else(|| self.receive(system, envelope));
+            if is_touched && self.is_obsolete_for_good(system, envelope, reception)
+                || spends && self.is_spent(system, envelope, reception)
+            {
                 useless.push(place);
-            } else if let Some(step) = step.filter(|_| stays) {
+            } else if let Some(step) = reception.step.filter(|_| is_touched && reception.stays) {
                 heard.push((*envelope, step));
             }
         }
         system.network.remove_at(&useless);
     }
 
-    /// What a receiver makes of a message.
-    fn heard(&self, system: &System<A, H>, envelope: &EnvelopeOf<A>) -> Reception<A> {
-        Self::confirmed(system, envelope, self.receive(system, envelope))
-    }
-
-    /// What a receiver calls obsolete has to be a no-op.
-    fn confirmed(
+    /// Whether a receiver calls a message obsolete. Then it has to be a no-op.
+    #[inline]
+    fn is_obsolete(
         system: &System<A, H>,
         envelope: &EnvelopeOf<A>,
-        reception: Reception<A>,
-    ) -> Reception<A> {
-        let Reception { is_obsolete, step, .. } = reception;
+        reception: &Reception<A>,
+    ) -> bool {
+        let Reception { is_obsolete, step, .. } = *reception;
         assert!(!is_obsolete || step.is_none(), "{envelope:?} is not obsolete in {system:?}");
-        reception
+        is_obsolete
     }
 
     /// Whether an obsolete message is so, too, if its receiver crashes before its disk has
     /// everything.
+    #[inline(never)]
     fn stays_obsolete(&self, system: &System<A, H>, envelope: &EnvelopeOf<A>) -> bool {
         let id = envelope.dst;
         let is_obsolete =
@@ -419,18 +419,27 @@ where
     }
 
     /// Whether a message is obsolete, also if its receiver crashes before its disk has everything.
+    #[inline]
     pub(super) fn is_obsolete_for_good(
         &self,
         system: &System<A, H>,
         envelope: &EnvelopeOf<A>,
+        reception: &Reception<A>,
     ) -> bool {
-        self.heard(system, envelope).is_obsolete && self.stays_obsolete(system, envelope)
+        Self::is_obsolete(system, envelope, reception) && self.stays_obsolete(system, envelope)
     }
 
+    /// Whether a message is spent, of which its receiver makes this.
     #[inline]
-    pub(super) fn is_spent(&self, system: &System<A, H>, envelope: &EnvelopeOf<A>) -> bool {
-        self.spent.as_ref().is_some_and(|spent| spent(system, envelope))
-            && self.stays_spent(system, envelope)
+    pub(super) fn is_spent(
+        &self,
+        system: &System<A, H>,
+        envelope: &EnvelopeOf<A>,
+        reception: &Reception<A>,
+    ) -> bool {
+        let (Some(msg), Some(spent)) = (reception.answer, &self.spent) else { return false };
+        let answer = Envelope { src: envelope.dst, dst: envelope.src, msg };
+        (spent.is_useless)(system, &answer) && self.stays_spent(system, envelope)
     }
 
     /// Whether a message that the model calls spent is so, too, if one of its two actors crashes.
@@ -465,7 +474,7 @@ where
             Effect::Send(envelope) => {
                 let is_up = system.crashed.get(usize::from(envelope.dst)) == Some(&false);
                 !is_up // it is asked again when that is up
-                    || self.heard(system, envelope).is_obsolete
+                    || Self::is_obsolete(system, envelope, self.receive(system, envelope))
                     || spent.contains(envelope)
                     || system.network.iter().any(|known| self.stands_for(known, envelope))
             }
@@ -487,14 +496,15 @@ where
             return receivers;
         }
         let mut sent = SmallVec::<[_; 8]>::new();
-        let mut send = |system: &System<A, H>, id, cause: Cause<A>, step: &Step<A>| {
+        let mut send = |system: &System<A, H>, id, cause: Cause<A>, step: &'static Step<A>| {
             if self.only_sends(system, id, step) {
-                sent.extend(step.sent().map(|envelope| (cause, *envelope)));
+                sent.extend(step.sent.iter().map(|sent| (cause, sent)));
             }
         };
         // Most actors have said all that they can say: that is soon seen, so it is asked first.
-        let has_news =
-            |system: &System<A, H>, step: &Step<A>| step.sent().any(|it| self.is_news(system, it));
+        let has_news = |system: &System<A, H>, step: &Step<A>| {
+            step.sent.iter().any(|it| self.is_news(system, it))
+        };
         for (envelope, step) in heard {
             // An operation begins where its first message is received: that is a step of its own.
             if system.crashed.get(usize::from(envelope.dst)) == Some(&false)
@@ -509,16 +519,17 @@ where
             for (timer, step) in self.reminders(system, id) {
                 let action = ActorModelAction::Timeout(id, timer.clone());
                 if system.clock.may_fire(id, timer)
-                    && self.is_taken(system, &action)
+                    && self.is_in_scope(system, &action)
                     && has_news(system, step)
+                    && !self.is_postponed(system, action)
                 {
                     send(system, id, Cause::Fired(timer), step);
                 }
             }
         }
-        for (cause, envelope) in &sent {
-            if self.leave(system, *cause, envelope) {
-                receivers.add(envelope.dst);
+        for (cause, sent) in &sent {
+            if self.leave(system, *cause, sent) {
+                receivers.add(sent.envelope.dst);
             }
         }
         receivers
@@ -546,13 +557,13 @@ where
     pub(super) fn only_sends(&self, system: &System<A, H>, id: Id, step: &Step<A>) -> bool {
         let index = usize::from(id);
         let timers = &system.timers_set[index];
+        let is_recorded = |sent: &Sent<A>| {
+            sent.is_heeded && self.record(&system.history, &sent.envelope, false).is_some()
+        };
         step.keeps(system.actor_states[index])
+            && step.sent.iter().all(|sent| !sent.is_near && !is_recorded(sent))
             && step.effects.iter().all(|effect| match effect {
-                Effect::Send(envelope) => {
-                    !(self.local)(opened(envelope))
-                        && !self.is_to_itself(envelope)
-                        && self.record(&system.history, envelope, false).is_none()
-                }
+                Effect::Send(_) => true,
                 Effect::Set(timer, _) => {
                     timers.contains(timer) && (self.measured)(id, timer).is_none()
                 }
@@ -570,7 +581,7 @@ where
             system.crashed.get(usize::from(envelope.dst)) == Some(&false)
         };
         retired.iter().filter(up).all(|envelope| {
-            let Reception { is_obsolete, step, .. } = self.receive(system, envelope);
+            let Reception { is_obsolete, step, .. } = *self.receive(system, envelope);
             is_obsolete && step.is_none()
         }) && spent.iter().filter(up).all(|it| self.first_use(system, it, spent).is_none())
     }

@@ -99,8 +99,46 @@ pub(super) struct Step<A: Internable> {
     /// Its next state, where that is another one.
     pub(super) state: Option<Interned<A::State>>,
     pub(super) effects: Vec<EffectOf<A>>,
+    /// The messages among them.
+    pub(super) sent: Vec<Sent<A>>,
     /// What the step does to timers, if anything: also that the timer which fired is over.
     pub(super) timing: Option<Timing<A>>,
+}
+
+/// A message that is sent, and what a model says of it in any state.
+pub(super) struct Sent<A: Internable> {
+    pub(super) envelope: EnvelopeOf<A>,
+    /// The first of the senders from which it would be the same.
+    pub(super) first: Id,
+    /// Whether it is local, or its actor says it to itself.
+    pub(super) is_near: bool,
+    /// Whether any history takes note of it.
+    pub(super) is_heeded: bool,
+}
+
+/// A message at a receiver in some state, as a key: by addresses.
+#[derive(Clone, Eq, PartialEq)]
+pub struct Arrival {
+    state: usize,
+    msg: usize,
+    src: Id,
+    dst: Id,
+}
+
+impl Arrival {
+    /// This message at a receiver in this state.
+    pub fn of<State, Msg>(state: Interned<State>, envelope: &Envelope<Interned<Msg>>) -> Self {
+        let (state, msg) = (Interned::address(state), Interned::address(envelope.msg));
+        Arrival { state, msg, src: envelope.src, dst: envelope.dst }
+    }
+}
+
+impl Hash for Arrival {
+    /// Two words do for four: ids are small, and addresses leave their highest bits alone.
+    fn hash<S: Hasher>(&self, hasher: &mut S) {
+        hasher.write_usize(self.state ^ usize::from(self.src).rotate_right(8));
+        hasher.write_usize(self.msg ^ usize::from(self.dst).rotate_right(8));
+    }
 }
 
 /// Commands that set and cancel timers.
@@ -116,6 +154,9 @@ pub(super) struct Reception<A: Internable> {
     pub(super) is_unseen: bool,
     /// Whether it stays in its state.
     pub(super) stays: bool,
+    /// Where the message may be [spent](super::checked::Checked::spent): what stands for all
+    /// answers to it.
+    pub(super) answer: Option<Interned<A::Msg>>,
     /// Nothing for a no-op.
     pub(super) step: Option<&'static Step<A>>,
 }
@@ -276,18 +317,18 @@ impl<A: Internable> Envelopes<A> {
     /// [asked](Self::hear).
     pub(super) fn iter_heard(
         &self,
-    ) -> impl Iterator<Item = (&EnvelopeOf<A>, Option<Reception<A>>)> {
-        self.all.iter().map(|it| (&it.envelope, it.heard.map(|(_, reception)| reception)))
+    ) -> impl Iterator<Item = (&EnvelopeOf<A>, Option<&Reception<A>>)> {
+        self.all.iter().map(|it| (&it.envelope, it.heard.as_ref().map(|(_, reception)| reception)))
     }
 
     /// Asks what receivers in these states make of messages, of those that are `wanted`. A receiver
     /// that is in the same state as when it was asked last is not asked again. Says whether any
     /// message is from an actor to itself, or is wanted and makes a step that is local or unseen.
-    pub(super) fn hear(
+    pub(super) fn hear<'a>(
         &mut self,
         states: &[Interned<A::State>],
         wanted: impl Fn(&EnvelopeOf<A>) -> bool,
-        receive: impl Fn(&EnvelopeOf<A>) -> Reception<A>,
+        receive: impl Fn(&EnvelopeOf<A>) -> &'a Reception<A>,
     ) -> bool {
         let mut is_any_near = false;
         for UnderWay { envelope, heard } in &mut self.all {
@@ -297,7 +338,7 @@ impl<A: Internable> Envelopes<A> {
                 let address = state.map_or(0, |state| Interned::address(*state));
                 let (_, it) = match heard {
                     Some(known) if known.0 == address => known,
-                    Some(_) | None => heard.insert((address, receive(envelope))),
+                    Some(_) | None => heard.insert((address, *receive(envelope))),
                 };
                 is_any_near |= (it.is_local || it.is_unseen) && it.step.is_some();
             }
@@ -315,10 +356,20 @@ impl<A: Internable> Envelopes<A> {
         &self,
         envelope: &EnvelopeOf<A>,
         states: &[Interned<A::State>],
-    ) -> Option<Reception<A>> {
-        let (of, reception) = self.all.iter().find(|it| it.is(envelope))?.heard?;
+    ) -> Option<&Reception<A>> {
+        self.heard_at(self.all.iter().position(|it| it.is(envelope))?, states)
+    }
+
+    /// The same of the message at this place.
+    pub(super) fn heard_at(
+        &self,
+        place: usize,
+        states: &[Interned<A::State>],
+    ) -> Option<&Reception<A>> {
+        let UnderWay { envelope, heard } = &self.all[place];
+        let (of, reception) = heard.as_ref()?;
         let state = states.get(usize::from(envelope.dst))?;
-        (of == Interned::address(*state)).then_some(reception)
+        (*of == Interned::address(*state)).then_some(reception)
     }
 
     /// Whether a message is under way.
@@ -376,6 +427,14 @@ impl<A: Internable> UnderWay<A> {
         self.envelope.msg == *msg && self.envelope.src == *src && self.envelope.dst == *dst
     }
 }
+
+impl<A: Internable> Clone for Sent<A> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<A: Internable> Copy for Sent<A> {}
 
 impl<A: Internable> Clone for UnderWay<A> {
     fn clone(&self) -> Self {

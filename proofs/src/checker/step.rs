@@ -1,9 +1,9 @@
 //! What an actor makes of an event, and how a system takes a step.
 
-use super::checked::{Action, ActionIn, ActionOf, Checked, Reception, Step};
+use super::checked::{Action, ActionIn, ActionOf, Checked, Reception, Sent, Step};
 use super::disks::Change;
 use super::intern::{Interned, Mix};
-use super::state::{Effect, EffectOf, EnvelopeOf, Internable, System, effects, opened};
+use super::state::{Arrival, Effect, EffectOf, EnvelopeOf, Internable, System, effects, opened};
 use super::told::{Told, tell};
 use crate::history::Recorder;
 use chainring_model::prune::Prune;
@@ -43,13 +43,53 @@ where
         self.inner.actors[usize::from(id)].on_start(id, &None, &mut Out::new())
     }
 
+    /// The step in which an actor gets into a state and puts out commands, perhaps because a timer
+    /// has `fired`.
+    pub(super) fn step_of(
+        &self,
+        id: Id,
+        fired: Option<&A::Timer>,
+        state: Cow<'_, A::State>,
+        out: Out<A>,
+    ) -> &'static Step<A> {
+        let state = match state {
+            Cow::Borrowed(_) => None,
+            Cow::Owned(state) => Some(Interned::new(state)),
+        };
+        let effects = effects(&self.inner.actors[usize::from(id)], id, out);
+        let sent = effects.iter().filter_map(|effect| match effect {
+            Effect::Send(envelope) => Some(self.sent(envelope)),
+            Effect::Set(..) | Effect::Cancel(_) | Effect::Save(_) => None,
+        });
+        let sent = sent.collect();
+        let timed = effects.iter().filter(|it| matches!(it, Effect::Set(..) | Effect::Cancel(_)));
+        let over = fired.cloned().map(Effect::Cancel);
+        let timing: Vec<_> = over.into_iter().chain(timed.cloned()).collect();
+        let timing = (!timing.is_empty()).then(|| Interned::new(timing));
+        Box::leak(Box::new(Step { state, effects, sent, timing }))
+    }
+
+    /// What this model says of a message that is sent.
+    pub(super) fn sent(&self, envelope: &EnvelopeOf<A>) -> Sent<A> {
+        Sent {
+            envelope: *envelope,
+            first: self.senders(envelope).first().copied().unwrap_or(envelope.src),
+            is_near: (self.local)(opened(envelope)) || self.is_to_itself(envelope),
+            is_heeded: H::heeds(&envelope.msg),
+        }
+    }
+
     /// What a receiver makes of a message.
-    pub(super) fn receive(&self, system: &System<A, H>, envelope: &EnvelopeOf<A>) -> Reception<A> {
+    pub(super) fn receive(&self, system: &System<A, H>, envelope: &EnvelopeOf<A>) -> &Reception<A> {
         self.receive_by(&system.actor_states, envelope)
     }
 
     /// The same of a message that is under way: mostly it is known beside the message.
-    pub(super) fn recall(&self, system: &System<A, H>, envelope: &EnvelopeOf<A>) -> Reception<A> {
+    pub(super) fn recall<'a>(
+        &'a self,
+        system: &'a System<A, H>,
+        envelope: &EnvelopeOf<A>,
+    ) -> &'a Reception<A> {
         let known = system.network.heard(envelope, &system.actor_states);
         known.unwrap_or_else(|| self.receive(system, envelope))
     }
@@ -59,11 +99,12 @@ where
         &self,
         states: &[Interned<A::State>],
         envelope: &EnvelopeOf<A>,
-    ) -> Reception<A> {
+    ) -> &Reception<A> {
         match states.get(usize::from(envelope.dst)) {
             Some(state) => self.receive_in(*state, envelope),
             // It is addressed to no actor.
-            None => Reception {
+            None => &Reception {
+                answer: None,
                 is_obsolete: true,
                 is_local: false,
                 is_unseen: false,
@@ -78,8 +119,8 @@ where
         &self,
         state: Interned<A::State>,
         envelope: &EnvelopeOf<A>,
-    ) -> Reception<A> {
-        *self.known.receptions.get((Interned::address(state), *envelope), || {
+    ) -> &Reception<A> {
+        self.known.receptions.get(Arrival::of(state, envelope), || {
             let (id, actor) = (envelope.dst, &self.inner.actors[usize::from(envelope.dst)]);
             let receive = |src| {
                 let mut next = Cow::Borrowed(Interned::get(state));
@@ -87,7 +128,7 @@ where
                 actor.on_msg(id, &mut next, src, Interned::get(envelope.msg).clone(), &mut out);
                 let is_obsolete = actor.is_obsolete(id, &state, src, &envelope.msg);
                 let is_step = !is_no_op(&next, &out);
-                (is_obsolete, is_step.then(|| Step::of(actor, id, None, next, out)))
+                (is_obsolete, is_step.then(|| self.step_of(id, None, next, out)))
             };
             let (is_obsolete, step) = receive(envelope.src);
             for other in self.senders(envelope) {
@@ -97,7 +138,9 @@ where
             let stays = step.is_none_or(|step| step.keeps(state));
             let is_local = (self.local)(opened(envelope));
             let is_unseen = self.unseen.is_some_and(|unseen| unseen(&state, envelope));
-            Reception { is_obsolete, is_local, is_unseen, stays, step }
+            let answer = self.spent.as_ref().and_then(|it| (it.answer)(&state, &envelope.msg));
+            let answer = answer.map(Interned::new);
+            Reception { is_obsolete, is_local, is_unseen, stays, answer, step }
         })
     }
 
@@ -107,7 +150,7 @@ where
             let storage = storage.map(|saved| Interned::get(saved).clone());
             let (actor, mut out) = (&self.inner.actors[usize::from(id)], Out::new());
             let state = actor.on_start(id, &storage, &mut out);
-            Step::of(actor, id, None, Cow::Owned(state), out)
+            self.step_of(id, None, Cow::Owned(state), out)
         })
     }
 
@@ -134,7 +177,7 @@ where
             let (actor, mut out) = (&self.inner.actors[index], Out::new());
             actor.on_timeout(id, &mut next, timer, &mut out);
             let is_step = !is_no_op_with_timer(&next, &out, timer);
-            is_step.then(|| Step::of(actor, id, Some(timer), next, out))
+            is_step.then(|| self.step_of(id, Some(timer), next, out))
         })
     }
 
@@ -165,12 +208,9 @@ where
         touched: &mut Touched,
     ) {
         self.change(step, system, id, touched);
-        for effect in &step.effects {
-            match effect {
-                Effect::Send(envelope) => self.send(system, envelope, touched),
-                Effect::Save(storage) => system.actor_storages[usize::from(id)] = Some(*storage),
-                Effect::Set(..) | Effect::Cancel(_) => {}
-            }
+        step.sent.iter().for_each(|sent| self.send(system, sent, touched));
+        if let Some(saved) = step.saved() {
+            system.actor_storages[usize::from(id)] = Some(saved);
         }
     }
 
@@ -223,18 +263,15 @@ where
     }
 
     /// A message leaves its actor.
-    pub(super) fn send(
-        &self,
-        system: &mut System<A, H>,
-        envelope: &EnvelopeOf<A>,
-        touched: &mut Touched,
-    ) {
-        tell::<A>(|| Told::Sends(*envelope));
-        touched.add(envelope.dst);
-        if let Some(history) = self.record(&system.history, envelope, false) {
+    pub(super) fn send(&self, system: &mut System<A, H>, sent: &Sent<A>, touched: &mut Touched) {
+        tell::<A>(|| Told::Sends(sent.envelope));
+        touched.add(sent.envelope.dst);
+        if sent.is_heeded
+            && let Some(history) = self.record(&system.history, &sent.envelope, false)
+        {
             system.history.clone_from(history);
         }
-        system.network.insert(self.one_of(envelope));
+        system.network.insert(self.under_way(sent));
     }
 
     /// Carries out a command that sends nothing, and keeps the time.
@@ -362,37 +399,16 @@ where
 }
 
 impl<A: Internable> Step<A> {
-    /// The step in which an actor gets into a state and puts out commands, perhaps because a timer
-    /// has `fired`.
-    pub(super) fn of(
-        actor: &A,
-        id: Id,
-        fired: Option<&A::Timer>,
-        state: Cow<'_, A::State>,
-        out: Out<A>,
-    ) -> &'static Self {
-        let state = match state {
-            Cow::Borrowed(_) => None,
-            Cow::Owned(state) => Some(Interned::new(state)),
-        };
-        let effects = effects(actor, id, out);
-        let timed = effects.iter().filter(|it| matches!(it, Effect::Set(..) | Effect::Cancel(_)));
-        let over = fired.cloned().map(Effect::Cancel);
-        let timing: Vec<_> = over.into_iter().chain(timed.cloned()).collect();
-        let timing = (!timing.is_empty()).then(|| Interned::new(timing));
-        Box::leak(Box::new(Step { state, effects, timing }))
-    }
-
     /// Whether the actor stays in the state that it is in.
     pub(super) fn keeps(&self, state: Interned<A::State>) -> bool {
         self.state.is_none_or(|next| next == state)
     }
 
-    /// The messages that the actor sends.
-    pub(super) fn sent(&self) -> impl Iterator<Item = &EnvelopeOf<A>> {
-        self.effects.iter().filter_map(|effect| match effect {
-            Effect::Send(envelope) => Some(envelope),
-            Effect::Set(..) | Effect::Cancel(_) | Effect::Save(_) => None,
+    /// What the actor saves last, if anything.
+    pub(super) fn saved(&self) -> Option<Interned<A::Storage>> {
+        self.effects.iter().rev().find_map(|effect| match effect {
+            Effect::Save(storage) => Some(*storage),
+            Effect::Send(_) | Effect::Set(..) | Effect::Cancel(_) => None,
         })
     }
 

@@ -1,11 +1,11 @@
 //! Steps of actors whose [disks](super::disks) take their time: what waits, and what a sync
 //! releases.
 
-use super::checked::{Checked, Step};
+use super::checked::{Checked, Sent, Step};
 use super::disks::{Change, ChangeOf};
 use super::intern::Interned;
 use super::reduce::Cause;
-use super::state::{Effect, EnvelopeOf, Internable, System};
+use super::state::{EnvelopeOf, Internable, System};
 use super::step::Touched;
 use super::told::{Told, tell};
 use crate::history::Recorder;
@@ -65,32 +65,26 @@ where
             return self.take_whole(step, system, id, touched);
         }
         self.change(step, system, id, touched);
-        let (mut saved, mut waiting) = (None, SmallVec::<[_; 4]>::new());
-        for effect in &step.effects {
-            match effect {
-                Effect::Send(envelope) => {
-                    let actor = &self.inner.actors[usize::from(id)];
-                    if actor.leaves_at_once(id, envelope.dst, &envelope.msg) {
-                        self.send(system, envelope, touched);
-                    } else {
-                        tell::<A>(|| Told::Waits(*envelope));
-                        waiting.push(*envelope);
-                    }
-                }
-                Effect::Save(storage) => saved = Some(*storage),
-                Effect::Set(..) | Effect::Cancel(_) => {}
+        let actor = &self.inner.actors[usize::from(id)];
+        let mut waiting = SmallVec::<[&Sent<A>; 4]>::new();
+        for sent @ Sent { envelope, .. } in &step.sent {
+            if actor.leaves_at_once(id, envelope.dst, &envelope.msg) {
+                self.send(system, sent, touched);
+            } else {
+                tell::<A>(|| Told::Waits(*envelope));
+                waiting.push(sent);
             }
         }
         let newest = system.disks.newest(id).or(system.actor_storages[usize::from(id)]);
-        if let Some(saved) = saved.filter(|saved| Some(*saved) != newest) {
+        if let Some(saved) = step.saved().filter(|saved| Some(*saved) != newest) {
             self.change_disks(system, Change::Save(id, saved));
         }
         if system.disks.have_all_of(id) {
-            waiting.sort(); // they leave in the order in which a disk releases them
-            waiting.dedup();
-            waiting.iter().for_each(|envelope| self.send(system, envelope, touched));
+            waiting.sort_by_key(|it| it.envelope); // in this order a disk releases them, too
+            waiting.dedup_by_key(|it| it.envelope);
+            waiting.iter().for_each(|sent| self.send(system, sent, touched));
         } else {
-            waiting.iter().for_each(|it| self.change_disks(system, Change::Wait(*it)));
+            waiting.iter().for_each(|it| self.change_disks(system, Change::Wait(it.envelope)));
         }
     }
 
@@ -105,26 +99,25 @@ where
     }
 
     /// Whether a message is neither under way, nor waits for its actor's disk, and can matter.
-    pub(super) fn is_news(&self, system: &System<A, H>, envelope: &EnvelopeOf<A>) -> bool {
-        let one = self.one_of(envelope);
+    pub(super) fn is_news(&self, system: &System<A, H>, sent: &Sent<A>) -> bool {
+        let (envelope, one) = (&sent.envelope, self.under_way(sent));
         let waits = || system.disks.waiting(envelope.src).any(|it| it == envelope);
         let is_known = || system.network.contains(&one) || waits();
-        let is_useless = || self.is_obsolete_for_good(system, &one) || self.is_spent(system, &one);
+        let is_useless = || {
+            let reception = self.receive(system, &one);
+            self.is_obsolete_for_good(system, &one, reception)
+                || self.is_spent(system, &one, reception)
+        };
         !is_known() && !is_useless()
     }
 
     /// A message leaves that changes nothing else, or waits for its actor's disk. Says whether it
     /// is news to its receiver.
-    pub(super) fn leave(
-        &self,
-        system: &mut System<A, H>,
-        cause: Cause<A>,
-        envelope: &EnvelopeOf<A>,
-    ) -> bool {
-        if !self.is_news(system, envelope) {
+    pub(super) fn leave(&self, system: &mut System<A, H>, cause: Cause<A>, sent: &Sent<A>) -> bool {
+        if !self.is_news(system, sent) {
             return false;
         }
-        let (id, one) = (envelope.src, self.one_of(envelope));
+        let (id, envelope) = (sent.envelope.src, &sent.envelope);
         tell::<A>(|| Told::Aside);
         tell::<A>(|| match cause {
             Cause::Heard(envelope) => Told::Hears(envelope),
@@ -133,7 +126,7 @@ where
         let actor = &self.inner.actors[usize::from(id)];
         if system.disks.have_all_of(id) || actor.leaves_at_once(id, envelope.dst, &envelope.msg) {
             tell::<A>(|| Told::Sends(*envelope));
-            system.network.insert(one);
+            system.network.insert(self.under_way(sent));
             return true;
         }
         tell::<A>(|| Told::Waits(*envelope));
@@ -150,7 +143,7 @@ where
         let awaited = Interned::get(system.disks).released(id);
         tell::<A>(|| Told::Syncs(id));
         self.keep(system, id, system.disks.silent(id) + 1, touched);
-        awaited.for_each(|envelope| self.send(system, envelope, touched));
+        awaited.for_each(|envelope| self.send(system, &self.sent(envelope), touched));
     }
 
     /// An actor's disk has so many more of its saves.

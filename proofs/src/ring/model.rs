@@ -43,14 +43,15 @@ impl Setup {
         }
         let this = Arc::clone(&reductions);
         model = model.equivalent_senders(move |envelope| this.equivalent_senders(envelope));
-        let this = Arc::clone(&reductions);
-        model = model.spent(move |system, envelope| this.is_spent(system, envelope));
+        let (this, same) = (Arc::clone(&reductions), Arc::clone(&reductions));
+        let is_useless = move |system: &System, answer: &_| same.is_useless(system, answer);
+        model = model.spent(move |state, msg| this.answer(state, msg), is_useless);
         let (this, same) = (Arc::clone(&reductions), Arc::clone(&reductions));
         let reorder = move |system: &mut System, order: &[usize]| same.reorder(system, order);
         model = model.representative(move |system| this.representative(system), reorder);
         let this = self.clone();
         model = model.scope(move |system, action| this.is_in_scope(system, action));
-        model = model.persistent_set(move |system, action| reductions.is_in_order(system, action));
+        model = model.persistent_set(move |system, actions| reductions.postpone(system, actions));
         for (actor, store) in actors.into_iter().zip(stores) {
             model = model.actor(actor, store);
         }

@@ -14,10 +14,10 @@
 pub(super) mod scope;
 
 use super::world::{Action, ProofActor, ProofStore, System};
-use crate::checker::checked::Places;
+use crate::checker::checked::{ActionIn, Places};
 use crate::checker::intern::{Interned, Mix};
 use crate::checker::memo::Memo;
-use crate::checker::state::EnvelopeOf;
+use crate::checker::state::{Arrival, EnvelopeOf};
 use chainring_model::coordinator;
 use chainring_model::coordinator::msg::Install;
 use chainring_model::prune::Prune;
@@ -53,14 +53,12 @@ pub struct Reductions {
     one_by_one: bool,
     /// Groups of nodes that can change places.
     symmetric: Vec<Vec<usize>>,
-    /// The answer that stands for all answers, by the state of the node that is asked.
-    answers: Known<Answer>,
     /// Whether a message is obsolete, by the state of its receiver.
-    obsolete: Known<bool>,
+    obsolete: Memo<Arrival, bool>,
     /// Whether all that a message makes its receiver do is to count, by the receiver's state.
-    steps: Known<bool>,
+    steps: Memo<Arrival, bool>,
     /// Whether a message comes in order, by its receiver's state and the others of its kind.
-    orderly: Memo<(usize, EnvelopeOf<ProofActor>, Kin), Option<bool>>,
+    orderly: Memo<(Arrival, Kin), Option<bool>>,
     /// What an actor is occupied with, by its state and its timers.
     occupations: Memo<(Id, usize, usize), Option<Occupation>>,
     /// The state of a node when nodes have changed places.
@@ -76,14 +74,8 @@ struct Lasts {
     epochs: bool,
 }
 
-/// What is known of a state of an actor and a message to it.
-type Known<V> = Memo<(usize, EnvelopeOf<ProofActor>), V>;
-
 /// The messages of one kind that are under way to an actor, with their senders.
 type Kin = SmallVec<[(Id, Interned<Msg>); 3]>;
-
-/// The answer to a message, if there is one.
-type Answer = Option<Interned<Msg>>;
 
 /// An actor that counts: which messages count, and which senders have been counted.
 enum Count<'a> {
@@ -127,7 +119,6 @@ impl Reductions {
             is_lossy,
             one_by_one,
             symmetric,
-            answers: Memo::default(),
             obsolete: Memo::default(),
             steps: Memo::default(),
             orderly: Memo::default(),
@@ -177,42 +168,37 @@ impl Reductions {
         matches!(self.actors.get(usize::from(id)), Some(RingActor::Coordinator(_)))
     }
 
-    /// Whether all that a message can do is to be answered, and its sender does not care for any
-    /// answer.
-    #[inline]
-    pub fn is_spent(&self, system: &System, envelope: &EnvelopeOf<ProofActor>) -> bool {
-        // This is asked of every message: of most without a look into a table.
-        is_question(&envelope.msg) && self.is_answered(system, envelope)
+    /// What stands for all answers to a message, if all that it can do is to be answered.
+    pub fn answer(&self, state: &RingState<ProofStore>, msg: &Msg) -> Option<Msg> {
+        is_question(msg).then(|| answer(state, msg, self.lasts))?
     }
 
-    /// The same of a question.
-    #[inline(never)]
-    fn is_answered(&self, system: &System, envelope: &EnvelopeOf<ProofActor>) -> bool {
-        let Envelope { src, dst, msg } = *envelope;
-        let state = |id: Id| system.actor_states.get(usize::from(id)).copied();
-        let (Some(asked), Some(sender)) = (state(dst), state(src)) else { return false };
-        let answer = *self.answers.get((Interned::address(asked), *envelope), || {
-            answer(&asked, &msg, self.lasts).map(Interned::new)
-        });
-        let Some(answer) = answer else { return false };
-        if let Msg::Views(coordinator::Msg::Install(_)) = &*answer
+    /// Whether the actor that has asked does not care for such an answer.
+    pub fn is_useless(&self, system: &System, answer: &EnvelopeOf<ProofActor>) -> bool {
+        let Envelope { src, dst, msg } = *answer;
+        let Some(asker) = system.actor_states.get(usize::from(dst)) else { return false };
+        if let Msg::Views(coordinator::Msg::Install(_)) = &*msg
             && !self.is_lossy
-            && system.network.contains(&Envelope { src: Id::from(0), dst: src, msg: answer })
+            && system.network.contains(&Envelope { src: Id::from(0), dst, msg })
         {
             return true;
         }
-        let answer = Envelope { src: dst, dst: src, msg: answer };
-        *self.obsolete.get((Interned::address(sender), answer), || {
-            self.actors[usize::from(src)].is_obsolete(src, &sender, dst, &answer.msg)
+        *self.obsolete.get(Arrival::of(*asker, answer), || {
+            self.actors[usize::from(dst)].is_obsolete(dst, asker, src, &msg)
         })
     }
 
-    /// Whether an action belongs to the runs that stand for all.
-    pub fn is_in_order(&self, system: &System, action: &Action) -> bool {
-        if self.is_lossy {
-            return true;
+    /// Leaves out the steps that do not belong to the runs that stand for all.
+    pub fn postpone(&self, system: &System, actions: &mut Vec<ActionIn<ProofActor>>) {
+        if !self.is_lossy {
+            let who = self.who_is_occupied(system);
+            actions.retain(|it| it.step().is_none_or(|step| self.is_in_order(system, who, step)));
         }
-        match (self.who_is_occupied(system), action) {
+    }
+
+    /// Whether an action belongs to these runs, where this actor is occupied.
+    fn is_in_order(&self, system: &System, who: Option<(Id, Occupation)>, action: &Action) -> bool {
+        match (who, action) {
             (Some((id, Occupation::Waits(lane))), action) => match action {
                 ActorModelAction::Timeout(of, timer) => *of == id && *timer == Timer::Backoff(lane),
                 ActorModelAction::Deliver { dst, msg, .. } => {
@@ -247,7 +233,7 @@ impl Reductions {
         let index = usize::from(dst);
         let state = system.actor_states[index];
         let envelope = Envelope { src, dst, msg };
-        *self.steps.get((Interned::address(state), envelope), || {
+        *self.steps.get(Arrival::of(state, &envelope), || {
             let mut next = Cow::Borrowed(Interned::get(state));
             let mut out = Out::new();
             self.actors[index].on_msg(dst, &mut next, src, (*msg).clone(), &mut out);
@@ -456,7 +442,7 @@ impl Reductions {
         let others = system.network.iter().filter(|it| it.dst == dst && it.src != src);
         let kin = others.filter(|it| discriminant(&*it.msg) == discriminant(&*msg));
         let kin: Kin = kin.map(|it| (it.src, it.msg)).collect();
-        let key = (Interned::address(state), Envelope { src, dst, msg }, Kin::from_slice(&kin));
+        let key = (Arrival::of(state, &Envelope { src, dst, msg }), Kin::from_slice(&kin));
         *self.orderly.get(key, || self.counts_among(&kin, &state, src, dst, &msg))
     }
 
