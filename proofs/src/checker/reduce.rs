@@ -226,7 +226,7 @@
 use super::checked::Checked;
 use super::checked::{Reception, Reminder, Sent, Step};
 use super::intern::Interned;
-use super::state::{CheckedState, Effect, EffectOf, EnvelopeOf, Internable, System};
+use super::state::{CheckedState, Effect, EffectOf, EnvelopeOf, Internable, Near, System};
 use super::step::Touched;
 use super::told::{Told, is_heard, tell};
 use crate::history::Recorder;
@@ -296,21 +296,24 @@ where
         system: &mut System<A, H>,
         touched: Touched,
     ) -> Option<(EnvelopeOf<A>, &'static Step<A>)> {
-        if !self.hear(system, touched) {
-            return None;
-        }
-        let own = |system: &System<A, H>| {
-            let mut network = system.network.iter().filter(|_| !self.hears_late);
-            network.find(|envelope| self.is_to_itself(envelope)).copied()
-        };
-        while let Some(own) = own(system) {
-            system.network.remove(&own);
+        let mut near = Near::new();
+        loop {
+            let states = &system.actor_states;
+            let receive = |envelope: &EnvelopeOf<A>| self.receive_by(states, envelope);
+            system.network.hear(states, |it| touched.has(it.dst), receive, &mut near);
+            let is_own = |place: &&usize| self.is_to_itself(system.network.at(**place));
+            let Some(place) = near.iter().filter(|_| !self.hears_late).find(is_own) else { break };
+            let own = *system.network.at(*place);
+            system.network.remove_at(&[*place]);
             if let Some(step) = self.receive(system, &own).step {
                 return Some((own, step));
             }
+            near.clear();
         }
-        system.network.iter_heard().find_map(|(envelope, reception)| {
-            let Reception { is_local, is_unseen, stays, step, .. } = *reception?;
+        near.iter().find_map(|place| {
+            let envelope = system.network.at(*place);
+            let reception = system.network.heard_at(*place, &system.actor_states)?;
+            let Reception { is_local, is_unseen, stays, step, .. } = *reception;
             let step = step.filter(|_| touched.has(envelope.dst))?;
             let is_swift = is_local || is_unseen && self.pruning == Pruning::On;
             if !is_swift || system.crashed[usize::from(envelope.dst)] {
@@ -319,13 +322,6 @@ where
             let says = |sent: &Sent<A>| !system.network.contains(&self.under_way(sent));
             (!stays || step.sent.iter().any(says)).then_some((*envelope, step))
         })
-    }
-
-    /// Notes beside each message to a touched actor what the actor makes of it. Says whether any
-    /// message may have to arrive at once.
-    fn hear(&self, system: &mut System<A, H>, touched: Touched) -> bool {
-        let receive = |envelope: &EnvelopeOf<A>| self.receive_by(&system.actor_states, envelope);
-        system.network.hear(&system.actor_states, |envelope| touched.has(envelope.dst), receive)
     }
 
     /// Delivers what is local, drops or retires what has become obsolete, and sends what can be

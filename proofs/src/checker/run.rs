@@ -13,8 +13,8 @@ use std::hash::Hash;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A model that [`run`] explores. Any model of stateright can be one: nothing has to be
-/// implemented.
+/// A model that [`run`] explores. Any model of stateright can be one: both methods may be left as
+/// they are.
 pub trait Explorable: Model<State: Hash> {
     /// What [`Model::next_state`] says, perhaps made of a spare state.
     fn successor(

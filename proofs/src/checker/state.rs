@@ -7,6 +7,7 @@ use crate::checker::intern::{Intern, Interned, fingerprint};
 use crate::history::Recorder;
 use crate::picture::Depict;
 use chainring_model::release::{Release, uncovered};
+use smallvec::SmallVec;
 use stateright::actor::{
     Actor, ActorModelState, Command, Envelope, Id, Network, Out, RandomChoices, Timers,
 };
@@ -69,6 +70,9 @@ pub struct Envelopes<A: Internable> {
     /// Invariant: the sum of the fingerprints of all.
     sum: u64,
 }
+
+/// The places of the messages under way that may have to arrive at once.
+pub(super) type Near = SmallVec<[usize; 16]>;
 
 /// A message under way, and what is known of it.
 struct UnderWay<A: Internable> {
@@ -322,17 +326,17 @@ impl<A: Internable> Envelopes<A> {
     }
 
     /// Asks what receivers in these states make of messages, of those that are `wanted`. A receiver
-    /// that is in the same state as when it was asked last is not asked again. Says whether any
-    /// message is from an actor to itself, or is wanted and makes a step that is local or unseen.
+    /// that is in the same state as when it was asked last is not asked again. Notes the
+    /// places of those that are `near`: from an actor to itself, or wanted, and local or unseen.
     pub(super) fn hear<'a>(
         &mut self,
         states: &[Interned<A::State>],
         wanted: impl Fn(&EnvelopeOf<A>) -> bool,
         receive: impl Fn(&EnvelopeOf<A>) -> &'a Reception<A>,
-    ) -> bool {
-        let mut is_any_near = false;
-        for UnderWay { envelope, heard } in &mut self.all {
-            is_any_near |= envelope.src == envelope.dst;
+        near: &mut Near,
+    ) {
+        for (place, UnderWay { envelope, heard }) in self.all.iter_mut().enumerate() {
+            let mut is_near = envelope.src == envelope.dst;
             if wanted(envelope) {
                 let state = states.get(usize::from(envelope.dst));
                 let address = state.map_or(0, |state| Interned::address(*state));
@@ -340,10 +344,17 @@ impl<A: Internable> Envelopes<A> {
                     Some(known) if known.0 == address => known,
                     Some(_) | None => heard.insert((address, *receive(envelope))),
                 };
-                is_any_near |= (it.is_local || it.is_unseen) && it.step.is_some();
+                is_near |= (it.is_local || it.is_unseen) && it.step.is_some();
+            }
+            if is_near {
+                near.push(place);
             }
         }
-        is_any_near
+    }
+
+    /// The message at this place.
+    pub(super) fn at(&self, place: usize) -> &EnvelopeOf<A> {
+        &self.all[place].envelope
     }
 
     /// A fingerprint of all messages. It is kept up to date, so no message is read for it.
@@ -469,7 +480,7 @@ fn copy<T: Copy>(vector: &mut Vec<T>, source: &[T]) {
 
 impl<A: Internable> PartialEq for Envelopes<A> {
     fn eq(&self, other: &Self) -> bool {
-        self.all.len() == other.all.len() && self.iter().eq(other.iter())
+        self.sum == other.sum && self.iter().eq(other.iter())
     }
 }
 

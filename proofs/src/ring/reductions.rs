@@ -252,7 +252,10 @@ impl Reductions {
         self.counting.iter().find_map(|id| {
             let index = usize::from(*id);
             let (state, timers) = (system.actor_states[index], system.timers_set[index]);
-            if matches!(&*state, RingState::Node(it) if it.sweeping.is_empty() && it.transfers.is_empty()) {
+            if let RingState::Node(node) = &*state
+                && node.sweeping.is_empty()
+                && node.transfers.is_empty()
+            {
                 return None; // as most nodes are
             }
             let key = (*id, Interned::address(state), Interned::address(timers));
@@ -432,6 +435,7 @@ impl Reductions {
     /// Whether a message that counts at its receiver comes in order, with all that is needed after
     /// it; nothing if it does not count.
     fn counts(&self, system: &System, src: Id, dst: Id, msg: Interned<Msg>) -> Option<bool> {
+        // No other kind of message is counted.
         if !matches!(
             *msg,
             Msg::Vote(_) | Msg::Promise(_) | Msg::Accepted(_) | Msg::Held(_) | Msg::Rows(_)

@@ -26,7 +26,7 @@ type Way = Vec<u32>;
 
 /// States that were seen and not visited yet.
 struct Stack<State> {
-    /// The last one is next. Each has its way: so many places of `way`, and then a place of its own.
+    /// The last one is next. The way of each is so many places of `way`, and then one of its own.
     states: Vec<(Box<State>, usize, u32)>,
     /// The way to the state that was visited last. Depth first, all states follow from one on it.
     way: Way,
