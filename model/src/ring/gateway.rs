@@ -306,9 +306,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             return self.on_late_vote(state, src, vote, out);
         };
         let at = position(key);
-        if epoch != state.view.epoch
-            || votes.contains_key(&src)
-            || !state.view.replicas(at).contains(&src)
+        if epoch != state.view.epoch || votes.contains_key(&src) || !state.view.is_replica(at, src)
         {
             return;
         }
@@ -379,7 +377,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         if let Some((key, ballot)) = state.last_read(&id)
             && epoch == state.view.epoch
             && shown < *ballot
-            && state.view.replicas(position(key)).contains(&src)
+            && state.view.is_replica(position(key), src)
         {
             out.send(src, Msg::Behind(Behind { epoch, key: key.clone() }));
         }

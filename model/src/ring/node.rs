@@ -283,8 +283,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         if !self.serves(id, state, at) {
             return;
         }
-        let mut register = state.register(at, &key);
-        if let Some(promised) = self.outranks(state, at, &key, &register, ballot) {
+        let (mut register, is_missing) = state.find(at, &key);
+        if let Some(promised) = self.outranks(&register, is_missing, ballot) {
             return out.send(src, Msg::Refuse(Refuse { id: op_id, ballot, promised }));
         }
         let Register { accepted, voted, ref content, .. } = register;
@@ -293,7 +293,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         if register.promised != ballot {
             register.promised = ballot;
             let state = state.to_mut();
-            put(&mut state.store, &key, register);
+            replace(&mut state.store, at, key, register.is_tombstone(), register);
             out.save(state.store.clone());
         }
         out.send(src, Msg::Promise(Promise { id: op_id, ballot, accepted, voted, content }));
@@ -312,12 +312,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         if !self.serves(id, state, at) {
             return;
         }
-        let register = state.register(at, &key);
+        let (register, is_missing) = state.find(at, &key);
         let accepted = Msg::Accepted(Accepted { id: op_id, ballot });
         if register.accepted == ballot && register.voted {
             return out.send(src, accepted);
         }
-        let higher = self.outranks(state, at, &key, &register, ballot);
+        let higher = self.outranks(&register, is_missing, ballot);
         if let Some(promised) = higher
             && (self.mechanisms.has(Mechanism::PromiseKept) || ballot < register.accepted)
         {
@@ -325,8 +325,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
         let promised = register.promised.max(ballot);
         let state = state.to_mut();
-        let register = Register { promised, accepted: ballot, voted: true, content };
-        put(&mut state.store, &key, register);
+        let vote = Register { promised, accepted: ballot, voted: true, content };
+        replace(&mut state.store, at, key, register.is_tombstone(), vote);
         out.save(state.store.clone());
         out.send(src, accepted);
     }
@@ -456,25 +456,18 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     /// ring, and has fetched what it must.
     fn serves(&self, id: Id, state: &NodeState<S>, at: u64) -> bool {
         let is_fetching = |(upto, transfer): (&u64, &Transfer)| transfer.from <= at && at <= *upto;
-        state.view.replicas(at).contains(&id)
+        state.view.is_replica(at, id)
             && (self.mechanisms.lacks(Mechanism::FetchThenVote)
                 || !state.transfers.iter().any(is_fetching))
     }
 
     /// The promise because of which a ballot is refused. Under a floor, also an equal one is: a
     /// register that was purged must not come back by a duplicate.
-    fn outranks(
-        &self,
-        state: &NodeState<S>,
-        at: u64,
-        key: &kv::Key,
-        register: &Register,
-        ballot: Ballot,
-    ) -> Option<Ballot> {
+    fn outranks(&self, register: &Register, is_missing: bool, ballot: Ballot) -> Option<Ballot> {
         let with_epoch = self.mechanisms.has(Mechanism::BallotEpoch);
         let rank = |ballot: Ballot| if with_epoch { ballot } else { Ballot { epoch: 0, ..ballot } };
         let promised = register.promised;
-        let is_equal = promised == ballot && !state.has(at, key);
+        let is_equal = promised == ballot && is_missing;
         (rank(promised) > rank(ballot) || is_equal).then_some(promised)
     }
 }
@@ -482,9 +475,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 impl<S: Store<Key, Row>> NodeState<S> {
     /// What this node holds of a key; how a missing register reads, if it holds nothing.
     pub fn register(&self, at: u64, key: &kv::Key) -> Register {
+        self.find(at, key).0
+    }
+
+    /// The same, and whether the register is missing.
+    fn find(&self, at: u64, key: &kv::Key) -> (Register, bool) {
         match self.store.get(&Key::Register(at, key.clone())) {
-            Some(Row::Register(register)) => register,
-            _ => Register::missing(&self.floors),
+            Some(Row::Register(register)) => (register, false),
+            _ => (Register::missing(&self.floors), true),
         }
     }
 
@@ -523,14 +521,23 @@ pub(super) fn install(view: &View) -> Msg {
 
 /// Writes a register, and keeps the table of tombstones.
 fn put<S: Store<Key, Row>>(store: &mut S, key: &kv::Key, register: Register) {
-    let at = position(key);
-    let tombstone = Key::Tombstone(at, key.clone());
+    replace(store, position(key), key.clone(), true, register);
+}
+
+/// The same, where the caller knows whether the table of tombstones may have the key.
+fn replace<S: Store<Key, Row>>(
+    store: &mut S,
+    at: u64,
+    key: kv::Key,
+    was_tombstone: bool,
+    register: Register,
+) {
     if register.is_tombstone() {
-        store.put(tombstone, Row::Tombstone);
-    } else {
-        store.delete(&tombstone);
+        store.put(Key::Tombstone(at, key.clone()), Row::Tombstone);
+    } else if was_tombstone {
+        store.delete(&Key::Tombstone(at, key.clone()));
     }
-    store.put(Key::Register(at, key.clone()), Row::Register(register));
+    store.put(Key::Register(at, key), Row::Register(register));
 }
 
 /// What a mutant does when it starts.

@@ -99,9 +99,8 @@ impl Content {
 
     /// This, after one more operation; `keep` operations are remembered.
     pub fn after(&self, value: Option<Value>, id: OpId, outcome: Outcome, keep: usize) -> Content {
-        let mut recent = self.recent.clone();
-        recent.push((id, outcome));
-        recent.drain(..recent.len().saturating_sub(keep));
+        let forgotten = (self.recent.len() + 1).saturating_sub(keep);
+        let recent = self.recent.iter().cloned().chain([(id, outcome)]).skip(forgotten).collect();
         Content { version: self.version + 1, value, recent }
     }
 }

@@ -181,6 +181,12 @@ impl View {
         all
     }
 
+    /// Whether a node is one of them. Every message of an operation asks, so this builds no set.
+    pub fn is_replica(&self, position: u64, id: Id) -> bool {
+        self.old_replicas(position).contains(&id)
+            || (!self.is_stable() && self.new.replicas(position).contains(&id))
+    }
+
     /// Whether the nodes for which `has` holds are a quorum for what is at a position: a majority
     /// of its old replica set *and* of its new one.
     pub fn is_quorum(&self, position: u64, has: impl Fn(Id) -> bool) -> bool {
