@@ -41,6 +41,11 @@ pub(crate) trait Observe: Protocol {
     fn tells(_msg: &Self::Msg) -> bool {
         true
     }
+
+    /// Whether an observer with these notes waits for a message that tells nothing otherwise.
+    fn awaits(_notes: &Self::Notes, _msg: &Self::Msg) -> bool {
+        false
+    }
 }
 
 /// The status of each actor of a node, in the order of its actors.
@@ -155,7 +160,8 @@ impl<P: Observe> Watches<P> {
 
 impl<P: Observe> Observer<P::Actor> for Watches<P> {
     fn wants(&self, msg: &P::Msg) -> bool {
-        P::tells(msg) || self.0.iter().any(|watch| watch.tracer.is_some())
+        let looks = |watch: &Watch<P>| watch.tracer.is_some() || P::awaits(&watch.notes, msg);
+        P::tells(msg) || self.0.iter().any(looks)
     }
 
     fn step(&mut self, step: Step<'_, P::Actor>, trace: &mut Vec<u8>) {

@@ -9,7 +9,7 @@ use super::hearing::Hearing;
 use super::{ActorStatus, Observe};
 use crate::protocol::{Protocol, RingProtocol};
 use chainring_model::coordinator;
-use chainring_model::ring::{Report, RingState, Timer, View};
+use chainring_model::ring::{Msg, Report, RingState, Timer, View};
 use chainring_runtime::driver::{Event, Step};
 use stateright::actor::Id;
 use std::collections::BTreeSet;
@@ -119,5 +119,19 @@ impl Observe for RingProtocol {
             }
             RingState::Oracle(_) | RingState::Script(_) | RingState::Stopped => {}
         }
+    }
+
+    /// What is said for each operation changes no status. Only the log of operations needs it.
+    fn tells(msg: &Msg) -> bool {
+        match msg {
+            Msg::Read(_) | Msg::Prepare(_) | Msg::Accept(_) => log::is_on_for_nodes(),
+            Msg::Invoke(_) | Msg::Vote(_) | Msg::Promise(_) | Msg::Accepted(_) => log::is_on(),
+            _ => true,
+        }
+    }
+
+    /// A write can bring a key that a node has missed.
+    fn awaits(notes: &Notes, msg: &Msg) -> bool {
+        matches!(msg, Msg::Accept(_)) && notes.round.misses_keys()
     }
 }

@@ -36,7 +36,7 @@ pub(crate) struct Notes {
 impl Notes {
     /// A gateway has made a step.
     pub(super) fn gateway(&mut self, step: &StepOf<'_>) {
-        if !tracing::enabled!(target: TARGET, Level::INFO) {
+        if !is_on() {
             return;
         }
         if let Event::Deliver { msg: Msg::Invoke(Invoke { id, key, op }), .. } = step.event {
@@ -57,7 +57,7 @@ impl Notes {
 
     /// A node has made a step.
     pub(super) fn node(&mut self, step: &StepOf<'_>) {
-        if !tracing::enabled!(target: TARGET, Level::DEBUG) {
+        if !is_on_for_nodes() {
             return;
         }
         let Event::Deliver { msg, .. } = step.event else { return };
@@ -104,6 +104,16 @@ impl Notes {
             (_, None) => fail("operation", "no replica of this key, or still fetching"),
         }
     }
+}
+
+/// Whether gateways say what became of operations.
+pub(super) fn is_on() -> bool {
+    tracing::enabled!(target: TARGET, Level::INFO)
+}
+
+/// Whether nodes say what they have done for them.
+pub(super) fn is_on_for_nodes() -> bool {
+    tracing::enabled!(target: TARGET, Level::DEBUG)
 }
 
 /// What an operation is called.

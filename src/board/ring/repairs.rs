@@ -105,6 +105,11 @@ impl Round {
         }
     }
 
+    /// Whether the node is behind with any key.
+    pub(super) fn misses_keys(&self) -> bool {
+        !self.missing.is_empty()
+    }
+
     /// The round has ended, or the next one begins.
     fn tell(&mut self, known: &mut Repairs) {
         let Some(began) = self.began.filter(|_| !self.is_told) else { return };
