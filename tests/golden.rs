@@ -434,6 +434,7 @@ fn ring_messages(lines: &mut Lines) {
             key: key(),
             ballot: ballot(3),
             content: content(),
+            rider: Some(ballot(4)),
         });
         Accepted: Msg::Accepted(msg::Accepted { id: op_id(), ballot: ballot(3) });
         Refuse: Msg::Refuse(msg::Refuse { id: op_id(), ballot: ballot(3), promised: ballot(4) });
@@ -474,6 +475,7 @@ fn ring_messages(lines: &mut Lines) {
             epoch: 9, rows: vec![copied.clone()], rest: vec![key()], then: Some(slice.clone())
         });
         Behind: Msg::Behind(msg::Behind { epoch: 9, key: key() });
+        Outbid: Msg::Outbid(msg::Outbid { key: key(), rider: ballot(4) });
     }
     let voted = (coordinators_ballot(), ring_view());
     variants! { lines.encoded, Views as "coordinator::Msg<ring::View>",
@@ -519,6 +521,7 @@ fn ring_messages(lines: &mut Lines) {
         Members: ring::Timer::Members(membership::Timer::Probe);
         Decide: ring::Timer::Decide(1);
         Repair: ring::Timer::Repair;
+        Forget: ring::Timer::Forget;
     }
 }
 

@@ -5,7 +5,7 @@ use chainring::config::Cluster as File;
 use chainring::stores::ring_replica;
 use chainring_client::Connection;
 use chainring_model::ring::place::position;
-use chainring_model::ring::{Key, Row, Timeouts, View};
+use chainring_model::ring::{Key, RECENT, Row, Timeouts, View};
 use chainring_model::store::Store;
 use redis::{Commands, RedisError, RedisResult};
 use serde_json::Value;
@@ -246,6 +246,19 @@ fn rivals_for_a_key_all_get_on() {
     let most = acknowledged + unknown.load(Ordering::Relaxed);
     let counted: u64 = cluster.connect(0).get("key").unwrap();
     assert!((acknowledged..=most).contains(&counted), "{acknowledged} to {most}, but {counted}");
+}
+
+/// A client moves from node to node, and stays for more writes than a register remembers. So each
+/// node keeps a content that is far behind when its turn comes again.
+#[test]
+fn a_key_that_changes_hands_leaves_no_write_unknown() {
+    const STAY: usize = RECENT + 4;
+    let cluster = Cluster::of(Protocol::Ring, 3);
+    let mut connections = [0, 1].map(|node| cluster.connect(node));
+    for write in 0..6 * STAY {
+        let counted: usize = connections[write / STAY % 2].incr("key", 1).unwrap();
+        assert_eq!(counted, write + 1);
+    }
 }
 
 /// Sends a command again and again, and counts the replies that are no errors, of so many bytes

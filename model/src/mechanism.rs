@@ -305,6 +305,24 @@ mechanisms! {
     RefusalAccepted = "refusal without a quorum",
     /// Ring: a refusal is told only when no earlier attempt of the operation can still take effect.
     RefusalOfAll = "refused while an earlier attempt is open",
+    /// Ring: a node that accepts promises the rider, the ballot of the gateway's next write.
+    RiderPromised = "rider not promised",
+    /// Ring: a rider is a ballot that no other attempt has.
+    RiderFresh = "rider not counted",
+    /// Ring: a rider serves when a quorum has promised it.
+    RiderQuorum = "rider used before its quorum",
+    /// Ring: a rider is kept with the content that it rode with.
+    RiderOfContent = "rider kept with another lane's content",
+    /// Ring: a rider serves one write.
+    RiderOnce = "rider used twice",
+    /// Ring: the content that is kept with a rider refuses no operation.
+    RiderRefusesNothing = "refusal from a kept content",
+    /// Ring: a write that begins with a rider has seen the version that was kept.
+    RiderBase = "write in one round without a base version",
+    /// Ring: a write that begins with a rider counts as proposed.
+    RiderProposed = "write in one round called unavailable",
+    /// Ring: a gateway forgets its riders in a new view.
+    RiderOfView = "rider kept in a new view",
     /// Ring: a tombstone is purged when all replicas hold it.
     PurgeAll = "purge before all hold it",
     /// Ring: a tombstone is purged when no higher ballot was promised.

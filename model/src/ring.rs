@@ -16,8 +16,9 @@
 //! | [`Invoke`](Msg::Invoke) / [`Return`](Msg::Return) | client ↔ gateway | one operation and its outcome | |
 //! | [`Read`](Msg::Read) / [`Vote`](Msg::Vote) | gateway ↔ node | what a register has accepted, and whether that is a vote | |
 //! | [`Prepare`](Msg::Prepare) / [`Promise`](Msg::Promise) | gateway ↔ node | no lower ballot from now on; what was accepted last | 1802.07000 §2.2 |
-//! | [`Accept`](Msg::Accept) / [`Accepted`](Msg::Accepted) | gateway ↔ node | the register's next content | 1802.07000 §2.2 |
+//! | [`Accept`](Msg::Accept) / [`Accepted`](Msg::Accepted) | gateway ↔ node | the register's next content; with a *rider*, the promise of the next ballot | 1802.07000 §2.2 |
 //! | [`Refuse`](Msg::Refuse) | node → gateway | a higher ballot was promised | 1802.07000 §2.2 |
+//! | [`Outbid`](Msg::Outbid) | node → gateway | a rival has prepared above its rider; only a hint | |
 //! | [`Sweep`](Msg::Sweep) / [`Held`](Msg::Held) | node ↔ node | a tombstone, on its way to being purged | |
 //! | [`Fetch`](Msg::Fetch) / [`Rows`](Msg::Rows) | newcomer ↔ old replica | registers of a span of the ring | |
 //! | [`Compare`](Msg::Compare) / [`Compared`](Msg::Compared) | node ↔ node | whether both hold the same of a slice of the circle | |
@@ -48,6 +49,12 @@
 //! before it promised the higher one, or it would have refused b. So every higher `Prepare` sees
 //! the content. Each chosen content is made from the one chosen before it, and the chosen contents
 //! of a key form one *lineage*.
+//!
+//! # The next write
+//!
+//! An `Accept` may name a *rider*: a further ballot of its gateway, which a replica promises as it
+//! accepts. A quorum of `Accepted` is then steps 1 and 2 of the gateway's next write of the key,
+//! and that write takes one round. See `gateway/rider.rs` for its rules, and for where it pays.
 //!
 //! # One read
 //!
@@ -142,7 +149,7 @@ pub mod view;
 
 pub use crate::nested::Nested;
 pub use actor::{RingActor, RingState};
-pub use gateway::{Gateway, GatewayState, Lane, Pending, Phase};
+pub use gateway::{Gateway, GatewayState, Kept, Lane, Pending, Phase};
 pub use msg::{Copied, Digest, Listed, Msg, Slice};
 pub use node::{Node, NodeState, SPANS, Walk};
 pub use oracle::{Oracle, OracleState};

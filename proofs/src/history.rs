@@ -644,14 +644,16 @@ impl Recorder<ring::Msg> for History {
             | ring::Msg::Compared(_)
             | ring::Msg::Want(_)
             | ring::Msg::Copies(_)
-            | ring::Msg::Behind(_) => None,
+            | ring::Msg::Behind(_)
+            | ring::Msg::Outbid(_) => None,
         }
     }
 
     fn received(&self, Envelope { src, dst, msg }: Envelope<&ring::Msg>) -> Option<Self> {
         match msg {
             ring::Msg::Read(ring::msg::Read { id, .. })
-            | ring::Msg::Prepare(ring::msg::Prepare { id, .. }) => self.begin(*id),
+            | ring::Msg::Prepare(ring::msg::Prepare { id, .. })
+            | ring::Msg::Accept(ring::msg::Accept { id, .. }) => self.begin(*id),
             ring::Msg::Return(ring::msg::Return { id, outcome }) => {
                 let ended = self.end(dst, *id, outcome);
                 let is_refused = matches!(outcome, Outcome::Refused(_));
@@ -662,7 +664,6 @@ impl Recorder<ring::Msg> for History {
             | ring::Msg::Invoke(_)
             | ring::Msg::Vote(_)
             | ring::Msg::Promise(_)
-            | ring::Msg::Accept(_)
             | ring::Msg::Accepted(_)
             | ring::Msg::Refuse(_)
             | ring::Msg::Sweep(_)
@@ -677,7 +678,8 @@ impl Recorder<ring::Msg> for History {
             | ring::Msg::Compared(_)
             | ring::Msg::Want(_)
             | ring::Msg::Copies(_)
-            | ring::Msg::Behind(_) => None,
+            | ring::Msg::Behind(_)
+            | ring::Msg::Outbid(_) => None,
         }
     }
 
@@ -688,10 +690,10 @@ impl Recorder<ring::Msg> for History {
             | ring::Msg::Opened(_)
             | ring::Msg::Read(_)
             | ring::Msg::Prepare(_)
+            | ring::Msg::Accept(_)
             | ring::Msg::Scan(_) => true,
             ring::Msg::Vote(_)
             | ring::Msg::Promise(_)
-            | ring::Msg::Accept(_)
             | ring::Msg::Accepted(_)
             | ring::Msg::Refuse(_)
             | ring::Msg::Sweep(_)
@@ -706,7 +708,8 @@ impl Recorder<ring::Msg> for History {
             | ring::Msg::Compared(_)
             | ring::Msg::Want(_)
             | ring::Msg::Copies(_)
-            | ring::Msg::Behind(_) => false,
+            | ring::Msg::Behind(_)
+            | ring::Msg::Outbid(_) => false,
         }
     }
 }

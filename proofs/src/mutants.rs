@@ -268,6 +268,15 @@ controls! {
     FoundAccepted => "ring-recent-2", Linearizable;
     RefusalAccepted => "ring-compete", Linearizable;
     RefusalOfAll => "ring-compete-again", Linearizable;
+    RiderPromised => "ring-rider-again", OneLineage;
+    RiderFresh => "ring-rider-delete", OneValuePerBallot;
+    RiderQuorum => "ring-rider-unknown", OneLineage;
+    RiderOfContent => "ring-rider-lanes", OneLineage;
+    RiderOnce => "ring-rider-delete", OneValuePerBallot;
+    RiderRefusesNothing => "ring-rider-swap", Linearizable;
+    RiderBase => "ring-rider-recent", Linearizable;
+    RiderProposed => "ring-rider-unknown", RefusedForGood;
+    RiderOfView => "ring-rider-move", NoDeadEnd;
     PurgeAll => "ring-purge-missed", Linearizable;
     PurgePromise => "ring-purge-write", Linearizable;
     BallotFloor => "ring-purge", Linearizable, schedule ring::BALLOT_FLOOR;

@@ -48,6 +48,7 @@ fn smallest() -> Vec<Setup> {
             .of_two()
             .planted([0], Planted::value(1, "1"))
             .repairs([1]),
+        outbid(),
         Setup::new([]).of_two().plan(&[(&[0, 1], &[1, 2]), (&[1, 2], &[1, 2])]),
         Setup::new([])
             .sweeps()
@@ -55,6 +56,18 @@ fn smallest() -> Vec<Setup> {
             .planted([0, 1], Planted::tombstone(1))
             .plan(&[(&[0, 1], &[1, 2]), (&[1, 2], &[1, 2])]),
     ]
+}
+
+/// A gateway whose second write takes one round, and its rival.
+fn twice_and_once() -> Setup {
+    Setup::new([Client::new(0, [put("a"), put("b")]), Client::new(1, [put("c")])]).riders()
+}
+
+/// The same on one node, where the rival has counted further for another key: it outbids a rider.
+fn outbid() -> Setup {
+    let mut setup = Setup { nodes: 1, ring: vec![0], ..twice_and_once() }.attempts(1);
+    setup.clients[1].ops.insert(0, ("y".into(), put("z")));
+    setup
 }
 
 /// Two nodes, of which the one is replaced: and a reader.
@@ -72,6 +85,9 @@ fn small() -> Vec<Setup> {
     small.push(Setup::new([Client::new(0, [Op::Increment(1)])]).attempts(1));
     small.push(Setup::new([Client::new(0, [Op::Get])]).planted([0], Planted::value(1, "1")));
     small.push(moving([0, 1]));
+    small.push(twice_and_once().attempts(1).of_two());
+    small.push(Setup { nodes: 1, ring: vec![0], ..twice_and_once() });
+    small.push(Setup::new([Client::new(0, [put("a"), put("b")])]).riders().attempts(1));
     small
 }
 

@@ -96,6 +96,7 @@ fn seeds_of_rings_pass_and_see_what_matters() {
             "partitions",
             "pauses",
             "registers repaired",
+            "riders outbid",
             "suspicions told",
             "tombstones purged",
             "views decided",

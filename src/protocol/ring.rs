@@ -133,10 +133,10 @@ impl Protocol for RingProtocol {
                 let sweeps = (sweeping.len(), unswept);
                 (store, view.epoch, floors, transfers, sweeps, walk).hash(&mut hasher);
             }
-            RingState::Gateway(GatewayState { store, incarnation, view, n, lanes })
+            RingState::Gateway(GatewayState { store, incarnation, view, n, lanes, kept })
                 if !step.is_multiple_of(WHOLE) =>
             {
-                (store, incarnation, view.epoch, n, lanes.len()).hash(&mut hasher);
+                (store, incarnation, view.epoch, n, lanes.len(), kept.len()).hash(&mut hasher);
             }
             state @ (RingState::Stopped
             | RingState::Node(_)
@@ -187,7 +187,8 @@ impl Protocol for RingProtocol {
             | Msg::Compared(_)
             | Msg::Want(_)
             | Msg::Copies(_)
-            | Msg::Behind(_) => return None,
+            | Msg::Behind(_)
+            | Msg::Outbid(_) => return None,
         })
     }
 }

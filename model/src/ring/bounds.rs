@@ -41,8 +41,13 @@ pub(super) fn is_believable(msg: &Msg) -> bool {
         Msg::Prepare(Prepare { key, ballot, .. }) | Msg::Held(Held { key, ballot, .. }) => {
             fits(key) && is_counted(ballot)
         }
-        Msg::Accept(Accept { key, ballot, content, .. })
-        | Msg::Sweep(Sweep { key, ballot, content, .. }) => {
+        Msg::Accept(Accept { key, ballot, content, rider, .. }) => {
+            fits(key)
+                && is_counted(ballot)
+                && is_dated(content)
+                && rider.is_none_or(|rider| is_counted(&rider) && rider.epoch == ballot.epoch)
+        }
+        Msg::Sweep(Sweep { key, ballot, content, .. }) => {
             fits(key) && is_counted(ballot) && is_dated(content)
         }
         Msg::Promise(Promise { accepted, content, .. }) => {
@@ -68,7 +73,8 @@ pub(super) fn is_believable(msg: &Msg) -> bool {
         | Msg::Scanned(_)
         | Msg::Belong(_)
         | Msg::Views(_)
-        | Msg::Members(_) => true,
+        | Msg::Members(_)
+        | Msg::Outbid(_) => true,
     }
 }
 
@@ -143,7 +149,7 @@ mod tests {
         assert!(!is_answered(prepare(1, u64::MAX)) && !is_answered(prepare(MAX_KEY_BYTES + 1, 1)));
         let accept = |version| {
             let content = Content { version, ..Content::default() };
-            Msg::Accept(Accept { id, key: "k".into(), ballot: ballot(1), content })
+            Msg::Accept(Accept { id, key: "k".into(), ballot: ballot(1), content, rider: None })
         };
         assert!(is_answered(accept(1)) && !is_answered(accept(u64::MAX)));
         let fetch = |from, upto, after: Option<(u64, usize)>| {
@@ -204,8 +210,11 @@ mod tests {
     /// Messages that carry a whole register.
     fn carrying(key: kv::Key, ballot: Ballot, content: Content) -> Vec<Msg> {
         let sweep = Sweep { epoch: 1, key: key.clone(), ballot, content: content.clone() };
+        let id = OpId { gateway: Id::from(9), incarnation: 1, lane: 0, seq: 1 };
+        let accept = Accept { id, key: key.clone(), ballot, content: content.clone(), rider: None };
         let rows = vec![Copied { key, accepted: ballot, voted: true, content }];
         vec![
+            Msg::Accept(accept),
             Msg::Sweep(sweep),
             given(None, rows.clone(), Floors::default()),
             Msg::Copies(Copies { epoch: 1, rows, rest: vec![], then: None }),

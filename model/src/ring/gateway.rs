@@ -9,6 +9,12 @@
 //! A message that got no answer is sent again as it is; only a refusal begins a new attempt. So
 //! ballots rise with contention, not with loss. Where values are large, replicas are given more
 //! time before that: each repetition is as much work for them as the first message.
+//!
+//! How a write can do without its `Prepare` is in `gateway/rider.rs`.
+
+pub(super) mod rider;
+
+pub use rider::Kept;
 
 use super::bounds::is_believable;
 use super::node::install;
@@ -59,11 +65,13 @@ pub struct GatewayState<S> {
     pub incarnation: u32,
     /// The newest view that it heard of. Invariant: its epoch never goes back.
     pub view: View,
-    /// Counts attempts; what ballots are made of. Invariant: only grows, and no attempt has used
-    /// more.
+    /// Counts attempts and riders; what ballots are made of. Invariant: only grows, and none of
+    /// them has used more.
     pub n: u64,
     /// The lanes in use.
     pub lanes: BTreeMap<u32, Lane>,
+    /// Riders, by key. Volatile. Invariant: [`Timer::Forget`] is set while this is not empty.
+    pub kept: BTreeMap<kv::Key, Kept>,
 }
 
 /// One lane of a gateway.
@@ -130,6 +138,10 @@ pub enum Phase {
         content: Content,
         /// What the client is told when a quorum has accepted.
         outcome: Outcome,
+        /// The ballot that replicas promise as they accept.
+        rider: Option<Ballot>,
+        /// Whether the attempt began with a `Prepare`. Otherwise its ballot was a rider.
+        is_prepared: bool,
     },
     /// A random while, after a refusal; or the deadline, when no attempt is left.
     Waiting,
@@ -183,8 +195,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         if !view.coordinators.is_empty() {
             out.set_timer(Timer::Follow, self.timeouts.follow.clone());
         }
-        let lanes = BTreeMap::new();
-        RingState::Gateway(GatewayState { store, incarnation, view, n: 0, lanes })
+        let (lanes, kept) = (BTreeMap::new(), BTreeMap::new());
+        RingState::Gateway(GatewayState { store, incarnation, view, n: 0, lanes, kept })
     }
 
     pub(super) fn on_msg(
@@ -201,13 +213,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         match msg {
             Msg::Invoke(invoke) => {
                 if self.clients.contains(&src) && invoke.id.gateway == id {
-                    self.on_invoke(id, state, src, invoke, out);
+                    self.on_invoke(state, src, invoke, out);
                 }
             }
             Msg::Vote(vote) => self.on_vote(id, state, src, vote, out),
             Msg::Promise(promise) => self.on_promise(state, src, promise, out),
             Msg::Accepted(accepted) => self.on_accepted(state, src, accepted, out),
             Msg::Refuse(refuse) => self.on_refuse(id, state, refuse, out),
+            Msg::Outbid(outbid) => self.on_outbid(state, outbid),
             Msg::Views(msg) => self.on_views(id, state, src, msg, out),
             // Not for gateways.
             Msg::Opened(_)
@@ -258,7 +271,6 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// The client wants something done.
     fn on_invoke(
         &self,
-        gateway: Id,
         state: &mut Cow<'_, GatewayState<S>>,
         client: Id,
         Invoke { id, key, op }: Invoke,
@@ -286,7 +298,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         if is_read {
             self.read(state, id, out);
         } else {
-            self.attempt(gateway, state, id.lane, out);
+            self.write(state, id, out);
         }
     }
 
@@ -465,8 +477,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                 (newest.after(value, id, outcome.clone(), self.recent), outcome)
             }
         };
-        let accepted = BTreeSet::new();
-        pending.phase = Phase::Accepting { ballot, accepted, content, outcome };
+        let (accepted, rider, is_prepared) = (BTreeSet::new(), None, true);
+        pending.phase = Phase::Accepting { ballot, accepted, content, outcome, rider, is_prepared };
+        self.name_rider(state, id, out);
         self.ask(state, id, out);
     }
 
@@ -490,6 +503,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         accepted.insert(src);
         if self.is_quorum(view, position(&pending.key), |id| accepted.contains(&id)) {
             let outcome = outcome.clone();
+            self.keep(state, id);
             self.end(state, id, outcome, out);
         }
     }
@@ -497,7 +511,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// A node has promised a higher ballot, so the operation begins again, above it. A first
     /// `Prepare` may be refused only because other gateways have counted further, for other keys
     /// too: then the next attempt follows at once. A later refusal means a rival: the gateway waits
-    /// a random while, and then takes a ballot above all that the rival has made meanwhile.
+    /// a random while, and then takes a ballot above all that the rival has made meanwhile. A write
+    /// that began with a rider leaps so at once: the rival's writes count against it already.
     fn on_refuse(
         &self,
         gateway: Id,
@@ -506,20 +521,23 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         out: &mut Out<RingActor<S, M>>,
     ) {
         let Some(pending) = state.pending(&id) else { return };
-        let is_behind = match &pending.phase {
-            Phase::Preparing { ballot, .. } if *ballot == of => pending.attempts == 1,
-            Phase::Accepting { ballot, .. } if *ballot == of => false,
+        let (is_first, leap) = match &pending.phase {
+            Phase::Preparing { ballot, .. } if *ballot == of && pending.attempts == 1 => (true, 0),
+            Phase::Preparing { ballot, .. } if *ballot == of => (false, STRIDE),
+            // The node has accepted, and refuses a `Prepare` that came late.
+            Phase::Accepting { rider, .. } if *rider == Some(promised) => return,
+            Phase::Accepting { ballot, is_prepared, .. } if *ballot == of => (!is_prepared, STRIDE),
             Phase::Reading { .. }
             | Phase::Preparing { .. }
             | Phase::Accepting { .. }
             | Phase::Waiting => return,
         };
         let state = state.to_mut();
-        if is_behind {
-            state.n = state.n.max(promised.n);
+        state.n = state.n.max(promised.n + leap);
+        state.note_rival(&id);
+        if is_first {
             return self.attempt(gateway, state, id.lane, out);
         }
-        state.n = state.n.max(promised.n + STRIDE);
         let Some(pending) = state.pending_mut(&id) else { return };
         pending.phase = Phase::Waiting;
         out.cancel_timer(Timer::Resend(id.lane));
@@ -546,6 +564,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         state.store.put(Key::View, Row::View(view.clone()));
         state.view = view;
         out.save(state.store.clone());
+        if self.mechanisms.has(Mechanism::RiderOfView) {
+            state.kept.clear();
+        }
         for number in state.lanes.keys().copied().collect::<Vec<_>>() {
             let Some(lane) = state.lanes.get(&number) else { continue };
             match &lane.pending {
@@ -589,6 +610,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             }
             Timer::Deadline(lane) => self.on_deadline(id, state, *lane, out),
             Timer::Follow => self.on_follow(state, out),
+            Timer::Forget => state.to_mut().kept.clear(),
             // Not a gateway's.
             Timer::Sweep
             | Timer::Fetch
@@ -680,6 +702,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             return out.cancel_timer(Timer::Resend(number));
         }
         pending.attempts += 1;
+        rider::take(&mut state.kept, &pending.key); // this attempt outbids it
         let shared = self.mechanisms.lacks(Mechanism::BallotPerAttempt);
         let n = if shared { u64::from(pending.attempts) } else { n };
         let with_incarnation = self.mechanisms.has(Mechanism::BallotIncarnation);
@@ -712,11 +735,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                     promised.contains(&node),
                     Msg::Prepare(Prepare { id, key: key(), ballot: *ballot }),
                 ),
-                Phase::Accepting { ballot, accepted, content, .. } => {
-                    let (ballot, content) = (*ballot, content.clone());
+                Phase::Accepting { ballot, accepted, content, rider, .. } => {
+                    let (ballot, content, rider) = (*ballot, content.clone(), *rider);
                     (
                         accepted.contains(&node),
-                        Msg::Accept(Accept { id, key: key(), ballot, content }),
+                        Msg::Accept(Accept { id, key: key(), ballot, content, rider }),
                     )
                 }
                 Phase::Waiting => return,

@@ -7,6 +7,7 @@ use crate::membership;
 pub use crate::session::{Opened, Return};
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Debug, Formatter};
+use std::hash::{Hash, Hasher};
 
 /// A register as a newcomer is given it.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
@@ -106,6 +107,8 @@ pub enum Msg {
     Copies(Copies),
     /// When a read has shown a gateway that a replica has missed a write.
     Behind(Behind),
+    /// When a node has promised a rival more than a gateway's rider.
+    Outbid(Outbid),
 }
 
 /// A client to its gateway, when it wants something done. The gateway answers with a [`Return`].
@@ -175,7 +178,7 @@ pub struct Promise {
 
 /// A gateway to every replica of a key, when a quorum has promised; the answer is an [`Accepted`]
 /// or a [`Refuse`].
-#[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
+#[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Accept {
     /// For which operation.
     pub id: OpId,
@@ -185,6 +188,9 @@ pub struct Accept {
     pub ballot: Ballot,
     /// What the register is to hold.
     pub content: Content,
+    /// The ballot of the gateway's next write of the key: a node that accepts promises it. See
+    /// `gateway/rider.rs`.
+    pub rider: Option<Ballot>,
 }
 
 /// A node to the gateway of an attempt: it has accepted. Saved before it is sent.
@@ -355,6 +361,16 @@ pub struct Behind {
     pub key: kv::Key,
 }
 
+/// A node to a gateway whose rider it had promised: a rival has prepared, so the content that the
+/// gateway keeps may be stale. It is only a hint, and is not sent again.
+#[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
+pub struct Outbid {
+    /// Of which key.
+    pub key: kv::Key,
+    /// Of the `Accept`.
+    pub rider: Ballot,
+}
+
 impl Debug for Msg {
     /// As the payload, which has the name of its variant.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
@@ -383,6 +399,19 @@ impl Debug for Msg {
             Msg::Want(payload) => payload.fmt(f),
             Msg::Copies(payload) => payload.fmt(f),
             Msg::Behind(payload) => payload.fmt(f),
+            Msg::Outbid(payload) => payload.fmt(f),
+        }
+    }
+}
+
+impl Hash for Accept {
+    /// Of every field; an absent rider adds nothing. Hashes decide which of alike states stands for
+    /// all, so riders do not change the numbers of states of models that have none.
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        let Accept { id, key, ballot, content, rider } = self;
+        (id, key, ballot, content).hash(hasher);
+        if let Some(rider) = rider {
+            rider.hash(hasher);
         }
     }
 }
@@ -403,6 +432,20 @@ impl Digest {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::collections::BTreeSet;
+    use std::hash::DefaultHasher;
+
+    #[test]
+    fn proposals_that_differ_have_different_hashes() {
+        let id = OpId { gateway: 9.into(), incarnation: 1, lane: 0, seq: 1 };
+        let of = |n| Ballot { n, ..Ballot::default() };
+        let hashes = [(1, None), (2, None), (1, Some(2)), (1, Some(3))].map(|(n, rider)| {
+            let (key, content, mut hasher) = ("k".into(), Content::default(), DefaultHasher::new());
+            Accept { id, key, ballot: of(n), content, rider: rider.map(of) }.hash(&mut hasher);
+            hasher.finish()
+        });
+        assert_eq!(BTreeSet::from(hashes).len(), hashes.len());
+    }
 
     #[test]
     fn a_digest_counts_its_registers_in_any_order() {

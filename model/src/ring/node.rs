@@ -14,6 +14,7 @@ mod sweep;
 pub use fetch::SPANS;
 
 use super::bounds::is_believable;
+use super::gateway::rider;
 use super::place::position;
 use super::{
     Ballot, Floors, Key, Msg, Register, Report, RingActor, RingState, Row, Timeouts, Timer,
@@ -24,8 +25,8 @@ use crate::coordinator::msg::{Ask, Install};
 use crate::kv;
 use crate::mechanism::{Intact, Mechanism, Mechanisms};
 use crate::ring::msg::{
-    Accept, Accepted, Behind, Belong, Compare, Compared, Copies, Fetch, Held, Prepare, Promise,
-    Read, Refuse, Rows, Scan, Sweep, Vote, Want,
+    Accept, Accepted, Behind, Belong, Compare, Compared, Copies, Fetch, Held, Outbid, Prepare,
+    Promise, Read, Refuse, Rows, Scan, Sweep, Vote, Want,
 };
 use crate::store::Store;
 use stateright::actor::{Id, Out};
@@ -204,7 +205,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             | Msg::Accepted(_)
             | Msg::Refuse(_)
             | Msg::Scanned(_)
-            | Msg::Members(_) => {}
+            | Msg::Members(_)
+            | Msg::Outbid(_) => {}
         }
     }
 
@@ -291,21 +293,25 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         let voted = voted || self.mechanisms.lacks(Mechanism::CopyIsNoVote);
         let content = content.clone();
         if register.promised != ballot {
+            let outbid = self.timeouts.keep.and(rider::outbid(&register, ballot));
             register.promised = ballot;
             let state = state.to_mut();
-            replace(&mut state.store, at, key, register.is_tombstone(), register);
+            replace(&mut state.store, at, key.clone(), register.is_tombstone(), register);
             out.save(state.store.clone());
+            if let Some(rider) = outbid {
+                out.send(rider.gateway, Msg::Outbid(Outbid { key, rider }));
+            }
         }
         out.send(src, Msg::Promise(Promise { id: op_id, ballot, accepted, voted, content }));
     }
 
-    /// A gateway proposes: accept it, unless a higher ballot was promised.
+    /// A gateway proposes: accept it, unless a higher ballot was promised, and promise its rider.
     fn on_accept(
         &self,
         id: Id,
         state: &mut Cow<'_, NodeState<S>>,
         src: Id,
-        Accept { id: op_id, key, ballot, content }: Accept,
+        Accept { id: op_id, key, ballot, content, rider }: Accept,
         out: &mut Out<RingActor<S, M>>,
     ) {
         let at = position(&key);
@@ -314,7 +320,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
         let (register, is_missing) = state.find(at, &key);
         let accepted = Msg::Accepted(Accepted { id: op_id, ballot });
-        if register.accepted == ballot && register.voted {
+        let rider = rider.filter(|_| self.mechanisms.has(Mechanism::RiderPromised));
+        let promised = register.promised.max(ballot).max(rider.unwrap_or(ballot));
+        // A vote that was fetched has come without its rider.
+        if register.accepted == ballot && register.voted && register.promised == promised {
             return out.send(src, accepted);
         }
         let higher = self.outranks(&register, is_missing, ballot);
@@ -323,7 +332,6 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         {
             return out.send(src, Msg::Refuse(Refuse { id: op_id, ballot, promised }));
         }
-        let promised = register.promised.max(ballot);
         let state = state.to_mut();
         let vote = Register { promised, accepted: ballot, voted: true, content };
         replace(&mut state.store, at, key, register.is_tombstone(), vote);
@@ -448,7 +456,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             | Timer::Deadline(_)
             | Timer::Views(_)
             | Timer::Members(_)
-            | Timer::Decide(_) => {}
+            | Timer::Decide(_)
+            | Timer::Forget => {}
         }
     }
 
@@ -579,7 +588,8 @@ fn epoch_of(msg: &Msg) -> Option<u64> {
         | Msg::Scanned(_)
         | Msg::Belong(_)
         | Msg::Views(_)
-        | Msg::Members(_) => None,
+        | Msg::Members(_)
+        | Msg::Outbid(_) => None,
     }
 }
 

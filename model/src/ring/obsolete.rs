@@ -103,7 +103,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             | Msg::Members(_)
             | Msg::Compare(_)
             | Msg::Want(_)
-            | Msg::Behind(_) => false,
+            | Msg::Behind(_)
+            | Msg::Outbid(_) => false,
         }
     }
 }
@@ -154,6 +155,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                         Some(Phase::Preparing { ballot, .. } | Phase::Accepting { ballot, .. })
                             if ballot == of
                     )
+            }
+            // A gateway names a rider before any node promises it, and never again.
+            Msg::Outbid(outbid) => {
+                !state.keeps(outbid) && self.mechanisms.has(Mechanism::RiderFresh)
             }
             Msg::Views(coordinator::Msg::Install(Install { view })) => {
                 view.epoch <= state.view.epoch
@@ -212,7 +217,8 @@ impl<M: Mechanisms> Oracle<M> {
             | Msg::Compared(_)
             | Msg::Want(_)
             | Msg::Copies(_)
-            | Msg::Behind(_) => false,
+            | Msg::Behind(_)
+            | Msg::Outbid(_) => false,
         }
     }
 }
@@ -244,7 +250,8 @@ impl Script {
             | Msg::Compared(_)
             | Msg::Want(_)
             | Msg::Copies(_)
-            | Msg::Behind(_) => false,
+            | Msg::Behind(_)
+            | Msg::Outbid(_) => false,
         }
     }
 }

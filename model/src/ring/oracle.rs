@@ -94,7 +94,8 @@ impl<M: Mechanisms> Oracle<M> {
             | Msg::Compared(_)
             | Msg::Want(_)
             | Msg::Copies(_)
-            | Msg::Behind(_) => {}
+            | Msg::Behind(_)
+            | Msg::Outbid(_) => {}
         }
     }
 

@@ -11,8 +11,8 @@ pub const RECENT: usize = 16;
 /// The number of an attempt to change a register. An epoch's ballots are higher than those of all
 /// epochs before, so that nothing promised or sent there outranks a newer one.
 ///
-/// Invariant: no two attempts of any operations share a ballot: `n` counts the attempts of one
-/// start of a gateway.
+/// Invariant: no two attempts of any operations share a ballot: `n` counts the attempts and the
+/// riders of one start of a gateway.
 #[derive(Clone, Copy, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Ballot {
     /// In which epoch.
@@ -106,8 +106,8 @@ impl Content {
 }
 
 impl Ballot {
-    /// The round, as papers count it: what `n` counts, but for the leaps of gateways that had to
-    /// wait.
+    /// The round, as papers count it: what `n` counts, but for the leaps of gateways that had a
+    /// rival. A rider is a round, too.
     pub fn round(self) -> u64 {
         self.n % gateway::STRIDE
     }

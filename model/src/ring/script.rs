@@ -113,7 +113,8 @@ impl Script {
             | Msg::Compared(_)
             | Msg::Want(_)
             | Msg::Copies(_)
-            | Msg::Behind(_) => {}
+            | Msg::Behind(_)
+            | Msg::Outbid(_) => {}
         }
     }
 

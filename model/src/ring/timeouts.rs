@@ -29,6 +29,8 @@ pub enum Timer {
     Decide(u8),
     /// When a node compares the next slice of the circle with its other replicas.
     Repair,
+    /// When a gateway has kept a rider for long: it forgets all of them.
+    Forget,
 }
 
 /// How long to wait for what. Ranges are drawn from by the runtime, so that actors do not beat in
@@ -43,6 +45,8 @@ pub struct Timeouts {
     pub doublings: u32,
     /// Of [`Timer::Deadline`]; `None` waits for ever.
     pub deadline: Option<Duration>,
+    /// Of [`Timer::Forget`]; with `None` there are no riders, and every write takes two rounds.
+    pub keep: Option<Duration>,
     /// Of [`Timer::Sweep`]; `None` keeps tombstones for ever.
     pub sweep: Option<Range<Duration>>,
     /// Of [`Timer::Repair`], from one round to the next; `None` leaves what was missed as it is.
@@ -65,6 +69,7 @@ impl Default for Timeouts {
             backoff: Duration::from_micros(500)..Duration::from_millis(2),
             doublings: 3,
             deadline: Some(Duration::from_secs(5)),
+            keep: Some(Duration::from_secs(1)),
             sweep: Some(millis(10_000, 20_000)),
             repair: Some(millis(8_000, 12_000)),
             slice: millis(100, 150),

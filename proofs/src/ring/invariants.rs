@@ -189,7 +189,8 @@ fn contents(
         | Msg::Compared(_)
         | Msg::Want(_)
         | Msg::Copies(_)
-        | Msg::Behind(_) => true,
+        | Msg::Behind(_)
+        | Msg::Outbid(_) => true,
     })
 }
 

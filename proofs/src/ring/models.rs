@@ -23,6 +23,9 @@ pub fn all() -> Vec<Named> {
         reads(),
         reads_deep(),
         recent(),
+        riders(),
+        riders_faults(),
+        riders_beside(),
         faults(),
         faults_alone(),
         purges(),
@@ -222,6 +225,154 @@ fn recent() -> Vec<Named> {
                 .recent(1)
                 .attempts(3)
                 .reached([ContendedTwice, UnknownByVersion]),
+        ),
+    ]
+}
+
+/// Two gateways that name riders, each with a client that does this.
+fn riding(first: impl IntoIterator<Item = Op>, second: impl IntoIterator<Item = Op>) -> Setup {
+    Setup::new([Client::new(0, first), Client::new(1, second)]).riders()
+}
+
+/// One gateway counts up twice, the second time in one round. Another one counts up once.
+fn twice_and_once() -> Setup {
+    let count = || Op::Increment(1);
+    riding([count(), count()], [count()]).reached([Reached::OneRound])
+}
+
+/// The same system, in one attempt each. No first ballot outbids a rider, so the second client
+/// writes another key before: then its gateway has counted further.
+fn rival_ahead(mut setup: Setup) -> Setup {
+    setup.clients[1].ops.insert(0, ("y".into(), put("z")));
+    setup.attempts(1).reached([Reached::RiderOutbid])
+}
+
+/// Writes in one round, and their rivals.
+fn riders() -> Vec<Named> {
+    use Reached::*;
+    let count = || Op::Increment(1);
+    vec![
+        entry(
+            "ring-rider",
+            "a gateway counts up twice, the second time in one round, and a rival outbids it",
+            rival_ahead(twice_and_once()),
+        ),
+        entry(
+            "ring-rider-read",
+            "a gateway writes twice, the second time in one round, and another one reads twice",
+            riding([put("a"), put("b")], [Op::Get, Op::Get]).attempts(1).reached([
+                OneRound,
+                RiderOutbid,
+                ReadFound,
+                ReadCompletes,
+            ]),
+        ),
+        entry(
+            "ring-rider-again",
+            "a write in one round is refused and tries again, while its rival writes and reads",
+            riding([put("a"), put("b")], [put("c"), Op::Get]).of_two().reached([
+                OneRound,
+                OneRoundRefused,
+                RiderOutbid,
+                ReadFound,
+            ]),
+        ),
+        entry(
+            "ring-rider-recent",
+            "a count in one round is refused and tries again, where registers remember one \
+             operation",
+            twice_and_once().of_two().recent(1).reached([OneRoundRefused, UnknownByVersion]),
+        ),
+        entry(
+            "ring-rider-swap",
+            "the content that a gateway keeps would refuse its compare-and-swap, and may be stale",
+            riding([count(), swap("2", "5")], [count()]).of_two().reached([RiderOutbid]),
+        ),
+        entry(
+            "ring-rider-lanes",
+            "two lanes of one gateway name riders for one key",
+            Setup::new([Client::new(0, [count(), count()]), Client::new(0, [count()])])
+                .riders()
+                .of_two()
+                .reached([OneRound]),
+        ),
+    ]
+}
+
+/// Writes in one round beside crashes and deadlines.
+fn riders_faults() -> Vec<Named> {
+    use Reached::*;
+    let crash = |setup: Setup| setup.crashes(1, Mortal::All).reached([RecoveredAndServed, GivenUp]);
+    vec![
+        entry(
+            "ring-rider-crash",
+            "a rival's ballot lies below a rider, and any node or gateway crashes",
+            crash(twice_and_once().attempts(1)),
+        ),
+        entry(
+            "ring-rider-crash-outbid",
+            "a rival outbids a rider in a ring of two, and any node or gateway crashes",
+            crash(rival_ahead(twice_and_once()).of_two()),
+        ),
+        entry(
+            "ring-rider-unknown",
+            "deadlines pass at any moment, before a rider has its quorum or after it was used",
+            Setup { deadlines: true, ..twice_and_once() }
+                .of_two()
+                .attempts(1)
+                .reached([UnknownTookEffect]),
+        ),
+    ]
+}
+
+/// Writes in one round beside deletes, repairs and moves.
+fn riders_beside() -> Vec<Named> {
+    use Reached::*;
+    let count = || Op::Increment(1);
+    let alone = |ops: Vec<Op>| Setup::new([Client::new(0, ops)]).riders().reached([OneRound]);
+    let pair: &[(&[usize], &[usize])] = &[(&[0, 1], &[1, 2]), (&[1, 2], &[1, 2])];
+    vec![
+        entry(
+            "ring-rider-delete",
+            "a delete in one round, its tombstone is purged at any moment, and the key is written \
+             again",
+            alone(vec![put("a"), Op::Delete, put("b")]).of_two().sweeps().reached([PurgedByAll]),
+        ),
+        entry(
+            "ring-rider-purge",
+            "a rival deletes the key whose content a gateway keeps, and the tombstone is purged",
+            rival_ahead(riding([put("a"), put("b")], [Op::Delete]))
+                .of_two()
+                .sweeps()
+                .reached([OneRound, PurgedByAll]),
+        ),
+        entry(
+            "ring-rider-repair",
+            "a node copies writes without their riders",
+            alone(vec![count(), count(), Op::Get]).attempts(1).repairs([2]).reached([Repaired]),
+        ),
+        entry(
+            "ring-rider-move",
+            "a ring of two moves, while a gateway keeps a rider from one write, over a read, to \
+             the next",
+            alone(vec![count(), Op::Get, count()]).of_two().plan(pair).reached([
+                ReadFound,
+                Fetched,
+                NewRingServes,
+            ]),
+        ),
+        entry(
+            "ring-rider-move-outbid",
+            "a ring of two moves, and a rival outbids a rider in any of its views",
+            rival_ahead(twice_and_once()).of_two().plan(pair).reached([Fetched, NewRingServes]),
+        ),
+        entry(
+            "ring-rider-move-three",
+            "a ring of three moves, while a gateway counts up twice",
+            alone(vec![count(), count()])
+                .attempts(1)
+                .plan(&[(&[0, 1, 2], &[1, 2, 3]), (&[1, 2, 3], &[1, 2, 3])])
+                .reached([Fetched, NewRingServes]),
         ),
     ]
 }

@@ -5,6 +5,7 @@ use super::world::{RingModel, State};
 use super::world::{finished, found, installed, messages, nodes, pending};
 use chainring_model::kv::Outcome;
 use chainring_model::ring::msg::Vote;
+use chainring_model::ring::place::position;
 use chainring_model::ring::{Ballot, Msg, Phase, Register, Report, RingState};
 use stateright::Property;
 use stateright::actor::Id;
@@ -34,6 +35,12 @@ pub enum Reached {
     /// The versions do not tell whether an operation happened: its client is told that it is
     /// unknown.
     UnknownByVersion,
+    /// A quorum has accepted a write that began without a `Prepare`.
+    OneRound,
+    /// A node has refused such a write, and its gateway has prepared and proposes again.
+    OneRoundRefused,
+    /// A node tells a gateway that its rider was outbid.
+    RiderOutbid,
     /// An actor crashed, everything is up again, and every script finished.
     RecoveredAndServed,
     /// A gateway's start gave up an operation that its last one had under way.
@@ -85,6 +92,9 @@ impl Reached {
             Reached::FoundBuiltUpon => "a retry is found, built upon",
             Reached::RefusalProposed => "a refusal is made sure of",
             Reached::UnknownByVersion => "the versions do not tell",
+            Reached::OneRound => "a write takes one round",
+            Reached::OneRoundRefused => "a write in one round is refused, and goes on",
+            Reached::RiderOutbid => "a rider is outbid",
             Reached::RecoveredAndServed => "the recovered have served",
             Reached::GivenUp => "a start gave up an operation",
             Reached::UnknownTookEffect => "an unknown operation took effect",
@@ -115,6 +125,9 @@ impl Reached {
             Reached::FoundBuiltUpon => found_built_upon,
             Reached::RefusalProposed => refusal_proposed,
             Reached::UnknownByVersion => unknown_by_version,
+            Reached::OneRound => one_round,
+            Reached::OneRoundRefused => one_round_refused,
+            Reached::RiderOutbid => rider_outbid,
             Reached::RecoveredAndServed => recovered_and_served,
             Reached::GivenUp => given_up,
             Reached::UnknownTookEffect => unknown_took_effect,
@@ -196,6 +209,38 @@ fn refusal_proposed(_: &RingModel, state: &State) -> bool {
 /// [`Reached::UnknownByVersion`].
 fn unknown_by_version(_: &RingModel, state: &State) -> bool {
     state.crashes == 0 && !state.system.history.unknown().is_empty()
+}
+
+/// [`Reached::OneRound`].
+fn one_round(_: &RingModel, state: &State) -> bool {
+    pending(&state.system).any(|(_, pending)| {
+        let Phase::Accepting { ballot, is_prepared: false, .. } = pending.phase else {
+            return false;
+        };
+        let nodes = nodes(&state.system);
+        let has_voted = |id: Id| {
+            let register = nodes[usize::from(id)].register(&pending.key);
+            register.accepted == ballot && register.voted
+        };
+        newest_view(&nodes).is_some_and(|view| view.is_quorum(position(&pending.key), has_voted))
+    })
+}
+
+/// [`Reached::OneRoundRefused`]. A gateway's second write proposes again, and a node holds what it
+/// has proposed in ballot 2: that was the rider of the first write.
+fn one_round_refused(_: &RingModel, state: &State) -> bool {
+    let nodes = nodes(&state.system);
+    pending(&state.system).any(|(id, pending)| {
+        let mut registers = nodes.iter().flat_map(|node| node.registers.values());
+        (id.seq, pending.attempts) == (2, 2)
+            && matches!(pending.phase, Phase::Accepting { .. })
+            && registers.any(|it| it.accepted.n == 2 && it.content.outcome(&id).is_some())
+    })
+}
+
+/// [`Reached::RiderOutbid`].
+fn rider_outbid(_: &RingModel, state: &State) -> bool {
+    messages(&state.system).any(|it| matches!(it.msg, Msg::Outbid(_)))
 }
 
 /// [`Reached::RecoveredAndServed`].

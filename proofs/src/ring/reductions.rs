@@ -160,7 +160,8 @@ impl Reductions {
             | Msg::Compared(_)
             | Msg::Want(_)
             | Msg::Copies(_)
-            | Msg::Behind(_) => None,
+            | Msg::Behind(_)
+            | Msg::Outbid(_) => None,
         }
     }
 
@@ -512,7 +513,8 @@ impl Reductions {
                     | Msg::Compared(_)
                     | Msg::Want(_)
                     | Msg::Copies(_)
-                    | Msg::Behind(_) => return None,
+                    | Msg::Behind(_)
+                    | Msg::Outbid(_) => return None,
                 };
                 let (swept, held) = state.sweeping.get(key)?;
                 let awaited = awaited(state, dst, key);
@@ -571,7 +573,8 @@ impl Count<'_> {
                 | Msg::Compared(_)
                 | Msg::Want(_)
                 | Msg::Copies(_)
-                | Msg::Behind(_) => false,
+                | Msg::Behind(_)
+                | Msg::Outbid(_) => false,
             },
             Count::Quorum(pending) => match (&pending.phase, msg) {
                 (Phase::Reading { .. }, Msg::Vote(_)) => true,
@@ -605,7 +608,8 @@ impl Count<'_> {
                 | Msg::Compared(_)
                 | Msg::Want(_)
                 | Msg::Copies(_)
-                | Msg::Behind(_) => false,
+                | Msg::Behind(_)
+                | Msg::Outbid(_) => false,
             },
         }
     }
@@ -638,7 +642,8 @@ fn pending_for<'a, S>(state: &'a GatewayState<S>, msg: &Msg) -> Option<&'a Pendi
         | Msg::Compared(_)
         | Msg::Want(_)
         | Msg::Copies(_)
-        | Msg::Behind(_) => None,
+        | Msg::Behind(_)
+        | Msg::Outbid(_) => None,
     }
 }
 
@@ -704,7 +709,8 @@ fn is_question(msg: &Msg) -> bool {
         | Msg::Compared(_)
         | Msg::Want(_)
         | Msg::Copies(_)
-        | Msg::Behind(_) => false,
+        | Msg::Behind(_)
+        | Msg::Outbid(_) => false,
     }
 }
 
@@ -756,7 +762,8 @@ fn answer_of(node: &NodeState<ProofStore>, msg: &Msg, install: Msg, lasts: Lasts
         | Msg::Compared(_)
         | Msg::Want(_)
         | Msg::Copies(_)
-        | Msg::Behind(_) => return None,
+        | Msg::Behind(_)
+        | Msg::Outbid(_) => return None,
     };
     if epoch != node.view.epoch {
         return (epoch < node.view.epoch && lasts.epochs).then_some(install);
@@ -772,9 +779,9 @@ fn answer_of(node: &NodeState<ProofStore>, msg: &Msg, install: Msg, lasts: Lasts
             let is_refused = promised >= ballot && lasts.promises;
             is_refused.then_some(Msg::Refuse(Refuse { id, ballot, promised }))
         }
-        Msg::Accept(Accept { id, key, ballot, .. }) => {
+        Msg::Accept(Accept { id, key, ballot, rider, .. }) => {
             let Register { promised, accepted, voted, .. } = node.register(position(key), key);
-            let is_done = accepted == *ballot && voted;
+            let is_done = accepted == *ballot && voted && rider.is_none();
             let refuse = Msg::Refuse(Refuse { id: *id, ballot: *ballot, promised });
             ((promised > *ballot || is_done) && lasts.promises).then_some(refuse)
         }
@@ -808,6 +815,7 @@ fn answer_of(node: &NodeState<ProofStore>, msg: &Msg, install: Msg, lasts: Lasts
         | Msg::Compared(_)
         | Msg::Want(_)
         | Msg::Copies(_)
-        | Msg::Behind(_) => None,
+        | Msg::Behind(_)
+        | Msg::Outbid(_) => None,
     }
 }

@@ -106,6 +106,8 @@ pub struct Setup {
     pub repairs: Option<Vec<usize>>,
     /// What is under way at the beginning: from one node, to another, and of which register.
     pub late: Option<(usize, usize, Planted)>,
+    /// Whether gateways name riders, and forget them at any moment.
+    pub riders: bool,
     /// Whether a deadline may pass at any moment.
     pub deadlines: bool,
     /// Whether messages are lost for good.
@@ -259,6 +261,7 @@ impl Setup {
             sweeps: false,
             repairs: None,
             late: None,
+            riders: false,
             deadlines: false,
             lossy: false,
             reached: vec![Reached::AllReturned],
@@ -355,6 +358,12 @@ impl Setup {
         let mut crowd: Vec<_> = before.take(count).collect();
         crowd.sort_by_key(|key| position(key));
         crowd
+    }
+
+    /// With riders, so that a write can take one round.
+    pub fn riders(mut self) -> Self {
+        self.riders = true;
+        self
     }
 
     /// With tombstones swept.
@@ -463,6 +472,7 @@ impl Setup {
     pub fn actors(&self, mechanisms: Without) -> Vec<(ProofActor, Option<ProofStore>)> {
         let timeouts = Timeouts {
             deadline: self.deadlines.then_some(Duration::ZERO),
+            keep: self.riders.then_some(Duration::ZERO),
             sweep: self.sweeps.then(model_timeout),
             repair: self.repairs.is_some().then(model_timeout),
             views: coordinator::Timeouts { pause: 0, ..coordinator::Timeouts::default() },
@@ -584,7 +594,8 @@ impl Setup {
         let key = self.key.into();
         match planted.how {
             How::Proposed => {
-                Msg::Accept(Accept { id: of_gone(planted), key, ballot: accepted, content })
+                let id = of_gone(planted);
+                Msg::Accept(Accept { id, key, ballot: accepted, content, rider: None })
             }
             How::Chosen | How::HalfDone | How::Promised => {
                 let rows = vec![Copied { key, accepted, voted, content }];

@@ -25,7 +25,7 @@ use crate::simulate::weather::{MS, Micros};
 use chainring_model::Without;
 use chainring_model::coordinator::{self, Coordinator};
 use chainring_model::kv::{Key, OpId, Outcome, Refusal};
-use chainring_model::ring::msg::{Belong, Copies, Invoke, Opened, Return, Rows};
+use chainring_model::ring::msg::{Accept, Belong, Copies, Invoke, Opened, Return, Rows};
 use chainring_model::ring::{
     self, Gateway, Msg, Nested, Node, RECENT, Report, Ring, RingActor, RingState, Row, Script,
     Timeouts, View,
@@ -355,7 +355,8 @@ impl Subject for Simulated {
             | Msg::Compared(_)
             | Msg::Want(_)
             | Msg::Copies(_)
-            | Msg::Behind(_) => Link::Network,
+            | Msg::Behind(_)
+            | Msg::Outbid(_) => Link::Network,
         }
     }
 
@@ -411,6 +412,8 @@ impl Subject for Simulated {
             Msg::Rows(Rows { rows, .. }) if !rows.is_empty() => "copies given",
             Msg::Copies(Copies { rows, .. }) if !rows.is_empty() => "registers repaired",
             Msg::Behind(_) => "replicas told that they are behind",
+            Msg::Outbid(_) => "riders outbid",
+            Msg::Accept(Accept { rider: Some(_), .. }) => "riders named",
             Msg::Belong(_) => "orders given",
             Msg::Views(coordinator::Msg::Report(Report::Members { gone })) if !gone.is_empty() => {
                 "suspicions told"
@@ -464,6 +467,7 @@ impl Subject for Simulated {
             "members removed",
             "operations unavailable",
             "operations unknown",
+            "riders outbid",
             "tombstones purged",
             "views decided",
         ]

@@ -64,7 +64,7 @@ pub(super) const SMALLEST_FRAGMENT: u16 = 128;
 pub(super) const BITMAP: usize = 128;
 
 const MAGIC: [u8; 4] = *b"CHRG";
-const VERSION: u8 = 3;
+const VERSION: u8 = 4;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Kind {

@@ -10,9 +10,9 @@
 //! off it costs a look at a flag.
 
 use super::StepOf;
-use chainring_model::kv::{Key, Op, OpId, Outcome, Refusal};
-use chainring_model::ring::Msg;
+use chainring_model::kv::{Key, Op, Outcome, Refusal};
 use chainring_model::ring::msg::{Accept, Invoke, Prepare, Promise, Read, Return, Vote};
+use chainring_model::ring::{Ballot, Content, Msg};
 use chainring_runtime::driver::Event;
 use stateright::actor::Command;
 use std::collections::HashMap;
@@ -29,8 +29,8 @@ const REMEMBERED: usize = 8192;
 pub(crate) struct Notes {
     /// Of a gateway: what each lane is about.
     invoked: HashMap<u32, (u64, Key, &'static str)>,
-    /// Of a node: whether the key was there when it promised.
-    was_there: HashMap<OpId, bool>,
+    /// Of a node: whether the key was there when it promised a ballot.
+    was_there: HashMap<Ballot, bool>,
 }
 
 impl Notes {
@@ -81,14 +81,14 @@ impl Notes {
         match (msg, answer) {
             (Msg::Read(_), Some(Msg::Vote(Vote { value: Some(_), .. }))) => done("read"),
             (Msg::Read(_), Some(Msg::Vote(Vote { value: None, .. }))) => fail("read", "absent"),
-            (_, Some(Msg::Promise(Promise { content, .. }))) => {
-                if self.was_there.len() >= REMEMBERED {
-                    self.was_there.clear();
-                }
-                self.was_there.insert(*id, content.value.is_some());
+            (_, Some(Msg::Promise(Promise { ballot, content, .. }))) => {
+                self.promised(*ballot, content);
             }
-            (Msg::Accept(Accept { content, .. }), Some(Msg::Accepted(_))) => {
-                let was_there = self.was_there.remove(id);
+            (Msg::Accept(Accept { ballot, content, rider, .. }), Some(Msg::Accepted(_))) => {
+                let was_there = self.was_there.remove(ballot);
+                if let Some(rider) = rider {
+                    self.promised(*rider, content);
+                }
                 let is_its_own = content.recent.last().is_some_and(|(last, _)| last == id);
                 match (is_its_own, was_there, &content.value) {
                     (true, _, None) => done("delete"),
@@ -103,6 +103,14 @@ impl Notes {
             (_, Some(_)) => fail("operation", "another epoch"),
             (_, None) => fail("operation", "no replica of this key, or still fetching"),
         }
+    }
+
+    /// A node that holds this content has promised a ballot.
+    fn promised(&mut self, ballot: Ballot, content: &Content) {
+        if self.was_there.len() >= REMEMBERED {
+            self.was_there.clear();
+        }
+        self.was_there.insert(ballot, content.value.is_some());
     }
 }
 

@@ -1,16 +1,17 @@
-//! One gateway, which is told what its client and the nodes 0, 1 and 2 say about one key.
+//! One gateway, which is told what its client and the nodes 0, 1 and 2 say about one key. The tests
+//! of riders use these fixtures, too.
 
 use super::*;
 use crate::ring::Ring;
 use crate::store::MapStore;
 use crate::tests::{Sent, Solo};
 
-type Actor = RingActor<MapStore<Key, Row>>;
+pub(super) type Actor = RingActor<MapStore<Key, Row>>;
 
-const OWN: usize = 4;
-const CLIENT: usize = 5;
+pub(super) const OWN: usize = 4;
+pub(super) const CLIENT: usize = 5;
 /// Another gateway.
-const RIVAL: usize = 6;
+pub(super) const RIVAL: usize = 6;
 /// How many operations a register remembers here.
 const REMEMBERED: u64 = 2;
 
@@ -18,11 +19,11 @@ fn ring(nodes: [usize; 3]) -> Ring {
     Ring::of(nodes.map(Id::from))
 }
 
-fn view(epoch: u64) -> View {
+pub(super) fn view(epoch: u64) -> View {
     View::stable(epoch, ring([0, 1, 2]))
 }
 
-fn started_with(view: View, attempts: Option<u32>, timeouts: Timeouts) -> Solo<Actor> {
+pub(super) fn started_with(view: View, attempts: Option<u32>, timeouts: Timeouts) -> Solo<Actor> {
     let mut store = MapStore::default();
     Gateway::init(&mut store, view);
     let gateway =
@@ -30,7 +31,7 @@ fn started_with(view: View, attempts: Option<u32>, timeouts: Timeouts) -> Solo<A
     Solo::start(RingActor::Gateway(gateway), OWN, store)
 }
 
-fn started() -> Solo<Actor> {
+pub(super) fn started() -> Solo<Actor> {
     started_with(view(1), None, Timeouts::default())
 }
 
@@ -51,11 +52,11 @@ fn completing() -> Solo<Actor> {
 }
 
 /// The name of the first operation.
-fn id() -> OpId {
+pub(super) fn id() -> OpId {
     OpId { gateway: OWN.into(), incarnation: 1, lane: 0, seq: 1 }
 }
 
-fn put() -> Op {
+pub(super) fn put() -> Op {
     Op::Put("new".into())
 }
 
@@ -63,25 +64,25 @@ fn invoke(op: Op) -> Msg {
     Msg::Invoke(Invoke { id: id(), key: "k".into(), op })
 }
 
-fn own(n: u64) -> Ballot {
+pub(super) fn own(n: u64) -> Ballot {
     Ballot { epoch: 1, n, gateway: OWN.into(), incarnation: 1 }
 }
 
-fn rival(n: u64) -> Ballot {
+pub(super) fn rival(n: u64) -> Ballot {
     Ballot { gateway: RIVAL.into(), ..own(n) }
 }
 
 /// A vote for the rival's ballot of this number.
-fn vote(n: u64) -> Vote {
+pub(super) fn vote(n: u64) -> Vote {
     Vote { epoch: 1, id: id(), accepted: rival(n), voted: true, value: Some("old".into()) }
 }
 
 /// What the rival has written, in this version.
-fn old(version: u64) -> Content {
+pub(super) fn old(version: u64) -> Content {
     Content { version, value: Some("old".into()), recent: Vec::new() }
 }
 
-fn to_all(msg: Msg) -> Sent<Actor> {
+pub(super) fn to_all(msg: Msg) -> Sent<Actor> {
     (0..3).map(|node| (node, msg.clone())).collect()
 }
 

@@ -117,7 +117,7 @@ pub(super) fn prepare(key: &str, n: u64) -> Msg {
 
 /// The proposal that leads to this register.
 pub(super) fn accept(key: &str, Register { accepted, content, .. }: Register) -> Msg {
-    Msg::Accept(Accept { id: op(), key: key.into(), ballot: accepted, content })
+    Msg::Accept(Accept { id: op(), key: key.into(), ballot: accepted, content, rider: None })
 }
 
 pub(super) fn refuse(n: u64, promised: u64) -> Msg {

@@ -255,6 +255,14 @@ fn a_joint_view_asks_both_rings_and_has_the_node_that_comes_on_probation() {
 
 /// Nodes 0 and 1 may have acknowledged a write that node 2 lacks.
 #[test]
+fn a_node_is_a_replica_if_either_ring_makes_it_one() {
+    let view = View::joint(2, ring(0..3), ring(1..4));
+    let is_one = |view: &View| [0, 1, 3, 4].map(|id| view.is_replica(7, Id::from(id)));
+    assert_eq!(is_one(&view), [true, true, true, false]);
+    assert_eq!(is_one(&View::stable(1, ring(0..3))), [true, true, false, false]);
+}
+
+#[test]
 fn a_node_that_stays_fetches_only_where_its_replica_set_changes_in_size() {
     assert_eq!(View::joint(2, ring(0..3), ring([2])).newcomers(), ids([2]));
     assert_eq!(View::joint(2, ring(0..3), ring(1..4)).newcomers(), ids([3]));

@@ -42,7 +42,8 @@ pub fn is_one_view(system: &impl Sight) -> bool {
         | Msg::Compared(_)
         | Msg::Want(_)
         | Msg::Copies(_)
-        | Msg::Behind(_) => None,
+        | Msg::Behind(_)
+        | Msg::Outbid(_) => None,
     });
     system.history().decisions().are_unique() && is_one_an_epoch(views.chain(told))
 }

@@ -44,6 +44,7 @@ impl Setup {
     ///
     /// - nodes and gateways do not ask for views of themselves, for no announcement is lost for
     ///   good;
+    /// - a gateway that keeps nothing does not forget, for that would change nothing;
     /// - coordinators decide no more views than the model is to have, and begin no second ballot,
     ///   which only a crash or a lost message would make necessary.
     pub(in crate::ring) fn is_in_scope(&self, system: &System, action: &Action) -> bool {
@@ -58,6 +59,10 @@ impl Setup {
         };
         match action {
             ActorModelAction::Timeout(_, Timer::Follow) => false,
+            ActorModelAction::Timeout(id, Timer::Forget) => {
+                let state = &*system.actor_states[usize::from(*id)];
+                matches!(state, RingState::Gateway(state) if !state.kept.is_empty())
+            }
             ActorModelAction::Timeout(id, Timer::Views(_)) => {
                 let RingState::Coordinator(state) = &*system.actor_states[usize::from(*id)] else {
                     return false;
@@ -89,7 +94,8 @@ impl Setup {
                 | Msg::Compared(_)
                 | Msg::Want(_)
                 | Msg::Copies(_)
-                | Msg::Behind(_) => true,
+                | Msg::Behind(_)
+                | Msg::Outbid(_) => true,
             },
             ActorModelAction::Drop(_)
             | ActorModelAction::Timeout(..)

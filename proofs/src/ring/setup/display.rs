@@ -62,6 +62,9 @@ impl Display for Setup {
         if self.recent != PLENTY {
             write!(f, ", recent of {}", self.recent)?;
         }
+        if self.riders {
+            f.write_str(", riders")?;
+        }
         f.write_str(", duplicating network")?;
         if self.lossy {
             f.write_str(" that loses")?;

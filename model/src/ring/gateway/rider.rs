@@ -1,0 +1,194 @@
+//! A write in one round: the promise for a key's next ballot rides on the `Accept` of this one.
+//!
+//! Rystsov, "CASPaxos" (arXiv 1802.07000), calls this the one-round-trip optimization. An `Accept`
+//! names a second ballot of the same gateway, the *rider*. A node promises the rider as it accepts.
+//! So its `Accepted` is also a `Promise` of the rider, and shows the content that it has just
+//! accepted. With a quorum of `Accepted` the gateway has all that a `Prepare` would bring. It
+//! *keeps* the rider and the content, in memory. Its next write of the key begins with `Accept`.
+//!
+//! # Why it is safe
+//!
+//! That write is an attempt like any other, whose first round was long ago. Paxos sets no limit on
+//! the time between the rounds: if a rival has prepared meanwhile, the nodes refuse. The rules are
+//! those of any attempt, and each has a mutant:
+//!
+//! - The rider is a ballot that no other attempt has, and the nodes promise it.
+//! - It serves when a quorum has accepted, and with the content that it rode with. It serves once.
+//! - The write counts as proposed, and the kept version is the smallest that it has seen.
+//! - The kept content answers no client. It may be stale, and only a quorum can tell. So reads do
+//!   not look at it, and a write that it would refuse prepares.
+//! - A new view ends all riders: nodes serve a ballot in its own epoch only.
+//!
+//! # Where it pays
+//!
+//! A write on a stale content is refused, and takes three rounds. Worse, it was proposed: if others
+//! have written more often since than a register remembers, its outcome is unknown. So a gateway
+//! avoids stale contents in three ways. Safety rests on none of them.
+//!
+//! - It names a rider only where it has made all writes that the register remembers. A key that
+//!   several gateways write takes two rounds, as if there were no riders.
+//! - A node that promises a rival more than a rider tells the rider's gateway ([`Outbid`]).
+//! - That message may be lost. So the gateway forgets all riders after a short time.
+//!
+//! Riders can harm a rival, too. A rival that has proposed and was refused waits, and each write
+//! meanwhile counts against it. Writes in one round follow each other twice as fast. So a key whose
+//! rider was outbid gets no other one, until the gateway forgets that with all the rest.
+//!
+//! No rider goes with a tombstone, because no node purges below a promise. None goes with a large
+//! content, or for more than so many keys, so that the memory is bounded.
+
+use super::{Gateway, GatewayState, Pending, Phase, under_way};
+use crate::kv::{self, OpId, Outcome};
+use crate::mechanism::{Mechanism, Mechanisms};
+use crate::ring::msg::Outbid;
+use crate::ring::{Ballot, Content, Key, Register, RingActor, Row, Timer};
+use crate::store::Store;
+use stateright::actor::{Id, Out};
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// For how many keys a gateway keeps a rider at the most.
+const KEYS: usize = 4096;
+
+/// How many bytes a content that is kept carries at the most.
+const BYTES: usize = 4096;
+
+/// What a gateway keeps for its next write of a key.
+///
+/// Invariant: a rider in here is of the gateway's epoch, and nothing was proposed with it.
+#[derive(Clone, Debug, Hash, PartialEq)]
+pub enum Kept {
+    /// When an `Accept` has named this rider, and has no quorum yet.
+    Named(Ballot),
+    /// When a quorum has promised this rider, and has accepted this content.
+    Promised(Ballot, Content),
+    /// When a rival has outbid a rider: the key gets no other one for now.
+    Contended,
+}
+
+impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
+    /// Begins a write: with its `Accept`, if a quorum has promised a rider for its key.
+    pub(super) fn write(
+        &self,
+        state: &mut GatewayState<S>,
+        id: OpId,
+        out: &mut Out<RingActor<S, M>>,
+    ) {
+        let Some(pending) = under_way(&mut state.lanes, &id) else { return };
+        let kept = if self.mechanisms.has(Mechanism::RiderOnce) {
+            take(&mut state.kept, &pending.key)
+        } else {
+            state.kept.get(&pending.key).cloned()
+        };
+        let Some(Kept::Promised(ballot, newest)) = kept else {
+            return self.attempt(id.gateway, state, id.lane, out);
+        };
+        let (value, outcome) = pending.op.apply(newest.value.as_ref());
+        if matches!(outcome, Outcome::Refused(_)) {
+            if self.mechanisms.lacks(Mechanism::RiderRefusesNothing) {
+                return self.end(state, id, outcome, out);
+            }
+            return self.attempt(id.gateway, state, id.lane, out);
+        }
+        pending.attempts = 1;
+        pending.base = self.mechanisms.has(Mechanism::RiderBase).then_some(newest.version);
+        pending.proposed = self.mechanisms.has(Mechanism::RiderProposed);
+        let content = newest.after(value, id, outcome.clone(), self.recent);
+        let (accepted, rider, is_prepared) = (BTreeSet::new(), None, false);
+        pending.phase = Phase::Accepting { ballot, accepted, content, outcome, rider, is_prepared };
+        self.name_rider(state, id, out);
+        self.ask(state, id, out);
+    }
+
+    /// An `Accept` is about to leave: gives it a rider, where that pays.
+    pub(super) fn name_rider(
+        &self,
+        state: &mut GatewayState<S>,
+        id: OpId,
+        out: &mut Out<RingActor<S, M>>,
+    ) {
+        let Some(keep) = self.timeouts.keep else { return };
+        let Some(Pending { key, phase, .. }) = under_way(&mut state.lanes, &id) else { return };
+        let Phase::Accepting { ballot, content, rider, .. } = phase else { return };
+        if !takes_rider(content, id.gateway)
+            || state.kept.len() >= KEYS
+            || state.kept.get(key) == Some(&Kept::Contended)
+        {
+            return;
+        }
+        if state.kept.is_empty() {
+            out.set_timer(Timer::Forget, keep..keep);
+        }
+        let ballot = Ballot { n: state.n + 1, ..*ballot };
+        if self.mechanisms.has(Mechanism::RiderFresh) {
+            state.n = ballot.n;
+        }
+        *rider = Some(ballot);
+        let kept = if self.mechanisms.has(Mechanism::RiderQuorum) {
+            Kept::Named(ballot)
+        } else {
+            Kept::Promised(ballot, content.clone())
+        };
+        state.kept.insert(key.clone(), kept);
+    }
+
+    /// A quorum has accepted, and the operation is about to end. Its content is kept, unless its
+    /// rider was forgotten meanwhile, or another lane has named a newer one.
+    pub(super) fn keep(&self, state: &mut GatewayState<S>, id: OpId) {
+        let Some(Pending { key, phase, .. }) = under_way(&mut state.lanes, &id) else { return };
+        let Phase::Accepting { content, rider: Some(rider), .. } = phase else { return };
+        let Some(kept) = state.kept.get_mut(key) else { return };
+        let Kept::Named(named) = *kept else { return };
+        if named == *rider || self.mechanisms.lacks(Mechanism::RiderOfContent) {
+            *kept = Kept::Promised(named, std::mem::take(content));
+        }
+    }
+
+    /// A node has promised a rival more than a rider: the next write of that key prepares.
+    pub(super) fn on_outbid(&self, state: &mut Cow<'_, GatewayState<S>>, outbid: Outbid) {
+        if state.keeps(&outbid) {
+            state.to_mut().kept.insert(outbid.key, Kept::Contended);
+        }
+    }
+}
+
+impl<S> GatewayState<S> {
+    /// Whether the gateway still keeps a rider that was outbid.
+    pub(in crate::ring) fn keeps(&self, Outbid { key, rider }: &Outbid) -> bool {
+        match self.kept.get(key) {
+            Some(Kept::Named(kept) | Kept::Promised(kept, _)) => kept == rider,
+            Some(Kept::Contended) | None => false,
+        }
+    }
+
+    /// A node has refused an operation. If its key has a rider, that rider has a rival.
+    pub(super) fn note_rival(&mut self, id: &OpId) {
+        let pending = under_way(&mut self.lanes, id);
+        if let Some(kept) = pending.and_then(|pending| self.kept.get_mut(&pending.key)) {
+            *kept = Kept::Contended;
+        }
+    }
+}
+
+/// Takes a key's rider out. That the key is contended stays.
+pub(super) fn take(kept: &mut BTreeMap<kv::Key, Kept>, key: &kv::Key) -> Option<Kept> {
+    if *kept.get(key)? == Kept::Contended { None } else { kept.remove(key) }
+}
+
+/// The rider that a node outbids if it promises this ballot. A register does not say how its
+/// promise came. So this may name the ballot of a `Prepare`, which its gateway ignores.
+pub(in crate::ring) fn outbid(register: &Register, ballot: Ballot) -> Option<Ballot> {
+    let Register { promised, accepted, content, .. } = register;
+    let is_rider = promised > accepted && takes_rider(content, promised.gateway);
+    (is_rider && promised.gateway != ballot.gateway).then_some(*promised)
+}
+
+/// Whether a gateway proposes this content with a rider, if it has room for one.
+fn takes_rider(content: &Content, gateway: Id) -> bool {
+    content.value.is_some()
+        && content.recent.iter().all(|(id, _)| id.gateway == gateway)
+        && content.bytes() <= BYTES
+}
+
+#[cfg(test)]
+mod tests;
