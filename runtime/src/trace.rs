@@ -61,7 +61,7 @@ use std::time::Duration;
 use xxhash_rust::xxh3::Xxh3;
 
 /// The format of traces that this version writes and reads.
-const FORMAT: u32 = 3;
+const FORMAT: u32 = 4;
 
 /// About how many bytes of a store go into one record.
 const ROWS_BYTES: usize = 1 << 20;
