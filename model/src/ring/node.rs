@@ -322,7 +322,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         let accepted = Msg::Accepted(Accepted { id: op_id, ballot });
         let rider = rider.filter(|_| self.mechanisms.has(Mechanism::RiderPromised));
         let promised = register.promised.max(ballot).max(rider.unwrap_or(ballot));
-        // A vote that was fetched has come without its rider.
+        // A vote that was fetched has come without its rider. (This is defensive: a rival needs
+        // the old replicas, too, and these have promised the rider.)
         if register.accepted == ballot && register.voted && register.promised == promised {
             return out.send(src, accepted);
         }

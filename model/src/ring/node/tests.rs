@@ -204,6 +204,15 @@ fn a_proposal_turns_its_copy_into_a_vote_unless_a_higher_ballot_was_promised() {
 }
 
 #[test]
+fn a_proposal_that_comes_again_is_acknowledged_and_takes_back_no_promise() {
+    let held = Register { promised: ballot(2), ..vote(1) };
+    let mut node = start(usual(), 0, stable(1), &[("x", held.clone())]);
+    let accepted = Msg::Accepted(Accepted { id: op(), ballot: ballot(1) });
+    assert_eq!(node.hears(GATEWAY, accept("x", vote(1))), [(GATEWAY, accepted)]);
+    assert_eq!(stored(&node, "x"), Some(held));
+}
+
+#[test]
 fn a_new_view_begins_a_new_round_of_repairs() {
     let held = three_keys().map(|key| (key, vote_of_size(1, 1 << 20)));
     let mut node = start(usual(), 0, stable(1), &held);
