@@ -158,6 +158,7 @@ const PINNED: &[(&str, usize)] = &[
     ("ring-rider-unknown", 8_405),
     ("ring-rider-delete", 5_012),
     ("ring-rider-purge", 9_616),
+    ("ring-rider-purge-again", 1_707_688),
     ("ring-rider-repair", 67_104),
     ("ring-rider-move", 19_154),
     ("ring-rider-move-outbid", 231_432),

@@ -40,6 +40,8 @@ ends-ring-three 355 2540
 ends-ring-read 600 5320
 ends-ring-lanes 225 2096
 ends-ring-rivals 17537 280152
+ends-ring-rider 3213 27327
+ends-ring-rider-rival 25134 319810
 ends-ring-joint 37608 559992
 ends-ring-joint-crash 9001 66799
 ends-ring-join 88520 1540688

@@ -191,6 +191,7 @@ fn entry(name: &'static str, about: &'static str, setup: Setup) -> Entry<Setup> 
 /// The models in which it is asked whether all ends.
 pub fn models() -> Vec<Entry<Setup>> {
     let write = || Client::new(0, [Op::Increment(1)]);
+    let twice = || Client::new(0, [Op::Increment(1), Op::Increment(1)]);
     let read = |gateway| Client::new(gateway, [Op::Get]);
     let put = |gateway, value: &str| Client::new(gateway, [Op::Put(value.into())]);
     let beside = Client { ops: vec![("y".into(), Op::Get)], ..read(0) };
@@ -224,6 +225,16 @@ pub fn models() -> Vec<Entry<Setup>> {
             "ends-ring-rivals",
             "two gateways write one key: each has its way, or has used up its attempts",
             Setup::new([put(0, "a"), put(1, "b")]).attempts(2).of_two(),
+        ),
+        entry(
+            "ends-ring-rider",
+            "a second write may take one round; any message may be lost, and any actor may crash",
+            Setup::new([twice()]).riders().attempts(4).crashes(1, Mortal::All).of_two(),
+        ),
+        entry(
+            "ends-ring-rider-rival",
+            "a write in one round has a rival: each has its way, or has used up its attempts",
+            Setup { nodes: 1, ring: vec![0], ..Setup::new([twice(), put(1, "5")]).riders() },
         ),
         entry(
             "ends-ring-joint",

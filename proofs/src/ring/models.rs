@@ -347,6 +347,15 @@ fn riders_beside() -> Vec<Named> {
                 .reached([OneRound, PurgedByAll]),
         ),
         entry(
+            "ring-rider-purge-again",
+            "a rival may build on a count in one round and delete the key; the count tries again",
+            riding([count(), count()], [Op::Delete]).of_two().recent(1).sweeps().reached([
+                OneRound,
+                PurgedByAll,
+                UnknownByVersion,
+            ]),
+        ),
+        entry(
             "ring-rider-repair",
             "a node copies writes without their riders",
             alone(vec![count(), count(), Op::Get]).attempts(1).repairs([2]).reached([Repaired]),
