@@ -14,7 +14,6 @@ mod sweep;
 pub use fetch::SPANS;
 
 use super::bounds::is_believable;
-use super::gateway::rider;
 use super::place::position;
 use super::{
     Ballot, Floors, Key, Msg, Register, Report, RingActor, RingState, Row, Timeouts, Timer,
@@ -293,7 +292,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         let voted = voted || self.mechanisms.lacks(Mechanism::CopyIsNoVote);
         let content = content.clone();
         if register.promised != ballot {
-            let outbid = self.timeouts.keep.and(rider::outbid(&register, ballot));
+            let outbid = self.timeouts.keep.and(register.outbid_by(ballot));
             register.promised = ballot;
             let state = state.to_mut();
             replace(&mut state.store, at, key.clone(), register.is_tombstone(), register);

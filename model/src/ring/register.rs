@@ -8,6 +8,9 @@ use stateright::actor::Id;
 /// How many operations a register remembers, unless told otherwise.
 pub const RECENT: usize = 16;
 
+/// How many bytes a content carries at the most that a gateway keeps with a rider.
+pub(super) const RIDER_BYTES: usize = 4096;
+
 /// The number of an attempt to change a register. An epoch's ballots are higher than those of all
 /// epochs before, so that nothing promised or sent there outranks a newer one.
 ///
@@ -97,6 +100,14 @@ impl Content {
             + self.recent.iter().map(outcome).sum::<usize>()
     }
 
+    /// Whether a gateway proposes this with a rider, if it has room for one. `gateway/rider.rs`
+    /// says why.
+    pub(super) fn takes_rider(&self, gateway: Id) -> bool {
+        self.value.is_some()
+            && self.recent.iter().all(|(id, _)| id.gateway == gateway)
+            && self.bytes() <= RIDER_BYTES
+    }
+
     /// This, after one more operation; `keep` operations are remembered.
     pub fn after(&self, value: Option<Value>, id: OpId, outcome: Outcome, keep: usize) -> Content {
         let forgotten = (self.recent.len() + 1).saturating_sub(keep);
@@ -122,6 +133,14 @@ impl Register {
             voted: true,
             content: Content { version: floors.version, ..Content::default() },
         }
+    }
+
+    /// The rider that a node outbids if it promises this ballot. A register does not say how its
+    /// promise came. So this may name the ballot of a `Prepare`, which its gateway ignores.
+    pub(super) fn outbid_by(&self, ballot: Ballot) -> Option<Ballot> {
+        let Register { promised, accepted, content, .. } = self;
+        let is_rider = promised > accepted && content.takes_rider(promised.gateway);
+        (is_rider && promised.gateway != ballot.gateway).then_some(*promised)
     }
 
     /// Whether it says that the key was deleted.

@@ -41,17 +41,14 @@ use super::{Gateway, GatewayState, Pending, Phase, under_way};
 use crate::kv::{self, OpId, Outcome};
 use crate::mechanism::{Mechanism, Mechanisms};
 use crate::ring::msg::Outbid;
-use crate::ring::{Ballot, Content, Key, Register, RingActor, Row, Timer};
+use crate::ring::{Ballot, Content, Key, RingActor, Row, Timer};
 use crate::store::Store;
-use stateright::actor::{Id, Out};
+use stateright::actor::Out;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// For how many keys a gateway keeps a rider at the most.
 const KEYS: usize = 4096;
-
-/// How many bytes a content that is kept carries at the most.
-const BYTES: usize = 4096;
 
 /// What a gateway keeps for its next write of a key.
 ///
@@ -110,7 +107,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let Some(keep) = self.timeouts.keep else { return };
         let Some(Pending { key, phase, .. }) = under_way(&mut state.lanes, &id) else { return };
         let Phase::Accepting { ballot, content, rider, .. } = phase else { return };
-        if !takes_rider(content, id.gateway)
+        if !content.takes_rider(id.gateway)
             || state.kept.len() >= KEYS
             || state.kept.get(key) == Some(&Kept::Contended)
         {
@@ -173,21 +170,6 @@ impl<S> GatewayState<S> {
 /// Takes a key's rider out. That the key is contended stays.
 pub(super) fn take(kept: &mut BTreeMap<kv::Key, Kept>, key: &kv::Key) -> Option<Kept> {
     if *kept.get(key)? == Kept::Contended { None } else { kept.remove(key) }
-}
-
-/// The rider that a node outbids if it promises this ballot. A register does not say how its
-/// promise came. So this may name the ballot of a `Prepare`, which its gateway ignores.
-pub(in crate::ring) fn outbid(register: &Register, ballot: Ballot) -> Option<Ballot> {
-    let Register { promised, accepted, content, .. } = register;
-    let is_rider = promised > accepted && takes_rider(content, promised.gateway);
-    (is_rider && promised.gateway != ballot.gateway).then_some(*promised)
-}
-
-/// Whether a gateway proposes this content with a rider, if it has room for one.
-fn takes_rider(content: &Content, gateway: Id) -> bool {
-    content.value.is_some()
-        && content.recent.iter().all(|(id, _)| id.gateway == gateway)
-        && content.bytes() <= BYTES
 }
 
 #[cfg(test)]

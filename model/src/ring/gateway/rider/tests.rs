@@ -6,9 +6,11 @@ use crate::ring::gateway::STRIDE;
 use crate::ring::gateway::tests::*;
 use crate::ring::msg::{Accept, Accepted, Invoke, Prepare, Promise, Refuse, Return, Vote};
 use crate::ring::node::install;
-use crate::ring::{Msg, Node, RingState, Timeouts};
+use crate::ring::register::RIDER_BYTES;
+use crate::ring::{Msg, Node, Register, RingState, Timeouts};
 use crate::store::MapStore;
 use crate::tests::{Sent, Solo};
+use stateright::actor::Id;
 
 fn nth(seq: u64) -> OpId {
     OpId { seq, ..id() }
@@ -127,7 +129,10 @@ fn no_rider_goes_with_a_tombstone_a_shared_key_or_a_large_value() {
     };
     assert_eq!((rider(put(), by(RIVAL)), rider(put(), by(OWN))), (None, Some(own(2))));
     let of = |bytes: usize| Op::Put(vec![0; bytes - 32].into()); // an outcome counts as 32
-    assert_eq!((rider(of(BYTES + 1), old(1)), rider(of(BYTES), old(1))), (None, Some(own(2))));
+    assert_eq!(
+        (rider(of(RIDER_BYTES + 1), old(1)), rider(of(RIDER_BYTES), old(1))),
+        (None, Some(own(2)))
+    );
 }
 
 #[test]
