@@ -16,7 +16,7 @@ use crate::cli::script;
 use crate::cli::simulate::{SimulateArgs, simulate};
 use certificate::Certificates;
 use chainring_model::Mechanism;
-use chainring_proofs::catalogue::{self, Effort, Entry, Steps};
+use chainring_proofs::catalogue::{self, Effort, Entry};
 use chainring_proofs::checker::run::{Options, Report, Watcher, grouped};
 use chainring_proofs::mutants::{self, Catch, Mutant};
 use clap::Args;
@@ -26,9 +26,7 @@ use lines::{Colours, Numbered};
 use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::mpsc::{Receiver, channel};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// What to check, and how to print it.
 #[derive(Args, Debug)]
@@ -141,19 +139,7 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
     check_models(args, &entries, record)
 }
 
-/// Explores those of these models whose graphs are kept, in order, on a thread of their own. Such a
-/// search takes one processor only, so it goes on beside the searches of other models.
-fn begin_graphs(entries: &[Entry]) -> Receiver<Report> {
-    let graphs = entries.iter().filter(|entry| entry.steps == Steps::Graph);
-    let (graphs, (tell, told)): (Vec<_>, _) = (graphs.cloned().collect(), channel());
-    let run = |entry: Entry| entry.run(None, &Options::default());
-    // Without a thread no report comes, and the caller explores the models itself.
-    let _ = thread::Builder::new()
-        .spawn(move || graphs.into_iter().map(run).all(|report| tell.send(report).is_ok()));
-    told
-}
-
-/// Explores these models, and reports on them in order.
+/// Explores these models, one after the other.
 fn check_models(
     args: &CheckArgs,
     entries: &[Entry],
@@ -163,15 +149,11 @@ fn check_models(
     let mut certificates = certificates.transpose()?;
     let screen = Screen::of(args);
     let width = entries.iter().map(|entry| entry.name.len()).max().unwrap_or(0);
-    let (graphs, mut reports, mut took) = (begin_graphs(entries), Vec::new(), Duration::ZERO);
+    let mut reports = Vec::new();
     for (index, entry) in entries.iter().enumerate() {
         let place = Numbered { number: index + 1, of: entries.len() };
         let progress = Some(screen.watch(place, entry.name, record(entry)));
-        let began = Instant::now();
-        let graph = (entry.steps == Steps::Graph).then(|| graphs.recv().ok()).flatten();
-        let options = Options { progress, ..Options::default() };
-        let report = graph.unwrap_or_else(|| entry.run(None, &options));
-        took += began.elapsed();
+        let report = entry.run(None, &Options { progress, ..Options::default() });
         screen.clear();
         if !args.json {
             print(entry, &report, args.verbose, width, screen.colours);
@@ -190,7 +172,7 @@ fn check_models(
         if reports.len() > 1 {
             say!("\n{}", lines::matrix(&reports));
         }
-        summarize(&reports, failed, took);
+        summarize(&reports, failed);
         certificates.iter().for_each(Certificates::summarize);
     }
     Ok(if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -264,7 +246,7 @@ fn print(entry: &Entry, report: &Report, verbose: bool, width: usize, colours: C
     say!();
 }
 
-fn summarize(reports: &[Report], failed: usize, took: Duration) {
+fn summarize(reports: &[Report], failed: usize) {
     if failed > 0 {
         let names = reports.iter().filter(|report| !report.stands());
         let names: Vec<_> = names.map(|report| report.name.as_str()).collect();
@@ -272,7 +254,7 @@ fn summarize(reports: &[Report], failed: usize, took: Duration) {
         return;
     }
     let states: usize = reports.iter().map(|report| report.unique_states).sum();
-    let seconds = took.as_secs_f64();
+    let seconds: f64 = reports.iter().map(|report| report.seconds).sum();
     let models = match reports.len() {
         1 => "1 model holds".to_string(),
         several => format!("{several} models hold"),
