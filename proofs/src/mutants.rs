@@ -276,7 +276,7 @@ controls! {
     RiderRefusesNothing => "ring-rider-swap", Linearizable;
     RiderBase => "ring-rider-recent", Linearizable;
     RiderProposed => "ring-rider-unknown", RefusedForGood;
-    RiderOfView => "ring-rider-move", NoDeadEnd;
+    RiderOfView => "ends-ring-rider-move", OperationsEnd;
     PurgeAll => "ring-purge-missed", Linearizable;
     PurgePromise => "ring-purge-write", Linearizable;
     BallotFloor => "ring-purge", Linearizable, schedule ring::BALLOT_FLOOR;

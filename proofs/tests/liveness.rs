@@ -42,6 +42,7 @@ ends-ring-lanes 225 2096
 ends-ring-rivals 17537 280152
 ends-ring-rider 3213 27327
 ends-ring-rider-rival 25134 319810
+ends-ring-rider-move 115648 1866280
 ends-ring-joint 37608 559992
 ends-ring-joint-crash 9001 66799
 ends-ring-join 88520 1540688
@@ -73,6 +74,7 @@ no resend on install: 8 + 1 in ends-chain-gone, 57850 states
 an only member does not commit its log: 7 + 1 in ends-chain-alone, 10219 states
 retained entries forgotten in a crash: 9 + 1 in ends-grow, 118899 states
 no exchange with those held dead: 3 + 0 in ends-members, 4197 states
+rider kept in a new view: 17 + 5 in ends-ring-rider-move, 115200 states
 a gateway does not ask for views: 18 + 2 in ends-chain-told, 70008 states
 a gateway sends again in its first lane alone: 3 + 0 in ends-chain-lanes, 21 states
 a heartbeat of an older epoch gets no answer: 10 + 1 in ends-chain-told, 35004 states
@@ -142,6 +144,7 @@ fn what_only_stalls_breaks_nothing_else() {
         let models: &[&str] = match mutant.entry.name {
             "ends-ring-stay" => &["ring-pair-stay"],
             "ends-ring-lanes" => &["ring-lanes"],
+            "ends-ring-rider-move" => &["ring-rider-move"],
             name if name.starts_with("ends-ring") => &["ring-read", "ring-pair-leave"],
             name if name.starts_with("ends-council") => &["coordinators-votes"],
             "ends-chain-lanes" => &["chain-lanes"],

@@ -190,13 +190,23 @@ fn entry(name: &'static str, about: &'static str, setup: Setup) -> Entry<Setup> 
 
 /// The models in which it is asked whether all ends.
 pub fn models() -> Vec<Entry<Setup>> {
-    let write = || Client::new(0, [Op::Increment(1)]);
+    operations().into_iter().chain(moves()).collect()
+}
+
+fn write() -> Client {
+    Client::new(0, [Op::Increment(1)])
+}
+
+fn read(gateway: usize) -> Client {
+    Client::new(gateway, [Op::Get])
+}
+
+/// The models that ask chiefly about operations.
+fn operations() -> Vec<Entry<Setup>> {
     let twice = || Client::new(0, [Op::Increment(1), Op::Increment(1)]);
-    let read = |gateway| Client::new(gateway, [Op::Get]);
+    let around_a_read = Client::new(0, [Op::Increment(1), Op::Get, Op::Increment(1)]);
     let put = |gateway, value: &str| Client::new(gateway, [Op::Put(value.into())]);
     let beside = Client { ops: vec![("y".into(), Op::Get)], ..read(0) };
-    let planted = Planted::value(1, "1");
-    let pair = |clients: &[Client]| Setup::new(clients.to_vec()).of_two().planted([0, 1], planted);
     vec![
         entry(
             "ends-ring",
@@ -236,6 +246,21 @@ pub fn models() -> Vec<Entry<Setup>> {
             "a write in one round has a rival: each has its way, or has used up its attempts",
             Setup { nodes: 1, ring: vec![0], ..Setup::new([twice(), put(1, "5")]).riders() },
         ),
+        entry(
+            "ends-ring-rider-move",
+            "a ring moves, while a gateway keeps a rider from one write, over a read, to the next",
+            Setup { nodes: 1, ring: vec![0], ..Setup::new([around_a_read]).riders() }
+                .plan(&[(&[0], &[1]), (&[1], &[1])])
+                .attempts(3),
+        ),
+    ]
+}
+
+/// The models that ask chiefly about views.
+fn moves() -> Vec<Entry<Setup>> {
+    let planted = Planted::value(1, "1");
+    let pair = |clients: &[Client]| Setup::new(clients.to_vec()).of_two().planted([0, 1], planted);
+    vec![
         entry(
             "ends-ring-joint",
             "a ring moves under a read; announcements and all else may be lost",
