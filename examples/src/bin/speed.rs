@@ -14,6 +14,7 @@ use std::fs;
 use std::io::{Write, stderr};
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
 /// Where the section begins.
 const HEAD: &str = "## Speed of a cluster\n";
@@ -47,6 +48,35 @@ const PARTS: [(&str, &str, &str); 8] = [
     ("generator", "The load generator", "--preset generator"),
 ];
 
+/// Waits until the load average has forgotten the part before, or for three minutes. Otherwise
+/// `chainring bench` takes that load for other work, and says that its figures are no results.
+fn settle() {
+    let load = || fs::read_to_string("/proc/loadavg").ok()?.split(' ').next()?.parse::<f64>().ok();
+    let end = Instant::now() + Duration::from_secs(180);
+    while load().is_some_and(|load| load >= 0.5) && Instant::now() < end {
+        std::thread::sleep(Duration::from_secs(1));
+    }
+}
+
+/// A line of prose or of a list, broken at 100 columns. A row of a table stays as it is.
+fn wrapped(line: &str) -> String {
+    if line.starts_with('|') {
+        return line.to_string();
+    }
+    let indent = if line.starts_with("- ") { "  " } else { "" };
+    let mut lines: Vec<String> = Vec::new();
+    for word in line.split(' ') {
+        match lines.last_mut() {
+            Some(last) if last.chars().count() + word.chars().count() < 100 => {
+                last.extend([" ", word]);
+            }
+            Some(_) => lines.push(format!("{indent}{word}")),
+            None => lines.push(word.to_string()),
+        }
+    }
+    lines.join("\n")
+}
+
 /// Runs one part; what it says in the section.
 fn measure((name, title, options): (&str, &str, &str), dir: &Path) -> Anything<String> {
     writeln!(stderr(), "{title}: chainring bench {options}")?;
@@ -61,7 +91,9 @@ fn measure((name, title, options): (&str, &str, &str), dir: &Path) -> Anything<S
         return Err(format!("`chainring bench {options}` failed").into());
     }
     let said = String::from_utf8(out.stdout)?;
-    Ok(format!("### {title}\n\n```sh\nchainring bench {options}\n```\n\n{}\n", said.trim_end()))
+    let said = said.trim_end().lines().map(wrapped).collect::<Vec<_>>().join("\n");
+    let command = wrapped(&format!("chainring bench {options}")).replace('\n', " \\\n    ");
+    Ok(format!("### {title}\n\n```sh\n{command}\n```\n\n{said}\n"))
 }
 
 /// The text with its section replaced.
@@ -81,8 +113,11 @@ fn main() -> Anything<()> {
     fs::create_dir_all(dir)?;
     let mut section = format!("{INTRODUCTION}\n\n");
     for part in PARTS {
+        settle();
         section += &measure(part, Path::new(dir))?;
         section.push('\n');
+        // If a later part fails, this one need not be measured again.
+        fs::write(Path::new(dir).join("section.md"), &section)?;
     }
     let text = with_section(&text, &section).ok_or("the section has gone")?;
     fs::write(results, text)?;
@@ -93,6 +128,15 @@ fn main() -> Anything<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn prose_is_wrapped_and_tables_are_not() {
+        let long = "x".repeat(96);
+        assert_eq!(wrapped(&format!("- {long} a b")), format!("- {long} a\n  b"));
+        assert_eq!(wrapped(&format!("{long} abcd")), format!("{long}\nabcd"));
+        let row = format!("| {long} | a |");
+        assert_eq!(wrapped(&row), row);
+    }
 
     #[test]
     fn the_section_is_replaced_and_nothing_else() {
