@@ -16,7 +16,7 @@ use crate::cli::cluster::ProtocolName;
 use clap::{Args, ValueEnum};
 use generator::Comparison;
 use load::{End, IS_INTERRUPTED, Load};
-use machine::Machine;
+use machine::Watch;
 use measure::Usage;
 use report::{Case, Report, Settings, Store};
 use seed::Experiment;
@@ -121,19 +121,19 @@ pub fn run(args: &BenchArgs) -> Result<ExitCode, String> {
     };
     let dir = dir.map_err(|error| format!("cannot make a directory for the stores: {error}"))?;
     let dir = dir.path();
-    let machine = Machine::look(dir)?;
+    let watch = Watch::begin(dir)?;
     match args.preset {
         None => {
-            let report = compare(args, machine, dir)?;
+            let report = compare(args, watch, dir)?;
             written.write(&report, || report.page())
         }
         Some(Preset::Seed) => {
             let size = (args.keys, args.value as usize);
-            let experiment = Experiment::run(machine, size, args.rounds, dir)?;
+            let experiment = Experiment::run(watch, size, args.rounds, dir)?;
             written.write(&experiment, || experiment.page())
         }
         Some(Preset::Generator) => {
-            let comparison = Comparison::run(machine, &args.load(), args.rounds, dir)?;
+            let comparison = Comparison::run(watch, &args.load(), args.rounds, dir)?;
             written.write(&comparison, || Err(NO_PAGE.to_string()))
         }
     }
@@ -185,7 +185,7 @@ fn check(args: &BenchArgs) -> Result<(), String> {
 }
 
 /// Puts every load on every store.
-fn compare(args: &BenchArgs, machine: Machine, dir: &Path) -> Result<Report, String> {
+fn compare(args: &BenchArgs, watch: Watch, dir: &Path) -> Result<Report, String> {
     let systems = start(args, dir)?;
     let stores = idle(&systems, Duration::from_secs_f64(5.0 * args.seconds));
     let entrants = systems.iter();
@@ -207,7 +207,8 @@ fn compare(args: &BenchArgs, machine: Machine, dir: &Path) -> Result<Report, Str
         rounds: args.rounds,
         seconds: args.seconds,
     };
-    Ok(Report { machine, settings, stores, cases })
+    drop(systems);
+    Ok(Report { machine: watch.end(), settings, stores, cases })
 }
 
 /// Starts the stores, and writes every key to each.

@@ -14,7 +14,6 @@ use std::fs;
 use std::io::{Write, stderr};
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 /// Where the section begins.
 const HEAD: &str = "## Speed of a cluster\n";
@@ -47,16 +46,6 @@ const PARTS: [(&str, &str, &str); 8] = [
     ("seed", "Chains under more and more updates", "--preset seed"),
     ("generator", "The load generator", "--preset generator"),
 ];
-
-/// Waits until the load average has forgotten the part before, or for three minutes. Otherwise
-/// `chainring bench` takes that load for other work, and says that its figures are no results.
-fn settle() {
-    let load = || fs::read_to_string("/proc/loadavg").ok()?.split(' ').next()?.parse::<f64>().ok();
-    let end = Instant::now() + Duration::from_secs(180);
-    while load().is_some_and(|load| load >= 0.5) && Instant::now() < end {
-        std::thread::sleep(Duration::from_secs(1));
-    }
-}
 
 /// A line of prose or of a list, broken at 100 columns. A row of a table stays as it is.
 fn wrapped(line: &str) -> String {
@@ -113,7 +102,6 @@ fn main() -> Anything<()> {
     fs::create_dir_all(dir)?;
     let mut section = format!("{INTRODUCTION}\n\n");
     for part in PARTS {
-        settle();
         section += &measure(part, Path::new(dir))?;
         section.push('\n');
         // If a later part fails, this one need not be measured again.

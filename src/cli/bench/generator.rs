@@ -2,7 +2,7 @@
 //! the figures of a benchmark are those of the store, and not the limit of the generator.
 
 use super::load::{End, Load};
-use super::machine::Machine;
+use super::machine::{Machine, Watch};
 use super::measure::{Spread, Usage};
 use super::systems::System;
 use super::turns::progress;
@@ -52,7 +52,7 @@ struct Driven {
 
 impl Comparison {
     /// Compares both, so many times, for so many seconds each.
-    pub fn run(machine: Machine, load: &Load, rounds: u32, dir: &Path) -> Result<Self, String> {
+    pub fn run(watch: Watch, load: &Load, rounds: u32, dir: &Path) -> Result<Self, String> {
         let mut system = System::redis_alone(&dir.join("redis"))?;
         system.fill(load.keys, load.value)?;
         let mut cases = Vec::new();
@@ -73,7 +73,9 @@ impl Comparison {
             }
         }
         progress(format_args!(""));
-        Ok(Comparison { machine, server: system.what.clone(), rounds, cases })
+        let server = system.what.clone();
+        drop(system);
+        Ok(Comparison { machine: watch.end(), server, rounds, cases })
     }
 }
 

@@ -1,5 +1,6 @@
 //! The machine that a benchmark ran on: its figures say nothing without it.
 
+use super::measure::Usage;
 use serde::Serialize;
 use std::fmt;
 use std::fs::{self, File};
@@ -7,7 +8,7 @@ use std::io::Write;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// A machine, and what it did when the benchmark began.
+/// A machine, and what else it did during the benchmark.
 #[derive(Debug, Serialize)]
 pub struct Machine {
     /// What the processor calls itself.
@@ -21,21 +22,30 @@ pub struct Machine {
     /// How long 4 KiB take to be written and synced where the stores are: the median, in
     /// milliseconds.
     pub sync_ms: f64,
-    /// How many threads wanted to compute in the minute before.
-    pub load: f64,
+    /// How many cores other work took during the benchmark, on average. The threads of the system
+    /// count as other work, and so does time that the host of a virtual machine has withheld.
+    pub other_work: f64,
     /// When the benchmark began, in seconds since 1970.
     pub unix_time: u64,
+}
+
+/// A machine while a benchmark runs on it.
+pub struct Watch {
+    machine: Machine,
+    since: Instant,
+    /// What others had computed then.
+    others: Duration,
 }
 
 /// How often a write is synced to learn how long that takes.
 const SYNCS: usize = 101;
 
-/// From this load on, other work has cost more than a store may gain by luck.
-const BUSY: f64 = 0.5;
+/// From so many cores on, other work has cost more than a store may gain by luck.
+const BUSY: f64 = 0.25;
 
-impl Machine {
+impl Watch {
     /// Looks at this machine, and at the disk that this directory is on.
-    pub fn look(dir: &Path) -> Result<Self, String> {
+    pub fn begin(dir: &Path) -> Result<Self, String> {
         let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
         let field = |text: &str, name: &str| -> Option<String> {
             let line = text.lines().find(|line| line.starts_with(name))?;
@@ -43,38 +53,40 @@ impl Machine {
         };
         let memory = field(&read("/proc/meminfo"), "MemTotal").unwrap_or_default();
         let kib: f64 = memory.trim_end_matches(" kB").parse().unwrap_or(0.0);
-        let load = read("/proc/loadavg");
         let sync =
             sync(dir).map_err(|error| format!("cannot write in {}: {error}", dir.display()))?;
-        Ok(Machine {
+        let machine = Machine {
             processor: field(&read("/proc/cpuinfo"), "model name").unwrap_or_default(),
             cores: std::thread::available_parallelism().map_or(1, usize::from),
             memory_gib: kib / f64::from(1 << 20),
             kernel: read("/proc/sys/kernel/osrelease").trim().to_string(),
             sync_ms: sync.as_secs_f64() * 1e3,
-            load: load.split(' ').next().and_then(|load| load.parse().ok()).unwrap_or(0.0),
+            other_work: 0.0,
             unix_time: SystemTime::now()
                 .duration_since(UNIX_EPOCH)
                 .map_or(0, |time| time.as_secs()),
-        })
+        };
+        Ok(Watch { machine, since: Instant::now(), others: Usage::of_others() })
     }
 
-    /// Whether other work may have taken part in what was measured.
-    pub fn was_busy(&self) -> bool {
-        self.load >= BUSY
+    /// The machine, when the benchmark is over. Its stores have to have ended: a store that runs
+    /// counts as other work.
+    pub fn end(self) -> Machine {
+        let others = Usage::of_others().saturating_sub(self.others);
+        Machine { other_work: others.div_duration_f64(self.since.elapsed()), ..self.machine }
     }
 }
 
 impl fmt::Display for Machine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Machine { processor, cores, memory_gib, kernel, sync_ms, load, .. } = self;
+        let Machine { processor, cores, memory_gib, kernel, sync_ms, other_work, .. } = self;
         write!(
             f,
-            "{processor}, {cores} cores, {memory_gib:.0} GiB, Linux {kernel}; 4 KiB are written and synced in \
-             {sync_ms:.2} ms"
+            "{processor}, {cores} cores, {memory_gib:.0} GiB, Linux {kernel}; 4 KiB are written \
+             and synced in {sync_ms:.2} ms. Other work took {other_work:.2} cores"
         )?;
-        if self.was_busy() {
-            write!(f, ". The machine did other work (load {load}): these figures are no results")?;
+        if *other_work >= BUSY {
+            write!(f, ": these figures are no results")?;
         }
         Ok(())
     }
@@ -94,4 +106,19 @@ fn sync(dir: &Path) -> std::io::Result<Duration> {
     times.sort();
     fs::remove_file(path)?;
     Ok(times[SYNCS / 2])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn figures_are_no_results_where_other_work_took_a_quarter_of_a_core() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut machine = Watch::begin(dir.path()).unwrap().end();
+        machine.other_work = 0.24;
+        assert!(machine.to_string().ends_with("Other work took 0.24 cores"), "{machine}");
+        machine.other_work = 0.25;
+        assert!(machine.to_string().ends_with("0.25 cores: these figures are no results"));
+    }
 }

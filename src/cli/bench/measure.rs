@@ -108,6 +108,14 @@ impl Usage {
         in_time(ticks(std::process::id(), CHILDREN).unwrap_or(0))
     }
 
+    /// What the machine has computed since it started, but not for this process, nor for children
+    /// of it that have ended and were waited for.
+    pub fn of_others() -> Duration {
+        let all = fs::read_to_string("/proc/stat").map_or(0, |text| busy_ticks(&text));
+        let ours = [OWN, CHILDREN].map(|place| ticks(std::process::id(), place).unwrap_or(0));
+        in_time(all.saturating_sub(ours.iter().sum()))
+    }
+
     /// What these processes have used until now. One that has ended counts for nothing.
     pub fn of(processes: &[u32]) -> Self {
         let own = processes.iter().filter_map(|process| ticks(*process, OWN));
@@ -132,6 +140,14 @@ fn ticks(process: u32, place: usize) -> Option<u64> {
     Some(user + system)
 }
 
+/// In how many ticks a core was not free, by the text of `/proc/stat`.
+fn busy_ticks(text: &str) -> u64 {
+    // User, nice, system, interrupts of both kinds, and what was stolen; not idle, nor waiting.
+    const BUSY: [usize; 6] = [1, 2, 3, 6, 7, 8];
+    let all: Vec<_> = text.lines().next().unwrap_or_default().split_whitespace().collect();
+    BUSY.iter().filter_map(|place| all.get(*place)?.parse::<u64>().ok()).sum()
+}
+
 /// So many ticks as time.
 fn in_time(ticks: u64) -> Duration {
     Duration::from_secs_f64(ticks as f64 / rustix::param::clock_ticks_per_second() as f64)
@@ -153,6 +169,12 @@ mod tests {
         let spread = |numbers: &[f64]| Spread::of(numbers.iter().copied());
         assert_eq!(spread(&[4.0, 1.0, 2.0]), Spread { min: 1.0, median: 2.0, max: 4.0 });
         assert_eq!(spread(&[4.0, 1.0, 2.0, 3.0]), Spread { min: 1.0, median: 2.5, max: 4.0 });
+    }
+
+    #[test]
+    fn a_core_that_is_idle_or_waits_for_the_disk_is_free() {
+        assert_eq!(busy_ticks("cpu  1 2 4 1000 2000 8 16 32 1 0\ncpu0 1 2 4 5 6 7 8 9 0 0\n"), 63);
+        assert_eq!(busy_ticks(""), 0);
     }
 
     #[test]

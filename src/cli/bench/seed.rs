@@ -3,7 +3,7 @@
 
 use super::chart::Chart;
 use super::load::{End, Load};
-use super::machine::Machine;
+use super::machine::{Machine, Watch};
 use super::measure::{Round, Spread};
 use super::systems::System;
 use super::turns::{Entrant, in_turn, progress};
@@ -59,7 +59,7 @@ struct Point {
 impl Experiment {
     /// Carries it out, each point so many times, with the stores in this directory.
     pub fn run(
-        machine: Machine,
+        watch: Watch,
         (keys, value): (u64, usize),
         rounds: u32,
         dir: &Path,
@@ -95,7 +95,7 @@ impl Experiment {
             }
             chains.push(Chain { nodes, points });
         }
-        Ok(Experiment { machine, keys, value, rounds, chains })
+        Ok(Experiment { machine: watch.end(), keys, value, rounds, chains })
     }
 
     /// What all of it has in common, in a paragraph.
