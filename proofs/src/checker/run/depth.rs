@@ -66,15 +66,15 @@ struct Search<'a, W: Model> {
     options: &'a Options,
     seen: Seen,
     board: Mutex<Board<W>>,
-    /// Tells that there is spare work, or that the search is over.
+    /// Tells that there is work to take, or that the search is over.
     changed: Condvar,
 }
 
 /// What threads tell each other after each stint.
 struct Board<W: Model> {
     /// Work that no thread has taken.
-    spare: Stack<W::State>,
-    /// How many threads have no work. If all have none and nothing is spare, all is visited.
+    offered: Stack<W::State>,
+    /// How many threads have no work. If all have none and nothing is offered, all is visited.
     idle: usize,
     is_over: bool,
     progress: Progress,
@@ -107,11 +107,11 @@ where
     W::Action: Clone + std::fmt::Debug + PartialEq + Send,
 {
     let start = Instant::now();
-    let (spare, progress, found) = (Stack::new(), Progress::default(), HashMap::new());
+    let (offered, progress, found) = (Stack::new(), Progress::default(), HashMap::new());
     let search = Search {
         options,
         seen: Seen::default(),
-        board: Mutex::new(Board { spare, idle: 0, is_over: false, progress, found }),
+        board: Mutex::new(Board { offered, idle: 0, is_over: false, progress, found }),
         changed: Condvar::new(),
     };
     let mut searchers: Vec<_> =
@@ -210,13 +210,13 @@ where
         board.progress.depth = board.progress.depth.max(counted.depth);
         if self.stack.is_empty() {
             board.idle += 1;
-            board.is_over |= board.idle >= options.threads && board.spare.is_empty();
-            let woken = changed.wait_while(board, |it| !it.is_over && it.spare.is_empty());
+            board.is_over |= board.idle >= options.threads && board.offered.is_empty();
+            let woken = changed.wait_while(board, |it| !it.is_over && it.offered.is_empty());
             board = woken.unwrap_or_else(PoisonError::into_inner);
             board.idle -= 1;
-            self.stack = std::mem::replace(&mut board.spare, Stack::new());
-        } else if board.idle > 0 && board.spare.is_empty() {
-            board.spare = self.stack.split();
+            self.stack = std::mem::replace(&mut board.offered, Stack::new());
+        } else if board.idle > 0 && board.offered.is_empty() {
+            board.offered = self.stack.split();
             changed.notify_all();
         }
         !board.is_over
