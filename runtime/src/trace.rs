@@ -33,10 +33,12 @@
 //! it is made on demand.
 
 mod alarms;
+mod digest;
 mod frames;
 mod replay;
 mod saved;
 
+pub use digest::digest_of;
 pub use replay::{ReplayError, Replayed, Watcher, about, began, replay};
 pub use saved::Saved;
 
@@ -51,14 +53,13 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 use std::fmt::Debug;
 use std::fs::{File, OpenOptions};
-use std::hash::{Hash, Hasher};
+use std::hash::Hash;
 use std::io::{self, Write};
 use std::marker::PhantomData;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use xxhash_rust::xxh3::Xxh3;
 
 /// The format of traces that this version writes and reads.
 const FORMAT: u32 = 4;
@@ -90,7 +91,7 @@ pub trait Traced: Sized {
         >;
 
     /// Of the state after an actor's step of this number, counted from its start. What is large may
-    /// be left out of most.
+    /// be left out of most. [`digest_of`] makes one.
     fn digest(state: &Self::State, step: u64) -> u64;
 
     /// The state of an actor that does not run.
@@ -284,10 +285,4 @@ fn output<P: Traced>(command: &CommandOf<P::Actor>) -> Option<OutputOf<'_, P>> {
         Command::Save(saved) => Output::Save { position: saved.position() },
         Command::ChooseRandom(..) => return None,
     })
-}
-
-fn digest_of(value: &impl Hash) -> u64 {
-    let mut hasher = Xxh3::new();
-    value.hash(&mut hasher);
-    hasher.finish()
 }

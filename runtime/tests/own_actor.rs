@@ -5,7 +5,6 @@
 //! killed.)
 
 use std::borrow::Cow;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,7 +13,7 @@ use std::time::Duration;
 
 use chainring_runtime::driver::{Driver, Handle, Router, Routes};
 use chainring_runtime::store::{Check, LmdbDisk, LmdbOptions, LmdbStore};
-use chainring_runtime::trace::{self, Made, Recording, TraceFile, Traced};
+use chainring_runtime::trace::{self, Made, Recording, TraceFile, Traced, digest_of};
 use chainring_runtime::transport::{AddressBook, Endpoint, Faults, Transport, TransportConfig};
 use chainring_store::{MapStore, OrderedKey, Store};
 use stateright::actor::{Actor, ActorModel, Envelope, Id, Network, Out, model_peers};
@@ -224,9 +223,7 @@ impl Traced for Nodes {
     type Actor = Node<Rows>;
 
     fn digest(state: &Rows, _: u64) -> u64 {
-        let mut hasher = DefaultHasher::new();
-        state.hash(&mut hasher);
-        hasher.finish()
+        digest_of(state)
     }
 
     fn stopped() -> Rows {

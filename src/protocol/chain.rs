@@ -16,9 +16,8 @@ use chainring_model::coordinator::{self, Coordinator};
 use chainring_model::kv::{self, Op, OpId};
 use chainring_model::session::Sessions;
 use chainring_model::store::Store;
+use chainring_runtime::trace::digest_of;
 use stateright::actor::Id;
-use std::hash::{Hash, Hasher};
-use xxhash_rust::xxh3::Xxh3;
 
 /// Chain replication.
 pub(crate) struct ChainProtocol;
@@ -110,7 +109,6 @@ impl Protocol for ChainProtocol {
     fn digest(state: &Self::State, step: u64) -> u64 {
         /// How often everything is in it.
         const WHOLE: u64 = 256;
-        let mut hasher = Xxh3::new();
         match state {
             ChainState::Replica(ReplicaState {
                 store,
@@ -132,21 +130,19 @@ impl Protocol for ChainProtocol {
                 let transfer = (retained, held, transfer);
                 let resent = (resent, unheard);
                 let committed = (committed, progress, doubt);
-                (store, view, committed, keys, window, transfer, early, resent, lease)
-                    .hash(&mut hasher);
+                digest_of(&(store, view, committed, keys, window, transfer, early, resent, lease))
             }
             ChainState::Gateway(GatewayState { store, incarnation, view, lanes })
                 if !step.is_multiple_of(WHOLE) =>
             {
-                (store, incarnation, view, lanes.len()).hash(&mut hasher);
+                digest_of(&(store, incarnation, view, lanes.len()))
             }
             state @ (ChainState::Stopped
             | ChainState::Replica(_)
             | ChainState::Gateway(_)
             | ChainState::Coordinator(_)
-            | ChainState::Script(_)) => state.hash(&mut hasher),
+            | ChainState::Script(_)) => digest_of(state),
         }
-        hasher.finish()
     }
 
     fn invoke(id: OpId, key: kv::Key, op: Op, reads: Reads) -> Msg {

@@ -19,9 +19,8 @@ use chainring_model::ring::{
 };
 use chainring_model::session::Sessions;
 use chainring_model::store::Store;
+use chainring_runtime::trace::digest_of;
 use stateright::actor::Id;
-use std::hash::{Hash, Hasher};
-use xxhash_rust::xxh3::Xxh3;
 
 /// A quorum ring.
 pub(crate) struct RingProtocol;
@@ -118,7 +117,6 @@ impl Protocol for RingProtocol {
     fn digest(state: &Self::State, step: u64) -> u64 {
         /// How often everything is in it.
         const WHOLE: u64 = 256;
-        let mut hasher = Xxh3::new();
         match state {
             RingState::Node(NodeState {
                 store,
@@ -131,12 +129,12 @@ impl Protocol for RingProtocol {
             }) if !step.is_multiple_of(WHOLE) => {
                 let transfers = (transfers.len(), transfers.first_key_value());
                 let sweeps = (sweeping.len(), unswept);
-                (store, view.epoch, floors, transfers, sweeps, walk).hash(&mut hasher);
+                digest_of(&(store, view.epoch, floors, transfers, sweeps, walk))
             }
             RingState::Gateway(GatewayState { store, incarnation, view, n, lanes, kept })
                 if !step.is_multiple_of(WHOLE) =>
             {
-                (store, incarnation, view.epoch, n, lanes.len(), kept.len()).hash(&mut hasher);
+                digest_of(&(store, incarnation, view.epoch, n, lanes.len(), kept.len()))
             }
             state @ (RingState::Stopped
             | RingState::Node(_)
@@ -144,9 +142,8 @@ impl Protocol for RingProtocol {
             | RingState::Coordinator(_)
             | RingState::Member(_)
             | RingState::Oracle(_)
-            | RingState::Script(_)) => state.hash(&mut hasher),
+            | RingState::Script(_)) => digest_of(state),
         }
-        hasher.finish()
     }
 
     /// Every read is a quorum's, whatever the client's policy.
