@@ -8,6 +8,7 @@ use chainring_proofs::catalogue::{Subject, find};
 use chainring_proofs::checker::graph::Graph;
 use chainring_proofs::checker::reduce::Pruning;
 use chainring_proofs::checker::run::{Options, Search, run};
+use chainring_proofs::history::History;
 use chainring_proofs::mutants;
 use chainring_proofs::ring::{Client, Mortal, Planted, RingModel, Setup, State};
 use stateright::Property;
@@ -111,22 +112,38 @@ fn is_in_between(state: &State) -> bool {
     })
 }
 
-/// All that a model's states say, but for what is under way, for the names of nodes where
-/// these make no difference, and for states in between.
-fn reachable(setup: &Setup, pruning: Pruning) -> BTreeSet<u64> {
+/// A digest of all that a state says with this history, but for what is under way, and for the
+/// names of nodes where these make no difference.
+fn digest(setup: &Setup, model: &RingModel, state: &State, history: &History) -> Option<u64> {
+    let images = setup.images(model, &state.system).into_iter().map(|system| {
+        let mut hasher = DefaultHasher::new();
+        (system.actor_states, system.crashed, history, system.actor_storages).hash(&mut hasher);
+        state.crashes.hash(&mut hasher);
+        hasher.finish()
+    });
+    images.min()
+}
+
+/// The digests of a model's states, but for states in between. Each state is taken with the
+/// histories that are made of its own.
+fn reachable_with(
+    setup: &Setup,
+    pruning: Pruning,
+    histories: fn(&History) -> Vec<History>,
+) -> BTreeSet<u64> {
     let model = setup.model(Without(None), pruning);
     let graph = Graph::of(&model);
-    let digest = |state: &State| {
-        let images = setup.images(&model, &state.system).into_iter().map(|system| {
-            let mut hasher = DefaultHasher::new();
-            (system.actor_states, system.crashed, system.history, system.actor_storages)
-                .hash(&mut hasher);
-            state.crashes.hash(&mut hasher);
-            hasher.finish()
-        });
-        images.min()
-    };
-    graph.states().filter(|state| !is_in_between(state)).filter_map(digest).collect()
+    let mut digests = BTreeSet::new();
+    for state in graph.states().filter(|state| !is_in_between(state)) {
+        let histories = histories(&state.system.history);
+        digests.extend(histories.iter().filter_map(|it| digest(setup, &model, state, it)));
+    }
+    digests
+}
+
+/// The same, of states as they are.
+fn reachable(setup: &Setup, pruning: Pruning) -> BTreeSet<u64> {
+    reachable_with(setup, pruning, |history| vec![history.clone()])
 }
 
 /// Leaving out loses nothing and adds nothing: the same states of actors, disks and histories are
@@ -137,6 +154,21 @@ fn whatever_is_left_out_the_same_is_reached() {
         let (all, steps) = (reachable(&setup, Pruning::On), reachable(&setup, Pruning::Steps));
         assert_eq!(all, steps, "{setup}");
         assert!(all.len() > 5, "{} states in {setup}", all.len());
+    }
+}
+
+/// A gateway crashes, its client writes again, and only then a node hears of the first write. With
+/// all reductions that message is spent, so the first write never begins. Nothing else differs.
+#[test]
+fn a_write_whose_messages_are_all_spent_never_begins() {
+    let twice = || Setup::new([Client::new(0, [put("a"), put("b")])]).attempts(1).of_two();
+    for setup in [twice(), twice().riders()].map(|setup| setup.crashes(1, Mortal::Gateways)) {
+        let (all, steps) = (reachable(&setup, Pruning::On), reachable(&setup, Pruning::Steps));
+        let begun_late = reachable_with(&setup, Pruning::On, |history| {
+            history.unknown().iter().filter_map(|id| history.begin(*id)).collect()
+        });
+        assert!(all.is_subset(&steps) && all != steps, "{setup}");
+        assert!((&steps - &all).is_subset(&begun_late), "{setup}");
     }
 }
 

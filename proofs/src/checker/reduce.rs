@@ -114,9 +114,15 @@
 //! it is under way already and nothing is lost. The checker asserts that a spent message leads to
 //! nothing now; `Audit` tries it again in each later state.
 //!
-//! *Not visited:* states that differ in such messages only. *Tests:*
-//! `what_was_dropped_would_lead_to_nothing` and `a_message_that_leads_to_something_is_not_spent`
-//! (`ring.rs`).
+//! A history can tell a spent message in one case. An operation begins where its first message is
+//! received, and its gateway may crash before that. If its messages become spent then, they are
+//! dropped, and the operation never begins. That is the stricter history: a write that begins may
+//! explain what a later read returns, and one that does not begin explains nothing.
+//!
+//! *Not visited:* states that differ in such messages only, or in that such an operation has begun.
+//! *Tests:* `what_was_dropped_would_lead_to_nothing`,
+//! `a_message_that_leads_to_something_is_not_spent` and
+//! `a_write_whose_messages_are_all_spent_never_begins` (`ring.rs`).
 //!
 //! # Word of the disks
 //!
