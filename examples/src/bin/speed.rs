@@ -14,6 +14,7 @@ use std::fs;
 use std::io::{Write, stderr};
 use std::path::Path;
 use std::process::{Command, Stdio};
+use textwrap::{Options, WordSplitter};
 
 /// Where the section begins.
 const HEAD: &str = "## Speed of a cluster\n";
@@ -53,17 +54,8 @@ fn wrapped(line: &str) -> String {
         return line.to_string();
     }
     let indent = if line.starts_with("- ") { "  " } else { "" };
-    let mut lines: Vec<String> = Vec::new();
-    for word in line.split(' ') {
-        match lines.last_mut() {
-            Some(last) if last.chars().count() + word.chars().count() < 100 => {
-                last.extend([" ", word]);
-            }
-            Some(_) => lines.push(format!("{indent}{word}")),
-            None => lines.push(word.to_string()),
-        }
-    }
-    lines.join("\n")
+    let options = Options::new(100).subsequent_indent(indent).break_words(false);
+    textwrap::fill(line, options.word_splitter(WordSplitter::NoHyphenation))
 }
 
 /// Runs one part; what it says in the section.
