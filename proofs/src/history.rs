@@ -1,8 +1,8 @@
 //! What clients saw, and whether it is linearizable.
 //!
 //! A history is recorded at the clients, and clients *think*: an operation begins when the first
-//! message of it that leaves its gateway is *received* (a chain's `Request`; a ring's `Read` or
-//! `Prepare`), and ends when the client receives `Return`.
+//! message of it that leaves its gateway is *received* (a chain's `Request`; a ring's `Read`,
+//! `Prepare` or `Accept`), and ends when the client receives `Return`.
 //!
 //! Why not when the client calls? A script calls in the step in which it hears of its last
 //! operation. So every operation would begin too early: `A.put(a) < B.put(b) < A.get` would look

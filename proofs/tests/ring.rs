@@ -157,15 +157,18 @@ fn whatever_is_left_out_the_same_is_reached() {
     }
 }
 
-/// A gateway crashes, its client writes again, and only then a node hears of the first write. With
-/// all reductions that message is spent, so the first write never begins. Nothing else differs.
+/// The exception. A gateway crashes or a deadline passes, the client writes again, and only then a
+/// node hears of the first write. With all reductions that message is spent, so the first write
+/// never begins. Nothing else differs.
 #[test]
 fn a_write_whose_messages_are_all_spent_never_begins() {
     let twice = || Setup::new([Client::new(0, [put("a"), put("b")])]).attempts(1).of_two();
-    for setup in [twice(), twice().riders()].map(|setup| setup.crashes(1, Mortal::Gateways)) {
+    let crashing = |setup: Setup| setup.crashes(1, Mortal::Gateways);
+    let giving_up = Setup { deadlines: true, ..twice() };
+    for setup in [crashing(twice()), crashing(twice().riders()), giving_up] {
         let (all, steps) = (reachable(&setup, Pruning::On), reachable(&setup, Pruning::Steps));
         let begun_late = reachable_with(&setup, Pruning::On, |history| {
-            history.unknown().iter().filter_map(|id| history.begin(*id)).collect()
+            history.unknown().union(history.denied()).filter_map(|id| history.begin(*id)).collect()
         });
         assert!(all.is_subset(&steps) && all != steps, "{setup}");
         assert!((&steps - &all).is_subset(&begun_late), "{setup}");

@@ -30,7 +30,7 @@
 //! Tests are in `proofs/tests/`, where no other folder is named. Two of them compare `On` with
 //! `Steps`: `whatever_is_pruned_the_same_is_reached` (`views.rs`) for chains, and
 //! `whatever_is_left_out_the_same_is_reached` (`ring.rs`) for rings. Both ways must reach the same
-//! states of actors, disks and histories.
+//! states of actors, disks and histories. (*Spent messages* names an exception.)
 //!
 //! # Last delivery
 //!
@@ -114,10 +114,14 @@
 //! it is under way already and nothing is lost. The checker asserts that a spent message leads to
 //! nothing now; `Audit` tries it again in each later state.
 //!
-//! A history can tell a spent message in one case. An operation begins where its first message is
-//! received, and its gateway may crash before that. If its messages become spent then, they are
-//! dropped, and the operation never begins. That is the stricter history: a write that begins may
-//! explain what a later read returns, and one that does not begin explains nothing.
+//! Dropping a spent message changes the history only if its operation has not begun. An operation
+//! begins where its first message is received, and a crash of its gateway, its deadline or a new
+//! view may come first. The operation then begins later, with its next attempt, or never. That
+//! history allows less: the earlier a write begins, the more reads it can explain. So the history
+//! that is left out is linearizable if the one that is visited is.
+//!
+//! This argument leaves out listings, which ask only about keys of which an operation has begun. No
+//! model of a ring with listings has crashes, deadlines or new views.
 //!
 //! *Not visited:* states that differ in such messages only, or in that such an operation has begun.
 //! *Tests:* `what_was_dropped_would_lead_to_nothing`,
