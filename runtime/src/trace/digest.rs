@@ -3,7 +3,7 @@
 use std::hash::{Hash, Hasher};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// So many bytes have room at once. The states of most steps have fewer.
+/// Room for so many bytes is reserved. The states of most steps have fewer.
 const USUAL: usize = 1024;
 
 /// A digest of a value, for [`Traced::digest`](super::Traced::digest): XXH3 of all that its
@@ -14,8 +14,8 @@ pub fn digest_of(value: &impl Hash) -> u64 {
     bytes.finish()
 }
 
-/// Gathers bytes, and hashes them in one piece. A state comes in dozens of short numbers, and
-/// XXH3's own hasher takes longer for each of them than for all together.
+/// Gathers bytes, and hashes them in one piece. A state comes in dozens of short numbers, and it
+/// is much slower to feed them to XXH3 one by one.
 struct Gathered(Vec<u8>);
 
 impl Hasher for Gathered {
