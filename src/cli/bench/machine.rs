@@ -22,9 +22,10 @@ pub struct Machine {
     /// How long 4 KiB take to be written and synced where the stores are: the median, in
     /// milliseconds.
     pub sync_ms: f64,
-    /// How many cores other work took during the benchmark, on average. The threads of the system
-    /// count as other work, and so does time that the host of a virtual machine has withheld.
-    pub other_work: f64,
+    /// How many cores other work took during the benchmark, on average; `None` if the system does
+    /// not say. The system's threads and interrupts count, also where the benchmark causes them. So
+    /// does time that the host of a virtual machine has withheld.
+    pub other_work: Option<f64>,
     /// When the benchmark began, in seconds since 1970.
     pub unix_time: u64,
 }
@@ -34,7 +35,7 @@ pub struct Watch {
     machine: Machine,
     since: Instant,
     /// What others had computed then.
-    others: Duration,
+    others: Option<Duration>,
 }
 
 /// How often a write is synced to learn how long that takes.
@@ -61,7 +62,7 @@ impl Watch {
             memory_gib: kib / f64::from(1 << 20),
             kernel: read("/proc/sys/kernel/osrelease").trim().to_string(),
             sync_ms: sync.as_secs_f64() * 1e3,
-            other_work: 0.0,
+            other_work: None,
             unix_time: SystemTime::now()
                 .duration_since(UNIX_EPOCH)
                 .map_or(0, |time| time.as_secs()),
@@ -72,8 +73,10 @@ impl Watch {
     /// The machine, when the benchmark is over. Its stores have to have ended: a store that runs
     /// counts as other work.
     pub fn end(self) -> Machine {
-        let others = Usage::of_others().saturating_sub(self.others);
-        Machine { other_work: others.div_duration_f64(self.since.elapsed()), ..self.machine }
+        let others = Usage::of_others().zip(self.others);
+        let others = others.map(|(after, before)| after.saturating_sub(before));
+        let other_work = others.map(|time| time.div_duration_f64(self.since.elapsed()));
+        Machine { other_work, ..self.machine }
     }
 }
 
@@ -83,12 +86,15 @@ impl fmt::Display for Machine {
         write!(
             f,
             "{processor}, {cores} cores, {memory_gib:.0} GiB, Linux {kernel}; 4 KiB are written \
-             and synced in {sync_ms:.2} ms. Other work took {other_work:.2} cores"
+             and synced in {sync_ms:.2} ms. "
         )?;
-        if *other_work >= BUSY {
-            write!(f, ": these figures are no results")?;
+        match other_work {
+            None => write!(f, "The system does not say how much other work there was"),
+            Some(cores) if *cores < BUSY => write!(f, "Other work took {cores:.2} cores"),
+            Some(cores) => {
+                write!(f, "Other work took {cores:.2} cores: these figures are no results")
+            }
         }
-        Ok(())
     }
 }
 
@@ -116,9 +122,11 @@ mod tests {
     fn figures_are_no_results_where_other_work_took_a_quarter_of_a_core() {
         let dir = tempfile::tempdir().unwrap();
         let mut machine = Watch::begin(dir.path()).unwrap().end();
-        machine.other_work = 0.24;
+        machine.other_work = Some(0.24);
         assert!(machine.to_string().ends_with("Other work took 0.24 cores"), "{machine}");
-        machine.other_work = 0.25;
+        machine.other_work = Some(0.25);
         assert!(machine.to_string().ends_with("0.25 cores: these figures are no results"));
+        machine.other_work = None;
+        assert!(machine.to_string().ends_with("does not say how much other work there was"));
     }
 }

@@ -109,11 +109,11 @@ impl Usage {
     }
 
     /// What the machine has computed since it started, but not for this process, nor for children
-    /// of it that have ended and were waited for.
-    pub fn of_others() -> Duration {
-        let all = fs::read_to_string("/proc/stat").map_or(0, |text| busy_ticks(&text));
-        let ours = [OWN, CHILDREN].map(|place| ticks(std::process::id(), place).unwrap_or(0));
-        in_time(all.saturating_sub(ours.iter().sum()))
+    /// of it that have ended and were waited for. `None` if the system does not say.
+    pub fn of_others() -> Option<Duration> {
+        let all = busy_ticks(&fs::read_to_string("/proc/stat").ok()?);
+        let ours = ticks(std::process::id(), OWN)? + ticks(std::process::id(), CHILDREN)?;
+        (all > 0).then(|| in_time(all.saturating_sub(ours)))
     }
 
     /// What these processes have used until now. One that has ended counts for nothing.
