@@ -66,6 +66,8 @@ enum Asked {
     Read,
     /// What was to come has come; its end is missing.
     Answered,
+    /// Its end has come, too.
+    Ended,
 }
 
 /// The end of the message that answers a read: one key was found.
@@ -139,7 +141,7 @@ impl Grpc {
         let is_answer = match self.asked[place] {
             Asked::Write => !data.is_empty(),
             Asked::Read => data.ends_with(&ONE_FOUND),
-            Asked::Answered => true,
+            Asked::Answered | Asked::Ended => false,
         };
         if is_answer {
             self.asked[place] = Asked::Answered;
@@ -196,6 +198,7 @@ impl Wire for Grpc {
                     let why = "an operation was refused, or a key that was written is not there";
                     return Err(why.to_string());
                 }
+                self.asked[place] = Asked::Ended;
                 return Ok(Some((end, Answer::To(place))));
             }
             frame::HEADERS if is_known => {}
@@ -206,7 +209,13 @@ impl Wire for Grpc {
                 out.extend_from_slice(content);
             }
             frame::WINDOW_UPDATE => {}
-            frame::RESET => return Err("the operation was broken off".to_string()),
+            frame::RESET if is_known && self.asked[place] != Asked::Ended => {
+                let code = content.last().copied().unwrap_or_default();
+                return Err(format!("the operation was broken off, with HTTP/2's error {code}"));
+            }
+            // A member that has answered before it saw the request end resets the stream after the
+            // answer (RFC 9113, section 8.1).
+            frame::RESET => {}
             frame::GO_AWAY => {
                 let why = String::from_utf8_lossy(content.get(8..).unwrap_or_default());
                 return Err(format!("the connection was ended: {why}"));
@@ -278,6 +287,23 @@ mod tests {
         assert_eq!(out, head(0, frame::SETTINGS, ACK));
         let refused = frame(frame::HEADERS, END_STREAM, 1, &[]);
         assert!(grpc.take(&refused, &mut out).is_err(), "no message came before the end");
+    }
+
+    #[test]
+    fn a_reset_is_an_error_only_before_the_end_of_its_operation() {
+        let mut grpc = Grpc::new(3);
+        let mut out = Vec::new();
+        let reset = |stream| frame(frame::RESET, 0, stream, &[0; 4]);
+        let ignored = Ok(Some((HEAD + 4, Answer::None)));
+        grpc.begin();
+        grpc.ask(&mut out, 1, true);
+        grpc.take(&frame(frame::DATA, 0, 1, &[0; 5]), &mut out).unwrap();
+        grpc.take(&frame(frame::HEADERS, END_STREAM, 1, &[]), &mut out).unwrap();
+        assert_eq!(grpc.take(&reset(1), &mut out), ignored);
+        grpc.begin();
+        grpc.ask(&mut out, 2, true);
+        assert_eq!(grpc.take(&reset(1), &mut out), ignored, "it is of the batch before");
+        assert!(grpc.take(&reset(3), &mut out).is_err());
     }
 
     #[test]
