@@ -3,12 +3,13 @@
 use chainring_runtime::disk::MemoryDisk;
 use chainring_runtime::driver::{Driver, Handle, Observer, Step};
 use chainring_runtime::store::LmdbStore;
-use chainring_runtime::trace::{self, Made, Recording, ReplayError, TraceFile, Traced, Tracer};
+use chainring_runtime::trace::{
+    self, Made, Recording, ReplayError, TraceFile, Traced, Tracer, digest_of,
+};
 use chainring_runtime::whole::WholeDisk;
 use chainring_store::{OrderedKey, Store};
 use stateright::actor::{Actor, Id, Out};
 use std::borrow::Cow;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -72,9 +73,7 @@ impl<const OTHERWISE: u64> Traced for Adders<OTHERWISE> {
     type Actor = Adder;
 
     fn digest(state: &Option<Sums>, _: u64) -> u64 {
-        let mut hasher = DefaultHasher::new();
-        state.hash(&mut hasher);
-        hasher.finish()
+        digest_of(state)
     }
 
     fn stopped() -> Option<Sums> {
