@@ -34,9 +34,9 @@ million:
     cargo run --release -p chainring-examples --bin million
 
 # measure all that RESULTS.md says about speed, and write it there; the machine has to be idle
-bench:
+bench *parts:
     cargo build --release
-    cargo run --release -p chainring-examples --bin speed -- RESULTS.md target/speed
+    cargo run --release -p chainring-examples --bin speed -- RESULTS.md target/speed {{parts}}
 
 # everything that CI asks for
 ci:

@@ -6,8 +6,9 @@
 //! cargo run --release -p chainring-examples --bin speed -- RESULTS.md target/speed
 //! ```
 //!
-//! The section `## Speed of a cluster` is written anew, from what each command below prints; all
-//! other text stays as it is. The directory gets the data and the page with charts of each.
+//! Each part of the section `## Speed of a cluster` is written anew as soon as its command has
+//! ended; all other text stays as it is. The directory gets the data and the page with charts of
+//! each. Names of parts may follow, such as `few many`: then only these are measured.
 
 use chainring_examples::{Anything, program};
 use std::fs;
@@ -16,16 +17,11 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use textwrap::{Options, WordSplitter};
 
-/// Where the section begins.
-const HEAD: &str = "## Speed of a cluster\n";
+/// A part of the section: a name for its files, its title, and the options of `chainring bench`.
+type Part = (&'static str, &'static str, &'static str);
 
-/// What the section says before its parts.
-const INTRODUCTION: &str = "\
-Written by `just bench`, from what the commands print. [Benchmarks](docs/benchmarks.md) says what is
-compared, and how to read the tables.";
-
-/// The parts of the section: a name for the files, a title, and the options of `chainring bench`.
-const PARTS: [(&str, &str, &str); 8] = [
+/// The parts of the section.
+const PARTS: [Part; 8] = [
     (
         "stores",
         "Beside etcd and Redis",
@@ -59,7 +55,7 @@ fn wrapped(line: &str) -> String {
 }
 
 /// Runs one part; what it says in the section.
-fn measure((name, title, options): (&str, &str, &str), dir: &Path) -> Anything<String> {
+fn measure((name, title, options): Part, dir: &Path) -> Anything<String> {
     writeln!(stderr(), "{title}: chainring bench {options}")?;
     let file = |ending: &str| dir.join(name).with_extension(ending);
     let mut command = Command::new(program()?);
@@ -74,33 +70,50 @@ fn measure((name, title, options): (&str, &str, &str), dir: &Path) -> Anything<S
     let said = String::from_utf8(out.stdout)?;
     let said = said.trim_end().lines().map(wrapped).collect::<Vec<_>>().join("\n");
     let command = wrapped(&format!("chainring bench {options}")).replace('\n', " \\\n    ");
-    Ok(format!("### {title}\n\n```sh\n{command}\n```\n\n{said}\n"))
+    Ok(format!("```sh\n{command}\n```\n\n{said}\n"))
 }
 
-/// The text with its section replaced.
-fn with_section(text: &str, section: &str) -> Option<String> {
-    let (before, rest) = text.split_once(HEAD)?;
-    let after = rest.find("\n## ").map_or("", |next| &rest[next..]);
-    Some(format!("{before}{HEAD}\n{}\n{after}", section.trim()))
+/// The text with what stands under a title replaced.
+fn with_part(text: &str, title: &str, part: &str) -> Option<String> {
+    let head = format!("\n### {title}\n");
+    let (before, rest) = text.split_once(&head)?;
+    let next = ["\n## ", "\n### "].iter().filter_map(|head| rest.find(head)).min();
+    let after = next.map_or("", |next| &rest[next..]);
+    Some(format!("{before}{head}\n{}\n{after}", part.trim()))
+}
+
+/// The parts of these names; all, if there are none.
+fn chosen(names: &[String]) -> Result<Vec<Part>, String> {
+    if names.is_empty() {
+        return Ok(PARTS.to_vec());
+    }
+    let all = PARTS.map(|(name, ..)| name).join(", ");
+    let find = |name: &String| {
+        let part = PARTS.into_iter().find(|(known, ..)| known == name);
+        part.ok_or_else(|| format!("there is no part `{name}`; choose of {all}"))
+    };
+    names.iter().map(find).collect()
 }
 
 fn main() -> Anything<()> {
     let arguments: Vec<_> = std::env::args().skip(1).collect();
-    let [results, dir] = &arguments[..] else {
+    let [results, dir, names @ ..] = &arguments[..] else {
         return Err("say which file has the section, and where data and charts go".into());
     };
-    let text = fs::read_to_string(results)?;
-    with_section(&text, "").ok_or_else(|| format!("{results} has no section `{}`", HEAD.trim()))?;
-    fs::create_dir_all(dir)?;
-    let mut section = format!("{INTRODUCTION}\n\n");
-    for part in PARTS {
-        section += &measure(part, Path::new(dir))?;
-        section.push('\n');
-        // If a later part fails, this one need not be measured again.
-        fs::write(Path::new(dir).join("section.md"), &section)?;
+    let parts = chosen(names)?;
+    let changed = |title: &str, part: &str| -> Anything<String> {
+        let text = with_part(&fs::read_to_string(results)?, title, part);
+        Ok(text.ok_or_else(|| format!("{results} has no heading `### {title}`; add it"))?)
+    };
+    // What cannot be written in the end is better known now.
+    for (_, title, _) in &parts {
+        changed(title, "")?;
     }
-    let text = with_section(&text, &section).ok_or("the section has gone")?;
-    fs::write(results, text)?;
+    fs::create_dir_all(dir)?;
+    for part @ (_, title, _) in parts {
+        let said = measure(part, Path::new(dir))?;
+        fs::write(results, changed(title, &said)?)?;
+    }
     writeln!(stderr(), "written to {results}; data and charts are in {dir}")?;
     Ok(())
 }
@@ -119,15 +132,19 @@ mod tests {
     }
 
     #[test]
-    fn the_section_is_replaced_and_nothing_else() {
-        let text = "# Results\n\n## Speed of a cluster\n\nOld.\n\n### Part\n\nOld.\n\n## Failures\n\nStay.\n";
-        let with = "# Results\n\n## Speed of a cluster\n\nNew.\n\n## Failures\n\nStay.\n";
-        assert_eq!(with_section(text, "New.\n\n").as_deref(), Some(with));
-        assert_eq!(with_section(with, "New.").as_deref(), Some(with), "a second time");
-        assert_eq!(
-            with_section("## Speed of a cluster\n\nOld.\n", "New.").as_deref(),
-            Some("## Speed of a cluster\n\nNew.\n")
-        );
-        assert_eq!(with_section("# Results\n", "New."), None);
+    fn a_part_is_replaced_and_nothing_else() {
+        let text = |one, two| format!("## Speed\n\n### 1\n\n{one}\n\n### 2\n\n{two}\n\n## More\n");
+        let old = text("Old.", "Old.");
+        assert_eq!(with_part(&old, "1", "New.\n\n"), Some(text("New.", "Old.")));
+        assert_eq!(with_part(&old, "2", "New."), Some(text("Old.", "New.")));
+        assert_eq!(with_part("\n### 1\n\nOld.\n", "1", "New.").unwrap(), "\n### 1\n\nNew.\n");
+        assert_eq!(with_part(&old, "3", "New."), None);
+    }
+
+    #[test]
+    fn parts_are_chosen_by_name() {
+        assert_eq!(chosen(&[]).unwrap(), PARTS);
+        assert_eq!(chosen(&["seed".into()]).unwrap(), [PARTS[6]]);
+        assert!(chosen(&["sead".into()]).unwrap_err().contains("no part `sead`; choose of stores"));
     }
 }
