@@ -137,6 +137,15 @@ fn other_builds_and_other_settings_are_measured_in_turn_with_ours() {
     assert!(String::from_utf8_lossy(&out.stderr).contains("/nowhere/chainring: there is no such"));
 }
 
+/// An older build cannot open the stores of this one.
+#[test]
+fn another_build_is_asked_to_make_its_own_cluster() {
+    let out = output(chainring().args(["bench", "--before", "/bin/false"]));
+    let complained = String::from_utf8_lossy(&out.stderr);
+    assert!(!out.status.success());
+    assert!(complained.contains("/bin/false made no cluster (exit status: 1)"), "{complained}");
+}
+
 #[test]
 fn a_store_that_is_not_installed_is_asked_for() {
     let empty = tempfile::tempdir().expect("a temporary directory");

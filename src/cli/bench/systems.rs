@@ -8,12 +8,13 @@ use super::load::{self, End, Load, Moment, Taken};
 use super::measure::{Round, Usage};
 use super::wire::{Grpc, Resp};
 use crate::cli::cluster::{How, Plan, Processes};
-use crate::cli::file::CLUSTER_FILE;
+use crate::cli::file::{self, CLUSTER_FILE};
 use chainring::config::{self, Cluster, Protocol};
 use clap::ValueEnum;
 use servers::Servers;
 use std::net::SocketAddr;
 use std::path::Path;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 /// What a cluster of ours can be compared with.
@@ -76,7 +77,7 @@ impl System {
         dir: &Path,
     ) -> Result<Self, String> {
         let how = How { program: Some(program.to_path_buf()), ..How::default() };
-        let system = Self::of(&prepare(protocol, nodes, dir)?, how, dir)?;
+        let system = Self::of(&prepare_by(program, (protocol, nodes), dir)?, how, dir)?;
         let what = format!("the same {} of {nodes}, run by {}", system.name, program.display());
         Ok(System { what, is_ours: false, ..system })
     }
@@ -211,4 +212,24 @@ impl System {
 /// Makes the file and the stores of a cluster of ours, on free ports.
 fn prepare(protocol: Protocol, nodes: u32, dir: &Path) -> Result<Cluster, String> {
     Plan { protocol, nodes: Some(nodes), resp_port: Some(0), ..Plan::default() }.prepare(dir)
+}
+
+/// Lets another build make them: it may not know the formats of this one.
+fn prepare_by(
+    program: &Path,
+    (protocol, nodes): (Protocol, u32),
+    dir: &Path,
+) -> Result<Cluster, String> {
+    let mut command = Command::new(program);
+    command.args(["cluster", protocol.name(), "--only-init", "--resp-port", "0", "--nodes"]);
+    command.arg(nodes.to_string()).arg("--dir").arg(dir);
+    let failed = |why: &str| {
+        let program = program.display();
+        format!("--before {program} made no cluster ({}). Name a build of chainring", why.trim())
+    };
+    let out = command.output().map_err(|error| failed(&error.to_string()))?;
+    if !out.status.success() {
+        return Err(failed(&format!("{} {}", out.status, String::from_utf8_lossy(&out.stderr))));
+    }
+    file::read(&dir.join(CLUSTER_FILE))
 }
