@@ -75,8 +75,8 @@ impl Cluster {
         let program = program.to_path_buf();
         let mut cluster = Cluster { program, resp: Vec::new(), nodes: Vec::new(), dir };
         cluster.read_addresses()?;
-        for _ in 0..nodes {
-            cluster.spawn()?;
+        for node in 0..nodes {
+            cluster.nodes.push(cluster.spawn(node)?);
         }
         for id in 1..=nodes {
             let log = cluster.log(&id.to_string());
@@ -96,7 +96,7 @@ impl Cluster {
             return Err("no node could be added".into());
         }
         self.read_addresses()?;
-        self.spawn()?;
+        self.nodes.push(self.spawn(self.nodes.len())?);
         let log = self.log(&self.nodes.len().to_string());
         let newcomer = self.nodes.last_mut().ok_or("there is no node")?;
         serves(newcomer, &log)
@@ -156,6 +156,20 @@ impl Cluster {
         self.nodes[node].kill()
     }
 
+    /// Starts a node again that was killed, and waits until it serves. Returns what it has logged
+    /// until then.
+    ///
+    /// # Errors
+    /// When it does not start.
+    pub fn restart(&mut self, node: usize) -> Anything<String> {
+        self.nodes[node].wait()?;
+        let log = self.log(&(node + 1).to_string());
+        File::create(&log)?;
+        self.nodes[node] = self.spawn(node)?;
+        serves(&mut self.nodes[node], &log)?;
+        Ok(std::fs::read_to_string(log)?)
+    }
+
     /// What `chainring status --json` says.
     ///
     /// # Errors
@@ -195,15 +209,14 @@ impl Cluster {
         self.dir.path().join(format!("log-{id}"))
     }
 
-    /// Starts the node after the last one.
-    fn spawn(&mut self) -> std::io::Result<()> {
-        let id = (self.nodes.len() + 1).to_string();
+    /// Starts the process of a node.
+    fn spawn(&self, node: usize) -> std::io::Result<Child> {
+        let id = (node + 1).to_string();
         let mut command = Command::new(&self.program);
         command.arg("node").arg("--config").arg(self.file()).args(["--id", &id]);
         let log = File::options().create(true).append(true).open(self.log(&id))?;
         command.arg("--with-parent").stdout(Stdio::piped()).stderr(log);
-        self.nodes.push(command.spawn()?);
-        Ok(())
+        command.spawn()
     }
 }
 

@@ -177,14 +177,19 @@ where
         next.renew()?;
     }
 
-    let mut places = Vec::new();
+    let (mut places, mut lacked) = (Vec::new(), 0);
     for (at, store) in stores.iter_mut().enumerate() {
         let (left, record) = replay(store, at, &turns, dir)?;
+        lacked += left.bytes_since(0);
         let (identity, published, at) = (store.identity(), store.published(), left.position());
         if store.recorded().is_none() {
             store.mark(Recorded { journal, record: 0 })?;
         }
         places.push(Place { identity, published, left: Some(left), at, record });
+    }
+    if lacked > 0 {
+        let path = dir.display();
+        tracing::info!(%path, bytes = lacked, "the journal had writes that its stores lacked");
     }
     Ok(Started { journal, file, other, number, places, stores })
 }
