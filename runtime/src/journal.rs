@@ -17,6 +17,13 @@
 //! to find room. Files that are full within seconds grow, while nothing is in them. A save that
 //! neither can take goes around the journal: the commit waits until the stores have it.
 //!
+//! # When stores are slower than the journal
+//!
+//! In a large store nearly every write changes a page of its own. Such a store can need ten seconds
+//! for a file that was filled in one. If commits waited only for the next file, they would stand
+//! still for longer than clients wait. So a large store follows in *parts*, and commits keep step
+//! with it: while it is more than four parts behind, each commit waits for its next part.
+//!
 //! # What a start does
 //!
 //! LMDB is never trusted beyond its own commit. Each commit says which record it contains
@@ -240,6 +247,7 @@ where
         for (place, save) in saves.iter() {
             let Place { published, at, .. } = &self.stores[*place];
             save.follows(published, *at)?;
+            self.shared.keep_step(*place, published, at.stamp)?;
         }
         saves.retain(|(place, save)| save.position() != self.stores[*place].at);
         if saves.is_empty() {

@@ -158,6 +158,7 @@ use serde::{Deserialize, Serialize};
 use crate::codec;
 use crate::disk::{DiskError, Failed};
 
+pub(crate) use disk::MOST_WRITES;
 pub use disk::{Check, DATA, FORMAT, LmdbDisk, LmdbOptions, LmdbStats, whose};
 pub(crate) use engine::Published;
 pub use identity::Identity;

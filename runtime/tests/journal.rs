@@ -274,13 +274,11 @@ fn a_save_of_any_size_is_committed() {
     }
 }
 
-/// A large store follows in parts. The last one may end exactly where the save does: then the store
-/// has all of it, and says so.
-#[test]
-fn a_large_store_knows_that_it_has_followed() {
-    const PART: u32 = 16 << 10;
-    let dir = quick_dir();
-    let path = dir.path();
+/// How many writes a large store follows with at a time.
+const PART: u32 = 16 << 10;
+
+/// Makes stores of which the first is large, where pages have 4 KiB.
+fn init_large(path: &Path) {
     let fill = |store: &mut TheStore| {
         (0..20_000).for_each(|key| store.put(Key(key), "x".repeat(1900)));
     };
@@ -288,6 +286,42 @@ fn a_large_store_knows_that_it_has_followed() {
     for name in &NAMES[1..] {
         TheDisk::init(&path.join(name), 1, name, STORES, |_| ()).unwrap();
     }
+}
+
+/// No file becomes full here, and no time is up. So stores follow only where a commit asks for it.
+#[test]
+#[cfg_attr(not(target_arch = "x86_64"), ignore = "it needs pages of 4 KiB")]
+fn commits_keep_step_with_a_large_store_and_not_with_a_small_one() {
+    const BATCH: u32 = 1024;
+    const WRITES: u32 = 16 * PART;
+    let dir = quick_dir();
+    init_large(dir.path());
+    let options = JournalOptions { least: 24 << 20, most: 24 << 20, ..SMALL };
+    let mut journal = open_with(dir.path(), options).unwrap();
+    let mut stores = load(&mut journal);
+    let mut most_held = |place: usize| {
+        let (store, mut most) = (&mut stores[place], 0);
+        for first in (0..WRITES).step_by(BATCH as usize) {
+            (first..first + BATCH).for_each(|key| store.put(Key(20_000 + key), String::new()));
+            journal.commit(&mut vec![(place, store.clone())]).unwrap();
+            most = most.max(store.held());
+        }
+        most
+    };
+    // The small one first: when one store follows, all do.
+    assert_eq!(most_held(1), WRITES as usize);
+    // What the store lacks, and as much of the writes before that share a table with it.
+    let held = most_held(0);
+    assert!(held <= 9 * PART as usize, "{held}");
+}
+
+/// A large store follows in parts. The last one may end exactly where the save does: then the store
+/// has all of it, and says so.
+#[test]
+fn a_large_store_knows_that_it_has_followed() {
+    let dir = quick_dir();
+    let path = dir.path();
+    init_large(path);
     let options = JournalOptions { least: 1 << 20, most: 1 << 20, ..SMALL };
     let mut journal = open_with(path, options).unwrap();
     let mut stores = load(&mut journal);

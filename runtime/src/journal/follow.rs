@@ -2,7 +2,7 @@
 
 use std::mem;
 use std::path::PathBuf;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -13,12 +13,14 @@ use serde::de::DeserializeOwned;
 use super::file::{Header, JournalFile};
 use super::{JournalOptions, Room};
 use crate::disk::{Disk, DiskError};
-use crate::store::{LmdbDisk, LmdbStore, Recorded};
+use crate::store::{LmdbDisk, LmdbStore, MOST_WRITES, Published, Recorded};
 
 /// A file that is full this soon is too short.
 const SOON: Duration = Duration::from_secs(2);
 /// How often the stores are looked after.
 const TENDING: Duration = Duration::from_millis(500);
+/// How many writes a large store may lack before commits wait for it: four of its parts.
+const AHEAD: u64 = 4 * MOST_WRITES;
 
 /// A save that is durable, and that its store does not have yet.
 pub(super) struct Save<K, V> {
@@ -45,6 +47,8 @@ pub(super) struct Shared<K, V> {
     asked: Condvar,
     /// For the thread that commits: something was done, or nothing will be.
     answered: Condvar,
+    /// Of each store, whether it follows in parts.
+    is_large: Vec<AtomicBool>,
 }
 
 struct State<K, V> {
@@ -74,6 +78,7 @@ impl<K, V> Shared<K, V> {
             Other::Left(file) => (Some(file), None),
             Other::Next(file) => (None, Some(file)),
         };
+        let is_large = saves.iter().map(|_| AtomicBool::new(false)).collect();
         let state = State {
             saves,
             since: Some(Instant::now()),
@@ -88,7 +93,7 @@ impl<K, V> Shared<K, V> {
             error: None,
         };
         let (asked, answered) = (Condvar::new(), Condvar::new());
-        Shared { dir, state: Mutex::new(state), asked, answered }
+        Shared { dir, state: Mutex::new(state), asked, answered, is_large }
     }
 
     /// An error if the stores do not follow any more.
@@ -119,6 +124,30 @@ impl<K, V> Shared<K, V> {
     /// Waits until the stores have what had been handed over by then.
     pub fn wait_for(&self, handed: u64) -> Result<(), DiskError> {
         self.wait(|state| (state.followed >= handed).then_some(()))
+    }
+
+    /// Keeps step with the store at a place, for which so many writes were handed over. If it is
+    /// large and far behind, this waits for its next commit, but not until it has caught up.
+    pub fn keep_step(&self, place: usize, store: &Published, handed: u64) -> Result<(), DiskError> {
+        if !self.is_large[place].load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let has = store.stamp();
+        if handed > has + AHEAD {
+            return self.wait(|_| (store.stamp() > has).then_some(()));
+        }
+        // A store that is quick begins in time, so that no commit waits for it.
+        if handed > has + AHEAD / 2 && !mem::replace(&mut self.lock().is_awaited, true) {
+            self.asked.notify_one();
+        }
+        Ok(())
+    }
+
+    /// Says that a store has made a commit.
+    fn advanced(&self) {
+        // Under the lock, so that the other thread does not miss it between looking and waiting.
+        let _state = self.lock();
+        self.answered.notify_all();
     }
 
     /// Waits until there is a file for the next turn.
@@ -231,11 +260,11 @@ where
     }
 
     fn follow(&mut self, work: Work<K, V>) -> Result<(), DiskError> {
-        let journal = self.journal;
+        let (journal, advanced) = (self.journal, || self.shared.advanced());
         let is_all = work.saves.iter().any(Option::is_some) || work.left.is_some();
         for (store, save) in self.stores.iter_mut().zip(work.saves) {
             if let Some(Save { store: save, record, at_once }) = save {
-                store.follow(&save, Recorded { journal, record }, at_once)?;
+                store.follow(&save, Recorded { journal, record }, at_once, advanced)?;
             }
             store.tend()?;
         }
@@ -253,10 +282,11 @@ where
     }
 
     /// Lets the stores have room ahead, and says how much there is for the largest: that is the one
-    /// that grows.
+    /// that grows. Notes which stores are large.
     pub fn look_ahead(&self) -> Result<(), DiskError> {
         let mut largest = (0, 0);
-        for store in &self.stores {
+        for (store, is_large) in self.stores.iter().zip(&self.shared.is_large) {
+            is_large.store(store.is_large()?, Ordering::Relaxed);
             largest = largest.max(store.look_ahead()?);
         }
         self.room.0.store(largest.1, Ordering::Relaxed);

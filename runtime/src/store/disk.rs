@@ -50,7 +50,7 @@ const GRAIN: usize = 64 << 10;
 const FIRST_COMMIT: u64 = 1;
 /// A commit that follows a journal takes no more writes than this, where the rows take more pages
 /// than that.
-const MOST_WRITES: u64 = 16 << 10;
+pub(crate) const MOST_WRITES: u64 = 16 << 10;
 const MOST_PAGES: usize = 8 << 10;
 /// How many commits can be looked at at the same time.
 const MOST_SNAPSHOTS: u32 = 1024;
@@ -296,7 +296,14 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         self.advance(&store, store.position, Some(recorded))
     }
 
-    /// Commits a save that its journal has up to this record.
+    /// Whether it has so many pages that it [follows](Self::follow) its journal in parts.
+    pub(crate) fn is_large(&self) -> Result<bool, DiskError> {
+        let Engine { env, tables, path, .. } = &*self.engine;
+        let rows = env.read_txn().and_then(|txn| tables.rows.stat(&txn));
+        Ok(rows.map_err(|why| engine_error("read", path, why))?.leaf_pages > MOST_PAGES)
+    }
+
+    /// Commits a save that its journal has up to this record. Calls `advanced` after each commit.
     ///
     /// Where a commit of all of it could take much memory, because it changes many pages, there are
     /// several, each of which is a part of the history: after a crash the journal has the rest.
@@ -306,22 +313,22 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         save: &LmdbStore<K, V>,
         recorded: Recorded,
         at_once: bool,
+        advanced: impl Fn(),
     ) -> Result<(), DiskError> {
         save.follows(&self.published, self.published.newest().at)?;
         self.published.read(save.position.stamp);
-        let Engine { env, tables, path, .. } = &*self.engine;
-        let pages = env.read_txn().and_then(|txn| tables.rows.stat(&txn));
-        let pages = pages.map_err(|why| engine_error("read", path, why))?.leaf_pages;
+        let in_parts = !at_once && self.is_large()?;
         loop {
-            let next = self.published.newest().at.stamp + MOST_WRITES;
+            let next = self.published.stamp() + MOST_WRITES;
             // What ends with the save is all of it, and not a part.
-            let is_part = |at: &Position| *at != save.position && !at_once && pages > MOST_PAGES;
+            let is_part = |at: &Position| *at != save.position && in_parts;
             let part = save.position_at(next).filter(is_part);
             let (at, recorded) = match part {
                 Some(part) => (part, self.recorded),
                 None => (save.position, Some(recorded)),
             };
             self.advance(save, at, recorded)?;
+            advanced();
             if at == save.position {
                 return Ok(());
             }

@@ -186,6 +186,11 @@ impl Published {
         Arc::clone(&lock(&self.newest))
     }
 
+    /// How many writes the newest commit contains.
+    pub(crate) fn stamp(&self) -> u64 {
+        lock(&self.newest).at.stamp
+    }
+
     pub(super) fn publish(&self, base: Arc<Base>) {
         *lock(&self.newest) = base;
         self.epoch.fetch_add(1, Ordering::Release);
