@@ -19,10 +19,11 @@
 //!
 //! # When stores are slower than the journal
 //!
-//! In a large store nearly every write changes a page of its own. Such a store can need ten seconds
-//! for a file that was filled in one. If commits waited only for the next file, they would stand
-//! still for longer than clients wait. So a large store follows in *parts*, and commits keep step
-//! with it: while it is more than four parts behind, each commit waits for its next part.
+//! In a large store nearly every write changes a page of its own. Clients can fill a file faster
+//! than such a store follows. If commits waited only for the next file, they would stand still for
+//! seconds. A large store follows in *parts*, and commits keep step with it: while it is more than
+//! four parts behind, each commit waits for its next part. Commits that are larger than a part
+//! still outrun the store, and then wait for the next file.
 //!
 //! # What a start does
 //!
@@ -97,7 +98,7 @@ pub struct JournalOptions {
 }
 
 impl Default for JournalOptions {
-    /// From 1 MiB to 16 MiB; stores follow after two seconds at the latest.
+    /// From 1 MiB to 16 MiB; stores begin to follow after two seconds at the latest.
     fn default() -> Self {
         JournalOptions { least: 1 << 20, most: 16 << 20, lag: Duration::from_secs(2) }
     }
