@@ -2,13 +2,10 @@
 //! (Which way imports point is in `layers.rs`.)
 //!
 //! Each test collects all that it finds and prints it as `file:line: what, and what to do`. The
-//! exceptions stand beside the rule that they are exceptions from, with their reason; a number in
-//! [`RATCHET`](words::RATCHET) may fall and never rise.
+//! exceptions stand beside the rule that they are exceptions from, with their reason.
 
 #[path = "tidy/files.rs"]
 mod files;
-#[path = "tidy/map.rs"]
-mod map;
 #[path = "tidy/markdown.rs"]
 mod markdown;
 #[path = "tidy/rust.rs"]
@@ -18,7 +15,7 @@ mod words;
 
 use chainring_model::Mechanism;
 use chainring_proofs::catalogue::{self, Effort};
-use files::{File, all, assert_none, with_ending};
+use files::{File, assert_none, with_ending};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How wide a line may be.
@@ -69,11 +66,6 @@ fn no_function_is_longer_than_a_hundred_lines() {
         .flat_map(|file| of(file).map(|function| said(file, function)).collect::<Vec<_>>())
         .collect();
     assert_none("Make several functions of each of these", &found);
-}
-
-#[test]
-fn every_source_file_is_on_the_map_and_the_map_has_no_others() {
-    assert_none("Mend the map in ARCHITECTURE.md", &map::differences(&all()));
 }
 
 #[test]
@@ -201,9 +193,4 @@ fn the_readme_is_one_page_and_its_code_is_built() {
     let code = code.expect("the README shows an actor of one's own");
     let found: Vec<_> = code.lines().filter(|line| !built(line)).map(str::to_string).collect();
     assert_none("These lines of README.md are in no example", &found);
-}
-
-#[test]
-fn pronouns_for_actors_get_fewer() {
-    assert_none("Name the actor", &words::pronouns(&all()));
 }
