@@ -61,6 +61,7 @@ pub use self::lossy::{Faults, LossyLink};
 pub use self::post::Post;
 pub use self::seal::Key;
 pub use self::troubles::{Trouble, Troubled};
+pub use self::wire::VERSION as WIRE_VERSION;
 
 use self::book::Reader;
 use self::counters::add;

@@ -5,7 +5,7 @@
 //! | bytes | meaning |
 //! |---|---|
 //! | 4 | `CHRG` |
-//! | 1 | version of this layout, now 3 |
+//! | 1 | version of this layout: [`VERSION`] |
 //! | 1 | kind: 1 messages, 2 fragment, 3 acknowledgement, 4 greeting, 5 call |
 //! | 8 | cluster |
 //! | 4 | name of the link that it is sealed for; 0 where links are not sealed |
@@ -64,7 +64,8 @@ pub(super) const SMALLEST_FRAGMENT: u16 = 128;
 pub(super) const BITMAP: usize = 128;
 
 const MAGIC: [u8; 4] = *b"CHRG";
-const VERSION: u8 = 4;
+/// The version of what nodes send each other. Nodes of different versions ignore each other.
+pub const VERSION: u8 = 4;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Kind {
