@@ -50,8 +50,16 @@ mod way;
 pub use chainring::status::me;
 
 use chainring::tell;
+use chainring_runtime::store::FORMAT;
+use chainring_runtime::transport::WIRE_VERSION;
 use clap::{Parser, Subcommand};
 use std::process::ExitCode;
+use std::sync::LazyLock;
+
+/// What `--version` says: also which nodes this program can talk to, and which stores it writes.
+static VERSIONS: LazyLock<String> = LazyLock::new(|| {
+    format!("{} (wire version {WIRE_VERSION}, store format {FORMAT})", env!("CARGO_PKG_VERSION"))
+});
 
 /// What is said below the commands. It is not wrapped, so its lines are short.
 const MORE: &str = "\
@@ -69,7 +77,7 @@ Environment:
 /// A replicated key-value store whose replica code is exhaustively model-checked, and then run
 /// unchanged.
 #[derive(Parser, Debug)]
-#[command(name = "chainring", version, about, after_help = MORE)]
+#[command(name = "chainring", version, long_version = VERSIONS.as_str(), about, after_help = MORE)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
