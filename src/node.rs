@@ -74,7 +74,10 @@ pub enum NodeError {
     #[error("{0}")]
     Driver(#[from] DriverError),
     /// When the front door cannot be had.
-    #[error("could not listen for Redis clients at {address}: {source}. Is something else there?")]
+    #[error(
+        "could not listen for Redis clients at {address}: {source}. {}",
+        chainring_runtime::transport::bind_advice(source).unwrap_or("Is something else there?")
+    )]
     Resp {
         /// Where.
         address: SocketAddr,

@@ -29,6 +29,7 @@
 //! arrives, on a thread of its own ([`Endpoint::start`]) or on one that has other work, too
 //! ([`Endpoint::attach`]). `wire` describes the bytes.
 
+mod advice;
 mod book;
 mod bundle;
 mod counters;
@@ -55,6 +56,7 @@ use serde::de::DeserializeOwned;
 use stateright::actor::Id;
 use thiserror::Error;
 
+pub use self::advice::bind_advice;
 pub use self::book::AddressBook;
 pub use self::counters::TransportCounters;
 pub use self::lossy::{Faults, LossyLink};
@@ -140,7 +142,10 @@ impl Default for TransportConfig {
 #[derive(Debug, Error)]
 pub enum TransportError {
     /// When the address cannot be had.
-    #[error("could not bind UDP {address}: {source}. Is another node running there?")]
+    #[error(
+        "could not bind UDP {address}: {source}. {}",
+        bind_advice(source).unwrap_or("Is another node running there?")
+    )]
     Bind {
         /// Which address.
         address: SocketAddr,
