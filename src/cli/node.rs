@@ -1,10 +1,13 @@
 //! `chainring init`, `chainring node` and `chainring replay`.
 
+mod parent;
+mod refused;
+
 use crate::cli::file::{self, base_of};
 use crate::cli::join::lock;
 use crate::cli::status::Where;
 use chainring::config::{self, Cluster, KEY_FILE, NodeConfig};
-use chainring::node::{Node, NodeOptions};
+use chainring::node::{Node, NodeError, NodeOptions};
 use chainring::stores;
 use chainring::{tell, trace};
 use clap::Args;
@@ -40,6 +43,10 @@ pub struct NodeArgs {
     /// Record every step of the node's actors in this file, for `chainring replay`.
     #[arg(long, value_name = "FILE")]
     trace: Option<PathBuf>,
+    /// Exit with this code, and not with 1, when the node's stores are refused: damaged, of another
+    /// cluster, or an older copy. A restart cures none of these.
+    #[arg(long, value_name = "CODE", value_parser = clap::value_parser!(u8).range(1..))]
+    refused_exit_code: Option<u8>,
     /// End when the process that started this one does.
     #[arg(long, hide = true)]
     with_parent: bool,
@@ -148,8 +155,7 @@ pub fn run(args: &NodeArgs) -> Result<ExitCode, String> {
         tracing::warn!(mutant, "this node lacks a mechanism on purpose, and will go wrong");
     }
     if args.with_parent {
-        let term = Some(rustix::process::Signal::TERM);
-        rustix::process::set_parent_process_death_signal(term)
+        parent::end_with_parent()
             .map_err(|error| format!("cannot ask to end with the parent process: {error}"))?;
     }
     let config = &args.node.cluster.file();
@@ -178,6 +184,13 @@ pub fn run(args: &NodeArgs) -> Result<ExitCode, String> {
         let led = args.led.as_deref();
         led.map(|socket| crate::cli::enact::led::leader(node.id, &cluster, socket)).transpose()?
     };
+    let failed = |error: NodeError| match args.refused_exit_code {
+        Some(code) if refused::are_stores_refused(&error) => {
+            tell::complain(format_args!("chainring: node {}: {error}", node.id));
+            Ok(ExitCode::from(code))
+        }
+        _ => Err(format!("node {}: {error}", node.id)),
+    };
     let done = runtime.block_on(async {
         let mut signals = Signals::new()?;
         let follow = Some(config.clone());
@@ -195,7 +208,10 @@ pub fn run(args: &NodeArgs) -> Result<ExitCode, String> {
                 return Ok(ExitCode::SUCCESS);
             }
         };
-        let running = running.map_err(|error| format!("node {}: {error}", node.id))?;
+        let running = match running {
+            Ok(running) => running,
+            Err(error) => return failed(error),
+        };
         // A parent that waits for this line may have gone, or may not read.
         tell::say(format_args!("node {} serves {}", node.id, running.resp()));
         tracing::info!(node = node.id, resp = %running.resp(), udp = %node.udp, "serving");
@@ -205,7 +221,9 @@ pub fn run(args: &NodeArgs) -> Result<ExitCode, String> {
             tracing::info!("{signal}: shutting down");
             tell_service_manager(sd_notify::NotifyState::Stopping);
         };
-        running.serve(shutdown).await.map_err(|error| format!("node {}: {error}", node.id))?;
+        if let Err(error) = running.serve(shutdown).await {
+            return failed(error);
+        }
         tracing::info!(node = node.id, "stopped");
         Ok(ExitCode::SUCCESS)
     });
