@@ -1,8 +1,7 @@
 //! Free ports for the nodes of a cluster on one machine.
 
 use std::io;
-use std::os::linux::net::SocketAddrExt;
-use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::os::unix::net::UnixDatagram;
 use std::sync::{Mutex, PoisonError};
 
 /// Binds to a free port that the system does not hand out by itself (Linux: from 32768 on), so that
@@ -40,11 +39,21 @@ static TAKEN: Mutex<Vec<UnixDatagram>> = Mutex::new(Vec::new());
 
 /// Takes the name of a port, which one process of this machine can have at a time. It has no file,
 /// and goes with the process.
+#[cfg(target_os = "linux")]
 fn name_of(port: u16) -> io::Result<UnixDatagram> {
+    use std::os::linux::net::SocketAddrExt;
+    use std::os::unix::net::SocketAddr;
+
     UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(format!("chainring port {port}"))?)
 }
 
-#[cfg(test)]
+/// Other systems have no abstract socket names.
+#[cfg(not(target_os = "linux"))]
+fn name_of(_: u16) -> io::Result<UnixDatagram> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+#[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
     use std::net::{Ipv4Addr, UdpSocket};

@@ -9,11 +9,12 @@
 //! given rate, and an operation's latency counts from when it was due: a store that stops for a
 //! second has made late all that was due in that second.
 
+mod poller;
+
 use super::wire::{Answer, Wire};
 use fastrand::Rng;
 use hdrhistogram::Histogram;
-use rustix::event::{PollFd, PollFlags, Timespec, epoll, poll};
-use rustix::fd::OwnedFd;
+use poller::Poller;
 use rustix::time::{ClockId, clock_gettime};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -90,9 +91,6 @@ const LOOK: Duration = Duration::from_millis(100);
 /// How much is read at once, to begin with.
 const BUFFER: usize = 16 << 10;
 
-/// How many connections are looked at before the next are asked for.
-const EVENTS: usize = 256;
-
 /// Puts this load on the doors of a store, clients spread over them in turn.
 ///
 /// # Errors
@@ -115,8 +113,7 @@ pub fn run<W: Wire>(
 struct Run<'a, W> {
     load: &'a Load,
     clients: Vec<Client<W>>,
-    epoll: OwnedFd,
-    events: Vec<epoll::Event>,
+    poller: Poller,
     dice: Rng,
     start: Instant,
     /// Whether clients ask for more.
@@ -149,17 +146,11 @@ enum Until {
 
 impl<'a, W: Wire> Run<'a, W> {
     fn new(load: &'a Load, clients: Vec<Client<W>>) -> std::io::Result<Self> {
-        let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
-        // Told of once, each time that it can be read or written again: nothing is changed later.
-        let flags = epoll::EventFlags::IN | epoll::EventFlags::OUT | epoll::EventFlags::ET;
-        for client in &clients {
-            epoll::add(&epoll, &client.stream, epoll::EventData::new_u64(client.number), flags)?;
-        }
+        let poller = Poller::new(clients.iter().map(|client| &client.stream))?;
         Ok(Run {
             load,
             clients,
-            epoll,
-            events: Vec::with_capacity(EVENTS),
+            poller,
             dice: Rng::with_seed(load.seed),
             start: Instant::now(),
             is_open: true,
@@ -220,10 +211,10 @@ impl<'a, W: Wire> Run<'a, W> {
             let due = self.begin_due(now)?;
             let moment = if let Until::At(moment) = until { moment } else { u64::MAX };
             let wait = due.min(moment).saturating_sub(now).min(LOOK.as_nanos() as u64);
-            self.wait(Duration::from_nanos(wait))?;
-            for place in 0..self.events.len() {
-                let event = self.events[place];
-                self.serve(event.data.u64() as usize, event.flags)?;
+            let waited = self.poller.wait(Duration::from_nanos(wait), self.load.rate.is_some());
+            waited.map_err(|error| format!("cannot wait for answers: {error}"))?;
+            while let Some((place, is_readable)) = self.poller.next_ready() {
+                self.serve(place, is_readable)?;
             }
         }
     }
@@ -242,28 +233,9 @@ impl<'a, W: Wire> Run<'a, W> {
         Ok(due(self.next, rate))
     }
 
-    /// Waits until a connection can be read or written, or for this time.
-    fn wait(&mut self, time: Duration) -> Result<(), String> {
-        let failed = |error| format!("cannot wait for answers: {error}");
-        self.events.clear();
-        let mut wait = Timespec { tv_sec: 0, tv_nsec: time.as_nanos() as i64 };
-        if self.load.rate.is_some() {
-            // An epoll counts in milliseconds; operations are due between them.
-            match poll(&mut [PollFd::new(&self.epoll, PollFlags::IN)], Some(&wait)) {
-                Ok(_) | Err(rustix::io::Errno::INTR) => wait.tv_nsec = 0,
-                Err(error) => return Err(failed(error)),
-            }
-        }
-        let events = rustix::buffer::spare_capacity(&mut self.events);
-        match epoll::wait(&self.epoll, events, Some(&wait)) {
-            Ok(_) | Err(rustix::io::Errno::INTR) => Ok(()),
-            Err(error) => Err(failed(error)),
-        }
-    }
-
     /// Reads and writes what a connection has and takes.
-    fn serve(&mut self, place: usize, flags: epoll::EventFlags) -> Result<(), String> {
-        let mut has_more = flags != epoll::EventFlags::OUT;
+    fn serve(&mut self, place: usize, is_readable: bool) -> Result<(), String> {
+        let mut has_more = is_readable;
         while has_more {
             let client = &mut self.clients[place];
             has_more = client.read()?;

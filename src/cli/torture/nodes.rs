@@ -7,7 +7,7 @@ use crate::cli::join;
 use chainring::config::{self, Cluster, Protocol, TimeoutsConfig};
 use chainring::links::Links;
 use chainring::trace::{self, Replayed};
-use rustix::process::{Resource, Rlimit, Signal, getrlimit, prlimit};
+use rustix::process::{Resource, Signal, getrlimit};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::process::ExitStatusExt;
@@ -162,9 +162,18 @@ impl Nodes {
         self.restart(id)
     }
 
+    #[cfg(target_os = "linux")]
     fn limit(&self, id: u32, current: Option<u64>) -> bool {
+        use rustix::process::{Rlimit, prlimit};
+
         let limit = Rlimit { current, ..getrlimit(Resource::Fsize) };
         self.processes.pid(id).is_some_and(|pid| prlimit(Some(pid), Resource::Fsize, limit).is_ok())
+    }
+
+    /// Other systems cannot set a limit of another process.
+    #[cfg(not(target_os = "linux"))]
+    fn limit(&self, _: u32, _: Option<u64>) -> bool {
+        false
     }
 
     /// Lets one more node join, if there are not enough; which.
