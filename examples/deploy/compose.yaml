@@ -14,6 +14,9 @@
 #
 # Making the stores is a step of its own on purpose: a node whose volume was lost must not come back with an empty one.
 # There are no users, because nobody but this host reaches these nodes: their ports are open on loopback only.
+# SENTINEL and CLUSTER name the nodes by their addresses in 172.28.0.0/24. A Linux host reaches those; with Docker Desktop
+# (macOS, Windows) the host does not. There, use a plain client on 127.0.0.1:6380 to 6382, or run Sentinel and cluster
+# clients in a container on the network `chain`.
 # (./cluster/cluster.toml is what `plan` prints here; it is in the repository so that the file can be looked at.)
 x-node: &node
   image: chainring:local
