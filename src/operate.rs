@@ -6,6 +6,7 @@
 
 mod chain;
 mod context;
+mod health;
 mod links;
 mod ring;
 mod room;
@@ -16,6 +17,7 @@ pub(crate) use room::watch_disks;
 
 use crate::board::Observe;
 use crate::resp::{Lines, Order, Position, ScanPage};
+use crate::status::NodeHealth;
 use stateright::actor::Id;
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -47,6 +49,9 @@ pub(crate) trait Operate: Observe {
 
     /// The reply to `CHAINRING STATUS`.
     fn status(node: &Context<Self>) -> String;
+
+    /// Adds the problems and warnings that only this protocol has.
+    fn health(_node: &Context<Self>, _health: &mut NodeHealth) {}
 
     /// Says aloud in the log what an operator should look at; goes on as long as the node does.
     fn warn(node: Arc<Context<Self>>) -> impl Future<Output = ()> + Send + 'static {

@@ -4,6 +4,10 @@
 //! Numbers of actors are `Id`s of the cluster file. A status is a look at running actors, not a
 //! consistent cut: numbers of different nodes are of different moments.
 
+mod health;
+
+pub use health::NodeHealth;
+
 use chainring_model::chain::View;
 use chainring_model::ring;
 use serde::{Deserialize, Serialize};

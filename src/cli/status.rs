@@ -1,5 +1,6 @@
 //! `chainring status`: asks every node of a cluster, and says what they know together.
 
+mod health;
 mod links;
 mod report;
 mod ring;
@@ -11,6 +12,7 @@ use crate::cli::{me, way};
 use chainring::config::{Cluster, NodeConfig, Protocol};
 use chainring::tell;
 use clap::{Args, ValueEnum};
+use health::Health;
 use redis::FromRedisValue;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -98,6 +100,8 @@ struct Said<R> {
     verdict: Verdict,
     /// Whether the cluster file knows no users.
     open_to_all: bool,
+    /// What each node reports of itself.
+    health: Health,
     #[serde(flatten)]
     report: R,
 }
@@ -115,7 +119,8 @@ impl<R: Display + Serialize> Said<R> {
             ),
             false => String::new(),
         };
-        format!("{}\n{}{open}", self.verdict, self.report.to_string().trim_end())
+        let Said { verdict, health, report, .. } = self;
+        format!("{verdict}\n{}{health}{open}", report.to_string().trim_end())
     }
 }
 
@@ -182,18 +187,18 @@ fn look(cluster: &Cluster, json: bool) -> Result<(State, String, Option<&NodeCon
     let open_to_all = cluster.users.is_empty();
     match cluster.protocol {
         Protocol::Chain => {
-            let answers = let_in(ask_each(cluster))?;
+            let (answers, health) = Health::split(cluster, let_in(ask_each(cluster))?);
             let report = Report::of(cluster, &answers);
-            let verdict = report.verdict(cluster);
+            let verdict = health.judged(report.verdict(cluster));
             let (state, answering) = (verdict.state, first(cluster, &answers));
-            Ok((state, Said { verdict, open_to_all, report }.text(json), answering))
+            Ok((state, Said { verdict, open_to_all, health, report }.text(json), answering))
         }
         Protocol::Ring => {
-            let answers = let_in(ask_each(cluster))?;
+            let (answers, health) = Health::split(cluster, let_in(ask_each(cluster))?);
             let report = RingReport::of(cluster, &answers);
-            let verdict = report.verdict();
+            let verdict = health.judged(report.verdict());
             let (state, answering) = (verdict.state, first(cluster, &answers));
-            Ok((state, Said { verdict, open_to_all, report }.text(json), answering))
+            Ok((state, Said { verdict, open_to_all, health, report }.text(json), answering))
         }
     }
 }

@@ -98,8 +98,7 @@ pub(super) fn status(node: &Context<ChainProtocol>) -> String {
         differences: node.differences(),
         full: node.full_disks(),
     };
-    // Numbers, words and lists of them: all have a JSON form.
-    serde_json::to_string(&status).unwrap_or_default()
+    node.status_reply(&status)
 }
 
 fn view(actor: &ActorStatus<ChainProtocol>) -> View {

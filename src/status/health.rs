@@ -1,0 +1,18 @@
+//! What a node reports of itself whatever protocol it runs: the field `health` of the reply to
+//! `CHAINRING STATUS`.
+
+use serde::{Deserialize, Serialize};
+
+/// What a node reports beside the state of its actors.
+///
+/// Every field has a default, which is what a node of an earlier version reports.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct NodeHealth {
+    /// What is wrong at this node, so that the cluster is not healthy. Each is a sentence that
+    /// follows "node 3: ", and says what to do.
+    pub problems: Vec<String>,
+    /// What an operator should know, though the cluster is healthy. Sentences of the same form.
+    pub warnings: Vec<String>,
+}
