@@ -29,7 +29,7 @@ pub mod session;
 pub mod witness;
 
 pub use chainring_store as store;
-pub use mechanism::{Intact, Mechanism, Mechanisms, Without};
+pub use mechanism::{Intact, Mechanism, Mechanisms, Rule, Without};
 
 #[cfg(test)]
 mod tests;

@@ -8,6 +8,8 @@
 //! one is missing. The proofs make the protocol itself in the same way, with nothing taken away, so
 //! that each model is compiled once.
 //!
+//! [`Mechanism`] is a closed enum, which programs may match on. Further mechanisms are [`Rule`]s.
+//!
 //! Two mechanisms are no actor's, but of the process around it, so only the proofs ask for them:
 //! [`Mechanism::SaveThenSend`] (the order in which commands are carried out) and
 //! [`Mechanism::StoreRequired`] (what a process does that finds no store).
@@ -48,30 +50,48 @@ impl Mechanisms for Without {
     }
 }
 
+/// Which [`Rule`]s an actor keeps: all, unless it is a mutant.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Rules(Option<Rule>);
+
+impl Rules {
+    /// All but this one.
+    pub(crate) fn without(rule: Rule) -> Self {
+        Rules(Some(rule))
+    }
+
+    /// Whether `rule` is broken. A branch behind this is a mutant's alone.
+    pub(crate) fn lacks(self, rule: Rule) -> bool {
+        self.0 == Some(rule)
+    }
+}
+
 macro_rules! mechanisms {
-    ($($(#[doc = $doc:literal])+ $variant:ident = $mutant:literal,)+) => {
-        /// One mechanism of a protocol.
+    (
+        $(#[$attribute:meta])+ $name:ident:
+        $($(#[doc = $doc:literal])+ $variant:ident = $mutant:literal,)+
+    ) => {
+        $(#[$attribute])+
         #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
-        pub enum Mechanism {
+        pub enum $name {
             $($(#[doc = $doc])+ $variant,)+
         }
 
-        impl Mechanism {
-            /// Every mechanism, in the order of the protocol's text.
-            pub const ALL: &[Mechanism] = &[$(Mechanism::$variant,)+];
+        impl $name {
+            /// Every one, in the order of the protocol's text.
+            pub const ALL: &[$name] = &[$($name::$variant,)+];
 
-            /// The name of the mutant that lacks this mechanism, as `chainring check --mutants`
-            /// prints it.
+            /// The name of the mutant that lacks it, as `chainring check --mutants` prints it.
             pub fn mutant(self) -> &'static str {
                 match self {
-                    $(Mechanism::$variant => $mutant,)+
+                    $($name::$variant => $mutant,)+
                 }
             }
 
-            /// What the mechanism is, in a sentence or two.
+            /// What it is, in a sentence or two.
             pub fn sentence(self) -> &'static str {
                 match self {
-                    $(Mechanism::$variant => concat!($($doc),+).trim_start(),)+
+                    $($name::$variant => concat!($($doc),+).trim_start(),)+
                 }
             }
         }
@@ -79,6 +99,22 @@ macro_rules! mechanisms {
 }
 
 mechanisms! {
+    /// One rule of a protocol that a mutant can break. Unlike [`Mechanism`], this enum grows.
+    #[non_exhaustive]
+    Rule:
+
+    /// Ring: a copy of a tombstone below a promise does not count as held.
+    HeldAsVote = "a copy below a promise counts as held",
+    /// Ring: a copy from an earlier epoch does not count as a vote in a listing.
+    ListedAsVote = "a fetched copy counts as a vote in a listing",
+    /// Ring: in a joint view, a listing believes what a majority of both replica sets has.
+    ListedJointly = "a listing believes the old replicas alone",
+}
+
+mechanisms! {
+    /// One mechanism of a protocol.
+    Mechanism:
+
     /// An operation that is in the log or in the operation table is not logged again.
     Deduplication = "no deduplication",
     /// Admission looks for the operation in the log too, not in the operation table alone.

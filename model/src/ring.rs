@@ -23,7 +23,7 @@
 //! | [`Fetch`](Msg::Fetch) / [`Rows`](Msg::Rows) | newcomer ↔ old replica | registers of a span of the ring | |
 //! | [`Compare`](Msg::Compare) / [`Compared`](Msg::Compared) | node ↔ node | whether both hold the same of a slice of the circle | |
 //! | [`Want`](Msg::Want) / [`Copies`](Msg::Copies) | node ↔ node | registers that one of two replicas has missed | |
-//! | [`Behind`](Msg::Behind) | gateway → node | a read shows that it has missed a write | |
+//! | [`Behind`](Msg::Behind) | gateway → node; node → client | a read shows that it has missed a write; a key has to be written again | |
 //! | [`Scan`](Msg::Scan) / [`Scanned`](Msg::Scanned) | client ↔ node | a part of its keys; not linearizable | |
 //! | [`Belong`](Msg::Belong) | operator → node | it is to join the ring, or to leave it | |
 //! | [`Members`](Msg::Members) | member ↔ member | which members are there: the table of [`membership`] | |
@@ -84,7 +84,8 @@
 //!   counts against K, not what they have written since the first.
 //! - The operation is in it: the client is told at once.
 //! - The operation is refused because of it, and was never proposed: the client is told at once.
-//!   (If it was proposed, that proposal may still be built upon.)
+//!   (If it was proposed, that proposal may still be built upon. And a tombstone is accepted again
+//!   first, because one below a promise cannot be purged.)
 //!
 //! If the content is not known to be chosen, the client is told only after a quorum has accepted
 //! the register unchanged. Until then the content may be a half-done write that no proposer will
@@ -95,8 +96,10 @@
 //! A deleted key leaves a *tombstone*, a content without value, because a replica that missed the
 //! delete would otherwise bring the old value back. The nodes sweep: each shows its tombstones to
 //! the key's other replicas, which take them as copies if they have nothing newer. A node purges a
-//! tombstone when all replicas of a stable view hold it, and it has itself promised no higher
-//! ballot. What is missing then is not empty: it reads as having promised the node's *ballot
+//! tombstone when all replicas of a stable view hold it, none of them as a copy below a promise,
+//! and it has itself promised no higher ballot.
+//!
+//! What is missing then is not empty: it reads as having promised the node's *ballot
 //! floor*, at its *version floor*. A purge raises the first to the tombstone's ballot, so that no
 //! late duplicate of an older write is accepted, and the second to K beyond the tombstone's
 //! version, so that a late retry of an operation that was in its `recent` comes out as unknown
@@ -108,7 +111,8 @@
 //! A write ends at a quorum. A replica that missed it would lack it until the next write. So
 //! the replicas of a stable view compare what they hold, round after round, and each copies what it
 //! lacks: see `node/repair.rs`. A read whose votes show that a replica is behind tells it so. What
-//! is copied is a copy, as in a fetch, and no vote.
+//! is copied is a copy, as in a fetch, and no vote. What cannot be copied, or purged, is written
+//! again: see `node/rewrite.rs`.
 //!
 //! # Views
 //!

@@ -6,7 +6,7 @@
 
 use chainring_model::Mechanism;
 use chainring_proofs::checker::run::{Options, Progress, Search, Watcher};
-use chainring_proofs::{catalogue, mutants};
+use chainring_proofs::{catalogue, mutants, rules};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -85,6 +85,7 @@ fn main() {
                 println!("{}", entry.run(lacks.copied(), &options));
             }
             "--ends" | "--ends-graph" => ends(&argument, &mut arguments, &options),
+            "--rule" => rule(&arguments.next().expect("a part of a mutant's name")),
             "--mutant" => {
                 let name = arguments.next().expect("a mutant's name");
                 let wanted = Mechanism::ALL.iter().filter(|lacks| lacks.mutant().contains(&name));
@@ -133,5 +134,17 @@ fn ends(what: &str, arguments: &mut impl Iterator<Item = String>, options: &Opti
         println!("{graph}");
     } else {
         println!("{}", entry.endings(lacks, options));
+    }
+}
+
+/// Hunts the mutants that break a rule and have this in their names, and shows their runs.
+fn rule(name: &str) {
+    for breach in rules::all().iter().filter(|breach| breach.rule.mutant().contains(name)) {
+        let catch = breach.hunt(None);
+        println!("{}: {}", catch.mutant, if catch.caught { "caught" } else { "MISSED" });
+        println!("{}{}", catch.report, catch.stuck.unwrap_or_default());
+        let verdict = catch.report.verdict(catch.property);
+        let trace = verdict.and_then(|verdict| verdict.trace.as_ref());
+        trace.iter().flat_map(|trace| &trace.steps).for_each(|step| println!("    {step}"));
     }
 }

@@ -12,7 +12,7 @@ use crate::checker::run::{Options, Report, run};
 use crate::checker::state::{CheckedState, Internable};
 use crate::claim::Claim;
 use crate::history::Recorder;
-use crate::{chain, coordinators, front, membership, ring, witness};
+use crate::{chain, coordinators, front, membership, ring, rules, witness};
 use chainring_model::prune::Prune;
 use chainring_model::{Mechanism, Without};
 use stateright::Model;
@@ -20,7 +20,7 @@ use std::collections::BTreeSet;
 use std::hash::Hash;
 
 pub use crate::checker::entry::{Effort, Steps};
-pub(crate) use question::Question;
+pub(crate) use question::{Lack, Question};
 
 /// A model of any protocol.
 pub type Entry = entry::Entry<Subject>;
@@ -70,8 +70,13 @@ impl Question for Run<'_> {
 impl Entry {
     /// Explores this configuration, of the protocol as it is, or without a mechanism.
     pub fn run(&self, lacks: Option<Mechanism>, options: &Options) -> Report {
+        self.run_lacking(lacks.into(), options)
+    }
+
+    /// The same, where the protocol may break a rule.
+    pub(crate) fn run_lacking(&self, lacks: Lack, options: &Options) -> Report {
         if self.steps == Steps::Fair {
-            return self.endings(lacks, options).as_checked();
+            return self.endings_lacking(lacks, options).as_checked();
         }
         let report = self.ask(lacks, Run { steps: self.steps, options });
         Report { name: self.name.to_string(), configuration: self.configuration(), ..report }
@@ -79,14 +84,20 @@ impl Entry {
 
     /// Asks of this configuration whether all ends, with or without a mechanism.
     pub fn endings(&self, lacks: Option<Mechanism>, options: &Options) -> liveness::Report {
-        let mechanisms = Without(lacks);
+        self.endings_lacking(lacks.into(), options)
+    }
+
+    fn endings_lacking(&self, lacks: Lack, options: &Options) -> liveness::Report {
+        let mechanisms = lacks.mechanisms;
         let report = match &self.subject {
             Subject::Chain(setup) => {
                 let (model, fair) = setup.fair(mechanisms);
+                let model = lacks.apply(model, rules::break_in_chain);
                 liveness::run(&model, &fair, &model.names(), options)
             }
             Subject::Ring(setup) => {
                 let (model, fair) = setup.fair(mechanisms);
+                let model = lacks.apply(model, rules::break_in_ring);
                 liveness::run(&model, &fair, &model.names(), options)
             }
             Subject::Coordinators(setup) => {

@@ -33,6 +33,7 @@ pub mod claim;
 pub mod history;
 pub mod mutants;
 pub mod picture;
+pub mod rules;
 pub mod runs;
 pub mod simulate;
 pub mod simulations;

@@ -1,6 +1,6 @@
 //! The controls: protocols that lack one mechanism, and the property that falls.
 
-use crate::catalogue::{self, Entry, Steps};
+use crate::catalogue::{self, Entry, Lack, Steps};
 use crate::checker::crash_points::Order;
 use crate::checker::run::{Options, Report, Search, Watcher};
 use crate::checker::schedule::Followed;
@@ -53,6 +53,23 @@ impl Mutant {
 
     /// The same, and tells how far the search is.
     pub fn hunt_watched(&self, progress: Option<Watcher>) -> Catch {
+        let Mutant { lacks, ref entry, falls, schedule } = *self;
+        Hunt { name: lacks.mutant(), lacks: Some(lacks).into(), entry, falls, schedule }
+            .run(progress)
+    }
+}
+
+/// The search for a counterexample of a mutant, whatever it lacks.
+pub(crate) struct Hunt<'a> {
+    pub name: &'static str,
+    pub lacks: Lack,
+    pub entry: &'a Entry,
+    pub falls: Claim,
+    pub schedule: Option<&'static str>,
+}
+
+impl Hunt<'_> {
+    pub fn run(&self, progress: Option<Watcher>) -> Catch {
         if let Some(schedule) = self.schedule {
             return self.follow(schedule);
         }
@@ -63,11 +80,11 @@ impl Mutant {
             progress,
             most: None,
         };
-        let report = self.entry.run(Some(self.lacks), &options);
+        let report = self.entry.run_lacking(self.lacks, &options);
         let verdict = report.verdict(self.falls);
         let trace = verdict.and_then(|verdict| verdict.trace.as_ref());
         Catch {
-            mutant: self.lacks.mutant(),
+            mutant: self.name,
             model: self.entry.name,
             property: self.falls.name(),
             caught: verdict.is_some_and(|verdict| !verdict.stands),
@@ -81,7 +98,7 @@ impl Mutant {
     fn follow(&self, schedule: &str) -> Catch {
         let start = Instant::now();
         let Followed { fell, stuck, trace } =
-            self.entry.follow(Some(self.lacks), schedule, Some(self.falls.name()));
+            self.entry.follow_lacking(self.lacks, schedule, Some(self.falls.name()));
         let length = trace.steps.len();
         let caught = fell.is_some();
         let report = Report {
@@ -94,7 +111,7 @@ impl Mutant {
             seconds: start.elapsed().as_secs_f64(),
             properties: fell.into_iter().collect(),
         };
-        let (mutant, model, property) = (self.lacks.mutant(), self.entry.name, self.falls.name());
+        let (mutant, model, property) = (self.name, self.entry.name, self.falls.name());
         Catch { mutant, model, property, caught, stuck, length, states: length, report }
     }
 }

@@ -3,7 +3,7 @@
 //! A check counts the steps of a run as it takes them, and takes several steps of actors together.
 //! A picture has each of them; so have schedules, and the pages of `chainring explore`.
 
-use crate::catalogue::{Entry, Question};
+use crate::catalogue::{Entry, Lack, Question};
 use crate::checker::explore::Sight;
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
@@ -112,6 +112,16 @@ impl Entry {
     pub fn follow(
         &self,
         lacks: Option<Mechanism>,
+        schedule: &str,
+        until: Option<&str>,
+    ) -> Followed {
+        self.follow_lacking(lacks.into(), schedule, until)
+    }
+
+    /// The same, where the protocol may break a rule.
+    pub(crate) fn follow_lacking(
+        &self,
+        lacks: Lack,
         schedule: &str,
         until: Option<&str>,
     ) -> Followed {

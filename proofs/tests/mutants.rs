@@ -1,11 +1,12 @@
 //! The controls: every mutant is caught by the property that names it.
 
-use chainring_model::Mechanism;
+use chainring_model::{Mechanism, Rule};
 use chainring_proofs::catalogue::{self, Effort, Entry, Steps};
 use chainring_proofs::checker::crash_points::Order;
 use chainring_proofs::checker::run::Options;
 use chainring_proofs::claim::Claim;
 use chainring_proofs::mutants::{self, Catch, Mutant};
+use chainring_proofs::rules::{self, Breach};
 use chainring_proofs::threads::side_by_side;
 
 #[global_allocator]
@@ -64,6 +65,28 @@ fn the_intact_protocol_passes_where_its_mutants_fail() {
         };
         let driven = mutant.entry.follow(None, schedule, Some(mutant.falls.name()));
         assert!(driven.fell.is_none(), "{name}: {:?}", driven.trace.steps);
+    }
+}
+
+/// Each rule has one control. The protocol that keeps the rule passes there, as above.
+#[test]
+fn every_broken_rule_is_caught_where_the_intact_protocol_passes() {
+    let all = rules::all();
+    let mut controlled: Vec<_> = all.iter().map(|breach| breach.rule).collect();
+    controlled.sort();
+    assert_eq!(controlled, Rule::ALL);
+    for catch in side_by_side(&all, |breach| breach.hunt(None)) {
+        let Catch { mutant, caught, length, report, stuck, .. } = catch;
+        assert!(caught && length > 0, "{mutant} escaped: {report}{}", stuck.unwrap_or_default());
+    }
+    for Breach { rule, entry, falls, schedule, .. } in all {
+        match schedule {
+            None => assert_eq!(entry.effort, Effort::Default, "no test explores {}", entry.name),
+            Some(schedule) => {
+                let driven = entry.follow(None, schedule, Some(falls.name()));
+                assert!(driven.fell.is_none(), "{rule:?}: {:?}", driven.trace.steps);
+            }
+        }
     }
 }
 

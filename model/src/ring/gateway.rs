@@ -468,7 +468,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                 // An earlier attempt that saw more than this may still be built upon, until this is
                 // accepted.
                 let is_open = pending.proposed && self.mechanisms.has(Mechanism::RefusalOfAll);
-                if (is_chosen && !is_open) || (is_refused && !is_sure) {
+                // A tombstone below this promise could not be purged: it is accepted again.
+                let is_swept = newest.value.is_none() && self.timeouts.sweep.is_some();
+                if (is_chosen && !is_open && !is_swept) || (is_refused && !is_sure) {
                     return self.end(state, id, outcome, out);
                 }
                 (newest, outcome)

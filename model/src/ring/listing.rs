@@ -4,9 +4,10 @@
 //! the page's beginning (`node/list.rs`). The page ends where the first of those that have answered
 //! ends, and is complete when every range in it has answers of a quorum, in a joint view of its old
 //! and of its new replicas: so one of three may be away, and is not waited for. Of each key the
-//! highest ballot says whether it is there, if a majority of its replicas has it. Where they
-//! differ, an operation may have been given up half-way, and what became of it is open: such a key
-//! has to be read.
+//! highest ballot says whether it is there, if a quorum of its replicas has it. Otherwise an
+//! operation may have been given up half-way, and what became of it is open: such a key has to be
+//! read. In a joint view that is so also where all of a majority of the old replicas agree: the new
+//! ones may go on without what these have accepted.
 
 use super::place::position;
 use super::{Ballot, Listed, View};
@@ -58,8 +59,8 @@ pub fn merge(
     if !is_covered {
         return None;
     }
-    // Of each key the newest ballot, whether it is there by that, and how many replicas have it.
-    let mut newest: BTreeMap<At, (Ballot, bool, usize)> = BTreeMap::new();
+    // Of each key the newest ballot, whether it is there by that, and which replicas have it.
+    let mut newest: BTreeMap<At, (Ballot, bool, Vec<Id>)> = BTreeMap::new();
     for (id, page) in answers {
         for Listed { key, accepted, is_live } in &page.rows {
             let place = (position(key), key.clone());
@@ -67,16 +68,20 @@ pub fn merge(
             if is_past || !view.old_replicas(place.0).contains(id) {
                 continue;
             }
-            let (ballot, live, count) = newest.entry(place).or_default();
-            if *accepted > *ballot || *count == 0 {
-                (*ballot, *live, *count) = (*accepted, *is_live, 1);
+            let (ballot, live, holders) = newest.entry(place).or_default();
+            if *accepted > *ballot || holders.is_empty() {
+                (*ballot, *live, *holders) = (*accepted, *is_live, vec![*id]);
             } else if *accepted == *ballot {
-                *count += 1;
+                holders.push(*id);
             }
         }
     }
-    let found = newest.into_iter().filter_map(|((at, key), (_, is_live, count))| {
-        let is_agreed = count * 2 > view.old_replicas(at).len();
+    let found = newest.into_iter().filter_map(|((at, key), (_, is_live, holders))| {
+        let is_agreed = if mechanisms.lacks(Mechanism::QuorumJoint) {
+            holders.len() * 2 > view.old_replicas(at).len()
+        } else {
+            view.is_quorum(at, |id| holders.contains(&id))
+        };
         (is_live || !is_agreed).then_some((key, is_agreed))
     });
     let mut keys: Vec<_> = found.collect();
@@ -199,6 +204,22 @@ mod tests {
         assert_eq!(merged(&[4, 2]), [(key.clone(), false)]);
         assert_eq!(merged(&[3, 3, 2]), [], "it is deleted");
         assert_eq!(merged(&[2, 3, 3]), [], "whichever replica has missed the delete");
+    }
+
+    /// Node 3 takes the place of node 0. If it has fetched before the delete came, it and node 2
+    /// go on without the delete.
+    #[test]
+    fn in_a_joint_view_agreement_takes_a_majority_of_the_new_replicas_too() {
+        let ring = |ids: std::ops::Range<usize>| Ring::with(ids.map(Id::from), 8, 3);
+        let view = View::joint(1, ring(0..3), ring(1..4));
+        let merged = |ballots: [u64; 3]| {
+            let held = |n| BTreeMap::from([((position(b"k"), "k".into()), n)]);
+            let ids = (0..3).map(Id::from);
+            let answers = ids.zip(ballots).map(|(id, n)| (id, page(&view, id, &held(n), None, 9)));
+            merge(&view, None, &answers.collect(), 30, &Intact).unwrap().0
+        };
+        assert_eq!(merged([3, 3, 2]), [("k".into(), false)]);
+        assert_eq!(merged([2, 3, 3]), [], "it is deleted");
     }
 
     /// One of two replicas has accepted a delete. A third node tells of it, too.

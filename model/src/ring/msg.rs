@@ -352,7 +352,8 @@ pub struct Copies {
     pub then: Option<Slice>,
 }
 
-/// A gateway to a node, when a read has shown that the node has missed a write.
+/// A gateway to a node, when a read has shown that the node has missed a write. Also a node to
+/// its client, when a key has to be written again.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Behind {
     /// The gateway's epoch.

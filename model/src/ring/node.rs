@@ -2,13 +2,14 @@
 //!
 //! Every handler refuses first, and changes state last: persist, then speak. What a newcomer does
 //! is in `node/fetch.rs`, how deleted keys are forgotten in `node/sweep.rs`, how keys are listed in
-//! `node/list.rs`, how what was missed is made good in `node/repair.rs`, what is left where the
-//! other nodes are lost in `node/rescue.rs`.
+//! `node/list.rs`, how what was missed is made good in `node/repair.rs` and `node/rewrite.rs`, what
+//! is left where the other nodes are lost in `node/rescue.rs`.
 
 mod fetch;
 mod list;
 mod repair;
 mod rescue;
+mod rewrite;
 mod sweep;
 
 pub use fetch::SPANS;
@@ -22,7 +23,7 @@ use super::{
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
 use crate::kv;
-use crate::mechanism::{Intact, Mechanism, Mechanisms};
+use crate::mechanism::{Intact, Mechanism, Mechanisms, Rule, Rules, Without};
 use crate::ring::msg::{
     Accept, Accepted, Behind, Belong, Compare, Compared, Copies, Fetch, Held, Outbid, Prepare,
     Promise, Read, Refuse, Rows, Scan, Sweep, Vote, Want,
@@ -41,7 +42,10 @@ pub struct Node<S, M = Intact> {
     timeouts: Timeouts,
     spans: usize,
     part_rows: usize,
+    /// The client that writes keys again: see `node/rewrite.rs`.
+    rewriter: Option<Id>,
     pub(super) mechanisms: M,
+    rules: Rules,
     store: PhantomData<S>,
 }
 
@@ -97,11 +101,19 @@ impl<S: Store<Key, Row>> Node<S> {
     }
 }
 
+impl<S> Node<S, Without> {
+    /// The mutant of this node that breaks a rule.
+    pub fn breaking(self, rule: Rule) -> Self {
+        Node { rules: Rules::without(rule), ..self }
+    }
+}
+
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     /// A node that has these mechanisms.
     pub fn with(recent: usize, timeouts: Timeouts, mechanisms: M) -> Self {
         let (spans, part_rows) = (fetch::SPANS, fetch::PART_ROWS);
-        Node { recent, timeouts, spans, part_rows, mechanisms, store: PhantomData }
+        let (rewriter, rules) = (None, Rules::default());
+        Node { recent, timeouts, spans, part_rows, rewriter, mechanisms, rules, store: PhantomData }
     }
 
     /// The same, fetching so many spans at a time: at least one.
@@ -191,7 +203,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             Msg::Rows(rows) => self.on_rows(id, state, src, rows, out),
             Msg::Scan(scan) => self.on_scan(id, state, src, scan, out),
             Msg::Compare(compare) => self.on_compare(id, state, src, compare, out),
-            Msg::Compared(compared) => self.on_compared(id, state, src, compared, out),
+            Msg::Compared(compared) => {
+                self.rewrite_below_floor(state, &compared, out);
+                self.on_compared(id, state, src, compared, out);
+            }
             Msg::Want(want) => self.on_want(id, state, src, want, out),
             Msg::Copies(copies) => self.on_copies(id, state, src, copies, out),
             Msg::Behind(behind) => self.on_behind(id, state, behind, out),

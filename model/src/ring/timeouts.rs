@@ -47,11 +47,12 @@ pub struct Timeouts {
     pub deadline: Option<Duration>,
     /// Of [`Timer::Forget`]; with `None` there are no riders, and every write takes two rounds.
     pub keep: Option<Duration>,
-    /// Of [`Timer::Sweep`]; `None` keeps tombstones for ever.
+    /// Of [`Timer::Sweep`], from one round to the next; `None` keeps tombstones for ever.
     pub sweep: Option<Range<Duration>>,
     /// Of [`Timer::Repair`], from one round to the next; `None` leaves what was missed as it is.
     pub repair: Option<Range<Duration>>,
-    /// Of [`Timer::Repair`], from one slice to the next, and after a start.
+    /// Of [`Timer::Repair`], from one slice to the next, and after a start. Also the longest that
+    /// [`Timer::Sweep`] waits between two turns of a round.
     pub slice: Range<Duration>,
     /// Of [`Timer::Fetch`].
     pub fetch: Range<Duration>,
@@ -70,7 +71,7 @@ impl Default for Timeouts {
             doublings: 3,
             deadline: Some(Duration::from_secs(5)),
             keep: Some(Duration::from_secs(1)),
-            sweep: Some(millis(10_000, 20_000)),
+            sweep: Some(millis(2_000, 4_000)),
             repair: Some(millis(8_000, 12_000)),
             slice: millis(100, 150),
             fetch: millis(200, 300),

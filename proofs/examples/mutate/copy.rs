@@ -193,7 +193,8 @@ fn mutate(root: &Path, source: &Path, broken: &BTreeSet<String>) -> Result<Mutat
 /// The mechanisms that are named once.
 fn single<'a>(texts: impl Iterator<Item = &'a str>) -> BTreeSet<String> {
     let mut counts = BTreeMap::<_, usize>::new();
-    for named in texts.flat_map(|text| text.split("Mechanism::").skip(1)) {
+    let after = |text: &'a str| ["Mechanism::", "Rule::"].map(|kind| text.split(kind).skip(1));
+    for named in texts.flat_map(after).flatten() {
         let end = named.find(|it: char| !it.is_alphanumeric()).unwrap_or(named.len());
         *counts.entry(named[..end].to_string()).or_default() += 1;
     }

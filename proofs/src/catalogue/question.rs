@@ -6,9 +6,42 @@ use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
 use crate::checker::state::{CheckedState, Internable};
 use crate::history::Recorder;
-use crate::{front, membership, ring, witness};
+use crate::{front, membership, ring, rules, witness};
 use chainring_model::prune::Prune;
-use chainring_model::{Mechanism, Without};
+use chainring_model::{Mechanism, Rule, Without};
+
+/// What a protocol lacks: nothing, a mechanism, or a rule.
+#[derive(Clone, Copy)]
+pub(crate) struct Lack {
+    pub mechanisms: Without,
+    rule: Option<Rule>,
+}
+
+impl Lack {
+    /// Makes the actors of a model break the rule, if there is one.
+    pub fn apply<A, H>(self, model: Checked<A, H>, break_in: fn(&mut A, Rule)) -> Checked<A, H>
+    where
+        A: Prune + Internable,
+        H: Recorder<A::Msg>,
+    {
+        match self.rule {
+            Some(rule) => model.each_actor(|actor| break_in(actor, rule)),
+            None => model,
+        }
+    }
+}
+
+impl From<Option<Mechanism>> for Lack {
+    fn from(mechanism: Option<Mechanism>) -> Self {
+        Lack { mechanisms: Without(mechanism), rule: None }
+    }
+}
+
+impl From<Rule> for Lack {
+    fn from(rule: Rule) -> Self {
+        Lack { mechanisms: Without(None), rule: Some(rule) }
+    }
+}
 
 /// What is asked of a model, of whichever protocol it is.
 pub(crate) trait Question {
@@ -29,18 +62,19 @@ pub(crate) trait Question {
 
 impl Entry {
     /// Asks the model that a check explores, of the protocol as it is or without a mechanism.
-    pub(crate) fn ask<Q: Question>(&self, lacks: Option<Mechanism>, question: Q) -> Q::Answer {
+    pub(crate) fn ask<Q: Question>(&self, lacks: impl Into<Lack>, question: Q) -> Q::Answer {
         self.ask_of(lacks, self.reductions(), question)
     }
 
     /// Asks the model that has these reductions.
     pub(crate) fn ask_of<Q: Question>(
         &self,
-        lacks: Option<Mechanism>,
+        lacks: impl Into<Lack>,
         pruning: Pruning,
         question: Q,
     ) -> Q::Answer {
-        let mechanisms = Without(lacks);
+        let lacks: Lack = lacks.into();
+        let mechanisms = lacks.mechanisms;
         macro_rules! model_of {
             ($setup:expr) => {
                 match self.steps {
@@ -55,9 +89,11 @@ impl Entry {
         match &self.subject {
             Subject::Chain(setup) => {
                 let finished = |model: &_, state: &_| setup.is_finished(model, state);
-                question.ask(|| model_of!(setup), finished)
+                question.ask(|| lacks.apply(model_of!(setup), rules::break_in_chain), finished)
             }
-            Subject::Ring(setup) => question.ask(|| model_of!(setup), ring::finished),
+            Subject::Ring(setup) => {
+                question.ask(|| lacks.apply(model_of!(setup), rules::break_in_ring), ring::finished)
+            }
             Subject::Coordinators(setup) => {
                 let finished = |_: &_, state: &_| setup.is_finished(state);
                 question.ask(|| model_of!(setup), finished)

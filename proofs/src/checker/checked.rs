@@ -251,6 +251,12 @@ where
         self
     }
 
+    /// Changes each actor, before anything is explored.
+    pub(crate) fn each_actor(mut self, change: impl FnMut(&mut A)) -> Self {
+        self.inner.actors.iter_mut().for_each(change);
+        self
+    }
+
     /// Lets these actors crash and recover, so many times in all, one at a time.
     pub fn crashes(mut self, crashes: u8, mortal: impl IntoIterator<Item = Id>) -> Self {
         self.crashes = crashes;

@@ -31,6 +31,7 @@ pub fn all() -> Vec<Named> {
         purges(),
         purges_early(),
         purges_in_turn(),
+        copies_as_votes(),
         repairs(),
         repairs_beside(),
         moves(),
@@ -564,6 +565,70 @@ fn purges_early() -> Vec<Named> {
             .sweeps()
             .reached([CopyHeld, Purged]),
     )]
+}
+
+/// Where a copy, or what a part of a quorum has, could pass for what was chosen.
+fn copies_as_votes() -> Vec<Named> {
+    use Reached::*;
+    let (old, new): (&[usize], &[usize]) = (&[0, 1, 2], &[1, 2, 3]);
+    let moving = |clients: Vec<Client>| Setup::new(clients).plan(&[(old, new), (new, new)]);
+    let lister = |gateway| Client::new(gateway, [Op::Get, Op::Delete]).listing();
+    let half_deleted = |n| Planted { how: How::HalfDone, ..Planted::tombstone(n) };
+    let swap = Op::CompareAndSwap { expected: "".into(), new: "".into() };
+    vec![
+        entry(
+            "ring-purge-copy",
+            "a delete, a count and two reads, while replicas copy, sweep and purge at any moment",
+            Setup::new([
+                Client::new(0, [Op::Delete]),
+                Client::new(1, [Op::Increment(1)]),
+                Client::new(2, [Op::Get, Op::Get]),
+            ])
+            .planted([0, 1], Planted::value(0, "1"))
+            .attempts(1)
+            .sweeps()
+            .repairs([1, 2])
+            .reached([CopyHeld, Purged]),
+        )
+        .partial(),
+        entry(
+            "ring-purge-rewrite",
+            "one of two has copied a tombstone below a promise; a client writes the key again as \
+             it is, and then all purge it",
+            Setup::new([Client::new(0, [swap, Op::Get])])
+                .of_two()
+                .planted([0], Planted::tombstone(0))
+                .planted([1], Planted::tombstone(0).copied().promising(1))
+                .attempts(1)
+                .riders()
+                .sweeps()
+                .repairs([1])
+                .reached([PurgedByAll]),
+        ),
+        entry(
+            "ring-list-moved",
+            "two writes are half done, a newcomer may fetch the earlier one, and a client lists \
+             all keys in the new ring and deletes",
+            moving(vec![lister(0)])
+                .views(0, 2)
+                .planted([0], Planted::promise(2))
+                .planted([1], Planted::half_done(1, "1"))
+                .planted([2], half_deleted(2))
+                .attempts(1)
+                .reached([Fetched, ListedInDoubt]),
+        ),
+        entry(
+            "ring-list-joint",
+            "a client writes while a ring moves; another lists all keys in the joint view, and \
+             deletes",
+            moving(vec![Client::new(0, [put("a")]), lister(1)]).views(0, 1).reached([
+                Fetched,
+                Listed,
+                ListedInDoubt,
+            ]),
+        )
+        .partial(),
+    ]
 }
 
 /// Several tombstones, and few replicas.

@@ -50,3 +50,27 @@ pub const EPOCH_CHECK: &str = "
     g0 > n2, n3: Prepare; n2, n3 > g0: Promise; g0 > n2, n3: Accept; n2, n3 > g0: Accepted
     g1 > n0, n1: Prepare; n0, n1 > g1: Promise; g1 > n0, n1: Accept; n0, n1 > g1: Accepted
 ";
+
+/// A delete has come to n0 alone. The others copy it below their promises to g1, and n0 purges it.
+/// So g2 finds the key absent, and then finds what g1 has built on the value before the delete.
+pub(crate) const HELD_AS_VOTE: &str = "
+    g0 > n0, n1: Prepare; n0, n1 > g0: Promise; g0 > n0: Accept
+    g1 > n1, n2: Prepare; n1, n2 > g1: Promise
+    g2 > n2: Read; n2 > g2: Vote
+    n1, n2: Repair; n1, n2 > n0: Compare; n0 > n1, n2: Compared; n1, n2 > n0: Want
+    n0 > n1, n2: Copies
+    n0: Sweep; n0 > n1, n2: Sweep; n1, n2 > n0: Held       // n0 purges
+    g2 > n0: Read; n0 > g2: Vote
+    g1 > n1, n2: Accept; n1, n2 > g1: Accepted
+    g2 > n1, n2: Read #2; n1, n2 > g2: Vote #2
+";
+
+/// A write comes to n0 and n1 after the newcomer n3 has fetched. It is listed, and then n2 and n3 go
+/// on without it.
+pub(crate) const LISTED_JOINTLY: &str = "
+    o0: Decide(0); o0 > n0, n1, n2, n3, g0: Install; n3 > n1, n2: Fetch; n1, n2 > n3: Rows
+    g0 > n0, n1, n2: Prepare; n0, n1, n2 > g0: Promise; g0 > n0, n1: Accept
+    s1 > n0, n1, n2: Scan; n0, n1, n2 > s1: Scanned
+    n3 > o0: Report Stabilized; o0: Decide(1); o0 > n2, n3, g1: Install epoch: 3
+    g1 > n2, n3: Prepare; n2, n3 > g1: Promise; g1 > n2, n3: Accept; n2, n3 > g1: Accepted
+";

@@ -54,6 +54,7 @@ pub struct Setup {
     /// How many coordinators decide views, instead of an oracle.
     pub coordinators: usize,
     /// How many view changes they decide, at the most.
+    /// With a plan: in which of its views clients list keys; 0 is the view before them.
     pub views: u64,
     /// Which nodes are said to be gone, at any time: each a report that comes when it comes.
     pub gone: Vec<Vec<usize>>,
@@ -167,8 +168,8 @@ impl Client {
         Client { gateway, ops, lists: false }
     }
 
-    /// The same, where each read is a listing of all keys, asked of every node at once. The view
-    /// must not change.
+    /// The same, where each read is a listing of all keys, asked of every node at once, in one
+    /// view: see the field `views` of a [`Setup`].
     pub fn listing(self) -> Self {
         Client { lists: true, ..self }
     }
@@ -468,6 +469,14 @@ impl Setup {
         View::stable(EPOCH, self.ring(&self.ring)).decided_by(self.deciders())
     }
 
+    /// The view in which clients list keys.
+    fn listed_view(&self) -> View {
+        match self.plan.iter().take(self.views as usize).next_back() {
+            Some((old, new)) => View::joint(EPOCH + self.views, self.ring(old), self.ring(new)),
+            None => self.view(),
+        }
+    }
+
     /// The actors and their initialised stores.
     pub fn actors(&self, mechanisms: Without) -> Vec<(ProofActor, Option<ProofStore>)> {
         let timeouts = Timeouts {
@@ -532,7 +541,7 @@ impl Setup {
                 gateway: gateway(client.gateway),
                 lane: lane as u32,
                 ops: client.ops.clone(),
-                lists: client.lists.then(|| Lists { view: view.clone(), mechanisms }),
+                lists: client.lists.then(|| Lists { view: self.listed_view(), mechanisms }),
             };
             actors.push((RingActor::Script(script), None));
         }

@@ -10,8 +10,10 @@
 //! key that is there throughout is listed once, and a key that was deleted before is not listed.
 //!
 //! As everywhere, *a copy is no vote*. A replica that has copied a content below what it has
-//! promised may see a rival have its way without that content. So it agrees with no other replica,
-//! and the key is read.
+//! promised may see a rival have its way without that content. A copy of an earlier epoch may be
+//! outranked by a ballot of that epoch which the replicas that gave it never saw. So such a replica
+//! agrees with no other one, and the key is read. Any other copy is what an `Accept` would have
+//! left.
 //!
 //! Question and answer carry the epoch, and a node answers in its own epoch only. In a joint view
 //! only the *old* replicas have everything, so only their answers are merged. But a majority of the
@@ -24,7 +26,7 @@
 
 use super::NodeState;
 use super::fetch::READ;
-use crate::mechanism::Mechanisms;
+use crate::mechanism::{Mechanisms, Rule, Rules};
 use crate::ring::listing::At;
 use crate::ring::msg::{Scan, Scanned};
 use crate::ring::{Ballot, Key, Listed, Msg, Node, RingActor, Row};
@@ -51,7 +53,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         if limit == 0 {
             return;
         }
-        let (rows, upto) = state.list(id, after, limit as usize);
+        let (rows, upto) = state.list(id, after, limit as usize, self.rules);
         let epoch = state.view.epoch;
         out.send(src, Msg::Scanned(Scanned { epoch, ticket, rows, upto }));
     }
@@ -60,7 +62,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 impl<S: Store<Key, Row>> NodeState<S> {
     /// The registers behind a place, and how far it has looked; `None` to the end. What is no vote
     /// has a ballot that no gateway has, and so no other replica.
-    fn list(&self, id: Id, after: Option<At>, limit: usize) -> (Vec<Listed>, Option<At>) {
+    fn list(
+        &self,
+        id: Id,
+        after: Option<At>,
+        limit: usize,
+        rules: Rules,
+    ) -> (Vec<Listed>, Option<At>) {
         let first = Key::Register(0, "".into());
         let mut place = after.map(|(at, key)| Key::Register(at, key));
         let (mut rows, mut looked_at, mut bytes) = (Vec::new(), 0, 0);
@@ -74,7 +82,10 @@ impl<S: Store<Key, Row>> NodeState<S> {
                 bytes += key.len() + register.content.bytes();
                 let is_something = register.accepted > Ballot::default();
                 if is_something && self.view.old_replicas(at).contains(&id) {
-                    let is_vote = register.voted || register.promised == register.accepted;
+                    let is_current = register.accepted.epoch == self.view.epoch
+                        || rules.lacks(Rule::ListedAsVote);
+                    let is_vote =
+                        register.voted || (is_current && register.promised == register.accepted);
                     let gateway = if is_vote { register.accepted.gateway } else { id };
                     let accepted = Ballot { gateway, ..register.accepted };
                     let is_live = register.content.value.is_some();
@@ -154,7 +165,7 @@ mod tests {
         Node::plant(&mut store, &"k".into(), register);
         let node = Solo::start(RingActor::Node(Node::new(16, Timeouts::default())), id, store);
         let RingState::Node(state) = node.state else { panic!("it runs") };
-        let (rows, upto) = state.list(node.id, None, 9);
+        let (rows, upto) = state.list(node.id, None, 9, Rules::default());
         (node.id, Page { epoch: 1, rows, upto })
     }
 
@@ -216,5 +227,22 @@ mod tests {
         assert_eq!(listed(page(1, ballot(3), false)), [("k".into(), false)]);
         assert_eq!(listed(page(1, ballot(3), true)), [], "the promise has told of the vote");
         assert_eq!(listed(page(1, ballot(2), false)), [], "no rival can miss it");
+    }
+
+    /// A newcomer has fetched a delete that one old replica had accepted. Another old replica may
+    /// have accepted a higher ballot of that epoch.
+    #[test]
+    fn a_copy_of_an_earlier_epoch_is_no_vote_in_a_listing() {
+        let page = |id: usize, voted: bool| {
+            let content = Content { version: 2, value: None, recent: Vec::new() };
+            let accepted = Ballot { epoch: 0, ..ballot(2) };
+            answer(id, Register { promised: accepted, accepted, voted, content })
+        };
+        let listed = |other: (Id, Page)| {
+            let answers = BTreeMap::from([page(0, true), other]);
+            merge(&three(), None, &answers, 9, &Intact).expect("two of three have answered").0
+        };
+        assert_eq!(listed(page(1, false)), [("k".into(), false)]);
+        assert_eq!(listed(page(1, true)), []);
     }
 }

@@ -31,7 +31,7 @@
 //! **What was purged does not come back.** Where nothing is accepted, a copy at or below the ballot
 //! floor is refused, as an accept is: it may be of before a delete that all replicas have
 //! forgotten. A register of a live key that only other keys' purges have put below the floor is
-//! therefore not copied; the next write brings it, with a higher ballot.
+//! therefore not copied: it is written again, with a higher ballot (`node/rewrite.rs`).
 //!
 //! Only a stable view repairs. In a joint view newcomers fetch, and nodes that stay have what they
 //! had. Copies of an older epoch are not taken, like all messages of one.

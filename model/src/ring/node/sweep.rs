@@ -5,13 +5,19 @@
 //! stable view hold it, only late messages do; and those the *floors* refuse,
 //! which a purge raises. See the section "Deletes" of the [module of the ring](crate::ring).
 //!
-//! Some tombstones stay: those below a promise, which a refused write leaves, and those of which a
-//! replica is away. So a node shows its tombstones in turns, and none waits behind another one.
-//! Where there are several turns, all replicas have to answer within one of them.
+//! A purge turns a tombstone into a vote that the key is absent, so the delete has to be *chosen*
+//! by then. A copy below a promise does not show that: the promise has told a rival of the value
+//! before the delete, and the rival may still build on it. So such a copy does not count as held.
+//!
+//! Some tombstones have to wait: those of which a replica is away, and those below a promise, until
+//! their keys are written again (`node/rewrite.rs`). So a node shows its tombstones in turns, and
+//! none waits behind another one. All replicas have to answer within a turn. The next turn follows
+//! as soon as most of this one is purged, so the answers set the pace. After its last tombstone the
+//! node rests.
 
 use super::{Node, NodeState, put};
 use crate::kv;
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Mechanism, Mechanisms, Rule};
 use crate::ring::msg::{Held, Sweep};
 use crate::ring::place::position;
 use crate::ring::{Key, Msg, Register, RingActor, Row, Timer};
@@ -19,10 +25,16 @@ use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 
 /// How many tombstones a node shows to other nodes at a time.
-const SWEPT: usize = 64;
+const SWEPT: usize = 512;
+
+/// With so many tombstones of a turn left unpurged, the next turn follows soon.
+const FEW: usize = 128;
+
+/// Soon is this many times sooner than where more are left.
+const SOONER: u32 = 10;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     /// Shows the next tombstones to the other replicas.
@@ -51,6 +63,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
                 out.save(state.store.clone());
                 continue;
             }
+            if !self.is_settled(&register) {
+                self.ask_for_rewrite(state, key.clone(), out);
+            }
             if replicas.len() == 1 {
                 if self.is_settled(&register) {
                     self.purge(state.to_mut(), at, &key, &register, out);
@@ -65,6 +80,16 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
                 let (key, content) = (key.clone(), register.content.clone());
                 out.send(replica, Msg::Sweep(Sweep { epoch, key, ballot, content }));
             }
+        }
+        self.await_turn(state, out);
+    }
+
+    /// Sets the timer for the next turn, if there are further tombstones.
+    fn await_turn(&self, state: &NodeState<S>, out: &mut Out<RingActor<S, M>>) {
+        if state.unswept.is_some() {
+            let Range { start, end } = self.timeouts.slice;
+            let sooner = if state.sweeping.len() <= FEW { SOONER } else { 1 };
+            out.set_timer(Timer::Sweep, start / sooner..end / sooner);
         }
     }
 
@@ -85,7 +110,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     }
 
     /// Another replica would purge a tombstone. Takes it as a copy, which is always safe, unless
-    /// there is something newer here. Answers that it is held, also if it was purged here before: a
+    /// a higher ballot was promised here. Answers that it is held, also if it was purged here before: a
     /// missing register under a floor this high is as good as the tombstone, because nothing older
     /// is here or will ever be.
     pub(super) fn on_sweep(
@@ -102,10 +127,16 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
         let register = state.register(at, &key);
         let is_missing = !state.has(at, &key);
-        let is_held = register.accepted == ballot || (is_missing && state.floors.ballot >= ballot);
+        let is_vote =
+            register.voted || register.promised == ballot || self.rules.lacks(Rule::HeldAsVote);
+        let is_held = (register.accepted == ballot && is_vote)
+            || (is_missing && state.floors.ballot >= ballot);
         if !is_held {
-            if register.promised > ballot {
+            if register.accepted > ballot {
                 return;
+            }
+            if register.promised > ballot {
+                return self.ask_for_rewrite(state, key, out);
             }
             let state = state.to_mut();
             let register = Register { promised: ballot, accepted: ballot, voted: false, content };
@@ -144,6 +175,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         } else if all && self.is_settled(&register) {
             state.sweeping.remove(&key);
             self.purge(state, at, &key, &register, out);
+        } else {
+            return;
+        }
+        if state.sweeping.len() == FEW {
+            self.await_turn(state, out);
         }
     }
 
@@ -231,7 +267,50 @@ mod tests {
         assert_eq!(stored(&node, "x"), Some(Register { promised: ballot(6), ..tombstone(5) }));
     }
 
-    /// Each key was deleted twice. The second delete was refused, and has left its promise.
+    /// The promise has told a rival of the value before the delete.
+    #[test]
+    fn a_copy_below_a_promise_is_not_held() {
+        let copy = Register { voted: false, ..tombstone(5) };
+        let below = Register { promised: ballot(6), ..copy.clone() };
+        let mut node = start(usual(), 0, stable(1), &[("x", copy), ("y", below)]);
+        assert_eq!(node.hears(1, sweep("x", 5)), [(1, held("x", 5))]);
+        assert!(node.ignores(1, sweep("y", 5)));
+    }
+
+    #[test]
+    fn the_next_turn_follows_soon_when_most_of_this_one_is_purged() {
+        let mut keys: Vec<_> = (0..=SWEPT).map(|n| n.to_string()).collect();
+        keys.sort_by_key(|key| position(key.as_bytes()));
+        let registers: Vec<_> = keys.iter().map(|key| (key.as_str(), tombstone(5))).collect();
+        let mut node = start(usual(), 0, stable(1), &registers);
+        let slice = Timeouts::default().slice;
+        node.fires(Timer::Sweep);
+        for key in &keys[..SWEPT - FEW] {
+            assert_eq!(node.timer(&Timer::Sweep), Some(slice.clone()));
+            node.hears(1, held(key, 5));
+            node.hears(2, held(key, 5));
+        }
+        assert_eq!(node.timer(&Timer::Sweep), Some(slice.start / 10..slice.end / 10));
+        // Later answers do not put the turn off.
+        node.cancel(&Timer::Sweep);
+        node.hears(1, held(&keys[SWEPT - 1], 5));
+        node.hears(2, held(&keys[SWEPT - 1], 5));
+        assert_eq!(node.timer(&Timer::Sweep), None);
+    }
+
+    #[test]
+    fn an_only_replica_takes_its_turns_quickly_and_rests_after_the_last() {
+        let keys: Vec<_> = (0..=SWEPT).map(|n| n.to_string()).collect();
+        let registers: Vec<_> = keys.iter().map(|key| (key.as_str(), tombstone(5))).collect();
+        let mut node = start(usual(), 0, View::stable(1, Ring::of([Id::from(0)])), &registers);
+        let Timeouts { slice, sweep: rest, .. } = Timeouts::default();
+        node.fires(Timer::Sweep);
+        assert_eq!(node.timer(&Timer::Sweep), Some(slice.start / 10..slice.end / 10));
+        node.fires(Timer::Sweep);
+        assert_eq!(node.timer(&Timer::Sweep), rest);
+    }
+
+    /// Each key was deleted, and a later write was abandoned after its promise.
     #[test]
     fn tombstones_that_stay_are_shown_in_turns_with_all_others() {
         let mut keys: Vec<_> = (0..=SWEPT).map(|n| n.to_string()).collect();
@@ -329,7 +408,7 @@ mod tests {
     fn tombstones_that_live_elsewhere_are_not_shown_again_and_again() {
         let view = View::stable(1, Ring::of((0..10).map(Id::from)));
         let is_own = |key: &String| view.replicas(position(key.as_bytes())).contains(&Id::from(0));
-        let (own, others): (Vec<_>, Vec<_>) = (0..300).map(|n| n.to_string()).partition(is_own);
+        let (own, others): (Vec<_>, Vec<_>) = (0..3000).map(|n| n.to_string()).partition(is_own);
         let keys = others.iter().chain(&own[..1]);
         let held: Vec<_> = keys.map(|key| (key.as_str(), tombstone(1))).collect();
         let mut node = start(usual(), 0, view, &held);

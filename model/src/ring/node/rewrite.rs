@@ -1,0 +1,120 @@
+//! What neither a repair nor a sweep can settle, a write settles.
+//!
+//! A copy is no vote, and nothing is copied from below the ballot floor. So a node may be left with
+//! a register that it cannot put right:
+//!
+//! - A tombstone below a promise, where the attempt that asked for the promise was abandoned. The
+//!   node may not purge it, and a copy of it there does not count as held.
+//! - No register of a live key, where purges of other keys have raised the floor above its ballot.
+//!
+//! A new ballot ends both. The node proposes nothing itself: it names the key to a client in its
+//! own process, with [`Behind`](Msg::Behind). That client swaps the key's value for the same value.
+//! This is an ordinary operation which changes no value, so safety does not depend on when or how
+//! often it comes. Where the key is absent the swap is refused, and its gateway has the tombstone
+//! accepted with its own ballot.
+
+use super::{Node, NodeState};
+use crate::kv;
+use crate::mechanism::Mechanisms;
+use crate::ring::msg::{Behind, Compared};
+use crate::ring::place::position;
+use crate::ring::{Ballot, Key, Msg, RingActor, Row};
+use crate::store::Store;
+use stateright::actor::{Id, Out};
+
+impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
+    /// The same, naming to this client the keys that have to be written again before all replicas
+    /// have them, or before their tombstones can be purged.
+    pub fn rewriting(self, client: Id) -> Self {
+        Node { rewriter: Some(client), ..self }
+    }
+
+    /// Asks for a key to be written again.
+    pub(super) fn ask_for_rewrite(
+        &self,
+        state: &NodeState<S>,
+        key: kv::Key,
+        out: &mut Out<RingActor<S, M>>,
+    ) {
+        if let Some(client) = self.rewriter {
+            out.send(client, Msg::Behind(Behind { epoch: state.view.epoch, key }));
+        }
+    }
+
+    /// Another replica lists its registers. Asks for the live keys that the floor keeps out.
+    pub(super) fn rewrite_below_floor(
+        &self,
+        state: &NodeState<S>,
+        compared: &Compared,
+        out: &mut Out<RingActor<S, M>>,
+    ) {
+        for row in compared.rows.iter().flatten() {
+            if row.is_live
+                && row.accepted <= state.floors.ballot
+                && state.register(position(&row.key), &row.key).accepted == Ballot::default()
+            {
+                self.ask_for_rewrite(state, row.key.clone(), out);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ring::msg::{Held, Sweep};
+    use crate::ring::node::tests::*;
+    use crate::ring::{Listed, Register, Slice, Timer};
+
+    const CLIENT: usize = 30;
+
+    fn started(registers: &[(&str, Register)]) -> Lone {
+        start(usual().rewriting(CLIENT.into()), 0, stable(1), registers)
+    }
+
+    /// The keys that a node has named to its client.
+    fn named(sent: Vec<(usize, Msg)>) -> Vec<Msg> {
+        sent.into_iter().filter(|(dst, _)| *dst == CLIENT).map(|(_, msg)| msg).collect()
+    }
+
+    fn behind(key: &str) -> Msg {
+        Msg::Behind(Behind { epoch: 1, key: key.into() })
+    }
+
+    #[test]
+    fn a_tombstone_below_a_promise_is_to_be_written_again() {
+        let unsettled = Register { promised: ballot(6), ..tombstone(5) };
+        let mut node = started(&[("x", unsettled), ("y", tombstone(5))]);
+        assert_eq!(named(node.fires(Timer::Sweep)), [behind("x")]);
+    }
+
+    #[test]
+    fn a_key_whose_tombstone_a_promise_keeps_out_is_to_be_written_again() {
+        let mut node = started(&[("promised", promise(3)), ("newer", vote(3))]);
+        let mut shown = |key: &str| {
+            let content = tombstone(2).content;
+            node.hears(
+                1,
+                Msg::Sweep(Sweep { epoch: 1, key: key.into(), ballot: ballot(2), content }),
+            )
+        };
+        assert_eq!(shown("promised"), [(CLIENT, behind("promised"))]);
+        assert_eq!(shown("newer"), []);
+    }
+
+    #[test]
+    fn a_live_key_that_the_floor_keeps_out_is_to_be_written_again() {
+        let mut node = started(&[("x", tombstone(5)), ("older", vote(1))]);
+        node.fires(Timer::Sweep);
+        for other in [1, 2] {
+            node.hears(other, Msg::Held(Held { epoch: 1, key: "x".into(), ballot: ballot(5) }));
+        }
+        let rows = [("below", 4, true), ("at", 5, true), ("above", 6, true), ("deleted", 4, false)];
+        let rows = rows.into_iter().chain([("older", 4, true)]);
+        let rows =
+            rows.map(|(key, n, is_live)| Listed { key: key.into(), accepted: ballot(n), is_live });
+        let slice = Slice { after: None, upto: None };
+        let compared = Compared { epoch: 1, slice, rows: Some(rows.collect()), looked: None };
+        assert_eq!(named(node.hears(1, Msg::Compared(compared))), [behind("below"), behind("at")]);
+    }
+}

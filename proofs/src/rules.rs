@@ -1,0 +1,68 @@
+//! The controls of [`Rule`]s: protocols that break one rule, and the property that is violated.
+//!
+//! This is to rules what [`mutants`](crate::mutants) is to mechanisms.
+
+use crate::catalogue::{self, Entry};
+use crate::checker::run::Watcher;
+use crate::claim::Claim;
+use crate::mutants::{Catch, Hunt};
+use crate::ring::mutants as schedules;
+use crate::{chain, ring};
+use chainring_model::ring::RingActor;
+use chainring_model::{Mechanism, Rule, Without};
+
+/// A protocol that breaks one rule, where that shows, and how.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Breach {
+    /// What it breaks.
+    pub rule: Rule,
+    /// The configuration that shows it.
+    pub entry: Entry,
+    /// The claim that must be violated.
+    pub falls: Claim,
+    /// The run that shows it, where a search would take long.
+    pub schedule: Option<&'static str>,
+}
+
+/// For each rule: a model, the claim that is violated in it, and perhaps a schedule. A test holds
+/// that no rule is missing.
+const CONTROLS: &[(Rule, &str, Claim, Option<&str>)] = &[
+    (Rule::HeldAsVote, "ring-purge-copy", Claim::Linearizable, Some(schedules::HELD_AS_VOTE)),
+    (Rule::ListedAsVote, "ring-list-moved", Claim::Linearizable, None),
+    (Rule::ListedJointly, "ring-list-joint", Claim::Linearizable, Some(schedules::LISTED_JOINTLY)),
+];
+
+/// Every mutant that breaks a rule.
+pub fn all() -> Vec<Breach> {
+    let breach = |&(rule, model, falls, schedule): &(Rule, &str, Claim, _)| {
+        let entry = catalogue::find(model).expect("a test holds that controls name models");
+        Breach { rule, entry, falls, schedule }
+    };
+    CONTROLS.iter().map(breach).collect()
+}
+
+impl Breach {
+    /// Looks for the property's shortest counterexample, or follows the schedule.
+    pub fn hunt(&self, progress: Option<Watcher>) -> Catch {
+        let Breach { rule, ref entry, falls, schedule } = *self;
+        Hunt { name: rule.mutant(), lacks: rule.into(), entry, falls, schedule }.run(progress)
+    }
+}
+
+/// Makes an actor of a chain break a rule, if the rule is one of its own.
+pub(crate) fn break_in_chain(_actor: &mut chain::world::ProofActor, _rule: Rule) {}
+
+/// Makes an actor of a ring break a rule, if the rule is one of its own.
+pub(crate) fn break_in_ring(actor: &mut ring::world::ProofActor, rule: Rule) {
+    match actor {
+        RingActor::Node(node) => *node = node.clone().breaking(rule),
+        // Pages are merged by the client, which asks for this mechanism there and nowhere else.
+        RingActor::Script(script) if rule == Rule::ListedJointly => {
+            if let Some(lists) = &mut script.lists {
+                lists.mechanisms = Without(Some(Mechanism::QuorumJoint));
+            }
+        }
+        _ => {}
+    }
+}
