@@ -76,6 +76,7 @@ pub mod clock;
 pub mod codec;
 pub mod disk;
 pub mod driver;
+mod filesystem;
 pub mod journal;
 pub mod store;
 pub mod trace;

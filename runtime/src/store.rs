@@ -76,10 +76,12 @@
 //! said "damaged" tells others so. A read that fails therefore unwinds with a [`Failed`] as
 //! payload. The driver catches it, reports it, and ends the actor with nothing sent. Every row
 //! carries a checksum of itself and its key, so that a flipped bit comes out as this and not as
-//! another value. LMDB's own pages have none: those are checked once, when a store is opened,
-//! together with all rows (`pages` and `proof`). What the disk damages later than that is noticed
-//! in a row when it is read, and in a page of LMDB's at the next start; until then such a page may
-//! end the process, or hide a row.
+//! another value. LMDB's own pages have none in the file. They are checked when a store is opened,
+//! together with all rows (`pages` and `proof`), and from then on their checksums are kept in
+//! memory. Reads and commits verify the pages that they use, so what is damaged later is never read
+//! as "absent" or as an older value. A [scrub](LmdbDisk::set_scrub_rate) finds it in rows that
+//! nobody reads. (One fault passes until the next start: all pages of a large value, and no other,
+//! go back to an older value of the same key and length.)
 //!
 //! # What a store must be to be opened
 //!
@@ -135,6 +137,7 @@ mod engine;
 mod identity;
 mod keys;
 mod layers;
+mod lock;
 mod owner;
 mod pages;
 mod proof;
@@ -256,7 +259,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
         let mut last = None;
         let parts = iter::from_fn(move || {
             let from = last.as_deref().map_or(Unbounded, Excluded);
-            let part = self.rows(from, Unbounded, PART, rows::open, |key, row| {
+            let part = self.rows(from, Unbounded, PART, Open::Rows, |key, row| {
                 Ok((key.to_vec(), row.to_vec()))
             });
             last = Some(part.last()?.0.clone());
@@ -331,8 +334,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
         self.layers.position_at(stamp, self.position)
     }
 
-    /// The first `limit` rows between the bounds, as `decode` makes them from the bytes that `open`
-    /// finds in those on disk.
+    /// The first `limit` rows between the bounds, as `decode` makes them from their bytes.
     fn rows<T>(
         &self,
         from: Bound<&[u8]>,
@@ -399,14 +401,14 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> Store<K, V> for LmdbStore<K
         let from = from.map(|key| self.key_bytes(key));
         let to = to.map(|key| self.key_bytes(key));
         let (from, to) = (from.as_ref().map(|key| &**key), to.as_ref().map(|key| &**key));
-        self.rows(from, to, limit, rows::open, |key, row| Ok((decode_key(key)?, decode_row(row)?)))
+        self.rows(from, to, limit, Open::Rows, |key, row| Ok((decode_key(key)?, decode_row(row)?)))
     }
 
     fn keys(&self, from: Bound<&K>, to: Bound<&K>, limit: usize) -> Vec<K> {
         let from = from.map(|key| self.key_bytes(key));
         let to = to.map(|key| self.key_bytes(key));
         let (from, to) = (from.as_ref().map(|key| &**key), to.as_ref().map(|key| &**key));
-        self.rows(from, to, limit, rows::leave, |key, _| decode_key(key))
+        self.rows(from, to, limit, Open::Keys, |key, _| decode_key(key))
     }
 }
 

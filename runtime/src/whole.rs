@@ -56,9 +56,14 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
 
     /// Opens the store of an actor that was initialised before. Refuses when it is missing or
     /// damaged.
+    ///
+    /// What it holds is durable when this returns, also if the last process was killed in the
+    /// middle of a commit.
     pub fn open(path: impl Into<PathBuf>) -> Result<Self, DiskError> {
         let disk = Self::at(path.into());
         disk.read()?;
+        // The file was synced before it got its name.
+        disk.sync_name()?;
         Ok(disk)
     }
 
@@ -149,7 +154,11 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
             })
             .map_err(|e| DiskError::io("write", &beside, e))?;
         fs::rename(&beside, path).map_err(|e| DiskError::io("rename", &beside, e))?;
-        let directory = match path.parent() {
+        self.sync_name()
+    }
+
+    fn sync_name(&self) -> Result<(), DiskError> {
+        let directory = match self.path.parent() {
             Some(parent) if !parent.as_os_str().is_empty() => parent,
             _ => Path::new("."),
         };

@@ -20,6 +20,7 @@ use std::time::Duration;
 use chainring_runtime::disk::{DiskError, Disks};
 use chainring_runtime::journal::{Journal, JournalOptions};
 use chainring_runtime::store::{Check, LmdbDisk, LmdbOptions, LmdbStore};
+use chainring_runtime::whole::WholeDisk;
 use chainring_store::{OrderedKey, Store};
 use power::{Event, turn, watch};
 
@@ -250,4 +251,72 @@ fn a_full_disk_ends_the_node_and_loses_nothing() {
         assert!((0..acknowledged).all(|n| rows.contains_key(&Key(n))), "{acknowledged}: {rows:?}");
         assert!(rows.len() <= acknowledged as usize + 1);
     }
+}
+
+/// Each write and each sync of a run says EIO, once: of a start, of records, of turns, of commits
+/// of the stores with their meta pages, and of a map that grows.
+#[test]
+fn after_one_failed_write_or_sync_everything_that_was_acknowledged_is_there() {
+    let _turn = turn();
+    for works in [false, true] {
+        let has_failed = |call: &usize| fails_once(*call, works);
+        let calls = (0..).take_while(has_failed).count();
+        assert!(calls > 50, "a run has only {calls} writes and syncs");
+    }
+}
+
+/// Whether the run came as far as this call.
+fn fails_once(call: usize, works: bool) -> bool {
+    let dir = power::quick_dir();
+    init(dir.path());
+    drop(open(dir.path()).unwrap());
+    power::start_watching(&FILES.map(|name| dir.path().join(name)));
+    watch().fail_once = Some((call, works));
+    let row = |n: u32| format!("{n:4}").repeat(if n == 9 { HUGE / 4 } else { 4000 });
+    let mut acknowledged = 0;
+    if let Ok(mut journal) = open(dir.path()) {
+        let [mut store, mut other] = load(&mut journal);
+        while acknowledged < 14 {
+            store.put(Key(acknowledged), row(acknowledged));
+            other.put(Key(0), acknowledged.to_string());
+            if journal.commit(&mut vec![(0, store.clone()), (1, other.clone())]).is_err() {
+                break;
+            }
+            acknowledged += 1;
+        }
+    }
+    let has_failed = watch().fail_once.take().is_none();
+    // The second start finds what the first has repaired, and written behind that.
+    for start in 0..2 {
+        let opened = open(dir.path());
+        let mut journal = opened.unwrap_or_else(|why| panic!("call {call}, {works}: {why}"));
+        let stores = load(&mut journal);
+        let [rows, _] = content(&stores);
+        assert!((0..acknowledged).all(|n| rows.get(&Key(n)) == Some(&row(n))), "call {call}");
+        assert_eq!(rows.contains_key(&Key(99)), start == 1);
+        let [mut store, _] = stores;
+        store.put(Key(99), row(99));
+        journal.commit(&mut vec![(0, store)]).unwrap();
+    }
+    has_failed
+}
+
+/// The process before may have been killed between a rename and the sync of its directory.
+#[test]
+fn what_is_opened_has_a_durable_name() {
+    let _turn = turn();
+    let dir = power::quick_dir();
+    let is_synced = |name: &str| {
+        let inode = rustix::fs::stat(dir.path().join(name)).unwrap().st_ino;
+        watch().synced.contains(&inode)
+    };
+    init(dir.path());
+    drop(open(dir.path()).unwrap());
+    WholeDisk::<u64>::init(dir.path().join("whole")).unwrap();
+    power::start_watching(&[]);
+    WholeDisk::<u64>::open(dir.path().join("whole")).unwrap();
+    assert!(is_synced("."));
+    power::start_watching(&[]);
+    drop(open(dir.path()).unwrap());
+    assert!([".", "replica", "gateway", "journal"].into_iter().all(is_synced));
 }

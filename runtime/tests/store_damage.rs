@@ -5,17 +5,21 @@
 //! process by a signal is seen. A store is refused, with a sentence that names the place, or it
 //! holds exactly what its newest commit left: then the damage is in room that nothing uses.
 //!
+//! The same is done to a store that is open: then each read gives the right value, or fails.
+//!
 //! `DAMAGE_CASES=20000 DAMAGE_SEED=7 cargo test --release -p chainring-runtime --test store_damage`
 //! does more of it.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::ops::Bound::Unbounded;
+use std::ops::Bound::{Excluded, Unbounded};
 use std::os::unix::fs::FileExt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::process::Command;
+use std::time::{Duration, Instant};
 
-use chainring_runtime::disk::{Disk, DiskError};
+use chainring_runtime::disk::{Disk, DiskError, Failed};
 use chainring_runtime::store::{Check, LmdbDisk, LmdbOptions};
 use chainring_store::{OrderedKey, Store};
 use heed::types::Bytes;
@@ -261,9 +265,18 @@ fn child_opens_what_is_damaged() {
 
 #[test]
 fn damage_is_refused_or_makes_no_difference() {
+    nothing_is_wrong_in("child_opens_what_is_damaged");
+}
+
+#[test]
+fn damage_to_an_open_store_fails_a_read_or_makes_no_difference() {
+    nothing_is_wrong_in("child_damages_what_is_open");
+}
+
+fn nothing_is_wrong_in(test: &str) {
     let dir = tempfile::tempdir().unwrap();
     let child = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "child_opens_what_is_damaged", "--ignored", "--nocapture"])
+        .args(["--exact", test, "--ignored", "--nocapture"])
         .env("DAMAGE_DIR", dir.path())
         .output()
         .unwrap();
@@ -273,6 +286,139 @@ fn damage_is_refused_or_makes_no_difference() {
     println!("{said}");
     assert!(child.status.success(), "{}, at {last}; {said} {errors}", child.status);
     assert!(said.contains(" 0 wrong"), "{said}");
+}
+
+/// What a read gives; `None` if it fails as a store may.
+fn attempt<T>(read: impl FnOnce() -> T) -> Option<T> {
+    let failed = |why: Box<dyn std::any::Any + Send>| assert!(why.is::<Failed>(), "a panic");
+    catch_unwind(AssertUnwindSafe(read)).map_err(failed).ok()
+}
+
+/// Whether any read failed. An error if one is wrong.
+fn reads_fail(disk: &TheDisk, expected: &Rows) -> Result<bool, String> {
+    let store = disk.store();
+    let mut failed = false;
+    let mut judge = |what: &dyn std::fmt::Display, is_right: Option<bool>| {
+        failed |= is_right.is_none();
+        if is_right == Some(false) { Err(format!("{what} is wrong")) } else { Ok(()) }
+    };
+    judge(&"a scan", attempt(|| rows(disk) == *expected))?;
+    let keys = || store.keys(Unbounded, Unbounded, usize::MAX).iter().eq(expected.keys());
+    judge(&"a list of keys", attempt(keys))?;
+    for n in 0..MOST_KEYS {
+        let key = Key(n);
+        judge(&n, attempt(|| store.get(&key).as_ref() == expected.get(&key)))?;
+        if n % 50 == 0 {
+            let next = || store.keys(Excluded(&key), Unbounded, 1).pop();
+            let right = expected.range(Key(n + 1)..).next().map(|(key, _)| key.clone());
+            judge(&"the next key", attempt(|| next() == right))?;
+        }
+    }
+    Ok(failed)
+}
+
+/// Damages a store that is open, reads it, writes to it, and reads again. Whether it was noticed.
+fn try_open(dir: &Path, made: &Made, damage: Damage) -> Result<bool, String> {
+    fs::write(dir.join("data.mdb"), &made.image).unwrap();
+    let _ = fs::remove_file(dir.join("newest"));
+    let (mut disk, mut expected) = (open(dir).unwrap(), made.rows.clone());
+    damage.apply(made, &File::options().write(true).open(dir.join("data.mdb")).unwrap());
+    let is_noticed = disk.scrub().is_err();
+    if reads_fail(&disk, &expected)? && !is_noticed {
+        return Err("the scrub misses what a read finds".to_string());
+    }
+    let mut store = disk.store();
+    for n in 0..MOST_KEYS {
+        // Some pages become empty, some get a new row, and most stay as they are.
+        if n % 500 < 60 {
+            store.delete(&Key(n));
+            expected.remove(&Key(n));
+        } else if n % 170 == 0 {
+            store.put(Key(n), "later".into());
+            expected.insert(Key(n), "later".into());
+        }
+    }
+    match disk.commit(store) {
+        Ok(()) => reads_fail(&disk, &expected).map(|_| is_noticed),
+        Err(DiskError::Damaged { .. }) if is_noticed => Ok(true),
+        Err(why) => Err(format!("a commit says: {why}")),
+    }
+}
+
+/// Flips of the bits that say where a child of a branch is. Some lead to an older copy of it.
+fn misled(made: &Made) -> Vec<Damage> {
+    let number = |at: usize| usize::from(u16::from_ne_bytes([made.image[at], made.image[at + 1]]));
+    // A key of its first node, or of the node behind that in a branch.
+    let first = |page: usize| {
+        let node = page * PAGE + number(page * PAGE + 18) % PAGE;
+        (number(page * PAGE + 10), made.image.get(node + 8..node + 16))
+    };
+    let mut all = Vec::new();
+    for branch in (2..made.pages).filter(|page| number(page * PAGE + 10) == 1) {
+        for place in (16..number(branch * PAGE + 12)).step_by(2) {
+            let node = branch * PAGE + number(branch * PAGE + place);
+            let is_alike = |bit: &u8| {
+                let (child, other) = (number(node), number(node) ^ 1 << bit);
+                child < made.pages && other < made.pages && first(child) == first(other)
+            };
+            all.extend((0..8).filter(is_alike).map(|bit| Damage::Bit(node, bit)));
+        }
+    }
+    all
+}
+
+#[test]
+#[ignore = "the child of another test"]
+fn child_damages_what_is_open() {
+    let Some(dir) = std::env::var_os("DAMAGE_DIR") else { return };
+    let (cases, seed) = (setting("DAMAGE_CASES", 60) as usize, setting("DAMAGE_SEED", 1));
+    let progress = File::create(Path::new(&dir).join("progress")).unwrap();
+    let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
+    let made = make(dir.path(), seed);
+    let (in_metas, others): (Vec<_>, Vec<_>) = (damages(&made, cases, seed).into_iter())
+        .filter(|damage| !matches!(damage, Damage::Cut(_)))
+        .partition(|damage| matches!(damage, Damage::Bit(at, _) if *at < 2 * PAGE));
+    let in_metas = in_metas.into_iter().step_by(6000_usize.div_ceil(cases));
+    let misled = misled(&made);
+    assert!(!misled.is_empty(), "no flipped bit leads to an older page");
+    let (mut tried, mut noticed, mut wrong) = (0, 0, 0);
+    for damage in in_metas.chain(others).chain(misled.into_iter().take(cases)) {
+        progress.write_all_at(format!("{damage:<60?}").as_bytes(), 0).unwrap();
+        tried += 1;
+        match try_open(dir.path(), &made, damage) {
+            Ok(is_noticed) => noticed += usize::from(is_noticed),
+            Err(why) => {
+                wrong += 1;
+                println!("WRONG: {damage:?}: {why}");
+            }
+        }
+    }
+    println!("{tried} tried, {noticed} noticed, {wrong} wrong");
+    assert!(wrong == 0 && noticed > tried / 4);
+}
+
+#[test]
+fn the_scrub_finds_damage_in_a_row_that_nobody_reads() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = LmdbOptions { map_size: 1 << 20, check: Check::Rows };
+    TheDisk::init(dir.path(), 1, "replica", options, |store| {
+        (0..300).for_each(|n| store.put(Key(n), "hay ".repeat(n as usize * 3)));
+        store.put(Key(300), format!("{}needle", "hay ".repeat(3000)));
+    })
+    .unwrap();
+    let mut disk = open(dir.path()).unwrap();
+    let data = dir.path().join("data.mdb");
+    let at = fs::read(&data).unwrap().windows(6).position(|bytes| bytes == b"needle").unwrap();
+    File::options().write(true).open(data).unwrap().write_all_at(b"N", at as u64).unwrap();
+    let begun = Instant::now();
+    let found = loop {
+        match disk.tend() {
+            Ok(()) => assert!(begun.elapsed() < Duration::from_secs(60), "it is not found"),
+            Err(found) => break found.to_string(),
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    };
+    assert!(found.contains("is damaged") && found.contains("checksum"), "{found}");
 }
 
 /// What is whole opens, whatever was done to it before: a check that refuses is of no use if it
@@ -304,6 +450,8 @@ fn whole_stores_of_many_shapes_are_opened() {
                     }
                 }
                 disk.commit(store.clone()).unwrap();
+                disk.scrub().unwrap();
+                assert_eq!(rows(&disk), expected);
             }
             if rng.u32(..4) == 0 {
                 for key in std::mem::take(&mut expected).into_keys() {

@@ -286,7 +286,7 @@ where
     pub fn look_ahead(&self) -> Result<(), DiskError> {
         let mut largest = (0, 0);
         for (store, is_large) in self.stores.iter().zip(&self.shared.is_large) {
-            is_large.store(store.is_large()?, Ordering::Relaxed);
+            is_large.store(store.is_large(), Ordering::Relaxed);
             largest = largest.max(store.look_ahead()?);
         }
         self.room.0.store(largest.1, Ordering::Relaxed);

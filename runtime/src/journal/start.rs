@@ -1,6 +1,6 @@
 //! Making a journal, and finding what the last run left.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::ops::Range;
 use std::path::Path;
@@ -14,6 +14,7 @@ use super::file::{HEAD, Header, JournalFile, Record};
 use super::follow::Other;
 use super::{JournalOptions, PART, Place};
 use crate::disk::DiskError;
+use crate::filesystem::{overwrite_in_place, sync_names};
 use crate::store::{Identity, LmdbDisk, LmdbStore, Newest, Recorded};
 
 /// The file of the turns 1, 3, 5, … and that of the turns 2, 4, 6, …
@@ -121,7 +122,8 @@ fn read_part(bytes: &[u8]) -> Option<(usize, usize)> {
     (length <= rest.len()).then_some((u32::from_le_bytes(*place) as usize, length))
 }
 
-/// Makes a journal with nothing in it: complete, synced, and then at its place.
+/// Makes a journal with nothing in it: complete, synced, and then at its place. The caller syncs
+/// its name.
 fn make(dir: &Path, identities: &[Identity], options: JournalOptions) -> Result<(), DiskError> {
     let unfinished = dir.with_extension("tmp");
     let refused = |why| DiskError::io("make the journal", &unfinished, why);
@@ -129,6 +131,7 @@ fn make(dir: &Path, identities: &[Identity], options: JournalOptions) -> Result<
         Err(why) if why.kind() != io::ErrorKind::NotFound => return Err(refused(why)),
         _ => fs::create_dir_all(&unfinished).map_err(refused)?,
     }
+    overwrite_in_place(&unfinished);
     let journal = Identity::draw().map_err(refused)?;
     for (turn, name_of) in (1..).zip(FILES) {
         let header = Header::draw(journal.0, turn, 0, options.least).map_err(refused)?;
@@ -140,10 +143,7 @@ fn make(dir: &Path, identities: &[Identity], options: JournalOptions) -> Result<
         }
     }
     Newest::make(&unfinished, journal, 1)?;
-    let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
-    fs::rename(&unfinished, dir)
-        .and_then(|()| File::open(parent.unwrap_or(Path::new(".")))?.sync_all())
-        .map_err(|why| DiskError::io("move to its place", &unfinished, why))
+    fs::rename(&unfinished, dir).map_err(|why| DiskError::io("move to its place", &unfinished, why))
 }
 
 /// Opens the journal of these stores, or makes it, and reads what they lack.
@@ -163,6 +163,7 @@ where
         }
         make(dir, &identities, options)?;
     }
+    sync_names(dir)?;
     let (mut older, mut newer) = open(dir)?;
     let journal = newer.header.journal;
     belong(&stores, journal, dir)?;

@@ -12,22 +12,25 @@ use std::sync::Arc;
 use chainring_store::OrderedKey;
 use heed::types::Bytes;
 use heed::{
-    CommitOrAbort, Database, Env, EnvOpenOptions, MdbError, ReservedSpace, RwTxn, WithoutTls,
+    CommitOrAbort, Database, Env, EnvFlags, EnvOpenOptions, MdbError, ReservedSpace, RwTxn,
+    WithoutTls,
 };
 use rustix::io::{Errno, retry_on_intr};
 use rustix::process::{Resource, getrlimit};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::engine::{Batch, Engine, Published, RemapError, Tables};
+use super::engine::{Batch, Engine, EngineError, Published, Tables};
 use super::identity::{IDENTITY, Identity};
+use super::lock::Directory;
 use super::owner::own;
-use super::pages::{self, ABOUT, Fault, Found, Look, RECORD, ROWS};
+use super::pages::{self, ABOUT, Fault, Found, Look, RECORD, ROWS, Scrub, Unfinished};
 use super::proof::{Newest, Record, Recorded, Sum};
 use super::rows::{open, seal};
 use super::table::{Frame, Span, changes};
 use super::{LmdbStore, Position, decode_key, decode_row};
 use crate::disk::{Disk, DiskError};
+use crate::filesystem::{self, Kind, overwrite_in_place, sync_names};
 
 /// The name that LMDB gives its file in a directory.
 pub const DATA: &str = "data.mdb";
@@ -51,7 +54,9 @@ const FIRST_COMMIT: u64 = 1;
 /// A commit that follows a journal takes no more writes than this, where the rows take more pages
 /// than that.
 pub(crate) const MOST_WRITES: u64 = 16 << 10;
-const MOST_PAGES: usize = 8 << 10;
+const MOST_PAGES: u64 = 8 << 10;
+/// Space for the holes of a file is reserved in pieces of this length.
+const PIECE: u64 = 16 << 20;
 /// How many commits can be looked at at the same time.
 const MOST_SNAPSHOTS: u32 = 1024;
 
@@ -76,6 +81,7 @@ pub struct LmdbDisk<K, V> {
     newest: Newest,
     /// Invariant: has every commit that is newer than the oldest live snapshot.
     recent: VecDeque<Batch>,
+    scrub: Scrub,
     /// Whether a commit failed. Then no other is tried.
     failed: bool,
     types: PhantomData<fn() -> (K, V)>,
@@ -98,8 +104,8 @@ pub enum Check {
     /// decode, and all of them must be those of the newest commit.
     Rows,
     /// When the file's length, its meta pages and identity are enough: takes no time. A damaged row
-    /// stops the actor when it is read; a damaged page may end the process. A store that has no
-    /// record of its commits yet is read whole.
+    /// stops the actor when it is read. Pages get no checksums, so a damaged one may hide a row or
+    /// end the process. A store that has no record of its commits yet is read whole.
     Identity,
 }
 
@@ -123,6 +129,28 @@ impl<K, V> LmdbDisk<K, V> {
     /// Which store this is.
     pub fn identity(&self) -> Identity {
         self.identity
+    }
+
+    /// Sets how many bytes a second the scrub reads: 1 MiB by default, and 0 turns it off.
+    ///
+    /// The scrub goes through all rows again and again, a part in each call of
+    /// [`tend`](Disk::tend), and verifies their checksums and those of their pages. Where it finds
+    /// damage, `tend` returns [`DiskError::Damaged`]. A pass begins every five seconds at most.
+    pub fn set_scrub_rate(&mut self, bytes_per_second: u64) {
+        self.scrub.rate = bytes_per_second;
+    }
+
+    /// Verifies all rows of the newest commit and their pages, at once.
+    pub fn scrub(&mut self) -> Result<(), DiskError> {
+        self.has_not_failed("read")?;
+        Scrub::all(&self.engine.newest()).map_err(|fault| unusable(self.path(), fault))
+    }
+
+    /// An error after a commit has failed, which may have left the store without a map.
+    fn has_not_failed(&self, what: &'static str) -> Result<(), DiskError> {
+        let source = "an earlier commit failed, and what the disk holds now is unknown";
+        let failed = || DiskError::Engine { what, path: self.path().into(), source: source.into() };
+        if self.failed { Err(failed()) } else { Ok(()) }
     }
 
     /// Where its file is.
@@ -163,6 +191,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         if path.exists() {
             return Err(DiskError::Exists { path });
         }
+        overwrite_in_place(dir);
         let mut first = LmdbStore::in_memory();
         fill(&mut first);
 
@@ -188,10 +217,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         Newest::make(dir, id, FIRST_COMMIT)?;
         move_to(&made, &path)?;
         fs::remove_dir_all(&unfinished).map_err(|why| DiskError::io("remove", &unfinished, why))?;
-        sync_dir(dir)?;
-        if let Some(parent) = dir.canonicalize().ok().as_deref().and_then(Path::parent) {
-            sync_dir(parent)?;
-        }
+        sync_names(dir)?;
         Ok(id)
     }
 
@@ -214,6 +240,16 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         let path = find(dir)?;
         let owner = own(dir)?.and_data(&path)?;
         let seen = inspect::<K, V>(&path, owner.data(), cluster, kind, options.check)?;
+        if filesystem::kind(dir) == Some(Kind::Network) {
+            let path = dir.display();
+            tracing::warn!(%path, "the store is on a network file system: move it to a local disk");
+        }
+        if let Some(unfinished) = seen.unfinished {
+            unfinished.finish(&path).map_err(|why| DiskError::io("write to", &path, why))?;
+            let (path, commit) = (path.display(), seen.commit);
+            tracing::warn!(%path, commit, "a write of the store's meta page had failed: repaired");
+        }
+        sync_names(dir)?;
         let newest = Newest::open(dir, seen.identity, seen.commit)?;
         let env = environment(dir, None).map_err(|why| match why {
             DiskError::Engine { source, .. } => damaged(&path, format!("LMDB says: {source}")),
@@ -232,7 +268,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             tables(&env).map_err(|why| engine_error("read", &path, why))?.ok_or_else(|| {
                 damaged(&path, "it is an LMDB file that holds no store of this program".to_string())
             })?;
-        let engine = Engine::new(env, tables, path, owner);
+        let engine = Engine::new(env, tables, path.clone(), owner, seen.checksums.as_deref());
+        let engine = engine.map_err(|why| refusal("read", &path, why))?;
         let base = engine
             .snapshot(Position::default(), Vec::new())
             .map_err(|why| engine_error("read", &engine.path, why))?;
@@ -245,6 +282,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             sum: seen.sum,
             newest,
             recent: VecDeque::new(),
+            scrub: Scrub::new(),
             failed: false,
             types: PhantomData,
         })
@@ -257,17 +295,14 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
 
     /// What the store takes.
     pub fn stats(&self) -> Result<LmdbStats, DiskError> {
-        let Engine { env, tables, path, .. } = &*self.engine;
-        let rows = env.read_txn().and_then(|txn| tables.rows.stat(&txn));
-        let rows = rows.map_err(|why| engine_error("read", path, why))?;
-        let info = env.info();
-        let map_bytes = info.map_size as u64;
+        let newest = self.engine.newest();
+        let (map_bytes, used_bytes, taken) = newest.sizes();
         Ok(LmdbStats {
-            rows: rows.entries as u64,
+            rows: newest.entries(),
             map_bytes,
-            used_bytes: (info.last_page_number as u64 + 1) * u64::from(rows.page_size),
+            used_bytes,
             // The other tables have a few pages.
-            free_bytes: map_bytes.saturating_sub(rows.non_free_page_size() as u64),
+            free_bytes: map_bytes.saturating_sub(taken),
             snapshots: self.engine.live().len(),
         })
     }
@@ -297,10 +332,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
     }
 
     /// Whether it has so many pages that it [follows](Self::follow) its journal in parts.
-    pub(crate) fn is_large(&self) -> Result<bool, DiskError> {
-        let Engine { env, tables, path, .. } = &*self.engine;
-        let rows = env.read_txn().and_then(|txn| tables.rows.stat(&txn));
-        Ok(rows.map_err(|why| engine_error("read", path, why))?.leaf_pages > MOST_PAGES)
+    pub(crate) fn is_large(&self) -> bool {
+        self.engine.newest().leaves() > MOST_PAGES
     }
 
     /// Commits a save that its journal has up to this record. Calls `advanced` after each commit.
@@ -317,7 +350,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
     ) -> Result<(), DiskError> {
         save.follows(&self.published, self.published.newest().at)?;
         self.published.read(save.position.stamp);
-        let in_parts = !at_once && self.is_large()?;
+        let in_parts = !at_once && self.is_large();
         loop {
             let next = self.published.stamp() + MOST_WRITES;
             // What ends with the save is all of it, and not a part.
@@ -346,14 +379,17 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         let (commit, sum) = loop {
             match self.write(&writes, recorded) {
                 Ok(written) => break written,
-                Err(heed::Error::Mdb(MdbError::MapFull)) => self.grow(LARGEST_STEP)?,
-                Err(why) => return Err(engine_error("write to", &self.engine.path, why)),
+                Err(EngineError::Lmdb(heed::Error::Mdb(MdbError::MapFull))) => {
+                    self.grow(LARGEST_STEP)?;
+                }
+                Err(why) => return Err(refusal("write to", &self.engine.path, why)),
             }
         };
         (self.sum, self.recorded, self.outdated) = (sum, recorded, None);
         // A commit to a file that was removed meanwhile is none.
         self.engine.is_at_its_place()?;
         self.newest.note(commit);
+        self.engine.committed().map_err(|fault| unusable(&self.engine.path, fault))?;
         let base = self.engine.snapshot(at, writes.clone());
         self.published.publish(base.map_err(|why| engine_error("read", &self.engine.path, why))?);
         self.recent.push_back(Batch { stamp: at.stamp, writes });
@@ -366,12 +402,19 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
 
     /// Writes these in one synced transaction, or none of them. Returns its number, and all rows
     /// that it leaves.
-    fn write(&self, writes: &[Span], recorded: Option<Recorded>) -> heed::Result<(u64, Sum)> {
+    fn write(
+        &self,
+        writes: &[Span],
+        recorded: Option<Recorded>,
+    ) -> Result<(u64, Sum), EngineError> {
         let Engine { env, tables: Tables { rows, about, main }, .. } = &*self.engine;
+        let parts: Vec<_> = writes.iter().map(Span::open).collect();
+        let changes = changes(&parts);
+        let keys = changes.iter().map(|write| (write.key, write.row.is_none()));
+        self.engine.newest().verify_for(keys)?;
         let mut txn = env.write_txn()?;
         let mut sum = self.sum;
-        let parts: Vec<_> = writes.iter().map(Span::open).collect();
-        for write in changes(&parts) {
+        for write in changes {
             apply(&mut txn, *rows, &write, &mut sum)?;
         }
         if let Some((cluster, kind)) = &self.outdated {
@@ -421,10 +464,9 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         let size = grain(now.saturating_add(now.min(most)));
         let size = reserve(path, grain(now + 1), size)?;
         tracing::info!(path = %path.display(), from = now, to = size, "the store's map grows");
-        self.engine.remap(size, &self.recent).map_err(|why| match why {
-            RemapError::Engine(why) => engine_error("enlarge the map of", path, why),
-            RemapError::Row(why) => damaged(path, why),
-        })
+        self.engine
+            .remap(size, &self.recent)
+            .map_err(|why| refusal("enlarge the map of", path, why))
     }
 }
 
@@ -443,23 +485,22 @@ where
     }
 
     fn commit(&mut self, save: LmdbStore<K, V>) -> Result<(), DiskError> {
-        if self.failed {
-            return Err(DiskError::Engine {
-                what: "write to",
-                path: self.engine.path.clone(),
-                source: "an earlier commit failed, and what the disk holds now is unknown".into(),
-            });
-        }
+        self.has_not_failed("write to")?;
         let result = self.is_alone().and_then(|()| self.try_commit(&save));
         self.failed = result.is_err();
         result
     }
 
     /// Looks whether the file is still at its place, and syncs what says which commit is the
-    /// newest.
+    /// newest. Goes on with the [scrub](LmdbDisk::set_scrub_rate).
     fn tend(&mut self) -> Result<(), DiskError> {
         self.newest.settle();
-        self.engine.is_at_its_place()
+        self.engine.is_at_its_place()?;
+        if self.failed {
+            return Ok(());
+        }
+        let scrubbed = self.scrub.step(&self.engine.newest());
+        scrubbed.map_err(|fault| unusable(&self.engine.path, fault))
     }
 }
 
@@ -549,6 +590,8 @@ struct Seen {
     sum: Sum,
     format: u32,
     recorded: Option<Recorded>,
+    checksums: Option<Vec<u32>>,
+    unfinished: Option<Unfinished>,
 }
 
 /// Reads the file as LMDB will, and checks what LMDB takes on trust, and whose store it is.
@@ -578,13 +621,15 @@ fn inspect<K: OrderedKey, V: DeserializeOwned>(
     looked.verify(identity.0, unproved, false).map_err(|what| damaged(path, what))?;
     let record = looked.record(identity.0);
     let mut sum = record.map(|record| record.sum);
-    if check == Check::Rows || sum.is_none() {
+    let (mut checksums, mut unfinished) = (None, None);
+    if check == Check::Rows || sum.is_none() || looked.unfinished.is_some() {
         let found = pages::examine(file, Look::All(&row)).map_err(failed)?;
         found.verify(identity.0, unproved, true).map_err(|what| damaged(path, what))?;
-        sum = Some(found.sum);
+        (sum, checksums, unfinished) = (Some(found.sum), found.checksums, found.unfinished);
     }
     let recorded = record.and_then(|record| record.recorded);
-    Ok(Seen { identity, commit: looked.commit, sum: sum.unwrap_or_default(), format, recorded })
+    let (commit, sum) = (looked.commit, sum.unwrap_or_default());
+    Ok(Seen { identity, commit, sum, format, recorded, checksums, unfinished })
 }
 
 fn check_about(
@@ -625,6 +670,13 @@ fn unusable(path: &Path, fault: Fault) -> DiskError {
     }
 }
 
+fn refusal(what: &'static str, path: &Path, why: EngineError) -> DiskError {
+    match why {
+        EngineError::Lmdb(why) => engine_error(what, path, why),
+        EngineError::Pages(fault) => unusable(path, fault),
+    }
+}
+
 /// Opens an LMDB environment with full sync: `size` for a new one, `None` for the size that the
 /// file says.
 fn environment(dir: &Path, size: Option<usize>) -> Result<Env<WithoutTls>, DiskError> {
@@ -633,12 +685,13 @@ fn environment(dir: &Path, size: Option<usize>) -> Result<Env<WithoutTls>, DiskE
     if let Some(size) = size {
         options.map_size(size);
     }
+    let directory = Directory::of(dir)?;
     // SAFETY: the map is undefined if another process changes the file under it. The process with
     // the lock on the owner file, as the caller does, is the only process that opens it; this
     // module writes to it through LMDB alone, and lengthens it, which touches no mapped page. No
-    // flag that LMDB calls unsafe is set.
+    // flag that LMDB calls unsafe is set. (With read-ahead, one cold read takes megabytes.)
     #[allow(unsafe_code)]
-    let env = unsafe { options.open(dir) };
+    let env = unsafe { options.flags(EnvFlags::NO_READ_AHEAD).open(directory.path()) };
     env.map_err(|why| engine_error("open", dir, why))
 }
 
@@ -723,6 +776,9 @@ fn reserve(path: &Path, least: usize, most: usize) -> Result<usize, DiskError> {
         }
         size = least + (size - least) / 2 / GRAIN * GRAIN;
     }
+    if unreserved(path) > 0 {
+        fill_holes(&file, before);
+    }
     // A store may go on without more room, and not after this: so it is no want of room, whatever
     // the system says.
     let failed = |source| DiskError::Io { what: "sync", path: path.to_path_buf(), source };
@@ -730,15 +786,28 @@ fn reserve(path: &Path, least: usize, most: usize) -> Result<usize, DiskError> {
     Ok(size)
 }
 
-/// Reserves room for so many bytes of a file, which had `before`.
+/// Makes a file of `before` bytes longer, and reserves room for the new ones. Only for those: XFS
+/// wants as much free space as it is asked for, whatever the file has of that already.
 fn lengthen(file: &File, before: u64, size: u64) -> Result<(), Errno> {
-    let flags = rustix::fs::FallocateFlags::empty();
-    // On some file systems a process that is stopped meanwhile is interrupted.
-    match retry_on_intr(|| rustix::fs::fallocate(file, flags, 0, size)) {
-        Err(Errno::OPNOTSUPP | Errno::NOSYS) if before < size => rustix::fs::ftruncate(file, size),
-        Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(()),
+    if size <= before {
+        return Ok(());
+    }
+    match allocate(file, before, size - before) {
+        Err(Errno::OPNOTSUPP | Errno::NOSYS) => rustix::fs::ftruncate(file, size),
         other => other,
     }
+}
+
+/// Reserves room for the holes of a file that was copied with some, as far as there is any.
+fn fill_holes(file: &File, length: u64) {
+    let mut pieces = (0..length).step_by(PIECE as usize);
+    // Holes that stay are counted where the room of a store is.
+    let _ = pieces.try_for_each(|at| allocate(file, at, PIECE.min(length - at)));
+}
+
+fn allocate(file: &File, at: u64, length: u64) -> Result<(), Errno> {
+    // On some file systems a process that is stopped meanwhile is interrupted.
+    retry_on_intr(|| rustix::fs::fallocate(file, rustix::fs::FallocateFlags::empty(), at, length))
 }
 
 /// How many bytes a file of this length can grow by, as far as its file system and the limits of
@@ -775,11 +844,6 @@ fn move_to(made: &Path, path: &Path) -> Result<(), DiskError> {
         }
         Err(why) => Err(DiskError::io("move to its place", made, why.into())),
     }
-}
-
-fn sync_dir(dir: &Path) -> Result<(), DiskError> {
-    let synced = File::open(dir).and_then(|dir| dir.sync_all());
-    synced.map_err(|why| DiskError::io("sync", dir, why))
 }
 
 fn grain(size: usize) -> usize {

@@ -7,11 +7,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use heed::types::Bytes;
-use heed::{Database, Env, RoTxn, WithoutTls};
+use heed::{Database, Env, MdbError, RoTxn, WithoutTls};
 
 use super::Position;
+use super::identity::IDENTITY;
 use super::owner::Owner;
-use super::rows::{Open, Row, layered, lock, open};
+use super::pages::{Commit, Fault};
+use super::rows::{Open, Row, layered, lock};
 use super::table::{Opened, Span, under};
 use crate::disk::DiskError;
 
@@ -32,10 +34,12 @@ pub(super) struct Tables {
 ///
 /// Invariant: a read transaction is opened by [`Engine::snapshot`] or [`Engine::remap`] and by
 /// nothing else once the engine exists, and both are called by the committer alone, between its
-/// write transactions.
+/// write transactions. Others read a [`Commit`] only through a view, under its lock.
 pub(super) struct Engine {
     /// Invariant: has every slot whose `view` is not `None`.
     slots: Mutex<Vec<Arc<Slot>>>,
+    /// The newest commit, for the committer. The base that is published keeps its pages.
+    newest: Mutex<Commit>,
     pub(super) tables: Tables,
     pub(super) env: Env<WithoutTls>,
     pub(super) path: PathBuf,
@@ -50,11 +54,15 @@ struct Slot {
     view: Mutex<Option<View>>,
 }
 
-/// The rows of a commit: those of `undo`, and for all other keys those that `txn` sees.
+/// The rows of a commit: those of `undo`, and for all other keys those of `commit`.
 struct View {
-    undo: BTreeMap<Box<[u8]>, Option<Box<[u8]>>>,
-    txn: RoTxn<'static, WithoutTls>,
+    undo: Undo,
+    commit: Commit,
+    /// Keeps LMDB from reusing the pages of `commit`.
+    _txn: RoTxn<'static, WithoutTls>,
 }
+
+type Undo = BTreeMap<Box<[u8]>, Option<Box<[u8]>>>;
 
 /// What one commit wrote.
 pub(super) struct Batch {
@@ -83,13 +91,36 @@ pub(crate) struct Published {
 }
 
 impl Engine {
+    /// `checksums` are those of the file's pages, if it was checked.
     pub(super) fn new(
         env: Env<WithoutTls>,
         tables: Tables,
         path: PathBuf,
         owner: Owner,
-    ) -> Arc<Self> {
-        Arc::new(Engine { slots: Mutex::default(), tables, env, path, owner })
+        checksums: Option<&[u32]>,
+    ) -> Result<Arc<Self>, EngineError> {
+        let file = owner.data().try_clone().map_err(Fault::Io)?;
+        let txn = env.read_txn()?;
+        // SAFETY: the map stays until `remap`, which replaces every commit that can be read. Those
+        // are in views, each beside its transaction, and in `newest`.
+        #[allow(unsafe_code)]
+        let newest = unsafe { Commit::open(file, landmark(&env, tables, &txn)?, checksums) }?;
+        drop(txn);
+        let newest = Mutex::new(newest);
+        Ok(Arc::new(Engine { slots: Mutex::default(), newest, tables, env, path, owner }))
+    }
+
+    /// The newest commit. For the committer, which does not keep it beyond its next commit or move
+    /// of the map.
+    pub(super) fn newest(&self) -> Commit {
+        lock(&self.newest).clone()
+    }
+
+    /// Takes note of the commit that was just made, before its snapshot is opened.
+    pub(super) fn committed(&self) -> Result<(), Fault> {
+        let next = self.newest().next()?;
+        *lock(&self.newest) = next;
+        Ok(())
     }
 
     /// An error if the file has been removed or replaced since it was opened.
@@ -107,10 +138,14 @@ impl Engine {
         let mut slots = lock(&self.slots);
         // A slot that is only in this list has lost its base, and its transaction before that.
         slots.retain(|slot| Arc::strong_count(slot) > 1);
-        let view = View { undo: BTreeMap::new(), txn: self.env.clone().static_read_txn()? };
+        let view = self.view(BTreeMap::new())?;
         let slot = Arc::new(Slot { stamp: at.stamp, view: Mutex::new(Some(view)) });
         slots.push(Arc::clone(&slot));
         Ok(Arc::new(Base { at, written, slot, engine: Arc::clone(self) }))
+    }
+
+    fn view(&self, undo: Undo) -> heed::Result<View> {
+        Ok(View { undo, commit: self.newest(), _txn: self.env.clone().static_read_txn()? })
     }
 
     /// The stamps of the commits that are still looked at.
@@ -124,22 +159,20 @@ impl Engine {
     ///
     /// `recent` has all commits that are newer than the oldest live slot. After an error some slots
     /// may be empty; reads through them fail, and the committer must stop.
-    pub(super) fn remap(&self, size: usize, recent: &VecDeque<Batch>) -> Result<(), RemapError> {
+    pub(super) fn remap(&self, size: usize, recent: &VecDeque<Batch>) -> Result<(), EngineError> {
+        self.newest().verify_bookkeeping()?;
         // Before the views are locked, as a scan does.
         let keys: Vec<_> = recent.iter().map(|batch| (batch.stamp, batch.keys())).collect();
         let slots = lock(&self.slots);
         let mut views: Vec<_> = slots.iter().map(|slot| (slot.stamp, lock(&slot.view))).collect();
         let mut undos = Vec::new();
         for (stamp, view) in &mut views {
-            let Some(View { undo, txn }) = view.as_mut() else {
+            let Some(View { undo, commit, .. }) = view.as_mut() else {
                 continue;
             };
             for key in keys.iter().filter(|(at, _)| at > stamp).flat_map(|(_, keys)| keys) {
                 if !undo.contains_key(key) {
-                    let row = self.tables.rows.get(txn, key).map_err(RemapError::Engine)?;
-                    let row = row.map(|row| open(key, row)).transpose();
-                    let row = row.map_err(RemapError::Row)?.map(Box::from);
-                    undo.insert(key.clone(), row);
+                    undo.insert(key.clone(), commit.row(key)?.map(Box::from));
                 }
             }
         }
@@ -152,21 +185,46 @@ impl Engine {
         // one, or a write transaction, of which it has none. No borrow of the map outlives those
         // locks either. Other processes are kept out by the lock on the owner file.
         #[allow(unsafe_code)]
-        unsafe { self.env.resize(size) }.map_err(RemapError::Engine)?;
+        unsafe { self.env.resize(size) }?;
+        let txn = self.env.read_txn()?;
+        // SAFETY: as in `new`.
+        #[allow(unsafe_code)]
+        let moved = unsafe { self.newest().moved(landmark(&self.env, self.tables, &txn)?) }?;
+        *lock(&self.newest) = moved;
         for ((_, view), undo) in views.iter_mut().zip(undos) {
-            if let Some(undo) = undo {
-                let txn = self.env.clone().static_read_txn().map_err(RemapError::Engine)?;
-                **view = Some(View { undo, txn });
-            }
+            **view = undo.map(|undo| self.view(undo)).transpose()?;
         }
         Ok(())
     }
 }
 
-/// Why the map could not be moved.
-pub(super) enum RemapError {
-    Engine(heed::Error),
-    Row(String),
+/// What tells where the map is: the store's identity in it, and its length.
+fn landmark<'t>(
+    env: &Env<WithoutTls>,
+    tables: Tables,
+    txn: &'t RoTxn<'_, WithoutTls>,
+) -> heed::Result<(&'t [u8], usize)> {
+    let identity = tables.about.get(txn, IDENTITY)?.ok_or(MdbError::NotFound)?;
+    Ok((identity, env.info().map_size))
+}
+
+/// Why the map could not be found, or moved.
+#[derive(Debug)]
+pub(super) enum EngineError {
+    Lmdb(heed::Error),
+    Pages(Fault),
+}
+
+impl From<heed::Error> for EngineError {
+    fn from(error: heed::Error) -> Self {
+        EngineError::Lmdb(error)
+    }
+}
+
+impl From<Fault> for EngineError {
+    fn from(fault: Fault) -> Self {
+        EngineError::Pages(fault)
+    }
 }
 
 impl Batch {
@@ -229,13 +287,11 @@ impl Base {
         }
         let (key, _) = hashed;
         let view = lock(&self.slot.view);
-        let View { undo, txn } = view.as_ref().ok_or_else(closed)?;
+        let View { undo, commit, .. } = view.as_ref().ok_or_else(closed)?;
         if let Some(row) = undo.get(key) {
             return Ok(read(row.as_deref()));
         }
-        let row = self.engine.tables.rows.get(txn, key).map_err(|why| why.to_string())?;
-        let row = row.map(|row| open(key, row)).transpose()?;
-        Ok(read(row))
+        commit.row(key).map(read).map_err(|fault| fault.to_string())
     }
 
     /// What `read` makes of the rows between the bounds, under what is in `tables`, in ascending
@@ -248,14 +304,12 @@ impl Base {
         read: impl FnOnce(&mut dyn Iterator<Item = Result<Row<'_>, String>>) -> Result<T, String>,
     ) -> Result<T, String> {
         let view = lock(&self.slot.view);
-        let View { undo, txn } = view.as_ref().ok_or_else(closed)?;
+        let View { undo, commit, .. } = view.as_ref().ok_or_else(closed)?;
         let undo = undo.range::<[u8], _>((from, to));
         let undo = undo.map(|(key, row)| (&**key, row.as_deref()));
-        let rows =
-            self.engine.tables.rows.range(txn, &(from, to)).map_err(|why| why.to_string())?;
-        let rows = rows.map(|row| {
-            let (key, row) = row.map_err(|why| why.to_string())?;
-            Ok((key, Some(open(key, row)?)))
+        let rows = commit.range((from, to), open).map(|row| match row {
+            Ok((key, row)) => Ok((key, Some(row))),
+            Err(fault) => Err(fault.to_string()),
         });
         read(&mut under(tables, (from, to), layered(undo, rows)))
     }

@@ -1,8 +1,10 @@
 //! The locks of a store: one process has it open, once.
 
 use std::fs::{File, OpenOptions, TryLockError};
-use std::io::{Read, Write as _};
+use std::io::{self, Read, Write as _};
 use std::path::Path;
+
+use rustix::io::Errno;
 
 use crate::disk::{DiskError, is_at_its_place};
 
@@ -30,7 +32,7 @@ impl Owner {
                 what: "another process has it open, and a store has one owner. Stop that one first"
                     .to_string(),
             }),
-            Err(TryLockError::Error(why)) => Err(DiskError::io("lock", path, why)),
+            Err(TryLockError::Error(why)) => Err(not_locked(path, why)),
         }
     }
 
@@ -68,14 +70,28 @@ pub(super) fn own(dir: &Path) -> Result<Owner, DiskError> {
                 ),
             });
         }
-        Err(TryLockError::Error(why)) => return Err(DiskError::io("lock", &path, why)),
+        Err(TryLockError::Error(why)) => return Err(not_locked(&path, why)),
     }
+    // For that message only, so a full disk does not keep the store shut. In place, as that takes
+    // no new block.
     let number = format!("{}\n", std::process::id());
-    owner
-        .set_len(0)
-        .and_then(|()| owner.write_all(number.as_bytes()))
-        .map_err(|why| DiskError::io("write", &path, why))?;
+    let written = owner.write_all(number.as_bytes()).map_or(0, |()| number.len());
+    let _ = owner.set_len(written as u64);
     Ok(Owner { data: None, lock: owner })
+}
+
+/// NFS refuses an exclusive lock on a file that is open for reading, or has no locks at all.
+fn not_locked(path: &Path, why: io::Error) -> DiskError {
+    match Errno::from_io_error(&why) {
+        Some(Errno::BADF | Errno::NOLCK | Errno::OPNOTSUPP | Errno::NOSYS) => DiskError::Foreign {
+            path: path.to_path_buf(),
+            what: format!(
+                "its file system does not lock files as a local one does ({why}). Put the store on \
+                 a local disk: NFS and other network file systems are not supported"
+            ),
+        },
+        _ => DiskError::io("lock", path, why),
+    }
 }
 
 impl Drop for Owner {

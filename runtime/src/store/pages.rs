@@ -33,19 +33,39 @@
 //! at all. So after a power cut both meta pages are whole, and so is what they lead to. One that is
 //! not is damage.
 //!
+//! # What a failed write leaves
+//!
+//! When the write of a meta page fails, LMDB writes that page once more, with the roots of the new
+//! commit and the number and the last page of the commit that was there before. All other pages of
+//! the new commit are synced by then. So an older meta page that leads to the commit after the
+//! newest one is [`Unfinished`]: that commit is checked in full, and its two fields are put right.
+//!
+//! # While a store is open
+//!
+//! The check takes a checksum of each page (`checksums`). Reads verify them (`read`), and so does a
+//! scrub in the background (`scrub`).
+//!
 //! # The layout
 //!
 //! That of LMDB 0.9, as in `mdb.c`, on machines of 64 bits and in their order of bytes: `MDB_page`,
 //! `MDB_meta`, `MDB_db` and `MDB_node`, without `MDB_DUPSORT`, which this program does not use.
 
+mod checksums;
+mod map;
 mod page;
+mod read;
+mod scrub;
 mod walk;
 
+use std::fmt::{self, Display, Formatter};
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
+use std::path::Path;
 
 use super::proof::{Record, Sum};
+pub(super) use read::Commit;
+pub(super) use scrub::Scrub;
 use walk::Walk;
 
 /// What a page may be, in its header.
@@ -62,6 +82,8 @@ const TABLE: u16 = 0x02;
 const PAGE_HEAD: usize = 16;
 const NODE_HEAD: usize = 8;
 const TREE: usize = 48;
+/// Where a meta page has its last page and, behind that, its commit.
+const META_LAST: usize = 136;
 /// Where a meta page's content ends.
 const META_END: usize = 152;
 
@@ -93,6 +115,34 @@ impl From<io::Error> for Fault {
     }
 }
 
+impl Display for Fault {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Fault::Io(why) => why.fmt(f),
+            Fault::Damaged(what) => write!(f, "the file is damaged: {what}"),
+        }
+    }
+}
+
+/// A commit that is whole, but for two fields of its meta page.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Unfinished {
+    page_size: usize,
+    last: u64,
+    commit: u64,
+}
+
+impl Unfinished {
+    /// Writes these fields, and syncs them.
+    pub fn finish(self, path: &Path) -> io::Result<()> {
+        let file = File::options().write(true).open(path)?;
+        let fields = [self.last, self.commit].map(u64::to_ne_bytes);
+        let page = (self.commit & 1) * self.page_size as u64;
+        file.write_all_at(fields.as_flattened(), page + META_LAST as u64)?;
+        file.sync_data()
+    }
+}
+
 /// What a file holds.
 #[derive(Debug)]
 pub(super) struct Found {
@@ -110,6 +160,10 @@ pub(super) struct Found {
     pub identity: Option<Vec<u8>>,
     /// All rows. Only their number if they were not read.
     pub sum: Sum,
+    /// Of the pages of trees, by their numbers, if the rows were read.
+    pub checksums: Option<Vec<u32>>,
+    /// If the newest commit is such a one. Its last page is right if the rows were read.
+    pub unfinished: Option<Unfinished>,
 }
 
 /// What is asked of [`examine`].
@@ -127,15 +181,26 @@ pub(super) type EachRow<'a> = dyn Fn(&[u8], &[u8], bool) -> Result<(), String> +
 /// Reads an LMDB file, checks it, and says what it holds.
 pub(super) fn examine(file: &File, look: Look<'_>) -> Result<Found, Fault> {
     let [older, newest] = metas(file)?;
+    let next = unfinished(file, &older, &newest)?;
+    let (older, newest) = next.map_or((older, newest), |next| (newest, next));
     // What is only found by looking at everything is found; what leads to it is checked either way.
-    let mut walk = Walk::new(file, &newest);
+    let mut walk = match look {
+        Look::Identity => Walk::new(file, &newest),
+        Look::All(_) => Walk::noting(file, &newest),
+    };
     let main = walk.main(&newest.main)?;
     let identity = walk.about(&main.about)?;
-    let mut sum = Sum { rows: main.rows.entries, digest: 0 };
+    let (mut sum, mut checksums) = (Sum { rows: main.rows.entries, digest: 0 }, None);
     if let Look::All(each) = look {
         sum = walk.rows(&main.rows, each)?;
         walk.free(&newest)?;
+        checksums = Some(walk.checksums());
     }
+    let unfinished = next.map(|Meta { page_size, commit, .. }| Unfinished {
+        page_size,
+        last: walk.highest().max(older.last),
+        commit,
+    });
     let before = if older.commit == 0 {
         None
     } else {
@@ -149,14 +214,26 @@ pub(super) fn examine(file: &File, look: Look<'_>) -> Result<Found, Fault> {
         map_size_before: older.map_size,
         identity,
         sum,
+        checksums,
+        unfinished,
     })
+}
+
+/// The older meta page as it should be, if it leads to the commit after the newest one. Any page of
+/// the file may be its last.
+fn unfinished(file: &File, older: &Meta, newest: &Meta) -> Result<Option<Meta>, Fault> {
+    let pages = older.map_size.min(file.metadata()?.len()) / older.page_size as u64;
+    let next = Meta { last: pages - 1, commit: newest.commit.wrapping_add(1), ..*older };
+    // What is wrong with any other older page is said when that is read as such.
+    let record = Walk::new(file, &next).main(&next.main).ok().and_then(|main| main.record);
+    Ok(record.filter(|record| record.starts_with(&next.commit.to_le_bytes())).map(|_| next))
 }
 
 fn damaged<T>(what: impl Into<String>) -> Result<T, Fault> {
     Err(Fault::Damaged(what.into()))
 }
 
-fn wrong<T>(page: u64, what: impl std::fmt::Display) -> Result<T, Fault> {
+fn wrong<T>(page: u64, what: impl Display) -> Result<T, Fault> {
     damaged(format!("page {page} {what}"))
 }
 
@@ -179,6 +256,7 @@ fn u64_at(bytes: &[u8], at: usize) -> u64 {
 }
 
 /// A meta page: where a commit begins.
+#[derive(Clone, Copy)]
 struct Meta {
     page_size: usize,
     map_size: u64,
@@ -259,8 +337,8 @@ fn meta(page: u64, bytes: &[u8], page_size: u32, length: u64) -> Result<Meta, Fa
         map_size: u64_at(bytes, 32),
         free: Tree::read(&bytes[40..]),
         main: Tree::read(&bytes[88..]),
-        last: u64_at(bytes, 136),
-        commit: u64_at(bytes, 144),
+        last: u64_at(bytes, META_LAST),
+        commit: u64_at(bytes, META_LAST + 8),
     };
     let size = u64::from(page_size);
     let used = meta.last.checked_add(1).and_then(|pages| pages.checked_mul(size));

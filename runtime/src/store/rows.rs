@@ -9,8 +9,14 @@ use super::hex;
 /// A row as it is read: the bytes of its key, and its own.
 pub(super) type Row<'a> = (&'a [u8], &'a [u8]);
 
-/// What is made of a row's bytes, by its key: [`open`], or [`leave`].
-pub(super) type Open = for<'a> fn(&[u8], &'a [u8]) -> Result<&'a [u8], String>;
+/// What a scan reads.
+#[derive(Clone, Copy, Eq, PartialEq)]
+pub(super) enum Open {
+    /// When rows are read, and compared with their checksums.
+    Rows,
+    /// When rows are left unread: their pages are not touched, be they ever so long.
+    Keys,
+}
 
 /// A row as it was written; `None` for a delete.
 pub(super) type Written<'a> = (&'a [u8], Option<&'a [u8]>);
@@ -82,11 +88,6 @@ pub(super) fn open<'a>(key: &[u8], value: &'a [u8]) -> Result<&'a [u8], String> 
     } else {
         Err(format!("the row at {} does not fit its checksum", hex(key)))
     }
-}
-
-/// Leaves a row unread: its pages are not touched, be it ever so long.
-pub(super) fn leave<'a>(_: &[u8], _: &'a [u8]) -> Result<&'a [u8], String> {
-    Ok(&[])
 }
 
 /// A lock of which the data is whole even if a thread that held it panicked: every update is one

@@ -34,10 +34,20 @@ pub struct Watch {
     pub fail_sync: Option<rustix::io::Errno>,
     /// The error that each write to this file returns.
     pub fail_writes: Option<(usize, rustix::io::Errno)>,
+    /// After so many more writes and syncs one says EIO: having done its work, or not.
+    pub fail_once: Option<(usize, bool)>,
+    /// The files and directories that were synced, watched or not, by their inodes.
+    pub synced: Vec<u64>,
 }
 
-static WATCH: Mutex<Watch> =
-    Mutex::new(Watch { files: Vec::new(), events: Vec::new(), fail_sync: None, fail_writes: None });
+static WATCH: Mutex<Watch> = Mutex::new(Watch {
+    files: Vec::new(),
+    events: Vec::new(),
+    fail_sync: None,
+    fail_writes: None,
+    fail_once: None,
+    synced: Vec::new(),
+});
 
 /// One test at a time: there is one watch.
 static TURN: Mutex<()> = Mutex::new(());
@@ -68,6 +78,14 @@ impl Watch {
         }
         let inode = rustix::fs::fstat(fd).ok()?.st_ino;
         self.files.iter().position(|&file| file == inode)
+    }
+
+    /// If this call is the one that fails: whether it does its work first.
+    fn fails_now(&mut self, fd: BorrowedFd<'_>) -> Option<bool> {
+        self.file(fd)?;
+        let (calls, works) = self.fail_once.take()?;
+        self.fail_once = calls.checked_sub(1).map(|calls| (calls, works));
+        (calls == 0).then_some(works)
     }
 }
 
@@ -192,11 +210,24 @@ mod calls {
     fn write(fd: c_int, bytes: &[u8], at: u64) -> isize {
         // SAFETY: the descriptor is the caller's, open for the duration of its call.
         let fd = unsafe { BorrowedFd::borrow_raw(fd) };
-        let result = refusal(fd).map_or_else(|| rustix::io::pwrite(fd, bytes, at), Err);
+        let write = || refusal(fd).map_or_else(|| rustix::io::pwrite(fd, bytes, at), Err);
+        let result = unless_it_fails(fd, write);
         if let Ok(length) = result {
             note(fd, &bytes[..length], at);
         }
         answer(result, |length| length as isize)
+    }
+
+    fn unless_it_fails(
+        fd: BorrowedFd<'_>,
+        write: impl FnOnce() -> rustix::io::Result<usize>,
+    ) -> rustix::io::Result<usize> {
+        let fails = watch().fails_now(fd);
+        match fails {
+            None => write(),
+            Some(true) => write().and(Err(rustix::io::Errno::IO)),
+            Some(false) => Err(rustix::io::Errno::IO),
+        }
     }
 
     /// The error that a test has asked for.
@@ -257,7 +288,7 @@ mod calls {
         });
         let parts: Vec<_> = parts.map(std::io::IoSlice::new).collect();
         let at = rustix::fs::tell(file);
-        let result = rustix::io::writev(file, &parts);
+        let result = unless_it_fails(file, || rustix::io::writev(file, &parts));
         if let (Ok(at), Ok(length)) = (at, result) {
             let bytes: Vec<u8> = parts.iter().flat_map(|part| part.iter()).copied().collect();
             note(file, &bytes[..length], at);
@@ -271,8 +302,10 @@ mod calls {
         // The lock is held meanwhile, so that no write is noted before it that it does not cover.
         let mut watch = watch();
         let mut result = call(fd);
+        watch.synced.extend(rustix::fs::fstat(fd).map(|about| about.st_ino));
         if let Some(file) = watch.file(fd) {
-            match watch.fail_sync.take() {
+            let once = watch.fails_now(fd).map(|_| rustix::io::Errno::IO);
+            match watch.fail_sync.take().or(once) {
                 Some(why) => result = Err(why),
                 None => watch.events.push(Event::Sync { file }),
             }

@@ -23,18 +23,7 @@ pub(super) struct Node<'a> {
 impl<'a> Page<'a> {
     /// A page of this kind, if its header is whole and its nodes fill it.
     pub fn read(number: u64, bytes: &'a [u8], kind: u16) -> Result<Self, Fault> {
-        if u64_at(bytes, 0) != number {
-            return wrong(number, format_args!("says that it is page {}", u64_at(bytes, 0)));
-        }
-        if u16_at(bytes, 10) != kind {
-            let what = if kind == LEAF { "leaf" } else { "branch" };
-            return wrong(number, format_args!("is no {what}, which it should be"));
-        }
-        let (lower, upper) = (usize::from(u16_at(bytes, 12)), usize::from(u16_at(bytes, 14)));
-        let in_order = PAGE_HEAD < lower && lower <= upper && upper < bytes.len();
-        if !in_order || !lower.is_multiple_of(2) {
-            return wrong(number, format_args!("has bounds of {lower} and {upper}"));
-        }
+        let (lower, upper) = bounds(number, bytes, kind)?;
         let count = (lower - PAGE_HEAD) / 2;
         let (mut nodes, mut places) = (Vec::with_capacity(count), Vec::with_capacity(count));
         for at in 0..count {
@@ -60,9 +49,26 @@ impl<'a> Page<'a> {
     }
 }
 
+/// Where the offsets of a page of this kind end and its nodes begin, if its header is whole.
+pub(super) fn bounds(number: u64, bytes: &[u8], kind: u16) -> Result<(usize, usize), Fault> {
+    if u64_at(bytes, 0) != number {
+        return wrong(number, format_args!("says that it is page {}", u64_at(bytes, 0)));
+    }
+    if u16_at(bytes, 10) != kind {
+        let what = if kind == LEAF { "leaf" } else { "branch" };
+        return wrong(number, format_args!("is no {what}, which it should be"));
+    }
+    let (lower, upper) = (usize::from(u16_at(bytes, 12)), usize::from(u16_at(bytes, 14)));
+    let in_order = PAGE_HEAD < lower && lower <= upper && upper < bytes.len();
+    if !in_order || !lower.is_multiple_of(2) {
+        return wrong(number, format_args!("has bounds of {lower} and {upper}"));
+    }
+    Ok((lower, upper))
+}
+
 impl<'a> Node<'a> {
     /// The node at this place of a page, if it lies in the page.
-    fn read(bytes: &'a [u8], offset: usize, kind: u16) -> Option<Self> {
+    pub fn read(bytes: &'a [u8], offset: usize, kind: u16) -> Option<Self> {
         let (head, rest) = bytes.get(offset..)?.split_at_checked(NODE_HEAD)?;
         let (low, high, flags) = (u16_at(head, 0), u16_at(head, 2), u16_at(head, 4));
         let length = usize::from(low) | usize::from(high) << 16;
@@ -75,7 +81,8 @@ impl<'a> Node<'a> {
         Some(Node { key, flags, length, data: rest.get(..data_length)?, low, high })
     }
 
-    fn size(&self) -> usize {
+    /// How many bytes of its page it takes.
+    pub fn size(&self) -> usize {
         NODE_HEAD + self.key.len() + self.data.len()
     }
 

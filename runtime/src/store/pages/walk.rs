@@ -6,15 +6,17 @@
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::thread::{self, available_parallelism};
 use std::{iter, panic};
 
+use super::checksums::checksum;
 use super::page::Page;
 use super::{
     ABOUT, BRANCH, DEEPEST, EachRow, Fault, IN_PAGES, LEAF, LONGEST_ROW, Meta, NO_PAGE, OVERFLOW,
     PAGE_HEAD, RECORD, ROWS, TABLE, TREE, Tree, damaged, u16_at, u32_at, u64_at, wrong,
 };
+use crate::filesystem::read_ahead;
 use crate::store::identity::IDENTITY;
 use crate::store::proof::Sum;
 use crate::store::{LONGEST_KEY, hex};
@@ -112,15 +114,26 @@ struct Shared {
     seen: Vec<AtomicU64>,
     /// How many of the subtrees that are to be shared have been taken. No walk has passed more.
     taken: AtomicU64,
+    /// Of each page of a tree that was read, by its number. Empty where they are not wanted.
+    checksums: Vec<AtomicU32>,
 }
 
 impl<'a> Walk<'a> {
     pub fn new(file: &'a File, meta: &Meta) -> Self {
+        Self::with(file, meta, Vec::new())
+    }
+
+    /// A walk that notes the [`checksums`](Self::checksums) of the pages that it reads.
+    pub fn noting(file: &'a File, meta: &Meta) -> Self {
+        Self::with(file, meta, (0..=meta.last).map(|_| AtomicU32::new(0)).collect())
+    }
+
+    fn with(file: &'a File, meta: &Meta, checksums: Vec<AtomicU32>) -> Self {
         // The meta page was found to lie in the file, so this is a small part of the file's length.
         let words = meta.last / 64 + 1;
         let seen: Vec<_> = (0..words).map(|_| AtomicU64::new(0)).collect();
         seen[0].store(0b11, Relaxed);
-        let shared = Arc::new(Shared { seen, taken: AtomicU64::new(0) });
+        let shared = Arc::new(Shared { seen, taken: AtomicU64::new(0), checksums });
         Walk {
             file,
             page_size: meta.page_size,
@@ -132,6 +145,18 @@ impl<'a> Walk<'a> {
             large: Vec::new(),
             found: Tree::default(),
         }
+    }
+
+    /// The checksums that were noted, by the numbers of pages.
+    pub fn checksums(&self) -> Vec<u32> {
+        self.shared.checksums.iter().map(|checksum| checksum.load(Relaxed)).collect()
+    }
+
+    /// The highest page that was found in use, or free.
+    pub fn highest(&self) -> u64 {
+        let words = self.shared.seen.iter().map(|word| word.load(Relaxed));
+        let bits = (0..).zip(words).filter_map(|(at, word)| Some((at, word.checked_ilog2()?)));
+        bits.map(|(at, bit): (u64, u32)| 64 * at + u64::from(bit)).max().unwrap_or(1)
     }
 
     /// Another walk through what this one is about to go through.
@@ -344,6 +369,9 @@ impl<'a> Walk<'a> {
         let mut bytes = self.spare.pop().unwrap_or_else(|| vec![0; self.page_size]);
         self.file.read_exact_at(&mut bytes, number * self.page_size as u64)?;
         let page = Page::read(number, &bytes, if depth == 1 { LEAF } else { BRANCH })?;
+        if let Some(noted) = self.shared.checksums.get(number as usize) {
+            noted.store(checksum(&bytes), Relaxed);
+        }
         if depth == 1 {
             self.found.leaves += 1;
             self.leaf(rules, &page, between, each)?;
@@ -473,12 +501,7 @@ impl<'a> Walk<'a> {
         runs.sort_unstable();
         let size = self.page_size as u64;
         let mut ahead = runs[0];
-        let advise = |(first, pages): (u64, u64)| {
-            let length = std::num::NonZeroU64::new(pages * size);
-            // Advice; without it, reading takes longer.
-            let _ =
-                rustix::fs::fadvise(self.file, first * size, length, rustix::fs::Advice::WillNeed);
-        };
+        let advise = |(first, pages): (u64, u64)| read_ahead(self.file, first * size, pages * size);
         for (first, pages) in runs.into_iter().skip(1) {
             if first <= ahead.0 + ahead.1 + NEAR {
                 ahead.1 = ahead.1.max(first + pages - ahead.0);

@@ -1,0 +1,180 @@
+//! The checksums of the pages of a tree, which LMDB's format has no place for.
+//!
+//! They are kept in memory, in a tree of the same shape: for each branch page the numbers and the
+//! checksums of its children. That takes 12 bytes for a page. The numbers are needed too, as one
+//! flipped bit in a branch may lead to an older copy of a leaf, in which every row is whole.
+//!
+//! Checksums are taken when the file is checked at a start, and of new pages right after their
+//! commit. Commits share what they have in common, as LMDB's own trees do.
+
+use std::sync::Arc;
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::map::{Map, Nodes};
+use super::{BRANCH, Fault, LEAF, NO_PAGE, Tree, u16_at, wrong};
+
+/// The children of a branch page. The root of a tree is the only child of one that is in no file.
+#[derive(Default)]
+pub(super) struct Branch {
+    pages: Vec<u64>,
+    checksums: Vec<u32>,
+    /// Empty where the children are leaves.
+    below: Vec<Arc<Branch>>,
+}
+
+/// A page, and what is known of it: nothing, in a store that was opened without a full check.
+#[derive(Clone, Copy)]
+pub(super) struct Known<'a> {
+    pub page: u64,
+    checksum: Option<u32>,
+    branch: Option<&'a Arc<Branch>>,
+}
+
+/// The checksum of a page, without the unused bytes between its bounds.
+pub(super) fn checksum(page: &[u8]) -> u32 {
+    let bound = |at| usize::from(u16_at(page, at)).min(page.len());
+    let hash = xxh3_64(&page[..bound(12)]) ^ xxh3_64(&page[bound(14)..]).rotate_left(32);
+    hash as u32
+}
+
+impl<'a> Known<'a> {
+    /// The root of a tree, if it is not empty.
+    pub fn root(tree: &Tree, top: Option<&'a Branch>) -> Option<Self> {
+        match top {
+            Some(top) => top.child(0),
+            None => (tree.root != NO_PAGE).then(|| Known::unchecked(tree.root)),
+        }
+    }
+
+    fn unchecked(page: u64) -> Self {
+        Known { page, checksum: None, branch: None }
+    }
+
+    /// Of a branch with these nodes: the child at an index below their count.
+    pub fn child(&self, nodes: &Nodes<'_>, at: usize) -> Result<Self, Fault> {
+        match self.branch {
+            Some(branch) => branch.child(at).map_or_else(|| self.has_changed(), Ok),
+            None => Ok(Known::unchecked(nodes.node(at)?.child())),
+        }
+    }
+
+    /// An error if the page has other bytes than it was written with.
+    pub fn verify(&self, bytes: &[u8]) -> Result<(), Fault> {
+        match self.checksum {
+            Some(known) if known != checksum(bytes) => self.has_changed(),
+            _ => Ok(()),
+        }
+    }
+
+    /// The page, verified.
+    pub fn read<'m>(&self, map: &'m Map, kind: u16) -> Result<Nodes<'m>, Fault> {
+        let bytes = map.bytes(self.page, map.page_size)?;
+        self.verify(bytes)?;
+        Nodes::of(self.page, bytes, kind)
+    }
+
+    fn has_changed<T>(&self) -> Result<T, Fault> {
+        wrong(self.page, "does not fit the checksum that it was written with")
+    }
+}
+
+impl Branch {
+    /// The checksums of a tree, from those of the pages of its file, by their numbers.
+    pub fn first(map: &Map, tree: &Tree, checksums: &[u32]) -> Result<Self, Fault> {
+        let of = |page: u64, _| match checksums.get(page as usize) {
+            Some(checksum) => Ok(*checksum),
+            None => wrong(page, "is in the tree of rows, and was not when the file was checked"),
+        };
+        Branch::default().follow(map, 0, tree, of)
+    }
+
+    /// The checksums of the tree that a commit has made of this one, which is `depth` pages deep.
+    ///
+    /// An error if a page that the commit has replaced is damaged: the damage is in its copy.
+    pub fn next(&self, map: &Map, depth: u16, tree: &Tree) -> Result<Self, Fault> {
+        self.follow(map, depth, tree, |page, kind| Ok(checksum(map.page(page, kind)?.bytes)))
+    }
+
+    /// Compares the trees level by level, below the pages that they do not share. LMDB reuses no
+    /// page of a tree that is still read, so a number that is in both is the same page.
+    fn follow(
+        &self,
+        map: &Map,
+        depth: u16,
+        tree: &Tree,
+        checksum_of: impl Fn(u64, u16) -> Result<u32, Fault>,
+    ) -> Result<Self, Fault> {
+        let mut was_used = vec![0_u64; map.length / map.page_size / 64 + 1];
+        let bit = |page: u64| ((page / 64) as usize, 1 << (page % 64));
+        // The parents of the level in hand: old ones that are gone, and the children of new ones.
+        let mut replaced = vec![self];
+        let mut fresh = vec![Vec::from_iter(Some(tree.root).filter(|root| *root != NO_PAGE))];
+        let mut levels = Vec::new();
+        for height in (1..=depth.max(tree.depth).max(1)).rev() {
+            let kind = if height == 1 { LEAF } else { BRANCH };
+            let parents = if height <= depth { std::mem::take(&mut replaced) } else { Vec::new() };
+            let mut old = parents.iter().flat_map(|parent| parent.children());
+            old.clone().map(|old| bit(old.page)).for_each(|(word, bit)| was_used[word] |= bit);
+            let mut gone = Vec::new();
+            let mut level = Vec::new();
+            let is_level = height <= tree.depth.max(1);
+            for pages in if is_level { std::mem::take(&mut fresh) } else { Vec::new() } {
+                let (mut checksums, mut below) = (Vec::with_capacity(pages.len()), Vec::new());
+                for &page in &pages {
+                    let (word, bit) = bit(page);
+                    let known = if was_used.get(word).is_some_and(|word| word & bit != 0) {
+                        // Pages that stay keep their order.
+                        let mut passed = old.by_ref().inspect(|old| gone.push(*old));
+                        let kept = passed.find(|old| old.page == page);
+                        gone.pop();
+                        kept.map_or_else(|| wrong(page, "is out of its place"), Ok)?
+                    } else {
+                        let checksum = Some(checksum_of(page, kind)?);
+                        let new = Known { page, checksum, branch: None };
+                        if kind == BRANCH {
+                            fresh.push(children(&new.read(map, kind)?)?);
+                        }
+                        new
+                    };
+                    checksums.extend(known.checksum);
+                    below.extend((kind == BRANCH).then(|| known.branch.cloned()));
+                }
+                level.push((pages, checksums, below));
+            }
+            levels.extend(is_level.then_some(level));
+            for old in gone.into_iter().chain(old) {
+                old.read(map, kind)?;
+                replaced.extend(old.branch.map(|branch| &**branch));
+            }
+        }
+        // From the leaves up: each level has the new branches that the one above lacks, in order.
+        let mut made = Vec::new();
+        for level in levels.into_iter().rev() {
+            let mut new = made.into_iter().map(Arc::new);
+            let branches = level.into_iter().map(|(pages, checksums, below)| {
+                let below = below.into_iter().filter_map(|kept| kept.or_else(|| new.next()));
+                Branch { pages, checksums, below: below.collect() }
+            });
+            made = branches.collect();
+        }
+        Ok(made.pop().unwrap_or_default())
+    }
+
+    fn child(&self, at: usize) -> Option<Known<'_>> {
+        let (page, checksum) = (*self.pages.get(at)?, self.checksums.get(at).copied());
+        Some(Known { page, checksum, branch: self.below.get(at) })
+    }
+
+    fn children(&self) -> impl Iterator<Item = Known<'_>> + Clone {
+        (0..self.pages.len()).filter_map(|at| self.child(at))
+    }
+}
+
+fn children(branch: &Nodes<'_>) -> Result<Vec<u64>, Fault> {
+    let mut pages = Vec::with_capacity(branch.count);
+    for at in 0..branch.count {
+        pages.push(branch.node(at)?.child());
+    }
+    Ok(pages)
+}

@@ -1,0 +1,148 @@
+//! LMDB's map of its file, read with every offset checked.
+
+use std::cmp::Ordering;
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
+use std::{ptr, slice};
+
+use super::page::{Node, Page, bounds};
+use super::{Fault, IN_PAGES, LEAF, NODE_HEAD, PAGE_HEAD, damaged, u16_at, u64_at, wrong};
+use crate::filesystem::read_ahead;
+
+/// Values of more pages than this are requested from the disk at once. The map has no read-ahead.
+const FEW_PAGES: usize = 4;
+
+/// Where LMDB has mapped its file.
+#[derive(Clone)]
+pub(super) struct Map {
+    address: usize,
+    pub length: usize,
+    pub page_size: usize,
+    pub file: Arc<File>,
+}
+
+impl Map {
+    /// Finds the map from one value in it: the first of the leaf page `leaf`. LMDB does not tell
+    /// the address, and a second map would count each page twice as resident memory.
+    ///
+    /// # Safety
+    ///
+    /// LMDB must have returned `value` from a read transaction on `file`, of which it has mapped
+    /// `length` bytes. The result and its clones may be read only while that map stays, and only
+    /// at pages of a commit that a read transaction keeps from being reused.
+    #[allow(unsafe_code)]
+    pub unsafe fn around(
+        value: &[u8],
+        leaf: u64,
+        file: Arc<File>,
+        page_size: usize,
+        length: usize,
+    ) -> Result<Self, Fault> {
+        let mut bytes = vec![0; page_size];
+        file.read_exact_at(&mut bytes, leaf * page_size as u64)?;
+        let first = Page::read(leaf, &bytes, LEAF)?.nodes[0].data;
+        let offset = leaf as usize * page_size + (first.as_ptr().addr() - bytes.as_ptr().addr());
+        let address = value.as_ptr().expose_provenance().wrapping_sub(offset);
+        if first != value || !address.is_multiple_of(rustix::param::page_size()) {
+            return wrong(leaf, "is not the same in the file and in its map");
+        }
+        Ok(Map { address, length, page_size, file })
+    }
+
+    /// So many bytes from the beginning of a page on.
+    pub fn bytes(&self, page: u64, length: usize) -> Result<&[u8], Fault> {
+        let start = usize::try_from(page).ok().and_then(|page| page.checked_mul(self.page_size));
+        let fits = |start: &usize| start.checked_add(length).is_some_and(|end| end <= self.length);
+        let Some(start) = start.filter(fits) else {
+            return damaged(format!("{length} bytes at page {page} lie outside of the file"));
+        };
+        // SAFETY: the range lies in the map, which is there and does not change at these pages, as
+        // the caller of `around` has promised. The file is never shorter than the map.
+        #[allow(unsafe_code)]
+        Ok(unsafe {
+            slice::from_raw_parts(ptr::with_exposed_provenance(self.address + start), length)
+        })
+    }
+
+    /// A page of a tree, of this kind.
+    pub fn page(&self, number: u64, kind: u16) -> Result<Nodes<'_>, Fault> {
+        Nodes::of(number, self.bytes(number, self.page_size)?, kind)
+    }
+
+    /// The value of a node of a leaf.
+    pub fn value<'a>(&'a self, node: &Node<'a>) -> Result<&'a [u8], Fault> {
+        if node.flags & IN_PAGES == 0 {
+            return Ok(node.data);
+        }
+        let (first, length) = (u64_at(node.data, 0), PAGE_HEAD + node.length);
+        let run = self.bytes(first, length)?;
+        if length > FEW_PAGES * self.page_size {
+            read_ahead(&self.file, first * self.page_size as u64, length as u64);
+        }
+        Ok(&run[PAGE_HEAD..])
+    }
+}
+
+/// A page of a tree whose header is whole. Unlike in a [`Page`], nodes are read on demand.
+#[derive(Clone, Copy)]
+pub(super) struct Nodes<'a> {
+    pub number: u64,
+    /// At least one.
+    pub count: usize,
+    pub bytes: &'a [u8],
+    /// Where the nodes begin.
+    upper: usize,
+    kind: u16,
+}
+
+impl<'a> Nodes<'a> {
+    pub fn of(number: u64, bytes: &'a [u8], kind: u16) -> Result<Self, Fault> {
+        let (lower, upper) = bounds(number, bytes, kind)?;
+        Ok(Nodes { number, count: (lower - PAGE_HEAD) / 2, bytes, upper, kind })
+    }
+
+    /// How many bytes the nodes take.
+    pub fn used(&self) -> usize {
+        self.bytes.len() - self.upper
+    }
+
+    /// The node at an index below `count`.
+    pub fn node(&self, at: usize) -> Result<Node<'a>, Fault> {
+        let offset = self.offset(at);
+        let node = Node::read(self.bytes, offset, self.kind).filter(|_| offset >= self.upper);
+        node.map_or_else(|| self.leaves_it(offset), Ok)
+    }
+
+    /// The index of the first node whose key is not below this one, and whether they are equal. The
+    /// first node of a branch has no key, and is below all.
+    pub fn search(&self, key: &[u8]) -> Result<(usize, bool), Fault> {
+        let (mut low, mut high) = (usize::from(self.kind != LEAF), self.count);
+        while low < high {
+            let middle = low.midpoint(high);
+            let offset = self.offset(middle);
+            let node = self.bytes.get(offset..).and_then(|node| node.split_at_checked(NODE_HEAD));
+            let found = node.and_then(|(head, rest)| rest.get(..usize::from(u16_at(head, 6))));
+            match found.map(|found| found.cmp(key)) {
+                None => return self.leaves_it(offset),
+                Some(Ordering::Less) => low = middle + 1,
+                Some(Ordering::Equal) => return Ok((middle, true)),
+                Some(Ordering::Greater) => high = middle,
+            }
+        }
+        Ok((low, false))
+    }
+
+    /// Of a branch: the index of the child below which this key belongs.
+    pub fn child_for(&self, key: &[u8]) -> Result<usize, Fault> {
+        self.search(key).map(|(at, is_equal)| at - usize::from(!is_equal))
+    }
+
+    fn offset(&self, at: usize) -> usize {
+        usize::from(u16_at(self.bytes, PAGE_HEAD + 2 * at))
+    }
+
+    fn leaves_it<T>(&self, offset: usize) -> Result<T, Fault> {
+        wrong(self.number, format_args!("has an entry that leaves it, at {offset}"))
+    }
+}

@@ -1,0 +1,332 @@
+//! The rows of one commit, read from LMDB's map without trusting it.
+//!
+//! LMDB's own search follows whatever a page says: with one flipped bit it misses a key, finds an
+//! older value, or leaves the map. So reads go through here, and pages are verified by their
+//! [`checksums`](super::checksums):
+//!
+//! - A point read verifies its leaf. It takes the numbers of pages from memory, so a damaged branch
+//!   can only lead it to another leaf of this commit, and there the key is beyond the first or the
+//!   last. Only then are the branches verified.
+//! - A scan verifies every page that it passes.
+//! - A commit, which is LMDB's work, has the pages verified first that LMDB will read.
+
+use std::fs::File;
+use std::iter;
+use std::ops::Bound::{self, Excluded, Included, Unbounded};
+use std::ops::RangeBounds;
+use std::sync::Arc;
+
+use xxhash_rust::xxh3::Xxh3Default;
+
+use super::checksums::{Branch, Known, checksum};
+use super::map::{Map, Nodes};
+use super::page::Node;
+use super::walk::Walk;
+use super::{
+    ABOUT, BRANCH, DEEPEST, Fault, IN_PAGES, LEAF, META_END, Meta, OVERFLOW, PAGE_HEAD, ROWS, TREE,
+    Tree, damaged, meta, metas, u16_at, u32_at, u64_at, wrong,
+};
+use crate::store::rows::{Open, Row, open};
+
+/// So many bytes of the list of free pages are verified: its oldest part, which LMDB uses first.
+const FREE_LIST: usize = 1 << 20;
+
+/// One commit of a store.
+#[derive(Clone)]
+pub(in crate::store) struct Commit {
+    pub(super) map: Map,
+    meta: Meta,
+    rows: Tree,
+    about: Tree,
+    /// `None` in a store that was opened without a full check.
+    checksums: Option<Arc<Branch>>,
+    /// What [`Commit::bookkeeping`] was when this became the newest commit.
+    bookkeeping: u64,
+}
+
+impl Commit {
+    /// The newest commit of a file. `checksums` are those of its pages, if it was checked.
+    ///
+    /// # Safety
+    ///
+    /// `identity` is the only value of the table `about`, and [`Map::around`] says the rest.
+    #[allow(unsafe_code)]
+    pub unsafe fn open(
+        file: File,
+        (identity, map_size): (&[u8], usize),
+        checksums: Option<&[u32]>,
+    ) -> Result<Self, Fault> {
+        let [_, meta] = metas(&file)?;
+        let main = Walk::new(&file, &meta).main(&meta.main)?;
+        let (rows, about, file) = (main.rows, main.about, Arc::new(file));
+        // SAFETY: passed on to the caller.
+        let map = unsafe { Map::around(identity, about.root, file, meta.page_size, map_size) }?;
+        let checksums = checksums.map(|all| Branch::first(&map, &rows, all)).transpose()?;
+        let checksums = checksums.map(Arc::new);
+        Commit { map, meta, rows, about, checksums, bookkeeping: 0 }.with_bookkeeping()
+    }
+
+    /// The same commit, after LMDB has mapped the file again.
+    ///
+    /// # Safety
+    ///
+    /// As for [`open`](Self::open).
+    #[allow(unsafe_code)]
+    pub unsafe fn moved(&self, (identity, map_size): (&[u8], usize)) -> Result<Self, Fault> {
+        let (file, page_size) = (Arc::clone(&self.map.file), self.map.page_size);
+        // SAFETY: passed on to the caller.
+        let map = unsafe { Map::around(identity, self.about.root, file, page_size, map_size) }?;
+        Ok(Commit { map, ..self.clone() })
+    }
+
+    /// The commit that was just made on top of this one.
+    pub fn next(&self) -> Result<Self, Fault> {
+        let (map, number) = (self.map.clone(), self.meta.commit + 1);
+        let page = number & 1;
+        let meta = meta(page, map.bytes(page, META_END)?, map.page_size as u32, map.length as u64)?;
+        if meta.commit != number {
+            return wrong(page, format_args!("is of commit {}, and not of {number}", meta.commit));
+        }
+        // The main tree has three entries, on one page.
+        let main = map.page(meta.main.root, LEAF)?;
+        let table = |name: &str| match main.search(name.as_bytes())? {
+            (at, true) if main.node(at)?.data.len() == TREE => Ok(Tree::read(main.node(at)?.data)),
+            _ => wrong(main.number, format_args!("does not name the table `{name}`")),
+        };
+        let (rows, about) = (table(ROWS)?, table(ABOUT)?);
+        let checksums = self.checksums.as_ref().map(|old| old.next(&map, self.rows.depth, &rows));
+        let checksums = checksums.transpose()?.map(Arc::new);
+        Commit { map, meta, rows, about, checksums, bookkeeping: 0 }.with_bookkeeping()
+    }
+
+    /// The number of rows.
+    pub fn entries(&self) -> u64 {
+        self.rows.entries
+    }
+
+    /// The number of leaf pages that the rows take.
+    pub fn leaves(&self) -> u64 {
+        self.rows.leaves
+    }
+
+    /// The length of the map, how many of its bytes were ever used, and how many the rows take.
+    pub fn sizes(&self) -> (u64, u64, u64) {
+        let Tree { branches, leaves, overflows, .. } = self.rows;
+        let size = self.map.page_size as u64;
+        let (used, taken) = (self.meta.last + 1, branches + leaves + overflows);
+        (self.map.length as u64, used * size, taken * size)
+    }
+
+    /// The row at a key.
+    pub fn row(&self, key: &[u8]) -> Result<Option<&[u8]>, Fault> {
+        let Some(leaf) = self.descend(key, |_, _, _| Ok(()))? else { return Ok(None) };
+        let leaf = leaf.read(&self.map, LEAF)?;
+        let (at, is_there) = leaf.search(key)?;
+        if is_there {
+            return self.open_row(&leaf.node(at)?).map(Some);
+        }
+        if self.checksums.is_none() {
+            // A key with a flipped bit is still at its place, which is where the search has ended.
+            for beside in at.saturating_sub(1)..leaf.count.min(at + 1) {
+                self.open_row(&leaf.node(beside)?)?;
+            }
+        } else if at == 0 || at == leaf.count {
+            self.descend(key, |known, branch, _| known.verify(branch.bytes))?;
+        }
+        Ok(None)
+    }
+
+    /// The rows between the bounds, in ascending order of keys, up to the first error.
+    pub fn range<'a>(
+        &'a self,
+        range: (Bound<&'a [u8]>, Bound<&'a [u8]>),
+        open: Open,
+    ) -> impl Iterator<Item = Result<Row<'a>, Fault>> {
+        let from = match range.0 {
+            Included(key) | Excluded(key) => key,
+            Unbounded => &[],
+        };
+        let mut leaves = self.leaves_from(from);
+        let mut leaf: Option<(Nodes<'_>, usize)> = None;
+        let mut next = move || loop {
+            let Some((nodes, at)) = leaf.as_mut().filter(|(nodes, at)| *at < nodes.count) else {
+                let Some(next) = leaves.next()? else { return Ok(None) };
+                let nodes = next.read(&self.map, LEAF)?;
+                let at = if leaf.is_none() { nodes.search(from)?.0 } else { 0 };
+                leaf = Some((nodes, at));
+                continue;
+            };
+            let node = nodes.node(*at)?;
+            *at += 1;
+            if !RangeBounds::<[u8]>::contains(&(Unbounded, range.1), node.key) {
+                return Ok(None);
+            }
+            if range.0 != Excluded(node.key) {
+                let row = if open == Open::Rows { self.open_row(&node)? } else { &[] };
+                return Ok(Some((node.key, row)));
+            }
+        };
+        let mut is_over = false;
+        iter::from_fn(move || {
+            let row = if is_over { None } else { next().transpose() };
+            is_over = !matches!(row, Some(Ok(_)));
+            row
+        })
+    }
+
+    /// Verifies what LMDB reads to write these keys on top of this commit, which is the newest.
+    /// They come in ascending order, each with whether it is deleted.
+    pub fn verify_for<'a>(
+        &self,
+        writes: impl Iterator<Item = (&'a [u8], bool)>,
+    ) -> Result<(), Fault> {
+        self.verify_bookkeeping()?;
+        let mut verified = hashbrown::HashSet::new();
+        let mut verify = |known: &Known<'_>| match verified.insert(known.page) {
+            true => known.verify(self.map.bytes(known.page, self.map.page_size)?),
+            false => Ok(()),
+        };
+        // The leaf of the last key, and how many of its bytes the writes may leave.
+        let mut left = (0, 0);
+        for (key, is_deleted) in writes {
+            let Some(leaf) = self.descend(key, |known, _, _| verify(known))? else { break };
+            verify(&leaf)?;
+            let leaf = self.map.page(leaf.page, LEAF)?;
+            let (at, true) = leaf.search(key)? else { continue };
+            let node = leaf.node(at)?;
+            if node.flags & IN_PAGES != 0 {
+                let first = u64_at(node.data, 0);
+                self.verify_run(first, self.map.bytes(first, PAGE_HEAD)?, node.length)?;
+            }
+            let before = if left.0 == leaf.number { left.1 } else { leaf.used() };
+            left = (leaf.number, before.saturating_sub(node.size()));
+            // LMDB fills up a page that is less than a quarter full from a neighbour.
+            if is_deleted && left.1 < self.map.page_size / 3 {
+                self.descend(key, |known, branch, at| {
+                    let mut beside = at.saturating_sub(1)..branch.count.min(at + 2);
+                    beside.try_for_each(|at| verify(&known.child(branch, at)?))
+                })?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Verifies what LMDB keeps beside the rows. For the newest commit only.
+    pub fn verify_bookkeeping(&self) -> Result<(), Fault> {
+        if self.bookkeeping()? == self.bookkeeping {
+            return Ok(());
+        }
+        damaged(
+            "its meta pages, its tables or its list of free pages do not fit the checksum that \
+             they were written with",
+        )
+    }
+
+    /// Verifies the header of a value that has pages of its own: LMDB frees as many as it says.
+    pub(super) fn verify_run(&self, first: u64, head: &[u8], length: usize) -> Result<(), Fault> {
+        let needed = (PAGE_HEAD + length).div_ceil(self.map.page_size) as u64;
+        let fits = (needed..=(self.meta.last + 1).saturating_sub(first))
+            .contains(&u64::from(u32_at(head, 12)));
+        if u64_at(head, 0) == first && u16_at(head, 10) == OVERFLOW && fits {
+            return Ok(());
+        }
+        wrong(first, "is not the first page of a large value, which it should be")
+    }
+
+    /// The leaves of the rows, from the one in which this key belongs.
+    pub(super) fn leaves_from<'a>(&'a self, key: &'a [u8]) -> Leaves<'a> {
+        Leaves::of(&self.map, &self.rows, self.checksums.as_deref(), key)
+    }
+
+    /// The leaf in which a key belongs. `passed` gets each branch, and the index of the child.
+    fn descend<'a>(
+        &'a self,
+        key: &[u8],
+        mut passed: impl FnMut(&Known<'a>, &Nodes<'a>, usize) -> Result<(), Fault>,
+    ) -> Result<Option<Known<'a>>, Fault> {
+        let root = Known::root(&self.rows, self.checksums.as_deref());
+        let Some(mut known) = root else { return Ok(None) };
+        for _ in 1..self.rows.depth.min(DEEPEST) {
+            let branch = self.map.page(known.page, BRANCH)?;
+            let at = branch.child_for(key)?;
+            passed(&known, &branch, at)?;
+            known = known.child(&branch, at)?;
+        }
+        Ok(Some(known))
+    }
+
+    fn open_row<'a>(&'a self, node: &Node<'a>) -> Result<&'a [u8], Fault> {
+        open(node.key, self.map.value(node)?).map_err(Fault::Damaged)
+    }
+
+    fn with_bookkeeping(self) -> Result<Self, Fault> {
+        Ok(Commit { bookkeeping: self.bookkeeping()?, ..self })
+    }
+
+    /// A checksum of both meta pages, the main tree, the identity, and the list of free pages.
+    fn bookkeeping(&self) -> Result<u64, Fault> {
+        let (map, mut hash) = (&self.map, Xxh3Default::new());
+        for page in [0, 1] {
+            hash.update(map.bytes(page, META_END)?);
+        }
+        for page in [self.meta.main.root, self.about.root] {
+            hash.update(&checksum(map.bytes(page, map.page_size)?).to_le_bytes());
+        }
+        let (mut leaves, mut left) = (Leaves::of(map, &self.meta.free, None, &[]), FREE_LIST);
+        while left > 0
+            && let Some(leaf) = leaves.next()?
+        {
+            let leaf = leaf.read(map, LEAF)?;
+            hash.update(&checksum(leaf.bytes).to_le_bytes());
+            left = left.saturating_sub(map.page_size);
+            for at in 0..leaf.count {
+                let node = leaf.node(at)?;
+                if node.flags & IN_PAGES != 0 {
+                    let length = left.min(PAGE_HEAD + node.length);
+                    hash.update(map.bytes(u64_at(node.data, 0), length)?);
+                    left -= length;
+                }
+            }
+        }
+        Ok(hash.digest())
+    }
+}
+
+/// The leaves of a tree, in order. The branches that lead to them are verified.
+pub(super) struct Leaves<'a> {
+    map: &'a Map,
+    depth: usize,
+    /// Until the first leaf was found: the root, and a key that belongs in that leaf.
+    start: Option<(Known<'a>, &'a [u8])>,
+    /// The branches above the last leaf, each with the index of the child that was taken.
+    path: Vec<(Known<'a>, Nodes<'a>, usize)>,
+}
+
+impl<'a> Leaves<'a> {
+    fn of(map: &'a Map, tree: &Tree, top: Option<&'a Branch>, key: &'a [u8]) -> Self {
+        let start = Known::root(tree, top).map(|root| (root, key));
+        Leaves { map, depth: usize::from(tree.depth.min(DEEPEST)), start, path: Vec::new() }
+    }
+
+    /// The next leaf, which has not been read.
+    pub fn next(&mut self) -> Result<Option<Known<'a>>, Fault> {
+        let (mut known, key) = match self.start.take() {
+            Some(start) => start,
+            None => loop {
+                let Some((known, branch, at)) = self.path.last_mut() else { return Ok(None) };
+                *at += 1;
+                if *at < branch.count {
+                    break (known.child(branch, *at)?, &[][..]);
+                }
+                self.path.pop();
+            },
+        };
+        while self.path.len() + 1 < self.depth {
+            let branch = known.read(self.map, BRANCH)?;
+            let at = if key.is_empty() { 0 } else { branch.child_for(key)? };
+            self.path.push((known, branch, at));
+            known = known.child(&branch, at)?;
+        }
+        Ok(Some(known))
+    }
+}

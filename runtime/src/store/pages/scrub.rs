@@ -1,0 +1,110 @@
+//! Reads all rows of a store again and again, slowly, to find damage in those that nobody asks for.
+//!
+//! Each step goes on behind the last key of the step before, in the commit that is the newest by
+//! then. Leaves and large values are read from the file and not through the map: so they do not
+//! become resident memory of the process, and a sector that cannot be read is an error and no
+//! signal.
+
+use std::os::unix::fs::FileExt;
+use std::time::{Duration, Instant};
+
+use super::map::Nodes;
+use super::read::Commit;
+use super::{Fault, IN_PAGES, LEAF, LONGEST_ROW, PAGE_HEAD, u64_at, wrong};
+use crate::store::rows::open;
+
+/// The default rate, in bytes a second.
+const RATE: u64 = 1 << 20;
+/// A pass begins no sooner than this after the one before it: a small store is done at once.
+const PAUSE: Duration = Duration::from_secs(5);
+/// The shortest time between two steps.
+const BETWEEN: Duration = Duration::from_millis(250);
+/// A step ends after this time, however slow the disk is: commits wait for it.
+const LONGEST_STEP: Duration = Duration::from_millis(10);
+
+/// How far the scrub of a store is.
+pub(in crate::store) struct Scrub {
+    /// In bytes a second.
+    pub rate: u64,
+    /// The last key that was verified. Empty between passes.
+    after: Vec<u8>,
+    /// When the last pass began.
+    began: Instant,
+    /// Up to when the rate has been used up.
+    spent: Instant,
+}
+
+impl Scrub {
+    pub fn new() -> Self {
+        let now = Instant::now();
+        Scrub { rate: RATE, after: Vec::new(), began: now, spent: now }
+    }
+
+    /// Verifies as much of the newest commit as the rate allows by now.
+    pub fn step(&mut self, commit: &Commit) -> Result<(), Fault> {
+        let now = Instant::now();
+        let unspent = now.saturating_duration_since(self.spent).min(Duration::from_secs(1));
+        let rests = self.after.is_empty() && now < self.began + PAUSE;
+        if self.rate == 0 || unspent < BETWEEN || rests {
+            return Ok(());
+        }
+        if self.after.is_empty() {
+            self.began = now;
+            commit.verify_bookkeeping()?;
+        }
+        let allowed = (self.rate as f64 * unspent.as_secs_f64()) as u64;
+        let is_enough = |read| read >= allowed || now.elapsed() >= LONGEST_STEP;
+        let read = verify(commit, &mut self.after, is_enough)?;
+        // A large value may take more than was allowed.
+        let debt = read.saturating_sub(allowed) as f64 / self.rate as f64;
+        self.spent = now + Duration::from_secs_f64(debt);
+        Ok(())
+    }
+
+    /// Verifies all of the newest commit.
+    pub fn all(commit: &Commit) -> Result<(), Fault> {
+        commit.verify_bookkeeping()?;
+        verify(commit, &mut Vec::new(), |_| false).map(drop)
+    }
+}
+
+/// Verifies the rows behind the key `after`, at least one, and moves it on; at the end it is empty.
+/// Returns how many bytes were read.
+fn verify(
+    commit: &Commit,
+    after: &mut Vec<u8>,
+    is_enough: impl Fn(u64) -> bool,
+) -> Result<u64, Fault> {
+    let (file, size) = (&commit.map.file, commit.map.page_size);
+    let (mut page, mut run, mut read) = (vec![0; size], Vec::new(), 0);
+    let from = std::mem::take(after);
+    let mut leaves = commit.leaves_from(&from);
+    while let Some(leaf) = leaves.next()? {
+        file.read_exact_at(&mut page, leaf.page.saturating_mul(size as u64))?;
+        read += size as u64;
+        leaf.verify(&page)?;
+        let nodes = Nodes::of(leaf.page, &page, LEAF)?;
+        let (at, is_done) = nodes.search(&from)?;
+        for at in at + usize::from(is_done)..nodes.count {
+            let node = nodes.node(at)?;
+            let is_large = node.flags & IN_PAGES != 0;
+            if is_large {
+                if node.length > LONGEST_ROW {
+                    return wrong(leaf.page, format_args!("has a value of {} bytes", node.length));
+                }
+                let first = u64_at(node.data, 0);
+                run.resize(PAGE_HEAD + node.length, 0);
+                file.read_exact_at(&mut run, first.saturating_mul(size as u64))?;
+                read += run.len() as u64;
+                commit.verify_run(first, &run, node.length)?;
+            }
+            let value = if is_large { &run[PAGE_HEAD..] } else { node.data };
+            open(node.key, value).map_err(Fault::Damaged)?;
+            if (is_large || at + 1 == nodes.count) && is_enough(read) {
+                *after = node.key.to_vec();
+                return Ok(read);
+            }
+        }
+    }
+    Ok(read)
+}

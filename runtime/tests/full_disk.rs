@@ -1,0 +1,151 @@
+//! Stores on real file systems that run full. Each is an image, which a child process mounts in a
+//! namespace of its own. That takes root.
+
+#![cfg(target_os = "linux")]
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use chainring_runtime::disk::{Disk, DiskError, Disks};
+use chainring_runtime::journal::{Journal, JournalOptions};
+use chainring_runtime::store::{LmdbDisk, LmdbOptions};
+use chainring_store::{OrderedKey, Store};
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Key(u32);
+
+impl OrderedKey for Key {
+    fn to_bytes(&self) -> Vec<u8> {
+        self.0.to_be_bytes().to_vec()
+    }
+
+    fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        Some(Key(u32::from_be_bytes(bytes.try_into().ok()?)))
+    }
+}
+
+type TheDisk = LmdbDisk<Key, String>;
+
+/// Runs a test on a new file system of 320 MiB, the smallest that `mkfs.xfs` makes.
+fn on(system: &str, test: &str) {
+    let dir = tempfile::tempdir().unwrap();
+    let mount = match system {
+        "tmpfs" => "mount -t tmpfs -o size=32m tmpfs disk".to_string(),
+        _ => {
+            format!("truncate -s 320M image && mkfs.{system} -q image && mount -o loop image disk")
+        }
+    };
+    let script = format!("mkdir disk && {mount} && touch mounted && exec \"$@\"");
+    let mut child = Command::new("unshare");
+    child.args(["--mount", "sh", "-c", &script, "sh"]).arg(std::env::current_exe().unwrap());
+    child.args(["--exact", test, "--ignored", "--nocapture"]);
+    let ran = child.current_dir(dir.path()).env("FULL_DISK", dir.path().join("disk")).output();
+    if !dir.path().join("mounted").exists() {
+        // Past the capture of outputs, as the test passes.
+        let _ = writeln!(std::io::stderr(), "\nNOT TESTED: {system} cannot be mounted: {ran:?}");
+        return;
+    }
+    let ran = ran.unwrap();
+    assert!(ran.status.success(), "{}: {}", ran.status, String::from_utf8_lossy(&ran.stderr));
+}
+
+/// Takes what is left of a disk, as another program might, but for so many bytes.
+fn fill(disk: &Path, but: u64) {
+    let mut file = File::options().create(true).append(true).open(disk.join("other")).unwrap();
+    let mut piece = 64 << 20;
+    while piece >= 4096 {
+        let length = file.metadata().unwrap().len();
+        if rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), length, piece).is_err()
+        {
+            piece /= 2;
+        }
+    }
+    while file.write_all(&[1; 4096]).and_then(|()| file.sync_all()).is_ok() {}
+    file.set_len(file.metadata().unwrap().len() - but).unwrap();
+    // So that the next write to a mapped page has to find space again.
+    rustix::fs::syncfs(&file).unwrap();
+}
+
+fn open(node: &Path) -> Result<Journal<Key, String>, DiskError> {
+    let store = TheDisk::open(&node.join("replica"), 1, "replica", LmdbOptions::default())?;
+    let options = JournalOptions { lag: Duration::ZERO, ..JournalOptions::default() };
+    Journal::open(&node.join("journal"), vec![store], options)
+}
+
+#[test]
+#[ignore = "the child of other tests"]
+fn child_deletes_on_a_full_disk() {
+    let Some(disk) = std::env::var_os("FULL_DISK") else { return };
+    let (disk, node) = (Path::new(&disk), Path::new(&disk).join("node"));
+    let options = LmdbOptions { map_size: 8 << 20, ..LmdbOptions::default() };
+    TheDisk::init(&node.join("replica"), 1, "replica", options, |store| {
+        (0..400).for_each(|n| store.put(Key(n), "x".repeat(1000)));
+    })
+    .unwrap();
+    // It runs when the disk is filled; it starts on it; it starts without its lock files.
+    for start in 0..4 {
+        if start == 2 {
+            fs::write(node.join("replica/owner.lock"), "").unwrap();
+            fs::write(node.join("replica/lock.mdb"), "").unwrap();
+            fill(disk, 0);
+        }
+        let mut journal = open(&node).unwrap();
+        fill(disk, 0);
+        let mut store = journal.load(0).unwrap().unwrap();
+        for n in 0..400 {
+            assert_eq!(store.get(&Key(n)).is_some(), n >= 100 * start);
+        }
+        for n in 100 * start..100 * (start + 1) {
+            store.delete(&Key(n));
+            if n % 20 == 19 {
+                journal.commit(&mut vec![(0, store.clone())]).unwrap();
+            }
+        }
+        // More than the journal takes, so this returns when the store has it.
+        (0..200).for_each(|_| store.put(Key(999), "x".repeat(100_000)));
+        journal.commit(&mut vec![(0, store)]).unwrap();
+        journal.tend().unwrap();
+    }
+}
+
+#[test]
+fn a_store_starts_and_deletes_on_a_full_tmpfs() {
+    on("tmpfs", "child_deletes_on_a_full_disk");
+}
+
+#[test]
+fn a_store_starts_and_deletes_on_a_full_ext4() {
+    on("ext4", "child_deletes_on_a_full_disk");
+}
+
+#[test]
+fn a_store_starts_and_deletes_on_a_full_xfs() {
+    on("xfs", "child_deletes_on_a_full_disk");
+}
+
+#[test]
+fn a_store_starts_and_deletes_on_a_full_btrfs() {
+    on("btrfs", "child_deletes_on_a_full_disk");
+}
+
+#[test]
+#[ignore = "the child of another test"]
+fn child_grows_by_less_than_it_has() {
+    let Some(disk) = std::env::var_os("FULL_DISK") else { return };
+    let (disk, dir) = (Path::new(&disk), Path::new(&disk).join("replica"));
+    let options = LmdbOptions { map_size: 32 << 20, ..LmdbOptions::default() };
+    TheDisk::init(&dir, 1, "replica", options, |_| ()).unwrap();
+    let mut lmdb = TheDisk::open(&dir, 1, "replica", options).unwrap();
+    fill(disk, 20 << 20);
+    let mut store = lmdb.store();
+    (0..40).for_each(|n| store.put(Key(n), "x".repeat(1 << 20)));
+    lmdb.commit(store).unwrap();
+}
+
+#[test]
+fn on_xfs_a_store_grows_into_less_free_space_than_its_own_size() {
+    on("xfs", "child_grows_by_less_than_it_has");
+}
