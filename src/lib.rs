@@ -5,6 +5,7 @@
 //!
 //! From below, and each room names only those above it in this list:
 //!
+//! - [`files`] reads text as editors save it, and writes files whole or not at all.
 //! - [`resp`] is the Redis protocol, and knows a node as its [`Service`](resp::Service) only;
 //!   [`status`] is what a node says of itself to `chainring status`; [`tell`] writes log lines, and
 //!   lets nothing wait for them.
@@ -50,6 +51,7 @@
 
 mod board;
 pub mod config;
+pub mod files;
 mod front;
 pub mod gateway;
 pub mod links;

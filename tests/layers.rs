@@ -205,7 +205,8 @@ fn no_spelling_of_a_use_hides_what_it_names() {
 }
 
 /// The rooms of the library, from below; a file names rooms below its own alone.
-const FLOORS: [&[&str]; 9] = [
+const FLOORS: [&[&str]; 10] = [
+    &["files"],
     &["resp", "status", "tell", "ports"],
     &["config"],
     &["links"],

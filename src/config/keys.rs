@@ -5,7 +5,8 @@
 //! exchanged for another: nodes look at the file while they run.
 
 use super::Cluster;
-use super::file::write_secret;
+use super::file::write_as;
+use crate::files::{self, Access};
 use crate::status::me;
 use chainring_runtime::transport::Key;
 use std::fs;
@@ -105,7 +106,7 @@ fn read(base: &Path) -> Result<Vec<Key>, KeysError> {
         ErrorKind::NotFound => KeysError::Missing { path: path.clone() },
         _ => KeysError::Failed { what: "read", path: path.clone(), source },
     };
-    let text = fs::read_to_string(&path).map_err(failed)?;
+    let text = files::read_text(&path).map_err(failed)?;
     if fs::metadata(&path).map_err(failed)?.mode() & 0o007 != 0 {
         return Err(KeysError::Open { path });
     }
@@ -124,15 +125,15 @@ pub fn write(base: &Path, keys: &[Key]) -> Result<(), KeysError> {
         text.push('\n');
     }
     let failed = |source| KeysError::Failed { what: "write", path: path.clone(), source };
-    write_secret(&path, &text).map_err(failed)
+    write_as(&path, &text, Access::Secret).map_err(failed)
 }
 
 /// The keys in a text, or the line that is wrong and why.
 fn parse(text: &str) -> Result<Vec<Key>, (usize, &'static str)> {
     let mut keys = Vec::new();
     for (line, said) in (1..).zip(text.lines()) {
-        let said = said.trim();
-        if said.is_empty() || said.starts_with('#') {
+        let said = said.split('#').next().unwrap_or_default().trim().trim_matches(['"', '\'']);
+        if said.is_empty() {
             continue;
         }
         let key = key(said).ok_or((line, "a key is 64 hexadecimal digits"))?;
@@ -205,7 +206,8 @@ mod tests {
             let (found, said) = parse(&text).unwrap_err();
             assert!((found, said.contains(what)) == (line, true), "{text}: {found}, {said}");
         }
-        assert_eq!(parse(&format!(" {one} \n{other}")).unwrap().len(), 2);
+        let saved = format!(" {one} # new\n\"{}\"", other.to_uppercase());
+        assert_eq!(parse(&saved), Ok(vec![key(&one).unwrap(), key(&other).unwrap()]));
     }
 
     #[test]

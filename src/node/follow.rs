@@ -3,9 +3,10 @@
 use super::terms;
 use crate::board::Roster;
 use crate::config::{Changes, Cluster, NodeConfig};
+use crate::files;
 use crate::resp::Guard;
 use chainring_runtime::transport::AddressBook;
-use std::io::ErrorKind::PermissionDenied;
+use std::io::ErrorKind::{FileTooLarge, InvalidData, PermissionDenied};
 use std::path::PathBuf;
 use std::sync::PoisonError;
 use std::time::Duration;
@@ -33,7 +34,7 @@ pub(super) async fn follow(
         look.tick().await;
         let file = path.clone();
         // A file that cannot be read at this moment may be read at the next.
-        let read = tokio::task::spawn_blocking(move || std::fs::read_to_string(file)).await;
+        let read = tokio::task::spawn_blocking(move || files::read_text(&file)).await;
         let text = match read {
             Ok(Ok(text)) => text,
             Ok(Err(error)) if error.kind() == PermissionDenied && !is_shut => {
@@ -41,6 +42,14 @@ pub(super) async fn follow(
                 tracing::warn!(
                     file = %path.display(),
                     "this node may not read the cluster file any more, and goes on with what it said before"
+                );
+                continue;
+            }
+            Ok(Err(error)) if matches!(error.kind(), InvalidData | FileTooLarge) && !is_shut => {
+                is_shut = true;
+                tracing::warn!(
+                    file = %path.display(),
+                    "the cluster file cannot be read, and this node goes on with the old one: {error}"
                 );
                 continue;
             }
