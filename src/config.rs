@@ -48,6 +48,9 @@
 //! actor = 15              # and the highest `Id`
 //! ```
 //!
+//! A duration or a size is a plain number in the unit of its key, or a string with a unit:
+//! `suspect = "0.3s"`, `retain-bytes = "64MiB"`.
+//!
 //! A ring is one chain in the words of this file: its `replica`s are the nodes of the ring, in no
 //! order.
 //!
@@ -61,11 +64,13 @@ mod check;
 mod door;
 mod file;
 mod grow;
+mod hints;
 mod keys;
 mod ring;
 mod settings;
 mod timeouts;
 mod tls;
+mod units;
 mod user;
 
 pub use door::DoorConfig;
@@ -78,6 +83,7 @@ pub use timeouts::TimeoutsConfig;
 pub use tls::TlsConfig;
 pub use user::UserConfig;
 
+use crate::files;
 use chainring_model::{chain, ring as model_ring};
 use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
@@ -234,13 +240,14 @@ pub enum ConfigError {
 struct File {
     cluster: u64,
     protocol: Protocol,
-    #[serde(default = "default_mtu")]
+    #[serde(default = "default_mtu", deserialize_with = "units::bytes")]
     mtu: Spanned<usize>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     loops: Option<Spanned<u32>>,
     #[serde(default, rename = "min-copies", skip_serializing_if = "Option::is_none")]
     min_copies: Option<Spanned<u32>>,
     #[serde(default, rename = "retain-bytes", skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "units::optional_bytes")]
     retain_bytes: Option<Spanned<u32>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     sealed: Option<Spanned<bool>>,
@@ -289,7 +296,7 @@ impl Cluster {
     /// When it cannot be read, or cannot be right.
     pub fn read(path: &Path) -> Result<Self, ConfigError> {
         let failed = |source| ConfigError::Read { path: path.to_path_buf(), source };
-        Self::parse(&std::fs::read_to_string(path).map_err(failed)?)
+        Self::parse(&files::read_text(path).map_err(failed)?)
     }
 
     /// Checks the text of a cluster file.
@@ -301,8 +308,10 @@ impl Cluster {
             let before = text.get(..span.start).unwrap_or(text);
             ConfigError::Wrong { line: before.matches('\n').count() + 1, what }
         };
-        let file: File = toml::from_str(text)
-            .map_err(|error| wrong(error.span().unwrap_or(0..0), error.message().to_string()))?;
+        let file: File = toml::from_str(text).map_err(|error| {
+            let span = error.span().unwrap_or(0..0);
+            wrong(span.clone(), hints::explain(text, span.start, error.message()))
+        })?;
         check::file(&file, text.len()).map_err(|(span, what)| wrong(span, what))?;
         Ok(Cluster {
             cluster: file.cluster,
@@ -486,7 +495,7 @@ impl NodeConfig {
     /// Where its data is, for a cluster file in the directory `base`.
     pub fn directory(&self, base: &Path) -> PathBuf {
         match &self.dir {
-            Some(dir) => base.join(dir),
+            Some(dir) => files::resolve(base, dir),
             None => base.join(format!("node-{}", self.id)),
         }
     }

@@ -1,5 +1,6 @@
 //! What the cluster file says of the nodes' front doors: the table `[door]`.
 
+use super::units;
 use crate::resp::Limits;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -15,12 +16,15 @@ pub struct DoorConfig {
     pub connections: u32,
     /// How many MiB of commands, and of replies, may wait for one connection. The longest command
     /// and the longest reply are that long, or 64 MiB if that is less.
+    #[serde(deserialize_with = "units::mib")]
     pub waiting_mib: u32,
     /// How many MiB all connections may hold together; beyond that those that hold the most are
     /// closed.
+    #[serde(deserialize_with = "units::mib")]
     pub memory_mib: u32,
     /// After how many seconds a command that was begun and does not go on ends its connection, and
     /// a client that has to become a user and has not.
+    #[serde(deserialize_with = "units::seconds")]
     pub unfinished_after: u32,
     /// Whether it is meant that every client may do everything that reaches an address other than
     /// loopback. Asked only where the file has no `[[user]]`.

@@ -1,6 +1,6 @@
 //! What the file of a ring says of it: the table `[ring]`.
 
-use super::{Protocol, Settings};
+use super::{Protocol, Settings, units};
 use chainring_model::ring::RECENT;
 use chainring_model::ring::place::{REPLICAS, TOKENS};
 use serde::{Deserialize, Serialize};
@@ -24,6 +24,7 @@ pub struct RingConfig {
     pub on_quorum_loss: OnQuorumLoss,
     /// After how many seconds without a majority `on-quorum-loss = "reform"` gives the lost ones
     /// up.
+    #[serde(deserialize_with = "units::seconds")]
     pub reform_after: u32,
 }
 

@@ -1,5 +1,6 @@
 //! The durations of a cluster that its file may set.
 
+use super::units;
 use chainring_model::{chain, coordinator, ring};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
@@ -15,17 +16,17 @@ use std::time::Duration;
 #[serde(deny_unknown_fields)]
 pub struct TimeoutsConfig {
     /// How often a member says that it lives, give or take a fifth.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "units::millis", skip_serializing_if = "Option::is_none")]
     pub heartbeat: Option<u32>,
     /// How long a member may answer reads after a heartbeat that was granted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "units::millis", skip_serializing_if = "Option::is_none")]
     pub lease: Option<u32>,
     /// How long a coordinator takes a lease to last that it granted: longer than `lease`, by more
     /// than the rates of two clocks may differ.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "units::millis", skip_serializing_if = "Option::is_none")]
     pub grant: Option<u32>,
     /// After how much silence a member is suspected, or up to a sixth later.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "units::millis", skip_serializing_if = "Option::is_none")]
     pub suspect: Option<u32>,
 }
 
