@@ -50,6 +50,7 @@
 //! are missing.
 
 mod board;
+pub mod compat;
 pub mod config;
 pub mod files;
 mod front;
@@ -64,3 +65,6 @@ pub mod status;
 pub mod stores;
 pub mod tell;
 pub mod trace;
+
+#[doc(no_inline)]
+pub use compat::*;

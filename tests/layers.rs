@@ -221,7 +221,7 @@ const FLOORS: [&[&str]; 10] = [
 #[test]
 fn rooms_of_the_library_name_rooms_below_them_alone() {
     let floor = |room: &str| FLOORS.iter().position(|rooms| rooms.contains(&room));
-    let (modules, arrows) = arrows(&root().join("src"), &["main", "cli"]);
+    let (modules, arrows) = arrows(&root().join("src"), &["main", "cli", "compat"]);
     let rooms: BTreeSet<_> = modules.iter().filter_map(|path| path.first().cloned()).collect();
     let known = FLOORS.iter().flat_map(|rooms| rooms.iter().map(|room| room.to_string()));
     assert_eq!(rooms, known.collect(), "the rooms of src/");
@@ -242,9 +242,10 @@ fn no_two_modules_know_each_other() {
     for (folder, without) in [
         ("model/src", &[][..]),
         ("model/store/src", &[]),
-        ("proofs/src", &[]),
-        ("runtime/src", &[]),
-        ("src", &["main", "cli"]),
+        // `compat` only has earlier names of what the others define.
+        ("proofs/src", &["compat"]),
+        ("runtime/src", &["compat"]),
+        ("src", &["main", "cli", "compat"]),
         ("src/cli", &[]),
     ] {
         let (_, arrows) = arrows(&root().join(folder), without);

@@ -30,6 +30,7 @@
 pub mod catalogue;
 pub mod certificate;
 pub mod claim;
+pub mod compat;
 pub mod history;
 pub mod mutants;
 pub mod picture;
@@ -38,6 +39,11 @@ pub mod runs;
 pub mod simulate;
 pub mod simulations;
 pub mod threads;
+
+#[doc(no_inline)]
+pub use compat::{
+    checked, council, drive, graph, invariants, possible, run, shared, system, torn, world,
+};
 
 /// What explores a system of actors, whichever they are.
 pub mod checker {
@@ -103,6 +109,7 @@ pub mod ring {
     pub(crate) mod simulate;
     pub mod world;
 
+    pub use crate::compat::ring::*;
     pub use invariants::of_ring;
     pub use reached::Reached;
     pub use setup::{Client, How, Mortal, Planted, Setup};
@@ -159,6 +166,7 @@ pub mod membership {
     mod setup;
     pub mod world;
 
+    pub use crate::compat::membership::*;
     pub use reached::Reached;
     pub use setup::Setup;
     pub use world::{MembershipModel, agree};

@@ -31,3 +31,5 @@ pub mod dice;
 pub mod engine;
 pub mod scene;
 pub mod weather;
+
+pub use crate::compat::simulate::*;

@@ -74,6 +74,7 @@
 
 pub mod clock;
 pub mod codec;
+mod compat;
 pub mod disk;
 pub mod driver;
 mod filesystem;

@@ -161,6 +161,7 @@ use serde::{Deserialize, Serialize};
 use crate::codec;
 use crate::disk::{DiskError, Failed};
 
+pub use crate::compat::StoreFailed;
 pub(crate) use disk::MOST_WRITES;
 pub use disk::{Check, DATA, FORMAT, LmdbDisk, LmdbOptions, LmdbStats, whose};
 pub(crate) use engine::Published;

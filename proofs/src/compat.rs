@@ -1,0 +1,97 @@
+//! Paths of an earlier release, so that programs written for it compile. New code uses the paths
+//! that these lead to; `docs/operating/upgrading.md` lists what has no alias.
+//!
+//! Each module here is also at the root of the crate, or adds to the module of its name there.
+
+/// See [`checker::checked`](crate::checker::checked).
+pub mod checked {
+    pub use crate::checker::checked::{Checked, Pruning};
+    pub use crate::checker::state::CheckedState;
+}
+
+/// See [`coordinators`](crate::coordinators).
+pub mod council {
+    pub use crate::coordinators::Setup as Council;
+    pub use crate::coordinators::world::{
+        CoordinatorsModel as CouncilModel, ProofActor as CouncilActor, ProofStore as CouncilStore,
+    };
+}
+
+/// See [`checker::schedule`](crate::checker::schedule).
+pub mod drive {
+    pub use crate::checker::schedule::{Followed as Drive, names, show};
+}
+
+/// See [`checker::graph`](crate::checker::graph).
+pub mod graph {
+    use crate::claim::Claim;
+
+    pub use crate::checker::graph::{Graph, run};
+
+    /// The name of [`Claim::CanFinish`].
+    pub const CAN_FINISH: &str = Claim::CanFinish.name();
+}
+
+/// See [`chain::invariants`](crate::chain::invariants).
+pub mod invariants {
+    pub use crate::chain::Reached;
+    pub use crate::chain::invariants::{
+        agreement, at_most_once, bounded, durable, epochs_advance, finish, handover, held,
+        in_process_requests, incarnations_grow, linearizable, of_chain, one_view, refused,
+        retained, stable, update_propagation,
+    };
+}
+
+/// See [`membership`](crate::membership).
+pub mod membership {
+    pub use crate::membership::world::{
+        Lives, ProofActor as MemberActor, ProofStore as MemberStore,
+    };
+    pub use crate::membership::{Reached as Met, Setup as Membership};
+}
+
+/// See [`history::linearizable`](crate::history::linearizable).
+pub mod possible {
+    pub use crate::history::linearizable::Linearizations as Possible;
+}
+
+/// See [`checker::schedule`](crate::checker::schedule).
+pub mod ring {
+    pub use crate::checker::schedule::names;
+}
+
+/// See [`checker::run`](mod@crate::checker::run).
+pub mod run {
+    pub use crate::checker::run::{Options, Progress, Report, Search, Trace, Verdict, run};
+}
+
+/// See [`checker::intern`](crate::checker::intern).
+pub mod shared {
+    pub use crate::checker::intern::{Intern as Share, Interned as Shared, Mix};
+}
+
+/// See [`simulations`](crate::simulations).
+pub mod simulate {
+    pub use crate::simulations::{Failure, Options, Progress, Report, Simulation};
+}
+
+/// See [`checker::state`](crate::checker::state).
+pub mod system {
+    pub use crate::checker::state::{
+        Effect as Deed, EffectOf as DeedOf, EnvelopeOf as Parcel, Envelopes as Parcels,
+        Internable as Part, System, effects as deeds, opened,
+    };
+}
+
+/// See [`checker::crash_points`](crate::checker::crash_points).
+pub mod torn {
+    pub use crate::checker::checked::Order;
+}
+
+/// See [`chain::world`](crate::chain::world).
+pub mod world {
+    pub use crate::chain::world::{
+        ChainModel, Member, ProofActor, ProofStore, Sight, System, World, chain, decided, finished,
+        installed, members, messages, newest, teachings, views,
+    };
+}

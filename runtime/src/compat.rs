@@ -1,0 +1,15 @@
+//! Names of an earlier release, so that programs written for it compile.
+//! `docs/operating/upgrading.md` lists what has no alias.
+
+use stateright::actor::Id;
+
+use crate::driver::Routes;
+
+pub use crate::disk::Failed as StoreFailed;
+
+impl<Msg> Routes<Msg> {
+    /// Another name of [`listener`](Self::listener).
+    pub fn door(self, id: Id, door: impl Fn(Id, Id, Msg) + Send + Sync + 'static) -> Self {
+        self.listener(id, door)
+    }
+}
