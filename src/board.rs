@@ -7,9 +7,12 @@
 mod chain;
 mod hearing;
 mod ring;
+mod sizes;
 
+use self::sizes::Survey;
 use crate::config::Cluster;
-use crate::protocol::{ActorConfig, Protocol, Role};
+use crate::gateway::sizes::Sizes;
+use crate::protocol::{ActorConfig, Role, Traffic};
 use crate::trace::Trace;
 pub(crate) use ring::Repairs;
 
@@ -24,7 +27,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 pub(crate) type Roster = Arc<RwLock<Cluster>>;
 
 /// What an observer of a protocol's actors keeps and logs.
-pub(crate) trait Observe: Protocol {
+pub(crate) trait Observe: Traffic {
     /// What is shown of an actor, beside its view.
     type Status: Clone + Default + Send + 'static;
 
@@ -51,6 +54,7 @@ pub(crate) trait Observe: Protocol {
 /// The status of each actor of a node, in the order of its actors.
 pub(crate) struct Board<P: Observe> {
     actors: Vec<Arc<ActorStatus<P>>>,
+    sizes: Arc<Sizes>,
 }
 
 /// What is known of one actor.
@@ -79,7 +83,12 @@ impl<P: Observe> Board<P> {
                 told: Arc::clone(&told),
             })
         };
-        Board { actors: actors.iter().map(actor).collect() }
+        Board { actors: actors.iter().map(actor).collect(), sizes: Arc::default() }
+    }
+
+    /// Which keys hold large values.
+    pub fn sizes(&self) -> &Arc<Sizes> {
+        &self.sizes
     }
 
     /// All actors.
@@ -148,23 +157,24 @@ impl<P: Observe> ActorStatus<P> {
 }
 
 /// Looks at every step of a node's actors.
-pub(crate) struct Watches<P: Observe>(Vec<Watch<P>>);
+pub(crate) struct Watches<P: Observe>(Vec<Watch<P>>, Survey<P>);
 
 impl<P: Observe> Watches<P> {
     /// Of the actors on a board; traces them if asked to.
     pub fn of(board: &Board<P>, traced: bool) -> Self {
         let watch = |actor| Watch::new(Arc::clone(actor), traced.then(Tracer::default));
-        Watches(board.actors().iter().map(watch).collect())
+        Watches(board.actors().iter().map(watch).collect(), Survey::new(Arc::clone(&board.sizes)))
     }
 }
 
 impl<P: Observe> Observer<P::Actor> for Watches<P> {
     fn wants(&self, msg: &P::Msg) -> bool {
         let looks = |watch: &Watch<P>| watch.tracer.is_some() || P::awaits(&watch.notes, msg);
-        P::tells(msg) || self.0.iter().any(looks)
+        P::tells(msg) || Survey::<P>::wants(msg) || self.0.iter().any(looks)
     }
 
     fn step(&mut self, step: Step<'_, P::Actor>, trace: &mut Vec<u8>) {
+        self.1.look(&step);
         if let Some(watch) = self.0.iter_mut().find(|watch| watch.actor.config.id == step.id) {
             watch.step(step, trace);
         }

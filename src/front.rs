@@ -4,14 +4,16 @@
 //! Operations go to the door of their key's chain ([`shard`]); how keys are listed is the
 //! protocol's business.
 
+use crate::gateway::door::Door;
 use crate::gateway::shard;
 use crate::operate::{Context, Operate};
-use crate::resp::{Doors, Lines, Order, Position, ScanPage, Service};
+use crate::resp::{DEADLINE, Doors, Lines, Order, Position, ScanPage, Service};
 use chainring_model::chain::Reads;
 use chainring_model::coordinator::View as _;
 use chainring_model::kv::{Key, Op, Outcome, Refusal};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// A node's front door. Clones are the same one.
 pub(crate) struct Front<P: Operate>(Arc<Context<P>>);
@@ -38,6 +40,18 @@ impl<P: Operate> Service for Front<P> {
             Some(door) => door.call(key, op, reads).await,
             None => Outcome::Refused(Refusal::Unavailable), // no cluster is without a chain
         }
+    }
+
+    fn deadline(&self) -> Duration {
+        self.0.doors.first().map_or(DEADLINE, Door::deadline)
+    }
+
+    fn size_hint(&self, key: &Key) -> usize {
+        self.0.board.sizes().of(key)
+    }
+
+    fn is_cut_off(&self) -> bool {
+        self.0.minority().is_some()
     }
 
     fn full(&self, key: &Key) -> Option<String> {
@@ -75,14 +89,18 @@ impl<P: Operate> Service for Front<P> {
             }
         }
         let mut there: BTreeSet<_> = newest.values().flat_map(|view| view.members()).collect();
-        for replica in P::gone(&self.0) {
-            there.remove(&replica);
+        // A node that is cut off suspects all that are better off than itself.
+        let minority = self.0.minority().clone();
+        if minority.is_none() {
+            for replica in P::gone(&self.0) {
+                there.remove(&replica);
+            }
         }
         let own = self.0.node.id;
         self.0.with_roster(|cluster| {
             let others = cluster.nodes.iter().filter(|node| node.id != own);
             let gone = others.filter(|node| !there.contains(&node.replica()));
-            gone.map(|node| node.id).collect()
+            gone.map(|node| node.id).chain(minority.into_iter().flatten()).collect()
         })
     }
 

@@ -5,4 +5,5 @@
 
 pub(crate) mod door;
 pub mod shard;
+pub(crate) mod sizes;
 mod turns;

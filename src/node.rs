@@ -30,11 +30,11 @@ use crate::board::{ActorStatus, Board, Watches};
 use crate::config::{self, Cluster, KeysError, NodeConfig};
 use crate::front::Front;
 use crate::gateway::door::{Courier, Door};
-use crate::operate::{Context, Operate, greeting, watch_disks};
+use crate::operate::{Context, Operate, greeting, watch_contact, watch_disks};
 #[cfg(feature = "mutants")]
 pub use crate::protocol::lack;
 use crate::protocol::{ActorConfig, ChainProtocol, Protocol, RingProtocol, Role, actors};
-use crate::resp::{Server, Terms};
+use crate::resp::{DEADLINE, Server, Terms};
 use crate::status::me;
 use crate::stores::{self, DisksOf, StoresError};
 use chainring_model::release::Release;
@@ -55,6 +55,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
+use std::time::Duration;
 use thiserror::Error;
 use tokio::task::JoinSet;
 
@@ -242,6 +243,7 @@ impl<P: Operate> Running<P> {
         base: &Path,
         options: NodeOptions,
     ) -> Result<Self, NodeError> {
+        let deadline = cluster.timeouts.of_chain().deadline.unwrap_or(DEADLINE);
         let configs = actors::<P>(cluster, node);
         let terms = terms::of(cluster, node, base, configs.len())?;
         let (configs, disks) = open_stores::<P>(cluster, node, configs, base).await?;
@@ -255,13 +257,15 @@ impl<P: Operate> Running<P> {
         let board = Board::of(&configs, &roster);
         let driver = driver::<P>(configs, disks, &board, trace);
         #[cfg(feature = "mutants")]
-        let driver = match options.lead {
-            Some(Leader(make)) => driver.led(make()),
-            None => driver,
+        let (is_led, driver) = match options.lead {
+            Some(Leader(make)) => (true, driver.led(make())),
+            None => (false, driver),
         };
+        #[cfg(not(feature = "mutants"))]
+        let is_led = false;
         let inboxes: Vec<_> = driver.inboxes().collect();
         let post: Arc<OnceLock<Mutex<Out<P::Msg>>>> = Arc::default();
-        let doors = doors(node, &board, &inboxes, &courier(Arc::clone(&post)));
+        let doors = doors(node, &board, &inboxes, &courier(Arc::clone(&post)), deadline);
         let routes = routes(node, &inboxes, &doors);
         let routes = Arc::new(routes.beside(node.witness(), witness.listener()));
 
@@ -297,9 +301,14 @@ impl<P: Operate> Running<P> {
             transport: Arc::clone(&transport),
             room,
             full: Mutex::default(),
+            cut_off: Mutex::default(),
         });
         beside.spawn(links::tell(Arc::clone(&context)));
         beside.spawn(watch_disks(Arc::clone(&context)));
+        // Actors that are led answer when they are told to.
+        if !is_led {
+            beside.spawn(watch_contact(Arc::clone(&context)));
+        }
         beside.spawn(P::warn(Arc::clone(&context)));
         let (coordinator, server, resp) = (node.coordinator(), None, node.resp);
         let loops = Loops::start(cluster.loops).map_err(NodeError::Loops)?;
@@ -427,12 +436,13 @@ fn doors<P: Operate>(
     board: &Board<P>,
     inboxes: &[(Id, Inbox<P::Msg>)],
     courier: &Arc<Courier<P::Msg>>,
+    deadline: Duration,
 ) -> Vec<Door<P>> {
     let is_gateway = |status: &ActorStatus<P>| status.config.role == Role::Gateway;
     let gateways = board.actors().iter().zip(inboxes);
     let gateways = gateways.filter(|(status, _)| is_gateway(status)).map(|(_, inbox)| inbox);
     let door = |(id, gateway): (Id, &(Id, Inbox<P::Msg>))| {
-        Door::new(id, gateway.clone(), Arc::clone(courier))
+        Door::new(id, gateway.clone(), Arc::clone(courier), Arc::clone(board.sizes()), deadline)
     };
     node.doors().zip(gateways).map(door).collect()
 }

@@ -5,12 +5,14 @@
 //! asking actors: [`Operate`] says how, protocol by protocol.
 
 mod chain;
+mod contact;
 mod context;
 mod health;
 mod links;
 mod ring;
 mod room;
 
+pub(crate) use contact::watch_contact;
 pub(crate) use context::Context;
 pub(crate) use links::{Notes, greeting};
 pub(crate) use room::watch_disks;

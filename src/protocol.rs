@@ -10,6 +10,7 @@ mod actors;
 mod chain;
 mod has;
 mod ring;
+mod traffic;
 
 pub(crate) use actors::{ActorConfig, Role, actors, read_kind};
 pub(crate) use chain::ChainProtocol;
@@ -17,6 +18,7 @@ pub(crate) use chain::ChainProtocol;
 pub use has::lack;
 pub(crate) use has::{Has, has};
 pub(crate) use ring::RingProtocol;
+pub(crate) use traffic::Traffic;
 
 use crate::config::{Cluster, NodeConfig};
 use chainring_model::chain::Reads;

@@ -24,7 +24,8 @@
 //! |---|---|
 //! | `UNKNOWN the operation may or may not have happened: …` | a write whose deadline passed, or, on a ring, one behind which too many others came before it was known. It may also happen later. Read the key before trying again, or use `SET … IFEQ` |
 //! | `UNKNOWN of N keys: …` | a write of several keys, of which some were carried out or may have been, and some were not: how many of which |
-//! | `TRYAGAIN …` | nothing was changed: a read that no replica could answer in time, a write that waited too long to be sent, or that a ring had not proposed by its deadline, or `SET … GET` that lost to other writers again and again |
+//! | `UNKNOWN in a pipeline: …` | as `TRYAGAIN`, where another command of the pipeline is a write that was carried out or may be: some libraries would send all of it again |
+//! | `TRYAGAIN …` | nothing was changed: a read that no replica could answer in time, a write that waited behind operations that missed their deadline, or that a ring had not proposed by its deadline, or `SET … GET` that lost to other writers again and again |
 //! | `OOM command not allowed while …` | nothing was changed: the command may add something, and there is a disk that is nearly full. Reads and deletes go on |
 //! | `ERR value of N bytes is longer than …` | refused before it was sent anywhere; the connection goes on |
 //! | `ERR Protocol error: …` | bytes that make no sense, or a command beyond [`Limits::command_bytes`]; the connection ends |
@@ -90,6 +91,7 @@ mod syntax;
 mod tally;
 mod tls;
 mod users;
+mod window;
 mod wire;
 mod words;
 
@@ -100,12 +102,18 @@ pub use server::Server;
 pub use shared::{Limits, Terms};
 pub use tls::{Tls, TlsFiles};
 pub use users::{May, User};
+pub(crate) use window::{LARGE, Share, Window};
 
 use chainring_model::chain::Reads;
 use chainring_model::kv::{self, Key, Op, Outcome};
 use std::collections::BTreeSet;
 use std::future::Future;
 use std::net::SocketAddr;
+use std::time::Duration;
+
+/// The deadline of an operation, where nothing else is said. Client libraries commonly wait for 3 s
+/// or 5 s, and some then send the command again.
+pub(crate) const DEADLINE: Duration = Duration::from_millis(2500);
 
 /// What the front door needs of the cluster behind it.
 ///
@@ -121,6 +129,27 @@ pub trait Service: Clone + Send + Sync + 'static {
     /// happened is [`Outcome::Unknown`], and a read, or a write that never can, is refused as
     /// [`Unavailable`](chainring_model::kv::Refusal::Unavailable).
     fn call(&self, key: Key, op: Op, reads: Reads) -> impl Future<Output = Outcome> + Send;
+
+    /// How long an operation may take once it was sent.
+    fn deadline(&self) -> Duration {
+        DEADLINE
+    }
+
+    /// About how many bytes this key holds, if that is known and more than a few KiB; else 0.
+    /// Operations on large values are begun a few at a time.
+    fn size_hint(&self, key: &Key) -> usize {
+        let _ = key;
+        0
+    }
+
+    /// Whether this node has heard no majority of its cluster for some seconds.
+    ///
+    /// When that begins, the server closes all connections but those with `read-policy eventual`.
+    /// While it lasts, `SENTINEL`, `CLUSTER`, `ROLE`, `INFO` and `PING` send clients elsewhere. New
+    /// connections are served, and closed behind the first operation that fails.
+    fn is_cut_off(&self) -> bool {
+        false
+    }
 
     /// Why nothing can be added under this key at the moment: what follows "while". Reads and
     /// deletes are carried out all the same.

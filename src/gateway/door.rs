@@ -6,32 +6,34 @@
 //! numbers only grow. Door and gateway are one process and start together, so what was under way at
 //! a crash has lost its client too.
 //!
+//! An operation may wait before it is sent: for its turn at a key, for a [`Window`] if it writes
+//! much, and for a lane. Its deadline does not run meanwhile. If one that it waits for misses its
+//! deadline, it is refused; so no queue adds deadlines up.
+//!
 //! A node has a door for each chain; [`Front`](crate::front::Front) puts them together.
 
+use super::sizes::Sizes;
 use super::turns::Turns;
-use crate::protocol::{Heard, Protocol};
+use crate::protocol::{Heard, Protocol, Traffic};
+use crate::resp::{LARGE, Share, Window};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Op, OpId, Outcome, Refusal};
 use chainring_runtime::driver::Inbox;
+use futures_util::FutureExt;
 use stateright::actor::Id;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
+use std::future::Future;
+use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
 /// How many operations of one node are under way at the most; more wait.
 const LANES: u32 = 1024;
 
-/// How many KiB of keys and values are under way at the most; more wait.
-const KIBIBYTES: u32 = 64 << 10;
-
-/// How long an operation waits for others to end, in all, before it is refused.
-const QUEUE_TIME: Duration = Duration::from_secs(5);
-
-/// How long it may take to list keys, and how long those that were asked may before others are.
-const SCAN_TIME: Duration = Duration::from_secs(5);
+/// How long those that were asked for keys may take before others are.
 const SCAN_PATIENCE: Duration = Duration::from_millis(500);
 
 /// How many answers to one question wait at the most; more are lost.
@@ -63,7 +65,12 @@ struct Inner<P: Protocol> {
     courier: Arc<Courier<P::Msg>>,
     incarnation: watch::Sender<Option<u32>>,
     lanes: Semaphore,
-    kibibytes: Semaphore,
+    deadline: Duration,
+    /// Admits large writes. Large reads are admitted by the server, which holds their answers.
+    writes: Arc<Window>,
+    sizes: Arc<Sizes>,
+    /// How many operations have failed for want of an answer.
+    late: AtomicU64,
     turns: Turns,
     /// Grows at each question.
     tickets: AtomicU64,
@@ -76,6 +83,10 @@ struct State<Page> {
     /// Those with nothing under way.
     free: Vec<u32>,
     questions: HashMap<u64, mpsc::Sender<(Id, Page)>>,
+    /// The actors that have answered a question, since that was last looked at.
+    heard: BTreeSet<Id>,
+    /// Whether a write has succeeded since then.
+    has_written: bool,
 }
 
 #[derive(Default)]
@@ -88,7 +99,8 @@ struct Lane {
 
 struct Operation {
     tell: oneshot::Sender<Outcome>,
-    kibibytes: u32,
+    is_write: bool,
+    share: Option<Box<Share>>,
 }
 
 impl<P: Protocol> Clone for Door<P> {
@@ -97,12 +109,14 @@ impl<P: Protocol> Clone for Door<P> {
     }
 }
 
-impl<P: Protocol> Door<P> {
-    /// The door `id` of the gateway behind this inbox.
+impl<P: Traffic> Door<P> {
+    /// The door `id` of the gateway behind this inbox, whose operations have this deadline.
     pub fn new(
         id: Id,
         (gateway, to_gateway): (Id, Inbox<P::Msg>),
         courier: Arc<Courier<P::Msg>>,
+        sizes: Arc<Sizes>,
+        deadline: Duration,
     ) -> Self {
         Door(Arc::new(Inner {
             id,
@@ -111,13 +125,18 @@ impl<P: Protocol> Door<P> {
             courier,
             incarnation: watch::Sender::new(None),
             lanes: Semaphore::new(LANES as usize),
-            kibibytes: Semaphore::new(KIBIBYTES as usize),
+            deadline,
+            writes: Window::new(),
+            sizes,
+            late: AtomicU64::new(0),
             turns: Turns::default(),
             tickets: AtomicU64::new(0),
             state: Mutex::new(State {
                 lanes: Vec::new(),
                 free: Vec::new(),
                 questions: HashMap::new(),
+                heard: BTreeSet::new(),
+                has_written: false,
             }),
         }))
     }
@@ -135,13 +154,26 @@ impl<P: Protocol> Door<P> {
             }
             Some(Heard::Returned(id, outcome)) => self.returned(id, outcome),
             Some(Heard::Listed(ticket, page)) => {
-                if let Some(tell) = self.0.state().questions.get(&ticket) {
+                let mut state = self.0.state();
+                state.heard.insert(src);
+                if let Some(tell) = state.questions.get(&ticket) {
                     // The client may have gone, or have enough to read; then this is lost.
                     let _ = tell.try_send((src, page));
                 }
             }
-            None => {}
+            None => drop(self.0.state().heard.insert(src)),
         }
+    }
+
+    /// Which actors have answered a question since the last call, and whether a write succeeded.
+    pub fn take_signs_of_life(&self) -> (BTreeSet<Id>, bool) {
+        let mut state = self.0.state();
+        (std::mem::take(&mut state.heard), std::mem::take(&mut state.has_written))
+    }
+
+    /// How long an operation may take once it was sent.
+    pub fn deadline(&self) -> Duration {
+        self.0.deadline
     }
 
     /// Waits until the gateway has started.
@@ -159,14 +191,22 @@ impl<P: Protocol> Door<P> {
         let mut state = self.0.state();
         let lane = state.lanes.get_mut(id.lane as usize).filter(|lane| lane.newest == id.seq);
         // Of an earlier start of the gateway there is nothing: door and gateway start together.
-        let Some(Operation { tell, kibibytes }) = lane.and_then(|lane| lane.operation.take())
+        let Some(Operation { tell, is_write, share }) = lane.and_then(|lane| lane.operation.take())
         else {
             return;
         };
+        let is_late = matches!(outcome, Outcome::Unknown | Outcome::Refused(Refusal::Unavailable));
         state.free.push(id.lane);
+        state.has_written |= is_write && !is_late;
         drop(state);
+        // Before those go on that wait for it.
+        if is_late {
+            self.0.late.fetch_add(1, Ordering::Relaxed);
+        }
+        if let Some(share) = share {
+            share.leave(!is_late, self.0.deadline);
+        }
         self.0.lanes.add_permits(1);
-        self.0.kibibytes.add_permits(kibibytes as usize);
         let _ = tell.send(outcome); // as above
     }
 
@@ -183,38 +223,52 @@ impl<P: Protocol> Door<P> {
 
     /// Carries out one operation: see [`Service::call`](crate::resp::Service::call).
     pub async fn call(&self, key: Key, op: Op, reads: Reads) -> Outcome {
+        // What waited in vain was not sent, so nothing has happened, nor will.
+        const UNSENT: Outcome = Outcome::Refused(Refusal::Unavailable);
         let door = &self.0;
-        let bytes = key.len() + op.bytes();
-        let kibibytes = u32::try_from(bytes / 1024 + 1).unwrap_or(KIBIBYTES).min(KIBIBYTES);
         let incarnation = self.opened().await;
-        let mut deadline = Deadline::default();
+        let is_write = !op.is_read();
         let _turn = if P::IN_TURN {
-            let turn = door.turns.wait(key.clone(), op.is_read());
-            let Ok(turn) = timeout_at(deadline.get(), turn).await else {
-                return Outcome::Refused(Refusal::Unavailable); // as below
+            let Some(turn) = door.wait(door.turns.wait(key.clone(), !is_write)).await else {
+                return UNSENT;
             };
             Some(turn)
         } else {
             None
         };
-        // What waited in vain was not sent, so nothing has happened, nor will. (The semaphores are
-        // never closed.)
-        let Some(room) = take(&door.kibibytes, kibibytes, &mut deadline).await else {
-            return Outcome::Refused(Refusal::Unavailable);
-        };
-        let Some(lane) = take(&door.lanes, 1, &mut deadline).await else {
-            return Outcome::Refused(Refusal::Unavailable);
-        };
-        // From here on the operation gives them back when it returns, not when its client goes
-        // away: until then the lane is taken.
-        room.forget();
-        lane.forget();
-        let (id, told) = door.begin(incarnation, kibibytes);
-        if !door.to_gateway.try_deliver(door.id, P::invoke(id, key, op, reads)) {
-            // The gateway has not seen it, so nothing has happened, nor will.
-            self.returned(id, Outcome::Refused(Refusal::Unavailable));
+        let old = if is_write && P::MOVES_OLD_VALUE { door.sizes.of(&key) } else { 0 };
+        let mut share = None;
+        if op.bytes() + old > LARGE {
+            let entering = door.writes.enter(op.bytes() + old, Instant::now().into_std());
+            // In a box, since every operation would be as large otherwise.
+            let Some(entered) = Box::pin(entering).await else { return UNSENT };
+            share = Some(Box::new(entered));
         }
-        told.await.unwrap_or(Outcome::Unknown)
+        // Most of the time there is a lane, and nothing has to be set up for waiting.
+        let lane = match door.lanes.try_acquire() {
+            Ok(lane) => lane,
+            Err(_) => match door.wait(door.lanes.acquire()).await {
+                Some(Ok(lane)) => lane,
+                Some(Err(_)) | None => return UNSENT, // the semaphore is never closed
+            },
+        };
+        // From here on the operation gives lane and share back when it returns, not when its client
+        // goes away: until then they are taken.
+        lane.forget();
+        let written = op.values()[0].map_or(0, |value| value.len());
+        let (id, told) = door.begin(incarnation, is_write, share);
+        if !door.to_gateway.try_deliver(door.id, P::invoke(id, key.clone(), op, reads)) {
+            // The gateway has not seen it.
+            self.returned(id, UNSENT);
+        }
+        let outcome = told.await.unwrap_or(Outcome::Unknown);
+        match &outcome {
+            Outcome::Value(value) => door.sizes.note(&key, value.len()),
+            Outcome::Done => door.sizes.note(&key, written),
+            Outcome::Number(_) | Outcome::Refused(Refusal::Absent) => door.sizes.note(&key, 0),
+            Outcome::Refused(_) | Outcome::Unknown => {}
+        }
+        outcome
     }
 
     /// Asks for keys, and after a while again. `None` if there is no answer in time.
@@ -224,12 +278,12 @@ impl<P: Protocol> Door<P> {
         let (tell, mut told) = mpsc::channel(ANSWERS);
         door.state().questions.insert(ticket, tell);
         let _forget = Forget { door, ticket };
-        let end = Instant::now() + SCAN_TIME;
+        let end = Instant::now() + door.deadline;
         while Instant::now() < end {
             for (dst, msg) in enquiry.ask(ticket) {
                 self.send(dst, msg);
             }
-            let again = Instant::now() + SCAN_PATIENCE;
+            let again = end.min(Instant::now() + SCAN_PATIENCE);
             while let Ok(Some((src, page))) = timeout_at(again, told.recv()).await {
                 if let Some(answer) = enquiry.take(src, page) {
                     return Some(answer);
@@ -238,30 +292,6 @@ impl<P: Protocol> Door<P> {
         }
         None
     }
-}
-
-/// Until when an operation waits, whatever it waits for. It counts from the first wait on: most of
-/// the time there is none, and no clock is asked.
-#[derive(Default)]
-struct Deadline(Option<Instant>);
-
-impl Deadline {
-    fn get(&mut self) -> Instant {
-        *self.0.get_or_insert_with(|| Instant::now() + QUEUE_TIME)
-    }
-}
-
-/// Takes permits, waiting for them if there are too few; `None` if there are none in time.
-async fn take<'a>(
-    semaphore: &'a Semaphore,
-    permits: u32,
-    deadline: &mut Deadline,
-) -> Option<SemaphorePermit<'a>> {
-    // Most of the time there are enough, and nothing has to be set up for waiting.
-    if let Ok(permit) = semaphore.try_acquire_many(permits) {
-        return Some(permit);
-    }
-    timeout_at(deadline.get(), semaphore.acquire_many(permits)).await.ok()?.ok()
 }
 
 /// Forgets a question when no client waits for its answers any more.
@@ -282,8 +312,26 @@ impl<P: Protocol> Inner<P> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Waits for what other operations hold. `None` if that took a while, and an operation has
+    /// failed meanwhile: this one would add a deadline of its own to the time that it has waited.
+    async fn wait<T>(&self, held: impl Future<Output = T>) -> Option<T> {
+        let mut held = pin!(held);
+        if let Some(free) = held.as_mut().now_or_never() {
+            return Some(free);
+        }
+        let (since, late) = (Instant::now(), self.late.load(Ordering::Relaxed));
+        let free = held.await;
+        let has_failed = self.late.load(Ordering::Relaxed) != late;
+        (!has_failed || since.elapsed() < self.deadline / 8).then_some(free)
+    }
+
     /// Names an operation in a free lane. The caller holds a permit of `lanes`, so there is one.
-    fn begin(&self, incarnation: u32, kibibytes: u32) -> (OpId, oneshot::Receiver<Outcome>) {
+    fn begin(
+        &self,
+        incarnation: u32,
+        is_write: bool,
+        share: Option<Box<Share>>,
+    ) -> (OpId, oneshot::Receiver<Outcome>) {
         let (tell, told) = oneshot::channel();
         let mut state = self.state();
         let lane = state.free.pop().unwrap_or_else(|| {
@@ -292,7 +340,7 @@ impl<P: Protocol> Inner<P> {
         });
         let Lane { newest, operation } = &mut state.lanes[lane as usize];
         *newest += 1;
-        *operation = Some(Operation { tell, kibibytes });
+        *operation = Some(Operation { tell, is_write, share });
         (OpId { gateway: self.gateway, incarnation, lane, seq: *newest }, told)
     }
 }
@@ -308,33 +356,41 @@ mod tests {
     use chainring_runtime::driver::Driver;
     use tokio::time::timeout;
 
-    #[tokio::test]
-    async fn a_client_that_leaves_takes_no_room_with_it() {
+    const SOON: Duration = Duration::from_millis(20);
+
+    /// A door whose gateway never runs.
+    fn door() -> Door<ChainProtocol> {
         let [gateway, id] = [0, 1].map(Id::from);
         let script = Script { gateway, reads: Reads::Any, lanes: Vec::new(), lists: None };
-        // It never runs.
         let disk = MemoryDisk::<StoreOf<ChainProtocol>>::new();
         let driver = Driver::new(gateway, ChainNode::Script(script), disk);
-        let door =
-            Door::<ChainProtocol>::new(id, (gateway, driver.inbox()), Arc::new(|_, _, _| ()));
+        let courier = Arc::new(|_, _, _| ());
+        let door = Door::new(id, (gateway, driver.inbox()), courier, Arc::default(), SOON);
         door.deliver(gateway, Msg::Opened(Opened { incarnation: 1 }));
+        door
+    }
+
+    #[tokio::test]
+    async fn a_client_that_leaves_takes_no_room_with_it() {
+        let door = door();
         let lanes = door.0.lanes.acquire_many(LANES).await.unwrap();
         let write = door.call("k".into(), Op::Put(vec![0; 1 << 20].into()), Reads::Any);
-        assert!(timeout(Duration::from_millis(20), write).await.is_err());
+        assert!(timeout(SOON, write).await.is_err());
         drop(lanes);
-        assert_eq!(door.0.kibibytes.available_permits(), KIBIBYTES as usize);
+        let all = door.0.writes.enter(usize::MAX, Instant::now().into_std());
+        assert!(timeout(Duration::from_secs(60), all).await.unwrap().is_some());
         assert_eq!(door.0.lanes.available_permits(), LANES as usize);
     }
 
     #[tokio::test]
-    async fn all_that_an_operation_waits_for_has_one_deadline() {
-        let room = Semaphore::new(1);
-        let mut deadline = Deadline::default();
-        assert!(take(&room, 1, &mut deadline).await.is_some() && deadline.0.is_none());
-        let first = deadline.get();
-        assert_eq!(deadline.get(), first);
-        deadline = Deadline(Some(Instant::now()));
-        assert!(take(&room, 2, &mut deadline).await.is_none());
-        assert!(take(&room, 1, &mut deadline).await.is_some(), "what is there is not waited for");
+    async fn waiting_ends_with_a_refusal_only_behind_a_failure() {
+        let door = door();
+        for failures in [0, 1] {
+            let held = async {
+                tokio::time::sleep(SOON * 2).await;
+                door.0.late.fetch_add(failures, Ordering::Relaxed);
+            };
+            assert_eq!(door.0.wait(held).await.is_some(), failures == 0);
+        }
     }
 }

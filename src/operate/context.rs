@@ -28,6 +28,8 @@ pub(crate) struct Context<P: Operate> {
     pub room: Room,
     /// Of each door the nodes behind it whose disks are nearly full; empty where none is.
     pub full: Mutex<Vec<BTreeSet<u32>>>,
+    /// See [`Context::minority`].
+    pub cut_off: Mutex<Option<BTreeSet<u32>>>,
 }
 
 impl<P: Operate> Context<P> {
@@ -38,6 +40,7 @@ impl<P: Operate> Context<P> {
         let mut chainring = vec![
             line("protocol", P::NAME.to_string()),
             line("node", self.node.id.to_string()),
+            line("ready", yes_or_no(self.minority().is_none()).to_string()),
             line("operations_under_way", under_way.to_string()),
             line("log_lines_lost", tell::lost().to_string()),
         ];

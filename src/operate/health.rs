@@ -1,5 +1,6 @@
 //! Collects what a node reports of itself beside the state of its actors.
 
+use super::contact::CUT_OFF;
 use super::{Context, Operate};
 use crate::status::NodeHealth;
 use serde::Serialize;
@@ -8,6 +9,7 @@ impl<P: Operate> Context<P> {
     /// The node's problems and warnings at this moment.
     pub fn health(&self) -> NodeHealth {
         let mut health = NodeHealth::default();
+        health.problems.extend(self.minority().is_some().then(|| CUT_OFF.to_string()));
         P::health(self, &mut health);
         health
     }

@@ -11,13 +11,14 @@
 //! Clients that only read large values should not be closed: twenty clients that each read 60 MiB
 //! are served in turn. A connection that gathers more than [`BULK`] bytes for one reply waits for
 //! one of a few *turns*. It keeps the turn until the reply has gone out, or until its client stops
-//! taking it. Reads with large expected answers are under way together only up to [`UNDER_WAY`],
-//! and up to less where such answers come late or not at all.
+//! taking it. Reads with large expected answers pass a [`Window`], and wait while half of the bound
+//! is in use and clients take their replies. Long commands are read as far as a [`Grant`] allows.
 //!
 //! [`Limits::memory`]: super::Limits::memory
 
+use super::window::{Share, Window};
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
@@ -25,13 +26,21 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 /// A reply of more bytes needs a turn.
 pub(super) const BULK: usize = 1 << 20;
 
-/// How many KiB of answers may be expected from reads under way, at the most.
-pub(super) const UNDER_WAY: u32 = 8 << 10;
+/// How many KiB of long commands are granted to all connections together, beside one [`Grant`] that
+/// has no limit.
+const INTAKE: usize = 64 << 10;
+
+/// How long a large read waits for slow clients to take their replies. If they take too little for
+/// that long, reads go on, and those that hold the most are closed when the bound is reached.
+const SLOW_CLIENTS: Duration = Duration::from_secs(2);
+
+/// How often it looks at the memory meanwhile.
+const LOOK: Duration = Duration::from_millis(5);
 
 /// Which part of the bound strangers may hold before users are closed for them: an eighth.
 const OF_STRANGERS: usize = 8;
 
-/// How long a turn is waited for.
+/// How long a turn is waited for while no other connection gets one.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// What the connections of a server may hold together.
@@ -43,8 +52,37 @@ pub(super) struct Budget {
     closed: AtomicUsize,
     accounts: Mutex<HashMap<u64, Arc<Entry>>>,
     turns: Arc<Semaphore>,
-    kibibytes: Arc<Semaphore>,
-    reach: Reach,
+    /// How many turns were given.
+    turns_given: AtomicUsize,
+    reads: Arc<Window>,
+    /// Held by the first of the reads that wait for memory: whether waiting has proved useless.
+    is_hoarded: tokio::sync::Mutex<bool>,
+    intake: Arc<Semaphore>,
+    /// One command at a time is read to its end when `intake` is used up, so that some command
+    /// always gets whole.
+    unlimited: Arc<Semaphore>,
+    /// When a connection last found the cluster stalled.
+    stalled: Mutex<Option<Instant>>,
+}
+
+/// Memory for a long command, until this is dropped.
+#[derive(Debug, Default)]
+pub(super) struct Grant {
+    kibibytes: Option<OwnedSemaphorePermit>,
+    unlimited: Option<OwnedSemaphorePermit>,
+}
+
+impl Grant {
+    fn add(&mut self, more: OwnedSemaphorePermit) {
+        match &mut self.kibibytes {
+            Some(held) => held.merge(more),
+            None => self.kibibytes = Some(more),
+        }
+    }
+}
+
+fn kibibytes(bytes: usize) -> u32 {
+    bytes.div_ceil(1024).min(INTAKE) as u32
 }
 
 #[derive(Debug, Default)]
@@ -76,8 +114,12 @@ impl Budget {
             closed: AtomicUsize::new(0),
             accounts: Mutex::default(),
             turns: Arc::new(Semaphore::new(turns)),
-            kibibytes: Arc::new(Semaphore::new(UNDER_WAY as usize)),
-            reach: Reach::new(),
+            turns_given: AtomicUsize::new(0),
+            reads: Window::new(),
+            is_hoarded: tokio::sync::Mutex::new(false),
+            intake: Arc::new(Semaphore::new(INTAKE)),
+            unlimited: Arc::new(Semaphore::new(1)),
+            stalled: Mutex::new(None),
         }
     }
 
@@ -98,17 +140,73 @@ impl Budget {
         self.closed.load(Ordering::Relaxed)
     }
 
-    /// A turn to gather a large reply, or to list keys; `None` if there is none for long.
+    /// A turn to gather a large reply, or to list keys; `None` if turns do not move for long, or
+    /// the cluster has stalled meanwhile.
     pub(super) async fn turn(&self) -> Option<OwnedSemaphorePermit> {
-        let turn = Arc::clone(&self.turns).acquire_owned();
-        tokio::time::timeout(PATIENCE, turn).await.ok()?.ok()
+        let asked = Instant::now();
+        let mut turn = std::pin::pin!(Arc::clone(&self.turns).acquire_owned());
+        loop {
+            let given = self.turns_given.load(Ordering::Relaxed);
+            if let Ok(turn) = tokio::time::timeout(PATIENCE, &mut turn).await {
+                self.turns_given.fetch_add(1, Ordering::Relaxed);
+                return turn.ok().filter(|_| !self.has_stalled(asked));
+            }
+            if given == self.turns_given.load(Ordering::Relaxed) {
+                return None;
+            }
+        }
     }
 
-    /// Room for an answer of about so many bytes to be under way; `None` if there is none for long.
-    pub(super) async fn room(self: &Arc<Self>, bytes: usize) -> Option<Room> {
-        let room = Arc::clone(&self.kibibytes).acquire_many_owned(self.reach.takes(bytes));
-        let permit = tokio::time::timeout(PATIENCE, room).await.ok()?.ok()?;
-        Some(Room { budget: Arc::clone(self), since: Instant::now(), _permit: permit })
+    /// Room for an answer of about so many bytes to be under way; `None` if the cluster has stalled
+    /// meanwhile. A connection with a turn has its memory already.
+    pub(super) async fn room(&self, bytes: usize, has_turn: bool) -> Option<Share> {
+        let asked = Instant::now();
+        if has_turn {
+            return self.reads.enter(bytes, asked).await;
+        }
+        let mut is_hoarded = self.is_hoarded.lock().await;
+        let end = Instant::now() + SLOW_CLIENTS;
+        while self.is_tight() && !*is_hoarded && Instant::now() < end {
+            tokio::time::sleep(LOOK).await;
+        }
+        *is_hoarded = self.is_tight();
+        self.reads.enter(bytes, asked).await
+    }
+
+    /// Whether half of the bound is in use.
+    fn is_tight(&self) -> bool {
+        self.used() > self.limit / 2
+    }
+
+    /// Adds so many bytes to a grant if they are free; whether it covers them.
+    pub(super) fn try_grant(&self, grant: &mut Grant, bytes: usize) -> bool {
+        let more = || Arc::clone(&self.intake).try_acquire_many_owned(kibibytes(bytes));
+        grant.unlimited.is_some() || more().map(|more| grant.add(more)).is_ok()
+    }
+
+    /// Waits until a grant covers so many bytes more.
+    pub(super) async fn grant(&self, grant: &mut Grant, bytes: usize) {
+        // The semaphores are never closed.
+        tokio::select! {
+            biased;
+            Ok(more) = Arc::clone(&self.intake).acquire_many_owned(kibibytes(bytes)) => {
+                grant.add(more);
+            }
+            unlimited = Arc::clone(&self.unlimited).acquire_owned() => {
+                grant.unlimited = unlimited.ok();
+            }
+        }
+    }
+
+    /// Notes that all operations of a connection have missed their deadline.
+    pub(super) fn note_stall(&self) {
+        *self.stalled.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    }
+
+    /// Whether that has happened since this moment.
+    pub(super) fn has_stalled(&self, since: Instant) -> bool {
+        let stalled = *self.stalled.lock().unwrap_or_else(PoisonError::into_inner);
+        stalled.is_some_and(|stalled| stalled > since)
     }
 
     /// Tells those that hold the most to close, until the rest fits.
@@ -201,62 +299,6 @@ impl Drop for Account {
     }
 }
 
-/// Room for one answer to be under way.
-#[derive(Debug)]
-pub(super) struct Room {
-    budget: Arc<Budget>,
-    since: Instant,
-    _permit: OwnedSemaphorePermit,
-}
-
-impl Room {
-    /// Gives the room back when the read has ended, and learns from how long it took.
-    pub(super) fn leave(self, is_answered: bool) {
-        self.budget.reach.note(is_answered.then(|| self.since.elapsed()));
-    }
-}
-
-/// How many KiB of answers are expected from reads under way, by how soon such answers lately came.
-///
-/// It is [`UNDER_WAY`] at first. Nodes that are too slow for that answer hardly any of so many
-/// reads in time. So each read that fails halves it, and each answer that comes soon makes it a
-/// little more again.
-#[derive(Debug)]
-struct Reach(AtomicU32);
-
-impl Reach {
-    /// Two of the largest values. Less would hardly help slow nodes, and where only some keys
-    /// cannot be read, reads of those would hold up all others.
-    const LEAST: u32 = 2 << 10;
-    /// What an answer adds that comes soon.
-    const STEP: u32 = 256;
-    /// An answer that takes longer makes no room for more: a fifth of an operation's deadline.
-    const SOON: Duration = Duration::from_secs(1);
-
-    fn new() -> Self {
-        Reach(AtomicU32::new(UNDER_WAY))
-    }
-
-    /// How many of the [`UNDER_WAY`] permits an answer of so many bytes takes: the more, the less
-    /// is to be under way.
-    fn takes(&self, bytes: usize) -> u32 {
-        let kibibytes = u32::try_from(bytes.div_ceil(1024)).unwrap_or(UNDER_WAY).min(UNDER_WAY);
-        (kibibytes * UNDER_WAY / self.0.load(Ordering::Relaxed)).clamp(1, UNDER_WAY)
-    }
-
-    /// Learns how long an answer took; `None` if there was none in time.
-    fn note(&self, took: Option<Duration>) {
-        let reach = self.0.load(Ordering::Relaxed);
-        let next = match took {
-            None => (reach / 2).max(Self::LEAST),
-            Some(took) if took < Self::SOON => (reach + Self::STEP).min(UNDER_WAY),
-            Some(_) => reach,
-        };
-        // Of two reads that end at the same moment one may not count.
-        self.0.store(next, Ordering::Relaxed);
-    }
-}
-
 /// How many reads of one connection are under way together, by what they were lately answered with.
 ///
 /// A connection begins with a few. Each small answer makes the window wider by one, up to the bound
@@ -317,7 +359,6 @@ impl ReadWindow {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::collections::VecDeque;
 
     #[tokio::test]
     async fn those_that_hold_the_most_are_closed_until_the_rest_fits() {
@@ -361,38 +402,6 @@ mod tests {
         stranger.note(100);
         user.note(950);
         assert!(user.entry.is_closing() && !stranger.entry.is_closing());
-    }
-
-    /// Nodes that send a value of 1 MiB in so much time, one after the other, are asked for as many
-    /// as there is room for. Returns how many of 200 come too late, and how many are under way
-    /// then.
-    fn late_from_nodes_that_take(each: Duration) -> (usize, usize) {
-        const DEADLINE: Duration = Duration::from_secs(5);
-        let reach = Reach::new();
-        let most = || (UNDER_WAY / reach.takes(1 << 20)) as usize;
-        let (mut now, mut under_way, mut late) = (Duration::ZERO, VecDeque::new(), 0);
-        for _ in 0..200 {
-            while under_way.len() < most() {
-                under_way.push_back(now);
-            }
-            now += each;
-            let took = under_way.pop_front().map(|begun| now - begun);
-            let in_time = took.filter(|took| *took < DEADLINE);
-            late += usize::from(in_time.is_none());
-            reach.note(in_time);
-        }
-        (late, most())
-    }
-
-    #[test]
-    fn nodes_are_asked_for_no_more_large_values_than_they_send_in_time() {
-        let late = |millis| late_from_nodes_that_take(Duration::from_millis(millis));
-        assert_eq!(late(5), (0, 8));
-        assert_eq!(late(500), (0, 8));
-        for millis in [700, 1000, 2000] {
-            let (late, most) = late(millis);
-            assert!(late <= 20 && most < 8, "{late} of 200 are late, {most} at a time");
-        }
     }
 
     #[test]

@@ -21,6 +21,7 @@ use super::words;
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Op, Value};
 use futures_util::future::BoxFuture;
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::sync::Arc;
 
@@ -77,10 +78,12 @@ pub(super) struct Call<'a> {
 }
 
 /// What a client can set of its connection.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Settings {
     /// Which replica may answer its reads: `CONFIG SET read-policy`.
     pub(super) reads: Reads,
+    /// What it has subscribed to: whether that is a pattern, and the name.
+    pub(super) subscriptions: BTreeSet<(bool, Vec<u8>)>,
 }
 
 /// What is to come of a command; an error is a reply too.

@@ -32,6 +32,7 @@ mod select;
 mod sentinel;
 mod set;
 mod strlen;
+mod subscribe;
 mod r#type;
 
 /// Every command and subcommand, by its full name.
@@ -90,6 +91,10 @@ pub(super) const COMMANDS: &[&Command] = &[
     &cluster::READONLY,
     &cluster::READWRITE,
     &sentinel::SENTINEL,
+    &subscribe::SUBSCRIBE,
+    &subscribe::PSUBSCRIBE,
+    &subscribe::UNSUBSCRIBE,
+    &subscribe::PUNSUBSCRIBE,
     &chainring::CHAINRING,
     &command::COMMAND,
     &config::CONFIG,

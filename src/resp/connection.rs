@@ -11,7 +11,8 @@
 //! queues, and as many slots stand; the rest of a command with more keys than that waits in
 //! `backlog`, and no command is read before it is empty. A key has a queue exactly while one of its
 //! pieces runs. Pieces that read are further bounded by a [`ReadWindow`], and a command whose
-//! answers grow large goes on when it has a turn ([`budget`](super::budget)).
+//! answers grow large goes on when it has a turn ([`budget`](super::budget)). Pieces that move large
+//! values enter queues a few at a time.
 //!
 //! A client may send everything before it reads anything. While replies wait that it does not take
 //! (`stalled`), commands are therefore still taken from the socket, up to
@@ -21,13 +22,17 @@
 //! before an earlier operation has its outcome; no client can tell, because their replies wait in
 //! the queue, each with the version of the protocol that was spoken where its command stood.
 
+mod intake;
+mod pipeline;
 mod queues;
 mod running;
 
+use self::intake::Intake;
+use self::pipeline::{Pipeline, invites_retry};
 use self::queues::{Size, Waiting};
 use self::running::Running;
 use super::Service;
-use super::budget::{BULK, ReadWindow};
+use super::budget::{BULK, Grant, ReadWindow};
 use super::client::{Client, Seat};
 use super::command::{Alone, Call, Command, Does, Settings};
 use super::commands::{self, Resolved};
@@ -37,6 +42,7 @@ use super::shared::Shared;
 use super::tally::Tally;
 use super::users::Rights;
 use super::wire::{Bounds, Protocol, Reader, Reply, WireError, Words};
+use chainring_model::chain::Reads;
 use chainring_model::front::Queues;
 use chainring_model::kv::Key;
 use futures_util::FutureExt;
@@ -55,6 +61,8 @@ pub(super) enum Finished {
     Reply(u64, Reply),
     /// A large reply has its turn to be gathered, or has waited too long for it.
     Turn(Option<OwnedSemaphorePermit>),
+    /// More of a long command may be read; that was asked for then.
+    Intake(Grant, Instant),
 }
 
 /// One key of a command, answered.
@@ -63,6 +71,8 @@ pub(super) struct Piece {
     key: Key,
     answer: Answer,
     size: Size,
+    /// About when it began to run.
+    began: Instant,
 }
 
 /// The place of a command's reply in the queue.
@@ -70,6 +80,10 @@ struct Slot {
     protocol: Protocol,
     /// Whether the client wants no reply.
     silent: bool,
+    /// Whether the command is a write that was let in.
+    writes: bool,
+    /// The memory of a long command, until it is answered.
+    grant: Option<Box<Grant>>,
     state: SlotState,
 }
 
@@ -116,7 +130,11 @@ pub(super) struct Connection<S> {
     admitted: usize,
     /// How many of them read.
     reading: usize,
+    /// How many bytes of large values they move.
+    moving: usize,
     window: ReadWindow,
+    intake: Intake,
+    pipeline: Pipeline,
     turn: Turn,
     /// About how many bytes the pieces hold that wait or run.
     pending: usize,
@@ -158,7 +176,10 @@ impl<S: Service> Connection<S> {
             queues: Queues::default(),
             admitted: 0,
             reading: 0,
+            moving: 0,
             window: ReadWindow::new(),
+            intake: Intake::default(),
+            pipeline: Pipeline::new(),
             turn: Turn::None,
             pending: 0,
             held: 0,
@@ -188,6 +209,7 @@ impl<S: Service> Connection<S> {
     pub(super) fn advance(&mut self, began: Instant) {
         let end = began + SLICE;
         (self.began, self.paused) = (began, false);
+        let was_idle = self.admitted == 0;
         loop {
             let read = self.read_commands(end);
             let mut answers = 0_usize;
@@ -213,6 +235,8 @@ impl<S: Service> Connection<S> {
         {
             self.turn = Turn::None;
         }
+        self.follow_pipeline(was_idle);
+        self.ask_for_intake();
         self.reader.rest();
     }
 
@@ -235,7 +259,7 @@ impl<S: Service> Connection<S> {
         let ahead = self.stalled
             && self.reader.waiting() < self.shared.limits.waiting_bytes
             && !self.is_stranger();
-        !self.closing && !self.ended && (!self.full || ahead)
+        !self.closing && !self.ended && !self.intake.is_waiting && (!self.full || ahead)
     }
 
     /// Whether everything that will ever be said is in `out`, once [`advance`](Self::advance) has
@@ -256,7 +280,7 @@ impl<S: Service> Connection<S> {
 
     /// Whether a command has begun to come, and all before it is looked at.
     pub(super) fn is_unfinished(&self) -> bool {
-        !self.full && !self.closing && !self.ended && self.reader.waiting() > 0
+        !self.full && self.wants_input() && self.reader.waiting() > 0
     }
 
     /// Whether the client has sent as much as may wait, and takes no replies.
@@ -293,6 +317,11 @@ impl<S: Service> Connection<S> {
         self.turn = Turn::None;
     }
 
+    /// Whether its client can do without a majority: it has asked for reads that may be stale.
+    pub(super) fn stays_when_cut_off(&self) -> bool {
+        self.settings.reads == Reads::Eventual
+    }
+
     /// Carries out no further command, and says why.
     pub(super) fn close(&mut self, why: String) {
         self.wanted = true;
@@ -313,26 +342,39 @@ impl<S: Service> Connection<S> {
                 }
             }
             Finished::Turn(permit) => self.take_turn(permit),
-            Finished::Piece(slot, piece) => {
-                self.leave(piece.size);
-                if piece.size.reads > 0 && piece.answer.is_late() {
+            Finished::Intake(grant, asked) => self.take_intake(grant, asked),
+            Finished::Piece(slot, Piece { index, key, answer, size, began }) => {
+                let is_late = answer.is_late();
+                if size.reads > 0 && is_late {
                     self.window.note_failure();
-                } else if piece.size.reads > 0 {
-                    self.window.note(piece.answer.weight(), self.shared.limits.operations);
+                } else if size.reads > 0 {
+                    self.window.note(answer.weight(), self.shared.limits.operations);
                 }
-                let limit = self.shared.limits.reply_bytes;
-                if let Some(SlotState::Gathering(tally)) = self.state(slot) {
-                    let (before, given_up) = (tally.held(), tally.is_given_up());
-                    tally.take(piece.index, piece.answer, limit);
-                    let (after, gives_up) = (tally.held(), tally.is_given_up() && !given_up);
-                    self.held = self.held + after - before;
-                    if gives_up {
-                        self.forget(slot);
-                    }
-                    self.settle(slot);
+                self.pipeline.has_progressed |= !is_late;
+                self.take_answer((slot, index), answer, size);
+                if is_late && self.note_failure(began) {
+                    self.refuse_queue(&key);
+                    self.closing |= !self.stays_when_cut_off() && self.service.is_cut_off();
+                } else {
+                    self.pass_queue(&key);
                 }
-                self.pass_queue(&piece.key);
             }
+        }
+    }
+
+    /// Takes the answer for a key of the command in a slot.
+    fn take_answer(&mut self, (slot, index): (u64, usize), answer: Answer, size: Size) {
+        self.leave(size);
+        let limit = self.shared.limits.reply_bytes;
+        if let Some(SlotState::Gathering(tally)) = self.state(slot) {
+            let (before, given_up) = (tally.held(), tally.is_given_up());
+            tally.take(index, answer, limit);
+            let (after, gives_up) = (tally.held(), tally.is_given_up() && !given_up);
+            self.held = self.held + after - before;
+            if gives_up {
+                self.forget(slot);
+            }
+            self.settle(slot);
         }
     }
 
@@ -354,7 +396,7 @@ impl<S: Service> Connection<S> {
 
     /// Makes the reply of a command if all of its keys are answered for.
     fn settle(&mut self, slot: u64) {
-        let Some(state) = self.state(slot) else { return };
+        let Some(Slot { state, grant, .. }) = self.slot(slot) else { return };
         if !matches!(state, SlotState::Gathering(tally) if tally.is_whole()) {
             return;
         }
@@ -363,7 +405,7 @@ impl<S: Service> Connection<S> {
             let held = tally.held();
             let reply = tally.reply();
             let weight = reply.weight();
-            *state = SlotState::Ready(reply);
+            (*state, *grant) = (SlotState::Ready(reply), None);
             self.held = self.held + weight - held;
         }
     }
@@ -394,6 +436,7 @@ impl<S: Service> Connection<S> {
                     self.shared.commands.fetch_add(1, Ordering::Relaxed);
                     self.seat.weighs(waiting, self.out.len(), self.held);
                     self.execute(&arguments);
+                    self.pass_intake_on();
                     self.admit();
                 }
                 Err(WireError::Http) => {
@@ -449,14 +492,21 @@ impl<S: Service> Connection<S> {
         let mut any = false;
         let most = self.most_replies(self.reader.waiting());
         while self.out.len() < most
-            && let Some(Slot { protocol, silent, state }) = self.slots.front_mut()
+            && let Some(slot) = self.slots.front()
         {
+            let is_retry = matches!(&slot.state, SlotState::Ready(reply) if invites_retry(reply));
+            let has_written = slot.may_have_written();
+            if is_retry && !self.judge_retry() {
+                break;
+            }
+            let Some(Slot { protocol, silent, state, .. }) = self.slots.front_mut() else { break };
             match state {
                 SlotState::Ready(Reply::Array(list)) if list.len() > LONG && !*silent => {
                     Reply::begin_array(list.len(), &mut self.out);
                     *state = SlotState::Emitting(std::mem::take(list).into_iter());
                 }
                 SlotState::Ready(reply) => {
+                    self.pipeline.has_written |= has_written;
                     self.held -= reply.weight();
                     if !*silent {
                         reply.encode(*protocol, &mut self.out);
@@ -484,12 +534,12 @@ impl<S: Service> Connection<S> {
     /// Queues a reply that is ready.
     fn push(&mut self, reply: Reply) {
         self.held += reply.weight();
-        self.queue(SlotState::Ready(reply));
+        self.queue(SlotState::Ready(reply), false);
     }
 
-    fn queue(&mut self, state: SlotState) -> u64 {
+    fn queue(&mut self, state: SlotState, writes: bool) -> u64 {
         let (protocol, silent) = (self.seat.protocol(), !self.wanted);
-        self.slots.push_back(Slot { protocol, silent, state });
+        self.slots.push_back(Slot { protocol, silent, writes, grant: None, state });
         self.first + (self.slots.len() as u64 - 1)
     }
 
@@ -552,7 +602,7 @@ impl<S: Service> Connection<S> {
             }
             Ok(Does::Ask(fold, jobs)) => self.submit(fold, jobs),
             Ok(Does::Alone(alone)) => {
-                self.queue(SlotState::Alone);
+                self.queue(SlotState::Alone, found.flags.needs.has(Rights::WRITE));
                 self.alone = Some(alone);
             }
         }

@@ -52,6 +52,11 @@ impl Job {
         matches!(self, Job::Operation(op, _) if op.is_read())
     }
 
+    /// Whether its answer brings the stored value.
+    pub(super) fn fetches(&self) -> bool {
+        self.is_read() || matches!(self, Job::Exchange(..))
+    }
+
     /// Whether it may leave more than there was.
     pub(super) fn adds(&self) -> bool {
         let (Job::Operation(op, _) | Job::Exchange(Exchange(op), _)) = self;

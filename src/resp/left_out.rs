@@ -15,6 +15,9 @@ struct Group {
     names: &'static [&'static str],
 }
 
+/// What publish and subscribe are called.
+pub(super) const MESSAGES: &str = "messages between clients";
+
 const GROUPS: &[Group] = &[
     Group {
         what: "transactions",
@@ -218,13 +221,9 @@ const GROUPS: &[Group] = &[
         names: &["WAIT", "WAITAOF"],
     },
     Group {
-        what: "messages between clients",
-        instead: "A node pushes nothing.",
+        what: MESSAGES,
+        instead: "A node pushes nothing. `SUBSCRIBE` takes only the channels of a sentinel.",
         names: &[
-            "SUBSCRIBE",
-            "UNSUBSCRIBE",
-            "PSUBSCRIBE",
-            "PUNSUBSCRIBE",
             "SSUBSCRIBE",
             "SUNSUBSCRIBE",
             "PUBLISH",
@@ -329,13 +328,16 @@ pub(super) fn reply(name: &[u8], container: Option<&str>) -> Option<Reply> {
         let name = group.names.iter().find(|name| name.as_bytes().eq_ignore_ascii_case(&full))?;
         Some((group.what, name.replace('|', " ")))
     });
-    group.map(|(what, name)| {
-        Reply::Error(
-            format!("ERR {what} are not supported: {name} is left out on purpose, see COMMANDS.md")
-                .replace("expiry are", "expiry is")
-                .into(),
-        )
-    })
+    group.map(|(what, name)| refusal(what, &name))
+}
+
+/// The reply to a command of this name, which belongs to what is left out.
+pub(super) fn refusal(what: &str, name: &str) -> Reply {
+    Reply::Error(
+        format!("ERR {what} are not supported: {name} is left out on purpose, see COMMANDS.md")
+            .replace("expiry are", "expiry is")
+            .into(),
+    )
 }
 
 /// The list in COMMANDS.md of what is left out, and why.

@@ -24,6 +24,22 @@ const EVERYWHERE: &[(&str, &str)] = &[
         "one operation for each key: not atomic; an error that counts them where not all were \
          carried out",
     ),
+    (
+        "pipelines",
+        "the order holds for each key, not across keys: after `SET data 1`, `SET flag 1` in one \
+         pipeline, another client may see the flag and not yet the data. Wait for the first reply \
+         where that matters",
+    ),
+    (
+        "`TRYAGAIN` in a pipeline",
+        "becomes `UNKNOWN in a pipeline: …` where another command may have changed something, so \
+         that no library sends all of it again",
+    ),
+    (
+        "a node that hears no majority",
+        "closes its connections; PING answers `MASTERDOWN`; SENTINEL, CLUSTER, ROLE and INFO do \
+         not name it as a master",
+    ),
     ("patterns", "up to 1,024 bytes long"),
     ("keys and values", "keys up to 510 bytes (of a ring 502), values up to 1 MiB"),
     ("a command that is left out", "an error that says so"),

@@ -17,6 +17,7 @@ use tokio::net::{TcpListener, TcpStream, ToSocketAddrs};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
+use tokio::time::{MissedTickBehavior, interval};
 
 /// After how long an idle client's machine is asked whether it is there, as Redis does.
 const KEEP_ALIVE: Duration = Duration::from_secs(300);
@@ -24,6 +25,13 @@ const KEEP_ALIVE: Duration = Duration::from_secs(300);
 /// How many clients may look for a place at a time. Each has a descriptor, and the last ones are
 /// for the node's stores.
 const ENTERING: usize = 64;
+
+/// How many connections may wait to be accepted: as many as `net.core.somaxconn` allows. When a
+/// node dies, all of its clients come at once.
+const BACKLOG: i32 = 65_535;
+
+/// How often the service is asked whether it is cut off.
+const LOOK: Duration = Duration::from_millis(250);
 
 /// A front door that is bound to its address.
 #[derive(Debug)]
@@ -47,6 +55,7 @@ impl<S: Service> Server<S> {
         terms: impl Into<Terms>,
     ) -> io::Result<Self> {
         let listener = TcpListener::bind(addr).await?;
+        rustix::net::listen(&listener, BACKLOG)?;
         let shared = Arc::new(Shared::new(terms.into()));
         Ok(Server { listener, service, shared, elsewhere: Vec::new() })
     }
@@ -69,13 +78,21 @@ impl<S: Service> Server<S> {
     pub async fn serve(self, shutdown: impl Future<Output = ()>) {
         let Server { listener, service, shared, elsewhere } = self;
         let mut elsewhere = elsewhere.iter().cycle().peekable();
-        let (stop, stopped) = watch::channel(());
+        let stop = watch::Sender::new(());
+        let (mut look, mut was_cut_off) = (interval(LOOK), false);
+        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut connections = JoinSet::new();
         let hall = Arc::new(Semaphore::new(ENTERING));
         tokio::pin!(shutdown);
         loop {
             tokio::select! {
                 () = &mut shutdown => break,
+                _ = look.tick() => {
+                    let is_cut_off = service.is_cut_off();
+                    if !std::mem::replace(&mut was_cut_off, is_cut_off) && is_cut_off {
+                        stop.send_replace(());
+                    }
+                }
                 Some(ended) = connections.join_next(), if !connections.is_empty() => {
                     if let Err(error) = ended {
                         tracing::error!(%error, "a connection's task failed");
@@ -90,7 +107,7 @@ impl<S: Service> Server<S> {
                             peer,
                             service.clone(),
                             shared.clone(),
-                            stopped.clone(),
+                            stop.subscribe(),
                         );
                         match elsewhere.next() {
                             Some(runtime) => connections.spawn_on(serve, runtime),

@@ -24,6 +24,8 @@ pub(super) trait DynService: Send + Sync {
     fn doors(&self) -> Doors;
     /// See [`Service::gone`].
     fn gone(&self) -> BTreeSet<u32>;
+    /// See [`Service::is_cut_off`].
+    fn is_cut_off(&self) -> bool;
     /// See [`Service::status`].
     fn status(&self) -> Option<String>;
     /// See [`Service::order`].
@@ -53,6 +55,10 @@ impl<S: Service> DynService for S {
 
     fn gone(&self) -> BTreeSet<u32> {
         Service::gone(self)
+    }
+
+    fn is_cut_off(&self) -> bool {
+        Service::is_cut_off(self)
     }
 
     fn status(&self) -> Option<String> {

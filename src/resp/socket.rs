@@ -29,7 +29,7 @@ pub(super) const LINGER: Duration = Duration::from_millis(500);
 /// A client that has not taken a byte for so long is perhaps busy sending.
 const STALL: Duration = Duration::from_millis(100);
 
-/// For so long it may keep a turn.
+/// For so long it may keep a turn, or a grant for a MiB of a command.
 const TURN: Duration = Duration::from_secs(1);
 
 /// For so long it may take nothing with as much sent as may wait.
@@ -65,19 +65,21 @@ enum Due {
     Stall,
     Introduction,
     Turn,
+    Intake,
     Overrun,
     Unfinished,
     Listing,
     Cut,
 }
 
-/// Serves a connection until it ends.
+/// Serves a connection until it ends. `stopped` changes when the node is cut off, and is closed
+/// when the server ends.
 pub(super) async fn converse<S: Service>(
     connection: Connection<S>,
     account: Account,
     limits: &Limits,
     (stream, veil): (&mut TcpStream, Veil),
-    mut stopped: watch::Receiver<()>,
+    stopped: watch::Receiver<()>,
 ) -> io::Result<()> {
     let (input, output) = stream.split();
     let now = Instant::now();
@@ -99,7 +101,7 @@ pub(super) async fn converse<S: Service>(
             biased;
             // Everything that it holds is dropped before the last words.
             () = account.told() => false,
-            ended = here.run(&account, limits, &mut stopped) => { ended?; true }
+            ended = here.run(&account, limits, stopped) => { ended?; true }
         };
         match ended {
             true => here.end().await,
@@ -121,11 +123,11 @@ impl<S: Service> Conversation<'_, S> {
         &mut self,
         account: &Account,
         limits: &Limits,
-        stopped: &mut watch::Receiver<()>,
+        stopped: watch::Receiver<()>,
     ) -> io::Result<()> {
         let (client, shared) = (self.connection.client(), self.connection.shared());
         // Waited for once, and not anew in each round.
-        let mut stopped = pin!(stopped.changed());
+        let mut stopped = pin!(signal(stopped));
         // For how long it has worked since others last had the thread.
         let mut worked = Duration::ZERO;
         loop {
@@ -136,6 +138,9 @@ impl<S: Service> Conversation<'_, S> {
             let (connection, began) = (&mut self.connection, Instant::now());
             if connection.out.is_empty() {
                 self.taken = began;
+            }
+            if connection.wants_peek() {
+                connection.peeked(rustix::io::ioctl_fionread(self.input.as_ref())? > 0);
             }
             connection.advance(began.into_std());
             worked += began.elapsed();
@@ -171,7 +176,10 @@ impl<S: Service> Conversation<'_, S> {
             // In this order, so that a client that takes its replies is not read ahead of.
             tokio::select! {
                 biased;
-                _ = &mut stopped, if stoppable => connection.closing = true,
+                goes_on = &mut stopped, if stoppable => match goes_on {
+                    Some(again) if connection.stays_when_cut_off() => stopped.set(signal(again)),
+                    _ => connection.closing = true,
+                },
                 result = self.veil.write(&mut self.output, &connection.out[self.written..]),
                     if writes || hides =>
                 {
@@ -256,6 +264,7 @@ impl<S: Service> Conversation<'_, S> {
         [
             unknown.map(introduction),
             at(stalls, self.taken, STALL, Due::Stall),
+            connection.intake_since().map(|since| (Instant::from_std(since) + TURN, Due::Intake)),
             at(keeps_turn, self.taken, TURN, Due::Turn),
             at(writes && connection.is_overrun(), self.taken, OVERRUN, Due::Overrun),
             at(connection.is_unfinished(), self.heard, limits.unfinished_time, Due::Unfinished),
@@ -283,6 +292,7 @@ impl<S: Service> Conversation<'_, S> {
                 limits.unfinished_time.as_secs_f32()
             )),
             Due::Turn => connection.let_go(),
+            Due::Intake => connection.give_up_intake(),
             Due::Overrun => {
                 connection.close(format!(
                     "ERR {} bytes of commands wait, and as many of replies that were not taken: read \
@@ -343,6 +353,12 @@ async fn drain(input: &mut ReadHalf<'_>) {
     let mut rest = [0; 4096];
     let all = async { while input.read(&mut rest).await.is_ok_and(|bytes| bytes > 0) {} };
     let _ = tokio::time::timeout(LINGER, all).await;
+}
+
+/// Waits until the node is cut off, and returns the receiver then; or until the server ends.
+async fn signal(mut stopped: watch::Receiver<()>) -> Option<watch::Receiver<()>> {
+    stopped.changed().await.ok()?;
+    Some(stopped)
 }
 
 /// Waits until the client has gone.

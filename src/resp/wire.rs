@@ -85,6 +85,8 @@ pub(super) struct Reader {
     checked: usize,
     /// How many bulk strings the next frame still needs; `None` before its header was read.
     missing: Option<usize>,
+    /// Where from `start` the bulk string ends that has begun to come.
+    announced: usize,
 }
 
 /// The versions of the protocol that a client can ask for by `HELLO`.
@@ -119,6 +121,8 @@ pub(super) enum Reply {
     Map(Vec<(Reply, Reply)>),
     /// A list without order or duplicates.
     Set(Vec<Reply>),
+    /// Lists that are written one after the other, and that RESP3 marks as pushed.
+    Pushes(Vec<Reply>),
 }
 
 impl Protocol {
@@ -134,7 +138,7 @@ impl Protocol {
 impl Reader {
     /// A reader before the first byte.
     pub(super) fn new(bounds: Bounds) -> Self {
-        Reader { bounds, buffer: Vec::new(), start: 0, checked: 0, missing: None }
+        Reader { bounds, buffer: Vec::new(), start: 0, checked: 0, missing: None, announced: 0 }
     }
 
     /// The next command has to be within these.
@@ -166,7 +170,7 @@ impl Reader {
         self.buffer.capacity() - self.buffer.len()
     }
 
-    /// Gives its room back if nothing is in it.
+    /// Gives its room back if nothing is in it, and that of a long command that was taken.
     pub(super) fn rest(&mut self) {
         if self.start == self.buffer.len() {
             let mut buffer = std::mem::take(&mut self.buffer);
@@ -175,12 +179,20 @@ impl Reader {
                 buffer.clear();
                 SPARE.set(buffer);
             }
+        } else if self.start > (4 * READ_BYTES).max(self.waiting()) {
+            self.buffer = self.buffer.split_off(self.start);
+            self.start = 0;
         }
     }
 
     /// How many bytes wait to be read as commands.
     pub(super) fn waiting(&self) -> usize {
         self.buffer.len() - self.start
+    }
+
+    /// How long the command that has begun to come is at least.
+    pub(super) fn announced(&self) -> usize {
+        self.announced.max(self.waiting())
     }
 
     /// How many bytes of memory it holds.
@@ -198,7 +210,7 @@ impl Reader {
             let Some(frame) = (if inline { self.line()? } else { self.frame()? }) else {
                 return Ok(None);
             };
-            (self.checked, self.missing) = (0, None);
+            (self.checked, self.missing, self.announced) = (0, None, 0);
             self.start = frame.end;
             // An empty command is no command: an empty line, `*0` and `*-1` get no reply.
             let bytes = &self.buffer[frame.clone()];
@@ -278,6 +290,7 @@ impl Reader {
             }
             let end = body + length;
             let Some(close) = rest.get(end..end + 2) else {
+                self.announced = end + 2;
                 return Ok(None);
             };
             if close != b"\r\n" {
@@ -309,7 +322,9 @@ impl Reply {
             Reply::Value(value) => value.len(),
             Reply::Text(text) => text.len(),
             Reply::Verbatim(text) => text.len(),
-            Reply::Array(list) | Reply::Set(list) => list.iter().map(Reply::weight_in_list).sum(),
+            Reply::Array(list) | Reply::Set(list) | Reply::Pushes(list) => {
+                list.iter().map(Reply::weight_in_list).sum()
+            }
             Reply::Map(pairs) => pairs.iter().map(|(k, v)| 32 + k.weight() + v.weight()).sum(),
             Reply::Simple(_) | Reply::Error(_) | Reply::Integer(_) | Reply::Nil => 0,
         }
@@ -328,6 +343,16 @@ impl Reply {
 
     /// Writes the reply behind what `out` holds already.
     pub(super) fn encode(&self, protocol: Protocol, out: &mut Vec<u8>) {
+        if let Reply::Pushes(lists) = self {
+            for list in lists {
+                let begin = out.len();
+                list.encode(protocol, out);
+                if protocol == Protocol::Resp3 {
+                    out[begin] = b'>'; // in place of the `*` of a list
+                }
+            }
+            return;
+        }
         let begin = out.len();
         let written = match protocol {
             Protocol::Resp2 => match self.leaf2() {
@@ -374,7 +399,7 @@ impl Reply {
             Reply::Text(text) => Borrowed2::BulkString(text),
             Reply::Verbatim(text) => Borrowed2::BulkString(text.as_bytes()),
             Reply::Nil => Borrowed2::Null,
-            Reply::Array(_) | Reply::Map(_) | Reply::Set(_) => return None,
+            Reply::Array(_) | Reply::Map(_) | Reply::Set(_) | Reply::Pushes(_) => return None,
         })
     }
 
@@ -387,7 +412,7 @@ impl Reply {
             Reply::Text(text) => Owned2::BulkString(text.clone()),
             Reply::Verbatim(text) => Owned2::BulkString(text.as_bytes().to_vec()),
             Reply::Nil => Owned2::Null,
-            Reply::Array(list) | Reply::Set(list) => {
+            Reply::Array(list) | Reply::Set(list) | Reply::Pushes(list) => {
                 Owned2::Array(list.iter().map(Reply::owned2).collect())
             }
             Reply::Map(pairs) => {
@@ -411,7 +436,7 @@ impl Reply {
                 attributes,
             },
             Reply::Nil => Borrowed3::Null,
-            Reply::Array(_) | Reply::Map(_) | Reply::Set(_) => return None,
+            Reply::Array(_) | Reply::Map(_) | Reply::Set(_) | Reply::Pushes(_) => return None,
         })
     }
 
@@ -431,7 +456,7 @@ impl Reply {
                 attributes,
             },
             Reply::Nil => Owned3::Null,
-            Reply::Array(list) => {
+            Reply::Array(list) | Reply::Pushes(list) => {
                 Owned3::Array { data: list.iter().map(Reply::owned3).collect(), attributes }
             }
             Reply::Map(pairs) => {

@@ -9,7 +9,7 @@
 //!   `DBSIZE`, `KEYS` and `SCAN`, and each node answers these for the whole cluster.
 //! - **The same one at every member**: of the members that are there, the one with the lowest
 //!   address. Libraries that ask several nodes go by what most of them say. (A node that is no
-//!   member names itself, too.)
+//!   member names itself, too. One that is cut off names only the others.)
 //! - **The others as replicas**, to which a library may send reads. They are as good there, and
 //!   writes are too: no node ever answers `MOVED`, `ASK` or `CROSSSLOT`.
 //!
@@ -52,7 +52,7 @@ const INFO: Command = Command {
     flags: LOCAL,
     group: "cluster",
     since: "3.0.0",
-    summary: "How many nodes are there; the state is `ok` wherever a node answers.",
+    summary: "How many nodes are there; the state is `fail` at a node that hears no majority.",
     run: |call| Ok(Does::Reply(Reply::Verbatim(Nodes::of(call).info()))),
     ..Command::NEW
 };
@@ -137,12 +137,18 @@ struct Nodes {
     own: SocketAddr,
     /// All that are there, as far as it knows. The first one is the master.
     all: Vec<SocketAddr>,
+    is_cut_off: bool,
 }
 
 impl Nodes {
     fn of(call: &Call<'_>) -> Self {
         let doors = call.service.doors();
-        Nodes::there(own(&doors, call), &doors, &call.service.gone())
+        let mut nodes = Nodes::there(own(&doors, call), &doors, &call.service.gone());
+        if call.service.is_cut_off() {
+            nodes.is_cut_off = true;
+            nodes.all.retain(|node| *node != nodes.own);
+        }
+        nodes
     }
 
     /// The node that was asked, and those of the others that are not gone.
@@ -152,11 +158,14 @@ impl Nodes {
         let others = others.filter(|address| !address.ip().is_unspecified());
         let mut all: Vec<_> = others.chain([own]).collect();
         all.sort_unstable();
-        Nodes { own, all }
+        Nodes { own, all, is_cut_off: false }
     }
 
     /// The reply to `CLUSTER SLOTS`.
     fn slots(&self) -> Reply {
+        if self.all.is_empty() {
+            return Reply::Array(Vec::new());
+        }
         let node = |node: &SocketAddr| {
             let nothing_more = Reply::Map(Vec::new());
             Reply::Array(vec![ip(*node), port(*node), Reply::text(&id(*node)), nothing_more])
@@ -185,12 +194,13 @@ impl Nodes {
 
     /// The reply to `CLUSTER INFO`.
     fn info(&self) -> String {
+        let (state, failed) = if self.is_cut_off { ("fail", SLOT_COUNT) } else { ("ok", 0) };
         let lines = [
-            ("cluster_state", "ok".to_string()),
+            ("cluster_state", state.to_string()),
             ("cluster_slots_assigned", SLOT_COUNT.to_string()),
-            ("cluster_slots_ok", SLOT_COUNT.to_string()),
+            ("cluster_slots_ok", (SLOT_COUNT - failed).to_string()),
             ("cluster_slots_pfail", "0".to_string()),
-            ("cluster_slots_fail", "0".to_string()),
+            ("cluster_slots_fail", failed.to_string()),
             ("cluster_known_nodes", self.all.len().to_string()),
             ("cluster_size", "1".to_string()),
         ];

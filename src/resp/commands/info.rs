@@ -147,7 +147,7 @@ fn reply(
         ("Memory", &memory),
         ("Persistence", &persistence),
         ("Stats", &|| stats(shared)),
-        ("Replication", &|| replication(shared)),
+        ("Replication", &|| replication(shared, service.is_cut_off())),
         ("CPU", &cpu),
         ("Modules", &Vec::new),
         ("Errorstats", &Vec::new),
@@ -294,12 +294,13 @@ fn stats(shared: &Shared) -> Lines {
 
 /// Every node takes reads and writes of every key, so each is a master to clients, and none has
 /// replicas to which they could go instead. Which node replicates what is in the sections behind.
-fn replication(shared: &Shared) -> Lines {
-    let mut all = lines(&[
-        ("role", "master"),
-        ("connected_slaves", "0"),
-        ("master_failover_state", "no-failover"),
-    ]);
+/// A node that is cut off is a replica without a master, which clients leave.
+fn replication(shared: &Shared, is_cut_off: bool) -> Lines {
+    let mut all = match is_cut_off {
+        true => lines(&[("role", "slave"), ("master_link_status", "down")]),
+        false => lines(&[("role", "master")]),
+    };
+    all.extend(lines(&[("connected_slaves", "0"), ("master_failover_state", "no-failover")]));
     all.push(line("master_replid", shared.memo.run()));
     all.extend(lines(&[
         ("master_replid2", "0000000000000000000000000000000000000000"),

@@ -3,7 +3,8 @@
 use crate::resp::command::{Call, Command, Does, Done, Flags, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
-use crate::resp::wire::Reply;
+use crate::resp::wire::{Protocol, Reply};
+use chainring_model::chain::Reads;
 use std::borrow::Cow;
 
 pub(super) const PING: Command = Command {
@@ -11,7 +12,8 @@ pub(super) const PING: Command = Command {
     arity: -1,
     flags: Flags::new(&["fast"], Rights::ENTER),
     group: "connection",
-    summary: "`PONG`, or the message.",
+    summary: "`PONG`, or the message. An error `MASTERDOWN` at a node that hears no majority, \
+              unless the connection has `read-policy eventual`.",
     arguments: &[Argument::new("message", Kind::Text).optional()],
     run: ping,
     ..Command::NEW
@@ -28,8 +30,19 @@ pub(super) const ECHO: Command = Command {
     ..Command::NEW
 };
 
+const CUT_OFF: &str = "MASTERDOWN this node hears no majority of the cluster: use another node";
+
 fn ping(call: &mut Call<'_>) -> Done {
+    if call.settings.reads != Reads::Eventual && call.service.is_cut_off() {
+        return Err(Reply::error(CUT_OFF));
+    }
+    let is_listening =
+        !call.settings.subscriptions.is_empty() && call.client.protocol() == Protocol::Resp2;
     match &call.words[1..] {
+        message @ ([] | [_]) if is_listening => {
+            let message = Reply::Text(message.concat());
+            Ok(Does::Reply(Reply::Array(vec![Reply::text("pong"), message])))
+        }
         [] => Ok(Does::Reply(Reply::Simple(Cow::Borrowed("PONG")))),
         [message] => Ok(Does::Reply(Reply::Text(message.to_vec()))),
         _ => call.wrong_arity(),

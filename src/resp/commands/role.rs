@@ -9,12 +9,19 @@ pub(super) const ROLE: Command = Command {
     flags: LOCAL,
     group: "server",
     since: "2.8.12",
-    summary: "`master`, and no replicas: every node takes reads and writes of every key.",
+    summary: "`master`, and no replicas: every node takes reads and writes of every key. A node \
+              that hears no majority is a `slave` without a master.",
     run: role,
     ..Command::NEW
 };
 
-fn role(_: &mut Call<'_>) -> Done {
+fn role(call: &mut Call<'_>) -> Done {
+    if call.service.is_cut_off() {
+        // The master's host and port, the state of the link to it, and the offset.
+        let (host, port) = (Reply::text("?"), Reply::Integer(0));
+        let fields = [Reply::text("slave"), host, port, Reply::text("connect"), Reply::Integer(-1)];
+        return Ok(Does::Reply(Reply::Array(fields.into())));
+    }
     let no_replicas = Reply::Array(Vec::new());
     Ok(Does::Reply(Reply::Array(vec![Reply::text("master"), Reply::Integer(0), no_replicas])))
 }

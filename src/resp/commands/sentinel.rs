@@ -7,10 +7,13 @@
 //! by itself when the one that it talks to dies. Whatever the master is called, the answer is the
 //! same; a client that asks for a list of all masters gets this node under each of [`NAMES`].
 //!
+//! A node that is [cut off](crate::resp::Service::is_cut_off) knows no master, so that the library
+//! asks the next sentinel.
+//!
 //! Addresses are those of the cluster file, which clients have to be able to reach; where that says
 //! *any address of this machine*, it is the one at which the client is connected. Nothing is
-//! pushed: there is no `+switch-master`, and a library that insists on subscribing to that finds
-//! out by its connection instead.
+//! pushed: a library may [subscribe](super::subscribe) to `+switch-master`, and finds out by its
+//! connection instead.
 
 use crate::resp::Doors;
 use crate::resp::command::{Call, Command, Does, Done, HELP, LOCAL};
@@ -54,7 +57,8 @@ const GET_MASTER: Command = Command {
     flags: LOCAL,
     group: "sentinel",
     since: "2.8.4",
-    summary: "The address of this node, as the cluster file has it.",
+    summary: "The address of this node, as the cluster file has it; nil while it hears no \
+              majority.",
     arguments: &[MASTER_NAME],
     run: address,
     ..Command::NEW
@@ -68,7 +72,10 @@ const MASTER: Command = Command {
     since: "2.8.4",
     summary: "This node, as the fields of a master.",
     arguments: &[MASTER_NAME],
-    run: |call| Ok(Does::Reply(master(call, &call.words[2]))),
+    run: |call| match call.service.is_cut_off() {
+        true => Err(Reply::error("ERR No such master with that name")),
+        false => Ok(Does::Reply(master(call, &call.words[2]))),
+    },
     ..Command::NEW
 };
 
@@ -145,12 +152,18 @@ pub(super) fn own(doors: &Doors, call: &Call<'_>) -> SocketAddr {
 }
 
 fn address(call: &mut Call<'_>) -> Done {
+    if call.service.is_cut_off() {
+        return Ok(Does::Reply(Reply::Nil));
+    }
     let own = own(&call.service.doors(), call);
     let (ip, port) = (own.ip().to_string(), own.port().to_string());
     Ok(Does::Reply(Reply::Array(vec![Reply::text(&ip), Reply::text(&port)])))
 }
 
 fn masters(call: &mut Call<'_>) -> Done {
+    if call.service.is_cut_off() {
+        return Ok(Does::Reply(Reply::Array(Vec::new())));
+    }
     Ok(Does::Reply(Reply::Array(NAMES.map(|name| master(call, name.as_bytes())).into())))
 }
 
@@ -186,6 +199,9 @@ fn sentinels(call: &mut Call<'_>) -> Done {
 }
 
 fn quorum(call: &mut Call<'_>) -> Done {
+    if call.service.is_cut_off() {
+        return Err(Reply::error("NOQUORUM this node hears no majority of the cluster"));
+    }
     let usable = call.service.doors().others.len() + 1;
     let quorum = "Quorum and failover authorization can be reached";
     Ok(Does::Reply(Reply::Simple(format!("OK {usable} usable Sentinels. {quorum}").into())))

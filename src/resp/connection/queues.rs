@@ -7,13 +7,13 @@
 //! [`Queues`]: chainring_model::front::Queues
 
 use super::{Connection, Finished, Piece, Slot, SlotState, Turn};
-use crate::resp::Service;
 use crate::resp::budget::BULK;
 use crate::resp::command::Alone;
-use crate::resp::fold::Fold;
+use crate::resp::fold::{Fold, Many};
 use crate::resp::job::{Answer, Job};
 use crate::resp::tally::Tally;
 use crate::resp::wire::Reply;
+use crate::resp::{LARGE, Service};
 use chainring_model::Intact;
 use chainring_model::kv::{Key, Outcome, Refusal};
 use std::sync::Arc;
@@ -26,6 +26,10 @@ pub(super) struct Waiting {
     key: Key,
     job: Job,
     size: Size,
+    /// How many bytes its key is known to hold, if that is much.
+    stored: usize,
+    /// Whether the reply of its command is known to be large.
+    is_bulk: bool,
 }
 
 /// What a piece counts for.
@@ -33,7 +37,16 @@ pub(super) struct Waiting {
 pub(super) struct Size {
     bytes: usize,
     pub(super) reads: usize,
+    /// How many bytes it moves, if that is much.
+    moves: usize,
 }
+
+/// How many bytes of large values the pieces of one connection move at once. So the large
+/// operations of other connections wait behind a few, and not behind a whole pipeline.
+const MOVING: usize = 4 << 20;
+
+/// The answer for a piece that was not sent.
+const UNSENT: Answer = Answer::Outcome(Outcome::Refused(Refusal::Unavailable));
 
 const NO_TURN: &str = "TRYAGAIN other large replies are being read; nothing was changed: ask for \
                        fewer keys at once";
@@ -54,12 +67,18 @@ impl<S: Service> Connection<S> {
         if let Some(refusal) = refusal {
             return self.push(refusal);
         }
-        let slot = self.queue(SlotState::Gathering(Tally::new(fold, jobs.len())));
+        let slot = self.queue(SlotState::Gathering(Tally::new(fold, jobs.len())), !fold.is_read);
+        let (first, mut expected) = (self.backlog.len(), 0);
         for (index, (key, job)) in jobs.into_iter().enumerate() {
-            let reads = usize::from(job.is_read());
-            let size = Size { bytes: key.len() + job.bytes() + size_of::<Waiting>(), reads };
+            let (reads, stored) = (usize::from(job.is_read()), self.service.size_hint(&key));
+            let moves = Some(job.bytes() + stored).filter(|moves| *moves > LARGE).unwrap_or(0);
+            let size = Size { bytes: key.len() + job.bytes() + size_of::<Waiting>(), reads, moves };
             self.pending += size.bytes;
-            self.backlog.push_back(Waiting { slot, index, key, job, size });
+            expected += stored;
+            self.backlog.push_back(Waiting { slot, index, key, job, size, stored, is_bulk: false });
+        }
+        if fold.many == Many::List && expected > 2 * BULK {
+            self.backlog.range_mut(first..).for_each(|piece| piece.is_bulk = true);
         }
     }
 
@@ -73,6 +92,7 @@ impl<S: Service> Connection<S> {
             any = true;
             self.admitted += 1;
             self.reading += piece.size.reads;
+            self.moving += piece.size.moves;
             if let Some(piece) = self.queues.enter(piece.key.clone(), piece, &Intact) {
                 self.start(piece);
             }
@@ -91,16 +111,18 @@ impl<S: Service> Connection<S> {
     /// Whether the next piece of the backlog may go into its queue; it asks for a turn if it needs
     /// one.
     fn may_admit(&mut self) -> bool {
-        let Some(Waiting { slot, size, .. }) = self.backlog.front() else { return false };
-        let (slot, reads) = (*slot, size.reads);
+        let Some(Waiting { slot, size, is_bulk, .. }) = self.backlog.front() else { return false };
+        let (slot, Size { reads, moves, .. }, is_bulk) = (*slot, *size, *is_bulk);
         if self.admitted >= self.shared.limits.operations
             || (reads > 0 && self.reading >= self.window.width())
+            || (moves > 0 && self.moving >= MOVING)
         {
             return false;
         }
         let at = usize::try_from(slot - self.first).unwrap_or(usize::MAX);
         let state = self.slots.get(at).map(|slot| &slot.state);
-        if !matches!(state, Some(SlotState::Gathering(tally)) if tally.held() > BULK) {
+        let has_grown = matches!(state, Some(SlotState::Gathering(tally)) if tally.held() > BULK);
+        if !is_bulk && !has_grown {
             return true;
         }
         match &mut self.turn {
@@ -118,25 +140,37 @@ impl<S: Service> Connection<S> {
     }
 
     fn start(&mut self, piece: Waiting) {
-        let Waiting { slot, index, key, job, size } = piece;
-        let service = self.service.clone();
-        let expects = self.window.expects().filter(|_| size.reads > 0);
+        let Waiting { slot, index, key, job, size, stored, .. } = piece;
+        let (service, began, is_shed) = (self.service.clone(), self.began, self.pipeline.sheds());
+        let lately = self.window.expects().filter(|_| size.reads > 0);
+        let expects = if stored > 0 && job.fetches() { Some(stored) } else { lately };
         let shared = expects.map(|_| Arc::clone(&self.shared));
+        let has_turn = matches!(self.turn, Turn::Had(..));
         self.running.push_operation(Box::pin(async move {
-            let mut room = None;
-            if let (Some(bytes), Some(shared)) = (expects, shared) {
-                room = shared.budget.room(bytes).await;
-                if room.is_none() {
-                    let answer = Answer::Outcome(Outcome::Refused(Refusal::Unavailable));
-                    return Finished::Piece(slot, Piece { index, key, answer, size });
+            let answer = match (expects, shared) {
+                _ if is_shed => UNSENT,
+                // In a box, since every operation would be as large otherwise.
+                (Some(bytes), Some(shared)) => {
+                    match Box::pin(shared.budget.room(bytes, has_turn)).await {
+                        Some(room) => {
+                            let answer = job.run(&service, &key).await;
+                            room.leave(!answer.is_late(), service.deadline());
+                            answer
+                        }
+                        None => UNSENT,
+                    }
                 }
-            }
-            let answer = job.run(&service, &key).await;
-            if let Some(room) = room {
-                room.leave(!answer.is_late());
-            }
-            Finished::Piece(slot, Piece { index, key, answer, size })
+                _ => job.run(&service, &key).await,
+            };
+            Finished::Piece(slot, Piece { index, key, answer, size, began })
         }));
+    }
+
+    /// Refuses the pieces that wait behind one that has missed its deadline.
+    pub(super) fn refuse_queue(&mut self, key: &Key) {
+        while let Some(Waiting { slot, index, size, .. }) = self.queues.leave(key) {
+            self.take_answer((slot, index), UNSENT, size);
+        }
     }
 
     /// Starts the next piece in the queue of a key whose piece is answered.
@@ -178,6 +212,7 @@ impl<S: Service> Connection<S> {
     pub(super) fn leave(&mut self, size: Size) {
         self.admitted -= 1;
         self.reading -= size.reads;
+        self.moving -= size.moves;
         self.pending -= size.bytes;
     }
 

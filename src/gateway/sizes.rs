@@ -1,0 +1,82 @@
+//! Which keys hold large values, as far as a node knows.
+//!
+//! A read moves the stored value, and on a ring every write does, a delete too. The command does
+//! not say how large that is, so the node remembers it of the large ones: from its replica's store
+//! and messages, and from the operations of its own clients. These are hints for back-pressure. A
+//! wrong one costs time, and changes no answer.
+
+use crate::resp::LARGE;
+use chainring_model::kv::Key;
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use xxhash_rust::xxh3::xxh3_64;
+
+/// How many keys are remembered at the most, in about 4 MiB.
+const MOST: usize = 200_000;
+
+/// The sizes of large values, by the hashes of their keys.
+#[derive(Default)]
+pub(crate) struct Sizes {
+    /// Whether there are any. Without, no key is hashed and no lock taken.
+    has_any: AtomicBool,
+    sizes: Mutex<HashMap<u64, u32>>,
+}
+
+impl Sizes {
+    /// How many bytes a key holds, if that is known and much; else 0.
+    pub fn of(&self, key: &Key) -> usize {
+        if !self.has_any.load(Ordering::Relaxed) {
+            return 0;
+        }
+        self.sizes().get(&xxh3_64(key)).map_or(0, |bytes| *bytes as usize)
+    }
+
+    /// Notes that a key holds so many bytes.
+    pub fn note(&self, key: &Key, bytes: usize) {
+        if bytes <= LARGE && !self.has_any.load(Ordering::Relaxed) {
+            return;
+        }
+        let (hash, mut sizes) = (xxh3_64(key), self.sizes());
+        if bytes <= LARGE {
+            sizes.remove(&hash);
+        } else {
+            if sizes.len() >= MOST {
+                forget_smaller_half(&mut sizes);
+            }
+            sizes.insert(hash, u32::try_from(bytes).unwrap_or(u32::MAX));
+        }
+        self.has_any.store(!sizes.is_empty(), Ordering::Relaxed);
+    }
+
+    fn sizes(&self) -> MutexGuard<'_, HashMap<u64, u32>> {
+        // No code that holds this lock can panic half way through a change.
+        self.sizes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn forget_smaller_half(sizes: &mut HashMap<u64, u32>) {
+    let mut all: Vec<_> = sizes.drain().collect();
+    let half = all.len() / 2;
+    all.select_nth_unstable_by_key(half, |(_, bytes)| *bytes);
+    sizes.extend(all.drain(half..));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn large_values_are_remembered_within_a_bound() {
+        let (sizes, key) = (Sizes::default(), Key::from("k"));
+        for (bytes, known) in [(100, 0), (1 << 20, 1 << 20), (100, 0), (1 << 19, 1 << 19)] {
+            sizes.note(&key, bytes);
+            assert_eq!(sizes.of(&key), known);
+        }
+        for number in 0..MOST {
+            sizes.note(&Key::from(&number.to_le_bytes()[..]), LARGE + 1);
+        }
+        assert!(sizes.sizes().len() < MOST);
+        assert_eq!(sizes.of(&key), 1 << 19);
+    }
+}

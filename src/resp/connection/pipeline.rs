@@ -1,0 +1,145 @@
+//! What a failure of one command means for the others that its client sent with it.
+//!
+//! **One deadline, not one each.** When an operation misses its deadline and nothing else of its
+//! connection has succeeded lately, the commands that have arrived behind it are *shed*: they are
+//! refused without being sent. Otherwise each batch of a long pipeline would wait for a deadline of
+//! its own.
+//!
+//! **`TRYAGAIN` speaks for the whole pipeline.** Some libraries send a whole pipeline again when
+//! one of its replies is `TRYAGAIN`; go-redis does for the first one. So that word stands only
+//! where no other command of the pipeline has changed anything, or still may. Elsewhere the reply
+//! is `UNKNOWN in a pipeline: …`, and goes on to say that this command changed nothing. A pipeline
+//! is all that a client sends until it has all replies.
+
+use super::{Connection, Slot, SlotState};
+use crate::resp::Service;
+use crate::resp::wire::Reply;
+use std::time::Instant;
+
+const TRY_AGAIN: &str = "TRYAGAIN ";
+
+/// What is known of the commands that a client has sent together.
+pub(super) struct Pipeline {
+    /// Whether one that has its reply may have changed something.
+    pub(super) has_written: bool,
+    /// Whether an operation has succeeded since `progress` was set.
+    pub(super) has_progressed: bool,
+    /// When an operation last succeeded, or none was under way.
+    progress: Instant,
+    /// Until when commands are shed at the latest.
+    sheds_until: Option<Instant>,
+    /// Whether a reply waits until `unread` is known.
+    is_in_doubt: bool,
+    /// Whether bytes wait in the socket, if that was looked at just now.
+    unread: Option<bool>,
+}
+
+impl Pipeline {
+    pub(super) fn new() -> Self {
+        Pipeline {
+            has_written: false,
+            has_progressed: false,
+            progress: Instant::now(),
+            sheds_until: None,
+            is_in_doubt: false,
+            unread: None,
+        }
+    }
+
+    /// Whether operations are refused without being sent.
+    pub(super) fn sheds(&self) -> bool {
+        self.sheds_until.is_some_and(|until| !self.has_progressed && Instant::now() < until)
+    }
+}
+
+impl Slot {
+    /// Whether its command has changed something, or still may.
+    pub(super) fn may_have_written(&self) -> bool {
+        self.writes && !matches!(&self.state, SlotState::Ready(reply) if invites_retry(reply))
+    }
+}
+
+/// Whether a reply is `TRYAGAIN`.
+pub(super) fn invites_retry(reply: &Reply) -> bool {
+    matches!(reply, Reply::Error(text) if text.starts_with(TRY_AGAIN))
+}
+
+impl<S: Service> Connection<S> {
+    /// Whether it has to know if bytes wait in its socket.
+    pub(in crate::resp) fn wants_peek(&self) -> bool {
+        self.pipeline.is_in_doubt || self.pipeline.sheds_until.is_some()
+    }
+
+    /// Says whether bytes wait in its socket, for the next [`advance`](Self::advance).
+    pub(in crate::resp) fn peeked(&mut self, unread: bool) {
+        self.pipeline.unread = Some(unread);
+    }
+
+    /// Keeps the time of the last success, and notes where a pipeline has ended.
+    pub(super) fn follow_pipeline(&mut self, was_idle: bool) {
+        let is_read = !self.full && self.reader.waiting() == 0;
+        let pipeline = &mut self.pipeline;
+        let has_progressed = std::mem::take(&mut pipeline.has_progressed);
+        if has_progressed || was_idle {
+            pipeline.progress = self.began;
+        }
+        let unread = pipeline.unread.take();
+        if pipeline.sheds_until.is_some_and(|until| {
+            has_progressed || until <= self.began || (is_read && unread == Some(false))
+        }) {
+            pipeline.sheds_until = None;
+        }
+        if is_read && self.slots.is_empty() && unread != Some(true) {
+            pipeline.has_written = false;
+        }
+    }
+
+    /// An operation that began then has failed. Whether it has waited for the cluster in vain; the
+    /// commands behind it are shed if all others did, too.
+    pub(super) fn note_failure(&mut self, began: Instant) -> bool {
+        let long = self.service.deadline() / 4;
+        let is_overdue = began.elapsed() > long;
+        if is_overdue && !self.pipeline.has_progressed && self.pipeline.progress.elapsed() > long {
+            self.shared.budget.note_stall();
+            self.shed();
+        }
+        is_overdue
+    }
+
+    /// Refuses the operations of all commands that have arrived.
+    pub(super) fn shed(&mut self) {
+        self.pipeline.sheds_until = Some(Instant::now() + self.service.deadline() / 2);
+    }
+
+    /// The first reply is `TRYAGAIN`: gives it another code word if the pipeline must not be sent
+    /// again. Whether it can be written; otherwise more of the pipeline has to be read first.
+    pub(super) fn judge_retry(&mut self) -> bool {
+        let mut is_unsafe =
+            self.pipeline.has_written || self.slots.iter().any(Slot::may_have_written);
+        if !is_unsafe && !self.closing {
+            self.pipeline.is_in_doubt = true;
+            match self.pipeline.unread {
+                None => {
+                    self.paused = true;
+                    return false;
+                }
+                Some(true) if self.wants_input() => return false,
+                // What has not been looked at may be a write.
+                Some(unread) => is_unsafe = unread || self.reader.waiting() > 0,
+            }
+        }
+        self.pipeline.is_in_doubt = false;
+        if is_unsafe
+            && let Some(Slot { state: SlotState::Ready(Reply::Error(text)), .. }) =
+                self.slots.front_mut()
+        {
+            *text = format!(
+                "UNKNOWN in a pipeline: other commands may have been carried out, so send only \
+                 this one again: {}",
+                &text[TRY_AGAIN.len()..]
+            )
+            .into();
+        }
+        true
+    }
+}

@@ -1,0 +1,168 @@
+//! Back-pressure for large values: how many bytes are under way in the cluster at once.
+//!
+//! An operation's deadline runs from when it is sent. Sixty values of 1 MiB that are sent at once
+//! wait for each other inside the cluster, miss their deadlines, and hold up everything else. So
+//! large operations wait here instead, first come, first served, and small ones go past.
+//!
+//! The window grows while its operations end within a small part of the deadline, and shrinks while
+//! they do not. Waiting has no time limit as long as operations succeed. When one misses its
+//! deadline and none has succeeded lately, the cluster has *stalled*, and all that wait are
+//! refused: their clients hear within one deadline, however long the queue is.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// An operation that moves more bytes is a large one.
+pub(crate) const LARGE: usize = 8 << 10;
+
+/// The widest window, in KiB.
+const MOST: u32 = 8 << 10;
+
+/// The narrowest, and the first: the largest value.
+const LEAST: u32 = 1 << 10;
+
+/// An operation is quick if it takes less than the deadline divided by this.
+const QUICK: u32 = 16;
+
+/// Admits large operations.
+#[derive(Debug)]
+pub(crate) struct Window {
+    /// Held by the first in the queue, so that it is charged by the width of that moment.
+    first: tokio::sync::Mutex<()>,
+    /// [`MOST`] permits. The narrower the window, the more of them a KiB takes.
+    permits: Arc<Semaphore>,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    /// In KiB.
+    width: u32,
+    /// When an operation last ended in time.
+    answered: Option<Instant>,
+    /// When the cluster was last found stalled.
+    stalled: Option<Instant>,
+}
+
+/// An operation's share of a window, until this is dropped.
+#[derive(Debug)]
+pub(crate) struct Share {
+    window: Arc<Window>,
+    kibibytes: u32,
+    since: Instant,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl Window {
+    /// A window with nothing under way.
+    pub(crate) fn new() -> Arc<Self> {
+        Arc::new(Window {
+            first: tokio::sync::Mutex::new(()),
+            permits: Arc::new(Semaphore::new(MOST as usize)),
+            state: Mutex::new(State { width: LEAST, answered: None, stalled: None }),
+        })
+    }
+
+    /// Waits until so many bytes fit; `None` if the cluster has stalled since `asked`.
+    pub(crate) async fn enter(self: &Arc<Self>, bytes: usize, asked: Instant) -> Option<Share> {
+        let _first = self.first.lock().await;
+        if self.has_stalled(asked) {
+            return None;
+        }
+        let kibibytes = u32::try_from(bytes.div_ceil(1024)).unwrap_or(MOST).min(MOST);
+        let permits = (kibibytes * MOST / self.state().width).clamp(1, MOST);
+        // The semaphore is never closed.
+        let permit = Arc::clone(&self.permits).acquire_many_owned(permits).await.ok()?;
+        let (window, since) = (Arc::clone(self), Instant::now());
+        (!self.has_stalled(asked)).then_some(Share { window, kibibytes, since, _permit: permit })
+    }
+
+    /// Whether the cluster was found stalled after this moment.
+    fn has_stalled(&self, since: Instant) -> bool {
+        self.state().stalled.is_some_and(|stalled| stalled > since)
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        // No code that holds this lock can panic half way through a change.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Share {
+    /// Gives the share back when its operation has ended, and learns from how long that took.
+    pub(crate) fn leave(self, is_answered: bool, deadline: Duration) {
+        let now = Instant::now();
+        let took = now.duration_since(self.since);
+        self.window.state().note(self.kibibytes, (now, took), is_answered, deadline);
+    }
+}
+
+impl State {
+    fn note(
+        &mut self,
+        kibibytes: u32,
+        (now, took): (Instant, Duration),
+        is_answered: bool,
+        deadline: Duration,
+    ) {
+        // A whole window of operations changes the width by half of itself.
+        let step = kibibytes.div_ceil(2);
+        let is_quick = is_answered && took < deadline / QUICK;
+        let width = if is_quick { self.width + step } else { self.width.saturating_sub(step) };
+        self.width = width.clamp(LEAST, MOST);
+        let is_long_ago = |answered: Instant| now.duration_since(answered) > deadline / 2;
+        if is_answered {
+            self.answered = Some(now);
+        } else if took > deadline / 2 && self.answered.is_none_or(is_long_ago) {
+            self.stalled = Some(now);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt;
+    use std::collections::VecDeque;
+    use std::pin::pin;
+
+    const DEADLINE: Duration = Duration::from_millis(2500);
+
+    /// A cluster that takes so long for each value of 1 MiB, one after the other, gets as many as
+    /// fit. How many of 200 miss their deadline, and how many are under way in the end.
+    fn late_where_each_takes(millis: u64) -> (usize, u32) {
+        let mut state = State { width: MOST, answered: None, stalled: None };
+        let (mut now, mut under_way, mut late) = (Instant::now(), VecDeque::new(), 0);
+        for _ in 0..200 {
+            under_way.resize(under_way.len().max(state.width as usize / 1024), now);
+            now += Duration::from_millis(millis);
+            let took = now - under_way.pop_front().unwrap();
+            late += usize::from(took >= DEADLINE);
+            state.note(1024, (now, took), took < DEADLINE, DEADLINE);
+        }
+        (late, state.width / 1024)
+    }
+
+    #[test]
+    fn a_slow_cluster_gets_fewer_values_at_once() {
+        assert_eq!(late_where_each_takes(5), (0, 8));
+        assert_eq!(late_where_each_takes(300), (0, 1));
+        let (late, width) = late_where_each_takes(1000);
+        assert!(late < 20 && width == 1, "{late} of 200 are late, {width} at a time");
+    }
+
+    #[tokio::test]
+    async fn those_that_wait_go_on_after_an_answer_and_are_refused_after_a_stall() {
+        for is_answered in [true, false] {
+            let (window, asked) = (Window::new(), Instant::now());
+            let mut share = window.enter(2 << 20, asked).await.unwrap();
+            let mut next = pin!(window.enter(1 << 20, asked));
+            assert!(next.as_mut().now_or_never().is_none());
+            share.since -= DEADLINE;
+            share.leave(is_answered, DEADLINE);
+            assert_eq!(next.await.is_some(), is_answered);
+            assert!(window.enter(1 << 20, Instant::now()).await.is_some());
+        }
+    }
+}
