@@ -1,8 +1,12 @@
 //! TLS on the client's side.
 
+mod pinned;
+
+use pinned::Pinned;
 use redis::{ErrorKind, RedisError};
+use rustls::client::WebPkiServerVerifier;
 use rustls::crypto::ring;
-use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use std::net::{SocketAddr, TcpStream};
@@ -32,21 +36,31 @@ impl Tls {
             format!("{} cannot be used for TLS: {why}", path.display())
         };
         let mut store = RootCertStore::empty();
-        for root in certificates(roots).map_err(|why| wrong(roots, &why))? {
-            store.add(root).map_err(|why| wrong(roots, &why))?;
+        let trusted = certificates(roots).map_err(|why| wrong(roots, &why))?;
+        for root in &trusted {
+            store.add(root.clone()).map_err(|why| wrong(roots, &why))?;
         }
         #[expect(deprecated, reason = "only that it has no post-quantum algorithms")]
         let provider = Arc::new(ring::default_provider());
+        let usual = WebPkiServerVerifier::builder_with_provider(store.into(), provider.clone());
+        let usual = usual.build().map_err(|why| wrong(roots, &why))?;
+        let verifier = Arc::new(Pinned { usual, roots: trusted });
         let config = ClientConfig::builder_with_provider(provider);
         let config = config.with_safe_default_protocol_versions();
-        let config = config.map_err(|why| wrong(roots, &why))?.with_root_certificates(store);
+        let config = config.map_err(|why| wrong(roots, &why))?.dangerous();
+        let config = config.with_custom_certificate_verifier(verifier);
         let config = match own {
             None => config.with_no_client_auth(),
             Some((certificate, key)) => {
                 let shown = certificates(certificate).map_err(|why| wrong(certificate, &why))?;
-                let own = PrivateKeyDer::from_pem_file(key).map_err(|why| wrong(key, &why))?;
+                let own = PrivateKeyDer::from_pem_file(key).map_err(|why| match why {
+                    pem::Error::NoItemsFound => {
+                        wrong(key, &"it holds no private key as PEM, or one with a passphrase")
+                    }
+                    why => wrong(key, &why),
+                })?;
                 let config = config.with_client_auth_cert(shown, own);
-                config.map_err(|why| wrong(certificate, &why))?
+                config.map_err(|why| wrong(certificate, &unusable(&why)))?
             }
         };
         let name = name.map(|name| {
@@ -70,8 +84,29 @@ impl Tls {
     }
 }
 
-fn certificates(
-    path: &Path,
-) -> Result<Vec<CertificateDer<'static>>, rustls::pki_types::pem::Error> {
-    CertificateDer::pem_file_iter(path)?.collect()
+/// Why a client's certificate and its key cannot be used.
+fn unusable(error: &rustls::Error) -> String {
+    let said = match error {
+        rustls::Error::InconsistentKeys(_) => "the key does not belong to it",
+        // rustls has no variants for these two.
+        _ if error.to_string().contains("UnsupportedCertVersion") => {
+            "it is of X.509 version 1, and version 3 is needed: have it signed with an extension, \
+             such as `extendedKeyUsage=clientAuth`"
+        }
+        _ if error.to_string().contains("failed to parse private key") => {
+            "its key is of a kind that is not supported, such as P-521: use P-256, P-384, Ed25519, \
+             or RSA of 2048 to 4096 bits"
+        }
+        _ => return error.to_string(),
+    };
+    said.to_string()
+}
+
+/// The certificates in a file: one at least.
+fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    let read = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+    match read.map_err(|why| why.to_string())? {
+        none if none.is_empty() => Err("it holds no certificate as PEM".to_string()),
+        some => Ok(some),
+    }
 }
