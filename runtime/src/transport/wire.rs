@@ -127,13 +127,13 @@ pub(super) fn close(datagram: &mut [u8], link: u32, number: u64, tag: &[u8]) {
 
 /// Reads the header. Nothing is known of the bytes behind it yet.
 pub(super) fn header(datagram: &[u8], cluster: u64) -> Result<Header, Refusal> {
+    // Before the length: another version may have a shorter header.
+    match datagram.strip_prefix(&MAGIC) {
+        Some([VERSION, ..]) => {}
+        Some([_, ..]) => return Err(Refusal::OtherVersion),
+        _ => return Err(Refusal::Foreign),
+    }
     let header: &[u8; HEADER] = datagram.first_chunk().ok_or(Refusal::Foreign)?;
-    if header[..4] != MAGIC {
-        return Err(Refusal::Foreign);
-    }
-    if header[4] != VERSION {
-        return Err(Refusal::OtherVersion);
-    }
     let kind = match header[5] {
         1 => Kind::Messages,
         2 => Kind::Fragment,
