@@ -8,6 +8,8 @@ use rustix::process::Signal;
 use serde_json::Value;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr as UnixAddr, UnixDatagram};
 use std::process::{Command, Output, Stdio};
 
 /// All that a program said.
@@ -476,16 +478,22 @@ fn a_new_store_is_named_in_the_file_if_that_is_asked_for() {
     assert!(!again.status.success() && said(&again).contains("already"), "{}", said(&again));
 }
 
-/// What systemd is told with `Type=notify`.
+/// What systemd is told with `Type=notify`, at a path and at an abstract name.
 #[test]
 fn a_node_tells_its_service_manager_when_it_serves_and_when_it_ends() {
     let mut cluster = Cluster::start(1);
     cluster.stop();
-    let at = cluster.dir.path().join("notify");
-    let manager = std::os::unix::net::UnixDatagram::bind(&at).unwrap();
+    let path = cluster.dir.path().join("notify");
+    tells(&cluster, path.to_str().unwrap(), &UnixDatagram::bind(&path).unwrap());
+    let name = UnixAddr::from_abstract_name(path.to_str().unwrap()).unwrap();
+    tells(&cluster, &format!("@{}", path.display()), &UnixDatagram::bind_addr(&name).unwrap());
+}
+
+/// Starts and ends the first node under a service manager that listens there.
+fn tells(cluster: &Cluster, at: &str, manager: &UnixDatagram) {
     manager.set_read_timeout(Some(crate::harness::PATIENCE)).unwrap();
     let mut command = cluster.command(0);
-    let mut node = start(command.env("NOTIFY_SOCKET", &at), &cluster.log_file(0));
+    let mut node = start(command.env("NOTIFY_SOCKET", at), &cluster.log_file(0));
     let told = || {
         let mut bytes = [0; 64];
         let length = manager.recv(&mut bytes).unwrap();

@@ -1,5 +1,6 @@
 //! `chainring init`, `chainring node` and `chainring replay`.
 
+mod notify;
 mod parent;
 mod refused;
 
@@ -11,6 +12,7 @@ use chainring::node::{Node, NodeError, NodeOptions};
 use chainring::stores;
 use chainring::{tell, trace};
 use clap::Args;
+use notify::tell_service_manager;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -215,11 +217,11 @@ pub fn run(args: &NodeArgs) -> Result<ExitCode, String> {
         // A parent that waits for this line may have gone, or may not read.
         tell::say(format_args!("node {} serves {}", node.id, running.resp()));
         tracing::info!(node = node.id, resp = %running.resp(), udp = %node.udp, "serving");
-        tell_service_manager(sd_notify::NotifyState::Ready);
+        tell_service_manager("READY=1");
         let shutdown = async {
             let signal = signals.end().await;
             tracing::info!("{signal}: shutting down");
-            tell_service_manager(sd_notify::NotifyState::Stopping);
+            tell_service_manager("STOPPING=1");
         };
         if let Err(error) = running.serve(shutdown).await {
             return failed(error);
@@ -261,14 +263,6 @@ impl Signals {
                 ),
             }
         }
-    }
-}
-
-/// Tells systemd how far this node is, where it is its service manager.
-fn tell_service_manager(state: sd_notify::NotifyState<'_>) {
-    // Without `Type=notify` no service manager listens.
-    if let Err(error) = sd_notify::notify(&[state]) {
-        tracing::warn!(%error, "the service manager was not told");
     }
 }
 

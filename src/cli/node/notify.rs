@@ -1,0 +1,28 @@
+//! Tells the service manager how far a node is, as `sd_notify(3)` describes it.
+
+use std::env;
+use std::ffi::OsStr;
+use std::io;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
+
+/// Sends a state such as `READY=1`, if a service manager listens: systemd with `Type=notify` does.
+pub(super) fn tell_service_manager(state: &str) {
+    let Some(name) = env::var_os("NOTIFY_SOCKET").filter(|name| !name.is_empty()) else { return };
+    let message = format!("{state}\n");
+    let sent = address(&name)
+        .and_then(|address| UnixDatagram::unbound()?.send_to_addr(message.as_bytes(), &address));
+    if let Err(error) = sent {
+        let socket = name.display();
+        tracing::warn!(%error, %socket, "the service manager was not told");
+    }
+}
+
+/// A path, or behind `@` a name in the abstract namespace of Linux.
+fn address(name: &OsStr) -> io::Result<SocketAddr> {
+    #[cfg(target_os = "linux")]
+    if let Some(name) = name.as_encoded_bytes().strip_prefix(b"@") {
+        use std::os::linux::net::SocketAddrExt;
+        return SocketAddr::from_abstract_name(name);
+    }
+    SocketAddr::from_pathname(name)
+}
