@@ -25,8 +25,10 @@ mod draw;
 mod enact;
 mod explore;
 mod export;
+mod failure;
 mod file;
 mod forget;
+mod identity;
 mod import;
 mod join;
 mod keygen;
@@ -53,6 +55,7 @@ use chainring::tell;
 use chainring_runtime::store::FORMAT;
 use chainring_runtime::transport::WIRE_VERSION;
 use clap::{Parser, Subcommand};
+use identity::Connecting;
 use std::process::ExitCode;
 use std::sync::LazyLock;
 
@@ -70,6 +73,9 @@ Environment:
   CHAINRING_USER           The user that commands ask nodes as [default: default]
   CHAINRING_PASSWORD       That user's password
   CHAINRING_PASSWORD_FILE  Or a file with it, which only its owner may read
+  CHAINRING_TLS_CERT       The certificate to show to nodes that have `client-ca`
+  CHAINRING_TLS_KEY        Its key
+  CHAINRING_TLS_CA         The authorities that sign the nodes' certificates
   CHAINRING_LOG            How much is logged: error, warn, info, debug or trace
                            [default: info]
   CHAINRING_LOG_FORMAT     text or json [default: text]";
@@ -105,26 +111,26 @@ enum Command {
     /// Run one node of a cluster.
     Node(node::NodeArgs),
     /// Add a node to a cluster, which may be running, and make the node's stores.
-    Join(join::JoinArgs),
+    Join(Connecting<join::JoinArgs>),
     /// Make the key that nodes seal their links with, or exchange it while they serve.
-    Keygen(keygen::KeygenArgs),
+    Keygen(Connecting<keygen::KeygenArgs>),
     /// Take a node out of a running ring. A chain's node is stopped instead.
-    Leave(join::LeaveArgs),
+    Leave(Connecting<join::LeaveArgs>),
     /// Remove a node from the cluster file that is no member and does not run.
-    Forget(forget::ForgetArgs),
+    Forget(Connecting<forget::ForgetArgs>),
     /// Give up nodes that will never come back, where a ring's ranges have lost their majority, or
     /// a chain has too few copies left.
-    Reform(reform::ReformArgs),
+    Reform(Connecting<reform::ReformArgs>),
     /// Make a user that clients come in as, or give one another password.
     Passwd(passwd::PasswdArgs),
     /// Write all keys of a running cluster, or of another store, to a file; or those on the disk of
     /// one node, where the cluster is lost.
-    Export(export::ExportArgs),
+    Export(Connecting<export::ExportArgs>),
     /// Write the keys of an exported file into a running cluster.
-    Import(import::ImportArgs),
+    Import(Connecting<import::ImportArgs>),
     /// Say how a running cluster is, first in a word: its exit code is 0 if it is healthy, 1 if
     /// degraded, 2 if down, 3 if that is not known.
-    Status(status::StatusArgs),
+    Status(Connecting<status::StatusArgs>),
     /// Execute again what nodes have recorded with --trace: every step must agree.
     Replay(node::ReplayArgs),
     /// Measure a cluster on this machine, beside other stores: speed, latencies, cost.
@@ -164,15 +170,15 @@ pub fn run() -> ExitCode {
         Command::Plan(args) => plan::run(&args),
         Command::Init(args) => node::init(&args),
         Command::Node(args) => node::run(&args),
-        Command::Join(args) => join::run(&args),
-        Command::Keygen(args) => keygen::run(&args),
-        Command::Leave(args) => join::leave(&args),
-        Command::Forget(args) => forget::run(&args),
-        Command::Reform(args) => reform::run(&args),
+        Command::Join(args) => join::run(&args.apply()),
+        Command::Keygen(args) => keygen::run(&args.apply()),
+        Command::Leave(args) => join::leave(&args.apply()),
+        Command::Forget(args) => forget::run(&args.apply()),
+        Command::Reform(args) => reform::run(&args.apply()),
         Command::Passwd(args) => passwd::run(&args),
-        Command::Export(args) => export::run(&args),
-        Command::Import(args) => import::run(&args),
-        Command::Status(args) => status::run(&args),
+        Command::Export(args) => export::run(&args.apply()),
+        Command::Import(args) => import::run(&args.apply()),
+        Command::Status(args) => status::run(&args.apply()),
         Command::Replay(args) => node::replay(&args),
         Command::Bench(args) => bench::run(&args),
         Command::Demo => demo::run(),

@@ -4,6 +4,7 @@
 //! One file of it: `cargo test --release --workspace --test program went_back`.
 
 mod bench;
+mod causes;
 mod certificate;
 mod clients;
 mod cluster;

@@ -1,5 +1,6 @@
 //! `chainring forget`: removes from the cluster file what a wrong `join` has put there.
 
+use crate::cli::failure::Cause;
 use crate::cli::file::{base_of, read_text};
 use crate::cli::join::lock;
 use crate::cli::me;
@@ -46,7 +47,8 @@ pub fn run(args: &ForgetArgs) -> Result<ExitCode, String> {
 /// Makes certain of it, by a majority of the coordinators, which would know.
 fn is_no_member(cluster: &Cluster, node: &NodeConfig) -> Result<(), String> {
     let id = node.id;
-    if status::ask::<Value>(cluster, node).is_ok() {
+    let cause = status::probe::<Value>(cluster, node).err().map(|failure| failure.cause);
+    if cause.is_none_or(|cause| cause == Cause::Silent) {
         return Err(format!(
             "node {id} runs, at {}: stop it first, and wait until `{} status` shows it outside",
             node.resp,
@@ -73,8 +75,9 @@ fn is_no_member(cluster: &Cluster, node: &NodeConfig) -> Result<(), String> {
     }
     if asked * 2 <= of {
         return Err(format!(
-            "{asked} of {of} coordinators answer, and a majority has to say that node {id} is no member: start \
-             their nodes first"
+            "{asked} of {of} coordinators answer, and a majority has to say that node {id} is no member: \
+             `{} status` says why the others do not",
+            me()
         ));
     }
     Ok(())
@@ -89,7 +92,7 @@ struct Seen {
 }
 
 fn of_chain(cluster: &Cluster, node: &NodeConfig) -> Result<Seen, String> {
-    let report = Report::of(cluster, &status::let_in(status::ask_each(cluster))?);
+    let report = Report::of(cluster, &status::ask_each(cluster)?);
     let chain = report.chains.iter().find(|chain| chain.chain == node.chain);
     let place = chain.and_then(|chain| chain.nodes.iter().find(|it| it.node == Some(node.id)));
     let coordinators = chain.map_or(&[][..], |chain| &chain.coordinators);
@@ -102,7 +105,7 @@ fn of_chain(cluster: &Cluster, node: &NodeConfig) -> Result<Seen, String> {
 }
 
 fn of_ring(cluster: &Cluster, node: &NodeConfig) -> Result<Seen, String> {
-    let answers: Vec<Answer<_>> = status::let_in(status::ask_each(cluster))?;
+    let answers: Vec<Answer<_>> = status::ask_each(cluster)?;
     let report = status::RingReport::of(cluster, &answers);
     let place = report.nodes.iter().find(|place| place.node == Some(node.id));
     Ok(Seen {

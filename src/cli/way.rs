@@ -1,10 +1,12 @@
 //! How this program comes in at the front doors of a cluster: as which user, and by which keys.
 //!
 //! The user is in the environment, or the password in a file that only its owner may read; never on
-//! the command line, which every user of a machine can read. TLS is as the cluster file has it.
+//! the command line, which every user of a machine can read. [`identity`] has what TLS needs.
 
+use crate::cli::failure::{Cause, Failure};
+use crate::cli::identity;
 use chainring::config::{Cluster, NodeConfig};
-use chainring_client::{Connection, Login, Tls, Way};
+use chainring_client::{Connection, Login, Way};
 use redis::{RedisError, RedisResult};
 use serde_json::Value;
 use std::env;
@@ -35,7 +37,8 @@ pub fn connect(
 
 /// Connects to the front door of a node that answers, and is one of this cluster.
 pub fn connect_to_any(cluster: &Cluster, patience: Duration) -> Result<Connection, String> {
-    let mut why = String::new();
+    // A node that turns this program away says more than one that is down.
+    let (mut why, mut refusal) = (String::new(), None);
     for node in &cluster.nodes {
         let asked = connect(cluster, node, patience)?.and_then(|mut connection| {
             let said: String = redis::cmd("CHAINRING").arg("STATUS").query(&mut connection)?;
@@ -44,26 +47,33 @@ pub fn connect_to_any(cluster: &Cluster, patience: Duration) -> Result<Connectio
         match asked {
             Ok((connection, said)) => match said_by(cluster, node, &said) {
                 Ok(_) => return Ok(connection),
-                Err(other) => why = other,
+                Err(other) => why = other.why,
             },
             Err(error) => {
-                why = explain(&error).unwrap_or_else(|| format!("node {}: {error}", node.id));
+                let failure = Failure::of(cluster, node, &error);
+                if failure.cause.is_refusal() {
+                    refusal.get_or_insert(format!("node {}: {}", node.id, failure.why));
+                }
+                why = format!("node {}: {}", node.id, failure.why);
             }
         }
     }
-    Err(format!("no node of the cluster answers; {why}"))
+    Err(format!("no node of the cluster answers; {}", refusal.unwrap_or(why)))
 }
 
 /// What a front door has said of its node (`CHAINRING STATUS`), if that is this node of this
 /// cluster: while a node is down, another cluster on its machine may take its port.
-pub fn said_by(cluster: &Cluster, node: &NodeConfig, said: &str) -> Result<Value, String> {
-    let status: Value = serde_json::from_str(said)
-        .map_err(|error| format!("what answers at {} is no such node: {error}", node.resp))?;
+pub fn said_by(cluster: &Cluster, node: &NodeConfig, said: &str) -> Result<Value, Failure> {
+    let status: Value = serde_json::from_str(said).unwrap_or_default();
+    if !(status["cluster"].is_u64() && status["node"].is_u64()) {
+        return Err(Failure::other_program(node, "its reply is no node's status"));
+    }
     if status["cluster"] != cluster.cluster || status["node"] != node.id {
-        return Err(format!(
-            "at {} answers node {} of cluster {}",
-            node.resp, status["node"], status["cluster"]
-        ));
+        return Err(Cause::OtherNode.because(format!(
+            "at {} answers node {} of cluster {}, and not node {} of cluster {}: check that this is \
+             the right cluster file, and `resp` in it",
+            node.resp, status["node"], status["cluster"], node.id, cluster.cluster
+        )));
     }
     Ok(status)
 }
@@ -71,6 +81,7 @@ pub fn said_by(cluster: &Cluster, node: &NodeConfig, said: &str) -> Result<Value
 /// Connects to any store that speaks Redis' protocol. The cluster's passwords are none of its
 /// business: it gets the one that `redis-cli` would give it.
 pub fn connect_to(address: &str, patience: Duration) -> Result<Connection, String> {
+    identity::refuse_flags("--from connects without TLS")?;
     let failed = |error: &dyn Display| format!("nothing answers at {address}: {error}");
     let password = env::var("REDISCLI_AUTH").ok();
     let login = password.map(|password| Login { user: "default".to_string(), password });
@@ -116,19 +127,12 @@ pub fn explain_data(error: &RedisError) -> Option<String> {
     }
 }
 
-/// What to do where no node told anything because none lets this program in.
-pub fn is_shut<T>(answers: &[Result<T, String>]) -> Option<&str> {
-    let whys = answers.iter().map(|answer| answer.as_ref().err());
-    let whys: Vec<&String> = whys.collect::<Option<_>>()?;
-    whys.into_iter().find_map(|why| why.strip_prefix(NOT_LET_IN)?.strip_prefix(": "))
-}
-
 /// Who this program is to a cluster's nodes, and how it comes to them.
 ///
 /// # Errors
 /// When the password or a certificate cannot be read: a sentence.
 pub fn to(cluster: &Cluster) -> Result<Way, String> {
-    Ok(Way { login: login()?, tls: tls(cluster)? })
+    Ok(Way { login: login()?, tls: identity::tls(cluster)? })
 }
 
 fn login() -> Result<Option<Login>, String> {
@@ -159,14 +163,6 @@ fn kept(path: &Path) -> Result<String, String> {
     let mut text = String::new();
     file.read_to_string(&mut text).map_err(failed)?;
     Ok(text.trim_end_matches(['\r', '\n']).to_string())
-}
-
-fn tls(cluster: &Cluster) -> Result<Option<Tls>, String> {
-    let Some(tls) = &cluster.tls else { return Ok(None) };
-    let roots = tls.ca.as_ref().unwrap_or(&tls.certificate);
-    // Where clients have to show a certificate, a machine with a node has one.
-    let own = tls.client_ca.is_some().then_some((tls.certificate.as_path(), tls.key.as_path()));
-    Tls::new(roots, own, tls.name.as_deref()).map(Some)
 }
 
 #[cfg(test)]

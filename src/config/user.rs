@@ -3,12 +3,13 @@
 use super::{Cluster, NodeConfig};
 use crate::resp::{May, PasswordHash, User};
 use crate::status::me;
+use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
 /// A user of the front doors.
 ///
 /// A node that runs follows these tables: what they say holds within a second. Copies of the file
-/// may differ in them, and each node keeps to its own.
+/// may differ in them, and each node keeps to its own; `chainring status` warns of that.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct UserConfig {
@@ -62,6 +63,27 @@ impl Cluster {
             ));
         }
         self.users.iter().map(UserConfig::user).collect()
+    }
+
+    /// Eight hexadecimal digits that are the same for two files with the same users, password
+    /// hashes and rights, in whatever order; empty where there are no users.
+    ///
+    /// It may be shown: no password can be tried against it without the salts of all hashes.
+    pub fn users_fingerprint(&self) -> String {
+        let table = |user: &UserConfig| {
+            let mut user = user.clone();
+            user.may.sort_unstable();
+            user.may.dedup();
+            user.keys.iter_mut().for_each(|keys| keys.sort_unstable());
+            user.to_text()
+        };
+        let mut tables: Vec<_> = self.users.iter().map(table).collect();
+        if tables.is_empty() {
+            return String::new();
+        }
+        tables.sort_unstable();
+        let digest = digest(&SHA256, tables.concat().as_bytes());
+        digest.as_ref()[..4].iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat()
     }
 
     /// The same without what is secret in it, for what others may see.
@@ -152,6 +174,25 @@ door = 4
         assert_eq!(Cluster::parse(FILE).unwrap().changes(&cluster), Ok(Default::default()));
         let text = format!("{cluster:?} {}", cluster.without_secrets().to_text());
         assert!(!text.contains("argon2id"), "{text}");
+    }
+
+    #[test]
+    fn a_fingerprint_changes_with_passwords_and_rights_and_not_with_their_order() {
+        let of = |users: &[&UserConfig]| {
+            let users = users.iter().copied().cloned().collect();
+            Cluster { users, ..Cluster::parse(FILE).unwrap() }.users_fingerprint()
+        };
+        let (app, ops) = (user("app", &[May::Read, May::Write]), user("ops", &[May::Admin]));
+        let reordered = UserConfig { may: vec![May::Write, May::Read], ..app.clone() };
+        assert_eq!(of(&[&app, &ops]), of(&[&ops, &reordered]));
+        for other in [
+            UserConfig { password: ops.password.clone(), ..app.clone() },
+            UserConfig { may: vec![May::Read], ..app.clone() },
+            UserConfig { keys: Some(vec!["a*".into()]), ..app.clone() },
+        ] {
+            assert_ne!(of(&[&app]), of(&[&other]));
+        }
+        assert_eq!((of(&[&app]).len(), of(&[]).len()), (8, 0));
     }
 
     #[test]

@@ -15,4 +15,10 @@ pub struct NodeHealth {
     pub problems: Vec<String>,
     /// What an operator should know, though the cluster is healthy. Sentences of the same form.
     pub warnings: Vec<String>,
+    /// The version of its datagrams: nodes hear each other only if it is the same.
+    pub wire_version: Option<u32>,
+    /// The version of the format of its stores.
+    pub store_version: Option<u32>,
+    /// The fingerprint of the users that it lets in; empty if its cluster file has none.
+    pub users: Option<String>,
 }

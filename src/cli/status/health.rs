@@ -1,68 +1,160 @@
-//! What the nodes report of themselves: problems, which count in the verdict, and warnings.
+//! What the nodes report of themselves: problems, which count in the verdict; warnings; and their
+//! versions and users, which are compared.
 
-use super::Answer;
-use super::verdict::{State, Verdict};
+use super::ask::{Answer, Probed};
+use super::verdict::{State, Verdict, nodes};
 use chainring::config::Cluster;
 use chainring::status::NodeHealth;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
-use std::fmt::{self, Display, Formatter};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A node's reply to `CHAINRING STATUS`.
 #[derive(Deserialize)]
+#[serde(try_from = "serde_json::Value", bound = "T: serde::de::DeserializeOwned")]
 pub struct Reply<T> {
-    #[serde(flatten)]
     status: T,
+    common: Common,
+}
+
+/// What a node of any protocol says.
+#[derive(Clone, Debug, Deserialize)]
+struct Common {
+    version: String,
     #[serde(default)]
     health: NodeHealth,
 }
 
-/// The health of each node that answered, by its number.
-#[derive(Debug, Default, Serialize)]
-pub struct Health(BTreeMap<u32, NodeHealth>);
+impl<T: serde::de::DeserializeOwned> TryFrom<serde_json::Value> for Reply<T> {
+    type Error = serde_json::Error;
+
+    fn try_from(reply: serde_json::Value) -> Result<Self, Self::Error> {
+        Ok(Reply { status: T::deserialize(&reply)?, common: Common::deserialize(&reply)? })
+    }
+}
+
+/// What each node that answered has reported, by its number.
+#[derive(Debug)]
+pub struct Health(BTreeMap<u32, Common>);
+
+impl Serialize for Health {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.0.iter().map(|(node, said)| (node, &said.health)))
+    }
+}
 
 impl Health {
     /// Takes the health out of the replies, of which there is one for each node of the file.
-    pub fn split<T>(cluster: &Cluster, replies: Vec<Answer<Reply<T>>>) -> (Vec<Answer<T>>, Self) {
+    pub fn split<T: Clone>(
+        cluster: &Cluster,
+        replies: &[Probed<Reply<T>>],
+    ) -> (Vec<Answer<T>>, Self) {
         let mut all = BTreeMap::new();
         let answers = cluster.nodes.iter().zip(replies).map(|(node, reply)| {
-            let Reply { status, health } = reply?;
-            all.insert(node.id, health);
-            Ok(status)
+            let Reply { status, common } = reply.as_ref().map_err(|it| it.why.clone())?;
+            all.insert(node.id, common.clone());
+            Ok(status.clone())
         });
         (answers.collect(), Health(all))
     }
 
+    /// The number of a node that answered.
+    pub fn first_node(&self) -> Option<u32> {
+        self.0.keys().next().copied()
+    }
+
+    /// Whether a node says that it has users.
+    pub fn has_users(&self) -> bool {
+        self.0.values().any(|said| said.health.users.as_ref().is_some_and(|it| !it.is_empty()))
+    }
+
     /// The verdict with the nodes' problems: degraded at best, if there are any.
     pub fn judged(&self, mut verdict: Verdict) -> Verdict {
-        for problem in self.sentences(|health| &health.problems) {
+        let problems = self.sentences(|health| &health.problems);
+        for problem in self.other_wires().into_iter().chain(problems) {
             verdict.state = verdict.state.max(State::Degraded);
             verdict.why += &format!("; {problem}");
         }
         verdict
     }
 
-    /// Each sentence once, behind the nodes that report it.
-    fn sentences(&self, of: fn(&NodeHealth) -> &Vec<String>) -> Vec<String> {
-        let mut reporters = BTreeMap::<&str, Vec<String>>::new();
-        for (node, health) in &self.0 {
-            for sentence in of(health) {
-                reporters.entry(sentence).or_default().push(node.to_string());
+    /// The nodes' warnings, and that their users differ.
+    pub fn warnings(&self, cluster: &Cluster) -> Vec<String> {
+        let warnings = self.sentences(|health| &health.warnings);
+        self.other_users(&cluster.users_fingerprint()).into_iter().chain(warnings).collect()
+    }
+
+    /// Which nodes run which version, in a line for each version.
+    pub fn versions(&self, cluster: &Cluster) -> Vec<String> {
+        let groups = self.groups(|said| {
+            let Common { version, health } = said;
+            Some(match (health.wire_version, health.store_version) {
+                (Some(wire), Some(store)) => {
+                    (format!("{version} (wire {wire}, store {store})"), true)
+                }
+                _ => (format!("{version} (wire and store not reported)"), false),
+            })
+        });
+        let lines = groups.iter().map(|((version, is_exact), of)| match of.len() {
+            // Builds that cannot hear each other have called themselves 0.1.0.
+            all if all == cluster.nodes.len() && *is_exact => format!("all run version {version}"),
+            _ => format!("version {version}: {}", nodes(of)),
+        });
+        lines.collect()
+    }
+
+    /// That nodes cannot hear each other because of their wire versions, if so.
+    fn other_wires(&self) -> Option<String> {
+        let groups = self.groups(|said| said.health.wire_version);
+        let said = groups.iter().map(|(wire, of)| format!("{wire} at {}", nodes(of)));
+        (groups.len() > 1).then(|| {
+            format!(
+                "the wire versions differ ({}), so these nodes do not hear each other: run the \
+                 same version on all",
+                said.collect::<Vec<_>>().join("; ")
+            )
+        })
+    }
+
+    /// That the nodes have other users than each other, or than the file of this fingerprint. A
+    /// file without users is not compared: the command line needs no hashes.
+    fn other_users(&self, of_file: &str) -> Option<String> {
+        let groups = self.groups(|said| said.health.users.clone());
+        let is_as_file = of_file.is_empty() || groups.keys().all(|users| users == of_file);
+        if groups.len() <= 1 && is_as_file {
+            return None;
+        }
+        let said = groups.iter().map(|(users, of)| match users.as_str() {
+            "" => format!("none at {}", nodes(of)),
+            _ if users == of_file => format!("as in this cluster file at {}", nodes(of)),
+            _ => format!("others (fingerprint {users}) at {}", nodes(of)),
+        });
+        Some(format!(
+            "the users, their passwords or their rights differ: {}. Copy the newest cluster file \
+             to every machine",
+            said.collect::<Vec<_>>().join("; ")
+        ))
+    }
+
+    /// The nodes by what they say, of those that say it.
+    fn groups<K: Ord>(&self, key: impl Fn(&Common) -> Option<K>) -> BTreeMap<K, BTreeSet<u32>> {
+        let mut groups = BTreeMap::<K, BTreeSet<u32>>::new();
+        for (node, said) in &self.0 {
+            if let Some(key) = key(said) {
+                groups.entry(key).or_default().insert(*node);
             }
         }
-        let said = reporters.into_iter().map(|(sentence, nodes)| {
-            let s = if nodes.len() == 1 { "" } else { "s" };
-            format!("node{s} {}: {sentence}", nodes.join(", "))
-        });
-        said.collect()
+        groups
     }
-}
 
-impl Display for Health {
-    /// The warnings, each after a line break.
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let warnings = self.sentences(|health| &health.warnings);
-        warnings.iter().try_for_each(|warning| write!(f, "\nwarning: {warning}"))
+    /// Each sentence once, behind the nodes that report it.
+    fn sentences(&self, of: fn(&NodeHealth) -> &Vec<String>) -> Vec<String> {
+        let mut reporters = BTreeMap::<&str, BTreeSet<u32>>::new();
+        for (node, said) in &self.0 {
+            for sentence in of(&said.health) {
+                reporters.entry(sentence).or_default().insert(*node);
+            }
+        }
+        reporters.iter().map(|(sentence, of)| format!("{}: {sentence}", nodes(of))).collect()
     }
 }
 
@@ -71,22 +163,62 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
+    /// Of nodes 1, 2, … that report this; `null` is a node of 0.1.0.
     fn health(nodes: &[Value]) -> Health {
-        let read = |reply: &Value| serde_json::from_value::<Reply<Value>>(reply.clone()).unwrap();
-        Health((1..).zip(nodes.iter().map(|reply| read(reply).health)).collect())
+        let read = |health: &Value| {
+            let reply = match health {
+                Value::Null => json!({"version": "0.1.0"}),
+                health => json!({"version": "0.1.1", "health": health}),
+            };
+            serde_json::from_value::<Reply<Value>>(reply).unwrap().common
+        };
+        Health((1..).zip(nodes.iter().map(read)).collect())
+    }
+
+    fn two_nodes() -> Cluster {
+        let node = |id: u32| {
+            format!(
+                "[[node]]\nid = {id}\nudp = \"127.0.0.1:700{id}\"\nresp = \"127.0.0.1:800{id}\"\n\
+                 replica = {id}\ngateway = 1{id}\ndoor = 2{id}\n"
+            )
+        };
+        Cluster::parse(&format!("cluster = 9\nprotocol = \"chain\"\n{}{}", node(1), node(2)))
+            .unwrap()
+    }
+
+    fn verdict(state: State) -> Verdict {
+        Verdict { state, why: "3 of 3 copies".to_string() }
     }
 
     #[test]
     fn a_problem_degrades_the_verdict_and_a_warning_does_not() {
-        let verdict = |state| Verdict { state, why: "3 of 3 copies".to_string() };
-        let warned = health(&[json!({}), json!({"health": {"warnings": ["it is late"]}})]);
+        let warned = health(&[Value::Null, json!({"warnings": ["it is late"]})]);
         assert_eq!(warned.judged(verdict(State::Healthy)), verdict(State::Healthy));
-        assert_eq!(warned.to_string(), "\nwarning: node 2: it is late");
+        assert_eq!(warned.warnings(&two_nodes()), ["node 2: it is late"]);
 
-        let problem = json!({"health": {"problems": ["it is wrong"], "of_a_later_version": 1}});
+        let problem = json!({"problems": ["it is wrong"], "of_a_later_version": 1});
         let troubled = health(&[problem.clone(), json!({}), problem]);
         let said = troubled.judged(verdict(State::Healthy)).to_string();
         assert_eq!(said, "DEGRADED: 3 of 3 copies; nodes 1, 3: it is wrong");
         assert_eq!(troubled.judged(verdict(State::Down)).state, State::Down);
+    }
+
+    #[test]
+    fn all_are_said_to_run_a_version_only_where_each_has_reported_all_of_it() {
+        let wire = |wire: u32| json!({"wire_version": wire, "store_version": 3});
+        let versions = |nodes: &[Value]| health(nodes).versions(&two_nodes());
+        assert_eq!(versions(&[wire(4), wire(4)]), ["all run version 0.1.1 (wire 4, store 3)"]);
+        assert_eq!(versions(&[wire(4)]), ["version 0.1.1 (wire 4, store 3): node 1"]);
+        let old = "version 0.1.0 (wire and store not reported)";
+        assert_eq!(versions(&[Value::Null, Value::Null]), [format!("{old}: nodes 1, 2")]);
+        assert_eq!(
+            versions(&[wire(4), Value::Null]),
+            [format!("{old}: node 2"), "version 0.1.1 (wire 4, store 3): node 1".to_string()]
+        );
+        let said = health(&[wire(4), wire(5)]).judged(verdict(State::Healthy)).to_string();
+        assert!(
+            said.starts_with("DEGRADED") && said.contains("(4 at node 1; 5 at node 2)"),
+            "{said}"
+        );
     }
 }

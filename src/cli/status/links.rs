@@ -8,6 +8,9 @@ use std::fmt::{self, Display, Formatter};
 /// How long ago a datagram in trouble came that is worth a word still.
 const LATELY_MS: u64 = 60_000;
 
+/// How long ago one came of a trouble that goes on.
+const GOES_ON_MS: u64 = 5_000;
+
 /// What is wrong between the nodes of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Links {
@@ -67,6 +70,14 @@ impl Links {
         let troubled = answered.iter().filter(|said| !said.links.is_empty());
         found.links = troubled.map(|said| (said.node, said.links.to_vec())).collect();
         found
+    }
+
+    /// The nodes whose datagrams others refuse at present because of their wire version.
+    pub fn of_other_versions(&self) -> BTreeSet<u32> {
+        let links = self.links.values().flatten().filter(|link| link.last_ms_ago < GOES_ON_MS);
+        // Nodes of every version say it in these words.
+        let links = links.filter(|link| link.what.contains("of another version"));
+        links.filter_map(|link| link.node).collect()
     }
 }
 

@@ -4,6 +4,7 @@ use super::links::Links;
 use chainring::config::{Cluster, NodeConfig};
 use chainring::status::{Learning, NodeStatus, ViewStatus};
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 /// A cluster, chain by chain.
@@ -13,6 +14,8 @@ pub struct Report {
     pub cluster: u64,
     /// Its chains, in order.
     pub chains: Vec<Chain>,
+    /// The chains that commit nothing while writes wait, each with the index that is committed.
+    pub stalled: BTreeMap<u32, u64>,
     /// What is wrong between its nodes.
     #[serde(flatten)]
     pub links: Links,
@@ -139,7 +142,7 @@ impl Report {
         let chain = |chain| Chain::of(chain, cluster, answers);
         let links = Links::of(answers.iter().filter_map(|answer| answer.as_ref().ok()));
         let chains = cluster.chains().map(chain).collect();
-        Report { cluster: cluster.cluster, chains, links }
+        Report { cluster: cluster.cluster, chains, stalled: BTreeMap::new(), links }
     }
 }
 

@@ -204,7 +204,7 @@ impl RingReport {
         let claimed = match self.claimed {
             0 => String::new(),
             ranges => format!(
-                ": start these again, or ask where they can be reached. Those who answer hold {ranges} ranges to \
+                ": start these again if they have stopped, or ask where they can be reached. Those who answer hold {ranges} ranges to \
                  have no majority, which may be their own isolation"
             ),
         };
@@ -371,7 +371,7 @@ impl Display for RingReport {
         if self.without_majority > 0 {
             writeln!(
                 f,
-                "  {} ranges have NO MAJORITY: start one of those who are gone again, or give them up \
+                "  {} ranges have NO MAJORITY: bring back one of those who are gone, or give them up \
                  with `{} reform` ({})",
                 self.without_majority,
                 crate::cli::me(),
@@ -380,8 +380,7 @@ impl Display for RingReport {
         }
         let rows = self.nodes.iter().map(|place| {
             let (role, said) = (place.role.to_string(), place.says(*epoch));
-            let version = place.version.clone();
-            Row { role, node: place.node, actor: place.actor, version, said }
+            Row { role, node: place.node, actor: place.actor, said }
         });
         write_rows(f, &rows.collect::<Vec<_>>(), &self.coordinators)
     }
@@ -413,6 +412,11 @@ impl NodeOfRing {
     /// Whether clients wait for it: it is one of those that hold the ring's keys.
     pub fn is_holder(&self) -> bool {
         matches!(self.role, Role::Member | Role::Leaving)
+    }
+
+    /// Whether no client waits for it any more.
+    pub fn is_given_up(&self) -> bool {
+        self.role == Role::GivenUp
     }
 
     /// Whether others fetch what it holds.
@@ -472,6 +476,7 @@ impl Display for Role {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::status::absence::Absences;
     use chainring::status::{RingGatewayStatus, RingReplicaStatus};
 
     #[test]
@@ -537,7 +542,7 @@ mod tests {
         let answers = [Ok(first), Ok(status(2, 6, 0)), gone, Ok(status(4, 7, 20))];
         let report = RingReport::of(&cluster, &answers);
         assert_eq!(
-            report.verdict().to_string(),
+            report.verdict(&Absences::default()).to_string(),
             "DOWN: 3 of 4 nodes, 1 of 1 coordinators: 5 of 257 ranges have no majority of their \
              copies, start node 3"
         );
@@ -545,12 +550,11 @@ mod tests {
         let expected = "\
 ring, epoch 7 (joint): 2 members, 3 replicas a key, 257 ranges
   stabilizing: 200 ranges have newcomers, who have 20 still to fetch
-  5 ranges have NO MAJORITY: start one of those who are gone again, or give them up with `PROGRAM reform` (00aa, 00bb, 00cc, …)
+  5 ranges have NO MAJORITY: bring back one of those who are gone, or give them up with `PROGRAM reform` (00aa, 00bb, 00cc, …)
   member   node 1    serves 127.0.0.1:8001, 64 tokens, 33.3 % of the circle, 64 MiB on disk
   member   node 2    serves 127.0.0.1:8002, 64 tokens, 33.3 % of the circle, 64 MiB on disk, wants to leave, knows epoch 6
   leaving  node 3    unreachable: it does not answer, 64 tokens, 33.3 % of the circle, suspected
   joining  node 4    serves 127.0.0.1:8004, 64 tokens, 33.3 % of the circle, 64 MiB on disk, 20 of 200 ranges to fetch, 40 operations at one key
-  all run version 0.1.0
   decided by node 1 (suspects node 3)
 ";
         assert_eq!(said.trim_end(), expected.replace("PROGRAM", &crate::cli::me()).trim_end());

@@ -4,12 +4,14 @@
 //! *Healthy*: every node of the cluster file does what it is there for. *Degraded*: clients are
 //! served, and something is missing; the sentence says what the next failure costs. With a disk
 //! that is nearly full a cluster is degraded, too: keys can be read and deleted. *Down*: some keys
-//! cannot be written. Numbers are of what answers here: a node that this machine cannot reach
-//! counts as missing, whatever others see of it.
+//! cannot be written. A node that this machine cannot ask counts as long as its peers hear it, and
+//! the cluster is degraded at best.
 
+use super::absence::Absences;
 use super::links::Links;
+use super::look::SETTLES;
 use super::report::{Chain, Coordinator, Report, Role};
-use super::ring::{self, RingReport};
+use super::ring::{self, NodeOfRing, RingReport};
 use chainring::config::Cluster;
 use chainring::status::nearly_full;
 use serde::Serialize;
@@ -78,9 +80,9 @@ impl Count {
         self.live.saturating_sub(self.needed)
     }
 
-    fn of_coordinators(coordinators: &[Coordinator]) -> Self {
-        let (live, of) =
-            (coordinators.iter().filter(|one| one.reachable).count(), coordinators.len());
+    fn of_coordinators(coordinators: &[Coordinator], absent: &Absences) -> Self {
+        let live = coordinators.iter().filter(|one| one.reachable || absent.is_alive(one.node));
+        let (live, of) = (live.count(), coordinators.len());
         Count { live, of, needed: if of == 0 { 0 } else { of / 2 + 1 } }
     }
 }
@@ -101,30 +103,46 @@ fn worst(verdicts: Vec<(String, Verdict)>) -> Verdict {
     Verdict { state, why: why.join("; ") }
 }
 
-fn nodes(ids: &BTreeSet<u32>) -> String {
+/// These nodes, as a sentence names them.
+pub(super) fn nodes(ids: &BTreeSet<u32>) -> String {
     let ids: Vec<_> = ids.iter().map(u32::to_string).collect();
     format!("node{} {}", if ids.len() == 1 { "" } else { "s" }, ids.join(", "))
 }
 
 /// What is to be said of these nodes, of one or of several; nothing of none.
-fn note(ids: &BTreeSet<u32>, one: &str, several: &str) -> Option<String> {
+pub(super) fn note(ids: &BTreeSet<u32>, one: &str, several: &str) -> Option<String> {
     let what = if ids.len() == 1 { one } else { several };
     (!ids.is_empty()).then(|| format!("{} {what}", nodes(ids)))
 }
 
 impl Report {
     /// How the cluster is.
-    pub fn verdict(&self, cluster: &Cluster) -> Verdict {
+    pub fn verdict(&self, cluster: &Cluster, absent: &Absences) -> Verdict {
         let verdict = worst(
             (self.chains.iter())
                 .map(|chain| {
-                    let needed = chain.least_copies(cluster);
-                    (format!("chain {}", chain.chain), chain.verdict(needed))
+                    let verdict = chain.verdict(chain.least_copies(cluster), absent);
+                    let verdict = match self.stalled.get(&chain.chain) {
+                        Some(committed) => stalled(*committed, &verdict),
+                        None => verdict,
+                    };
+                    (format!("chain {}", chain.chain), verdict)
                 })
                 .collect(),
         );
         self.links.judged(verdict)
     }
+}
+
+/// Of a chain that commits nothing, and is like this otherwise.
+fn stalled(committed: u64, otherwise: &Verdict) -> Verdict {
+    let why = format!(
+        "writes wait, and nothing has been committed after index {committed} for {} s: look at the \
+         members' disks, and at the links between them, which may drop long datagrams (`mtu`); {}",
+        SETTLES.as_secs(),
+        otherwise.why
+    );
+    Verdict { state: State::Down, why }
 }
 
 impl Links {
@@ -133,6 +151,14 @@ impl Links {
         let mut notes = Vec::new();
         if !self.differences.is_empty() {
             notes.push("the files of the nodes differ".to_string());
+        }
+        let others = self.of_other_versions();
+        if !others.is_empty() {
+            notes.push(format!(
+                "datagrams of {} are refused, because they are of another wire version: run the \
+                 same version on all nodes",
+                nodes(&others)
+            ));
         }
         if !self.full.is_empty() {
             notes.push(format!("clients cannot add while {}", nearly_full(&self.full)));
@@ -154,21 +180,23 @@ impl Chain {
         self.allowed.map_or(kept, |allowed| kept.min(allowed as usize)).max(1)
     }
 
-    fn verdict(&self, needed: usize) -> Verdict {
-        let is_live = |place: &&super::report::NodeOfChain| place.replica.is_some();
+    fn verdict(&self, needed: usize, absent: &Absences) -> Verdict {
+        let is_live = |place: &&super::report::NodeOfChain| {
+            place.replica.is_some() || place.node.is_some_and(|node| absent.is_alive(node))
+        };
         let members = || self.nodes.iter().filter(|place| place.role.is_member());
         // Without coordinators no member is ever left out, and a write waits for every member.
         let needed = if self.coordinators.is_empty() { members().count() } else { needed };
         let copies =
             Count { live: members().filter(is_live).count(), of: self.nodes.len(), needed };
-        let deciding = Count::of_coordinators(&self.coordinators);
+        let deciding = Count::of_coordinators(&self.coordinators, absent);
         let gone: BTreeSet<u32> = (self.nodes.iter())
             .filter(|place| place.replica.is_none())
             .filter_map(|place| place.node)
             .collect();
         let counts = format!("{} of {} copies, {}", copies.live, copies.of, deciding.words());
         if !(copies.is_enough() && deciding.is_enough()) {
-            return down(&counts, copies, deciding, &gone);
+            return down(&counts, copies, deciding, &absent.remedy(&gone));
         }
         let without_lease: BTreeSet<u32> = members()
             .filter(|place| place.replica.as_ref().is_some_and(|it| it.lease == Some(false)))
@@ -190,9 +218,8 @@ impl Chain {
             .filter(|place| place.replica.is_some())
             .filter_map(|place| place.node)
             .collect();
-        let mut notes = Vec::new();
+        let mut notes = absent.notes(&gone);
         for (who, one, several) in [
-            (&gone, "is not there: start it", "are not there: start them"),
             (&learning, "is learning what it missed", "are learning what they missed"),
             (&waiting, "waits to be let in", "wait to be let in"),
             (
@@ -244,7 +271,7 @@ fn next_failure_stops(copies: Count, deciding: Count) -> bool {
     copies.spare() == 0 || (deciding.of > 0 && deciding.spare() == 0)
 }
 
-fn down(counts: &str, copies: Count, deciding: Count, gone: &BTreeSet<u32>) -> Verdict {
+fn down(counts: &str, copies: Count, deciding: Count, remedy: &str) -> Verdict {
     let mut needs = Vec::new();
     if !copies.is_enough() {
         let s = if copies.needed == 1 { "copy" } else { "copies" };
@@ -257,21 +284,26 @@ fn down(counts: &str, copies: Count, deciding: Count, gone: &BTreeSet<u32>) -> V
     if needs.len() == 1 && (copies.needed == 1 && !copies.is_enough() || deciding.needed == 1) {
         why = why.replace(" are needed", " is needed");
     }
-    if !gone.is_empty() {
-        why += &format!(", start {}", nodes(gone));
-    }
-    Verdict { state: State::Down, why }
+    Verdict { state: State::Down, why: why + remedy }
 }
 
 impl RingReport {
     /// How the ring is.
-    pub fn verdict(&self) -> Verdict {
-        let deciding = Count::of_coordinators(&self.coordinators);
+    pub fn verdict(&self, absent: &Absences) -> Verdict {
+        let deciding = Count::of_coordinators(&self.coordinators, absent);
         let members = || self.nodes.iter().filter(|place| place.role != ring::Role::Outside);
-        let gone: BTreeSet<u32> = members()
-            .filter(|place| place.unreachable.is_some() || place.suspected)
-            .filter_map(|place| place.node)
-            .collect();
+        let those = |is: fn(&NodeOfRing) -> bool| -> BTreeSet<u32> {
+            members().filter(|place| is(place)).filter_map(|place| place.node).collect()
+        };
+        let unasked = those(|place| place.unreachable.is_some());
+        let cut_off = those(|place| place.unreachable.is_none() && place.suspected);
+        let dead = unasked.iter().filter(|node| !absent.is_alive(**node));
+        let gone: BTreeSet<u32> = dead.chain(&cut_off).copied().collect();
+        let cut_off = note(
+            &cut_off,
+            "runs, but its peers do not hear it: check UDP between them",
+            "run, but their peers do not hear them: check UDP between them",
+        );
         let (all, of) = (members().count(), members().count() - gone.len());
         let counts = format!("{of} of {all} nodes, {}", deciding.words());
         let replicas = usize::from(self.replicas).min(all);
@@ -286,8 +318,9 @@ impl RingReport {
                 ranges => format!("{ranges} of {} ranges", self.ranges),
             };
             let mut why = format!("{counts}: {what} have no majority of their copies");
-            if !gone.is_empty() {
-                why += &format!(", start {}", nodes(&gone));
+            why += &absent.remedy(&unasked);
+            for note in cut_off.into_iter().chain(self.links.notes()) {
+                why += &format!("; {note}");
             }
             return Verdict { state: State::Down, why };
         }
@@ -296,8 +329,8 @@ impl RingReport {
             .filter(|place| place.unreachable.is_none())
             .filter_map(|place| place.node)
             .collect();
-        let mut notes = Vec::new();
-        notes.extend(note(&gone, "is not there: start it", "are not there: start them"));
+        let mut notes = absent.notes(&unasked);
+        notes.extend(cut_off);
         notes.extend(note(&waiting, "waits to be let in", "wait to be let in"));
         if !self.stable {
             notes.push(format!("{} ranges are still to be fetched", self.ranges_left));

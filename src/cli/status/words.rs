@@ -2,13 +2,17 @@
 
 use super::report::{Chain, Coordinator, NodeOfChain, Replica, Report, Role};
 use chainring::status::Learning;
-use std::collections::BTreeSet;
 use std::fmt::{self, Display, Formatter};
 
 impl Display for Report {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         for chain in &self.chains {
-            writeln!(f, "{chain}")?;
+            write!(f, "{chain}")?;
+            // Where a chain stands still, suspicions are a result of that.
+            if !self.stalled.contains_key(&chain.chain) {
+                chain.write_suspicions(f)?;
+            }
+            writeln!(f)?;
         }
         write!(f, "{}", self.links)
     }
@@ -23,11 +27,9 @@ impl Display for Chain {
         self.write_copies(f, members)?;
         let rows = self.nodes.iter().map(|place| {
             let (role, said) = (place.role.to_string(), place.says(self.epoch));
-            let version = place.version.clone();
-            Row { role, node: place.node, actor: place.actor, version, said }
+            Row { role, node: place.node, actor: place.actor, said }
         });
-        write_rows(f, &rows.collect::<Vec<_>>(), &self.coordinators)?;
-        self.write_coordinators(f)
+        write_rows(f, &rows.collect::<Vec<_>>(), &self.coordinators)
     }
 }
 
@@ -56,7 +58,7 @@ impl Chain {
     }
 
     /// Whether views change too easily.
-    fn write_coordinators(&self, f: &mut Formatter<'_>) -> fmt::Result {
+    fn write_suspicions(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let wrong: u64 = self.coordinators.iter().map(|it| it.false_suspicions).sum();
         if wrong >= 3 {
             writeln!(
@@ -76,8 +78,6 @@ pub(super) struct Row {
     pub node: Option<u32>,
     /// The `Id` of its replica.
     pub actor: u32,
-    /// The version of its program, if it was asked.
-    pub version: Option<String>,
     /// How it is.
     pub said: String,
 }
@@ -89,16 +89,9 @@ pub(super) fn write_rows(
     coordinators: &[Coordinator],
 ) -> fmt::Result {
     let width = rows.iter().map(|row| row.role.len()).max().unwrap_or(0);
-    let versions: BTreeSet<_> = rows.iter().filter_map(|row| row.version.as_deref()).collect();
-    for Row { role, node, actor, version, said } in rows {
+    for Row { role, node, actor, said } in rows {
         let node = node.map_or(format!("actor {actor}"), |id| format!("node {id}"));
-        let version = version.as_ref().filter(|_| versions.len() > 1);
-        let version = version.map_or(String::new(), |it| format!(", version {it}"));
-        writeln!(f, "  {role:width$}  {node:8}  {said}{version}")?;
-    }
-    match versions.iter().next() {
-        Some(only) if versions.len() == 1 => writeln!(f, "  all run version {only}")?,
-        _ => {}
+        writeln!(f, "  {role:width$}  {node:8}  {said}")?;
     }
     if coordinators.is_empty() {
         return writeln!(f, "  nobody decides about its members: they are these for ever");
@@ -202,6 +195,7 @@ impl Display for Role {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::status::absence::Absences;
     use chainring::config::Cluster;
     use chainring::status::{
         CoordinatorStatus, DifferenceStatus, GatewayStatus, LinkStatus, NodeStatus, ReplicaStatus,
@@ -278,7 +272,6 @@ mod tests {
             patience: 8,
         });
         let mut fourth = status(4, newest.clone(), 41, 5);
-        fourth.version = "0.2.0".to_string();
         fourth.replica.learning = Some(Learning::Copying);
         let answers = [
             Ok(first),
@@ -289,7 +282,7 @@ mod tests {
         ];
         let report = Report::of(&cluster(), &answers);
         assert_eq!(
-            report.verdict(&cluster()).to_string(),
+            report.verdict(&cluster(), &Absences::default()).to_string(),
             "DEGRADED: 2 of 5 copies, 1 of 1 coordinators: the next failure stops writes; node 2 is \
              not there: start it; node 4 is learning what it missed; node 5 waits to be let in"
         );
@@ -297,15 +290,23 @@ mod tests {
         let expected = "\
 chain 1, epoch 7: 2 members
   2 copies, min-copies = 2
-  head     node 3    serves 127.0.0.1:8003, has a lease, committed 40, 10 keys, version 0.1.0
-  tail     node 1    serves 127.0.0.1:8001, has a lease, committed 40, 3 behind the head, 10 keys, version 0.1.0
-  learner  node 4    serves 127.0.0.1:8004, committed 40, 5 keys, 50 % of the tail's, copies the tail's rows, version 0.2.0
+  head     node 3    serves 127.0.0.1:8003, has a lease, committed 40, 10 keys
+  tail     node 1    serves 127.0.0.1:8001, has a lease, committed 40, 3 behind the head, 10 keys
+  learner  node 4    serves 127.0.0.1:8004, committed 40, 5 keys, 50 % of the tail's, copies the tail's rows
   removed  node 2    unreachable: it does not answer
-  outside  node 5    serves 127.0.0.1:8005, committed 40, 0 keys, wants to join, not heard by node 1 (look at the cluster file there, or at the link), knows epoch 1, version 0.1.0
+  outside  node 5    serves 127.0.0.1:8005, committed 40, 0 keys, wants to join, not heard by node 1 (look at the cluster file there, or at the link), knows epoch 1
   decided by node 1 (suspects node 3) (deciding)
   live members were suspected 4 times: `suspect` in [timeouts] is short for these machines
 ";
         assert_eq!(said.trim_end(), expected.trim_end());
+
+        let stalled = Report { stalled: [(1, 40)].into(), ..report };
+        let verdict = stalled.verdict(&cluster(), &Absences::default()).to_string();
+        assert!(
+            verdict.starts_with("DOWN: writes wait, and nothing has been committed"),
+            "{verdict}"
+        );
+        assert!(!stalled.to_string().contains("`suspect`"), "{stalled}");
     }
 
     /// A node that does not answer has told another one what its file says.
@@ -346,7 +347,7 @@ chain 1, epoch 7: 2 members
         first.full.extend([2, 3]);
         let gone = || Err("gone".to_string());
         let report = Report::of(&cluster(), &[Ok(first), gone(), gone(), gone(), gone()]);
-        let why = report.verdict(&cluster()).why;
+        let why = report.verdict(&cluster(), &Absences::default()).why;
         let expected = "; clients cannot add while the disks of nodes 2, 3 are nearly full: free some \
                         space there (288 MiB are enough), or delete keys";
         assert!(why.ends_with(expected), "{why}");
@@ -407,7 +408,7 @@ chain 1, epoch 7: 2 members
                 Ok(status)
             };
             let answers = [1, 2, 3].map(answer);
-            Report::of(&three, &answers).verdict(&three).to_string()
+            Report::of(&three, &answers).verdict(&three, &Absences::default()).to_string()
         };
         assert_eq!(verdict(&[1, 2, 3], &[1, 2, 3]), "HEALTHY: 3 of 3 copies, 3 of 3 coordinators");
         let lost = "DEGRADED: 2 of 3 copies, 2 of 3 coordinators: the next failure stops writes";

@@ -1,0 +1,112 @@
+//! Asks nodes for their status, and gives them an operator's orders.
+
+use super::Where;
+use crate::cli::failure::{Cause, Failure};
+use crate::cli::way;
+use chainring::config::{Cluster, NodeConfig};
+use redis::FromRedisValue;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use std::time::Duration;
+
+/// How long a node may take to accept a connection, and to answer.
+pub const PATIENCE: Duration = Duration::from_secs(2);
+
+/// What a node said of itself, or why it did not.
+pub type Answer<T> = Result<T, String>;
+
+/// The same, with the kind of failure.
+pub type Probed<T> = Result<T, Failure>;
+
+/// Asks one node what it says of itself.
+pub fn probe<T: DeserializeOwned>(cluster: &Cluster, node: &NodeConfig) -> Probed<T> {
+    // The password or a certificate cannot be read.
+    let unread = |why| Cause::Password.because(why);
+    let connection = way::connect(cluster, node, PATIENCE).map_err(unread)?;
+    let said: String = connection
+        .and_then(|mut connection| redis::cmd("CHAINRING").arg("STATUS").query(&mut connection))
+        .map_err(|error| Failure::of(cluster, node, &error))?;
+    let status = way::said_by(cluster, node, &said)?;
+    let version: String = status["version"].to_string().chars().take(20).collect();
+    serde_json::from_value(status).map_err(|error| {
+        Cause::OtherVersion.because(format!(
+            "it runs version {version}, and its status is not understood ({error}): ask with the \
+             program of that version, and check `protocol` in the cluster file"
+        ))
+    })
+}
+
+/// Does this for all nodes at the same time, each with its place in the file, so that the numbers
+/// are of about one moment and dead nodes delay no others.
+pub fn probe_each<T: Send>(
+    cluster: &Cluster,
+    probe: impl Fn(usize, &NodeConfig) -> Probed<T> + Sync,
+) -> Vec<Probed<T>> {
+    std::thread::scope(|scope| {
+        let (nodes, probe) = (cluster.nodes.iter().enumerate(), &probe);
+        let asking: Vec<_> = nodes.map(|(at, node)| scope.spawn(move || probe(at, node))).collect();
+        let answers = asking.into_iter().map(|asked| asked.join());
+        answers.map(|answer| answer.unwrap_or_else(|it| std::panic::resume_unwind(it))).collect()
+    })
+}
+
+/// An error if no node has answered and one has turned this program away: then nothing is known,
+/// and nothing is down.
+pub fn refusal<T>(cluster: &Cluster, replies: &[Probed<T>]) -> Result<(), Failure> {
+    if replies.iter().any(Result::is_ok) {
+        return Ok(());
+    }
+    let failures = cluster.nodes.iter().zip(replies);
+    let mut failures = failures.filter_map(|(node, reply)| Some((node.id, reply.as_ref().err()?)));
+    match failures.find(|(_, failure)| failure.cause.is_refusal()) {
+        Some((node, Failure { cause, why })) => Err(cause.because(format!("node {node}: {why}"))),
+        None => Ok(()),
+    }
+}
+
+/// Asks all nodes; an error where none answers and one turns this program away.
+pub fn ask_each<T: DeserializeOwned + Send>(cluster: &Cluster) -> Result<Vec<Answer<T>>, String> {
+    let replies = probe_each(cluster, |_, node| probe(cluster, node));
+    refusal(cluster, &replies).map_err(|failure| failure.why)?;
+    Ok(replies.into_iter().map(|reply| reply.map_err(|failure| failure.why)).collect())
+}
+
+/// The same, and an error where none of them answers.
+pub fn ask_all<T>(place: &Where, cluster: &Cluster) -> Result<Vec<Answer<T>>, String>
+where
+    T: DeserializeOwned + Send,
+{
+    let none = |why| format!("no node of the cluster in {} answers; {why}", place.file().display());
+    let answers = ask_each(cluster).map_err(none)?;
+    if answers.iter().all(Result::is_err) {
+        let id = cluster.nodes[0].id; // a cluster file without nodes is refused
+        let why = answers.into_iter().find_map(Result::err).unwrap_or_default();
+        return Err(none(format!("of node {id}: {why}")));
+    }
+    Ok(answers)
+}
+
+/// Says `CHAINRING` and these words to a node.
+pub fn tell<T: FromRedisValue>(
+    cluster: &Cluster,
+    node: &NodeConfig,
+    words: &[&str],
+) -> Result<T, String> {
+    let connection = way::connect(cluster, node, PATIENCE)?;
+    let told = connection
+        .and_then(|mut connection| redis::cmd("CHAINRING").arg(words).query(&mut connection));
+    told.map_err(|error| match (Failure::of(cluster, node, &error), error.detail()) {
+        // A node that refuses an order says why.
+        (Failure { cause: Cause::OtherProgram, .. }, Some(why)) if error.code() == Some("ERR") => {
+            why.to_string()
+        }
+        (failure, _) => failure.why,
+    })
+}
+
+/// Gives a node an operator's order: `CHAINRING` and these words. A node of another cluster that is
+/// at its address hears nothing of it: it would take the order for its own cluster.
+pub fn order(cluster: &Cluster, node: &NodeConfig, words: &[&str]) -> Result<(), String> {
+    probe::<Value>(cluster, node).map_err(|failure| failure.why)?;
+    tell(cluster, node, words)
+}

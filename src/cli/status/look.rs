@@ -1,0 +1,206 @@
+//! One look at a cluster: asks the nodes, and asks again where one moment does not tell.
+
+use super::absence::Absences;
+use super::ask::{Answer, Probed, probe, probe_each, refusal};
+use super::health::{Health, Reply};
+use super::report::Report;
+use super::ring::RingReport;
+use super::verdict::{State, Verdict};
+use crate::cli::failure::{Cause, Failure};
+use crate::cli::me;
+use chainring::config::{Cluster, NodeConfig, Protocol};
+use chainring::status::{NodeStatus, RingNodeStatus};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+/// How long a chain may commit nothing while writes wait, and how long peers may take to miss a
+/// node.
+pub const SETTLES: Duration = Duration::from_secs(3);
+
+/// How often the nodes are asked meanwhile.
+const AGAIN: Duration = Duration::from_millis(100);
+
+/// How a cluster is at this moment.
+pub struct Look {
+    /// In a word.
+    pub state: State,
+    /// In full.
+    pub text: String,
+    /// The number of a node that answers.
+    pub answering: Option<u32>,
+}
+
+/// Of each chain whose head has writes that are not committed, the index that is.
+pub type Waiting = BTreeMap<u32, u64>;
+
+/// What a look needs of the report of a protocol.
+trait Survey: Display + Serialize {
+    type Status: Clone + DeserializeOwned + Send;
+
+    fn of(cluster: &Cluster, answers: &[Answer<Self::Status>]) -> Self;
+
+    /// Whether its peers hear a node; `None` if none that watches it was asked.
+    fn hears(&self, node: &NodeConfig) -> Option<bool>;
+
+    fn verdict(&self, cluster: &Cluster, absent: &Absences) -> Verdict;
+
+    fn waiting(_answers: &[Answer<Self::Status>]) -> Waiting {
+        Waiting::new()
+    }
+
+    /// These chains have committed nothing for [`SETTLES`].
+    fn stall(&mut self, _chains: Waiting) {}
+}
+
+impl Survey for Report {
+    type Status = NodeStatus;
+
+    fn of(cluster: &Cluster, answers: &[Answer<NodeStatus>]) -> Self {
+        Report::of(cluster, answers)
+    }
+
+    fn hears(&self, node: &NodeConfig) -> Option<bool> {
+        let chain = self.chains.iter().find(|chain| chain.chain == node.chain)?;
+        let place = chain.nodes.iter().find(|place| place.node == Some(node.id))?;
+        let mut asked = chain.coordinators.iter().filter(|one| one.reachable).peekable();
+        asked.peek()?;
+        Some(place.role.is_in_view() && asked.all(|one| !one.suspects.contains(&node.id)))
+    }
+
+    fn verdict(&self, cluster: &Cluster, absent: &Absences) -> Verdict {
+        Report::verdict(self, cluster, absent)
+    }
+
+    fn waiting(answers: &[Answer<NodeStatus>]) -> Waiting {
+        let replicas = || answers.iter().flatten().map(|node| &node.replica);
+        let heads = replicas().filter(|it| it.view.members.first() == Some(&it.actor));
+        let waiting = heads.filter_map(|head| {
+            let chain = || replicas().filter(|replica| replica.chain == head.chain);
+            let is_newest = chain().all(|replica| replica.view.epoch <= head.view.epoch);
+            let members = chain().filter(|replica| head.view.members.contains(&replica.actor));
+            let committed = members.map(|replica| replica.committed).max()?;
+            (is_newest && head.received > committed).then_some((head.chain, committed))
+        });
+        waiting.collect()
+    }
+
+    fn stall(&mut self, chains: Waiting) {
+        self.stalled = chains;
+    }
+}
+
+impl Survey for RingReport {
+    type Status = RingNodeStatus;
+
+    fn of(cluster: &Cluster, answers: &[Answer<RingNodeStatus>]) -> Self {
+        RingReport::of(cluster, answers)
+    }
+
+    fn hears(&self, node: &NodeConfig) -> Option<bool> {
+        node.member?; // without one it takes no part in detecting failures
+        let place = self.nodes.iter().find(|place| place.node == Some(node.id))?;
+        let mut asked = self.coordinators.iter().filter(|one| one.reachable).peekable();
+        asked.peek()?;
+        let is_watched = place.is_in_view() && !place.is_given_up();
+        Some(is_watched && asked.all(|one| !one.suspects.contains(&node.id)))
+    }
+
+    fn verdict(&self, _: &Cluster, absent: &Absences) -> Verdict {
+        RingReport::verdict(self, absent)
+    }
+}
+
+/// Looks at a cluster whose file is in `base`, if that is known.
+///
+/// # Errors
+/// When no node answers, and one turns this program away: then nothing is known.
+pub fn look(cluster: &Cluster, base: Option<&Path>, json: bool) -> Result<Look, Failure> {
+    match cluster.protocol {
+        Protocol::Chain => look_at::<Report>(cluster, base, json),
+        Protocol::Ring => look_at::<RingReport>(cluster, base, json),
+    }
+}
+
+fn look_at<R: Survey>(cluster: &Cluster, base: Option<&Path>, json: bool) -> Result<Look, Failure> {
+    let start = Instant::now();
+    let mut replies: Vec<Probed<Reply<R::Status>>> =
+        probe_each(cluster, |_, node| probe(cluster, node));
+    let mut waited: Option<Waiting> = None;
+    loop {
+        refusal(cluster, &replies)?;
+        let (answers, health) = Health::split(cluster, &replies);
+        let mut report = R::of(cluster, &answers);
+        let mut absent = Absences::default();
+        for (node, reply) in cluster.nodes.iter().zip(&replies) {
+            if let Err(failure) = reply {
+                absent.add(node, failure.clone(), report.hears(node), base);
+            }
+        }
+        let mut waiting = R::waiting(&answers);
+        if report.verdict(cluster, &absent).state == State::Down {
+            waiting.clear(); // the verdict has the reason
+        }
+        if let Some(waited) = &waited {
+            waiting.retain(|chain, committed| waited.get(chain) == Some(committed));
+        }
+        let is_open = !waiting.is_empty() || absent.rests_on_peers();
+        if !is_open || waited.is_some() && start.elapsed() >= SETTLES {
+            report.stall(waiting);
+            let verdict = health.judged(report.verdict(cluster, &absent));
+            let (state, answering) = (verdict.state, health.first_node());
+            let open_to_all = cluster.users.is_empty() && !health.has_users();
+            let warnings = health.warnings(cluster);
+            let said = Said { verdict, warnings, open_to_all, health, absent, report };
+            return Ok(Look { state, text: said.text(cluster, json), answering });
+        }
+        waited = Some(waiting);
+        std::thread::sleep(AGAIN);
+        // Not again those that took long to fail, or that count wrong passwords.
+        let before: Vec<_> = replies.into_iter().map(Result::err).collect();
+        replies = probe_each(cluster, |at, node| match &before[at] {
+            Some(failure) if !matches!(failure.cause, Cause::NotListening | Cause::Closed) => {
+                Err(failure.clone())
+            }
+            _ => probe(cluster, node),
+        });
+    }
+}
+
+/// A report with its verdict, which is said first.
+#[derive(Serialize)]
+struct Said<R> {
+    verdict: Verdict,
+    /// What an operator should know, though it does not change the verdict.
+    warnings: Vec<String>,
+    /// Whether there are no users.
+    open_to_all: bool,
+    /// What each node reports of itself.
+    health: Health,
+    /// What is known of each node that could not be asked.
+    absent: Absences,
+    #[serde(flatten)]
+    report: R,
+}
+
+impl<R: Display + Serialize> Said<R> {
+    fn text(&self, cluster: &Cluster, json: bool) -> String {
+        if json {
+            // Numbers, words and lists of them: all have a JSON form.
+            return serde_json::to_string_pretty(self).unwrap_or_default();
+        }
+        let mut lines = vec![self.verdict.to_string(), self.report.to_string().trim_end().into()];
+        lines.extend(self.health.versions(cluster).iter().map(|line| format!("  {line}")));
+        lines.extend(self.warnings.iter().map(|warning| format!("warning: {warning}")));
+        if self.open_to_all {
+            lines.push(format!(
+                "no users: whoever can connect may do everything (`{} passwd` makes a user)",
+                me()
+            ));
+        }
+        lines.join("\n")
+    }
+}
