@@ -192,6 +192,7 @@ mod tests {
             false_suspicions: 0,
         };
         let report = |nodes, coordinators| Report {
+            stalled: Default::default(),
             cluster: 1,
             links: Default::default(),
             chains: vec![Chain {
