@@ -84,6 +84,11 @@ pub struct Known {
 }
 
 impl Known {
+    /// How many seconds it may compute with a mutation.
+    fn limit(&self) -> f64 {
+        PATIENCE + self.seconds * 10.0
+    }
+
     /// What a verdict calls it. Unit tests that have changed are another check.
     fn name(&self) -> String {
         match self.check.name.as_str() {
@@ -118,7 +123,11 @@ pub fn run(root: &Path, folder: &Path, options: &Options) -> Result<(), String> 
         for model in larger {
             attempt_larger(&build, model, point, &mut verdict)?;
         }
-        for known in known.iter().filter(|known| known.points.contains(&point.number)) {
+        let matters = |known: &&Known| known.points.contains(&point.number);
+        if let Some(tests) = known.iter().filter(matters).find(|it| it.check.name == TESTS) {
+            attempt_own_tests(&build, tests, point, &mut verdict)?;
+        }
+        for known in known.iter().filter(matters) {
             attempt(&build, known, point, &mut verdict)?;
         }
         note(&results, &verdict).map(|()| Some(verdict.caught.is_some()))
@@ -210,8 +219,7 @@ fn attempt(
         return Ok(());
     }
     let (check, number) = (&known.check.name, point.number.to_string());
-    let limit = PATIENCE + known.seconds * 10.0;
-    let seen = observe(build, check, ("MUTATION", number.as_ref()), limit)?;
+    let seen = observe(build, check, ("MUTATION", number.as_ref()), known.limit())?;
     if is_model && seen.fell.as_deref() == Some(NO_END) {
         verdict.is_endless = true;
     } else if let Some(how) = &seen.fell {
@@ -222,6 +230,24 @@ fn attempt(
         verdict.differs.get_or_insert_with(|| check.clone());
     }
     verdict.passed.insert(known.name());
+    Ok(())
+}
+
+/// Lets it meet the unit tests of its own file. They take milliseconds and catch most mutations, so
+/// they come before all other checks, among which all unit tests are.
+fn attempt_own_tests(
+    build: &Build,
+    tests: &Known,
+    point: &Point,
+    verdict: &mut Verdict,
+) -> Result<(), String> {
+    if verdict.caught.is_none() && !verdict.passed.contains(&tests.name()) {
+        let module = point.file.trim_start_matches("model/src/").trim_end_matches(".rs");
+        let check = format!("{TESTS} {}::tests::", module.replace('/', "::"));
+        let number = point.number.to_string();
+        let seen = observe(build, &check, ("MUTATION", number.as_ref()), tests.limit())?;
+        verdict.caught = seen.fell.map(|how| format!("{TESTS}: {how}"));
+    }
     Ok(())
 }
 
@@ -256,9 +282,11 @@ fn observe(
     let limits = format!("ulimit -c 0; ulimit -v {MEMORY}; ulimit -S -t {seconds:.0}");
     let mut command = Command::new("sh");
     command.args(["-c", &format!("{limits}; exec \"$@\""), "sh"]);
-    match check {
-        TESTS => command.arg(&build.tests),
-        _ => command.arg(&build.program).args(["one", check]),
+    // A word behind the name of the unit tests chooses some of them.
+    let filter = check.strip_prefix(TESTS);
+    match filter {
+        Some(filter) => command.arg(&build.tests).args(filter.split_whitespace()),
+        None => command.arg(&build.program).args(["one", check]),
     };
     let output =
         command.env(name, value).env_remove("RUST_BACKTRACE").stderr(Stdio::null()).output();
@@ -268,7 +296,7 @@ fn observe(
         text.lines().find_map(|line| line.strip_prefix("test ")?.strip_suffix(" ... FAILED"));
     let fell = |how: &str| Ok(Seen { fell: Some(how.to_string()), ..Seen::default() });
     match (output.status.code(), output.status.signal()) {
-        (Some(0), _) if check == TESTS => Ok(Seen::default()),
+        (Some(0), _) if filter.is_some() => Ok(Seen::default()),
         (Some(0), _) => serde_json::from_str(&text).map_err(|why| format!("{check}: {why}")),
         (Some(PANICKED), _) => fell(failed.unwrap_or("a panic")),
         (_, Some(SIGXCPU | SIGABRT)) => fell(NO_END),
