@@ -12,6 +12,7 @@ use crate::checker::state::{CheckedState, Internable};
 use crate::history::Recorder;
 use crate::mutants;
 use crate::picture::{Ending, Picture};
+use crate::rules::Breach;
 use chainring_model::Mechanism;
 use chainring_model::prune::Prune;
 
@@ -187,5 +188,26 @@ impl Entry {
         let steps = picture.steps().collect::<Vec<_>>().join("\n");
         let Followed { stuck, trace, .. } = self.follow(lacks, &steps, None);
         stuck.map_or(Ok(trace.path), Err)
+    }
+}
+
+impl Breach {
+    /// The counterexample of this mutant, as a picture.
+    ///
+    /// # Errors
+    /// When the mutant is not caught.
+    pub fn picture(&self) -> Result<Picture, String> {
+        let Breach { rule, entry, falls, schedule } = self;
+        let report = self.hunt(None).report;
+        let trace = report.verdict(*falls).and_then(|verdict| verdict.trace.as_ref());
+        let trace = trace.ok_or_else(|| format!("`{}` is not caught", rule.mutant()))?;
+        let pruning = if schedule.is_some() { Pruning::Steps } else { entry.reductions() };
+        let about = vec![
+            format!("{}: {}", entry.about, entry.configuration()),
+            format!("Here the protocol breaks this rule. {}", rule.sentence()),
+        ];
+        let title = format!("{}, {}", entry.name, rule.mutant());
+        let drawn = entry.ask_of(Lack::from(*rule), pruning, Draw { path: &trace.path })?;
+        Ok(Picture { title, about, ending: Some(Ending::of(falls.name())), ..drawn })
     }
 }

@@ -18,7 +18,8 @@ use certificate::Certificates;
 use chainring_model::Mechanism;
 use chainring_proofs::catalogue::{self, Effort, Entry};
 use chainring_proofs::checker::run::{Options, Report, Watcher, grouped};
-use chainring_proofs::mutants::{self, Catch, Mutant};
+use chainring_proofs::mutants::{self, Catch};
+use chainring_proofs::rules;
 use clap::Args;
 use from::FromArgs;
 use known::Known;
@@ -315,17 +316,38 @@ fn is_due(elapsed: Duration) -> bool {
     elapsed.as_secs().is_multiple_of(10)
 }
 
+/// A mutant that is to be hunted, whether it lacks a mechanism or breaks a rule.
+struct Quarry {
+    name: &'static str,
+    property: &'static str,
+    model: &'static str,
+    hunt: Box<dyn Fn(Option<Watcher>) -> Catch>,
+}
+
+/// Every mutant.
+fn quarries() -> impl Iterator<Item = Quarry> {
+    let mechanisms = mutants::all().into_iter().map(|it| {
+        let (name, property, model) = (it.lacks.mutant(), it.falls.name(), it.entry.name);
+        Quarry { name, property, model, hunt: Box::new(move |watcher| it.hunt_watched(watcher)) }
+    });
+    let rules = rules::all().into_iter().map(|it| {
+        let (name, property, model) = (it.rule.mutant(), it.falls.name(), it.entry.name);
+        Quarry { name, property, model, hunt: Box::new(move |watcher| it.hunt(watcher)) }
+    });
+    mechanisms.chain(rules)
+}
+
 fn check_mutants(args: &CheckArgs, entries: &[Entry]) -> ExitCode {
-    let wanted = |mutant: &Mutant| {
+    let wanted = |mutant: &Quarry| {
         args.models.is_empty() && !args.liveness
-            || entries.iter().any(|entry| entry.name == mutant.entry.name)
+            || entries.iter().any(|entry| entry.name == mutant.model)
     };
     let screen = Screen::of(args);
-    let all: Vec<_> = mutants::all().into_iter().filter(wanted).collect();
-    let widest = |of: fn(&Mutant) -> usize| all.iter().map(of).max().unwrap_or(0).max(8);
-    let names = widest(|mutant| mutant.lacks.mutant().len());
-    let properties = widest(|mutant| mutant.falls.name().len()).max("property that fell".len());
-    let models = widest(|mutant| mutant.entry.name.len());
+    let all: Vec<_> = quarries().filter(wanted).collect();
+    let widest = |of: fn(&Quarry) -> usize| all.iter().map(of).max().unwrap_or(0).max(8);
+    let names = widest(|mutant| mutant.name.len());
+    let properties = widest(|mutant| mutant.property.len()).max("property that fell".len());
+    let models = widest(|mutant| mutant.model.len());
     let row = |columns: [&str; 5]| {
         let [mutant, property, model, length, states] = columns;
         say!("{mutant:names$} {property:properties$} {model:models$} {length:>6} {states:>11}");
@@ -336,7 +358,7 @@ fn check_mutants(args: &CheckArgs, entries: &[Entry]) -> ExitCode {
     let mut catches: Vec<Catch> = Vec::new();
     for (index, mutant) in all.iter().enumerate() {
         let place = Numbered { number: index + 1, of: all.len() };
-        let catch = mutant.hunt_watched(Some(screen.watch(place, mutant.lacks.mutant(), None)));
+        let catch = (mutant.hunt)(Some(screen.watch(place, mutant.name, None)));
         screen.clear();
         if !args.json {
             let Catch { mutant, model, property, length, states, .. } = catch;

@@ -9,6 +9,7 @@ use chainring_proofs::catalogue::{self, Entry};
 use chainring_proofs::checker::run::{Finding, Options, Search};
 use chainring_proofs::mutants;
 use chainring_proofs::picture::{Picture, WIDTH};
+use chainring_proofs::rules;
 use clap::Args;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -71,6 +72,14 @@ pub fn seconds(text: &str) -> Result<Duration, String> {
 
 /// Draws a run.
 pub fn draw(args: &DrawArgs) -> Result<ExitCode, String> {
+    let is_alone =
+        [&args.model, &args.path, &args.shows, &args.simulate].iter().all(|it| it.is_none());
+    let breach =
+        rules::all().into_iter().find(|it| args.mutant.as_deref() == Some(it.rule.mutant()));
+    if let Some(breach) = breach.filter(|_| is_alone && args.trace.is_empty()) {
+        write(&breach.picture()?, &args.out)?;
+        return Ok(ExitCode::SUCCESS);
+    }
     let lacks = args.mutant.as_deref().map(mechanism).transpose()?;
     if let Some(system) = &args.simulate {
         write(&simulation(system)?.picture(args.seed, lacks, args.rows), &args.out)?;

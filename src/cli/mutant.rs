@@ -1,6 +1,6 @@
 //! A mutant, as it is asked for.
 
-use chainring_model::Mechanism;
+use chainring_model::{Mechanism, Rule};
 use chainring_proofs::catalogue;
 use std::path::Path;
 
@@ -20,11 +20,19 @@ pub fn options(program: Option<&Path>, mutant: &str) -> Result<Vec<String>, Stri
 pub fn mechanism(mutant: &str) -> Result<Mechanism, String> {
     let lacks = Mechanism::ALL.iter().find(|lacks| lacks.mutant() == mutant);
     lacks.copied().ok_or_else(|| {
+        let me = crate::cli::me();
+        let rules = Rule::ALL.iter().map(|rule| rule.mutant());
+        if rules.clone().any(|name| name == mutant) {
+            return format!(
+                "this command cannot run the mutant `{mutant}`. `{me} draw --mutant \"{mutant}\"`, \
+                 without other options, shows how it fails"
+            );
+        }
+        let names = Mechanism::ALL.iter().map(|lacks| lacks.mutant()).chain(rules);
         format!(
-            "there is no mutant `{mutant}`. Near to it are {}; `{} check --mutants` runs all {}",
-            catalogue::nearest(mutant, Mechanism::ALL.iter().map(|lacks| lacks.mutant())),
-            crate::cli::me(),
-            Mechanism::ALL.len()
+            "there is no mutant `{mutant}`. Near to it are {}; `{me} check --mutants` runs all {}",
+            catalogue::nearest(mutant, names),
+            Mechanism::ALL.len() + Rule::ALL.len()
         )
     })
 }
