@@ -1,5 +1,7 @@
 //! Real processes that form a ring: what it promises its users, while nodes die, come and go.
 
+mod deletes;
+
 use crate::harness::{Cluster, PATIENCE, Protocol, Setup, Stop, answer, eventually, output, run};
 use chainring::config::Cluster as File;
 use chainring::stores::ring_replica;

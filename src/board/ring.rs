@@ -2,6 +2,8 @@
 
 mod log;
 mod repairs;
+mod rewrites;
+mod tombstones;
 
 pub(crate) use repairs::Repairs;
 
@@ -11,7 +13,8 @@ use crate::protocol::{Protocol, RingProtocol};
 use chainring_model::coordinator;
 use chainring_model::ring::{Msg, Report, RingState, Timer, View};
 use chainring_runtime::driver::{Event, Step};
-use stateright::actor::Id;
+use rewrites::Rewrites;
+use stateright::actor::{Command, Id};
 use std::collections::BTreeSet;
 
 /// A step of any of them.
@@ -24,6 +27,10 @@ pub(crate) struct Status {
     pub left: u64,
     /// Of a node: what comparing with its other replicas has found.
     pub repairs: Repairs,
+    /// Of a node: how many tombstones it held when they were last counted.
+    pub tombstones: usize,
+    /// Of a node: the keys that it has asked to have written again.
+    pub rewrites: Rewrites,
     /// Of a coordinator or a member: the replicas that are gone, as far as it was told, or knows.
     pub gone: BTreeSet<Id>,
     /// Of a member: how many it holds to be there.
@@ -43,6 +50,7 @@ pub(crate) struct Notes {
     hearing: Hearing,
     operations: log::Notes,
     round: repairs::Round,
+    tombstones: tombstones::Count,
     /// Of a coordinator: in which epoch it has said which nodes it would give up.
     gave_up_in: Option<u64>,
 }
@@ -88,9 +96,18 @@ impl Observe for RingProtocol {
     fn look(actor: &ActorStatus<Self>, notes: &mut Notes, step: &StepOf<'_>) {
         match step.state {
             RingState::Node(node) => {
+                // A node with coordinators has a timer twice a second.
+                let is_due = matches!(step.event, Event::Timeout { .. });
+                let tombstones = is_due.then(|| notes.tombstones.advance(&node.store)).flatten();
                 actor.update(|status| {
                     status.left = node.transfers.len() as u64;
+                    status.tombstones = tombstones.unwrap_or(status.tombstones);
                     notes.round.look(step, node, &mut status.repairs);
+                    for command in step.out {
+                        if let Command::Send(_, Msg::Behind(behind)) = command {
+                            status.rewrites.add(&behind.key);
+                        }
+                    }
                 });
                 notes.operations.node(step);
             }

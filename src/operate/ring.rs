@@ -1,6 +1,7 @@
 //! How a node of a ring answers.
 
 mod lists;
+mod rewrites;
 mod status;
 
 use super::{Context, Operate};
@@ -13,6 +14,7 @@ use chainring_model::ring::msg::Belong;
 use chainring_model::ring::{Msg, Report, View};
 use stateright::actor::Id;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 impl Operate for RingProtocol {
     async fn list(node: &Context<Self>, from: Position, limit: usize) -> Option<ScanPage> {
@@ -83,6 +85,10 @@ impl Operate for RingProtocol {
 
     fn status(node: &Context<Self>) -> String {
         status::status(node)
+    }
+
+    fn warn(node: Arc<Context<Self>>) -> impl Future<Output = ()> + Send + 'static {
+        rewrites::attend(node)
     }
 }
 

@@ -43,7 +43,11 @@ impl Protocol for RingProtocol {
         let timeouts = cluster.timeouts.of_ring();
         let recent = cluster.ring.recent;
         match of.role {
-            Role::Replica => RingActor::Node(Node::with(recent, timeouts, has())),
+            Role::Replica => {
+                let replica = Node::with(recent, timeouts, has());
+                // A node of a ring has one client, which writes keys again for it.
+                RingActor::Node(node.doors().fold(replica, Node::rewriting))
+            }
             Role::Member => {
                 let seeds = cluster.nodes.iter();
                 let seeds = seeds.filter_map(|node| Some((node.member()?, node.replica())));

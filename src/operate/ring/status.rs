@@ -33,9 +33,9 @@ pub(super) fn lines(node: &Context<RingProtocol>) -> Lines {
         let is_member = view.members().contains(&actor.config.id);
         // Let go before the lines are made: a guard lives to the end of its statement, and the lock
         // is taken once.
-        let (left, behind, copied) = {
+        let (left, behind, copied, tombstones) = {
             let status = actor.status();
-            (status.left, status.repairs.behind, status.repairs.copied)
+            (status.left, status.repairs.behind, status.repairs.copied, status.tombstones)
         };
         lines.extend([
             line("epoch", view.epoch.to_string()),
@@ -47,6 +47,7 @@ pub(super) fn lines(node: &Context<RingProtocol>) -> Lines {
             line("ranges_to_fetch", left.to_string()),
             line("keys_behind", behind.to_string()),
             line("keys_copied", copied.to_string()),
+            line("tombstones", tombstones.to_string()),
         ]);
     }
     for actor in node.board.with_role(Role::Coordinator) {

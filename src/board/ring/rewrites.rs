@@ -1,0 +1,32 @@
+//! The keys that a node has asked to have written again: see the model's `node/rewrite.rs`.
+
+use chainring_model::kv::Key;
+use std::collections::HashSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// How many keys wait at the most. The node names further ones again in its next round.
+const WAITING: usize = 16_384;
+
+/// Keys that wait to be written again. Clones are the same set.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Rewrites(Arc<Mutex<HashSet<Key>>>);
+
+impl Rewrites {
+    /// The node names a key.
+    pub(super) fn add(&self, key: &Key) {
+        let mut keys = self.keys();
+        if keys.len() < WAITING {
+            keys.insert(key.clone());
+        }
+    }
+
+    /// Takes all keys that wait.
+    pub(crate) fn take(&self) -> HashSet<Key> {
+        std::mem::take(&mut self.keys())
+    }
+
+    fn keys(&self) -> MutexGuard<'_, HashSet<Key>> {
+        // A set is whole after any panic.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
