@@ -9,6 +9,8 @@ use rustls::crypto::ring;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use std::fs::File;
+use std::io::Read;
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::sync::Arc;
@@ -53,7 +55,8 @@ impl Tls {
             None => config.with_no_client_auth(),
             Some((certificate, key)) => {
                 let shown = certificates(certificate).map_err(|why| wrong(certificate, &why))?;
-                let own = PrivateKeyDer::from_pem_file(key).map_err(|why| match why {
+                let own = read_pem(key).and_then(|pem| PrivateKeyDer::from_pem_slice(&pem));
+                let own = own.map_err(|why| match why {
                     pem::Error::NoItemsFound => {
                         wrong(key, &"it holds no private key as PEM, or one with a passphrase")
                     }
@@ -102,9 +105,22 @@ fn unusable(error: &rustls::Error) -> String {
     said.to_string()
 }
 
+/// The ASCII of a file, which is all that PEM needs: without the byte order marks and the zero
+/// bytes of UTF-16 that an editor may have added.
+fn read_pem(path: &Path) -> Result<Vec<u8>, pem::Error> {
+    /// Many times a system's bundle of authorities.
+    const LONGEST: u64 = 16 << 20;
+    let mut bytes = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(LONGEST).read_to_end(&mut bytes));
+    read.map_err(pem::Error::Io)?;
+    bytes.retain(|byte| (1..0x80).contains(byte));
+    Ok(bytes)
+}
+
 /// The certificates in a file: one at least.
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let read = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+    let read = read_pem(path)
+        .and_then(|pem| CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>());
     match read.map_err(|why| why.to_string())? {
         none if none.is_empty() => Err("it holds no certificate as PEM".to_string()),
         some => Ok(some),
