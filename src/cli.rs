@@ -1,15 +1,17 @@
 //! The command line of Chainring.
 
-/// Prints a line. A reader that has gone away (`chainring check | head`) is no reason to panic.
+/// Prints a line. If it cannot be written, the command goes on, and fails at its end.
 macro_rules! say {
+    () => {
+        say!("")
+    };
     ($($text:tt)*) => {{
-        use std::io::Write as _;
-        let _ = writeln!(std::io::stdout(), $($text)*);
+        crate::cli::output::line(format_args!($($text)*));
     }};
 }
 
 /// Shows on standard error how far something is, where a reader that has gone away is no reason to
-/// panic either.
+/// panic.
 macro_rules! show {
     ($($text:tt)*) => {{
         use std::io::Write as _;
@@ -17,6 +19,7 @@ macro_rules! show {
     }};
 }
 
+mod arguments;
 mod bench;
 mod check;
 mod cluster;
@@ -36,12 +39,14 @@ mod keys;
 mod log;
 mod mutant;
 mod node;
+mod output;
 mod page;
 mod passwd;
 mod plan;
 mod reform;
 mod rescue;
 mod script;
+mod secret;
 mod shell;
 mod simulate;
 mod status;
@@ -72,7 +77,7 @@ Begin with `chainring demo`; or with `chainring cluster chain`, and then
 Environment:
   CHAINRING_USER           The user that commands ask nodes as [default: default]
   CHAINRING_PASSWORD       That user's password
-  CHAINRING_PASSWORD_FILE  Or a file with it, which only its owner may read
+  CHAINRING_PASSWORD_FILE  Or a file with it, which only its owner and group may read
   CHAINRING_TLS_CERT       The certificate to show to nodes that have `client-ca`
   CHAINRING_TLS_KEY        Its key
   CHAINRING_TLS_CA         The authorities that sign the nodes' certificates
@@ -150,12 +155,22 @@ const MISTYPED: u8 = 64;
 
 /// Runs the command that was typed.
 pub fn run() -> ExitCode {
-    let command = match Cli::try_parse() {
+    let command = match arguments::parse::<Cli>(std::env::args_os()) {
         Ok(cli) => cli.command,
-        Err(said) => {
+        Err(said) if said.use_stderr() => {
             let _ = said.print(); // its reader may have gone away
-            return ExitCode::from(if said.use_stderr() { MISTYPED } else { 0 });
+            return ExitCode::from(MISTYPED);
         }
+        Err(help) => {
+            output::printed(help.print());
+            return end(Ok(ExitCode::SUCCESS), Some(ExitCode::FAILURE));
+        }
+    };
+    let if_lost = match &command {
+        // What a server prints is a log.
+        Command::Cluster(args) if !args.only_init => None,
+        Command::Status(_) => Some(ExitCode::from(status::UNKNOWN)),
+        _ => Some(ExitCode::FAILURE),
     };
     // What cannot be written is dropped and counted, and nothing waits for it.
     tell::catch_panics();
@@ -186,10 +201,21 @@ pub fn run() -> ExitCode {
         Command::Completions(args) => shell::completions::<Cli>(&args),
         Command::Man(args) => shell::man::<Cli>(&args),
     };
-    let code = done.unwrap_or_else(|error| {
-        tell::complain(format_args!("chainring: {error}"));
+    end(done, if_lost)
+}
+
+/// Says what went wrong; the exit code, which is `if_lost` where output could not be written.
+fn end(done: Result<ExitCode, String>, if_lost: Option<ExitCode>) -> ExitCode {
+    let mut code = done.unwrap_or_else(|error| {
+        if !output::is_closed() {
+            tell::complain(format_args!("chainring: {error}"));
+        }
         ExitCode::FAILURE
     });
+    if let Some((why, failure)) = output::lost().zip(if_lost) {
+        tell::complain(format_args!("chainring: {why}"));
+        code = failure;
+    }
     tell::finish();
     code
 }

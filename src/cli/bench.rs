@@ -13,6 +13,7 @@ mod turns;
 mod wire;
 
 use crate::cli::cluster::ProtocolName;
+use crate::cli::output::{self, File};
 use clap::{Args, ValueEnum};
 use generator::Comparison;
 use load::{End, IS_INTERRUPTED, Load};
@@ -22,8 +23,6 @@ use report::{Case, Report, Settings, Store};
 use seed::Experiment;
 use serde::Serialize;
 use std::fmt::Display;
-use std::fs::File;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;
@@ -112,8 +111,8 @@ fn seconds(text: &str) -> Result<f64, String> {
 pub fn run(args: &BenchArgs) -> Result<ExitCode, String> {
     check(args)?;
     // What cannot be written in the end is better known now.
-    let [json, html] = [&args.json, &args.html].map(|path| path.as_deref().map(create).transpose());
-    let written = Written { json: json?, html: html? };
+    let [json, html] = output::both([args.json.as_deref(), args.html.as_deref()])?;
+    let written = Written { json, html };
     heed_signals()?;
     let dir = match &args.dir {
         Some(dir) => tempfile::tempdir_in(dir),
@@ -260,12 +259,12 @@ fn idle(systems: &[System], time: Duration) -> Vec<Store> {
 }
 
 /// The files that a report goes to, beside standard output.
-struct Written<'a> {
-    json: Option<(&'a Path, File)>,
-    html: Option<(&'a Path, File)>,
+struct Written {
+    json: Option<File>,
+    html: Option<File>,
 }
 
-impl Written<'_> {
+impl Written {
     /// Prints a report, and writes it as data and as a page where that is wanted.
     fn write(
         self,
@@ -273,25 +272,16 @@ impl Written<'_> {
         page: impl FnOnce() -> Result<String, String>,
     ) -> Result<ExitCode, String> {
         say!("{report}");
-        if let Some((path, mut file)) = self.json {
+        if let Some(file) = self.json {
             // Numbers and words, which always have a JSON form.
             let text = serde_json::to_string_pretty(report).unwrap_or_default();
-            writeln!(file, "{text}").map_err(|error| cannot_write(path, &error))?;
+            file.finish_with(text + "\n")?;
         }
-        if let Some((path, mut file)) = self.html {
-            file.write_all(page()?.as_bytes()).map_err(|error| cannot_write(path, &error))?;
+        if let Some(file) = self.html {
+            file.finish_with(page()?)?;
         }
         Ok(ExitCode::SUCCESS)
     }
-}
-
-/// Makes a file that is written in the end.
-fn create(path: &Path) -> Result<(&Path, File), String> {
-    Ok((path, File::create(path).map_err(|error| cannot_write(path, &error))?))
-}
-
-fn cannot_write(path: &Path, error: &std::io::Error) -> String {
-    format!("cannot write {}: {error}", path.display())
 }
 
 /// Lets Ctrl-C and SIGTERM end the run under way, so that the stores and their directory go.

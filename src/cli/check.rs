@@ -132,7 +132,7 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
         return Ok(ExitCode::SUCCESS);
     }
     if args.mutants {
-        return Ok(check_mutants(args, &entries));
+        return check_mutants(args, &entries);
     }
     if args.liveness {
         return check_endings(args, &entries, lacks);
@@ -167,6 +167,7 @@ fn check_models(
         reports.push(report);
     }
     let failed = reports.iter().filter(|report| !report.stands()).count();
+    let written = certificates.map(Certificates::finish).transpose()?;
     if args.json {
         print_json(&reports);
     } else {
@@ -174,7 +175,7 @@ fn check_models(
             say!("\n{}", lines::matrix(&reports));
         }
         summarize(&reports, failed);
-        certificates.iter().for_each(Certificates::summarize);
+        written.iter().for_each(|written| say!("{written}"));
     }
     Ok(if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
@@ -337,13 +338,18 @@ fn quarries() -> impl Iterator<Item = Quarry> {
     mechanisms.chain(rules)
 }
 
-fn check_mutants(args: &CheckArgs, entries: &[Entry]) -> ExitCode {
+fn check_mutants(args: &CheckArgs, entries: &[Entry]) -> Result<ExitCode, String> {
     let wanted = |mutant: &Quarry| {
         args.models.is_empty() && !args.liveness
             || entries.iter().any(|entry| entry.name == mutant.model)
     };
     let screen = Screen::of(args);
     let all: Vec<_> = quarries().filter(wanted).collect();
+    if all.is_empty() {
+        return Err(
+            "no mutant fails in these models, so none was run: name no model to run all".into()
+        );
+    }
     let widest = |of: fn(&Quarry) -> usize| all.iter().map(of).max().unwrap_or(0).max(8);
     let names = widest(|mutant| mutant.name.len());
     let properties = widest(|mutant| mutant.property.len()).max("property that fell".len());
@@ -380,7 +386,7 @@ fn check_mutants(args: &CheckArgs, entries: &[Entry]) -> ExitCode {
             say!("  {} draw --mutant \"{mutant}\"", crate::cli::me());
         }
     }
-    if escaped == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    Ok(if escaped == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// How a property falls, in the steps of actors.

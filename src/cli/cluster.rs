@@ -6,7 +6,7 @@ mod processes;
 pub use plan::{Plan, copies};
 pub use processes::{How, Processes};
 
-use crate::cli::file::CLUSTER_FILE;
+use crate::cli::file::{CLUSTER_FILE, USUAL_DIR};
 use crate::cli::status;
 use chainring::config::{Cluster, NodeConfig, Protocol};
 use chainring::{stores, tell};
@@ -42,7 +42,7 @@ pub struct ClusterArgs {
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=4096))]
     tokens: Option<u32>,
     /// Where the cluster file and the nodes' data are.
-    #[arg(long, default_value = "chainring-data")]
+    #[arg(long, default_value = USUAL_DIR)]
     dir: PathBuf,
     /// The first node's port for Redis clients; the others' follow. 0 takes any that are free. An
     /// existing cluster's ports stay as they are in its file. [default: 6380]
@@ -53,7 +53,7 @@ pub struct ClusterArgs {
     trace: bool,
     /// Make the cluster file and the stores, and start nothing.
     #[arg(long)]
-    only_init: bool,
+    pub only_init: bool,
 }
 
 /// The protocols that a cluster can run.

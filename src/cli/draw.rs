@@ -3,6 +3,7 @@
 mod live;
 
 use crate::cli::mutant::mechanism;
+use crate::cli::output;
 use crate::cli::page::Page;
 use crate::cli::simulate::simulation;
 use chainring_proofs::catalogue::{self, Entry};
@@ -157,10 +158,15 @@ pub fn search(
 
 /// Writes a picture where it is wanted.
 pub fn write(picture: &Picture, out: &Path) -> Result<(), String> {
-    let is_drawing = out.extension().is_some_and(|extension| extension == "svg");
-    let written = if is_drawing { picture.to_svg(WIDTH) } else { page(picture) };
-    std::fs::write(out, written)
-        .map_err(|error| format!("cannot write the picture to {}: {error}", out.display()))?;
+    let extension = out.extension().unwrap_or_default().to_string_lossy().to_lowercase();
+    let written = match &*extension {
+        "svg" => picture.to_svg(WIDTH),
+        "png" | "jpg" | "jpeg" | "gif" | "webp" | "pdf" => {
+            return Err(format!("--out: a picture is .html or .svg, and cannot be .{extension}"));
+        }
+        _ => page(picture),
+    };
+    output::write(out, written)?;
     say!("{}: {} steps, in {}", picture.title, picture.steps().count(), out.display());
     Ok(())
 }

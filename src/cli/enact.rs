@@ -62,7 +62,7 @@ impl From<&str> for Stop {
 /// do not where the nodes lack nothing.
 pub fn enact(args: &EnactArgs) -> Result<ExitCode, String> {
     // No mutant's name has a dot or a slash.
-    let file = Path::new(&args.run);
+    let file = &chainring::files::resolve(Path::new(""), Path::new(&args.run));
     let (lacks, scripted) = if file.exists() || args.run.contains(['.', '/']) {
         script::read(file).map(|(lacks, picture)| (lacks, Some(picture)))?
     } else {

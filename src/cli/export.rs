@@ -1,18 +1,23 @@
 //! `chainring export`: all keys of a running cluster, or of another store, as a file; or those on
 //! the disk of one node, where the cluster is lost.
 
-use crate::cli::keys::Writer;
+mod other;
+pub mod pages;
+
+use crate::cli::keys::{Pair, Writer};
 use crate::cli::status::Where;
-use crate::cli::{rescue, way};
+use crate::cli::{identity, output, rescue, way};
+use chainring::files::Access;
 use chainring::stores::Rescue;
 use chainring_client::Connection;
 use clap::Args;
-use redis::{Cmd, ConnectionLike, FromRedisValue};
-use std::io::{self, BufWriter, IsTerminal, Write};
+use other::{Held, Server};
+use pages::PATIENCE;
+use redis::{RedisError, RedisResult};
+use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
-use tempfile::NamedTempFile;
 
 /// What to export, and where to.
 #[derive(Args, Debug)]
@@ -21,10 +26,19 @@ pub struct ExportArgs {
     file: PathBuf,
     #[command(flatten)]
     cluster: Where,
-    /// Export another store that speaks Redis' protocol: its strings alone, without their expiry. A
-    /// password is taken from REDISCLI_AUTH, as redis-cli does.
+    /// Export another store that speaks Redis' protocol, and of a Redis Cluster all shards: its
+    /// strings alone, without their expiry. A password is taken from REDISCLI_AUTH, as redis-cli
+    /// does.
     #[arg(long, value_name = "HOST:PORT", conflicts_with_all = ["config", "dir"])]
     from: Option<String>,
+    /// With --from: export this database, and none of the others. [default: 0]
+    #[arg(long, value_name = "NUMBER", requires = "from")]
+    #[arg(conflicts_with_all = ["config", "dir", "store"])]
+    db: Option<u32>,
+    /// Exit with 0 although something is left out: keys of other types or databases, expiry times,
+    /// or keys that the user may not read. What is left out is said either way.
+    #[arg(long, conflicts_with = "store")]
+    partial: bool,
     /// Export what one node has on its disk, while the node does not run: for a cluster that will
     /// never serve again, as one that has lost the majority of its coordinators. This is the
     /// node's directory, such as chainring-data/node-3. No node, network or cluster file is needed.
@@ -32,156 +46,181 @@ pub struct ExportArgs {
     store: Option<PathBuf>,
 }
 
-/// How long an answer may take, with all that a cluster may be busy with.
-pub const PATIENCE: Duration = Duration::from_secs(30);
-
-/// How long to wait before a cluster that could not answer is asked again.
-pub const PAUSE: Duration = Duration::from_millis(50);
-
 /// How many values are asked for at once. All of them may be as long as values can be.
 const VALUES: usize = 32;
 
 /// Writes the file, which has its name when it is whole.
 pub fn run(args: &ExportArgs) -> Result<ExitCode, String> {
+    let mut export = Export::new(output::File::with(&args.file, Access::PrivateAndNew)?);
     if let Some(dir) = &args.store {
-        let (keys, found) = write(&args.file, |to| {
-            let mut found = Rescue::open(dir).map_err(|error| error.to_string())?;
-            Ok((export_disk(&mut found, to)?, found))
-        })?;
-        show!("{keys} keys are in {}.\n", args.file.display());
+        identity::refuse_flags("--store connects to no node")?;
+        let mut found = Rescue::open(dir).map_err(|error| error.to_string())?;
+        found.pairs.try_for_each(|pair| export.write(&pair))?;
+        export.finish(&args.file)?;
         show!("{}\n", rescue::words(dir, &found));
         return Ok(ExitCode::SUCCESS);
     }
-    let mut connection = match &args.from {
-        Some(address) => way::connect_to(address, PATIENCE)?,
-        None => way::connect_to_any(&args.cluster.read()?, PATIENCE)?,
-    };
-    let Exported { keys, without } = write(&args.file, |to| export(&mut connection, to))?;
-    show!("{keys} keys are in {}.", args.file.display());
-    if without > 0 {
-        show!(" {without} were left out: they were deleted meanwhile, or hold no strings.");
-    }
-    show!("\n");
-    Ok(ExitCode::SUCCESS)
-}
-
-/// Where keys are written to.
-type To<'a> = Writer<&'a mut dyn Write>;
-
-/// Has a file written, or standard output; what was exported.
-fn write<T>(file: &Path, export: impl FnOnce(To<'_>) -> Result<T, String>) -> Result<T, String> {
-    if file == Path::new("-") {
-        return export(Writer::new(&mut BufWriter::new(io::stdout())));
-    }
-    let name = file.display();
-    let taken = || format!("{name} is there already: remove it, or choose another name");
-    if file.exists() {
-        return Err(taken());
-    }
-    let failed = |error| format!("cannot write {name}: {error}");
-    let directory = file.parent().filter(|parent| !parent.as_os_str().is_empty());
-    // Its owner alone may read it. It is removed unless it is whole.
-    let to = NamedTempFile::new_in(directory.unwrap_or(Path::new("."))).map_err(failed)?;
-    let mut to = BufWriter::new(to);
-    let exported = export(Writer::new(&mut to))?;
-    let to = to.into_inner().map_err(|error| failed(error.into_error()))?;
-    to.as_file().sync_all().map_err(failed)?;
-    to.persist_noclobber(file).map_err(|error| match error.error.kind() {
-        io::ErrorKind::AlreadyExists => taken(),
-        _ => failed(error.error),
-    })?;
-    Ok(exported)
-}
-
-/// How many keys a file got, and how many had no value.
-struct Exported {
-    keys: u64,
-    without: u64,
-}
-
-/// Tells a person at a terminal, every second, how many keys there are.
-struct Progress(Instant);
-
-impl Progress {
-    fn show(&mut self, keys: u64) {
-        if self.0.elapsed() > Duration::from_secs(1) && io::stderr().is_terminal() {
-            show!("\r{keys} keys ");
-            self.0 = Instant::now();
+    match &args.from {
+        Some(address) => export.other_store(address, args.db)?,
+        None => {
+            let mut connection = way::connect_to_any(&args.cluster.read()?, PATIENCE)?;
+            export.cluster(&mut connection, pages::explain)?;
         }
     }
-}
-
-fn failed(error: io::Error) -> String {
-    format!("cannot write the file: {error}")
-}
-
-/// Writes all keys that a node has on its disk; how many there are.
-fn export_disk(found: &mut Rescue, mut to: To<'_>) -> Result<u64, String> {
-    let mut progress = Progress(Instant::now());
-    for pair in &mut found.pairs {
-        to.write(&pair).map_err(failed)?;
-        progress.show(to.keys());
+    let left_out = export.finish(&args.file)?;
+    left_out.iter().for_each(|what| show!("  {what}\n"));
+    if left_out.is_empty() || args.partial {
+        return Ok(ExitCode::SUCCESS);
     }
-    let keys = to.keys();
-    to.finish().map_err(failed)?;
-    Ok(keys)
+    Err("the export can be imported, but lacks what is listed above: --partial accepts that".into())
 }
 
-/// Writes all keys of a server, page by page.
-fn export(connection: &mut Connection, mut to: To<'_>) -> Result<Exported, String> {
-    let (mut cursor, mut without, mut progress) = (0, 0, Progress(Instant::now()));
-    loop {
-        let (next, keys) = page(connection, cursor)?;
-        for keys in keys.chunks(VALUES) {
-            for (key, value) in keys.iter().zip(values(connection, keys)?) {
-                match value {
-                    Some(value) => to.write(&(key.clone(), value)).map_err(failed)?,
-                    None => without += 1,
+/// An export under way.
+struct Export {
+    to: Writer<output::File>,
+    /// When a person at a terminal was last told how many keys there are.
+    shown: Instant,
+    deleted: u64,
+    other_types: Counted,
+    expiring: Counted,
+    /// What else the file lacks, in sentences.
+    left_out: Vec<String>,
+}
+
+/// How many keys there are of a kind, and the first of them.
+#[derive(Default)]
+struct Counted {
+    count: u64,
+    first: String,
+}
+
+impl Counted {
+    fn add(&mut self, key: &[u8]) {
+        if self.count == 0 {
+            self.first = String::from_utf8_lossy(key).escape_debug().take(80).collect();
+        }
+        self.count += 1;
+    }
+
+    fn said(&self, what: &str) -> Option<String> {
+        (self.count > 0).then(|| format!("{} keys {what}, such as `{}`", self.count, self.first))
+    }
+}
+
+impl Export {
+    fn new(file: output::File) -> Self {
+        Export {
+            to: Writer::new(file),
+            shown: Instant::now(),
+            deleted: 0,
+            other_types: Counted::default(),
+            expiring: Counted::default(),
+            left_out: Vec::new(),
+        }
+    }
+
+    /// Writes the keys of a Chainring cluster.
+    fn cluster(
+        &mut self,
+        connection: &mut Connection,
+        explain: impl Fn(&RedisError) -> String,
+    ) -> Result<(), String> {
+        if pages::is_restricted(connection) {
+            let what = "keys outside the user's patterns (`keys` in the cluster file) are left \
+                        out: a user without patterns exports all";
+            self.left_out.push(what.to_string());
+        }
+        let held = |value: Option<_>| value.map_or(Held::Nothing, |it| Held::Text(it, false));
+        let read = |connection: &mut _, keys: &[_]| {
+            Ok(pages::values(connection, keys)?.into_iter().map(held).collect())
+        };
+        self.scan(connection, read, explain)
+    }
+
+    /// Writes the keys of another store.
+    fn other_store(&mut self, address: &str, database: Option<u32>) -> Result<(), String> {
+        identity::refuse_flags("--from connects without TLS")?;
+        let mut first = Server::connect(address)?;
+        let shards = first.shards().map_err(|error| other::explain(address, &error))?;
+        let Some((masters, missing)) = shards else { return self.server(first, database) };
+        show!("{address} is in a Redis Cluster of {} shards.\n", masters.len());
+        if missing > 0 {
+            self.left_out.push(format!("{missing} slots of the cluster are at no server"));
+        }
+        masters.iter().try_for_each(|master| self.server(Server::connect(master)?, database))
+    }
+
+    fn server(&mut self, mut server: Server, database: Option<u32>) -> Result<(), String> {
+        match database {
+            Some(0) => {}
+            Some(database) => server.select(database)?,
+            None => self.left_out.extend(server.other_databases()),
+        }
+        self.left_out.extend(server.doubt());
+        let is_chainring = server.is_chainring();
+        let explain = |error: &RedisError| other::explain(&server.address, error);
+        match is_chainring {
+            true => self.cluster(&mut server.connection, explain),
+            false => self.scan(&mut server.connection, other::held, explain),
+        }
+    }
+
+    /// Writes all keys that a server lists, page by page.
+    fn scan(
+        &mut self,
+        connection: &mut Connection,
+        read: impl Fn(&mut Connection, &[Vec<u8>]) -> RedisResult<Vec<Held>>,
+        explain: impl Fn(&RedisError) -> String,
+    ) -> Result<(), String> {
+        let mut cursor = 0;
+        loop {
+            let (next, keys) = pages::page(connection, cursor).map_err(|error| explain(&error))?;
+            for keys in keys.chunks(VALUES) {
+                let held = read(connection, keys).map_err(|error| explain(&error))?;
+                keys.iter().zip(held).try_for_each(|(key, held)| self.take(key, held))?;
+            }
+            if next == 0 {
+                return Ok(());
+            }
+            cursor = next;
+        }
+    }
+
+    fn take(&mut self, key: &[u8], held: Held) -> Result<(), String> {
+        match held {
+            Held::Text(value, expires) => {
+                if expires {
+                    self.expiring.add(key);
                 }
+                self.write(&(key.to_vec(), value))?;
             }
+            Held::OtherType => self.other_types.add(key),
+            Held::Nothing => self.deleted += 1,
         }
-        progress.show(to.keys());
-        if next == 0 {
-            let keys = to.keys();
-            to.finish().map_err(failed)?;
-            return Ok(Exported { keys, without });
-        }
-        cursor = next;
+        Ok(())
     }
-}
 
-/// The keys behind a cursor, and the next cursor.
-pub fn page(connection: &mut Connection, cursor: u64) -> Result<(u64, Vec<Vec<u8>>), String> {
-    ask(connection, &redis::cmd("SCAN").arg(cursor).arg("COUNT").arg(1000).take())
-}
-
-/// The values of some keys: together, or one by one where all of them are too much for a reply.
-fn values(connection: &mut Connection, keys: &[Vec<u8>]) -> Result<Vec<Option<Vec<u8>>>, String> {
-    let together = ask(connection, &redis::cmd("MGET").arg(keys).take());
-    if together.is_ok() || keys.len() == 1 || !connection.is_open() {
-        return together;
-    }
-    let alone = |key| Ok(values(connection, std::slice::from_ref(key))?.remove(0));
-    keys.iter().map(alone).collect()
-}
-
-/// Asks, and asks again while a cluster cannot answer because it changes.
-fn ask<T: FromRedisValue>(connection: &mut Connection, command: &Cmd) -> Result<T, String> {
-    let start = Instant::now();
-    loop {
-        match command.query(connection) {
-            Err(error) if error.code() == Some("TRYAGAIN") && start.elapsed() < PATIENCE => {
-                std::thread::sleep(PAUSE);
+    fn write(&mut self, pair: &Pair) -> Result<(), String> {
+        if self.shown.elapsed() > Duration::from_secs(1) {
+            if io::stderr().is_terminal() {
+                show!("\r{} keys ", self.to.keys());
             }
-            Err(error) => {
-                return Err(way::explain_data(&error).unwrap_or_else(|| {
-                    format!(
-                        "the store stopped answering: {error}. Begin again when it does; where a cluster never will, \
-                         see --store"
-                    )
-                }));
-            }
-            Ok(answer) => return Ok(answer),
+            self.shown = Instant::now();
         }
+        self.to.write(pair).map_err(|error| error.to_string())
+    }
+
+    /// Puts the file in its place, and says so; what it lacks.
+    fn finish(mut self, file: &Path) -> Result<Vec<String>, String> {
+        let keys = self.to.keys();
+        self.to.finish().map_err(|error| error.to_string())?.finish()?;
+        show!("{keys} keys are in {}.", file.display());
+        if self.deleted > 0 {
+            show!(" {} more were deleted meanwhile.", self.deleted);
+        }
+        show!("\n");
+        self.left_out.extend(self.other_types.said("hold no strings and are left out"));
+        self.left_out.extend(self.expiring.said("have lost their expiry and would stay for ever"));
+        Ok(self.left_out)
     }
 }

@@ -1,8 +1,7 @@
 //! `chainring forget`: removes from the cluster file what a wrong `join` has put there.
 
 use crate::cli::failure::Cause;
-use crate::cli::file::{base_of, read_text};
-use crate::cli::join::lock;
+use crate::cli::file::{base_of, lock, read_text};
 use crate::cli::me;
 use crate::cli::status::{self, Answer, Report, Where};
 use chainring::config::{self, Cluster, NodeConfig, Protocol};
@@ -23,7 +22,7 @@ pub struct ForgetArgs {
 pub fn run(args: &ForgetArgs) -> Result<ExitCode, String> {
     let (file, id) = (args.cluster.file(), args.id);
     let base = base_of(&file);
-    let _lock = lock(base)?;
+    let _lock = lock(&file)?;
     let (text, cluster) = read_text(&file)?;
     let node = cluster.node(id).map_err(|error| error.to_string())?;
     let without = Cluster::forget(&text, id)?;

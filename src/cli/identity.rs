@@ -2,11 +2,13 @@
 //!
 //! A flag goes before its environment variable, and that before the cluster file.
 
+use crate::cli::secret;
 use chainring::config::Cluster;
+use chainring::files;
 use chainring_client::Tls;
 use clap::Args;
 use std::env;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 /// How to give the command line a certificate of its own.
@@ -61,7 +63,10 @@ pub fn refuse_flags(reason: &str) -> Result<(), String> {
 /// The flags, and the environment where one is missing.
 fn given() -> Flags {
     let Flags { tls_cert, tls_key, tls_ca } = FLAGS.get().cloned().unwrap_or_default();
-    let variable = |name| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    let variable = |name| match secret::word(name) {
+        Ok(path) => path.map(|path| files::resolve(Path::new(""), Path::new(&path))),
+        Err(_) => env::var_os(name).map(PathBuf::from), // a path need not be UTF-8
+    };
     Flags {
         tls_cert: tls_cert.or_else(|| variable("CHAINRING_TLS_CERT")),
         tls_key: tls_key.or_else(|| variable("CHAINRING_TLS_KEY")),

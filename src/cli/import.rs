@@ -1,9 +1,12 @@
 //! `chainring import`: writes the keys of a file into a running cluster.
 
-use crate::cli::export::{PATIENCE, PAUSE, page};
-use crate::cli::keys::{self, Pair};
+mod backup;
+
+use crate::cli::export::pages::{PATIENCE, PAUSE, explain, page};
+use crate::cli::keys::Pair;
 use crate::cli::status::Where;
 use crate::cli::way;
+use backup::Backup;
 use chainring_client::Connection;
 use chainring_model::kv::MAX_VALUE_BYTES;
 use clap::Args;
@@ -15,7 +18,8 @@ use std::time::Instant;
 /// What to import, and where.
 #[derive(Args, Debug)]
 pub struct ImportArgs {
-    /// A file that `chainring export` has written.
+    /// A file that `chainring export` has written, as it is or compressed by gzip; `-` is standard
+    /// input.
     file: PathBuf,
     #[command(flatten)]
     cluster: Where,
@@ -33,8 +37,7 @@ const NAMED: u64 = 10;
 
 /// Looks at the whole file first, and then writes each of its keys.
 pub fn run(args: &ImportArgs) -> Result<ExitCode, String> {
-    let file = &args.file;
-    keys::read(file, |_| Ok(()))?;
+    let mut backup = Backup::check(&args.file)?;
     let mut connection = way::connect_to_any(&args.cluster.read()?, PATIENCE)?;
     if !args.replace && has_keys(&mut connection)? {
         return Err("the cluster has keys. Those of the same names would get the file's values: \
@@ -42,10 +45,10 @@ pub fn run(args: &ImportArgs) -> Result<ExitCode, String> {
             .to_string());
     }
     let mut import = Import { connection, writes: Vec::new(), bytes: 0, refused: 0 };
-    let count = keys::read(file, |pair| import.take(pair))?;
+    let count = backup.read(|pair| import.take(pair))?;
     import.write()?;
     let refused = import.refused;
-    say!("{} keys of {} are in the cluster.", count - refused, file.display());
+    say!("{} keys of {} are in the cluster.", count - refused, backup.name);
     if refused > 0 {
         return Err(format!("{refused} keys were refused, and are not there"));
     }
@@ -55,7 +58,7 @@ pub fn run(args: &ImportArgs) -> Result<ExitCode, String> {
 fn has_keys(connection: &mut Connection) -> Result<bool, String> {
     let mut cursor = 0;
     loop {
-        let (next, keys) = page(connection, cursor)?;
+        let (next, keys) = page(connection, cursor).map_err(|error| explain(&error))?;
         if !keys.is_empty() || next == 0 {
             return Ok(!keys.is_empty());
         }
@@ -126,7 +129,8 @@ impl Import {
     fn refuse(&mut self, (key, _): &Pair, why: &str) {
         self.refused += 1;
         if self.refused <= NAMED {
-            show!("{}: {why}\n", String::from_utf8_lossy(key).escape_debug());
+            let shown = String::from_utf8_lossy(&key[..key.len().min(1024)]);
+            show!("{}: {why}\n", shown.escape_debug());
         }
     }
 }

@@ -1,13 +1,13 @@
 //! `chainring join`: adds a node to a cluster that may be running. `chainring leave`: takes one out
 //! of a ring.
 
-use crate::cli::file::{base_of, explain, read_text};
+use crate::cli::arguments;
+use crate::cli::file::{base_of, explain, lock, read_text};
 use crate::cli::status::{self, NodeOfRing, RingReport, Where};
 use chainring::config::{self, Cluster, NodeConfig, Protocol};
 use chainring::ports::somewhere;
 use chainring::stores;
 use clap::Args;
-use std::fs::File;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;
 use std::process::ExitCode;
@@ -43,7 +43,7 @@ pub struct LeaveArgs {
     #[arg(long)]
     wait: bool,
     /// How many seconds --wait waits at most.
-    #[arg(long, requires = "wait", default_value_t = 600)]
+    #[arg(long, requires = "wait", default_value_t = 600, value_parser = arguments::seconds)]
     timeout: u32,
     #[command(flatten)]
     cluster: Where,
@@ -61,12 +61,11 @@ pub fn leave(args: &LeaveArgs) -> Result<ExitCode, String> {
     let is_outside = |place: &&NodeOfRing| place.node == Some(id) && !place.is_in_view();
     if let Some(place) = ring.nodes.iter().find(is_outside) {
         if place.unreachable.is_some() {
-            say!(
+            return Err(format!(
                 "node {id} is not in the ring. It does not answer, so it was not told to stay outside: unless it has \
-                 left before, it joins when it is started. `{} forget {id}` removes it from the cluster file.",
+                 left before, it joins when it is started. `{} forget {id}` removes it from the cluster file",
                 crate::cli::me()
-            );
-            return Ok(ExitCode::SUCCESS);
+            ));
         }
         // It may ask to join, or be about to.
         belong(&cluster, id, "LEAVE")?;
@@ -234,7 +233,7 @@ pub fn add(
     resp: Option<SocketAddr>,
 ) -> Result<(Cluster, NodeConfig), String> {
     let base = base_of(file);
-    let _lock = lock(base)?;
+    let _lock = lock(file)?;
     let (text, cluster) = read_text(file)?;
     let wrong = |error| explain(&error, file);
     let (udp, resp) = addresses(udp, resp, &cluster)?;
@@ -252,15 +251,6 @@ pub fn add(
         )
     })?;
     Ok((grown, node))
-}
-
-/// Keeps two programs that change the file from choosing the same numbers. The directory itself is
-/// what is locked.
-pub fn lock(base: &Path) -> Result<File, String> {
-    let failed = |error| format!("cannot lock {}: {error}", base.display());
-    let directory = File::open(base).map_err(failed)?;
-    directory.lock().map_err(failed)?;
-    Ok(directory)
 }
 
 /// The node's addresses: those that were asked for, or free ones that the others can reach.

@@ -1,8 +1,7 @@
 //! `chainring keygen`: makes the key that nodes seal their links with, and exchanges it while they
 //! serve.
 
-use crate::cli::file::base_of;
-use crate::cli::join::lock;
+use crate::cli::file::{base_of, lock};
 use crate::cli::me;
 use crate::cli::status::{self, Where};
 use chainring::config::{Cluster, KEY_FILE, NodeConfig, write_keys};
@@ -29,7 +28,7 @@ pub struct KeygenArgs {
 pub fn run(args: &KeygenArgs) -> Result<ExitCode, String> {
     let (file, cluster) = (args.cluster.file(), args.cluster.read()?);
     let base = base_of(&file);
-    let _lock = lock(base)?;
+    let _lock = lock(&file)?;
     if !cluster.sealed {
         return Err(format!(
             "{} says `sealed = false`, so the links of this cluster have no key. To seal them, take that line \
@@ -38,14 +37,13 @@ pub fn run(args: &KeygenArgs) -> Result<ExitCode, String> {
         ));
     }
     let path = base.join(KEY_FILE);
-    if let Some(name) = cluster.make_key(base).map_err(|error| error.to_string())? {
+    let made = if args.retire { Ok(None) } else { cluster.make_key(base) };
+    if let Some(name) = made.map_err(|error| error.to_string())? {
         say!("{} holds the cluster's key now, {name}.", path.display());
         say!("Nodes seal what they send to each other with it, and do not start without it.");
     } else {
         let keys = cluster.keys(base).map_err(|error| error.to_string())?;
-        let keys =
-            if args.retire { retire(args, &cluster, &keys, &path)? } else { renew(keys, &path)? };
-        write_keys(base, &keys).map_err(|error| error.to_string())?;
+        if args.retire { retire(args, &cluster, &keys, &path)? } else { renew(&keys, &path)? }
     }
     if cluster.nodes.iter().any(|node| !node.udp.ip().is_loopback()) {
         say!(
@@ -56,8 +54,8 @@ pub fn run(args: &KeygenArgs) -> Result<ExitCode, String> {
 }
 
 /// A new key before the old one.
-fn renew(keys: Vec<Key>, path: &Path) -> Result<Vec<Key>, String> {
-    let [old] = &keys[..] else {
+fn renew(keys: &[Key], path: &Path) -> Result<(), String> {
+    let [old] = keys else {
         return Err(format!(
             "{} holds two keys, so one is being exchanged already. When every machine has that file, drop the old \
              key: `{} keygen --retire`",
@@ -66,22 +64,18 @@ fn renew(keys: Vec<Key>, path: &Path) -> Result<Vec<Key>, String> {
         ));
     };
     let new = Key::generate().map_err(|error| format!("got no random number: {error}"))?;
+    write(path, &[new.clone(), old.clone()])?;
     say!("{} holds a new key, {}, before the old one, {}.", path.display(), new.name(), old.name());
     say!("Nodes that run know it within a second of having the file, and lose nothing meanwhile.");
     say!(
         "`{0} status` says whose keys differ; then `{0} keygen --retire` drops the old one.",
         me()
     );
-    Ok(vec![new, old.clone()])
+    Ok(())
 }
 
 /// The new key alone.
-fn retire(
-    args: &KeygenArgs,
-    cluster: &Cluster,
-    keys: &[Key],
-    path: &Path,
-) -> Result<Vec<Key>, String> {
+fn retire(args: &KeygenArgs, cluster: &Cluster, keys: &[Key], path: &Path) -> Result<(), String> {
     let [new, old] = keys else {
         return Err(format!("{} holds one key, and no old one to drop", path.display()));
     };
@@ -96,8 +90,13 @@ fn retire(
             path.display()
         ));
     }
+    write(path, std::slice::from_ref(new))?;
     say!("{} holds {} alone: {} opens nothing any more.", path.display(), new.name(), old.name());
-    Ok(vec![new.clone()])
+    Ok(())
+}
+
+fn write(path: &Path, keys: &[Key]) -> Result<(), String> {
+    write_keys(base_of(path), keys).map_err(|error| error.to_string())
 }
 
 /// What a node says that does not seal with this key.

@@ -11,14 +11,15 @@
 //!
 //! Its number is a checksum of all keys and values before it.
 
-use redis::{Parser, Value};
-use std::fs::File;
-use std::io::{self, BufReader, Write};
-use std::path::Path;
+use chainring_model::kv::MAX_VALUE_BYTES;
+use std::io::{self, BufRead, ErrorKind, Read, Write};
 use xxhash_rust::xxh3::Xxh3;
 
 /// A key with its value.
 pub type Pair = (Vec<u8>, Vec<u8>);
+
+/// The longest key or value in an export: eight times what Redis takes by default.
+const LONGEST_WORD: u64 = 4 << 30;
 
 /// How many keys there were, and what they sum up to.
 #[derive(Clone, Default)]
@@ -74,44 +75,108 @@ impl<W: Write> Writer<W> {
     }
 }
 
-/// Reads a file to its end, and hands on each key; how many there were.
+/// Reads an export to its end, or several that were joined, and hands on each key; how many there
+/// were. A key or value that is too long for any cluster is cut off, a byte beyond that length.
 ///
 /// # Errors
 /// When it cannot be read, when it is not whole, or when a key is refused. What came before was
 /// handed on then.
-pub fn read(file: &Path, mut take: impl FnMut(Pair) -> Result<(), String>) -> Result<u64, String> {
-    let name = file.display();
-    let reader = File::open(file).map_err(|error| format!("cannot read {name}: {error}"))?;
-    let (mut reader, mut parser) = (BufReader::new(reader), Parser::new());
-    let mut sum = Sum::default();
-    let torn = |sum: &Sum| {
-        format!(
-            "{name} is not whole: behind key {} it goes on with no key, and with no end that \
-             `chainring export` writes. It was cut off or changed, or another program wrote it: \
-             `redis-cli --pipe` takes commands as they are",
-            sum.keys
-        )
-    };
+pub fn read(
+    name: &str,
+    mut from: impl BufRead,
+    mut take: impl FnMut(Pair) -> Result<(), String>,
+) -> Result<u64, String> {
+    let (mut sum, mut keys) = (Sum::default(), 0);
+    let failed = |error| unreadable(name, &error);
     loop {
-        let Ok(Value::Array(words)) = parser.parse_value(&mut reader) else {
-            return Err(torn(&sum));
-        };
-        let words = words.into_iter().map(|word| match word {
-            Value::BulkString(bytes) => Some(bytes),
-            _ => None,
-        });
-        match words.collect::<Option<Vec<_>>>().as_deref_mut() {
-            Some([set, key, value]) if set == b"SET" => {
-                let pair = (std::mem::take(key), std::mem::take(value));
-                sum.add(&pair);
+        match command(&mut from, &mut sum).map_err(failed)? {
+            Some(Command::Set(pair)) => {
+                keys += 1;
                 take(pair)?;
             }
-            Some([echo, end]) if echo == b"ECHO" && *end == sum.end().as_bytes() => {
-                return Ok(sum.keys);
+            Some(Command::End) if is_over(&mut from).map_err(failed)? => return Ok(keys),
+            Some(Command::End) => sum = Sum::default(),
+            None => {
+                return Err(format!(
+                    "{name} is not whole: behind key {keys} it goes on with no key, and with no \
+                     end that `chainring export` writes. It was cut off or changed, or another \
+                     program wrote it: `redis-cli --pipe` takes commands as they are"
+                ));
             }
-            _ => return Err(torn(&sum)),
         }
     }
+}
+
+/// Why the bytes of an export cannot be had.
+pub fn unreadable(name: &str, error: &io::Error) -> String {
+    match error.kind() {
+        // What the decompressor says.
+        ErrorKind::UnexpectedEof | ErrorKind::InvalidInput if error.raw_os_error().is_none() => {
+            format!("{name} is not whole: its gzip data was cut off or changed ({error})")
+        }
+        _ => format!("cannot read {name}: {error}"),
+    }
+}
+
+enum Command {
+    Set(Pair),
+    /// The end, with the right checksum.
+    End,
+}
+
+/// The next command; `None` if something else comes. (The parser of the `redis` crate would keep
+/// as many bytes as a length says.)
+fn command(from: &mut impl BufRead, sum: &mut Sum) -> io::Result<Option<Command>> {
+    let words = length(from, '*')?;
+    match (words, word(from, &mut Xxh3::new())?.as_deref()) {
+        (Some(3), Some(b"SET")) => {
+            sum.keys += 1;
+            let pair = word(from, &mut sum.hash)?.zip(word(from, &mut sum.hash)?);
+            Ok(pair.map(Command::Set))
+        }
+        (Some(2), Some(b"ECHO")) => {
+            let end = word(from, &mut Xxh3::new())?;
+            Ok(end.filter(|end| end == sum.end().as_bytes()).map(|_| Command::End))
+        }
+        _ => Ok(None),
+    }
+}
+
+/// The number in a line that begins with this sign.
+fn length(from: &mut impl BufRead, sign: char) -> io::Result<Option<u64>> {
+    let mut line = Vec::new();
+    from.take(32).read_until(b'\n', &mut line)?;
+    let line = String::from_utf8_lossy(&line);
+    Ok(line.strip_prefix(sign).and_then(|line| line.strip_suffix("\r\n")?.parse().ok()))
+}
+
+/// The next word, as far as it is kept. All of it goes into the hash.
+fn word(from: &mut impl BufRead, hash: &mut Xxh3) -> io::Result<Option<Vec<u8>>> {
+    let length = length(from, '$')?.filter(|length| *length <= LONGEST_WORD);
+    let Some(length) = length else { return Ok(None) };
+    hash.update(&length.to_le_bytes());
+    let (mut rest, mut kept) = (from.by_ref().take(length), Vec::new());
+    while let bytes @ [_, ..] = rest.fill_buf()? {
+        hash.update(bytes);
+        let read = bytes.len();
+        kept.extend_from_slice(&bytes[..read.min(MAX_VALUE_BYTES + 1 - kept.len())]);
+        rest.consume(read);
+    }
+    let mut end = Vec::new();
+    from.take(2).read_to_end(&mut end)?;
+    Ok((end == b"\r\n").then_some(kept))
+}
+
+/// Whether nothing follows but the blank lines that an editor may have added.
+fn is_over(from: &mut impl BufRead) -> io::Result<bool> {
+    for _ in 0..1024 {
+        match from.fill_buf()?.first() {
+            None => return Ok(true),
+            Some(byte) if byte.is_ascii_whitespace() => from.consume(1),
+            Some(_) => break,
+        }
+    }
+    Ok(false)
 }
 
 #[cfg(test)]
@@ -130,10 +195,8 @@ mod tests {
     }
 
     fn read_back(bytes: &[u8]) -> Result<Vec<Pair>, String> {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, bytes).unwrap();
         let mut pairs = Vec::new();
-        let count = read(file.path(), |pair| {
+        let count = read("it", bytes, |pair| {
             pairs.push(pair);
             Ok(())
         })?;
@@ -145,6 +208,18 @@ mod tests {
     fn what_was_written_is_read_again() {
         assert_eq!(read_back(&written(&pairs())), Ok(pairs()));
         assert_eq!(read_back(&written(&[])), Ok(vec![]));
+    }
+
+    #[test]
+    fn of_a_value_that_is_too_long_no_more_is_kept_than_shows_that() {
+        let long = |length| vec![(b"key".to_vec(), vec![b'x'; length])];
+        assert!(read_back(&written(&long(3 * MAX_VALUE_BYTES))) == Ok(long(MAX_VALUE_BYTES + 1)));
+    }
+
+    #[test]
+    fn nothing_behind_the_end_is_passed_over() {
+        let more = [written(&pairs()), b"SET late 1\r\n".to_vec()].concat();
+        assert!(read_back(&more).is_err_and(|why| why.contains("behind key 3")));
     }
 
     #[test]

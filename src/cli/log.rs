@@ -4,6 +4,7 @@
 //! reason to end. The filter's own parser does not find such mistakes. It takes `inof` for the name
 //! of a target, and then logs only what comes from that target, which is nothing.
 
+use crate::cli::secret;
 use chainring::tell;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::MakeWriter;
@@ -16,7 +17,7 @@ const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 
 /// Begins to log, to this writer.
 pub fn init(writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static) {
-    let asked = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
+    let asked = |name: &str| secret::word(name).ok().flatten();
     let mut wrong = Vec::new();
     let filter = match asked("CHAINRING_LOG").map(|asked| filter(&asked)) {
         Some(Ok(filter)) => filter,
@@ -26,7 +27,7 @@ pub fn init(writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static) {
         }
         None => EnvFilter::new(USUAL),
     };
-    let is_json = match asked("CHAINRING_LOG_FORMAT").as_deref() {
+    let is_json = match asked("CHAINRING_LOG_FORMAT").map(|it| it.to_lowercase()).as_deref() {
         Some("json") => true,
         None | Some("text") => false,
         Some(other) => {

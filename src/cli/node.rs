@@ -4,8 +4,7 @@ mod notify;
 mod parent;
 mod refused;
 
-use crate::cli::file::{self, base_of};
-use crate::cli::join::lock;
+use crate::cli::file::{self, lock};
 use crate::cli::status::Where;
 use chainring::config::{self, Cluster, KEY_FILE, NodeConfig};
 use chainring::node::{Node, NodeError, NodeOptions};
@@ -86,7 +85,7 @@ pub fn init(args: &StoresArgs) -> Result<ExitCode, String> {
     let StoresArgs { node: InitArgs { cluster, id }, write } = args;
     let config = &cluster.file();
     // The stores of several nodes of one file may be made at the same time.
-    let _lock = if *write { Some(lock(base_of(config))?) } else { None };
+    let _lock = if *write { Some(lock(config)?) } else { None };
     let (cluster, base) = read(config)?;
     let node = cluster.node(*id).map_err(|error| error.to_string())?;
     if node.store.is_some() && !stores::is_initialised(&cluster, node, &base) {

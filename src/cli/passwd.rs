@@ -1,13 +1,13 @@
 //! `chainring passwd`: makes a user, or gives one another password.
 
-use crate::cli::file::{base_of, read_text};
-use crate::cli::join::lock;
+use crate::cli::file::{lock, read_text};
+use crate::cli::secret;
 use crate::cli::status::Where;
 use chainring::config::{self, Cluster, UserConfig};
 use chainring::resp::{May, PasswordHash};
 use chainring::tell;
 use clap::{Args, ValueEnum};
-use std::io::{BufRead, IsTerminal};
+use std::io::IsTerminal;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::ExitCode;
@@ -55,9 +55,13 @@ impl From<Right> for May {
 
 /// Reads a password, and makes the user's table.
 pub fn run(args: &PasswdArgs) -> Result<ExitCode, String> {
+    let password = password(&args.name)?;
+    if let Some(odd) = secret::oddity(&password) {
+        tell::complain(format_args!("note: the password {odd}, and clients have to send it so"));
+    }
     let mut user = UserConfig {
         name: args.name.clone(),
-        password: Some(PasswordHash::of(password(&args.name)?.as_bytes())?),
+        password: Some(PasswordHash::of(password.as_bytes())?),
         may: vec![May::Read, May::Write],
         keys: None,
     };
@@ -69,7 +73,7 @@ pub fn run(args: &PasswdArgs) -> Result<ExitCode, String> {
         return Ok(ExitCode::SUCCESS);
     }
     let file = args.cluster.file();
-    let _lock = lock(base_of(&file))?;
+    let _lock = lock(&file)?;
     let (text, cluster) = read_text(&file)?;
     if let Some(known) = cluster.users.into_iter().find(|known| known.name == user.name) {
         user = UserConfig { password: user.password, ..known };
@@ -122,9 +126,7 @@ fn password(name: &str) -> Result<String, String> {
         }
         return Ok(first);
     }
-    let mut line = String::new();
-    std::io::stdin().lock().read_line(&mut line).map_err(failed)?;
-    Ok(line.trim_end_matches(['\r', '\n']).to_string())
+    secret::first_line(std::io::stdin().lock()).map_err(failed)
 }
 
 #[cfg(test)]

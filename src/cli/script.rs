@@ -6,11 +6,11 @@
 //! will do after which that property falls.
 
 use crate::cli::mutant::mechanism;
+use crate::cli::output;
+use chainring::files;
 use chainring_model::Mechanism;
 use chainring_proofs::mutants;
 use chainring_proofs::picture::Picture;
-use std::fs::File;
-use std::io::Read;
 use std::path::Path;
 
 /// What the first line has before the name of the mutant.
@@ -29,8 +29,7 @@ pub fn counterexample(lacks: Mechanism) -> Result<Picture, String> {
 /// Writes the counterexample of a mutant.
 pub fn write(lacks: Mechanism, file: &Path) -> Result<(), String> {
     let (picture, at) = (counterexample(lacks)?, file.display());
-    std::fs::write(file, text(lacks, &picture))
-        .map_err(|error| format!("cannot write the script to {at}: {error}"))?;
+    output::write(file, text(lacks, &picture))?;
     say!("{}: {} steps, in {at}", picture.title, picture.steps().count());
     say!("on real processes: {} enact {at}", crate::cli::me());
     Ok(())
@@ -45,17 +44,18 @@ fn text(lacks: Mechanism, picture: &Picture) -> String {
 
 /// The mutant of a script, and the run that its model takes by the script's steps.
 pub fn read(file: &Path) -> Result<(Mechanism, Picture), String> {
-    let (mut text, at) = (String::new(), file.display());
-    let read = File::open(file).and_then(|it| it.take(LONGEST as u64).read_to_string(&mut text));
-    match read.map_err(|error| format!("cannot read the script {at}: {error}"))? {
-        LONGEST => Err(format!("{at} is no script: a script has less than {LONGEST} bytes")),
+    let at = file.display();
+    let text = files::read_text(file);
+    let text = text.map_err(|error| format!("cannot read the script {at}: {error}"))?;
+    match text.len() {
+        LONGEST.. => Err(format!("{at} is no script: a script has less than {LONGEST} bytes")),
         _ => follow(&text).map_err(|why| format!("{at}: {why}")),
     }
 }
 
 fn follow(text: &str) -> Result<(Mechanism, Picture), String> {
-    let text = text.trim_start_matches('\u{feff}');
-    let name = text.lines().next().and_then(|line| line.strip_prefix(FIRST)).ok_or_else(|| {
+    let first = text.lines().map(str::trim).find(|line| !line.is_empty());
+    let name = first.and_then(|line| line.strip_prefix(FIRST)).ok_or_else(|| {
         let me = crate::cli::me();
         format!("a script begins with `{FIRST}NAME`; `{me} check --mutant NAME --script FILE` writes one")
     })?;
@@ -86,8 +86,10 @@ mod tests {
     fn a_script_is_read_as_the_run_that_was_written() {
         for mutant in ["dirty key answered locally", "quorum of one"] {
             let script = written(mutant);
-            for saved in [script.clone(), format!("\u{feff}{}", script.replace('\n', "\r\n"))] {
-                let (lacks, picture) = follow(&saved).expect("it is a script");
+            for saved in [script.clone(), format!("\u{feff}\n{}", script.replace('\n', " \r\n"))] {
+                let file = tempfile::NamedTempFile::new().expect("a file");
+                std::fs::write(&file, saved).expect("it is ours");
+                let (lacks, picture) = read(file.path()).expect("it is a script");
                 assert_eq!(text(lacks, &picture), script);
             }
         }

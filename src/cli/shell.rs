@@ -1,10 +1,11 @@
 //! `chainring completions` and `chainring man`: what a shell and `man` want to know of this command
 //! line.
 
-use clap::{Args, CommandFactory};
+use crate::cli::output;
+use clap::{Args, Command, CommandFactory};
 use clap_complete::Shell;
-use std::io::{self, Write};
-use std::path::PathBuf;
+use clap_mangen::Man;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 /// For which shell.
@@ -26,23 +27,21 @@ pub struct ManArgs {
 pub fn completions<C: CommandFactory>(args: &CompletionsArgs) -> Result<ExitCode, String> {
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut C::command(), "chainring", &mut script);
-    print(&script);
+    output::print(&script);
     Ok(ExitCode::SUCCESS)
 }
 
 /// Prints the manual's page, or writes all of them.
 pub fn man<C: CommandFactory>(args: &ManArgs) -> Result<ExitCode, String> {
-    let command = C::command().disable_help_subcommand(true);
+    let mut command = C::command().disable_help_subcommand(true);
     let Some(dir) = &args.dir else {
-        let mut page = Vec::new();
-        let made = clap_mangen::Man::new(command).render(&mut page);
-        made.map_err(|error| format!("cannot make the page: {error}"))?;
-        print(&page);
+        output::print(&page(&Man::new(command))?);
         return Ok(ExitCode::SUCCESS);
     };
     let failed = |error| format!("cannot write the pages to {}: {error}", dir.display());
     std::fs::create_dir_all(dir).map_err(failed)?;
-    clap_mangen::generate_to(command, dir).map_err(failed)?;
+    command.build();
+    write_pages(&command, dir)?;
     say!(
         "the pages are in {}; `man -l {}/chainring.1` shows the first",
         dir.display(),
@@ -51,7 +50,16 @@ pub fn man<C: CommandFactory>(args: &ManArgs) -> Result<ExitCode, String> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// A reader that has gone away is no reason to panic.
-fn print(text: &[u8]) {
-    let _ = io::stdout().write_all(text);
+/// Writes the page of a command, and those of the commands below it.
+fn write_pages(command: &Command, dir: &Path) -> Result<(), String> {
+    let man = Man::new(command.clone());
+    output::write(&dir.join(man.get_filename()), page(&man)?)?;
+    let mut shown = command.get_subcommands().filter(|below| !below.is_hide_set());
+    shown.try_for_each(|below| write_pages(below, dir))
+}
+
+fn page(man: &Man) -> Result<Vec<u8>, String> {
+    let mut page = Vec::new();
+    man.render(&mut page).map_err(|error| format!("cannot make the page: {error}"))?;
+    Ok(page)
 }

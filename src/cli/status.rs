@@ -11,14 +11,14 @@ mod verdict;
 mod words;
 
 use crate::cli::failure::{Cause, Failure};
-use crate::cli::file::{CLUSTER_FILE, base_of, read};
-use crate::cli::way;
+use crate::cli::file::{base_of, find, read};
+use crate::cli::{arguments, output, way};
 use ask::PATIENCE;
 use chainring::config::{Cluster, Protocol};
 use chainring::tell;
 use clap::{Args, ValueEnum};
 use look::{Look, look};
-use std::io::{IsTerminal, Write, stdout};
+use std::io::{IsTerminal, stdout};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -40,9 +40,10 @@ pub struct Where {
     /// The cluster file. [default: cluster.toml in --dir]
     #[arg(long, value_name = "FILE", conflicts_with = "dir")]
     config: Option<PathBuf>,
-    /// The directory that `chainring cluster` has made, with the cluster file in it.
-    #[arg(long, default_value = "chainring-data")]
-    dir: PathBuf,
+    /// The directory that `chainring cluster` has made, with the cluster file in it. [default:
+    /// chainring-data; or the working directory, if only that has a cluster.toml]
+    #[arg(long)]
+    dir: Option<PathBuf>,
 }
 
 /// Which cluster to ask, and how to say it.
@@ -57,7 +58,7 @@ pub struct StatusArgs {
     #[arg(long, value_name = "STATE")]
     wait: Option<Wanted>,
     /// How many seconds --wait waits; what is so by then is printed, and its exit code returned.
-    #[arg(long, requires = "wait", default_value_t = 60)]
+    #[arg(long, requires = "wait", default_value_t = 60, value_parser = arguments::seconds)]
     timeout: u32,
     /// Print it again every second, until Ctrl-C, or until its reader has gone.
     #[arg(long, conflicts_with = "wait")]
@@ -75,7 +76,7 @@ enum Wanted {
 
 /// The exit code where a cluster cannot be asked about: its file cannot be read, or no node lets
 /// this program in.
-const UNKNOWN: u8 = 3;
+pub const UNKNOWN: u8 = 3;
 
 /// How often a cluster is looked at again.
 const AGAIN: Duration = Duration::from_secs(1);
@@ -83,7 +84,7 @@ const AGAIN: Duration = Duration::from_secs(1);
 impl Where {
     /// The cluster file.
     pub fn file(&self) -> PathBuf {
-        self.config.clone().unwrap_or_else(|| self.dir.join(CLUSTER_FILE))
+        find(self.config.as_deref(), self.dir.as_deref())
     }
 
     /// What is in it.
@@ -150,7 +151,7 @@ pub fn run(args: &StatusArgs) -> Result<ExitCode, String> {
 /// Prints what was seen; whether there is still a reader.
 fn print(args: &StatusArgs, text: &str) -> bool {
     let clear = if args.watch && stdout().is_terminal() { "\x1b[2J\x1b[H" } else { "" };
-    writeln!(stdout(), "{clear}{text}").is_ok()
+    output::line(format_args!("{clear}{text}"))
 }
 
 /// How many keys a ring has, as this node has counted them a moment ago, in a line; of a chain its

@@ -15,6 +15,7 @@ mod verdict;
 mod watch;
 
 use crate::cli::cluster::{How, Plan, ProtocolName};
+use crate::cli::output::{self, File};
 use crate::cli::{mutant, status};
 use chainring::trace::Replayed;
 use chainring_proofs::checker::run::grouped;
@@ -22,8 +23,6 @@ use clap::Args;
 use clients::{Clients, Seen};
 use nemesis::{Act, Nemesis};
 use nodes::Nodes;
-use std::fs::File;
-use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -102,6 +101,8 @@ pub fn run(args: &TortureArgs) -> Result<ExitCode, String> {
         Some(seed) => seed,
         None => u64::from(getrandom::u32().map_err(|error| format!("got no seed: {error}"))?),
     };
+    // What cannot be written in the end is better known now.
+    let [history, page] = output::both([args.history.as_deref(), args.report.as_deref()])?;
     let dir = tempfile::Builder::new().prefix("chainring-torture-").tempdir();
     let dir = dir.map_err(|error| format!("no temporary directory: {error}"))?;
     say!("{}, in {}", again(args, seed), dir.path().display());
@@ -112,13 +113,17 @@ pub fn run(args: &TortureArgs) -> Result<ExitCode, String> {
     // What went wrong is kept, whole.
     let kept = (!verdict.is_right()).then(|| dir.keep());
     let beside = |name: &str| kept.as_ref().map(|dir| dir.join(name));
-    if let Some(file) = args.history.clone().or_else(|| beside("history.edn")) {
-        write(&file, |to| edn::write(to, &run.seen, &run.acts))?;
+    let or_beside = |file: Option<File>, name| {
+        file.map(Ok).or_else(|| beside(name).map(|path| File::create(&path))).transpose()
+    };
+    if let Some(mut file) = or_beside(history, "history.edn")? {
+        edn::write(&mut file, &run.seen, &run.acts).map_err(|error| error.to_string())?;
+        file.finish()?;
     }
-    if let Some(file) = args.report.clone().or_else(|| beside("report.html")) {
-        let page = report::page(&again(args, seed), &run, &verdict);
-        write(&file, |to| to.write_all(page.as_bytes()))?;
-        say!("the report is {}", file.display());
+    if let Some(file) = or_beside(page, "report.html")? {
+        let path = file.path().to_path_buf();
+        file.finish_with(report::page(&again(args, seed), &run, &verdict))?;
+        say!("the report is {}", path.display());
     }
     if let Some(dir) = &kept {
         let traces = if args.replay { "traces, " } else { "" };
@@ -195,16 +200,4 @@ fn heal(nodes: &mut Nodes, clients: &Clients) -> Result<Duration, String> {
         }
         std::thread::sleep(Duration::from_millis(100));
     }
-}
-
-fn write(
-    file: &Path,
-    what: impl FnOnce(&mut BufWriter<File>) -> std::io::Result<()>,
-) -> Result<(), String> {
-    let written = File::create(file).and_then(|to| {
-        let mut to = BufWriter::new(to);
-        what(&mut to)?;
-        to.flush()
-    });
-    written.map_err(|error| format!("cannot write {}: {error}", file.display()))
 }

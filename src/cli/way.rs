@@ -1,21 +1,17 @@
 //! How this program comes in at the front doors of a cluster: as which user, and by which keys.
 //!
-//! The user is in the environment, or the password in a file that only its owner may read; never on
+//! The user is in the environment, or the password in a file that not all users may read; never on
 //! the command line, which every user of a machine can read. [`identity`] has what TLS needs.
 
 use crate::cli::failure::{Cause, Failure};
-use crate::cli::identity;
+use crate::cli::{identity, secret};
 use chainring::config::{Cluster, NodeConfig};
+use chainring::files;
 use chainring_client::{Connection, Login, Way};
 use redis::{RedisError, RedisResult};
 use serde_json::Value;
-use std::env;
-use std::fmt::Display;
-use std::fs::File;
-use std::io::Read;
-use std::net::ToSocketAddrs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 /// The user; `default`, if it is not there.
@@ -78,28 +74,6 @@ pub fn said_by(cluster: &Cluster, node: &NodeConfig, said: &str) -> Result<Value
     Ok(status)
 }
 
-/// Connects to any store that speaks Redis' protocol. The cluster's passwords are none of its
-/// business: it gets the one that `redis-cli` would give it.
-pub fn connect_to(address: &str, patience: Duration) -> Result<Connection, String> {
-    identity::refuse_flags("--from connects without TLS")?;
-    let failed = |error: &dyn Display| format!("nothing answers at {address}: {error}");
-    let password = env::var("REDISCLI_AUTH").ok();
-    let login = password.map(|password| Login { user: "default".to_string(), password });
-    let way = Way { login, tls: None };
-    let mut why = failed(&"it has no address");
-    // A name may have several, as `localhost` does, and a store may listen at one of them alone.
-    for found in address.to_socket_addrs().map_err(|error| failed(&error))? {
-        match chainring_client::connect_by(&way, found, patience) {
-            Ok(connection) => return Ok(connection),
-            Err(error) => match explain(&error) {
-                Some(refused) => return Err(refused),
-                None => why = failed(&error),
-            },
-        }
-    }
-    Err(why)
-}
-
 /// How a sentence begins that says why a node does not let this program in.
 const NOT_LET_IN: &str = "it does not let this program in";
 
@@ -107,9 +81,7 @@ const NOT_LET_IN: &str = "it does not let this program in";
 pub fn explain(error: &RedisError) -> Option<String> {
     match error.code()? {
         "NOAUTH" => Some(format!("{NOT_LET_IN}: set {USER}, and {PASSWORD} or {PASSWORD_FILE}")),
-        "WRONGPASS" => Some(format!(
-            "{NOT_LET_IN}: it knows no such user and password, see {USER} and {PASSWORD}"
-        )),
+        "WRONGPASS" => Some(format!("{NOT_LET_IN}: {}", wrong_password())),
         "NOPERM" => Some(format!(
             "the user may not do this, and needs `admin` in the cluster file: see {USER}"
         )),
@@ -132,50 +104,46 @@ pub fn explain_data(error: &RedisError) -> Option<String> {
 /// # Errors
 /// When the password or a certificate cannot be read: a sentence.
 pub fn to(cluster: &Cluster) -> Result<Way, String> {
-    Ok(Way { login: login()?, tls: identity::tls(cluster)? })
-}
-
-fn login() -> Result<Option<Login>, String> {
-    let of = |name: &str| match env::var(name) {
-        Ok(value) => Ok(Some(value)),
-        Err(env::VarError::NotPresent) => Ok(None),
-        Err(_) => Err(format!("{name} is no text")),
-    };
-    let password = match (of(PASSWORD)?, of(PASSWORD_FILE)?) {
-        (Some(password), _) => password,
-        (None, Some(file)) => kept(Path::new(&file))?,
-        (None, None) => return Ok(None),
-    };
-    let user = of(USER)?.unwrap_or_else(|| "default".to_string());
-    Ok(Some(Login { user, password }))
-}
-
-/// The password in a file.
-fn kept(path: &Path) -> Result<String, String> {
-    let failed = |error| format!("cannot read the password in {}: {error}", path.display());
-    let mut file = File::open(path).map_err(failed)?;
-    if file.metadata().map_err(failed)?.permissions().mode() & 0o077 != 0 {
+    let (user, password) = (secret::word(USER)?, password()?);
+    if password.is_none()
+        && !cluster.users.is_empty()
+        && user.as_ref().is_some_and(|it| it != "default")
+    {
         return Err(format!(
-            "others may read the password in {path}: `chmod 600 {path}` changes that",
-            path = path.display()
+            "{USER} has no effect without a password: set {PASSWORD} or {PASSWORD_FILE}"
         ));
     }
-    let mut text = String::new();
-    file.read_to_string(&mut text).map_err(failed)?;
-    Ok(text.trim_end_matches(['\r', '\n']).to_string())
+    let user = user.unwrap_or_else(|| "default".to_string());
+    let login = password.map(|(password, _)| Login { user, password });
+    Ok(Way { login, tls: identity::tls(cluster)? })
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::net::{Ipv4Addr, TcpListener};
-
-    /// `localhost` is mostly an address of IPv6, too, and that one comes first.
-    #[test]
-    fn a_store_is_found_at_any_address_of_its_name() {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-        let port = listener.local_addr().unwrap().port();
-        let found = connect_to(&format!("localhost:{port}"), Duration::from_secs(30));
-        assert!(found.is_ok(), "{:?}", found.err());
+/// The password and the variable that it is from.
+fn password() -> Result<Option<(String, &'static str)>, String> {
+    // A pipe can be read only once.
+    static PIPED: OnceLock<String> = OnceLock::new();
+    if let Some(password) = secret::variable(PASSWORD)? {
+        return Ok(Some((password, PASSWORD)));
     }
+    let Some(file) = secret::word(PASSWORD_FILE)? else { return Ok(None) };
+    let file = files::resolve(Path::new(""), Path::new(&file));
+    let password =
+        PIPED.get().cloned().map_or_else(|| secret::in_file(PASSWORD_FILE, &file), Ok)?;
+    if !file.is_file() {
+        PIPED.get_or_init(|| password.clone());
+    }
+    Ok(Some((password, PASSWORD_FILE)))
+}
+
+/// Which variables to look at where a node refuses the user or the password.
+fn wrong_password() -> String {
+    let (password, from) = password().ok().flatten().unwrap_or((String::new(), PASSWORD));
+    let mut why = format!("it knows no such user and password, see {USER} and {from}");
+    if let Some(odd) = secret::oddity(&password) {
+        why += &format!(". The password in {from} {odd}");
+    }
+    if from == PASSWORD && secret::word(PASSWORD_FILE).is_ok_and(|file| file.is_some()) {
+        why += &format!(". {PASSWORD_FILE} is not read while {PASSWORD} is set");
+    }
+    why
 }

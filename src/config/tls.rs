@@ -1,5 +1,6 @@
 //! What the cluster file says of TLS: the table `[tls]`.
 
+use crate::files;
 use crate::resp::TlsFiles;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
@@ -33,7 +34,7 @@ pub struct TlsConfig {
 impl TlsConfig {
     /// The same for a cluster file in this directory, with paths that can be opened.
     pub fn at(&self, base: &Path) -> Self {
-        let at = |path: &PathBuf| base.join(path);
+        let at = |path: &PathBuf| files::resolve(base, path);
         TlsConfig {
             certificate: at(&self.certificate),
             key: at(&self.key),

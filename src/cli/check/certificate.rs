@@ -3,13 +3,14 @@
 use super::known::known;
 use super::lines::Colours;
 use crate::cli::mutant::mechanism;
+use crate::cli::output::File;
 use chainring_proofs::catalogue::{self, Effort, Entry};
 use chainring_proofs::certificate::{self, Certificate, Confirmed, Fault, Heading, Sample};
 use chainring_proofs::checker::run::{Report, grouped};
 use chainring_proofs::threads::side_by_side;
 use clap::Args;
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs;
 use std::io::{IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -51,7 +52,7 @@ impl Certificates {
     /// Begins a file, for these models.
     pub(super) fn create(path: &Path, entries: &[Entry]) -> Result<Self, String> {
         entries.iter().try_for_each(certificate::is_possible)?;
-        let file = File::create(path).map_err(|error| cannot_write(path, &error))?;
+        let file = File::create(path)?;
         let mut new = Certificates { path: path.to_path_buf(), file, bytes: 0, seconds: 0.0 };
         new.write(&certificate::opening())?;
         Ok(new)
@@ -78,20 +79,19 @@ impl Certificates {
 
     fn write(&mut self, bytes: &[u8]) -> Result<(), String> {
         self.bytes += bytes.len();
-        self.file.write_all(bytes).map_err(|error| cannot_write(&self.path, &error))
+        self.file.write_all(bytes).map_err(|error| error.to_string())
     }
 
-    /// Says what was written.
-    pub(super) fn summarize(&self) {
-        let Certificates { path, bytes, seconds, .. } = self;
-        let (path, bytes) = (path.display(), grouped(*bytes));
-        say!("certificates of what holds: {bytes} bytes, in {seconds:.1} s. To verify them:");
-        say!("  {} verify-certificate {path}", crate::cli::me());
+    /// Puts the file in its place; what was written, in words.
+    pub(super) fn finish(self) -> Result<String, String> {
+        let Certificates { path, file, bytes, seconds } = self;
+        file.finish()?;
+        let (path, bytes, me) = (path.display(), grouped(bytes), crate::cli::me());
+        Ok(format!(
+            "certificates of what holds: {bytes} bytes, in {seconds:.1} s. To verify them:\n  \
+             {me} verify-certificate {path}"
+        ))
     }
-}
-
-fn cannot_write(path: &Path, error: &std::io::Error) -> String {
-    format!("cannot write the certificate {}: {error}", path.display())
 }
 
 /// Verifies all models of a certificate; success only if every one holds.

@@ -41,6 +41,8 @@ pub struct Draft {
 /// Where Redis clients of a first node connect if nothing else is said.
 const RESP_PORT: u16 = 6380;
 
+const OF_A_RING: &str = "--replicas and --tokens are of a ring; leave them out";
+
 impl Plan {
     /// Reads the cluster that is in the directory, or makes one there.
     pub fn prepare(&self, dir: &Path) -> Result<Cluster, String> {
@@ -70,7 +72,7 @@ impl Plan {
         let (nodes, chains) = (self.nodes.unwrap_or(3), self.chains.unwrap_or(1));
         let ring = match self.protocol {
             Protocol::Chain if self.replicas.is_some() || self.tokens.is_some() => {
-                return Err("--replicas and --tokens are of a ring; leave them out".to_string());
+                return Err(OF_A_RING.to_string());
             }
             Protocol::Ring if chains != 1 => {
                 return Err("a ring spreads its keys by itself; leave --chains out".to_string());
@@ -154,6 +156,10 @@ impl Plan {
                 cluster.protocol.name(),
                 self.protocol.name()
             ));
+        }
+        if cluster.protocol == Protocol::Chain && (self.replicas.is_some() || self.tokens.is_some())
+        {
+            return Err(OF_A_RING.to_string());
         }
         let coordinators = |chain| {
             cluster.nodes_of(chain).filter(|node| node.coordinator.is_some()).count() as u32

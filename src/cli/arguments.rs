@@ -1,0 +1,89 @@
+//! Parses the command line: with `~` in paths, and without flags that would be ignored.
+
+use chainring::files;
+use clap::builder::{PathBufValueParser, TypedValueParser};
+use clap::error::ErrorKind;
+use clap::parser::ValueSource;
+use clap::{Arg, ArgMatches, Command, Parser, ValueHint};
+use std::ffi::OsString;
+use std::path::Path;
+
+/// Of a command: flags, and those of which one has to be given for them to have an effect. (clap
+/// waives `requires` where the required flag conflicts with another that is given.)
+const NEEDS: &[(&str, &[&str], &[&str])] = &[
+    ("check", &["seeds", "trace"], &["simulate"]),
+    ("check", &["at", "crashes", "suspicions", "most", "out"], &["from"]),
+    ("draw", &["rows"], &["simulate", "trace"]),
+    ("draw", &["seed"], &["simulate"]),
+    ("draw", &["from", "lasts"], &["trace"]),
+    ("reform", &["accept-loss"], &["from"]),
+    ("status", &["timeout"], &["wait"]),
+];
+
+/// Of a command: flags, and those beside which they have no effect.
+const IGNORED_BESIDE: &[(&str, &[&str], &[&str])] = &[
+    ("check", &["json"], &["from"]),
+    ("check", &["trace"], &["json", "mutants"]),
+    ("check", &["mutant"], &["list"]),
+    ("check", &["verbose"], &["from", "simulate", "mutants"]),
+    ("cluster", &["trace"], &["only-init"]),
+    ("bench", &["seconds", "pipeline"], &["preset=seed"]),
+];
+
+/// The arguments of a command line that begins with the program's name.
+pub fn parse<P: Parser>(words: impl IntoIterator<Item = OsString>) -> Result<P, clap::Error> {
+    let mut program = P::command().mut_subcommands(|command| command.mut_args(with_home));
+    let matches = program.try_get_matches_from_mut(words)?;
+    if let Some((name, given)) = matches.subcommand()
+        && let Some(command) = program.find_subcommand_mut(name)
+        && let Some(why) = ignored(command, given)
+    {
+        return Err(command.error(ErrorKind::ArgumentConflict, why));
+    }
+    P::from_arg_matches(&matches)
+}
+
+/// Lets a path begin with `~`, which shells leave as it is in `--config=~/cluster.toml`.
+fn with_home(arg: Arg) -> Arg {
+    // `plan --data` is a path on other machines.
+    if arg.get_value_hint() != ValueHint::AnyPath || arg.get_id() == "data" {
+        return arg;
+    }
+    arg.value_parser(PathBufValueParser::new().map(|path| files::resolve(Path::new(""), &path)))
+}
+
+/// A flag that was given and would have no effect, in a sentence.
+fn ignored(command: &Command, matches: &ArgMatches) -> Option<String> {
+    let is_given = |flag: &&&str| {
+        let (long, value) = flag.split_once('=').map_or((**flag, None), |it| (it.0, Some(it.1)));
+        let arg = command.get_arguments().find(|arg| arg.get_long() == Some(long));
+        arg.map(|arg| arg.get_id().as_str()).is_some_and(|id| {
+            let mut values = matches.get_raw(id).into_iter().flatten();
+            matches.value_source(id) == Some(ValueSource::CommandLine)
+                && value.is_none_or(|value| values.any(|given| given == value))
+        })
+    };
+    let given = |rules: &'static [(&str, &[&str], &[&str])]| {
+        let ours = rules.iter().filter(|(name, ..)| *name == command.get_name());
+        ours.filter_map(|(_, flags, others)| Some((flags.iter().find(is_given)?, others)))
+    };
+    if let Some((flag, needs)) =
+        given(NEEDS).find(|(_, needs)| !needs.iter().any(|it| is_given(&it)))
+    {
+        return Some(format!("--{flag} has no effect without --{}", needs.join(" or --")));
+    }
+    given(IGNORED_BESIDE).find_map(|(flag, others)| {
+        let other = others.iter().find(is_given)?;
+        Some(format!("--{flag} has no effect with --{other}: leave one of them out"))
+    })
+}
+
+/// Reads whole seconds: a number, or a duration such as `30s` or `2min`.
+pub fn seconds(text: &str) -> Result<u32, String> {
+    let with_unit = || {
+        let time = humantime::parse_duration(&text.to_lowercase()).ok()?;
+        u32::try_from(time.as_secs()).ok().filter(|_| time.subsec_nanos() == 0)
+    };
+    let seconds = text.parse().ok().or_else(with_unit);
+    seconds.ok_or_else(|| "write a whole number of seconds, or a duration such as 2min".to_string())
+}

@@ -1,0 +1,206 @@
+//! Another store that speaks Redis' protocol: where its keys are, and which of them an export
+//! cannot hold.
+
+use super::pages::PATIENCE;
+use crate::cli::secret;
+use chainring_client::{Connection, Login, Way};
+use redis::{ConnectionLike, InfoDict, RedisError, RedisResult, Value};
+use std::collections::BTreeSet;
+use std::net::ToSocketAddrs;
+
+/// The store's password, as `redis-cli` takes it. The cluster's own are none of its business.
+const PASSWORD: &str = "REDISCLI_AUTH";
+
+/// How many slots a Redis Cluster has.
+const SLOTS: u64 = 16_384;
+
+/// One server of the store.
+pub struct Server {
+    pub address: String,
+    pub connection: Connection,
+    /// `None` if it refuses `INFO`.
+    info: Option<InfoDict>,
+}
+
+/// What a key holds.
+pub enum Held {
+    /// A string, and whether it expires.
+    Text(Vec<u8>, bool),
+    OtherType,
+    /// It was deleted since it was listed.
+    Nothing,
+}
+
+impl Server {
+    /// Connects to `HOST:PORT`.
+    pub fn connect(address: &str) -> Result<Self, String> {
+        let mut connection = connect(address)?;
+        let info = match redis::cmd("INFO").query(&mut connection) {
+            Ok(info) => Some(info),
+            Err(error) if matches!(error.code(), Some("ERR" | "NOPERM")) => None,
+            Err(error) if error.code().is_some() => return Err(explain(address, &error)),
+            Err(error) => {
+                return Err(format!(
+                    "what is at {address} does not answer in Redis' protocol: {error}. If it wants \
+                     TLS, which --from does not speak, go through a tunnel such as stunnel"
+                ));
+            }
+        };
+        Ok(Server { address: address.to_string(), connection, info })
+    }
+
+    fn field(&self, name: &str) -> Option<String> {
+        self.info.as_ref()?.get(name)
+    }
+
+    /// Whether it is a node of Chainring, which has strings only, and no expiry.
+    pub fn is_chainring(&self) -> bool {
+        self.field("chainring_version").is_some()
+    }
+
+    /// Of a Redis Cluster: the addresses of its masters, and how many slots none of them has.
+    pub fn shards(&mut self) -> RedisResult<Option<(BTreeSet<String>, u64)>> {
+        if self.field("cluster_enabled").as_deref() != Some("1") {
+            return Ok(None);
+        }
+        let ranges: Vec<Vec<Value>> =
+            redis::cmd("CLUSTER").arg("SLOTS").query(&mut self.connection)?;
+        let (mut masters, mut missing) = (BTreeSet::new(), SLOTS);
+        for range in &ranges {
+            let [Value::Int(first), Value::Int(last), Value::Array(master), ..] = &range[..] else {
+                continue;
+            };
+            let [host, Value::Int(port), ..] = &master[..] else { continue };
+            // A server that names no host means the one at which it was asked.
+            let named = redis::from_redis_value_ref::<String>(host).unwrap_or_default();
+            let asked = self.address.rsplit_once(':').map_or("", |(host, _)| host);
+            let host = if named.is_empty() { asked } else { &named };
+            masters.insert(format!("{host}:{port}"));
+            missing = missing.saturating_sub(last.abs_diff(*first).saturating_add(1));
+        }
+        Ok(Some((masters, missing)))
+    }
+
+    /// Selects a database.
+    pub fn select(&mut self, database: u32) -> Result<(), String> {
+        let selected = redis::cmd("SELECT").arg(database).exec(&mut self.connection);
+        selected.map_err(|error| format!("--db {database}: {}", explain(&self.address, &error)))
+    }
+
+    /// The keys that are not in database 0, in a sentence.
+    pub fn other_databases(&self) -> Option<String> {
+        let count = |name: &String| {
+            let number: u32 = name.strip_prefix("db")?.parse().ok().filter(|it| *it != 0)?;
+            let keys = self.field(name)?.strip_prefix("keys=")?.split(',').next()?.to_string();
+            (keys != "0").then_some((number, keys))
+        };
+        let others: BTreeSet<_> = self.info.as_ref()?.keys().filter_map(count).collect();
+        let each: Vec<_> = others.iter().map(|(db, keys)| format!("{keys} in db {db}")).collect();
+        let (address, each) = (&self.address, each.join(", "));
+        (!others.is_empty()).then(|| {
+            format!("keys in other databases of {address} are left out ({each}): --db exports one")
+        })
+    }
+
+    /// Why its listing may lack keys, in a sentence.
+    pub fn doubt(&mut self) -> Option<String> {
+        let address = &self.address;
+        if self.info.is_none() {
+            return Some(format!("{address} refuses INFO: it may have other databases or shards"));
+        }
+        if self.field("master_link_status").as_deref() == Some("down") {
+            return Some(format!(
+                "{address} is a replica that has lost its master: it may be behind"
+            ));
+        }
+        self.field("cluster_enabled").filter(|it| it == "1")?;
+        let nodes: String = redis::cmd("CLUSTER").arg("NODES").query(&mut self.connection).ok()?;
+        (nodes.contains("->-") || nodes.contains("-<-"))
+            .then(|| format!("{address} is moving slots: keys that moved meanwhile may be missing"))
+    }
+}
+
+/// What some keys hold. Each has commands of its own, since a cluster takes none that spans slots.
+pub fn held(connection: &mut Connection, keys: &[Vec<u8>]) -> RedisResult<Vec<Held>> {
+    let mut pipe = redis::pipe();
+    for key in keys {
+        pipe.cmd("GET").arg(key).cmd("TTL").arg(key);
+    }
+    let answers = connection.req_packed_commands(&pipe.get_packed_pipeline(), 0, 2 * keys.len())?;
+    let (mut answers, mut held) = (answers.into_iter(), Vec::new());
+    while let Some(pair) = answers.next().zip(answers.next()) {
+        held.push(match pair {
+            (Value::ServerError(error), _) if error.code() == "WRONGTYPE" => Held::OtherType,
+            (Value::ServerError(error), _) => return Err(error.into()),
+            // A store that does not know the command has no expiry.
+            (_, Value::ServerError(error)) if error.code() != "ERR" => return Err(error.into()),
+            (Value::Nil, _) | (_, Value::Int(-2)) => Held::Nothing,
+            (value, ttl) => {
+                Held::Text(redis::from_redis_value(value)?, matches!(ttl, Value::Int(0..)))
+            }
+        });
+    }
+    Ok(held)
+}
+
+fn connect(address: &str) -> Result<Connection, String> {
+    // Not repeated in the message: a URL may hold a password.
+    if address.contains(['/', '@']) {
+        return Err(format!(
+            "--from takes HOST:PORT, and no URL: the password goes into {PASSWORD}, and the \
+             database after --db"
+        ));
+    }
+    let found = address.trim().to_socket_addrs().map_err(|error| {
+        format!("cannot find {address}: {error}. --from takes HOST:PORT, such as 127.0.0.1:6379")
+    })?;
+    let login = secret::variable(PASSWORD)?;
+    let login = login.map(|password| Login { user: "default".to_string(), password });
+    let way = Way { login, tls: None };
+    let mut why = format!("{address} has no IP address");
+    // A name may have several, as `localhost` does, and a store may listen at one of them alone.
+    for found in found {
+        match chainring_client::connect_by(&way, found, PATIENCE) {
+            Ok(connection) => return Ok(connection),
+            Err(error) if error.code().is_some() => return Err(explain(address, &error)),
+            Err(error) => why = format!("nothing answers at {address}: {error}"),
+        }
+    }
+    Err(why)
+}
+
+/// What an error of the store means, and what to do.
+pub fn explain(address: &str, error: &RedisError) -> String {
+    match error.code() {
+        Some("NOAUTH") => format!("{address} wants a password: set {PASSWORD}"),
+        Some("WRONGPASS") => {
+            let password = secret::variable(PASSWORD).ok().flatten().unwrap_or_default();
+            let odd = secret::oddity(&password).map(|odd| format!(", which {odd}"));
+            let odd = odd.unwrap_or_default();
+            format!("{address} refuses, for its user `default`, the password in {PASSWORD}{odd}")
+        }
+        Some("NOPERM") => {
+            format!("{address} does not let its user `default` read all keys: {error}")
+        }
+        Some("MOVED" | "ASK") => {
+            format!("{address} has handed keys to another shard: begin again when no slots move")
+        }
+        Some(_) => format!("{address} refuses: {error}"),
+        None => format!("{address} stopped answering: {error}. Begin again when it does"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::{Ipv4Addr, TcpListener};
+
+    /// `localhost` is mostly an address of IPv6, too, and that one comes first.
+    #[test]
+    fn a_store_is_found_at_any_address_of_its_name() {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let found = connect(&format!("localhost:{port}"));
+        assert!(found.is_ok(), "{:?}", found.err());
+    }
+}
