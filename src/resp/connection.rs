@@ -11,8 +11,8 @@
 //! queues, and as many slots stand; the rest of a command with more keys than that waits in
 //! `backlog`, and no command is read before it is empty. A key has a queue exactly while one of its
 //! pieces runs. Pieces that read are further bounded by a [`ReadWindow`], and a command whose
-//! answers grow large goes on when it has a turn ([`budget`](super::budget)). Pieces that move large
-//! values enter queues a few at a time.
+//! answers grow large goes on when it has a turn ([`budget`](super::budget)). Pieces that move
+//! large values enter queues a few at a time.
 //!
 //! A client may send everything before it reads anything. While replies wait that it does not take
 //! (`stalled`), commands are therefore still taken from the socket, up to
