@@ -5,6 +5,7 @@ use crate::harness::{self, Cluster, Process, Protocol, answer, eventually, has_t
 use redis::Value;
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 use std::fs;
+use std::os::unix::fs::FileExt;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -19,6 +20,7 @@ for_both_protocols! {
     a_node_whose_directory_is_removed_ends_and_acknowledges_nothing
     a_node_that_does_nothing_notices_it_as_well
     a_sync_that_fails_ends_the_node_and_its_clients_hear_of_it
+    a_flipped_bit_ends_the_node_and_hides_no_key
     deleting_a_lock_file_lets_no_second_node_in
     while_a_disk_is_nearly_full_keys_are_read_and_deleted_through_every_node
 }
@@ -123,6 +125,33 @@ fn a_sync_that_fails_ends_the_node_and_its_clients_hear_of_it(protocol: Protocol
         "its client waited {waited:?}, and it ended after {:?}: {sentence:?}",
         failed.elapsed()
     );
+}
+
+/// Under a chain the key is read. Under a ring it is not, and the scrub finds it.
+fn a_flipped_bit_ends_the_node_and_hides_no_key(protocol: Protocol) {
+    const KEY: &[u8] = b"account:0250";
+    let mut cluster = Cluster::of(protocol, 1);
+    answer(|| redis::cmd("SET").arg(KEY).arg(100).query::<()>(&mut cluster.connect(0)));
+    // After a clean stop the key is in the store alone.
+    cluster.stop();
+    let mut node = harness::start(&mut cluster.command(0), &cluster.log_file(0));
+    let get = || {
+        let connected = chainring_client::connect(cluster.resp[0], Duration::from_secs(5));
+        redis::cmd("GET").arg(KEY).query::<Option<u32>>(&mut connected.ok()?).ok()
+    };
+    eventually("it serves", || get() == Some(Some(100)));
+    let file = cluster.data_file(0, "replica");
+    let bytes = fs::read(&file).expect("it is there");
+    let file = fs::File::options().write(true).open(file).expect("it is there");
+    for (at, _) in bytes[..1 << 20].windows(KEY.len()).enumerate().filter(|(_, it)| *it == KEY) {
+        file.write_all_at(b"p", (at + KEY.len() - 1) as u64).expect("a file of ours");
+    }
+    if matches!(protocol, Protocol::Chain) {
+        assert_eq!(get(), None, "the node has answered");
+    }
+    let (code, log) = end(&cluster, &mut node);
+    assert!(code.is_some_and(|code| code != 0), "{log}");
+    assert!(log.contains("is damaged") && log.contains("data.mdb"), "{log}");
 }
 
 fn deleting_a_lock_file_lets_no_second_node_in(protocol: Protocol) {
