@@ -117,6 +117,11 @@ impl Links {
         self.lock().iter().for_each(|link| link.lossy.set(faults.clone()));
     }
 
+    /// Lets all links lose every datagram of more than so many bytes from now on.
+    pub fn narrow(&self, longest: usize) {
+        self.lock().iter().for_each(|link| link.lossy.narrow(longest));
+    }
+
     fn of(&self, from: u32, to: u32, what: impl Fn(&Link)) {
         let links = self.lock();
         links.iter().filter(|link| (link.from, link.to) == (from, to)).for_each(what);

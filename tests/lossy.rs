@@ -1,6 +1,6 @@
 //! Large values over links that lose, double and reorder; and links that stay cut.
 
-use crate::harness::{Cluster, Protocol, answer, eventually, role_of};
+use crate::harness::{Cluster, Protocol, Setup, answer, eventually, role_of};
 use chainring::config::Cluster as File;
 use chainring::links::Links;
 use chainring_runtime::transport::Faults;
@@ -9,7 +9,10 @@ use std::time::{Duration, Instant};
 
 /// Three nodes whose links misbehave so.
 fn linked(protocol: Protocol, faults: &Faults) -> (Cluster, Links) {
-    let mut cluster = Cluster::of(protocol, 3);
+    relayed(Cluster::of(protocol, 3), faults)
+}
+
+fn relayed(mut cluster: Cluster, faults: &Faults) -> (Cluster, Links) {
     let file = File::read(&cluster.file()).expect("a file of ours");
     let links = Links::new(1).expect("a thread");
     links.lay(&file).expect("free ports");
@@ -80,6 +83,44 @@ fn a_mebibyte_survives_a_chain_whose_links_lose_two_percent_and_reorder() {
 #[test]
 fn a_mebibyte_survives_a_ring_whose_links_lose_two_percent_and_reorder() {
     a_mebibyte_survives(Protocol::Ring);
+}
+
+/// The links of a running cluster, whose `mtu` is 16,384, get an IP MTU of 1280.
+fn writes_pass_a_narrow_path(protocol: Protocol) {
+    let setup = Setup { protocol, log: Some("warn"), ..Setup::default() };
+    let (cluster, links) = relayed(Cluster::set_up(setup), &Faults::default());
+    let mut connections = [0, 1, 2].map(|node| cluster.connect(node));
+    let mut write = |node: usize, length: usize| {
+        let value = vec![node as u8; length];
+        // Where this machine has much else to do, a deadline may pass.
+        eventually("it is written", || connections[node].set::<_, _, ()>("key", &value).is_ok());
+        let read: Vec<u8> = answer(|| connections[(node + 1) % 3].get("key"));
+        assert!(read == value, "{} bytes came back", read.len());
+    };
+    write(0, 100_000);
+    links.narrow(1232);
+    for (node, length) in [(0, 2000), (1, 1 << 20), (2, 1300), (0, 1)] {
+        write(node, length);
+    }
+    let mut pipeline = redis::pipe();
+    for n in 0..200 {
+        pipeline.set(n, [0; 50].as_slice());
+    }
+    eventually("packed writes pass", || pipeline.exec(&mut connections[1]).is_ok());
+    eventually("the log says so", || {
+        let log = std::fs::read_to_string(cluster.log_file(0)).expect("a file of ours");
+        log.lines().any(|line| line.contains("narrower than `mtu`") && line.contains("1232"))
+    });
+}
+
+#[test]
+fn writes_of_any_size_pass_a_chain_whose_links_drop_long_datagrams() {
+    writes_pass_a_narrow_path(Protocol::Chain);
+}
+
+#[test]
+fn writes_of_any_size_pass_a_ring_whose_links_drop_long_datagrams() {
+    writes_pass_a_narrow_path(Protocol::Ring);
 }
 
 /// The members of the chain, as nodes from 0, and the epoch.

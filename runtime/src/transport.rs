@@ -6,6 +6,8 @@
 //!
 //! - **Packing.** Messages that one actor releases together for the same peer share datagrams up to
 //!   [`TransportConfig::mtu`]. The datagrams for all peers leave in one system call.
+//! - **Paths.** Probes find out how long a datagram may be on the way to each peer, and how much
+//!   its socket buffer takes. No more than that is sent (`path` says how).
 //! - **Large messages** are cut into fragments and put together again; only what is missing is
 //!   repeated. This repair is an optimization and no promise: a message of a thousand fragments
 //!   would otherwise hardly ever arrive. One that does not make it within
@@ -35,7 +37,9 @@ mod bundle;
 mod counters;
 mod large;
 mod lossy;
+mod path;
 mod post;
+mod probe;
 mod reassembly;
 mod seal;
 mod troubles;
@@ -69,12 +73,12 @@ use self::book::Reader;
 use self::counters::add;
 use self::large::{Large, Limits};
 use self::post::Carrier;
+use self::probe::Probe;
 use self::reassembly::{Reassembly, Taken, answers};
 use self::seal::{Heard, Seals};
 use self::troubles::plain;
 use self::wire::{
     Acknowledgement, Call, FRAGMENT_HEADER, Fragment, Kind, LARGEST_DATAGRAM, Record, Refusal,
-    SMALLEST_FRAGMENT,
 };
 use crate::codec;
 use crate::driver::Routes;
@@ -88,14 +92,15 @@ pub struct TransportConfig {
     /// What links are sealed with, the newest key first. Where there is none, links are not sealed,
     /// and the address has to be on a loopback device.
     pub keys: Vec<Key>,
-    /// The largest datagram that is sent, in bytes of UDP payload. 1400 passes nearly every path;
-    /// on a loopback device larger ones are cheaper.
+    /// The largest datagram that is sent, in bytes of UDP payload. On a path that drops datagrams
+    /// of this size, shorter ones are sent. On a loopback device larger ones are cheaper.
     pub mtu: usize,
     /// The largest message, in encoded bytes: [`codec::MAX_BYTES`] at the most. A larger one is
     /// lost, and counted as `not_sendable`.
     pub largest: usize,
     /// How many bytes of large messages may be in flight to one peer. Never more than an eighth of
-    /// the socket buffer that the system granted, so that several peers may do the same at once.
+    /// the socket buffer that the system granted, here or at the peer, so that several peers may do
+    /// the same at once.
     pub window: usize,
     /// How many bytes of large messages are kept for repetition.
     pub kept: usize,
@@ -260,15 +265,12 @@ impl Endpoint {
         Msg: Serialize + DeserializeOwned + Send + 'static,
     {
         let config = self.config;
-        let granted = sockopt::socket_recv_buffer_size(&self.socket).unwrap_or(0);
-        let fragment = config.mtu - FRAGMENT_HEADER;
-        // An acknowledgement must be able to speak about a whole window.
-        let window = config.window.min(granted / 8).min(fragment * wire::BITMAP * 8).max(fragment);
+        let buffer = granted(&self.socket, config.socket_buffer);
         let limits = Limits {
             cluster: config.cluster,
-            // The MTU is at most 65,507 and at least 256.
-            fragment: (fragment as u16).max(SMALLEST_FRAGMENT),
-            window,
+            // The MTU is at least 256.
+            fragment: (config.mtu.min(path::BASE) - FRAGMENT_HEADER) as u16,
+            window: config.window.min(buffer / 8),
             kept: config.kept,
             patience: config.patience,
             repeat: config.repeat,
@@ -278,6 +280,9 @@ impl Endpoint {
             mtu: config.mtu,
             largest: config.largest.min(codec::MAX_BYTES),
             socket: self.socket,
+            buffer,
+            paths: Default::default(),
+            is_pacing: Default::default(),
             seals: self.seals,
             lossy: config.faults.map(LossyLink::new),
             counters: Default::default(),
@@ -294,6 +299,7 @@ impl Endpoint {
             own: plain(self.address),
             greeting: if has_greeting { config.greeting } else { Vec::new() },
             peers: Vec::new(),
+            heard: Vec::new(),
             next_greeting: (0, Instant::now()),
             next_call: None,
             reassembly: Reassembly::new(config.held_per_peer, config.held, config.patience),
@@ -308,6 +314,25 @@ impl Endpoint {
         let stop = Arc::clone(&receiver.stop);
         (Transport { carrier, book, address: self.address, stop, thread: None }, receiver)
     }
+}
+
+/// The size of a socket's buffer for what it receives. Logs it where it is less than was asked for.
+fn granted(socket: &UdpSocket, asked: usize) -> usize {
+    let buffer = sockopt::socket_recv_buffer_size(socket).unwrap_or(0);
+    // Linux doubles what it grants, for its own bookkeeping.
+    let (granted, sysctl) = match cfg!(target_os = "linux") {
+        true => (buffer / 2, "net.core.rmem_max"),
+        false => (buffer, "kern.ipc.maxsockbuf"),
+    };
+    if granted < asked {
+        tracing::info!(
+            granted,
+            asked,
+            "the UDP receive buffer is smaller than was asked for, so peers send less at a time: \
+             for full throughput, raise the sysctl {sysctl} to {asked}"
+        );
+    }
+    buffer
 }
 
 /// A node's transport while it runs. Dropping it stops the receiving thread, or says to the caller
@@ -392,6 +417,11 @@ impl Drop for Transport {
 const ROUND: usize = 64;
 /// How often what waits is looked after.
 const TICK: Duration = Duration::from_millis(5);
+/// How often paths are looked after while they probe, or datagrams wait for a peer.
+const PACE: Duration = Duration::from_millis(20);
+/// Among how many peers the socket buffer is shared out: two even where there is one, and eight
+/// where there are more, as not all send much at once.
+const SHARES: (usize, usize) = (2, 8);
 /// How often each peer is greeted, where there are few.
 const GREET: Duration = Duration::from_secs(2);
 /// How long the receiving thread sleeps when nothing waits: so late it sees that it is to end.
@@ -408,6 +438,8 @@ pub struct Receiver<Msg> {
     greeting: Vec<u8>,
     /// The other addresses of the book, in order.
     peers: Vec<SocketAddr>,
+    /// Of each of them, whether it was heard since the last tick.
+    heard: Vec<bool>,
     /// Which of them is greeted next, and when.
     next_greeting: (usize, Instant),
     /// When one of them is to be called next, if links are sealed.
@@ -437,6 +469,12 @@ impl<Msg> Receiver<Msg> {
     /// receiving.
     pub fn is_over(&self) -> bool {
         self.stop.load(Ordering::Relaxed)
+    }
+}
+
+impl<Msg> Drop for Receiver<Msg> {
+    fn drop(&mut self) {
+        self.carrier.paths.all().iter().for_each(|path| path.close(&self.carrier));
     }
 }
 
@@ -475,6 +513,8 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         }
         let pause = if self.reassembly.is_waiting() || self.carrier.large().is_busy() {
             TICK
+        } else if self.carrier.is_pacing.load(Ordering::Relaxed) {
+            PACE
         } else {
             let until = |next: Instant| next.saturating_duration_since(self.ticked);
             self.next_call.map_or(REST, |next| until(next).clamp(NAP, REST))
@@ -488,11 +528,19 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         self.peers = self.book.addresses().map(plain).filter(|peer| *peer != own).collect();
         self.peers.sort_unstable();
         self.peers.dedup();
+        self.heard = vec![false; self.peers.len()];
+        self.carrier.paths.retain(|to| self.is_known(to));
+        self.carrier.large().retain(|to| self.is_known(to));
         self.carrier.troubles.know(self.peers.iter().copied());
         let here = self.book.ids().filter(|id| self.routes.contains(*id));
         self.carrier.seals.know(&self.peers, here.min().unwrap_or(Id::from(0)));
         self.call(Instant::now());
         self.carrier.greetings().retain(|peer, _| self.peers.binary_search(peer).is_ok());
+    }
+
+    /// Whether this is a peer's address, or the node's own.
+    fn is_known(&self, address: SocketAddr) -> bool {
+        plain(address) == self.own || self.peers.binary_search(&plain(address)).is_ok()
     }
 
     /// Takes what has arrived, up to a limit, without waiting.
@@ -530,6 +578,15 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
 
     fn datagram(&mut self, from: SocketAddr, datagram: &mut [u8]) -> Result<(), Refusal> {
         let (kind, body) = self.carrier.seals.open(datagram, from)?;
+        if let Some(probe) = Probe::read(kind, body) {
+            self.probed(from, &probe);
+            return Ok(());
+        }
+        if kind != Kind::Call
+            && let Ok(peer) = self.peers.binary_search(&plain(from))
+        {
+            self.heard[peer] = true;
+        }
         match kind {
             Kind::Messages => self.messages(from, body),
             Kind::Fragment => {
@@ -570,6 +627,17 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
                 }
                 Ok(())
             }
+        }
+    }
+
+    /// A peer asks for an echo, or sends one. From elsewhere it is not heard.
+    fn probed(&self, from: SocketAddr, probe: &Probe) {
+        let carrier = &*self.carrier;
+        if !probe.is_echo && self.is_known(from) {
+            let share = carrier.buffer / self.peers.len().clamp(SHARES.0, SHARES.1);
+            carrier.probe(&probe.echo(share), from);
+        } else if let Some(path) = carrier.paths.get(from).filter(|_| probe.is_echo) {
+            path.echoed(probe, carrier);
         }
     }
 
@@ -723,6 +791,12 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
     fn tick(&mut self, now: Instant) {
         let carrier = &*self.carrier;
         let mut send = |datagram: &mut [u8], to| carrier.send(datagram, to);
+        carrier.is_pacing.store(false, Ordering::Relaxed);
+        for path in carrier.paths.all() {
+            let peer = self.peers.binary_search(&plain(path.to));
+            let is_heard = peer.is_ok_and(|peer| std::mem::take(&mut self.heard[peer]));
+            carrier.is_pacing.fetch_or(path.tick(is_heard, carrier, now), Ordering::Relaxed);
+        }
         carrier.large().tick(now, &carrier.counters, &mut send);
         add(&carrier.counters.large_incomplete, self.reassembly.expire(now));
         if let Some(link) = &carrier.lossy {

@@ -40,7 +40,7 @@ counters! {
     datagrams_sent,
     /// Their bytes.
     bytes_sent,
-    /// Datagrams that the operating system did not take.
+    /// Datagrams that the operating system did not take, or for which too many were waiting.
     send_failed,
     /// Datagrams for a peer that has not answered a call yet, so that they could not be sealed.
     no_link,

@@ -11,6 +11,9 @@
 //! overtake long ones: a window that is full of values of 1 MiB would otherwise hold up what hardly
 //! exceeds a datagram. A long one that has waited for [`OVERTAKES`] of its time is not overtaken
 //! any more.
+//!
+//! How long fragments are, and how wide the window is, depends on the [path](super::path). A
+//! message whose fragments turn out to be too long begins again, under another number.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::net::SocketAddr;
@@ -19,7 +22,7 @@ use std::time::{Duration, Instant};
 use stateright::actor::Id;
 
 use super::counters::{Tally, add};
-use super::wire::{self, Acknowledgement, Fragment, Kind};
+use super::wire::{self, Acknowledgement, BITMAP, FRAGMENT_HEADER, Fragment, Kind};
 
 /// A fragment is taken for lost when this many that were sent after it have arrived.
 const OVERTAKEN: u64 = 16;
@@ -42,9 +45,9 @@ const LONGEST_SILENCE: Duration = Duration::from_millis(500);
 #[derive(Clone, Copy)]
 pub(super) struct Limits {
     pub cluster: u64,
-    /// Bytes of a fragment.
+    /// Bytes of a fragment, until the path is known.
     pub fragment: u16,
-    /// Bytes in flight to one peer.
+    /// Bytes in flight to one peer, at most.
     pub window: usize,
     /// Bytes of all messages that are kept.
     pub kept: usize,
@@ -61,6 +64,8 @@ pub(super) struct Large {
     started: u64,
     kept: usize,
     peers: HashMap<SocketAddr, Peer>,
+    /// The limits for each peer whose path is known.
+    fitted: HashMap<SocketAddr, Limits>,
     datagram: Vec<u8>,
 }
 
@@ -76,6 +81,9 @@ struct Peer {
     silence: Duration,
     /// When something was last acknowledged, or sent into silence.
     heard: Instant,
+    /// Whether nothing was acknowledged since the last silence. The peer may just be busy, with the
+    /// last window still in its buffer: so only a part of one is sent again.
+    is_hushed: bool,
 }
 
 /// What is known of a peer's messages without looking at each.
@@ -114,7 +122,30 @@ struct Flying {
 
 impl Large {
     pub fn new(limits: Limits, nonce: u64) -> Self {
-        Self { limits, nonce, started: 0, kept: 0, peers: HashMap::new(), datagram: Vec::new() }
+        let (peers, fitted, datagram) = Default::default();
+        Self { limits, nonce, started: 0, kept: 0, peers, fitted, datagram }
+    }
+
+    /// From now on datagrams to this peer have at most `size` bytes, and `window` are in flight.
+    pub fn fit(&mut self, to: SocketAddr, size: usize, window: usize) {
+        // Sizes are at most 65,507 and at least 256.
+        let (fragment, window) = ((size - FRAGMENT_HEADER) as u16, window.min(self.limits.window));
+        let before = self.fitted.insert(to, Limits { fragment, window, ..self.limits });
+        let has_changed = before.unwrap_or(self.limits).fragment != fragment;
+        let Some(peer) = self.peers.get_mut(&to).filter(|_| has_changed) else { return };
+        for message in &mut peer.messages {
+            if message.whole.size > fragment || message.next == 0 {
+                peer.in_flight -= message.flying_bytes();
+                message.begin_anew();
+                (message.whole.size, message.whole.number) = (fragment, self.started);
+                self.started += 1;
+            }
+        }
+    }
+
+    /// Forgets what is known of the paths to all other addresses.
+    pub fn retain(&mut self, is_known: impl Fn(SocketAddr) -> bool) {
+        self.fitted.retain(|to, _| is_known(*to));
     }
 
     /// Takes a message and sends as much of it as the window allows. One that is on its way
@@ -145,6 +176,7 @@ impl Large {
             return;
         }
         self.kept += bytes.len();
+        let limits = self.fitted.get(&to).unwrap_or(&self.limits);
         let whole = Fragment {
             src,
             dst,
@@ -153,7 +185,7 @@ impl Large {
             // The caller checks the length against a limit far below 4 GiB.
             total: bytes.len() as u32,
             checksum,
-            size: self.limits.fragment,
+            size: limits.fragment,
             place: 0,
         };
         self.started += 1;
@@ -165,6 +197,7 @@ impl Large {
             round_trip: Duration::ZERO,
             silence: self.limits.repeat,
             heard: now,
+            is_hushed: false,
         });
         if peer.messages.is_empty() {
             peer.heard = now;
@@ -179,7 +212,7 @@ impl Large {
             Message { whole, bytes, born: now, next: 0, flying: Vec::new(), missing: Vec::new() };
         peer.books.enter(&message);
         peer.messages.insert(place.unwrap_or(peer.messages.len()), message);
-        peer.pump(to, &self.limits, &mut self.datagram, now, counters, send);
+        peer.pump(to, limits, &mut self.datagram, now, counters, send);
     }
 
     /// Takes an acknowledgement, and sends what it makes room for.
@@ -244,7 +277,8 @@ impl Large {
                 peer.hear(now, round_trip, &self.limits);
             }
         }
-        peer.pump(from, &self.limits, &mut self.datagram, now, counters, send);
+        let limits = self.fitted.get(&from).unwrap_or(&self.limits);
+        peer.pump(from, limits, &mut self.datagram, now, counters, send);
     }
 
     /// Gives up what is too old and repeats what was met with silence.
@@ -271,13 +305,14 @@ impl Large {
                     let flying = message.flying.drain(..).map(|flying| flying.place);
                     message.missing.extend(flying);
                 }
-                peer.in_flight = 0;
+                (peer.in_flight, peer.is_hushed) = (0, true);
                 peer.silence = (peer.silence * 2).min(LONGEST_SILENCE);
                 peer.heard = now;
             } else {
                 peer.miss(now);
             }
-            peer.pump(*to, &self.limits, &mut self.datagram, now, counters, send);
+            let limits = self.fitted.get(to).unwrap_or(&self.limits);
+            peer.pump(*to, limits, &mut self.datagram, now, counters, send);
         }
         // What was learned of a peer is of use for its next message, too.
         self.peers.retain(|_, peer| {
@@ -292,11 +327,7 @@ impl Large {
     pub fn begin_anew(&mut self, peer: SocketAddr) {
         let Some(peer) = self.peers.get_mut(&peer) else { return };
         (peer.in_flight, peer.silence) = (0, self.limits.repeat);
-        for Message { next, flying, missing, .. } in &mut peer.messages {
-            *next = 0;
-            flying.clear();
-            missing.clear();
-        }
+        peer.messages.iter_mut().for_each(Message::begin_anew);
     }
 
     /// Whether anything is on its way out.
@@ -316,9 +347,12 @@ impl Peer {
         counters: &Tally,
         send: &mut dyn FnMut(&mut [u8], SocketAddr),
     ) {
+        let window = if self.is_hushed { limits.window / 4 } else { limits.window };
         for message in &mut self.messages {
+            // An acknowledgement must be able to speak about a whole window.
+            let window = window.clamp(1, usize::from(message.whole.size) * BITMAP * 8);
             loop {
-                if self.in_flight >= limits.window {
+                if self.in_flight >= window {
                     return;
                 }
                 let (place, again) = match message.missing.pop() {
@@ -366,7 +400,7 @@ impl Peer {
     /// '87. If it were short again, a peer that is slower than that would get everything twice, and
     /// be slower for it.)
     fn hear(&mut self, now: Instant, round_trip: Option<Duration>, limits: &Limits) {
-        self.heard = now;
+        (self.heard, self.is_hushed) = (now, false);
         if let Some(round_trip) = round_trip {
             let before = if self.round_trip.is_zero() { round_trip } else { self.round_trip };
             self.round_trip = (before * 7 + round_trip) / 8;
@@ -391,6 +425,12 @@ impl Books {
 }
 
 impl Message {
+    fn begin_anew(&mut self) {
+        self.next = 0;
+        self.flying.clear();
+        self.missing.clear();
+    }
+
     fn name(&self) -> Name {
         (self.whole.src, self.whole.dst, self.whole.checksum)
     }
@@ -546,6 +586,19 @@ mod tests {
         large.tick(now, &counters, &mut send);
         let places: Vec<_> = out.0.iter().map(|(_, place, _)| *place).collect();
         assert_eq!(places, [0, 1, 2, 0, 1, 2]);
+    }
+
+    #[test]
+    fn a_message_whose_fragments_are_too_long_begins_again() {
+        let (mut large, counters) = (Large::new(limits(), 7), Tally::default());
+        let (now, to) = (Instant::now(), "127.0.0.1:1".parse().unwrap());
+        let (mut out, ids) = (Out::default(), (Id::from(1), Id::from(2)));
+        let mut send = |it: &mut [u8], to| out.send(it, to);
+        large.start(to, ids, vec![0; 2 * FRAGMENT], now, &counters, &mut send);
+        large.fit(to, FRAGMENT_HEADER + 700, usize::MAX);
+        large.tick(now, &counters, &mut send);
+        let sent: Vec<_> = out.0.iter().map(|(number, place, _)| (*number, *place)).collect();
+        assert_eq!(sent, [(0, 0), (0, 1), (1, 0), (1, 1), (1, 2)]);
     }
 
     #[test]

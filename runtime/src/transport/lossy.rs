@@ -35,6 +35,7 @@ struct State {
     faults: Faults,
     rng: fastrand::Rng,
     cut: HashSet<SocketAddr>,
+    longest: usize,
     held: BinaryHeap<Reverse<Held>>,
     held_so_far: u64,
 }
@@ -55,6 +56,7 @@ impl LossyLink {
             rng: fastrand::Rng::with_seed(faults.seed),
             faults,
             cut: HashSet::new(),
+            longest: usize::MAX,
             held: BinaryHeap::new(),
             held_so_far: 0,
         })))
@@ -75,6 +77,11 @@ impl LossyLink {
         self.lock().cut.remove(&to);
     }
 
+    /// Loses every datagram of more than so many bytes from now on, as a tunnel may.
+    pub fn narrow(&self, longest: usize) {
+        self.lock().longest = longest;
+    }
+
     /// Sends a datagram, or loses it, or holds it back.
     ///
     /// # Errors
@@ -82,7 +89,8 @@ impl LossyLink {
     pub fn send(&self, socket: &UdpSocket, datagram: &[u8], to: SocketAddr) -> std::io::Result<()> {
         let mut state = self.lock();
         let state = &mut *state;
-        if state.cut.contains(&to) || state.rng.f64() < state.faults.drop {
+        let is_lost = state.cut.contains(&to) || datagram.len() > state.longest;
+        if is_lost || state.rng.f64() < state.faults.drop {
             return Ok(());
         }
         let copies = 1 + u32::from(state.rng.f64() < state.faults.duplicate);

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::io;
 use std::marker::PhantomData;
 use std::net::{SocketAddr, UdpSocket};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
@@ -15,6 +16,8 @@ use super::bundle::Bundle;
 use super::counters::{Tally, add};
 use super::large::Large;
 use super::lossy::LossyLink;
+use super::path::{Admitted, Path, Paths};
+use super::probe::Probe;
 use super::seal::Seals;
 use super::troubles::{Trouble, Troubles};
 use super::wire::{self, HEADER, Kind, Refusal};
@@ -27,6 +30,11 @@ pub(super) struct Carrier {
     pub mtu: usize,
     pub largest: usize,
     pub socket: UdpSocket,
+    /// The size of the socket's buffer for what it receives.
+    pub buffer: usize,
+    pub paths: Paths,
+    /// Whether a path has something to do soon.
+    pub is_pacing: AtomicBool,
     pub seals: Seals,
     pub lossy: Option<LossyLink>,
     pub counters: Tally,
@@ -48,13 +56,27 @@ impl Carrier {
 
     /// Sends one datagram. What the operating system does not take is lost.
     pub fn send_sealed(&self, datagram: &[u8], to: SocketAddr) {
+        self.count(to, self.transmit(datagram, to));
+    }
+
+    /// Sends a probe or an echo. That it cannot be sent is no trouble, but an answer.
+    pub fn probe(&self, probe: &Probe, to: SocketAddr) {
+        let mut datagram = probe.datagram(self.cluster);
+        if self.seals.seal(&mut datagram, to)
+            && let Ok(length) = self.transmit(&datagram, to)
+        {
+            self.count(to, Ok(length));
+        }
+    }
+
+    fn transmit(&self, datagram: &[u8], to: SocketAddr) -> io::Result<usize> {
         let result = match &self.lossy {
             None => self.socket.send_to(datagram, to).and_then(|sent| {
                 if sent == datagram.len() { Ok(()) } else { Err(io::ErrorKind::WriteZero.into()) }
             }),
             Some(link) => link.send(&self.socket, datagram, to),
         };
-        self.count(to, result.map(|()| datagram.len()));
+        result.map(|()| datagram.len())
     }
 
     /// Seals a datagram in its place, and lets it leave with a bundle.
@@ -135,7 +157,8 @@ impl Carrier {
 /// socket.
 ///
 /// Messages are encoded as they come, straight into the datagram for their peer. It goes at the
-/// next flush, or earlier if many are full.
+/// next flush, or earlier if many are full; or later, when the peer's socket buffer has room for
+/// it.
 pub struct Post<Msg> {
     carrier: Arc<Carrier>,
     book: Reader,
@@ -148,8 +171,10 @@ pub struct Post<Msg> {
 
 /// Invariant: `datagram` is empty, or a header and at least one record, no longer than the MTU.
 struct Peer {
-    address: SocketAddr,
+    path: Arc<Path>,
     datagram: Vec<u8>,
+    /// Source and destination of the last message; `None` if there was none since the last flush.
+    ids: Option<(Id, Id)>,
 }
 
 impl<Msg> Post<Msg> {
@@ -158,14 +183,16 @@ impl<Msg> Post<Msg> {
         Self { carrier, book, places, peers, bundle, msg: PhantomData }
     }
 
-    fn place(&mut self, dst: Id) -> Option<usize> {
+    fn place(&mut self, src: Id, dst: Id) -> Option<usize> {
         if let Some(place) = self.places.get(&dst) {
             return Some(*place);
         }
         let address = self.book.address(dst)?;
-        let known = self.peers.iter().position(|peer| peer.address == address);
+        let known = self.peers.iter().position(|peer| peer.path.to == address);
         let place = known.unwrap_or_else(|| {
-            self.peers.push(Peer { address, datagram: Vec::with_capacity(self.carrier.mtu) });
+            let path = self.carrier.paths.to(address, (src, dst), &self.carrier);
+            let datagram = Vec::with_capacity(self.carrier.mtu);
+            self.peers.push(Peer { path, datagram, ids: None });
             self.peers.len() - 1
         });
         self.places.insert(dst, place);
@@ -175,12 +202,13 @@ impl<Msg> Post<Msg> {
 
 impl<Msg: Serialize> Outbox<Msg> for Post<Msg> {
     fn send(&mut self, src: Id, dst: Id, msg: Msg) {
-        let Some(place) = self.place(dst) else {
+        let Some(place) = self.place(src, dst) else {
             add(&self.carrier.counters.no_address, 1);
             return;
         };
         let carrier = &*self.carrier;
-        let Peer { address, datagram } = &mut self.peers[place];
+        let Peer { path, datagram, ids } = &mut self.peers[place];
+        let (ids, size) = (*ids.insert((src, dst)), path.size());
         if datagram.is_empty() {
             wire::begin(datagram, Kind::Messages, carrier.cluster);
         }
@@ -195,41 +223,45 @@ impl<Msg: Serialize> Outbox<Msg> for Post<Msg> {
             return;
         }
         add(&carrier.counters.messages_sent, 1);
-        if HEADER + (datagram.len() - record) > carrier.mtu {
+        if HEADER + (datagram.len() - record) > size {
             // Too large for any datagram. What waits for this peer goes first, so that order is
             // mostly kept.
             let bytes = datagram[message..].to_vec();
             datagram.truncate(record);
-            dispatch(carrier, &mut self.bundle, *address, datagram);
+            dispatch(carrier, &mut self.bundle, path, datagram, ids, false);
+            datagram.clear();
             carrier.send_all(&mut self.bundle);
             datagram.shrink_to(carrier.mtu.max(64 << 10));
             add(&carrier.counters.large_sent, 1);
             let mut send = |datagram: &mut [u8], to| carrier.send(datagram, to);
-            carrier.large().start(
-                *address,
-                (src, dst),
-                bytes,
-                Instant::now(),
-                &carrier.counters,
-                &mut send,
-            );
+            let now = Instant::now();
+            path.cuts(ids, now);
+            carrier.large().start(path.to, ids, bytes, now, &carrier.counters, &mut send);
             return;
         }
         wire::end_record(datagram, message);
-        if datagram.len() > carrier.mtu {
+        if datagram.len() > size {
             // The new record does not fit any more: the others go, and it begins the next datagram.
             let end = datagram.len();
-            carrier.send_with(&mut self.bundle, &mut datagram[..record], *address);
+            dispatch(carrier, &mut self.bundle, path, &mut datagram[..record], ids, true);
             datagram.copy_within(record..end, HEADER);
             datagram.truncate(HEADER + end - record);
         }
     }
 
     fn flush(&mut self) {
-        for Peer { address, datagram } in &mut self.peers {
-            dispatch(&self.carrier, &mut self.bundle, *address, datagram);
+        for Peer { path, datagram, ids } in &mut self.peers {
+            if let Some(ids) = *ids {
+                dispatch(&self.carrier, &mut self.bundle, path, datagram, ids, false);
+                datagram.clear();
+            }
         }
         self.carrier.send_all(&mut self.bundle);
+        for Peer { path, ids, .. } in &mut self.peers {
+            if ids.take().is_some() {
+                path.pump(&self.carrier);
+            }
+        }
         if self.book.refresh() {
             self.places.clear();
             self.peers.clear();
@@ -237,10 +269,25 @@ impl<Msg: Serialize> Outbox<Msg> for Post<Msg> {
     }
 }
 
-/// Lets a datagram leave with a bundle, if it has any record, and empties it.
-fn dispatch(carrier: &Carrier, bundle: &mut Bundle, address: SocketAddr, datagram: &mut Vec<u8>) {
-    if datagram.len() > HEADER {
-        carrier.send_with(bundle, datagram, address);
+/// Lets a datagram leave with a bundle, or wait for the peer, if it has any record.
+fn dispatch(
+    carrier: &Carrier,
+    bundle: &mut Bundle,
+    path: &Path,
+    datagram: &mut [u8],
+    ids: (Id, Id),
+    is_full: bool,
+) {
+    if datagram.len() <= HEADER {
+        return;
     }
-    datagram.clear();
+    match path.admit(datagram, ids, is_full) {
+        Admitted::Now => carrier.send_with(bundle, datagram, path.to),
+        Admitted::Later => {
+            // What was before it must not be overtaken.
+            carrier.send_all(bundle);
+            carrier.is_pacing.store(true, Ordering::Relaxed);
+        }
+        Admitted::Never => add(&carrier.counters.send_failed, 1),
+    }
 }
