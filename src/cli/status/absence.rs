@@ -4,7 +4,7 @@
 //! Three things tell: how the connection failed, whether the node's peers hear it, and, on the
 //! node's own machine, whether a process holds its stores.
 
-use super::verdict::{nodes, note};
+use super::words::{nodes, note};
 use crate::cli::failure::{Cause, Failure};
 use chainring::config::NodeConfig;
 use chainring_runtime::store::DATA;

@@ -2,7 +2,8 @@
 //! versions and users, which are compared.
 
 use super::ask::{Answer, Probed};
-use super::verdict::{State, Verdict, nodes};
+use super::verdict::{State, Verdict};
+use super::words::nodes;
 use chainring::config::Cluster;
 use chainring::status::NodeHealth;
 use serde::{Deserialize, Serialize};

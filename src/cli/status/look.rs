@@ -5,7 +5,7 @@ use super::ask::{Answer, Probed, probe, probe_each, refusal};
 use super::health::{Health, Reply};
 use super::report::Report;
 use super::ring::RingReport;
-use super::verdict::{State, Verdict};
+use super::verdict::{SETTLES, State, Verdict};
 use crate::cli::failure::{Cause, Failure};
 use crate::cli::me;
 use chainring::config::{Cluster, NodeConfig, Protocol};
@@ -16,10 +16,6 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;
 use std::time::{Duration, Instant};
-
-/// How long a chain may commit nothing while writes wait, and how long peers may take to miss a
-/// node.
-pub const SETTLES: Duration = Duration::from_secs(3);
 
 /// How often the nodes are asked meanwhile.
 const AGAIN: Duration = Duration::from_millis(100);

@@ -9,15 +9,20 @@
 
 use super::absence::Absences;
 use super::links::Links;
-use super::look::SETTLES;
 use super::report::{Chain, Coordinator, Report, Role};
 use super::ring::{self, NodeOfRing, RingReport};
+use super::words::{nodes, note};
 use chainring::config::Cluster;
 use chainring::status::nearly_full;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::fmt::{self, Display, Formatter};
 use std::process::ExitCode;
+use std::time::Duration;
+
+/// How long a chain may commit nothing while writes wait, and how long peers may take to miss a
+/// node.
+pub const SETTLES: Duration = Duration::from_secs(3);
 
 /// How a cluster is.
 #[derive(Clone, Debug, Eq, PartialEq, Serialize)]
@@ -101,18 +106,6 @@ fn worst(verdicts: Vec<(String, Verdict)>) -> Verdict {
         why = vec![format!("{} chains with every copy and coordinator", verdicts.len())];
     }
     Verdict { state, why: why.join("; ") }
-}
-
-/// These nodes, as a sentence names them.
-pub(super) fn nodes(ids: &BTreeSet<u32>) -> String {
-    let ids: Vec<_> = ids.iter().map(u32::to_string).collect();
-    format!("node{} {}", if ids.len() == 1 { "" } else { "s" }, ids.join(", "))
-}
-
-/// What is to be said of these nodes, of one or of several; nothing of none.
-pub(super) fn note(ids: &BTreeSet<u32>, one: &str, several: &str) -> Option<String> {
-    let what = if ids.len() == 1 { one } else { several };
-    (!ids.is_empty()).then(|| format!("{} {what}", nodes(ids)))
 }
 
 impl Report {

@@ -2,6 +2,7 @@
 
 use super::report::{Chain, Coordinator, NodeOfChain, Replica, Report, Role};
 use chainring::status::Learning;
+use std::collections::BTreeSet;
 use std::fmt::{self, Display, Formatter};
 
 impl Display for Report {
@@ -31,6 +32,18 @@ impl Display for Chain {
         });
         write_rows(f, &rows.collect::<Vec<_>>(), &self.coordinators)
     }
+}
+
+/// These nodes, as a sentence names them.
+pub(super) fn nodes(ids: &BTreeSet<u32>) -> String {
+    let ids: Vec<_> = ids.iter().map(u32::to_string).collect();
+    format!("node{} {}", if ids.len() == 1 { "" } else { "s" }, ids.join(", "))
+}
+
+/// What is to be said of these nodes, of one or of several; nothing of none.
+pub(super) fn note(ids: &BTreeSet<u32>, one: &str, several: &str) -> Option<String> {
+    let what = if ids.len() == 1 { one } else { several };
+    (!ids.is_empty()).then(|| format!("{} {what}", nodes(ids)))
 }
 
 /// What to think of a view that no node of it was asked about.
