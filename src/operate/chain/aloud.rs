@@ -22,6 +22,9 @@ const AGAIN: Duration = Duration::from_secs(60);
 /// How many false suspicions in a row are worth a word.
 const WRONG: u64 = 3;
 
+/// At how many looks in a row writes wait and none is committed before that is said.
+const STALLED: u32 = 4;
+
 /// What was said, and what was seen.
 #[derive(Default)]
 struct Notes {
@@ -29,6 +32,8 @@ struct Notes {
     said_leaseless: Option<Instant>,
     few: Option<u64>,
     wrong: u64,
+    /// The committed index, and at how many looks in a row writes have waited behind it.
+    waiting: (u64, u32),
 }
 
 /// Looks again and again; ends with the node.
@@ -48,7 +53,10 @@ pub(super) async fn tell(node: &Context<ChainProtocol>) {
         look.tick().await;
         notes.leases(node);
         notes.copies(node, copies);
-        notes.suspicions(node);
+        // Where a chain stands still, suspicions are a result of that.
+        if !notes.stalls(node) {
+            notes.suspicions(node);
+        }
     }
 }
 
@@ -105,6 +113,20 @@ impl Notes {
             }
         }
         self.few = few;
+    }
+
+    /// Whether this member has had writes since the last look, and committed none.
+    fn stalls(&mut self, node: &Context<ChainProtocol>) -> bool {
+        let Some(actor) = node.board.with_role(Role::Replica).next() else { return false };
+        let is_member = actor.view().is_some_and(|view| view.chain.contains(&actor.config.id));
+        let status = actor.status();
+        let (committed, received) = (status.committed, status.received);
+        let waits = is_member && received > committed && committed == self.waiting.0;
+        self.waiting = (committed, if waits { self.waiting.1.saturating_add(1) } else { 0 });
+        if self.waiting.1 == STALLED {
+            tracing::warn!(committed, received, "writes wait, and the chain commits nothing");
+        }
+        waits
     }
 
     /// A coordinator whose suspicions are false again and again has timeouts that are too short for
