@@ -30,7 +30,7 @@ use crate::board::{ActorStatus, Board, Watches};
 use crate::config::{self, Cluster, KeysError, NodeConfig};
 use crate::front::Front;
 use crate::gateway::door::{Courier, Door};
-use crate::operate::{Context, Operate, greeting, watch_contact, watch_disks};
+use crate::operate::{Access, Context, Operate, greeting, watch_contact, watch_disks};
 #[cfg(feature = "mutants")]
 pub use crate::protocol::lack;
 use crate::protocol::{ActorConfig, ChainProtocol, Protocol, RingProtocol, Role, actors};
@@ -283,14 +283,15 @@ impl<P: Operate> Running<P> {
         actors.spawn(async { Ok(turns::turn(turns, receiver).await?) });
         actors.spawn(async { Err(witness.attend().await) });
         let mut beside = JoinSet::new();
+        let access = Arc::new(Access::new(terms.tls.clone(), cluster.users_fingerprint()));
         if let Some(file) = options.follow {
             let (roster, book) = (Arc::clone(&roster), transport_ref.book().clone());
-            let of_door = (terms.guard.clone(), node.clone());
-            beside.spawn(follow::follow(file, roster, book, of_door));
+            let follower = terms::Follower::new(cluster, node, base, &terms, &access);
+            beside.spawn(follow::follow(file, roster, book, follower));
             beside.spawn(keys::follow(cluster.clone(), base.to_path_buf(), Arc::clone(&transport)));
         }
         if let Some(tls) = &terms.tls {
-            beside.spawn(terms::renew(tls.clone()));
+            beside.spawn(terms::renew(tls.clone(), Arc::clone(&access)));
         }
         let context = Arc::new(Context {
             node: node.clone(),
@@ -299,6 +300,7 @@ impl<P: Operate> Running<P> {
             roster,
             board,
             transport: Arc::clone(&transport),
+            access,
             room,
             full: Mutex::default(),
             cut_off: Mutex::default(),

@@ -4,6 +4,7 @@
 //! of what clients and operators ask is answered from what the actors show on the [`Board`], or by
 //! asking actors: [`Operate`] says how, protocol by protocol.
 
+mod access;
 mod chain;
 mod contact;
 mod context;
@@ -12,6 +13,7 @@ mod links;
 mod ring;
 mod room;
 
+pub(crate) use access::{Access, Unapplied};
 pub(crate) use contact::watch_contact;
 pub(crate) use context::Context;
 pub(crate) use links::{Notes, greeting};

@@ -1,11 +1,13 @@
 //! Real processes: `chainring status` names why a node cannot be asked, and tells an operator to
 //! start only nodes that do not run.
 
+use crate::harness::keys::{PASSWORD, user};
 use crate::harness::{Cluster, Protocol, Setup, chainring, eventually, output};
+use redis::Commands;
 use rustix::process::Signal;
 use std::fs::{self, File};
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::path::Path;
 use std::process::Command;
 
@@ -131,4 +133,71 @@ fn a_node_of_a_ring_that_answers_and_is_not_heard_is_not_to_be_started() {
     let mut cluster = Cluster::of(Protocol::Ring, 3);
     cluster.restart_with(2, |text| format!("sealed = false\n{text}"));
     until_verdict(&cluster.file(), 1, &["node 3 runs, but its peers do not hear it"]);
+}
+
+#[test]
+fn a_peer_of_another_wire_version_is_called_that() {
+    let mut cluster = Cluster::start(3);
+    let all = format!("all run version {} (wire ", env!("CARGO_PKG_VERSION"));
+    eventually("all have answered", || cluster.words().contains(&all));
+    cluster.kill(2);
+    let nodes = chainring::config::Cluster::read(&cluster.file()).unwrap().nodes;
+    let old = UdpSocket::bind(nodes[2].udp).unwrap();
+    let log = || fs::read_to_string(cluster.log_file(0)).unwrap();
+    let mut said = String::new();
+    eventually("the status and the log say it", || {
+        // The header of version 1, which is shorter than today's.
+        old.send_to(b"CHRG\x01\x01\0\0\0\0\0\0\0\0\0\0\0\0", nodes[0].udp).unwrap();
+        said = cluster.words();
+        said.contains("datagrams of node 3 are refused, because they are of another wire version")
+            && log().contains("another version")
+    });
+    assert!(!said.contains("all run") && !said.contains("another program"), "{said}");
+    assert!(!log().contains("another program"), "{}", log());
+}
+
+#[test]
+fn users_that_differ_between_nodes_are_reported_without_names_or_hashes() {
+    let mut cluster = Cluster::set_up(Setup {
+        options: &["--nodes", "3"],
+        before_start: Some(|file| user(file, "operator", &["--may", "admin"])),
+        ..Setup::default()
+    });
+    cluster.restart_with(2, |text| text);
+    let said = || {
+        let mut status = status(&cluster.file());
+        outcome(status.env("CHAINRING_USER", "operator").env("CHAINRING_PASSWORD", PASSWORD)).1
+    };
+    assert!(!said().contains("differ"));
+    user(&cluster.file(), "payroll", &[]);
+    eventually("the forgotten file is named", || {
+        let said = said();
+        assert!(!said.contains("payroll") && !said.contains("argon2"), "{said}");
+        said.contains("as in this cluster file at nodes 1, 2") && said.contains(") at node 3")
+    });
+    fs::copy(cluster.file(), cluster.file_of(2)).unwrap();
+    eventually("they are the same again", || !said().contains("differ"));
+}
+
+#[test]
+fn a_change_of_the_file_that_a_node_does_not_apply_is_reported() {
+    let cluster = Cluster::start(1);
+    cluster.give_file(0, |text| text); // for `status`; the node follows the first one
+    let text = fs::read_to_string(cluster.file()).unwrap();
+    let said = || outcome(&mut status(&cluster.file_of(0))).1;
+    for (more, words) in [
+        ("[tls]\ncertificate = \"a\"\nkey = \"b\"", "changed in [tls], which takes effect when"),
+        ("[door]\nconnections = 99", "changed in [door], which takes effect when"),
+        ("[[user]]\npassword = \"$argon2id$unfinished", "has a mistake"),
+    ] {
+        fs::write(cluster.file(), format!("{text}\n{more}\n")).unwrap();
+        eventually(words, || said().contains(words));
+        assert!(!said().contains("argon2"));
+    }
+    fs::remove_file(cluster.file()).unwrap();
+    eventually("the file is missed", || said().contains("cannot read the cluster file"));
+    fs::write(cluster.file(), text).unwrap();
+    eventually("all is applied", || !said().contains("cluster file"));
+    let mut client = cluster.connect(0);
+    assert_eq!(client.get::<_, Option<String>>("k").unwrap(), None);
 }

@@ -55,13 +55,21 @@ fn users_come_to_a_running_node_and_the_command_line_says_who_it_is() {
     let out = output(&mut by_file);
     assert!(out.status.success() && words(&out).contains("HEALTHY"));
 
-    // The last user's table goes: the door stays shut until the node is started again.
+    // The last user's table goes: that user is revoked, and the node is not open to all.
     let text = fs::read_to_string(cluster.file()).unwrap();
     let without = text.split("[[user]]").next().unwrap().to_string();
     fs::write(cluster.file(), without).unwrap();
     let log = || fs::read_to_string(cluster.log_file(0)).unwrap();
     eventually("the node has seen it", || log().contains("has no [[user]] any more"));
-    assert_eq!(reader.get::<_, String>("k").unwrap(), "v");
+    assert!(reader.get::<_, String>("k").is_err(), "its connection is cut off");
+    let refused = connect_by(&way, cluster.resp[0], PATIENCE).err().expect("it is revoked");
+    assert_eq!(refused.code(), Some("WRONGPASS"), "{refused}");
+    let refused = cluster.connect(0).get::<_, String>("k").unwrap_err();
+    assert_eq!(refused.code(), Some("NOAUTH"), "{refused}");
+    let said = words(&output(&mut status()));
+    assert!(said.contains("whose last user was removed"), "{said}");
+    fs::write(cluster.file(), text).unwrap();
+    eventually("the user is back", || connect_by(&way, cluster.resp[0], PATIENCE).is_ok());
     for secret in [PASSWORD, "argon2id"] {
         assert!(!log().contains(secret), "a secret is in the log");
     }
@@ -104,7 +112,10 @@ fn a_node_that_others_reach_lets_nobody_in_by_oversight() {
     fs::write(cluster.file(), format!("{head}[door]\nwithout-passwords = true\n[[node]]{nodes}"))
         .unwrap();
     cluster.restart(0);
+    let mut anybody = cluster.connect(0);
+    redis::cmd("PING").exec(&mut anybody).unwrap();
     fs::write(cluster.file(), &text).unwrap();
+    eventually("the permission is revoked", || redis::cmd("PING").exec(&mut anybody).is_err());
     user(&cluster.file(), "app", &[]);
     cluster.kill(0);
     cluster.restart(0);

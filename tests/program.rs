@@ -29,6 +29,7 @@ mod ring;
 mod sealed;
 mod seeds;
 mod telling;
+mod tls;
 mod torture;
 mod two_files;
 mod views;

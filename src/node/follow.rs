@@ -1,13 +1,12 @@
 //! Notices nodes that are added to the cluster file, or forgotten in it, while this one runs.
 
-use super::terms;
+use super::terms::Follower;
 use crate::board::Roster;
 use crate::config::{Changes, Cluster, NodeConfig};
 use crate::files;
-use crate::resp::Guard;
+use crate::operate::Unapplied;
 use chainring_runtime::transport::AddressBook;
-use std::io::ErrorKind::{FileTooLarge, InvalidData, PermissionDenied};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::PoisonError;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
@@ -20,16 +19,16 @@ const LOOK: Duration = Duration::from_secs(1);
 const SETTLES: Duration = Duration::from_millis(50);
 
 /// Looks at the file again and again, and learns the addresses of nodes that were added to it, or
-/// are gone from it, and its users. A change of anything else is refused, and said once.
+/// are gone from it, and its users. A change of anything else is refused, and reported.
 pub(super) async fn follow(
     path: PathBuf,
     roster: Roster,
     book: AddressBook,
-    (guard, node): (Guard, NodeConfig),
+    mut clients: Follower,
 ) {
     let mut look = interval(LOOK);
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut seen, mut newest, mut is_shut) = (None, None, false);
+    let (mut seen, mut newest, mut was_unread) = (None, None, false);
     loop {
         look.tick().await;
         let file = path.clone();
@@ -37,25 +36,21 @@ pub(super) async fn follow(
         let read = tokio::task::spawn_blocking(move || files::read_text(&file)).await;
         let text = match read {
             Ok(Ok(text)) => text,
-            Ok(Err(error)) if error.kind() == PermissionDenied && !is_shut => {
-                is_shut = true;
-                tracing::warn!(
-                    file = %path.display(),
-                    "this node may not read the cluster file any more, and goes on with what it said before"
-                );
+            Ok(Err(error)) => {
+                // An editor may replace it in two steps: what is wrong twice is.
+                if std::mem::replace(&mut was_unread, true) {
+                    let why = format!(
+                        "this node cannot read the cluster file any more, and goes on with what it \
+                         said before, also of users: {error}"
+                    );
+                    clients.access.set_unapplied(Unapplied::File, Some(why));
+                    seen = None;
+                }
                 continue;
             }
-            Ok(Err(error)) if matches!(error.kind(), InvalidData | FileTooLarge) && !is_shut => {
-                is_shut = true;
-                tracing::warn!(
-                    file = %path.display(),
-                    "the cluster file cannot be read, and this node goes on with the old one: {error}"
-                );
-                continue;
-            }
-            _ => continue,
+            Err(_) => continue,
         };
-        is_shut = false;
+        was_unread = false;
         if seen.as_ref() == Some(&text) {
             continue;
         }
@@ -64,29 +59,44 @@ pub(super) async fn follow(
             look.reset_after(SETTLES);
             continue;
         }
-        let file = path.display();
-        let newer = Cluster::parse(&text).map_err(|error| error.to_string());
-        if let Ok(newer) = &newer {
-            // Also where the rest of it is refused.
-            terms::follow(&guard, newer, &node);
-        }
-        match newer.and_then(|newer| learn(newer, &roster, &book)) {
-            Ok(Changes { added, forgotten }) => {
-                for NodeConfig { id, .. } in added {
-                    tracing::info!(node = id, %file, "a node was added to the cluster file");
-                }
-                for NodeConfig { id, .. } in forgotten {
-                    tracing::info!(node = id, %file, "a node was removed from the cluster file");
-                }
-            }
-            Err(why) => tracing::warn!(
-                %file,
-                "the cluster file has changed, and only users may change, and nodes that join be added or \
-                 forgotten, while others run, so this node goes on with the old one: {why}"
-            ),
-        }
+        let refused = apply(&text, &path, (&roster, &book), &mut clients).err();
+        clients.access.set_unapplied(Unapplied::File, refused);
         seen = Some(text);
     }
+}
+
+/// Applies the text of a newer file, as far as a node that runs can.
+///
+/// # Errors
+/// What is not applied, and why: a sentence that any user may read.
+fn apply(
+    text: &str,
+    path: &Path,
+    (roster, book): (&Roster, &AddressBook),
+    clients: &mut Follower,
+) -> Result<(), String> {
+    let file = path.display();
+    let newer = Cluster::parse(text).map_err(|error| {
+        // For the log only: it may quote the file, which has the hashes of passwords.
+        tracing::warn!(%file, "the cluster file has changed, and has a mistake: {error}");
+        "the cluster file has a mistake, which this node's log names: it goes on with the old \
+         one, also with its users"
+    })?;
+    // Also where the rest of it is refused.
+    clients.follow(&newer);
+    let Changes { added, forgotten } = learn(newer, roster, book).map_err(|why| {
+        format!(
+            "the cluster file has changed, and only users may change, and nodes that join be added \
+             or forgotten, while others run, so this node goes on with the old one: {why}"
+        )
+    })?;
+    for NodeConfig { id, .. } in added {
+        tracing::info!(node = id, %file, "a node was added to the cluster file");
+    }
+    for NodeConfig { id, .. } in forgotten {
+        tracing::info!(node = id, %file, "a node was removed from the cluster file");
+    }
+    Ok(())
 }
 
 /// Learns what nodes a newer file adds, and which it has no more.

@@ -1,14 +1,19 @@
 //! On which terms a node serves clients, and how these change while it runs.
 
 use super::{NodeError, descriptors};
-use crate::config::{Cluster, NodeConfig};
-use crate::resp::{Guard, Limits, Terms, Tls};
-use std::path::Path;
-use std::time::Duration;
+use crate::config::{Cluster, DoorConfig, NodeConfig};
+use crate::operate::{Access, Unapplied};
+use crate::resp::{Guard, Limits, Terms, Tls, TlsFiles};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 use tokio::time::{MissedTickBehavior, interval};
 
 /// How often certificates are looked at.
 const LOOK: Duration = Duration::from_secs(1);
+
+/// How often the log repeats that a certificate ends soon, or has ended.
+const REMIND: Duration = Duration::from_secs(6 * 60 * 60);
 
 /// What the cluster file says of the front door of a node with so many stores.
 pub(super) fn of(
@@ -44,52 +49,130 @@ fn limits(cluster: &Cluster, stores: usize) -> Limits {
     limits
 }
 
-/// Takes the users of a newer cluster file, unless there are none left: an editor that is half way
-/// through the file would open the door to every client.
-pub(super) fn follow(guard: &Guard, newer: &Cluster, node: &NodeConfig) {
-    if !guard.knows_users() && newer.users.is_empty() {
-        return;
-    }
-    match newer.users_at(node) {
-        Ok(users) if users.is_empty() => tracing::warn!(
-            "the cluster file has no [[user]] any more: this node goes on with those it knows, until it is \
-             started again"
-        ),
-        Ok(users) => {
-            if guard.replace(users) {
-                tracing::info!("the users of the cluster file have changed");
-            }
+/// Applies what a newer cluster file says of a node's clients, and reports what it cannot apply.
+pub(super) struct Follower {
+    /// The file that the node was started with.
+    started: Cluster,
+    node: NodeConfig,
+    /// The directory of the file, as an absolute path.
+    base: PathBuf,
+    guard: Guard,
+    /// Whether any file has had users since the start.
+    had_users: bool,
+    pub access: Arc<Access>,
+}
+
+impl Follower {
+    /// Of a node that starts on these terms.
+    pub fn new(
+        started: &Cluster,
+        node: &NodeConfig,
+        base: &Path,
+        terms: &Terms,
+        access: &Arc<Access>,
+    ) -> Self {
+        Follower {
+            started: started.clone(),
+            node: node.clone(),
+            // Where there is no current directory, relative paths would lead nowhere either way.
+            base: std::path::absolute(base.join(".")).unwrap_or_default(),
+            guard: terms.guard.clone(),
+            had_users: !started.users.is_empty(),
+            access: Arc::clone(access),
         }
-        Err(why) => tracing::warn!("this node goes on with the users it knows: {why}"),
+    }
+
+    /// Takes the users of a newer file.
+    pub fn follow(&mut self, newer: &Cluster) {
+        let is_locked = self.follow_users(newer);
+        self.access.set_users(newer.users_fingerprint());
+        let mut unapplied = Vec::new();
+        if is_locked {
+            unapplied.push(
+                "the cluster file has no [[user]] any more: every client is cut off, and none is \
+                 let in until the file has a user again, or this node is restarted"
+                    .to_string(),
+            );
+        }
+        unapplied.extend(self.needs_restart(newer));
+        let why = (!unapplied.is_empty()).then(|| unapplied.join("; "));
+        self.access.set_unapplied(Unapplied::Settings, why);
+    }
+
+    /// Whether no client is let in from now on. A file that loses its last user revokes that user,
+    /// and does not open the node to all: it may be one that an editor has half written.
+    fn follow_users(&mut self, newer: &Cluster) -> bool {
+        self.had_users |= !newer.users.is_empty();
+        // Users were checked when the file was parsed, so an error says that there have to be some.
+        let users = newer.users_at(&self.node).ok();
+        let Some(users) = users.filter(|users| !users.is_empty() || !self.had_users) else {
+            self.guard.revoke_all();
+            return true;
+        };
+        if self.guard.replace(users) {
+            tracing::info!("the users of the cluster file have changed");
+        }
+        false
+    }
+
+    /// That a newer file has other settings than the node's start took, if so.
+    fn needs_restart(&self, newer: &Cluster) -> Option<String> {
+        let started = &self.started;
+        let files = |cluster: &Cluster| -> Option<TlsFiles> {
+            Some(cluster.tls.as_ref()?.at(&self.base).files())
+        };
+        let limits = |cluster: &Cluster| DoorConfig { without_passwords: false, ..cluster.door };
+        let changes = [
+            ("[tls]", files(started) != files(newer)),
+            ("[door]", limits(started) != limits(newer)),
+            ("`loops`", started.loops != newer.loops),
+        ];
+        let changed: Vec<_> = changes.iter().filter(|(_, is)| *is).map(|(what, _)| *what).collect();
+        (!changed.is_empty()).then(|| {
+            format!(
+                "the cluster file has changed in {}, which takes effect when this node is restarted",
+                changed.join(" and ")
+            )
+        })
     }
 }
 
-/// Looks at the certificates again and again, and shows newer ones to clients that come from then
-/// on.
-pub(super) async fn renew(tls: Tls) {
+/// Looks at the certificates again and again, shows newer ones to clients that come from then on,
+/// and logs that the one that is shown ends soon, or is not valid.
+pub(super) async fn renew(tls: Tls, access: Arc<Access>) {
     let mut look = interval(LOOK);
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    // What was wrong at the last look, and whether that was said.
-    let mut wrong: Option<(String, bool)> = None;
+    let (mut wrong_before, mut reminded) = (None, None);
     loop {
         look.tick().await;
         let tls = tls.clone();
         let Ok(renewed) = tokio::task::spawn_blocking(move || tls.renew()).await else { continue };
-        match renewed {
-            Ok(is_newer) => {
-                wrong = None;
-                if is_newer {
-                    tracing::info!("clients are shown a newer certificate from now on");
-                }
-            }
-            Err(why) => {
-                // Certificate and key may be written one after the other: what is wrong twice is.
-                let before = wrong.take().filter(|(before, _)| *before == why);
-                if let Some((why, false)) = &before {
-                    tracing::warn!("clients are shown the old certificate: {why}");
-                }
-                wrong = Some((why, before.is_some()));
-            }
+        if renewed == Ok(true) {
+            tracing::info!("the TLS files have changed, and hold for new connections");
         }
+        let wrong = renewed.err();
+        // Certificate and key may be written one after the other: what is wrong twice is.
+        if wrong.is_none() || wrong == wrong_before {
+            let said = |why| format!("this node goes on with what a TLS file held before: {why}");
+            access.set_unapplied(Unapplied::Certificate, wrong.as_ref().map(said));
+        }
+        wrong_before = wrong;
+        remind(&access, &mut reminded);
     }
+}
+
+/// Logs what there is to say of the certificate's dates, unless that was logged lately.
+fn remind(access: &Access, last: &mut Option<(String, Instant)>) {
+    let invalid = access.invalid_certificate();
+    let is_invalid = invalid.is_some();
+    let Some(said) = invalid.or_else(|| access.expiring_certificate()) else { return };
+    if last.as_ref().is_some_and(|(before, at)| *before == said && at.elapsed() < REMIND) {
+        return;
+    }
+    if is_invalid {
+        tracing::error!("{said}");
+    } else {
+        tracing::warn!("{said}");
+    }
+    *last = Some((said, Instant::now()));
 }

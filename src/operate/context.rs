@@ -1,6 +1,6 @@
 //! A node, as its operators see it: its doors, and what it can say of itself.
 
-use super::Operate;
+use super::{Access, Operate};
 use crate::board::{ActorStatus, Board, Roster};
 use crate::config::{Cluster, NodeConfig};
 use crate::gateway::door::Door;
@@ -24,6 +24,8 @@ pub(crate) struct Context<P: Operate> {
     pub roster: Roster,
     pub board: Board<P>,
     pub transport: Arc<OnceLock<Transport>>,
+    /// Its users and its certificate.
+    pub access: Arc<Access>,
     /// How much its stores can still take.
     pub room: Room,
     /// Of each door the nodes behind it whose disks are nearly full; empty where none is.
@@ -55,6 +57,12 @@ impl<P: Operate> Context<P> {
             line("settings_differ", differ.join("; ")),
             line("room_bytes", self.room.bytes().to_string()),
         ]);
+        chainring.extend(self.access.lines());
+        let health = self.health();
+        // A line of INFO ends at a line break, and an error of the cluster file may have several.
+        let said = |sentences: &[String]| sentences.join("; ").replace(['\r', '\n'], " ");
+        chainring.push(line("problems", said(&health.problems)));
+        chainring.push(line("warnings", said(&health.warnings)));
         let counters = self.transport.get().map(Transport::counters).unwrap_or_default();
         let transport = counters.named().map(|(name, count)| line(name, count.to_string()));
         vec![("Chainring".to_string(), chainring), ("Transport".to_string(), transport.collect())]

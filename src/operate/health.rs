@@ -3,12 +3,19 @@
 use super::contact::CUT_OFF;
 use super::{Context, Operate};
 use crate::status::NodeHealth;
+use chainring_runtime::store::FORMAT;
+use chainring_runtime::transport::WIRE_VERSION;
 use serde::Serialize;
 
 impl<P: Operate> Context<P> {
     /// The node's problems and warnings at this moment.
     pub fn health(&self) -> NodeHealth {
-        let mut health = NodeHealth::default();
+        let mut health = NodeHealth {
+            wire_version: Some(WIRE_VERSION.into()),
+            store_version: Some(FORMAT),
+            ..NodeHealth::default()
+        };
+        self.access.report(&mut health);
         health.problems.extend(self.minority().is_some().then(|| CUT_OFF.to_string()));
         P::health(self, &mut health);
         health

@@ -132,13 +132,23 @@ impl Guard {
 
     /// Knows these users from now on, and no others; whether that is a change.
     pub fn replace(&self, users: Vec<User>) -> bool {
+        self.replace_by(or_anybody(users))
+    }
+
+    /// Knows no user from now on, so that every client is cut off and none comes in; whether that
+    /// is a change.
+    pub(crate) fn revoke_all(&self) -> bool {
+        self.replace_by(Vec::new())
+    }
+
+    fn replace_by(&self, users: Vec<Arc<User>>) -> bool {
         // No client comes in meanwhile.
         let mut known = self.0.users.write().unwrap_or_else(PoisonError::into_inner);
         let kept = |user: Arc<User>| {
             let same = known.iter().find(|known| known.is_as(&user));
             same.map_or(user, Arc::clone)
         };
-        let newer: Vec<_> = or_anybody(users).into_iter().map(kept).collect();
+        let newer: Vec<_> = users.into_iter().map(kept).collect();
         let is_same = |(one, other): (&Arc<User>, &Arc<User>)| Arc::ptr_eq(one, other);
         if newer.len() == known.len() && newer.iter().zip(&*known).all(is_same) {
             return false;

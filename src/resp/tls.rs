@@ -8,15 +8,18 @@
 //! A client without TLS that comes to a door with it is told so in words. The first byte shows it:
 //! no command begins as a TLS handshake does.
 
+mod certificates;
+mod refusals;
+
+use certificates::{Identity, Validity, configure, verifier};
 use futures_util::FutureExt;
-use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::server::WebPkiClientVerifier;
-use rustls::{RootCertStore, ServerConfig, ServerConnection};
+use refusals::log_refusal;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::{ServerConfig, ServerConnection};
 use std::io::{self, Read, Write};
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::path::PathBuf;
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::time::SystemTime;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use xxhash_rust::xxh3::xxh3_64;
@@ -41,8 +44,15 @@ pub struct Tls(Arc<Shown>);
 #[derive(Debug)]
 struct Shown {
     files: TlsFiles,
-    /// What new connections get, and what the files held that it was made of.
-    config: RwLock<(Arc<ServerConfig>, u64)>,
+    current: RwLock<Current>,
+}
+
+/// What new connections get, and its two parts, each with a hash of the files that it was made of.
+#[derive(Clone, Debug)]
+struct Current {
+    config: Arc<ServerConfig>,
+    identity: (Identity, u64),
+    clients: (Arc<dyn ClientCertVerifier>, u64),
 }
 
 /// The first byte of a TLS connection.
@@ -60,78 +70,70 @@ impl Tls {
     /// # Errors
     /// When they cannot be read, or do not belong together: a sentence.
     pub fn read(files: TlsFiles) -> Result<Self, String> {
-        let (config, print) = (configure(&files)?, print(&files));
-        Ok(Tls(Arc::new(Shown { files, config: RwLock::new((config, print)) })))
+        let (own, of_clients) = hashes(&files);
+        let identity = (Identity::read(&files.certificate, &files.key)?, own);
+        let clients = (verifier(files.client_ca.as_deref())?, of_clients);
+        let config = configure(&identity.0, &clients.0)?;
+        let current = RwLock::new(Current { config, identity, clients });
+        Ok(Tls(Arc::new(Shown { files, current })))
     }
 
     /// Reads them again if the files have changed, for connections that begin from now on; whether
-    /// they had.
+    /// they had. A certificate that has expired, or is not valid yet, does not replace a valid one.
     ///
     /// # Errors
-    /// When what is there now cannot be used: a sentence. The door goes on with what it has.
+    /// When what is there now cannot be used: a sentence. The door goes on with what it has of
+    /// that part, and takes the other: a bad certificate keeps no authority of clients in effect.
     pub fn renew(&self) -> Result<bool, String> {
-        let print = print(&self.0.files);
-        if self.config().1 == print {
-            return Ok(false);
-        }
-        let config = configure(&self.0.files)?;
-        *self.0.config.write().unwrap_or_else(PoisonError::into_inner) = (config, print);
-        Ok(true)
-    }
-
-    fn config(&self) -> (Arc<ServerConfig>, u64) {
-        self.0.config.read().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-}
-
-/// What the files hold, in a number.
-fn print(files: &TlsFiles) -> u64 {
-    let TlsFiles { certificate, key, client_ca, .. } = files;
-    let files = [Some(certificate), Some(key), client_ca.as_ref()];
-    let read = files.into_iter().flatten().map(|path| std::fs::read(path).unwrap_or_default());
-    xxh3_64(&read.map(|bytes| xxh3_64(&bytes).to_le_bytes()).collect::<Vec<_>>().concat())
-}
-
-fn configure(files: &TlsFiles) -> Result<Arc<ServerConfig>, String> {
-    let TlsFiles { certificate, key, client_ca, .. } = files;
-    // The other provider is a large library in C.
-    #[expect(deprecated, reason = "only that it has no post-quantum algorithms")]
-    let provider: Arc<CryptoProvider> = Arc::new(ring::default_provider());
-    let made = |error: rustls::Error| {
-        let (certificate, key) = (certificate.display(), key.display());
-        format!("the certificate {certificate} and the key {key} cannot be used: {error}")
-    };
-    let config = ServerConfig::builder_with_provider(Arc::clone(&provider));
-    let config = config.with_safe_default_protocol_versions().map_err(made)?;
-    let config = match client_ca {
-        None => config.with_no_client_auth(),
-        Some(path) => {
-            let refused = |error: String| {
-                format!("the authorities of clients in {} cannot be used: {error}", path.display())
-            };
-            let mut roots = RootCertStore::empty();
-            for root in certificates(path)? {
-                roots.add(root).map_err(|error| refused(error.to_string()))?;
+        let (files, mut next) = (&self.0.files, self.current().clone());
+        let (before, (own, of_clients)) = ((next.identity.1, next.clients.1), hashes(files));
+        let mut faults = Vec::new();
+        if own != next.identity.1 {
+            match successor(files, &next.identity.0) {
+                Ok(identity) => next.identity = (identity, own),
+                Err(why) => faults.push(why),
             }
-            let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
-            let verifier = verifier.build().map_err(|error| refused(error.to_string()))?;
-            config.with_client_cert_verifier(verifier)
         }
-    };
-    let unread = |error| format!("cannot read the key {}: {error}", key.display());
-    let key_der = PrivateKeyDer::from_pem_file(key).map_err(unread)?;
-    Ok(Arc::new(config.with_single_cert(certificates(certificate)?, key_der).map_err(made)?))
+        if of_clients != next.clients.1 {
+            match verifier(files.client_ca.as_deref()) {
+                Ok(clients) => next.clients = (clients, of_clients),
+                Err(why) => faults.push(why),
+            }
+        }
+        let has_changed = before != (next.identity.1, next.clients.1);
+        if has_changed {
+            next.config = configure(&next.identity.0, &next.clients.0)?;
+            *self.0.current.write().unwrap_or_else(PoisonError::into_inner) = next;
+        }
+        if faults.is_empty() { Ok(has_changed) } else { Err(faults.join("; ")) }
+    }
+
+    /// When the certificate that clients are shown is valid.
+    pub(crate) fn validity(&self) -> Validity {
+        self.current().identity.0.validity
+    }
+
+    fn current(&self) -> RwLockReadGuard<'_, Current> {
+        self.0.current.read().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
-/// The certificates in a file: one at least.
-fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let unread = |error| format!("cannot read certificates from {}: {error}", path.display());
-    let read = CertificateDer::pem_file_iter(path).map_err(unread)?;
-    let read: Vec<_> = read.collect::<Result<_, _>>().map_err(unread)?;
-    if read.is_empty() {
-        return Err(format!("there is no certificate in {}", path.display()));
+/// The certificate in the files, unless clients would refuse it and take the one that is shown.
+fn successor(files: &TlsFiles, shown: &Identity) -> Result<Identity, String> {
+    let (newer, now) = (Identity::read(&files.certificate, &files.key)?, SystemTime::now());
+    match (newer.validity.fault(now), shown.validity.fault(now)) {
+        (Some(fault), None) => {
+            Err(format!("the certificate in {} {fault}", files.certificate.display()))
+        }
+        _ => Ok(newer),
     }
-    Ok(read)
+}
+
+/// A hash of the certificate with its key, and one of the authorities of clients.
+fn hashes(files: &TlsFiles) -> (u64, u64) {
+    let hash = |path: &PathBuf| xxh3_64(&std::fs::read(path).unwrap_or_default());
+    let own = [&files.certificate, &files.key].map(|path| hash(path).to_le_bytes());
+    (xxh3_64(own.as_flattened()), files.client_ca.as_ref().map_or(0, hash))
 }
 
 /// What stands between a socket and its connection.
@@ -195,7 +197,8 @@ impl Veil {
             // there is more.
             Veil::None => (input.read_buf(into).now_or_never())
                 .unwrap_or_else(|| Err(io::ErrorKind::WouldBlock.into())),
-            Veil::Sealed(tls, held) => unseal(tls, held, &mut Raw(&*input), into),
+            Veil::Sealed(tls, held) => unseal(tls, held, &mut Raw(&*input), into)
+                .inspect_err(|error| log_refusal(input, error)),
             Veil::Unknown(tls) => {
                 let mut first = [0; 4096];
                 let bytes = input.try_read(&mut first)?;
@@ -296,7 +299,8 @@ impl Veil {
 }
 
 fn begin(tls: &Tls) -> io::Result<ServerConnection> {
-    let mut begun = ServerConnection::new(tls.config().0).map_err(io::Error::other)?;
+    let mut begun =
+        ServerConnection::new(Arc::clone(&tls.current().config)).map_err(io::Error::other)?;
     begun.set_buffer_limit(Some(AHEAD));
     Ok(begun)
 }

@@ -1,0 +1,158 @@
+//! Reads what a listener needs for TLS from files, and says why they cannot be used.
+
+use crate::files;
+use rustls::crypto::{CryptoProvider, ring};
+use rustls::pki_types::pem::{self, PemObject};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{RootCertStore, ServerConfig};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use x509_parser::prelude::{ASN1Time, X509Version, parse_x509_certificate};
+
+/// A node's certificate with its key.
+#[derive(Clone, Debug)]
+pub(super) struct Identity {
+    key: Arc<CertifiedKey>,
+    pub validity: Validity,
+}
+
+/// When a certificate is valid, and so are those between it and its authority.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) struct Validity {
+    pub from: SystemTime,
+    pub until: SystemTime,
+}
+
+impl Validity {
+    /// Why it is not valid at this time, in words that follow "the certificate".
+    pub fn fault(&self, now: SystemTime) -> Option<String> {
+        let date = humantime::format_rfc3339_seconds;
+        if now > self.until {
+            return Some(format!("expired at {}", date(self.until)));
+        }
+        (now < self.from).then(|| format!("is not valid before {}", date(self.from)))
+    }
+}
+
+impl Identity {
+    /// Reads a certificate and its key.
+    pub fn read(certificate: &Path, key: &Path) -> Result<Self, String> {
+        let chain = certificates(certificate)?;
+        let der = read_pem(key).and_then(|pem| PrivateKeyDer::from_pem_slice(pem.as_bytes()));
+        let der = der.map_err(|error| match error {
+            pem::Error::NoItemsFound => format!(
+                "cannot read the key {}: it holds no private key as PEM, or one with a passphrase, \
+                 which `openssl pkey` removes",
+                key.display()
+            ),
+            error => format!("cannot read the key {}: {error}", key.display()),
+        })?;
+        let unusable = |why: &str| {
+            let (certificate, key) = (certificate.display(), key.display());
+            format!("the certificate {certificate} and the key {key} cannot be used: {why}")
+        };
+        let validity = validity(&chain).map_err(|why| unusable(&why))?;
+        let signer = provider().key_provider.load_private_key(der).map_err(|_| {
+            unusable(
+                "the key is of a kind that is not supported, such as P-521: use P-256, P-384, \
+                 Ed25519, or RSA of 2048 to 4096 bits",
+            )
+        })?;
+        let key = CertifiedKey::new(chain, signer);
+        key.keys_match().map_err(|error| match error {
+            rustls::Error::InconsistentKeys(_) => {
+                unusable("the key does not belong to the first certificate in that file")
+            }
+            error => unusable(&error.to_string()),
+        })?;
+        Ok(Identity { key: Arc::new(key), validity })
+    }
+}
+
+/// When a chain of certificates is valid. A root at its end does not count: clients have their own.
+fn validity(chain: &[CertificateDer<'_>]) -> Result<Validity, String> {
+    let time = |time: ASN1Time| {
+        UNIX_EPOCH + Duration::from_secs(u64::try_from(time.timestamp()).unwrap_or(0))
+    };
+    let mut all: Option<Validity> = None;
+    for der in chain {
+        let (_, parsed) = parse_x509_certificate(der)
+            .map_err(|error| format!("the certificate is damaged: {error}"))?;
+        let (from, until) = (time(parsed.validity().not_before), time(parsed.validity().not_after));
+        all = Some(match all {
+            None if parsed.version() != X509Version::V3 => {
+                return Err(
+                    "the certificate is of X.509 version 1, and version 3 is needed: have \
+                            it signed with an extension, such as `subjectAltName` (`-extfile` of \
+                            `openssl x509`)"
+                        .to_string(),
+                );
+            }
+            None => Validity { from, until },
+            Some(all) if parsed.subject() == parsed.issuer() => all,
+            Some(all) => Validity { from: all.from.max(from), until: all.until.min(until) },
+        });
+    }
+    all.ok_or_else(|| "there is no certificate".to_string())
+}
+
+/// What checks clients' certificates against the authorities in a file; without one, clients need
+/// no certificates.
+pub(super) fn verifier(client_ca: Option<&Path>) -> Result<Arc<dyn ClientCertVerifier>, String> {
+    let Some(path) = client_ca else { return Ok(WebPkiClientVerifier::no_client_auth()) };
+    let refused = |error: String| {
+        format!("the authorities of clients in {} cannot be used: {error}", path.display())
+    };
+    let mut roots = RootCertStore::empty();
+    for root in certificates(path)? {
+        roots.add(root).map_err(|error| refused(error.to_string()))?;
+    }
+    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider());
+    verifier.build().map_err(|error| refused(error.to_string()))
+}
+
+/// What a new connection gets.
+pub(super) fn configure(
+    identity: &Identity,
+    clients: &Arc<dyn ClientCertVerifier>,
+) -> Result<Arc<ServerConfig>, String> {
+    let config = ServerConfig::builder_with_provider(provider());
+    let config = config.with_safe_default_protocol_versions();
+    let config = config.map_err(|error| format!("TLS cannot be set up: {error}"))?;
+    let shown = Arc::new(SingleCertAndKey::from(Arc::clone(&identity.key)));
+    Ok(Arc::new(config.with_client_cert_verifier(Arc::clone(clients)).with_cert_resolver(shown)))
+}
+
+fn provider() -> Arc<CryptoProvider> {
+    // The other provider is a large library in C.
+    #[expect(deprecated, reason = "only that it has no post-quantum algorithms")]
+    Arc::new(ring::default_provider())
+}
+
+/// The text of a file, as any editor has saved it.
+fn read_pem(path: &Path) -> Result<String, pem::Error> {
+    match files::read_text(path) {
+        // What stands around the PEM blocks may be in any encoding.
+        Err(error) if error.kind() == std::io::ErrorKind::InvalidData => {
+            std::fs::read(path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
+        }
+        read => read,
+    }
+    .map_err(pem::Error::Io)
+}
+
+/// The certificates in a file: one at least.
+fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    let unread = |error| format!("cannot read certificates from {}: {error}", path.display());
+    let pem = read_pem(path).map_err(unread)?;
+    let read = CertificateDer::pem_slice_iter(pem.as_bytes());
+    let read: Vec<_> = read.collect::<Result<_, _>>().map_err(unread)?;
+    if read.is_empty() {
+        return Err(format!("there is no certificate in {}", path.display()));
+    }
+    Ok(read)
+}

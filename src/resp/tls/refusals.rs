@@ -1,0 +1,75 @@
+//! Logs why a TLS handshake failed over a certificate. The client learns only the name of an alert.
+
+use rustls::{AlertDescription, CertificateError, Error};
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+use tokio::net::tcp::ReadHalf;
+
+/// How long the same cause is not logged again: any client can cause these lines.
+const AGAIN: Duration = Duration::from_secs(60);
+
+/// Logs the cause of a connection's error, if that is a certificate.
+pub(super) fn log_refusal(input: &ReadHalf<'_>, error: &io::Error) {
+    static LOGGED: Mutex<BTreeMap<&str, Instant>> = Mutex::new(BTreeMap::new());
+    let Some(cause) = error.get_ref().and_then(|error| cause(error.downcast_ref()?)) else {
+        return;
+    };
+    let mut logged = LOGGED.lock().unwrap_or_else(PoisonError::into_inner);
+    if logged.get(cause).is_none_or(|at| at.elapsed() >= AGAIN) {
+        logged.insert(cause, Instant::now());
+        let peer = input.peer_addr().ok().map(tracing::field::display);
+        tracing::warn!(peer, "a TLS handshake failed: {cause}");
+    }
+}
+
+fn cause(error: &Error) -> Option<&'static str> {
+    use AlertDescription::{BadCertificate, CertificateExpired, CertificateUnknown, UnknownCA};
+    Some(match error {
+        Error::NoCertificatesPresented => {
+            "`client-ca` asks for a certificate, and the client showed none: it has none, or one \
+             whose key is not supported, such as P-521"
+        }
+        Error::InvalidCertificate(why) => of_certificate(why),
+        Error::AlertReceived(CertificateExpired) => {
+            "the client says that this node's certificate has expired, or is not valid yet"
+        }
+        Error::AlertReceived(BadCertificate | CertificateUnknown | UnknownCA) => {
+            "the client does not trust this node's certificate"
+        }
+        _ => return None,
+    })
+}
+
+fn of_certificate(why: &CertificateError) -> &'static str {
+    // rustls has no variants for these errors of webpki.
+    let is = |name: &str| format!("{why:?}").contains(name);
+    match why {
+        CertificateError::UnknownIssuer | CertificateError::BadSignature => {
+            "no authority in `client-ca` has signed the client's certificate"
+        }
+        CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
+            "the client's certificate has expired"
+        }
+        CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
+            "the client's certificate is not valid yet"
+        }
+        CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
+            "the client's certificate lacks `clientAuth` in its extended key usage"
+        }
+        _ if is("UnsupportedCertVersion") => {
+            "the client's certificate is of X.509 version 1, and version 3 is needed: have it \
+             signed with an extension, such as `extendedKeyUsage=clientAuth`"
+        }
+        _ if is("CaUsedAsEndEntity") => {
+            "the client's certificate is marked as an authority: make it with \
+             `basicConstraints=critical,CA:FALSE`"
+        }
+        _ if is("UnsupportedSignatureAlgorithm") => {
+            "the client's certificate is signed in a way that is not supported, such as by SHA-1 \
+             or a P-521 key"
+        }
+        _ => "the client's certificate is not valid",
+    }
+}
