@@ -63,14 +63,15 @@ mod system {
         }
     }
 
-    /// Asks that files which are made in this directory be overwritten in place (`chattr +C`), so
-    /// that the space which they have reserved stays theirs. Not every file system can.
-    pub fn overwrite_in_place(dir: &Path) {
-        if kind(dir) == Some(Kind::CopyOnWrite)
-            && let Ok(dir) = File::open(dir)
-            && let Ok(flags) = ioctl_getflags(&dir)
+    /// Asks that this empty file, or the files that are made in this directory, be overwritten in
+    /// place (`chattr +C`), so that the space which they have stays theirs. Not every file system
+    /// can.
+    pub fn overwrite_in_place(path: &Path) {
+        if kind(path) == Some(Kind::CopyOnWrite)
+            && let Ok(file) = File::open(path)
+            && let Ok(flags) = ioctl_getflags(&file)
         {
-            let _ = ioctl_setflags(&dir, flags | IFlags::NOCOW);
+            let _ = ioctl_setflags(&file, flags | IFlags::NOCOW);
         }
     }
 

@@ -1,10 +1,11 @@
 //! A disk for ordinary stateright actors: the whole storage in one small file.
 //!
 //! An actor written against plain stateright has a `Storage` that derives serde's traits.
-//! [`WholeDisk`] writes all of it at each commit: into a temporary file beside the old one, synced,
-//! then renamed over it, then the directory synced. At every moment the name leads to one complete
-//! save, the old one or the new one. The cost is that of the whole value, so this is for storages
-//! of kilobytes.
+//! [`WholeDisk`] writes all of it at each commit: into a second file beside the old one (its name
+//! with `.new`), synced; then the two exchange their names, and the directory is synced. At every
+//! moment the name leads to one complete save, the old one or the new one. The old file is
+//! overwritten by the next commit, so a save that takes no more blocks succeeds on a full disk. The
+//! cost is that of the whole value, so this is for storages of kilobytes.
 //!
 //! The file does not say what type the value has. A program that has changed it finds the file
 //! damaged, or reads another value than was written. So let a storage that may change be an enum,
@@ -23,13 +24,16 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::marker::PhantomData;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use rustix::fs::{CWD, RenameFlags, renameat_with};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::{self, CodecError};
 use crate::disk::{Disk, DiskError};
+use crate::filesystem::overwrite_in_place;
 
 const MAGIC: &[u8; 8] = b"CHRWHOLE";
 const VERSION: u32 = 1;
@@ -40,6 +44,8 @@ const HEADER: usize = 24;
 pub struct WholeDisk<T> {
     path: PathBuf,
     buffer: Vec<u8>,
+    /// Whether the names may have changed since the directory was last synced.
+    is_renamed: bool,
     value: PhantomData<fn() -> T>,
 }
 
@@ -73,7 +79,7 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
     }
 
     fn at(path: PathBuf) -> Self {
-        Self { path, buffer: Vec::new(), value: PhantomData }
+        Self { path, buffer: Vec::new(), is_renamed: false, value: PhantomData }
     }
 
     fn read(&self) -> Result<Option<T>, DiskError> {
@@ -143,18 +149,26 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
         let mut beside = path.clone().into_os_string();
         beside.push(".new");
         let beside = PathBuf::from(beside);
-        OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .open(&beside)
-            .and_then(|mut file| {
-                file.write_all(&self.buffer)?;
-                file.sync_all()
-            })
-            .map_err(|e| DiskError::io("write", &beside, e))?;
-        fs::rename(&beside, path).map_err(|e| DiskError::io("rename", &beside, e))?;
-        self.sync_name()
+        if self.is_renamed {
+            // After a power cut, the file that is overwritten next might have the name again.
+            self.sync_name()?;
+        }
+        let mut options = OpenOptions::new();
+        let written = options.write(true).create(true).truncate(false).open(&beside);
+        let written = written.and_then(|mut file| {
+            if file.metadata()?.len() == 0 {
+                overwrite_in_place(&beside);
+            }
+            file.write_all(&self.buffer)?;
+            file.set_len(self.buffer.len() as u64)?;
+            file.sync_all()
+        });
+        written.map_err(|e| DiskError::io("write", &beside, e))?;
+        self.is_renamed = true;
+        exchange(&beside, path).map_err(|e| DiskError::io("rename", &beside, e))?;
+        self.sync_name()?;
+        self.is_renamed = false;
+        Ok(())
     }
 
     fn sync_name(&self) -> Result<(), DiskError> {
@@ -166,6 +180,16 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
             .and_then(|directory| directory.sync_all())
             .map_err(|e| DiskError::io("sync", directory, e))
     }
+}
+
+/// Gives a new file the name of an old one, and that the new one's. The old one is not kept where
+/// the file system cannot do that, or where a link leads to it: a copy must not be overwritten.
+fn exchange(new: &Path, old: &Path) -> io::Result<()> {
+    let is_alone = fs::symlink_metadata(old).is_ok_and(|old| old.is_file() && old.nlink() == 1);
+    if is_alone && renameat_with(CWD, new, CWD, old, RenameFlags::EXCHANGE).is_ok() {
+        return Ok(());
+    }
+    fs::rename(new, old)
 }
 
 impl<T: Serialize + DeserializeOwned + Send + 'static> Disk for WholeDisk<T> {
@@ -200,6 +224,20 @@ mod tests {
         disk.commit(value()).unwrap();
         let mut disk = WholeDisk::<Value>::open(&path).unwrap();
         assert_eq!(disk.load().unwrap(), Some(value()));
+    }
+
+    #[test]
+    fn a_shorter_save_replaces_a_longer_one_and_no_linked_copy() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, copy) = (dir.path().join("store"), dir.path().join("copy"));
+        let mut disk = WholeDisk::<Value>::init(&path).unwrap();
+        (0..2).for_each(|_| disk.commit(value()).unwrap());
+        fs::hard_link(&path, &copy).unwrap();
+        for _ in 0..3 {
+            disk.commit(vec![]).unwrap();
+            assert_eq!(disk.load().unwrap(), Some(vec![]));
+        }
+        assert_eq!(WholeDisk::<Value>::open(&copy).unwrap().load().unwrap(), Some(value()));
     }
 
     #[test]

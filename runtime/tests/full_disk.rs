@@ -12,6 +12,7 @@ use std::time::Duration;
 use chainring_runtime::disk::{Disk, DiskError, Disks};
 use chainring_runtime::journal::{Journal, JournalOptions};
 use chainring_runtime::store::{LmdbDisk, LmdbOptions};
+use chainring_runtime::whole::WholeDisk;
 use chainring_store::{OrderedKey, Store};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -85,6 +86,8 @@ fn child_deletes_on_a_full_disk() {
         (0..400).for_each(|n| store.put(Key(n), "x".repeat(1000)));
     })
     .unwrap();
+    // A node saves such a file, too, before it serves.
+    WholeDisk::init(node.join("past")).unwrap().commit(Vec::<u8>::new()).unwrap();
     // It runs when the disk is filled; it starts on it; it starts without its lock files.
     for start in 0..4 {
         if start == 2 {
@@ -94,6 +97,8 @@ fn child_deletes_on_a_full_disk() {
         }
         let mut journal = open(&node).unwrap();
         fill(disk, 0);
+        let mut past = WholeDisk::open(node.join("past")).unwrap();
+        past.commit(vec![1_u8; 100 * start as usize]).unwrap();
         let mut store = journal.load(0).unwrap().unwrap();
         for n in 0..400 {
             assert_eq!(store.get(&Key(n)).is_some(), n >= 100 * start);
