@@ -1,0 +1,122 @@
+//! Stored data opens whole in every later release.
+//!
+//! `upgrade/` has an archive for each protocol and each released store format: a cluster of three
+//! that the release wrote, and whose nodes were all killed under load. `upgrade/make.py` made them,
+//! and describes what is in them.
+
+use crate::harness::{Cluster, Protocol, Setup, answer, output, run};
+use chainring_runtime::store::FORMAT;
+use chainring_runtime::transport::WIRE_VERSION;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// Keys with their values; `None` for a key that was deleted.
+type Content = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
+
+fn archive(protocol: Protocol, format: u32) -> PathBuf {
+    let name = format!("tests/upgrade/{}-{format}.tar.xz", protocol.name());
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
+}
+
+fn unpack(archive: &Path, dir: &Path) {
+    let mut tar = Command::new("tar");
+    tar.args(["--no-same-owner", "-xJf"]).arg(archive).arg("-C").arg(dir);
+    assert!(output(&mut tar).status.success());
+}
+
+/// Puts a released cluster in the place of the new one that has this cluster file. Only the
+/// addresses of the new one stay, since they are free.
+fn replace(file: &Path, protocol: Protocol, format: u32) {
+    let dir = file.parent().expect("a directory");
+    let is_address = |line: &str| line.starts_with("udp = ") || line.starts_with("resp = ");
+    let new = fs::read_to_string(file).unwrap();
+    let mut addresses = new.lines().filter(|line| is_address(line));
+    fs::remove_dir_all(dir).unwrap();
+    fs::create_dir(dir).unwrap();
+    unpack(&archive(protocol, format), dir);
+    let old = fs::read_to_string(file).unwrap();
+    let moved = |line| if is_address(line) { addresses.next().unwrap() } else { line };
+    fs::write(file, old.lines().map(moved).collect::<Vec<_>>().join("\n") + "\n").unwrap();
+    // The one step that docs/operating/upgrading.md asks for.
+    if !dir.join("cluster.key").exists() {
+        assert!(run(&["keygen", "--config", file.to_str().unwrap()]).status.success());
+    }
+}
+
+/// The values that each key may have, by what the release acknowledged.
+fn expected(dir: &Path) -> BTreeMap<Vec<u8>, Vec<Option<Vec<u8>>>> {
+    let bytes = |text: String| text.chars().map(|c| u8::try_from(c).unwrap()).collect::<Vec<_>>();
+    let keys: BTreeMap<String, Vec<Option<String>>> =
+        serde_json::from_slice(&fs::read(dir.join("keys.json")).unwrap()).unwrap();
+    let values = |values: Vec<Option<String>>| values.into_iter().map(|it| it.map(bytes)).collect();
+    keys.into_iter().map(|(key, may)| (bytes(key), values(may))).collect()
+}
+
+/// What a node answers for these keys. It must list those that it has, and no others.
+fn content(cluster: &Cluster, node: usize, keys: &[Vec<u8>]) -> Content {
+    let connection = &mut cluster.connect(node);
+    let values: Vec<Option<Vec<u8>>> = answer(|| redis::cmd("MGET").arg(keys).query(connection));
+    let content: Content = keys.iter().cloned().zip(values).collect();
+    let listed: BTreeSet<Vec<u8>> = answer(|| redis::cmd("KEYS").arg("*").query(connection));
+    let there = content.iter().filter(|(_, value)| value.is_some()).map(|(key, _)| key.clone());
+    assert_eq!(listed, there.collect(), "the keys that node {} lists", node + 1);
+    content
+}
+
+fn opens_whole(protocol: Protocol, replace: fn(&Path)) {
+    let setup = Setup { protocol, before_start: Some(replace), ..Setup::default() };
+    let mut cluster = Cluster::set_up(setup);
+    let expected = expected(cluster.dir.path());
+    assert!(expected.len() > 200, "the archive names {} keys", expected.len());
+    let keys: Vec<_> = expected.keys().cloned().collect();
+    let mut found = content(&cluster, 0, &keys);
+    for (key, may) in &expected {
+        let (name, value) = (key.escape_ascii(), &found[key]);
+        assert!(may.contains(value), "{name} is {value:?}, and none of {may:?}");
+    }
+    for node in 1..3 {
+        assert!(content(&cluster, node, &keys) == found, "node {} answers otherwise", node + 1);
+    }
+
+    // The first write converts the stores. They have to survive a crash just as well then.
+    let connection = &mut cluster.connect(1);
+    answer(|| redis::cmd("SET").arg("settled:0").arg("new").exec(connection));
+    found.insert(b"settled:0".into(), Some(b"new".into()));
+    (0..3).for_each(|node| cluster.kill(node));
+    cluster.restart_all();
+    assert!(content(&cluster, 2, &keys) == found, "the second start answers otherwise");
+}
+
+#[test]
+fn a_chain_of_format_3_opens_whole() {
+    opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, 3));
+}
+
+#[test]
+fn a_ring_of_format_3_opens_whole() {
+    opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, 3));
+}
+
+#[test]
+fn a_released_backup_is_imported_whole() {
+    let (cluster, dir) = (Cluster::start(1), tempfile::tempdir().unwrap());
+    unpack(&archive(Protocol::Chain, 3), dir.path());
+    let (backup, file) = (dir.path().join("backup"), cluster.file());
+    let import = ["import", backup.to_str().unwrap(), "--config", file.to_str().unwrap()];
+    assert!(run(&import).status.success());
+    let settled = expected(dir.path()).into_iter().filter(|(key, _)| key.starts_with(b"settled:"));
+    let settled: Content = settled.map(|(key, mut may)| (key, may.remove(0))).collect();
+    let keys: Vec<_> = settled.keys().cloned().collect();
+    assert!(keys.len() > 100 && content(&cluster, 0, &keys) == settled);
+}
+
+#[test]
+fn the_version_says_which_nodes_and_stores_fit() {
+    let said = |flag| String::from_utf8(run(&[flag]).stdout).unwrap();
+    let program = format!("chainring {}", env!("CARGO_PKG_VERSION"));
+    assert_eq!(said("-V"), format!("{program}\n"));
+    let all = format!("{program} (wire version {WIRE_VERSION}, store format {FORMAT})\n");
+    assert_eq!(said("--version"), all);
+}

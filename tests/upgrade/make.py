@@ -1,0 +1,191 @@
+"""Makes the archives that tests/upgrade.rs opens: clusters that a release left when it was killed.
+
+    python3 tests/upgrade/make.py PROGRAM FORMAT
+
+PROGRAM is the `chainring` of that release, and FORMAT is its store format. The archives here were
+written by commits cd87285 (format 1), ea617ef (2) and 8f49a4a (3). Never make one again with a
+later program: add archives for a new format instead. Needs redis-py, GNU tar and xz.
+
+An archive is the directory of `chainring cluster`, and `keys.json`. That file maps each key to the
+values that it may have (null: absent): two where a write was in flight at the kill, else one. Its
+strings hold one byte a character. If the release can export, `backup` has the keys of `settled()`.
+"""
+
+import json
+import os
+import random
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
+
+Expected = dict[bytes, list[bytes | None]]
+
+TIMEOUTS = "[timeouts]\nheartbeat = 100\nlease = 1000\ngrant = 1200\nsuspect = 1200\n\n"
+
+
+def settled() -> dict[bytes, bytes]:
+    """Keys that are written once, before the load: unusual bytes, and the sizes at the limits."""
+    keys = {b"settled:%d" % n: b"value %d" % n for n in range(100)}
+    keys[b"settled:\r\n\0 \xff"] = bytes(range(256))
+    keys[b"settled:empty"] = b""
+    keys[b"settled:overflow pages"] = b"0123456789" * 2000
+    keys[b"settled:".ljust(500, b"k")] = b"a long key"
+    return keys
+
+
+def connect(port: int) -> redis.Redis:
+    """A client that sends nothing twice."""
+    once = Retry(NoBackoff(), 0)
+    return redis.Redis("127.0.0.1", port, protocol=2, retry=once, socket_timeout=30)
+
+
+def until(what: str, holds: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + 120
+    while not holds():
+        if time.monotonic() > deadline:
+            sys.exit(f"waited in vain until {what}")
+        time.sleep(0.05)
+
+
+class Writer(threading.Thread):
+    """Sets, deletes and increments keys of its own, one operation at a time, until one fails."""
+
+    def __init__(self, number: int, port: int) -> None:
+        super().__init__(daemon=True)
+        self.number, self.client = number, connect(port)
+        self.expected: Expected = {}
+        self.acknowledged = 0
+
+    def run(self) -> None:
+        dice = random.Random(self.number)
+        while True:
+            slot = dice.randrange(40)
+            key = b"writer:%d:%d" % (self.number, slot)
+            [old] = self.expected.get(key, [None])
+            new: bytes | None
+            if slot < 4:
+                command, new = [b"INCR", key], b"%d" % (int(old or b"0") + 1)
+            elif dice.random() < 0.25:
+                command, new = [b"DEL", key], None
+            else:
+                new = b"%d," % self.acknowledged * dice.randrange(1, 20)
+                command = [b"SET", key, new]
+            self.expected[key] = [old, new]
+            try:
+                self.client.execute_command(*command)
+            except redis.RedisError:
+                return
+            self.expected[key] = [new]
+            self.acknowledged += 1
+            time.sleep(0.04)  # long enough in all for stores to follow their journal
+
+
+class Cluster:
+    """Three nodes of the release, as processes."""
+
+    def __init__(self, program: str, protocol: str, directory: Path) -> None:
+        self.program, self.file = program, directory / "cluster.toml"
+        make = [program, "cluster", protocol, "--only-init", "--resp-port", "0", "--dir"]
+        subprocess.run([*make, directory], check=True, stdout=subprocess.DEVNULL)
+        text = self.file.read_text().replace("[[node]]", TIMEOUTS + "[[node]]", 1)
+        self.file.write_text(text)
+        self.ports = [int(port) for port in re.findall(r'resp = ".*:(\d+)"', text)]
+        self.nodes: dict[int, subprocess.Popen[bytes]] = {}
+
+    def start(self, *nodes: int) -> None:
+        for node in nodes:
+            command = [self.program, "node", "--config", str(self.file), "--id", str(node)]
+            self.nodes[node] = subprocess.Popen(command, stdout=subprocess.DEVNULL)
+        for node in nodes:
+            until(f"node {node} serves", lambda node=node: self.serves(node))
+
+    def serves(self, node: int) -> bool:
+        try:
+            connect(self.ports[node - 1]).get("none")
+        except redis.RedisError:
+            return False
+        return True
+
+    def kill(self, *nodes: int) -> None:
+        killed = [self.nodes.pop(node) for node in nodes]
+        for process in killed:
+            os.kill(process.pid, signal.SIGKILL)
+        for process in killed:
+            process.wait()
+
+
+def write(cluster: Cluster) -> Expected:
+    """Loads the cluster, kills and restarts one node meanwhile, and kills all nodes at the end."""
+    cluster.start(1, 2, 3)
+    client = connect(cluster.ports[0])
+    for key, value in settled().items():
+        client.set(key, value)
+    export = [cluster.program, "export"]
+    if subprocess.run([*export, "--help"], capture_output=True, check=False).returncode == 0:
+        backup = cluster.file.with_name("backup")
+        subprocess.run([*export, backup, "--config", cluster.file], check=True)
+
+    writers = [Writer(number, cluster.ports[number % 2]) for number in range(4)]
+    for writer in writers:
+        writer.start()
+
+    def go_on(operations: int) -> None:
+        goals = [(writer, writer.acknowledged + operations) for writer in writers]
+        until("all have written", lambda: all(w.acknowledged >= goal for w, goal in goals))
+
+    go_on(20)
+    cluster.kill(3)
+    go_on(20)
+    cluster.start(3)
+    go_on(80)
+    cluster.kill(1, 2, 3)
+    expected: Expected = {key: [value] for key, value in settled().items()}
+    for writer in writers:
+        writer.join()
+        expected |= writer.expected
+    return expected
+
+
+def make(program: str, protocol: str, archive: Path) -> None:
+    with tempfile.TemporaryDirectory() as name:
+        directory = Path(name)
+        cluster = Cluster(program, protocol, directory)
+        try:
+            expected = write(cluster)
+        finally:
+            cluster.kill(*cluster.nodes)
+        keys = {
+            key.decode("latin-1"): [None if v is None else v.decode("latin-1") for v in values]
+            for key, values in expected.items()
+        }
+        (directory / "keys.json").write_text(json.dumps(keys, indent=0, sort_keys=True))
+        # Stores and journals are mostly space that is reserved: holes keep the archive small.
+        for file in directory.rglob("*"):
+            if file.is_file() and file.stat().st_size > 0:
+                subprocess.run(["fallocate", "--dig-holes", file], check=True)
+        tar = ["tar", "--create", "--sparse", "--sort=name", "--owner=0", "--group=0"]
+        tar += ["--numeric-owner", "--xz", "--directory", name]
+        subprocess.run([*tar, "--file", archive, "."], check=True)
+    print(f"{archive.name}: {len(expected)} keys, {archive.stat().st_size} bytes")
+
+
+def main() -> None:
+    if len(sys.argv) != 3:
+        sys.exit(__doc__)
+    program, number = sys.argv[1:]
+    for protocol in ("chain", "ring"):
+        make(program, protocol, Path(__file__).resolve().with_name(f"{protocol}-{number}.tar.xz"))
+
+
+if __name__ == "__main__":
+    main()
