@@ -42,7 +42,7 @@ pub struct PlanArgs {
     /// The port where nodes hear each other (UDP), on every machine.
     #[arg(long, default_value_t = 7000)]
     udp_port: u16,
-    /// The largest datagram, in bytes: what the network between the machines carries, less 28.
+    /// The largest datagram, in bytes. Nodes send shorter ones where the network drops these.
     #[arg(long, default_value_t = 1400)]
     mtu: usize,
     /// Where each node's data is on its machine, with `node-N` behind it. [default: beside the
