@@ -90,6 +90,26 @@ fn opens_whole(protocol: Protocol, replace: fn(&Path)) {
 }
 
 #[test]
+fn a_chain_of_format_1_opens_whole() {
+    opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, 1));
+}
+
+#[test]
+fn a_ring_of_format_1_opens_whole() {
+    opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, 1));
+}
+
+#[test]
+fn a_chain_of_format_2_opens_whole() {
+    opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, 2));
+}
+
+#[test]
+fn a_ring_of_format_2_opens_whole() {
+    opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, 2));
+}
+
+#[test]
 fn a_chain_of_format_3_opens_whole() {
     opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, 3));
 }
@@ -97,6 +117,16 @@ fn a_chain_of_format_3_opens_whole() {
 #[test]
 fn a_ring_of_format_3_opens_whole() {
     opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, 3));
+}
+
+#[test]
+fn every_store_format_has_its_archives() {
+    for protocol in [Protocol::Chain, Protocol::Ring] {
+        for archive in (1..=FORMAT).map(|format| archive(protocol, format)) {
+            let archive = archive.as_path();
+            assert!(archive.exists(), "make {archive:?} by make.py, and open it in a test here");
+        }
+    }
 }
 
 #[test]
