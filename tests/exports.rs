@@ -179,7 +179,3 @@ fn the_last_disk_of_a_ring_has_the_keys_of_its_node() {
     assert!(found == content, "{} keys of {}", found.len(), content.len());
     assert!(said.contains("It was in the ring"), "{said}");
 }
-#[path = "files.rs"]
-mod files;
-#[path = "outputs.rs"]
-mod outputs;

@@ -1,6 +1,7 @@
 //! Files as people save them are read as clean ones are, and files are written safely.
 
-use crate::harness::{Cluster, answer, chainring, eventually, output, start};
+use crate::harness::keys::certificate;
+use crate::harness::{Cluster, answer, chainring, eventually, has_tool, output, start};
 use flate2::{Compression, write::GzEncoder};
 use rustix::process::Signal;
 use std::fs::{self, File};
@@ -148,6 +149,24 @@ fn a_cluster_is_found_however_it_is_named_and_saved() {
     fs::write(dir.join("chainring-data/cluster.toml"), b"\n# B\xfcro").unwrap();
     let said = words(&output(&mut command(&dir, "status")));
     assert!(said.contains("chainring-data/cluster.toml: line 2 has a character"), "{said}");
+}
+
+#[test]
+fn a_certificate_and_its_key_are_taken_as_windows_saves_them() {
+    if !has_tool("openssl", &["version"]) {
+        return;
+    }
+    let mut cluster = Cluster::start(1);
+    cluster.kill(0);
+    let dir = cluster.dir.path().to_path_buf();
+    certificate(&dir, "node");
+    let read = |name| fs::read_to_string(dir.join(name)).unwrap();
+    fs::write(dir.join("node.crt"), format!("\u{feff}{}", read("node.crt"))).unwrap();
+    fs::write(dir.join("node.key"), utf16(&read("node.key"))).unwrap();
+    let tls = "[tls]\ncertificate = '~/node.crt'\nkey = 'node.key'\nclient-ca = 'node.crt'\n";
+    fs::write(cluster.file(), read("cluster.toml") + tls).unwrap();
+    let _node = start(&mut command(&dir, "node --id 1"), &dir.join("log-tls"));
+    assert!(output(&mut command(&dir, "status --wait serving")).status.success());
 }
 
 #[test]

@@ -46,7 +46,7 @@ fn users_come_to_a_running_node_and_the_command_line_says_who_it_is() {
     fs::write(&file, PASSWORD).unwrap();
     let mut by_file = status();
     by_file.env("CHAINRING_USER", "reader").env("CHAINRING_PASSWORD_FILE", &file);
-    fs::set_permissions(&file, PermissionsExt::from_mode(0o640)).unwrap();
+    fs::set_permissions(&file, PermissionsExt::from_mode(0o644)).unwrap();
     let out = output(&mut by_file);
     let said = words(&out);
     assert!(said.contains("others may read the password"), "{said}");
