@@ -11,6 +11,7 @@
 //!
 //! [timeouts]              # optional, in milliseconds: see `TimeoutsConfig`
 //! suspect = 300
+//! deadline = 2500         # of an operation: see `Tuning::deadline`
 //!
 //! [ring]                  # optional, for a ring only: see `RingConfig`
 //! replicas = 3
@@ -70,6 +71,7 @@ mod ring;
 mod settings;
 mod timeouts;
 mod tls;
+mod tuning;
 mod units;
 mod user;
 
@@ -81,6 +83,7 @@ pub use ring::{OnQuorumLoss, RingConfig};
 pub use settings::Settings;
 pub use timeouts::TimeoutsConfig;
 pub use tls::TlsConfig;
+pub use tuning::Tuning;
 pub use user::UserConfig;
 
 use crate::files;
@@ -92,6 +95,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use thiserror::Error;
 use toml::Spanned;
+use tuning::TimeoutsTable;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The most [loops](Cluster::loops) that a node can have.
@@ -252,7 +256,7 @@ struct File {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     sealed: Option<Spanned<bool>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    timeouts: Option<Spanned<TimeoutsConfig>>,
+    timeouts: Option<Spanned<TimeoutsTable>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     ring: Option<Spanned<RingConfig>>,
     #[serde(default, rename = "given-out", skip_serializing_if = "Option::is_none")]
@@ -277,6 +281,21 @@ fn first_chain() -> u32 {
 
 fn is_first_chain(chain: &u32) -> bool {
     *chain == first_chain()
+}
+
+impl File {
+    fn parse(text: &str) -> Result<Self, ConfigError> {
+        let wrong = |span: Range<usize>, what: String| {
+            let before = text.get(..span.start).unwrap_or(text);
+            ConfigError::Wrong { line: before.matches('\n').count() + 1, what }
+        };
+        let file: File = toml::from_str(text).map_err(|error| {
+            let span = error.span().unwrap_or(0..0);
+            wrong(span.clone(), hints::explain(text, span.start, error.message()))
+        })?;
+        check::file(&file, text.len()).map_err(|(span, what)| wrong(span, what))?;
+        Ok(file)
+    }
 }
 
 impl Protocol {
@@ -304,22 +323,14 @@ impl Cluster {
     /// # Errors
     /// When it cannot be right: [`ConfigError::Wrong`].
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
-        let wrong = |span: Range<usize>, what: String| {
-            let before = text.get(..span.start).unwrap_or(text);
-            ConfigError::Wrong { line: before.matches('\n').count() + 1, what }
-        };
-        let file: File = toml::from_str(text).map_err(|error| {
-            let span = error.span().unwrap_or(0..0);
-            wrong(span.clone(), hints::explain(text, span.start, error.message()))
-        })?;
-        check::file(&file, text.len()).map_err(|(span, what)| wrong(span, what))?;
+        let file = File::parse(text)?;
         Ok(Cluster {
             cluster: file.cluster,
             protocol: file.protocol,
             mtu: file.mtu.into_inner(),
             loops: file.loops.map_or(1, Spanned::into_inner),
             min_copies: file.min_copies.map(Spanned::into_inner),
-            timeouts: file.timeouts.map(Spanned::into_inner).unwrap_or_default(),
+            timeouts: file.timeouts.map(|table| table.get_ref().config()).unwrap_or_default(),
             retain_bytes: file.retain_bytes.map(Spanned::into_inner),
             sealed: file.sealed.is_none_or(Spanned::into_inner),
             ring: file.ring.map(Spanned::into_inner).unwrap_or_default(),
@@ -331,10 +342,15 @@ impl Cluster {
         })
     }
 
-    /// The text of a cluster file that says this.
+    /// The text of a cluster file that says this, and nothing of a [`Tuning`].
     pub fn to_text(&self) -> String {
+        self.to_text_with(&Tuning::default())
+    }
+
+    /// The text of a cluster file that says both.
+    pub fn to_text_with(&self, tuning: &Tuning) -> String {
         let unspanned = 0..0;
-        let timeouts = (self.timeouts != TimeoutsConfig::default()).then_some(self.timeouts);
+        let timeouts = TimeoutsTable::of(self.timeouts, tuning);
         let ring = (self.protocol == Protocol::Ring).then_some(self.ring);
         let door = (self.door != DoorConfig::default()).then_some(self.door);
         let file = File {

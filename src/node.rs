@@ -27,14 +27,14 @@ mod turns;
 mod witness;
 
 use crate::board::{ActorStatus, Board, Watches};
-use crate::config::{self, Cluster, KeysError, NodeConfig};
+use crate::config::{self, Cluster, KeysError, NodeConfig, Tuning};
 use crate::front::Front;
 use crate::gateway::door::{Courier, Door};
 use crate::operate::{Access, Context, Operate, greeting, watch_contact, watch_disks};
 #[cfg(feature = "mutants")]
 pub use crate::protocol::lack;
-use crate::protocol::{ActorConfig, ChainProtocol, Protocol, RingProtocol, Role, actors};
-use crate::resp::{DEADLINE, Server, Terms};
+use crate::protocol::{ActorConfig, ChainProtocol, Protocol, RingProtocol, Role, actors_with};
+use crate::resp::{Server, Terms};
 use crate::status::me;
 use crate::stores::{self, DisksOf, StoresError};
 use chainring_model::release::Release;
@@ -192,12 +192,30 @@ impl Node {
         base: &Path,
         options: NodeOptions,
     ) -> Result<Self, NodeError> {
+        // A file that cannot be read or is wrong is not followed either, and the log says so.
+        let text = options.follow.as_deref().and_then(|file| crate::files::read_text(file).ok());
+        let tuning = text.and_then(|text| Tuning::parse(&text).ok()).unwrap_or_default();
+        Self::start_with(cluster, &tuning, node, base, options).await
+    }
+
+    /// The same with this tuning. [`start`](Self::start) takes that of the file that the node
+    /// [follows](NodeOptions::follow), and the default where there is none.
+    ///
+    /// # Errors
+    /// As of [`start`](Self::start).
+    pub async fn start_with(
+        cluster: &Cluster,
+        tuning: &Tuning,
+        node: &NodeConfig,
+        base: &Path,
+        options: NodeOptions,
+    ) -> Result<Self, NodeError> {
         Ok(Node(match cluster.protocol {
             config::Protocol::Chain => {
-                Kind::Chain(Running::start(cluster, node, base, options).await?)
+                Kind::Chain(Running::start(cluster, tuning, node, base, options).await?)
             }
             config::Protocol::Ring => {
-                Kind::Ring(Running::start(cluster, node, base, options).await?)
+                Kind::Ring(Running::start(cluster, tuning, node, base, options).await?)
             }
         }))
     }
@@ -239,17 +257,20 @@ impl Node {
 impl<P: Operate> Running<P> {
     async fn start(
         cluster: &Cluster,
+        tuning: &Tuning,
         node: &NodeConfig,
         base: &Path,
         options: NodeOptions,
     ) -> Result<Self, NodeError> {
-        let deadline = cluster.timeouts.of_chain().deadline.unwrap_or(DEADLINE);
-        let configs = actors::<P>(cluster, node);
-        let terms = terms::of(cluster, node, base, configs.len())?;
+        let deadline = tuning.deadline(cluster);
+        let configs = actors_with::<P>(cluster, node, deadline);
+        let mut terms = terms::of(cluster, node, base, configs.len())?;
+        terms.limits.exchange_time = deadline;
         let (configs, disks) = open_stores::<P>(cluster, node, configs, base).await?;
         let (length, room) = (disks.length(), disks.room());
         let witness = witness::Prepared::new(cluster, node, base, length)?;
-        let trace = options.trace.map(|path| open_trace(path, cluster, node.id)).transpose()?;
+        let trace =
+            options.trace.map(|path| open_trace(path, cluster, node.id, deadline)).transpose()?;
         let keys = cluster.keys(base)?;
         let endpoint = Endpoint::bind(node.udp, transport_config(cluster, keys))?;
 
@@ -397,8 +418,14 @@ async fn ended(actors: &mut JoinSet<Result<(), NodeError>>) -> Result<(), NodeEr
     }
 }
 
-fn open_trace(path: PathBuf, cluster: &Cluster, node: u32) -> Result<TraceFile, NodeError> {
-    TraceFile::append(&path, node, &cluster.without_secrets().to_text())
+fn open_trace(
+    path: PathBuf,
+    cluster: &Cluster,
+    node: u32,
+    deadline: Duration,
+) -> Result<TraceFile, NodeError> {
+    let tuning = Tuning::default().with_deadline(deadline);
+    TraceFile::append(&path, node, &cluster.without_secrets().to_text_with(&tuning))
         .map_err(|source| NodeError::Trace { path, source })
 }
 

@@ -12,7 +12,7 @@ mod has;
 mod ring;
 mod traffic;
 
-pub(crate) use actors::{ActorConfig, Role, actors, read_kind};
+pub(crate) use actors::{ActorConfig, Role, actors, actors_with, read_kind};
 pub(crate) use chain::ChainProtocol;
 #[cfg(feature = "mutants")]
 pub use has::lack;

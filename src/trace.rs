@@ -7,8 +7,8 @@
 //!
 //! The front doors of nodes have no traces. A replay judges them by what their gateways hear.
 
-use crate::config::{self, Cluster};
-use crate::protocol::{ChainProtocol, Has, Protocol, RingProtocol, StoreOf, actors};
+use crate::config::{self, Cluster, Tuning};
+use crate::protocol::{ChainProtocol, Has, Protocol, RingProtocol, StoreOf, actors_with};
 use chainring_model::chain::{self, ChainActor};
 use chainring_model::ring::{self, RingActor};
 use chainring_runtime::store::LmdbStore;
@@ -19,6 +19,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 pub use chainring_runtime::trace::{ReplayError, Replayed, Watcher};
+
+/// The deadline in a trace whose header has none: version 0.1.0 wrote it.
+const UNSAID_DEADLINE: Duration = Duration::from_secs(5);
 
 /// The actors of a protocol, as a trace knows them.
 pub(crate) struct Trace<P>(PhantomData<P>);
@@ -44,7 +47,9 @@ impl<P: Protocol> Traced for Trace<P> {
             return Err(format!("it is not of a {}, as the first one is", P::NAME));
         }
         let node = cluster.node(node).map_err(|error| error.to_string())?;
-        let actors = actors::<P>(&cluster, node).into_iter();
+        let tuning = Tuning::parse(file).map_err(|error| error.to_string())?;
+        let deadline = tuning.explicit_deadline().unwrap_or(UNSAID_DEADLINE);
+        let actors = actors_with::<P>(&cluster, node, deadline).into_iter();
         Ok(actors.map(|(config, actor)| (config.id, actor, config.door)).collect())
     }
 

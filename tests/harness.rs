@@ -23,7 +23,8 @@ use tempfile::TempDir;
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Timeouts for machines that do other work too: no node is suspected that only waits for a turn.
-const PATIENT: &str = "[timeouts]\nheartbeat = 100\nlease = 1000\ngrant = 1200\nsuspect = 1200\n";
+const PATIENT: &str =
+    "[timeouts]\nheartbeat = 100\nlease = 1000\ngrant = 1200\nsuspect = 1200\ndeadline = 5000\n";
 
 /// The program under test.
 pub fn chainring() -> Command {

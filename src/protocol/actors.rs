@@ -2,7 +2,9 @@
 
 use super::Protocol;
 use crate::config::{Cluster, NodeConfig};
+use crate::resp::DEADLINE;
 use stateright::actor::Id;
+use std::time::Duration;
 
 /// What an actor of a node is there for.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -26,15 +28,26 @@ pub(crate) struct ActorConfig {
     pub chain: u32,
     /// Of a gateway: its client.
     pub door: Option<Id>,
+    /// Of a gateway: how long an operation may take.
+    pub deadline: Duration,
 }
 
-/// The actors of a node, the gateways last: what the driver runs, and what a replay runs again.
+/// The actors of a node, for what does not run them.
 pub(crate) fn actors<P: Protocol>(
     cluster: &Cluster,
     node: &NodeConfig,
 ) -> Vec<(ActorConfig, P::Actor)> {
+    actors_with::<P>(cluster, node, DEADLINE)
+}
+
+/// The actors of a node, the gateways last: what the driver runs, and what a replay runs again.
+pub(crate) fn actors_with<P: Protocol>(
+    cluster: &Cluster,
+    node: &NodeConfig,
+    deadline: Duration,
+) -> Vec<(ActorConfig, P::Actor)> {
     let chain = node.chain;
-    let config = |id, role| ActorConfig { id, role, chain, door: None };
+    let config = |id, role| ActorConfig { id, role, chain, door: None, deadline };
     let mut configs = vec![config(node.replica(), Role::Replica)];
     configs.extend(node.coordinator().map(|id| config(id, Role::Coordinator)));
     configs.extend(node.member().map(|id| config(id, Role::Member)));
@@ -44,6 +57,7 @@ pub(crate) fn actors<P: Protocol>(
         role: Role::Gateway,
         chain,
         door: Some(door),
+        deadline,
     }));
     configs.into_iter().map(|config| (config, P::actor(&config, cluster, node))).collect()
 }

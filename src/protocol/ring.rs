@@ -40,7 +40,8 @@ impl Protocol for RingProtocol {
     type Page = Page;
 
     fn actor(of: &ActorConfig, cluster: &Cluster, node: &NodeConfig) -> Self::Actor {
-        let timeouts = cluster.timeouts.of_ring();
+        let mut timeouts = cluster.timeouts.of_ring();
+        timeouts.deadline = Some(of.deadline);
         let recent = cluster.ring.recent;
         match of.role {
             Role::Replica => {

@@ -1,0 +1,156 @@
+//! The settings of a cluster file that a [`Cluster`] does not hold.
+
+use super::{Cluster, ConfigError, File, Protocol, TimeoutsConfig, units};
+use crate::resp::DEADLINE;
+use serde::{Deserialize, Serialize};
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+/// What `deadline` may be, in milliseconds.
+const DEADLINES: RangeInclusive<u32> = 100..=600_000;
+
+/// The settings of a cluster file beside those of its [`Cluster`]. Each node's file may say others.
+///
+/// ```
+/// use chainring::config::{Cluster, Tuning};
+/// use std::time::Duration;
+///
+/// let text = r#"
+///     cluster = 1
+///     protocol = "chain"
+///     timeouts = { deadline = "1.5s" }
+///     [[node]]
+///     id = 1
+///     udp = "127.0.0.1:7001"
+///     resp = "127.0.0.1:6380"
+///     replica = 0
+///     gateway = 1
+///     door = 2
+/// "#;
+/// let (cluster, tuning) = (Cluster::parse(text)?, Tuning::parse(text)?);
+/// assert_eq!(tuning.deadline(&cluster), Duration::from_millis(1500));
+/// # Ok::<(), chainring::config::ConfigError>(())
+/// ```
+#[derive(Clone, Debug, Default, Eq, PartialEq)]
+pub struct Tuning {
+    /// In milliseconds.
+    deadline: Option<u32>,
+}
+
+impl Tuning {
+    /// These settings of a cluster file.
+    ///
+    /// # Errors
+    /// As of [`Cluster::parse`].
+    pub fn parse(text: &str) -> Result<Self, ConfigError> {
+        let File { timeouts, .. } = File::parse(text)?;
+        Ok(Tuning { deadline: timeouts.and_then(|table| table.into_inner().deadline) })
+    }
+
+    /// The same with this deadline, in whole milliseconds from 0.1 s to 10 minutes.
+    #[must_use]
+    pub fn with_deadline(mut self, deadline: Duration) -> Self {
+        let millis = u32::try_from(deadline.as_millis()).unwrap_or(u32::MAX);
+        self.deadline = Some(millis.clamp(*DEADLINES.start(), *DEADLINES.end()));
+        self
+    }
+
+    /// How long an operation may take once it was sent: `deadline` in `[timeouts]`. Then a write
+    /// answers `UNKNOWN`, and a read `TRYAGAIN`.
+    ///
+    /// The default is 2.5 s, which is less than client libraries wait. On a chain it is at least
+    /// twice `suspect` and twice `grant`, so that an operation outlasts the removal of a member.
+    pub fn deadline(&self, cluster: &Cluster) -> Duration {
+        let views = cluster.timeouts.views();
+        match (self.deadline, cluster.protocol) {
+            (Some(millis), _) => Duration::from_millis(millis.into()),
+            (None, Protocol::Chain) => {
+                let longest = Duration::from_millis((*DEADLINES.end()).into());
+                (views.suspect.start.max(views.grant) * 2).clamp(DEADLINE, longest)
+            }
+            (None, Protocol::Ring) => DEADLINE,
+        }
+    }
+
+    /// The deadline, if it is set.
+    pub(crate) fn explicit_deadline(&self) -> Option<Duration> {
+        self.deadline.map(|millis| Duration::from_millis(millis.into()))
+    }
+}
+
+/// The table `[timeouts]`: the keys of [`TimeoutsConfig`], and `deadline`.
+#[derive(Clone, Copy, Default, Deserialize, PartialEq, Serialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct TimeoutsTable {
+    #[serde(deserialize_with = "units::millis", skip_serializing_if = "Option::is_none")]
+    heartbeat: Option<u32>,
+    #[serde(deserialize_with = "units::millis", skip_serializing_if = "Option::is_none")]
+    lease: Option<u32>,
+    #[serde(deserialize_with = "units::millis", skip_serializing_if = "Option::is_none")]
+    grant: Option<u32>,
+    #[serde(deserialize_with = "units::millis", skip_serializing_if = "Option::is_none")]
+    suspect: Option<u32>,
+    #[serde(deserialize_with = "units::millis", skip_serializing_if = "Option::is_none")]
+    deadline: Option<u32>,
+}
+
+impl TimeoutsTable {
+    /// The table that says these, unless it would be empty.
+    pub(super) fn of(timeouts: TimeoutsConfig, tuning: &Tuning) -> Option<Self> {
+        let TimeoutsConfig { heartbeat, lease, grant, suspect } = timeouts;
+        let table = TimeoutsTable { heartbeat, lease, grant, suspect, deadline: tuning.deadline };
+        (table != TimeoutsTable::default()).then_some(table)
+    }
+
+    /// What a [`Cluster`] holds of it.
+    pub(super) fn config(&self) -> TimeoutsConfig {
+        let TimeoutsTable { heartbeat, lease, grant, suspect, .. } = *self;
+        TimeoutsConfig { heartbeat, lease, grant, suspect }
+    }
+
+    /// What is wrong with it, in a sentence.
+    pub(super) fn mistake(&self) -> Option<String> {
+        match self.deadline.filter(|deadline| !DEADLINES.contains(deadline)) {
+            Some(deadline) => Some(format!(
+                "deadline = {deadline} is not between {} and {} milliseconds; for seconds write \
+                 the unit, as in \"2s\"",
+                DEADLINES.start(),
+                DEADLINES.end()
+            )),
+            None => self.config().mistake(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn file(protocol: &str, timeouts: &str) -> String {
+        format!(
+            "cluster = 1\nprotocol = \"{protocol}\"\n[timeouts]\n{timeouts}\n[[node]]\nid = 1\n\
+             udp = \"127.0.0.1:1\"\nresp = \"127.0.0.1:2\"\nreplica = 0\ngateway = 1\ndoor = 2\n"
+        )
+    }
+
+    #[test]
+    fn the_deadline_is_short_unless_failures_are_found_late() {
+        for (protocol, timeouts, millis) in [
+            ("chain", "", 2500),
+            ("chain", "suspect = 1200", 2500),
+            ("chain", "suspect = '5s'", 10_000),
+            ("ring", "suspect = '5s'", 2500),
+            ("chain", "suspect = '5s'\ndeadline = 800", 800),
+            ("ring", "deadline = '0.8s'", 800),
+        ] {
+            let text = file(protocol, timeouts);
+            let (cluster, tuning) = (Cluster::parse(&text).unwrap(), Tuning::parse(&text).unwrap());
+            assert_eq!(tuning.deadline(&cluster).as_millis(), millis, "{text}");
+            assert_eq!(Tuning::parse(&cluster.to_text_with(&tuning)).unwrap(), tuning);
+            let rewritten = Cluster::with_store(&text, 1, &"ab".repeat(16)).unwrap();
+            assert_eq!(Tuning::parse(&rewritten).unwrap(), tuning);
+        }
+        let refused = Cluster::parse(&file("chain", "deadline = 2")).unwrap_err().to_string();
+        assert!(refused.contains("deadline = 2 is not between 100 and"), "{refused}");
+    }
+}
