@@ -4,17 +4,21 @@
 //! redis-py in three of its major versions, Valkey GLIDE, ioredis and node-redis. What cannot be
 //! installed here is said to be not tested, unless `CHAINRING_ALL_TOOLS` asks for it.
 //!
-//! The programs that are called `…_goes_on` lose the node that they talk to. What they say is in
-//! the directory of their cluster, whose logs a test shows that fails.
+//! The programs that are called `counts` lose the node that they talk to. What they say is in the
+//! directory of their cluster, whose logs a test shows that fails.
 
+mod deadline;
+mod failover;
+mod pressure;
+
+use self::failover::count_through_faults;
 use crate::harness::keys::{PASSWORD, guarded};
 use crate::harness::{Cluster, Protocol, eventually, has_tool, not_tested, start};
 use redis::{Commands, FromRedisValue, Value, from_redis_value_ref};
-use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use tempfile::TempDir;
 
 /// Packages of Python, as pip names them, each by itself in a folder; and what the programs that
@@ -88,38 +92,6 @@ fn in_order(cluster: &Cluster) -> (Vec<SocketAddr>, usize) {
     (doors, first)
 }
 
-/// Runs programs whose clients talk to one node, kills that node, and expects each of them to go on
-/// by itself.
-fn go_on(protocol: Protocol, programs: impl IntoIterator<Item = Command>) {
-    let mut cluster = Cluster::of(protocol, 3);
-    // The lowest address is the master of cluster mode, and the first of the sentinels.
-    let (doors, first) = in_order(&cluster);
-    let mut clients = Vec::new();
-    for (number, mut program) in programs.into_iter().enumerate() {
-        let log = cluster.dir.path().join(format!("log-client-{number}"));
-        program.args(doors.iter().map(|door| door.port().to_string())).stdin(Stdio::piped());
-        clients.push((start(&mut program, &log), log));
-    }
-    for (client, log) in &mut clients {
-        eventually("a client has talked to the node", || {
-            assert_eq!(client.0.try_wait().expect("it was started"), None, "it has ended");
-            fs::read_to_string(&*log).is_ok_and(|said| said.contains("ready\n"))
-        });
-    }
-    cluster.kill(first);
-    for (client, _) in &mut clients {
-        drop(client.0.stdin.take()); // the end of its input tells it
-    }
-    for (client, _) in &mut clients {
-        let mut ended = None;
-        eventually("a client goes on", || {
-            ended = client.0.try_wait().expect("it was started");
-            ended.is_some()
-        });
-        assert!(ended.is_some_and(|status| status.success()), "it ended by {ended:?}");
-    }
-}
-
 #[test]
 fn libraries_of_python() {
     if !has_tool("python3", &["-m", "pip", "--version"]) {
@@ -147,11 +119,12 @@ fn libraries_of_python() {
         installed.push((dir, uses));
     }
     drop((clusters, guarded));
-    for protocol in PROTOCOLS {
-        let program =
-            |(dir, uses): &(TempDir, &str)| python(dir.path(), &format!("{uses}_goes_on"));
-        go_on(protocol, installed.iter().map(program));
-    }
+    let counts = |(dir, uses): &(TempDir, &str)| {
+        let mut python = python(dir.path(), "counts");
+        python.arg(uses);
+        python
+    };
+    count_through_faults(|| installed.iter().map(counts).collect());
 }
 
 #[test]
@@ -178,11 +151,11 @@ fn libraries_of_node() {
         lets_in(&mut node, &cluster);
         run(&mut node).unwrap_or_else(|why| panic!("by TLS: {why}"));
     }
-    for protocol in PROTOCOLS {
+    count_through_faults(|| {
         let mut node = Command::new("node");
-        node.current_dir(dir.path()).arg(program("ioredis_goes_on.mjs"));
-        go_on(protocol, [node]);
-    }
+        node.current_dir(dir.path()).arg(program("counts.mjs"));
+        vec![node]
+    });
 }
 
 #[test]

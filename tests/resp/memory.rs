@@ -98,6 +98,11 @@ impl Service for Memory {
         if unsure { Outcome::Unknown } else { outcome }
     }
 
+    /// A slow service takes all the time that it may.
+    fn deadline(&self) -> Duration {
+        if self.0.delay.is_zero() { PATIENCE } else { self.0.delay }
+    }
+
     fn full(&self, key: &Key) -> Option<String> {
         key.starts_with(b"full:").then(|| "there is no room".to_string())
     }

@@ -253,3 +253,95 @@ async fn one_connection_too_many_is_told_so() {
         }
     }
 }
+
+/// The first words of the replies to commands that are sent at once.
+async fn code_words(door: &Door, commands: &[&str]) -> Vec<String> {
+    let mut client = door.connect().await;
+    client.send((commands.join("\r\n") + "\r\nQUIT\r\n").as_bytes()).await;
+    let said = String::from_utf8(client.rest().await).expect("text");
+    let first = |line: &str| line.split(' ').next().unwrap_or_default().to_string();
+    said.lines().take(commands.len()).map(first).collect()
+}
+
+#[tokio::test]
+async fn no_tryagain_invites_a_library_to_repeat_a_write_that_was_carried_out() {
+    let limits = Limits { operations: 4, ..Limits::default() };
+    let door = Door::open(Memory::default(), limits).await;
+    let long = [&["GET away:1"][..], &["PING"; 9], &["INCR c"]].concat();
+    for (commands, expected) in [
+        (&["GET away:1"][..], &["-TRYAGAIN"][..]),
+        (&["GET away:1", "EXISTS a", "SET away:2 1"], &["-TRYAGAIN", ":0", "-TRYAGAIN"]),
+        (&["GET away:1", "INCR a"], &["-UNKNOWN", ":1"]),
+        (&["INCR b", "SET away:1 1"], &[":1", "-UNKNOWN"]),
+        (&["SET busy:1 1 GET", "INCR unsure:1"], &["-UNKNOWN", "-UNKNOWN"]),
+        (&long, &["-UNKNOWN", "+PONG"]),
+    ] {
+        assert_eq!(code_words(&door, commands).await[..expected.len()], *expected, "{commands:?}");
+    }
+    // A write that has its reply is of an earlier pipeline.
+    let mut client = door.connect().await;
+    client.send(b"INCR d\r\n").await;
+    client.expect(b":1\r\n").await;
+    client.send(b"GET away:1\r\n").await;
+    client.expect(b"-TRYAGAIN ").await;
+}
+
+#[tokio::test]
+async fn what_waits_behind_a_missed_deadline_is_refused_without_a_deadline_of_its_own() {
+    let many: Vec<_> = (0..1000).map(|number| format!("SET away:{number} 1")).collect();
+    let many: Vec<_> = many.iter().map(String::as_str).collect();
+    for (commands, most_calls) in [(vec!["INCR away:1"; 100], 1), (many, 2 * 128)] {
+        let service = Memory::slow(Duration::from_secs(1));
+        let door = Door::open(service.clone(), Limits::default()).await;
+        let words = code_words(&door, &commands).await;
+        assert!(words.len() == commands.len() && words.iter().all(|word| word.starts_with('-')));
+        let calls = service.state().calls;
+        assert!(calls <= most_calls, "{calls} operations were sent");
+    }
+}
+
+#[tokio::test]
+async fn long_commands_of_many_clients_wait_for_memory_and_none_is_closed() {
+    let service = Memory::slow(Duration::from_millis(200));
+    let limits = Limits { memory_bytes: 128 << 20, ..Limits::default() };
+    let door = Door::open(service.clone(), limits).await;
+    let set = frame(&[&b"SET"[..], b"k", &vec![b'x'; MAX_VALUE_BYTES]]);
+    let writers = (0..200).map(async |_| {
+        let mut client = door.connect().await;
+        client.send(&set).await;
+        client.expect(b"+OK\r\n").await;
+    });
+    futures_util::future::join_all(writers).await;
+}
+
+#[tokio::test]
+async fn connections_wait_to_be_accepted_beyond_the_usual_backlog() {
+    let most = std::fs::read_to_string("/proc/sys/net/core/somaxconn").expect("Linux");
+    let most = most.trim().parse::<usize>().expect("a number").min(300);
+    let door = Door::open(Memory::default(), Limits::default()).await;
+    // The server shares this thread, so it accepts none meanwhile.
+    let connect = |_| std::net::TcpStream::connect_timeout(&door.address, Duration::from_secs(10));
+    (0..most).map(connect).collect::<Result<Vec<_>, _>>().expect("the kernel takes them");
+}
+
+#[tokio::test]
+async fn clients_of_sentinels_can_subscribe_to_their_events() {
+    let door = Door::open(Memory::default(), Limits::default()).await;
+    let mut client = door.connect().await;
+    for (command, reply) in [
+        ("SUBSCRIBE +switch-master", "*3 $9 subscribe $14 +switch-master :1"),
+        ("PSUBSCRIBE * [-+]sdown", "*3 $10 psubscribe $1 * :2 *3 $10 psubscribe $9 [-+]sdown :3"),
+        ("PING", "*2 $4 pong $0 "),
+        ("UNSUBSCRIBE", "*3 $11 unsubscribe $14 +switch-master :2"),
+        ("UNSUBSCRIBE", "*3 $11 unsubscribe $-1 :2"),
+        ("RESET", "+RESET"),
+        ("PING", "+PONG"),
+    ] {
+        client.send(format!("{command}\r\n").as_bytes()).await;
+        client.expect((reply.replace(' ', "\r\n") + "\r\n").as_bytes()).await;
+    }
+    client.send(b"HELLO 3\r\nSUBSCRIBE +sdown\r\n").await;
+    client.until(b">3\r\n$9\r\nsubscribe\r\n$6\r\n+sdown\r\n:1\r\n").await;
+    client.send(b"PSUBSCRIBE news.*\r\n").await;
+    client.expect(b"-ERR messages between clients are not supported").await;
+}
