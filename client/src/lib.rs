@@ -87,8 +87,8 @@ enum Stream {
 }
 
 /// Connects to a front door. Connecting, and every read and write, fails after `patience`, which
-/// may not be zero. A node that lives answers an operation within 5 s, if only by `UNKNOWN`; one
-/// that has too much to do, within 20 s. A longer patience hears all answers.
+/// may not be zero. A node that lives answers an operation within its deadline (2.5 s by
+/// default), if only by `UNKNOWN`. One that waits behind many others, or large ones, takes longer.
 ///
 /// # Errors
 /// When no process listens there, or none answers in time.
