@@ -37,6 +37,7 @@ mod join;
 mod keygen;
 mod keys;
 mod log;
+mod login;
 mod mutant;
 mod node;
 mod output;

@@ -2,7 +2,7 @@
 
 mod tls;
 
-use crate::cli::way;
+use crate::cli::login;
 use chainring::config::{Cluster, NodeConfig};
 use redis::RedisError;
 use serde::Serialize;
@@ -91,7 +91,7 @@ impl Failure {
     /// The same, of an error that the other side has sent, or of a reply that makes no sense.
     fn of_reply(cluster: &Cluster, node: &NodeConfig, error: &RedisError) -> Self {
         let (at, detail) = (node.resp, error.detail().unwrap_or_default());
-        if let Some(mut why) = way::explain(error) {
+        if let Some(mut why) = login::explain(error) {
             if cluster.users.is_empty() {
                 why += ". This cluster file has no [[user]]. A node whose last user was removed \
                         lets nobody in until its file has a user again, or it is restarted";

@@ -1,25 +1,14 @@
 //! How this program comes in at the front doors of a cluster: as which user, and by which keys.
 //!
-//! The user is in the environment, or the password in a file that not all users may read; never on
-//! the command line, which every user of a machine can read. [`identity`] has what TLS needs.
+//! [`login`] has the user, and [`identity`] what TLS needs.
 
 use crate::cli::failure::{Cause, Failure};
-use crate::cli::{identity, secret};
+use crate::cli::{identity, login};
 use chainring::config::{Cluster, NodeConfig};
-use chainring::files;
-use chainring_client::{Connection, Login, Way};
+use chainring_client::{Connection, Way};
 use redis::{RedisError, RedisResult};
 use serde_json::Value;
-use std::path::Path;
-use std::sync::OnceLock;
 use std::time::Duration;
-
-/// The user; `default`, if it is not there.
-const USER: &str = "CHAINRING_USER";
-/// That user's password.
-const PASSWORD: &str = "CHAINRING_PASSWORD";
-/// Or a file with it.
-const PASSWORD_FILE: &str = "CHAINRING_PASSWORD_FILE";
 
 /// Connects to a node's front door.
 pub fn connect(
@@ -74,28 +63,13 @@ pub fn said_by(cluster: &Cluster, node: &NodeConfig, said: &str) -> Result<Value
     Ok(status)
 }
 
-/// How a sentence begins that says why a node does not let this program in.
-const NOT_LET_IN: &str = "it does not let this program in";
-
-/// What a node's refusal of a user means; `None` for other errors.
-pub fn explain(error: &RedisError) -> Option<String> {
-    match error.code()? {
-        "NOAUTH" => Some(format!("{NOT_LET_IN}: set {USER}, and {PASSWORD} or {PASSWORD_FILE}")),
-        "WRONGPASS" => Some(format!("{NOT_LET_IN}: {}", wrong_password())),
-        "NOPERM" => Some(format!(
-            "the user may not do this, and needs `admin` in the cluster file: see {USER}"
-        )),
-        _ => None,
-    }
-}
-
-/// The same, of a command that reads and writes keys.
+/// What a node's refusal of a user means to a command that reads and writes keys.
 pub fn explain_data(error: &RedisError) -> Option<String> {
     match (error.code()?, error.detail()) {
         ("NOPERM", Some(why)) => Some(format!(
             "{why}. `export` needs `read`, and `import` `read` and `write`, for all keys concerned"
         )),
-        _ => explain(error),
+        _ => login::explain(error),
     }
 }
 
@@ -104,46 +78,5 @@ pub fn explain_data(error: &RedisError) -> Option<String> {
 /// # Errors
 /// When the password or a certificate cannot be read: a sentence.
 pub fn to(cluster: &Cluster) -> Result<Way, String> {
-    let (user, password) = (secret::word(USER)?, password()?);
-    if password.is_none()
-        && !cluster.users.is_empty()
-        && user.as_ref().is_some_and(|it| it != "default")
-    {
-        return Err(format!(
-            "{USER} has no effect without a password: set {PASSWORD} or {PASSWORD_FILE}"
-        ));
-    }
-    let user = user.unwrap_or_else(|| "default".to_string());
-    let login = password.map(|(password, _)| Login { user, password });
-    Ok(Way { login, tls: identity::tls(cluster)? })
-}
-
-/// The password and the variable that it is from.
-fn password() -> Result<Option<(String, &'static str)>, String> {
-    // A pipe can be read only once.
-    static PIPED: OnceLock<String> = OnceLock::new();
-    if let Some(password) = secret::variable(PASSWORD)? {
-        return Ok(Some((password, PASSWORD)));
-    }
-    let Some(file) = secret::word(PASSWORD_FILE)? else { return Ok(None) };
-    let file = files::resolve(Path::new(""), Path::new(&file));
-    let password =
-        PIPED.get().cloned().map_or_else(|| secret::in_file(PASSWORD_FILE, &file), Ok)?;
-    if !file.is_file() {
-        PIPED.get_or_init(|| password.clone());
-    }
-    Ok(Some((password, PASSWORD_FILE)))
-}
-
-/// Which variables to look at where a node refuses the user or the password.
-fn wrong_password() -> String {
-    let (password, from) = password().ok().flatten().unwrap_or((String::new(), PASSWORD));
-    let mut why = format!("it knows no such user and password, see {USER} and {from}");
-    if let Some(odd) = secret::oddity(&password) {
-        why += &format!(". The password in {from} {odd}");
-    }
-    if from == PASSWORD && secret::word(PASSWORD_FILE).is_ok_and(|file| file.is_some()) {
-        why += &format!(". {PASSWORD_FILE} is not read while {PASSWORD} is set");
-    }
-    why
+    Ok(Way { login: login::of(cluster)?, tls: identity::tls(cluster)? })
 }
