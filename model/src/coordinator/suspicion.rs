@@ -14,6 +14,9 @@ use std::time::Duration;
 /// How many heartbeats of each member come in time before a coordinator doubts its suspicions less.
 pub(super) const CALM: usize = 100;
 
+/// Up to how many heartbeats a start of a member is too young to be the one that fell silent.
+const YOUNG: u64 = 20;
+
 /// How far a coordinator doubts its own suspicions. All of it is volatile, and nothing where
 /// [`Timeouts::doublings`] is 0, as in models: there silence has no length.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
@@ -229,11 +232,15 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     }
 
     /// A member that is left out is remembered, in the start in which it was heard: heard in the
-    /// same again, it had not died.
+    /// same again, it had not died. But a member that restarts is heard before it learns that it
+    /// was left out, above all on its own node. That start was never silent.
     pub(super) fn note_left_out(&self, state: &mut StateOf<V, S>, members: &[Id]) {
         if self.timeouts.doublings > 0 {
-            let (doubt, heard) = (&mut state.doubt, &state.heard);
-            let left_out = heard.iter().filter(|(member, _)| !members.contains(member));
+            let (doubt, heard, suspects) = (&mut state.doubt, &state.heard, &state.suspects);
+            let left_out = heard.iter().filter(|(member, (_, n))| {
+                let has_restarted = *n <= YOUNG || self.beside == Some(**member);
+                !members.contains(member) && (suspects.contains(member) || !has_restarted)
+            });
             doubt.left_out.extend(left_out.map(|(member, (boot, _))| (*member, *boot)));
         }
     }

@@ -155,10 +155,31 @@ fn one_suspect_of_two_members_is_no_reason_to_wait_again() {
 #[test]
 fn a_member_that_a_view_keeps_is_no_cause_for_doubt() {
     let mut this = coordinator(0, &ALL);
-    this.hears(HEAD, heartbeat(1, 1));
+    this.hears(HEAD, heartbeat(YOUNG + 1, 1));
     this.hears(1, install(view(2, &[HEAD, MIDDLE])));
-    this.hears(HEAD, heartbeat(2, 2));
+    this.hears(HEAD, heartbeat(YOUNG + 2, 2));
     assert_eq!(known(&this).doubt, Doubt::default());
+}
+
+#[test]
+fn a_member_that_was_left_out_for_the_silence_of_an_earlier_start_is_no_cause_for_doubt() {
+    for (beside, n, is_suspected, wrong) in [
+        (HEAD, YOUNG, false, 0),
+        (HEAD, YOUNG + 1, false, 1),
+        (TAIL, YOUNG + 1, false, 0),
+        (TAIL, 1, true, 1),
+    ] {
+        let coordinator = Coordinator::new(Vec::new(), Timeouts::default()).beside(beside.into());
+        let mut this = solo(coordinator, 0, view(1, &ALL));
+        this.hears(TAIL, heartbeat(n, 1));
+        if is_suspected {
+            this.fires(suspect(TAIL));
+        }
+        this.hears(1, install(view(2, &[HEAD, MIDDLE])));
+        this.hears(1, install(view(4, &ALL)));
+        this.hears(TAIL, heartbeat(n + 1, 4));
+        assert_eq!(known(&this).doubt.wrong, wrong, "{beside} {n} {is_suspected}");
+    }
 }
 
 #[test]
