@@ -21,10 +21,10 @@
 //! | [`Reply`](Msg::Reply) | tail (writes), any replica (reads), head (duplicates) → gateway | its outcome | OSDI '04 §3 |
 //! | [`Redirect`](Msg::Redirect) | replica → gateway | the sender's view, where the request should have gone | |
 //! | [`Update`](Msg::Update) | predecessor → successor | the entry at an index of the log | OSDI '04 §3 |
-//! | [`Durable`](Msg::Durable) | replica → itself; predecessor → successor | the log up to an index is on the disk here; on all disks up to here | |
+//! | [`Durable`](Msg::Durable) | replica → itself; predecessor → successor; member → head | the log up to an index is on the disk here; on all disks up to here; was committed in a term | |
 //! | [`Missing`](Msg::Missing) | successor → predecessor | asks for the entries from an index on | |
 //! | [`Ack`](Msg::Ack) | successor → predecessor | everything up to an index is committed | OSDI '04 §3.3 |
-//! | [`Unsure`](Msg::Unsure) | replica → head | asks what has become of its log, after a restart or an install | |
+//! | [`Unsure`](Msg::Unsure) | replica → head; member → members | asks what has become of its log, after a restart or an install; how far they have committed | |
 //! | [`Scan`](Msg::Scan) / [`Scanned`](Msg::Scanned) | client ↔ replica | a page of keys, as of one moment | ATC '09 §2.3, for a stretch of keys |
 //! | [`ScanFor`](Msg::ScanFor) | replica → tail | the same, of a stretch with a dirty key | |
 //! | [`Fetch`](Msg::Fetch) / [`Rows`](Msg::Rows) | learner ↔ tail | the tail's rows, part after part | OSDI '04 §3.3, "extending a chain" |
@@ -61,6 +61,7 @@
 //! [`coordinator`]: crate::coordinator
 
 mod actor;
+pub mod audit;
 mod bounds;
 mod gateway;
 mod lease;

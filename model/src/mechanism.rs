@@ -103,6 +103,22 @@ mechanisms! {
     #[non_exhaustive]
     Rule:
 
+    /// A tail in doubt whose head is silent, and cannot be removed, hands over with its log.
+    TeachesInDoubt = "a tail in doubt waits for its head",
+    /// Such a tail calls its learner ready only when the learner has that log.
+    ReadyWithLog = "a learner is ready without the log",
+    /// A learner reports a silent tail that cannot be removed, so that another member teaches.
+    TailMissed = "a learner waits for its tail",
+    /// A member stops when it hears of a committed entry that it lacks.
+    RollbackStops = "a member ignores that it lacks a committed entry",
+    /// A member refuses a term that began without an entry which it has committed.
+    OlderHeadRefused = "a head that lacks a committed entry is followed",
+    /// A member that starts asks the others how far they have committed.
+    MembersProbed = "a member starts without probing",
+    /// A member whose rows differ installs no view in which it is still a member.
+    DivergedStaysOut = "a member that differs stays in the next view",
+    /// A node ignores the nodes whose witnesses have not answered since it started.
+    SilentIgnored = "a node listens to one that may refuse its disk",
     /// Ring: a copy of a tombstone below a promise does not count as held.
     HeldAsVote = "a copy below a promise counts as held",
     /// Ring: a copy from an earlier epoch does not count as a vote in a listing.

@@ -25,6 +25,8 @@
 //!    the node does not start.
 //! 4. If some are silent, the node does not wait for ever: it has to start while another one is
 //!    down. Its witness goes on asking. If it learns later that the disk went back, the node ends.
+//!    Meanwhile the node [ignores](Witness::ignored) the nodes that have not answered. So it gets
+//!    no lease and no vote from a node that would refuse its disk.
 //! 5. As the disk grows, its witness asks again, until each of the others has seen how far it is. A
 //!    witness that it did not know of, and that asks, is one of the others from then on: its node
 //!    has joined.
@@ -43,12 +45,13 @@
 //! # What no witness can see
 //!
 //! - All disks went back together, or all nodes that knew better are lost, or silent.
-//! - A copy lacks the records of the last moment alone. A disk tells its witness about once a
-//!   second that it has grown, and not with each write.
+//! - A copy lacks the records of the last moment before a crash alone. A disk tells its witness
+//!   that it has grown about once a second, and when its node stops; not with each write. (A member
+//!   of a chain finds that out from the others, if it lacks a committed entry.)
 //! - A node served with an older copy while all that knew better were silent, and started
 //!   [`STARTS`] times before it heard one of them: a past goes no farther back.
 
-use crate::mechanism::{Intact, Mechanism, Mechanisms};
+use crate::mechanism::{Intact, Mechanism, Mechanisms, Rule, Rules, Without};
 use crate::release::Release;
 use serde::{Deserialize, Serialize};
 use stateright::actor::{Actor, Id, Out};
@@ -218,6 +221,7 @@ pub struct Witness<M = Intact> {
     others: BTreeSet<Id>,
     timeouts: Timeouts,
     mechanisms: M,
+    rules: Rules,
 }
 
 impl Witness {
@@ -227,10 +231,28 @@ impl Witness {
     }
 }
 
+impl Witness<Without> {
+    /// The mutant of this witness that breaks a rule.
+    pub fn breaking(self, rule: Rule) -> Self {
+        Witness { rules: Rules::without(rule), ..self }
+    }
+}
+
 impl<M: Mechanisms> Witness<M> {
     /// A witness that has these mechanisms.
     pub fn with(others: impl IntoIterator<Item = Id>, timeouts: Timeouts, mechanisms: M) -> Self {
-        Witness { others: others.into_iter().collect(), timeouts, mechanisms }
+        let (others, rules) = (others.into_iter().collect(), Rules::default());
+        Witness { others, timeouts, mechanisms, rules }
+    }
+
+    /// The witnesses whose nodes this one's node does not listen to: they might refuse its disk, or
+    /// one has.
+    pub fn ignored(&self, state: &WitnessState) -> BTreeSet<Id> {
+        match state.verdict {
+            Verdict::Sound if self.rules.lacks(Rule::SilentIgnored) => BTreeSet::new(),
+            Verdict::Sound => state.silent.clone(),
+            Verdict::Open | Verdict::WentBack { .. } => state.others.clone(),
+        }
     }
 
     /// Whether a disk lacks something of what was seen of it. After the start that was seen, it
@@ -250,10 +272,11 @@ impl<M: Mechanisms> Witness<M> {
         seen.records > fewest.unwrap_or(own.records)
     }
 
-    /// The disk has grown: all others are to know.
+    /// The disk has grown: all others are to know. If it has not, the node wants those asked again
+    /// that do not know yet: it has heard one of them, or it is about to stop.
     fn on_grown(&self, state: &mut Cow<'_, WitnessState>, records: u64, out: &mut Out<Self>) {
         if records <= state.memory.own.records {
-            return;
+            return self.ask(state, out);
         }
         let state = state.to_mut();
         state.memory.own.records = records;

@@ -7,7 +7,8 @@ use crate::checker::run::Watcher;
 use crate::claim::Claim;
 use crate::mutants::{Catch, Hunt};
 use crate::ring::mutants as schedules;
-use crate::{chain, ring};
+use crate::{chain, ring, witness};
+use chainring_model::chain::ChainActor;
 use chainring_model::ring::RingActor;
 use chainring_model::{Mechanism, Rule, Without};
 
@@ -28,6 +29,14 @@ pub struct Breach {
 /// For each rule: a model, the claim that is violated in it, and perhaps a schedule. A test holds
 /// that no rule is missing.
 const CONTROLS: &[(Rule, &str, Claim, Option<&str>)] = &[
+    (Rule::TeachesInDoubt, "ends-copies-head", Claim::LearnersJoin, None),
+    (Rule::ReadyWithLog, "copies-head", Claim::Held, None),
+    (Rule::TailMissed, "ends-copies-tail", Claim::LearnersJoin, None),
+    (Rule::RollbackStops, "ends-older-tail", Claim::OlderCopiesFound, None),
+    (Rule::OlderHeadRefused, "chain-older-head", Claim::Linearizable, None),
+    (Rule::MembersProbed, "ends-older-head", Claim::OlderCopiesFound, None),
+    (Rule::DivergedStaysOut, "return-differs-late", Claim::Agreement, None),
+    (Rule::SilentIgnored, "disks-silent", Claim::OlderCopiesDoNotServe, None),
     (Rule::HeldAsVote, "ring-purge-copy", Claim::Linearizable, Some(schedules::HELD_AS_VOTE)),
     (Rule::ListedAsVote, "ring-list-moved", Claim::Linearizable, None),
     (Rule::ListedJointly, "ring-list-joint", Claim::Linearizable, Some(schedules::LISTED_JOINTLY)),
@@ -51,7 +60,16 @@ impl Breach {
 }
 
 /// Makes an actor of a chain break a rule, if the rule is one of its own.
-pub(crate) fn break_in_chain(_actor: &mut chain::world::ProofActor, _rule: Rule) {}
+pub(crate) fn break_in_chain(actor: &mut chain::world::ProofActor, rule: Rule) {
+    if let ChainActor::Replica(replica) = actor {
+        *replica = replica.clone().breaking(rule);
+    }
+}
+
+/// Makes the witness of a node break a rule, if the rule is one of its own.
+pub(crate) fn break_in_witness(node: &mut witness::world::Node, rule: Rule) {
+    node.witness = node.witness.clone().breaking(rule);
+}
 
 /// Makes an actor of a ring break a rule, if the rule is one of its own.
 pub(crate) fn break_in_ring(actor: &mut ring::world::ProofActor, rule: Rule) {

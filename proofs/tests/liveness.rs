@@ -35,6 +35,9 @@ ends-chain-back 101270 1011383
 ends-grow 118847 915860
 ends-grow-join 6813 47910
 ends-return 187294 1468627
+ends-copies-head 26692 177587
+ends-older-head 28 188
+ends-older-tail 240 1468
 ends-ring 160 781
 ends-ring-three 355 2540
 ends-ring-read 600 5320

@@ -34,7 +34,8 @@ pub enum ChainActor<S, M = Intact> {
     reason = "there is one of these an actor, and it is not moved about"
 )]
 pub enum ChainState<S> {
-    /// Of an actor that refused to start without its store, and of one that is down.
+    /// Of an actor that refused to start without its store, of one that is down, and of a replica
+    /// that has found out that its disk went back in time.
     Stopped,
     /// Of a replica.
     Replica(ReplicaState<S>),
@@ -192,6 +193,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Actor for ChainActor<S, M> {
     ) {
         match self {
             ChainActor::Replica(replica) => {
+                if let ChainState::Replica(part) = &**state
+                    && replica.went_back(id, part, src, &msg)
+                {
+                    return *state = Cow::Owned(ChainState::Stopped);
+                }
                 // A read changes nothing, and need not take the state out and put it back.
                 let is_read = matches!(&msg, Msg::Request(request) if request.op.is_read());
                 if is_read && let ChainState::Replica(part) = &**state {

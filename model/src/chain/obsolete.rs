@@ -69,6 +69,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                     && matches!(self.admission(state, op_id), Admission::Stale)
             }
             Msg::Update(Update { term, .. }) => self.is_of_the_past(state, term),
+            // To a head it tells of an earlier term.
+            Msg::Durable(Durable { term, .. }) if src != id && state.view.head() == Some(id) => {
+                term.epoch < state.view.epoch && self.mechanisms.has(Mechanism::EpochCheck)
+            }
             Msg::Durable(Durable { term, index }) => {
                 // What the predecessor claims to have is forgotten in a crash; what is committed is
                 // not.
@@ -78,6 +82,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                 is_past && self.mechanisms.has(Mechanism::DurableOfTerm)
                     || *term == own && is_known && self.mechanisms.has(Mechanism::Terms)
             }
+            Msg::Unsure(_) if self.probes => false,
+            Msg::Resumed(Resumed { since, .. }) if src == id => *since < state.view.epoch,
             Msg::Fetch(_)
             | Msg::Rows(_)
             | Msg::Caught(_)

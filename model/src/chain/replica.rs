@@ -35,21 +35,26 @@
 //!
 //! Some guards are *defensive*: no property needs them among honest actors. They ask whether an
 //! `Update` is from the predecessor, a `Missing` from the successor, a `Durable` or an `Unsure`
-//! from a replica of the view, `Rows` and `Changes` from the tail, and whether an `Ack` is within
-//! the log. They keep a node with a wrong cluster file from changing a replica.
+//! from a replica of the view, and `Rows` and `Changes` from the tail. They keep a node with a
+//! wrong cluster file from changing a replica.
 //!
 //! The rest of a replica is in `replica/`: `updates` has the way of an update from log to log, disk
 //! to disk and back; `reads` says which replica answers a read; `views` says what happens when the
 //! view changes; `teach` and `learn` say how a chain grows, at the tail and at the learner;
-//! `rescue` says what one replica has where all others are lost.
+//! `outage` says how it grows while a member is down; `rollback` and `resync` say what a member
+//! does whose disk went back, or whose rows differ; `rescue` says what one replica has where all
+//! others are lost.
 //!
 //! A replica's *successor* is the next member of the chain. A tail that has handed over to a
 //! learner has the learner as its successor, and is the learner's *predecessor*. The replica
 //! without a successor is the *last replica*: it commits, and replies.
 
 mod learn;
+mod outage;
 mod reads;
 mod rescue;
+mod resync;
+mod rollback;
 mod teach;
 mod updates;
 mod views;
@@ -62,7 +67,7 @@ use super::term::Progress;
 use super::{ChainActor, ChainState, Entry, Key, Lease, Msg, Row, Timeouts, Timer, View, Window};
 use crate::chain::msg::{Redirect, Reply, Request, Scan, ScanFor};
 use crate::kv::{self, Op, OpId, Outcome};
-use crate::mechanism::{Intact, Mechanism, Mechanisms};
+use crate::mechanism::{Intact, Mechanism, Mechanisms, Rule, Rules, Without};
 use crate::store::Store;
 use serde::{Deserialize, Serialize};
 use stateright::actor::{Id, Out};
@@ -108,7 +113,9 @@ pub struct Replica<S, M = Intact> {
     retain_bytes: usize,
     copies: usize,
     alone_with_lease: bool,
+    pub(super) probes: bool,
     pub(super) mechanisms: M,
+    rules: Rules,
     store: PhantomData<S>,
 }
 
@@ -211,6 +218,13 @@ impl<S: Store<Key, Row>> Replica<S> {
     }
 }
 
+impl<S> Replica<S, Without> {
+    /// The mutant of this replica that breaks a rule.
+    pub fn breaking(self, rule: Rule) -> Self {
+        Replica { rules: Rules::without(rule), ..self }
+    }
+}
+
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// A replica that has these mechanisms.
     pub fn with(timeouts: Timeouts, mechanisms: M) -> Self {
@@ -221,7 +235,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             retain_bytes: 0,
             copies: 1,
             alone_with_lease: false,
+            probes: false,
             mechanisms,
+            rules: Rules::default(),
             store: PhantomData,
         }
     }
@@ -257,6 +273,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// the network may as well have lost.
     pub fn alone_with_lease(mut self) -> Self {
         self.alone_with_lease = true;
+        self
+    }
+
+    /// The same, asking the other members how far they have committed after a start, and
+    /// answering them: so a member finds out that its disk went back in time. All replicas that run
+    /// do so. Most models leave it out, because the messages multiply their states.
+    pub fn probing(mut self) -> Self {
+        self.probes = true;
         self
     }
 
@@ -320,7 +344,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         self.recover_transfer(id, &mut state, out);
         self.await_learner(id, &state, out);
         out.save(state.store.clone());
-        self.heartbeat(id, &mut state, out);
+        self.on_heartbeat_due(id, &mut state, out);
         ChainState::Replica(state)
     }
 
@@ -332,14 +356,20 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         msg: Msg,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        if !is_believable(&msg) {
+        if !is_believable(&msg) || self.sits_out(id, state, &msg) {
             return;
         }
+        if self.is_of_older_head(id, state, &msg) {
+            return self.tell_head(state, out);
+        }
+        outage::note_tail(id, state, src);
         match msg {
             Msg::Request(request) if request.op.is_read() => self.on_query(id, state, request, out),
             Msg::Request(request) => self.on_request(id, state, request, out),
             Msg::Update(update) => self.on_update(id, state, src, update, out),
             Msg::Missing(missing) => self.on_missing(id, state, src, missing, out),
+            // The log of such a tail stays as it is: see `outage`.
+            Msg::Ack(_) if state.is_in_final_term() && state.has_handed_over(id) => {}
             Msg::Ack(ack) => self.on_ack(id, state, src, ack, out),
             Msg::Scan(Scan { ticket, after, limit }) => {
                 self.on_scan(id, state, ScanFor { client: src, ticket, after, limit }, out)
@@ -350,9 +380,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             Msg::Caught(caught) => self.on_caught(id, state, src, caught, out),
             Msg::Changes(changes) => self.on_changes(id, state, src, changes, out),
             Msg::Resume(resume) => self.on_resume(id, state, src, resume, out),
+            Msg::Resumed(finding) if src == id => self.on_diverged(id, state, finding, out),
             Msg::Resumed(resumed) => self.on_resumed(id, state, src, resumed, out),
+            // The answer to a probe, which has shown nothing: see `rollback`.
+            Msg::Durable(_) if src != id && state.view.head() == Some(id) => {}
             Msg::Durable(durable) => self.on_durable(id, state, src, durable, out),
-            Msg::Unsure(unsure) => self.on_unsure(id, state, src, unsure, out),
+            Msg::Unsure(unsure) => self.on_probe(id, state, src, unsure, out),
             Msg::Views(msg) => self.on_views(id, state, src, msg, out),
             // Not for replicas.
             Msg::Opened(_)
@@ -407,14 +440,28 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out: &mut Out<ChainActor<S, M>>,
     ) {
         match timer {
+            Timer::Heartbeat => self.on_heartbeat_due(id, state.to_mut(), out),
+            Timer::Resend | Timer::Silence if state.awaits_removal(id) => {}
             Timer::Resend => self.on_resend(id, state, out),
-            Timer::Learn => self.on_learn(id, state, out),
+            Timer::Learn => self.on_learner_waits(id, state, out),
             Timer::Silence => self.on_silence(id, state, out),
-            Timer::Heartbeat => self.heartbeat(id, state.to_mut(), out),
             Timer::Lapse(slot) => state.to_mut().lease.lapse(*slot),
             // Not a replica's.
             Timer::Retry(_) | Timer::Deadline(_) | Timer::Follow | Timer::Views(_) => {}
         }
+    }
+
+    fn on_heartbeat_due(
+        &self,
+        id: Id,
+        state: &mut ReplicaState<S>,
+        out: &mut Out<ChainActor<S, M>>,
+    ) {
+        if state.awaits_removal(id) {
+            return self.ask_for_removal(state, out);
+        }
+        self.probe(id, state, out);
+        self.heartbeat(id, state, out);
     }
 
     fn is_of_another_epoch(&self, state: &ReplicaState<S>, epoch: u64) -> bool {

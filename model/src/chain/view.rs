@@ -80,7 +80,7 @@ pub enum Report {
         since: u64,
     },
     /// When a member has not heard from the next one in the chain for a long time, though
-    /// coordinators may: its successor, or the tail's learner.
+    /// coordinators may: its successor, or the tail's learner. Or a learner from its tail.
     Silent {
         /// The member's epoch.
         epoch: u64,
@@ -193,6 +193,14 @@ impl View {
         next
     }
 
+    /// The next view with the tail in front, so that the member before it teaches the learner.
+    fn rotated(&self, learner: Id) -> View {
+        let epoch = self.epoch + 1;
+        let mut next = View { epoch, learner: Some((learner, epoch)), ..self.clone() };
+        next.chain.rotate_right(1);
+        next
+    }
+
     /// The next view without these; a learner begins anew where its tail is another one.
     fn without(&self, gone: &BTreeSet<Id>) -> View {
         let epoch = self.epoch + 1;
@@ -273,11 +281,13 @@ impl coordinator::View for View {
     }
 
     /// Remove some members, but not all, in order, with or without a change of learner; or append
-    /// the learner. (That it was ready is its proposer's to know, and so is what an operator said.)
+    /// the learner; or move its tail to the front. (That it was ready is its proposer's to know,
+    /// and so is what an operator said.)
     fn permits(&self, next: &View) -> bool {
         let mut old = self.chain.iter();
         let in_order = next.chain.iter().all(|member| old.any(|other| other == member));
-        let appended = self.learner().is_some_and(|learner| *next == self.appended(learner));
+        let is_for = |learner| *next == self.appended(learner) || *next == self.rotated(learner);
+        let for_learner = self.learner().is_some_and(is_for);
         let is_smaller = next.chain.len() < self.chain.len();
         let allowed = next.allowed == self.allowed
             || is_smaller && next.allowed == Some(next.chain.len() as u32);
@@ -289,7 +299,7 @@ impl coordinator::View for View {
         next.epoch == self.epoch + 1
             && next.coordinators == self.coordinators
             && !next.chain.is_empty()
-            && (appended || in_order && self.permits_learner(next) || anew())
+            && (for_learner || in_order && self.permits_learner(next) || anew())
     }
 
     fn next(&self, suspects: &BTreeSet<Id>, reports: &BTreeMap<Id, Report>) -> Option<View> {
@@ -298,7 +308,7 @@ impl coordinator::View for View {
 
     /// A learner that is ready goes first, for it may be all that is left; then what an operator
     /// says. Then suspects are removed, all at once, and every silent one, as far as copies are
-    /// kept; then a learner is named.
+    /// kept; then a learner is named, or gets another tail if its own is down.
     fn next_keeping(
         &self,
         copies: usize,
@@ -327,8 +337,11 @@ impl coordinator::View for View {
         if !leaving.is_empty() {
             return Some(next);
         }
-        if self.learner.is_some() {
-            return None;
+        if let Some(learner) = self.learner() {
+            // A suspicion alone may be of a cut link, and would restart the transfer for ever.
+            let is_missed = matches!(reports.get(&learner), Some(Report::Silent { .. }));
+            let is_down = self.tail().is_some_and(|tail| suspects.contains(&tail));
+            return (is_missed && is_down).then(|| self.rotated(learner));
         }
         let mut newcomers = reports.iter().filter(|(_, report)| **report == Report::Join);
         let (newcomer, _) = newcomers.find(|(id, _)| !self.chain.contains(id))?;
@@ -356,7 +369,8 @@ impl coordinator::View for View {
             }
             Report::Silent { epoch } => {
                 let is_followed = self.successor(src).is_some() || self.learner.is_some();
-                *epoch == self.epoch && self.chain.contains(&src) && is_followed
+                let is_awaited = self.chain.contains(&src) && is_followed;
+                *epoch == self.epoch && (is_awaited || self.learner() == Some(src))
             }
             Report::Reform { epoch, lost } => {
                 *epoch == self.epoch
@@ -427,6 +441,9 @@ pub(super) mod tests {
             (view(6, &[0, 1], Some((3, 4))), false), // another tail knows nothing of it
             (view(6, &[0, 1, 3], None), false),      // two changes at once
             (view(6, &[1, 0, 2], None), false),
+            (view(6, &[2, 0, 1], Some((3, 6))), true),
+            (view(6, &[2, 0, 1], Some((3, 4))), false),
+            (view(6, &[2, 0, 1], None), false),
             (view(6, &[], None), false),
             (view(7, &[0, 1], None), false),
             (view(6, &[0, 1, 2, 4], None), false),
@@ -486,6 +503,15 @@ pub(super) mod tests {
             (&[0, 1], None, &[0], vec![], None),
             (&[0, 1], None, &[0], vec![(2, Report::Join)], Some(view(6, &[0, 1], Some((2, 6))))),
             (&[0, 1], Some((2, 4)), &[0], vec![], None),
+            (&[0, 1], Some((2, 4)), &[1], vec![], None),
+            (&[0, 1], Some((2, 4)), &[0], vec![(2, Report::Silent { epoch: 5 })], None),
+            (
+                &[0, 1],
+                Some((2, 4)),
+                &[1],
+                vec![(2, Report::Silent { epoch: 5 })],
+                Some(view(6, &[1, 0], Some((2, 6)))),
+            ),
             (&[0, 1], Some((2, 4)), &[0, 2], vec![], Some(view(6, &[0, 1], None))),
             (&[0], None, &[], vec![], None),
         ] {
@@ -556,6 +582,8 @@ pub(super) mod tests {
             (0, Report::Ready { since: 4 }, false),
             (1, Report::Silent { epoch: 5 }, true),
             (1, Report::Silent { epoch: 4 }, false),
+            (2, Report::Silent { epoch: 5 }, true),
+            (2, Report::Silent { epoch: 4 }, false),
             (3, Report::Silent { epoch: 5 }, false),
             (3, Report::BeginAnew { epoch: 5 }, false),
         ] {

@@ -114,6 +114,18 @@ fn a_node_starts_without_a_silent_witness_and_ends_if_that_one_knows_better() {
 }
 
 #[test]
+fn a_node_listens_to_those_that_have_answered_once_it_may_serve() {
+    let mut witness = started(&[1, 2]);
+    let ignored = |witness: &Solo<Witness>| Vec::from_iter(witness.actor.ignored(&witness.state));
+    witness.hears(1, seen(1, 400));
+    assert_eq!(ignored(&witness), Id::vec_from([1, 2]));
+    witness.fires(Timer::Patience);
+    assert_eq!(ignored(&witness), Id::vec_from([2]));
+    witness.hears(2, seen(1, 401));
+    assert_eq!(ignored(&witness), Id::vec_from([1, 2]));
+}
+
+#[test]
 fn a_disk_that_went_back_stays_refused_and_its_witness_asks_no_more() {
     let mut witness = started(&[1, 2]);
     witness.hears(1, seen(1, 401));
@@ -128,6 +140,7 @@ fn a_witness_asks_until_the_others_have_seen_how_far_its_disk_has_grown() {
     let mut witness = started(&[1]);
     witness.hears(1, seen(1, 400));
     assert_eq!(witness.hears(0, Msg::Grown(500)), [(1, ask(500))]);
+    assert_eq!(witness.hears(0, Msg::Grown(500)), [(1, ask(500))], "it has not answered yet");
     witness.hears(1, seen(1, 400)); // a duplicate
     assert_eq!(witness.fires(Timer::Again), [(1, ask(500))]);
     witness.hears(1, seen(2, 500));

@@ -104,7 +104,7 @@ impl Entry {
             }
             Subject::Witnesses(setup) => {
                 let finished = |_: &_, state: &_| witness::are_judged(state);
-                question.ask(|| model_of!(setup), finished)
+                question.ask(|| lacks.apply(model_of!(setup), rules::break_in_witness), finished)
             }
             Subject::Front(setup) => {
                 let finished = |_: &_, state: &_| front::finished(state);

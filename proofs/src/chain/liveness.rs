@@ -6,6 +6,7 @@
 //! | every learner becomes a member | a replica that is up is in no chain, and would be |
 //! | every suspicion is refuted or decided | a coordinator suspects a member of the view that it follows |
 //! | every view is known | a member of the newest view that is up, or a gateway, follows an older |
+//! | every older copy is found out | a member that started with an older disk still runs |
 //!
 //! What these models bound, beside crashes:
 //!
@@ -20,7 +21,7 @@
 //!   themselves.)
 
 use super::reductions::{awaits_end, measured};
-use super::setup::{Absent, Client, Mortal, Setup, Since, Stored};
+use super::setup::{Absent, Client, Fault, Mortal, Setup, Since, Stored};
 use super::world::{ChainModel, FIRST_EPOCH, ProofActor, System, newest};
 use crate::checker::entry::{Entry, Steps};
 use crate::checker::intern::Interned;
@@ -60,8 +61,13 @@ impl Setup {
             this.is_due(&state.system, deed)
         });
         fair = fair.instant(|msg| matches!(msg, Msg::Views(coordinator::Msg::Ask(_))));
+        if self.fault().is_some() {
+            let this = self.clone();
+            let is_open = move |state: &State| this.is_undetected(&state.system);
+            return (model, fair.claim(Claim::OlderCopiesFound, is_open));
+        }
         let scripts: Arc<[ProofActor]> = model.actors().to_vec().into();
-        fair = fair.claim(Claim::OperationsEnd, move |state: &State| {
+        let is_waiting = move |state: &State| {
             let states = scripts.iter().zip(&state.system.actor_states);
             !states.into_iter().all(|(actor, state)| match (actor, &**state) {
                 (ChainActor::Script(script), ChainState::Script(state)) => {
@@ -69,7 +75,10 @@ impl Setup {
                 }
                 _ => true,
             })
-        });
+        };
+        if !self.clients.is_empty() {
+            fair = fair.claim(Claim::OperationsEnd, is_waiting);
+        }
         if self.coordinators > 0 && (self.views > 0 || self.may_members_crash()) {
             fair = fair.claim(Claim::SuspicionsEnd, |state: &State| is_suspecting(&state.system));
         }
@@ -92,11 +101,11 @@ impl Setup {
     ) -> bool {
         let state = |id: Id| &*system.actor_states[usize::from(id)];
         match action {
-            ActorModelAction::Deliver { dst, msg, .. } => match (state(*dst), &**msg) {
+            ActorModelAction::Deliver { src, dst, msg } => match (state(*dst), &**msg) {
                 (
                     ChainState::Coordinator(state),
                     Msg::Views(coordinator::Msg::Report(Report::Silent { .. })),
-                ) => self.is_restless(&state.decided),
+                ) => self.is_restless(&state.decided) || state.decided.learner() == Some(*src),
                 _ => true,
             },
             ActorModelAction::Timeout(id, timer) => match (timer, state(*id)) {
@@ -127,6 +136,11 @@ impl Setup {
                 },
                 _ => true,
             },
+            // The member that cannot be removed crashes in the first view, and for good.
+            ActorModelAction::Crash(_) if self.is_like_a_node() => {
+                newest(system).is_some_and(|view| view.epoch == FIRST_EPOCH)
+            }
+            ActorModelAction::Recover(_) if self.is_like_a_node() => false,
             ActorModelAction::Drop(_)
             | ActorModelAction::Crash(_)
             | ActorModelAction::Recover(_)
@@ -162,6 +176,8 @@ impl Setup {
             Deed::Fires(_, Timer::Views(Suspect(member))) => system.crashed[usize::from(*member)],
             Deed::Fires(..) => true,
             Deed::Recovers(id) => !self.absent.crashed || usize::from(*id) >= self.all_replicas(),
+            // The first probe and its answer stand for those before later heartbeats.
+            Deed::Arrives(_) if self.fault().is_some() => true,
             // The last heartbeat stands for all that would come after it, and so arrives again and
             // again.
             Deed::Arrives(envelope) => {
@@ -215,6 +231,35 @@ fn put(value: &str) -> Op {
 
 /// The models in which it is asked whether all ends.
 pub fn models() -> Vec<Entry<Setup>> {
+    [of_sound_chains(), of_outages()].concat()
+}
+
+/// A member that cannot be removed is down, or one has an older disk.
+fn of_outages() -> Vec<Entry<Setup>> {
+    let absent = Absent { announcements: false, crashed: true };
+    let two = Setup { absent, ..Setup::new(2, [Client::new([Op::Increment(1)])]) };
+    let two = two.like_a_node().teaching(8).views(1, 0);
+    let older = |place| Setup::new(3, []).like_a_node().faulty(place, Fault::WentBack);
+    vec![
+        entry(
+            "ends-copies-head",
+            "two copies are kept of two: the head crashes for good, and the tail starts in doubt",
+            two.clone().stored(Stored::Lost).suspects([0]).crashes(1, Mortal::Replica(0)),
+        ),
+        entry(
+            "ends-copies-tail",
+            "the tail crashes for good, and the head teaches in its place",
+            Setup { complaints: true, clients: Vec::new(), ..two }
+                .stored(Stored::Value)
+                .suspects([1])
+                .crashes(1, Mortal::Replica(1)),
+        ),
+        entry("ends-older-head", "the head of an idle chain starts with an older disk", older(0)),
+        entry("ends-older-tail", "the same of its tail", older(2)),
+    ]
+}
+
+fn of_sound_chains() -> Vec<Entry<Setup>> {
     let one = || Client::new([Op::Increment(1)]);
     let announcements = Absent { announcements: true, crashed: false };
     let crashed = Absent { announcements: false, crashed: true };

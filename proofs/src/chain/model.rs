@@ -53,6 +53,7 @@ impl Setup {
         if self.late {
             model = model.in_flight(self.late_update());
         }
+        model = model.in_flight(self.finding());
         let this = self.clone();
         model = model.local(move |envelope| this.is_local(envelope));
         if self.coordinators > 0 {
@@ -84,7 +85,7 @@ impl Setup {
         };
         let leases = (self.coordinators > 0).then(leases_end);
         let claimed = without(of_chain().into_iter().chain(leases).collect(), not_claimed);
-        claimed.into_iter().chain(reached).fold(model, Checked::property)
+        self.despite_faults(claimed).into_iter().chain(reached).fold(model, Checked::property)
     }
 
     /// Whether a run may end here: every script has done what it had to do, and a chain that

@@ -1,7 +1,7 @@
 //! The models of the chain, by name.
 
 use super::reached::Reached;
-use super::setup::{Client, Mortal, Setup, Since, Stored};
+use super::setup::{Client, Fault, Mortal, Setup, Since, Stored};
 use crate::checker::crash_points::Order;
 use crate::checker::entry::{Entry, Steps};
 use chainring_model::chain::Reads;
@@ -26,6 +26,8 @@ pub fn all() -> Vec<Named> {
         council_of_one_crash(),
         rivals(),
         copies(),
+        outages(),
+        faulty_disks(),
         begins_anew(),
         waits(),
         losses(),
@@ -794,6 +796,70 @@ fn copies() -> Vec<Named> {
             .views(1, 1)
             .suspects([1])
             .reached([TailLost, Denied, UnknownTookEffect]),
+        ),
+    ]
+}
+
+/// A chain of two that keeps two copies appends its learner without the help of one member.
+fn outages() -> Vec<Named> {
+    use Reached::*;
+    let two =
+        || Setup::new(2, [Client::new([Op::Increment(1), Op::Get])]).like_a_node().teaching(8);
+    vec![
+        entry(
+            "copies-head",
+            "a tail restarts and hands over with its log, uncommitted; then the head is removed",
+            two().views(1, 2).suspects([0]).crashes(1, Mortal::Replica(1)).reached([
+                ReadFound,
+                Appended,
+                HandedOver,
+                RecoveredAndServed,
+            ]),
+        ),
+        entry(
+            "copies-tail",
+            "a tail is suspected, rightly or wrongly, and moved to the front: the head teaches",
+            Setup { complaints: true, ..two() }
+                .views(1, 2)
+                .suspects([1])
+                .reached([ReadFound, Appended, HandedOver]),
+        ),
+    ]
+}
+
+/// Members compare how far they have committed, and what they hold.
+fn faulty_disks() -> Vec<Named> {
+    use Reached::*;
+    let one = || Client::new([Op::Increment(1)]);
+    let reader = Client::new([Op::Increment(1), Op::Get]);
+    vec![
+        entry(
+            "copies-probes",
+            "members probe each other, and a crash takes back what was not synced: none stops",
+            Setup::new(2, [one()])
+                .like_a_node()
+                .crashes(2, Mortal::Replicas)
+                .reached([RecoveredAndServed]),
+        ),
+        entry(
+            "chain-older-head",
+            "a head starts with a disk that lacks a committed entry, and logs another one there",
+            Setup::new(3, [reader])
+                .like_a_node()
+                .faulty(0, Fault::WentBack)
+                .views(1, 1)
+                .suspects([0])
+                .reached([ReadFound, HeadLost]),
+        ),
+        entry(
+            "return-differs",
+            "a member is told at any time that its rows differ: it returns with the tail's",
+            Setup::new(3, [one()]).retaining(8).faulty(1, Fault::Differs).views(1, 3).suspects([1]),
+        ),
+        entry(
+            "return-differs-late",
+            "the same while the coordinator removes any member: a view may keep the one that differs",
+            Setup::new(3, []).faulty(1, Fault::Differs).views(1, 3).suspects([1, 2]),
         ),
     ]
 }

@@ -1,7 +1,10 @@
 //! Configurations of a chain, as values.
 
 mod display;
+mod faults;
 mod stores;
+
+pub(super) use faults::Fault;
 
 use super::reached::Reached;
 use super::world::{FIRST_EPOCH, ProofActor, ProofStore};
@@ -51,7 +54,8 @@ pub struct Setup {
     pub crashes: u8,
     /// Which actors may crash.
     pub mortal: Mortal,
-    /// Whether an actor that crashes loses its store.
+    /// Whether an actor that crashes loses its store. Without crashes, the one [`Mortal::Replica`]
+    /// starts with a faulty disk: it lacks a [`Stored::Value`], or differs in [`Stored::Values`].
     pub disks_lost: bool,
     /// Whether an update of an earlier epoch is under way at the start; see [`Setup::late`].
     pub late: bool,
@@ -574,10 +578,16 @@ impl Setup {
         let replicas = (0..self.all_replicas()).map(|place| {
             let mut store = ProofStore::default();
             self.fill(place, &mut store);
-            let replica = Replica::with(timeouts.clone(), mechanisms);
+            self.damage(place, &mut store);
+            let complains = !self.is_like_a_node() || place >= self.replicas;
+            let unheard = timeouts.unheard.filter(|_| complains);
+            let replica = Replica::with(Timeouts { unheard, ..timeouts.clone() }, mechanisms);
             let mut replica = replica.copies(self.copies);
-            if self.anew {
+            if self.anew || self.is_like_a_node() {
                 replica = replica.alone_with_lease();
+            }
+            if self.is_like_a_node() && self.joiners == 0 {
+                replica = replica.probing();
             }
             if let Some(window) = self.window {
                 replica = replica.window(window);

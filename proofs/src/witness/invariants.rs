@@ -2,7 +2,7 @@
 //!
 //! | property | says |
 //! |---|---|
-//! | older copies do not serve | a node that has heard all others does not serve if one of them had saved more of its disk than there is |
+//! | older copies do not serve | a node does not serve together with another one that had saved more of its disk than there is |
 //! | what was seen stays seen | a witness gives up no mark for one that lacks something of it |
 //! | only older copies are refused | a node is refused only if its disk went back |
 //! | durable | what a witness goes by is what it has saved |
@@ -12,11 +12,21 @@ use crate::claim::Claim;
 use chainring_model::witness::Verdict;
 use stateright::Property;
 
-/// Every property of witnesses. Those that do not wait for silent ones may let an older copy serve.
+/// Every property of witnesses. Those that do not wait for silent ones may let an older copy serve,
+/// but not listen to a node that knows better.
 pub fn of_witnesses(impatient: bool) -> Vec<Property<WitnessModel>> {
-    let first = (!impatient).then(older_copies_do_not_serve);
-    let others = [seen_stays_seen(), only_older_copies_are_refused(), durable()];
-    first.into_iter().chain(others).collect()
+    let first = if impatient { older_copies_hear_nobody() } else { older_copies_do_not_serve() };
+    vec![first, seen_stays_seen(), only_older_copies_are_refused(), durable()]
+}
+
+/// A node that lacks what another one had saved of its disk ignores some node. (Of two nodes, that
+/// is the one.)
+fn older_copies_hear_nobody() -> Property<WitnessModel> {
+    Claim::OlderCopiesDoNotServe.always(|model: &WitnessModel, state: &State| {
+        let (seen, witness) = (&state.system.history.at_start, &model.actors()[0].witness);
+        first(state)
+            .is_none_or(|node| !node.disk.lacks(seen) || !witness.ignored(&node.witness).is_empty())
+    })
 }
 
 /// What another node had saved of a disk when its node started is there, or the node does not

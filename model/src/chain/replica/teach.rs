@@ -23,8 +23,9 @@
 //! Every acknowledged update is in table or log of every member of the chain at every moment, so
 //! the learner may fall silent whenever it likes: a view that drops it lets the tail decide again.
 //! For that a tail in *doubt* (see `updates`) does not hand over: a client may have been told of an
-//! entry that is still in its log. And a handover is a barrier, so that a tail that crashes does
-//! not commit what its learner was to decide.
+//! entry that is still in its log. (If its head is down, it hands over with that log: see
+//! `outage`.) And a handover is a barrier, so that a tail that crashes does not commit what its
+//! learner was to decide.
 //!
 //! **A member that returns** has had everything up to some index, and needs what came since. So
 //! every member retains, up to a bound in bytes, which rows each committed entry has touched, with
@@ -108,7 +109,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             return;
         }
         self.await_learner(id, state, out);
-        if state.has_handed_over(id) || state.is_in_doubt() {
+        if state.has_handed_over(id) || self.waits_for_head(state) {
             return; // the learner may know more to be committed than a tail in doubt: it asks again
         }
         let own = state.operation_at(upto);
@@ -118,6 +119,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             || self.mechanisms.lacks(Mechanism::PrefixOfThisHistory);
         let goes_on = is_retained && is_of_this_history;
         out.send(src, Msg::Resumed(Resumed { since, goes_on }));
+    }
+
+    /// Whether this tail is in doubt, and expects its head to end that.
+    fn waits_for_head(&self, state: &ReplicaState<S>) -> bool {
+        state.is_in_doubt() && !self.gives_up_on_head(state)
     }
 
     /// Whether more is retained than is to be.
@@ -142,7 +148,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let lacks = state.committed.saturating_sub(upto);
         let hands_over = done
             && !state.has_handed_over(id)
-            && (!state.is_in_doubt() || self.mechanisms.lacks(Mechanism::DoubtEndsFirst))
+            && (!self.waits_for_head(state) || self.mechanisms.lacks(Mechanism::DoubtEndsFirst))
             && lacks <= self.part_rows as u64
             && (lacks == 0 || self.is_little(state, upto + 1));
         if upto >= state.retained && self.is_too_much(state) || hands_over {
@@ -171,7 +177,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                 out.save(state.store.clone());
             }
         }
-        if ready && state.has_handed_over(id) {
+        let caught = Caught { since, upto, done };
+        if state.has_handed_over(id) && self.hand_over_log(state, src, caught, out) && ready {
             let report = Msg::Views(coordinator::Msg::Report(Report::Ready { since }));
             out.broadcast(&state.view.coordinators, &report);
         }

@@ -12,7 +12,7 @@ use std::rc::Rc;
 /// much on its disk, in that term or a later one; or it has installed a later view. An entry that a
 /// replica takes to be committed counts in whatever term the disk has it: that committed entries
 /// are the same everywhere, *agreement* and *held* claim. What a replica tells itself it has
-/// itself. (Disks that are lost for good are not asked.)
+/// itself, and so it has what it tells a head. (Disks that are lost for good are not asked.)
 pub fn vouched<W: World>() -> Property<W> {
     Claim::Vouched.always(|_, state| {
         let system = W::system(state);
@@ -36,6 +36,9 @@ pub fn vouched<W: World>() -> Property<W> {
             let has = |member: &Rc<Member>| has_it(member, durable);
             if teller.view.epoch != durable.term.epoch {
                 return true;
+            }
+            if teller.view.head() == Some(envelope.dst) && envelope.dst != teller.id {
+                return teller.last() >= durable.index;
             }
             let mut before = teller.view.chain.iter().take_while(|id| **id != teller.id);
             let others = envelope.dst == teller.id || before.all(|id| member(*id).is_none_or(has));

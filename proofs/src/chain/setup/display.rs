@@ -1,6 +1,6 @@
 //! Configurations of a chain in words, as `chainring check -v` and reports print them.
 
-use super::{Mortal, Setup, Since, Stored};
+use super::{Fault, Mortal, Setup, Since, Stored};
 use crate::history::spell;
 use chainring_model::chain::Reads;
 use std::fmt::{self, Display, Formatter};
@@ -135,6 +135,11 @@ impl Setup {
 
     /// What may crash, and what is left of it.
     fn fmt_crashes(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self.fault() {
+            Some((place, Fault::WentBack)) => write!(f, ", an older disk at replica {place}")?,
+            Some((place, Fault::Differs)) => write!(f, ", another value at replica {place}")?,
+            None => {}
+        }
         if self.crashes == 0 {
             return Ok(());
         }

@@ -52,7 +52,7 @@ fn a_stranger_neither_moves_a_log_nor_is_told_of_it() {
 
 #[test]
 fn an_acknowledgement_beyond_the_log_commits_nothing() {
-    assert!(member(1, 1).ignores(2, ack(2)));
+    assert!(member(1, 1).ignores(STRANGER, ack(2)));
 }
 
 #[test]

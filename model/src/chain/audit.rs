@@ -1,0 +1,137 @@
+//! Finds a member whose rows differ from those of the other members.
+//!
+//! No run of the protocol leads there (the property *agreement*), but a fault of memory, of a disk
+//! or of the program can. So each member has an *auditor* beside it, which works in rounds:
+//!
+//! 1. The node takes the next range of its keys, as of one commit index, and spreads the rows over
+//!    a few buckets. It gives its auditor a digest of each bucket ([`Msg::Round`]), and asks the
+//!    other members for theirs.
+//! 2. They [answer](Msg::Answer) for the same commit index. A member that is further on leaves out
+//!    the buckets that later entries have touched.
+//! 3. If a majority of the members agrees on another digest of some bucket, this member is
+//!    [outvoted](Finding::Outvoted). It is told to [`resync`].
+//! 4. If digests differ and none has a majority, as with two members, no member can tell which is
+//!    right. That is [disputed](Finding::Disputed), and reported to the operator.
+//!
+//! An auditor judges its own member only, and saves nothing: a restart finds the same again.
+
+use crate::chain::msg::Resumed;
+use serde::{Deserialize, Serialize};
+use stateright::actor::{Actor, Id, Out};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+/// The message by which a member is told, under its own id, that it was outvoted in this epoch. It
+/// stops serving, leaves the chain, and joins again with a full copy.
+pub fn resync(epoch: u64) -> super::Msg {
+    super::Msg::Resumed(Resumed { since: epoch, goes_on: false })
+}
+
+/// What an auditor hears.
+#[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Msg {
+    /// When its own node begins a round. An auditor takes this under its own id only.
+    Round {
+        /// No other round of this member has the same, in any start.
+        number: u64,
+        /// The other members.
+        others: Vec<Id>,
+        /// Of each bucket.
+        digests: Vec<u64>,
+    },
+    /// When another member answers.
+    Answer {
+        /// Of the round.
+        number: u64,
+        /// Of each bucket, unless that has changed since the round's commit index.
+        digests: Vec<Option<u64>>,
+    },
+}
+
+/// What a round has shown, from the best to the worst.
+#[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[non_exhaustive]
+pub enum Finding {
+    /// No bucket could be judged yet.
+    #[default]
+    Open,
+    /// A majority has the same as this member, in each bucket that could be judged.
+    Agreed,
+    /// All members have answered for some bucket, and no digest has a majority.
+    Disputed,
+    /// A majority has another digest of some bucket.
+    Outvoted,
+}
+
+/// What an auditor knows of the newest round.
+#[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
+pub struct AuditorState {
+    number: u64,
+    own: Vec<u64>,
+    /// Of each other member; empty until it has answered.
+    answers: BTreeMap<Id, Vec<Option<u64>>>,
+}
+
+impl AuditorState {
+    /// What the newest round has shown so far.
+    pub fn finding(&self) -> Finding {
+        let buckets = self.own.iter().enumerate();
+        buckets.map(|(bucket, own)| self.judge(bucket, *own)).max().unwrap_or_default()
+    }
+
+    fn judge(&self, bucket: usize, own: u64) -> Finding {
+        let theirs = self.answers.values().filter_map(|digests| *digests.get(bucket)?);
+        let votes: Vec<u64> = theirs.chain([own]).collect();
+        let members = self.answers.len() + 1;
+        let count = |digest: u64| votes.iter().filter(|vote| **vote == digest).count();
+        match votes.iter().find(|digest| count(**digest) * 2 > members) {
+            Some(digest) if *digest == own => Finding::Agreed,
+            Some(_) => Finding::Outvoted,
+            None if votes.len() == members => Finding::Disputed,
+            None => Finding::Open,
+        }
+    }
+}
+
+/// The auditor of a member. Its state is an [`AuditorState`].
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct Auditor;
+
+impl Actor for Auditor {
+    type Msg = Msg;
+    type Timer = ();
+    type State = AuditorState;
+    type Storage = ();
+    type Random = ();
+
+    fn on_start(&self, _: Id, _: &Option<()>, _: &mut Out<Self>) -> AuditorState {
+        AuditorState::default()
+    }
+
+    fn on_msg(
+        &self,
+        id: Id,
+        state: &mut Cow<'_, AuditorState>,
+        src: Id,
+        msg: Msg,
+        _: &mut Out<Self>,
+    ) {
+        match msg {
+            Msg::Round { number, others, digests } if src == id => {
+                let answers = others.into_iter().map(|other| (other, Vec::new())).collect();
+                *state = Cow::Owned(AuditorState { number, own: digests, answers });
+            }
+            Msg::Answer { number, digests }
+                if number == state.number && state.answers.contains_key(&src) =>
+            {
+                state.to_mut().answers.insert(src, digests);
+            }
+            Msg::Round { .. } | Msg::Answer { .. } => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

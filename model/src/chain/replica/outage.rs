@@ -1,0 +1,132 @@
+//! How a chain grows while a member is down that cannot be removed, because the chain has no more
+//! members than `min-copies`. It has to append its learner first, without that member.
+//!
+//! **The head is down.** A tail in doubt (see `updates`) cannot find out which entries of its log
+//! are committed. It does not need to know: it gives the learner all of them, uncommitted.
+//!
+//! 1. The tail has asked the head in vain. It hands over, and enters the *final term* of its epoch,
+//!    which is above every term of a head. So it takes no more updates, and it ignores
+//!    acknowledgements: its log stays as it is until the next view.
+//! 2. It sends its log to the learner as updates of that term. No replica claims that they are
+//!    durable everywhere, so the learner commits none of them.
+//! 3. The learner reports how far its log is on its disk. When that covers the tail's doubt, the
+//!    tail reports it ready. So the new member has every acknowledged update in its table or log.
+//! 4. The learner is appended, and is in doubt in turn. Now the head can be removed. The next head
+//!    begins a term with its log, and commits it on enough disks.
+//!
+//! A head that was only slow waits for one change of the view, which appends or drops the learner.
+//!
+//! **The tail is down.** Only a tail teaches. So the learner reports that it hears nothing from
+//! the tail, and if the coordinators suspect the tail too, the next view moves it to the front.
+//! That is the case above. Any order of the members is safe, because each of them has every
+//! committed entry in its table or log, and a new tail is in doubt.
+
+use super::updates::is_heard;
+use super::{Place, Replica, ReplicaState};
+use crate::chain::msg::{Ack, Caught};
+use crate::chain::{ChainActor, Key, Msg, Progress, Row, Term, Timer};
+use crate::mechanism::{Mechanisms, Rule};
+use crate::store::Store;
+use stateright::actor::{Id, Out};
+use std::borrow::Cow;
+
+/// The `boot` of a final term. No head starts that often.
+const FINAL: u32 = u32::MAX;
+
+/// How often a tail asks its head before it goes on without an answer. The requests are counted up
+/// to [`resend_doublings`](crate::chain::Timeouts::resend_doublings) only.
+const QUESTIONS: u32 = 2;
+
+impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
+    /// Whether `min-copies` keeps every member in the chain.
+    fn has_none_to_spare(&self, state: &ReplicaState<S>) -> bool {
+        self.copies > 1 && state.view.chain.len() <= state.view.enough(self.copies)
+    }
+
+    /// Whether this tail is in doubt, and waits for its head no longer.
+    pub(super) fn gives_up_on_head(&self, state: &ReplicaState<S>) -> bool {
+        state.is_in_doubt()
+            && state.view.chain.len() > 1
+            && self.has_none_to_spare(state)
+            && state.resent >= self.timeouts.resend_doublings.min(QUESTIONS)
+            && !self.rules.lacks(Rule::TeachesInDoubt)
+    }
+
+    /// The learner of a tail that has handed over has everything up to `upto`: the tail sends what
+    /// the learner cannot get from the head. Returns whether the learner has enough of the tail's
+    /// log to become a member.
+    pub(super) fn hand_over_log(
+        &self,
+        state: &mut Cow<'_, ReplicaState<S>>,
+        learner: Id,
+        Caught { upto, done, .. }: Caught,
+        out: &mut Out<ChainActor<S, M>>,
+    ) -> bool {
+        if !self.has_none_to_spare(state) {
+            return true;
+        }
+        let (epoch, last) = (state.view.epoch, state.last());
+        if upto < state.committed {
+            // A learner that has restarted with a log takes no changes until that is committed.
+            out.send(learner, Msg::Ack(Ack { epoch, index: state.committed }));
+        }
+        // With `done` this step is a barrier, as the start of any term has to be.
+        if done && self.gives_up_on_head(state) {
+            let term = Term { epoch, boot: FINAL, last };
+            let progress = Progress { said: last, ..Progress::since(term, state.committed) };
+            if state.progress != progress {
+                let state = state.to_mut();
+                state.progress = progress;
+                state.store.put(Key::Term, Row::Term(term));
+                out.save(state.store.clone());
+            }
+            self.resend(learner, state, upto.saturating_add(1), out);
+        }
+        upto >= state.doubt || self.rules.lacks(Rule::ReadyWithLog)
+    }
+
+    /// The learner's timer has ended: it asks again, and counts how long its tail has been silent.
+    pub(super) fn on_learner_waits(
+        &self,
+        id: Id,
+        state: &mut Cow<'_, ReplicaState<S>>,
+        out: &mut Out<ChainActor<S, M>>,
+    ) {
+        let (Some((since, place)), Some(tail)) = (state.learns(id), state.view.tail()) else {
+            return;
+        };
+        let has_asked = *place != Place::Emptying;
+        if state.is_in_final_term() {
+            // This message waits for the disk.
+            out.send(tail, Msg::Caught(Caught { since, upto: state.progress.said, done: true }));
+            out.set_timer(Timer::Learn, self.timeouts.resend.clone());
+        } else {
+            self.on_learn(id, state, out);
+        }
+        let counts =
+            has_asked && self.has_none_to_spare(state) && !self.rules.lacks(Rule::TailMissed);
+        match self.timeouts.unheard.filter(|_| counts) {
+            Some(patience) if state.unheard < patience => state.to_mut().unheard += 1,
+            Some(_) => self.complain(state, out),
+            None => {}
+        }
+    }
+}
+
+/// Any message of its tail shows a learner that the tail is up.
+pub(super) fn note_tail<S: Store<Key, Row>>(id: Id, state: &mut Cow<'_, ReplicaState<S>>, src: Id) {
+    if state.view.learner() == Some(id) && state.view.tail() == Some(src) {
+        is_heard(state);
+    }
+}
+
+impl<S: Store<Key, Row>> ReplicaState<S> {
+    /// Whether this replica has entered the final term of its epoch.
+    pub(super) fn is_in_final_term(&self) -> bool {
+        let Term { epoch, boot, .. } = self.progress.term;
+        (epoch, boot) == (self.view.epoch, FINAL)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,136 @@
+use super::*;
+use crate::chain::msg::{Resume, Resumed};
+use crate::chain::replica::tests::*;
+use crate::chain::{Report, Transfer, View};
+
+const TAIL: usize = 1;
+const LEARNER: usize = 2;
+
+const CLOSED: Term = Term { epoch: 5, boot: FINAL, last: 3 };
+
+fn two() -> View {
+    view(5, &[0, TAIL], Some((LEARNER, 5)))
+}
+
+/// A tail that has committed entry 1, starts with 2 and 3 in its log, and has asked its head so
+/// often.
+fn tail(copies: usize, view: View, questions: u32) -> Tested {
+    let mut tail = started(retaining(8).copies(copies), TAIL, view, history(1, 1..=3));
+    (0..questions).for_each(|_| _ = tail.fires(Timer::Resend));
+    tail
+}
+
+fn learner(copies: usize, place: Place) -> Tested {
+    let rows = history(1, []).into_iter().chain([learning(place), data("x", 1)]);
+    started(replica().copies(copies).parts(1), LEARNER, two(), rows)
+}
+
+fn is_ready(tail: &mut Tested, upto: u64) -> bool {
+    let ready = (COORDINATOR, report(Report::Ready { since: 5 }));
+    tail.hears(LEARNER, caught(upto, true)).contains(&ready)
+}
+
+#[test]
+fn a_tail_in_doubt_hands_over_only_if_its_head_is_silent_and_cannot_be_removed() {
+    let three = view(5, &[0, 3, TAIL], Some((LEARNER, 5)));
+    for (copies, view, questions, hands_over) in [
+        (2, two(), 2, true),
+        (2, two(), 1, false),
+        (1, two(), 2, false),
+        (2, three.clone(), 2, false),
+        (3, three, 2, true),
+    ] {
+        let mut tail = tail(copies, view, questions);
+        assert!(!is_ready(&mut tail, 1));
+        let handed_over = tail.knows().transfer == Some(Transfer::HandedOver);
+        assert_eq!((handed_over, tail.knows().is_in_final_term()), (hands_over, hands_over));
+    }
+}
+
+#[test]
+fn a_learner_is_ready_when_it_has_the_whole_log_also_after_a_restart_of_the_tail() {
+    let mut tail = tail(2, two(), 2);
+    assert!(!is_ready(&mut tail, 1));
+    tail.restart();
+    assert!(!is_ready(&mut tail, 1) && tail.knows().is_in_final_term());
+    assert!(tail.ignores(0, ack(2)) && tail.ignores(0, update(Term { last: 3, ..TERM }, 2)));
+    (0..2).for_each(|_| _ = tail.fires(Timer::Resend));
+    assert_eq!(tail.hears(LEARNER, caught(2, false)), [], "that is no barrier");
+    let rest = [update(CLOSED, 3), durable(CLOSED, 1)].map(|msg| (LEARNER, msg));
+    assert_eq!(tail.hears(LEARNER, caught(2, true)), rest);
+    assert!(is_ready(&mut tail, 3));
+    tail.installs(view(6, &[0, TAIL, LEARNER], None));
+    assert!(!tail.knows().is_in_final_term());
+}
+
+#[test]
+fn a_tail_that_is_not_in_doubt_or_is_the_head_keeps_its_term() {
+    let mut sure = tail(2, two(), 0);
+    sure.hears(0, ack(3));
+    let rows = history(1, 1..=3).into_iter().chain([HANDED_OVER]);
+    let alone = started(replica().copies(2), TAIL, view(5, &[TAIL], Some((LEARNER, 5))), rows);
+    for mut tail in [sure, alone] {
+        tail.hears(LEARNER, caught(3, true));
+        tail.hears(0, update(Term { last: 3, ..TERM }, 4));
+        (0..2).for_each(|_| _ = tail.fires(Timer::Resend));
+        assert!(is_ready(&mut tail, 3) && !tail.knows().is_in_final_term());
+    }
+}
+
+#[test]
+fn a_tail_without_a_head_answers_a_learner_that_would_resume() {
+    for (upto, goes_on) in [(1, true), (2, false)] {
+        let resume = Msg::Resume(Resume { since: 5, upto, last: op_id(upto) });
+        let resumed = Msg::Resumed(Resumed { since: 5, goes_on });
+        assert_eq!(tail(2, two(), 2).hears(LEARNER, resume), [(LEARNER, resumed)]);
+    }
+}
+
+#[test]
+fn a_learner_that_lags_is_told_what_is_committed_where_the_head_may_be_down() {
+    for (copies, view, is_told) in
+        [(2, two(), true), (1, view(5, &[TAIL], Some((LEARNER, 5))), false)]
+    {
+        let rows = history(2, 1..=2).into_iter().chain([HANDED_OVER]);
+        let mut tail = started(retaining(8).copies(copies), TAIL, view, rows);
+        assert_eq!(tail.hears(LEARNER, caught(1, true)).contains(&(LEARNER, ack(2))), is_told);
+        assert!(!tail.hears(LEARNER, caught(2, true)).contains(&(LEARNER, ack(2))));
+    }
+}
+
+#[test]
+fn a_learner_reports_the_log_of_a_final_term_and_commits_it_only_when_it_is_told() {
+    let mut learner = learner(2, Place::Done);
+    learner.hears(TAIL, update(CLOSED, 2));
+    assert_eq!(learner.hears(LEARNER, durable(CLOSED, 2)), []);
+    for _ in 0..2 {
+        assert_eq!(learner.fires(Timer::Learn), [(TAIL, caught(2, true))]);
+    }
+    learner.hears(TAIL, ack(2));
+    assert_eq!(learner.knows().committed, 2);
+}
+
+#[test]
+fn a_learner_reports_a_silent_tail_that_cannot_be_removed() {
+    let patience = |learner: &mut Tested| {
+        let silent = (COORDINATOR, report(Report::Silent { epoch: 5 }));
+        (0..20).find(|_| learner.fires(Timer::Learn).contains(&silent))
+    };
+    assert_eq!(patience(&mut learner(1, Place::Done)), None);
+    // Its one row takes two steps to remove.
+    assert_eq!(patience(&mut learner(2, Place::Emptying)), Some(8));
+    let mut learner = learner(2, Place::Done);
+    assert_eq!(patience(&mut learner), Some(6));
+    learner.hears(0, ack(1));
+    assert_eq!(patience(&mut learner), Some(0));
+    learner.hears(TAIL, ack(1));
+    assert_eq!(patience(&mut learner), Some(6));
+}
+
+#[test]
+fn a_member_that_waits_for_its_successor_is_not_soothed_by_the_tail() {
+    let mut head = started(replica(), 0, view(5, &[0, 3, TAIL], None), history(0, [1]));
+    head.fires(Timer::Resend);
+    head.hears(TAIL, ack(0));
+    assert_eq!(head.knows().unheard, 1);
+}

@@ -1,0 +1,122 @@
+//! What a member does whose rows differ from those of the others: see
+//! [`audit`](crate::chain::audit).
+//!
+//! It marks its rows, durably, as those of an unfinished transfer, and from then on behaves like a
+//! member that is down: it answers nothing, and sends no heartbeats. It only asks for views. When
+//! the coordinators have removed it, it joins as any replica does. It cannot resume from an
+//! unfinished transfer, so it removes all rows and fetches them from the tail.
+
+use super::{Place, Replica, ReplicaState, Transfer};
+use crate::chain::msg::Resumed;
+use crate::chain::{ChainActor, Key, Lease, Msg, Row, Timer};
+use crate::coordinator;
+use crate::coordinator::msg::{Ask, Install};
+use crate::mechanism::{Mechanisms, Rule};
+use crate::store::Store;
+use stateright::actor::{Id, Out};
+use std::borrow::Cow;
+
+/// The mark. No view names a learner in epoch 0.
+const DIVERGED: Transfer = Transfer::Learning { since: 0, place: Place::After(None) };
+
+impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
+    /// Its auditor has found, in the epoch `since`, that its rows differ. A tail that has handed
+    /// over must not forget that, so it waits for the next finding.
+    pub(super) fn on_diverged(
+        &self,
+        id: Id,
+        state: &mut Cow<'_, ReplicaState<S>>,
+        Resumed { since, .. }: Resumed,
+        out: &mut Out<ChainActor<S, M>>,
+    ) {
+        if since != state.view.epoch || !state.view.chain.contains(&id) || state.transfer.is_some()
+        {
+            return;
+        }
+        let state = state.to_mut();
+        state.transfer = Some(DIVERGED);
+        state.store.put(Key::Transfer, Row::Transfer(DIVERGED));
+        // As a new start, so that the coordinators do not take its silence for slowness.
+        state.lease = Lease { boot: state.lease.boot + 1, ..Lease::default() };
+        state.store.put(Key::Started, Row::Incarnation(state.lease.boot));
+        out.save(state.store.clone());
+    }
+
+    /// Whether a member that differs ignores this message: all but a view that removes it.
+    pub(super) fn sits_out(&self, id: Id, state: &ReplicaState<S>, msg: &Msg) -> bool {
+        if !state.awaits_removal(id) {
+            return false;
+        }
+        let Msg::Views(coordinator::Msg::Install(Install { view })) = msg else { return true };
+        view.chain.contains(&id) && !self.rules.lacks(Rule::DivergedStaysOut)
+    }
+
+    /// A member that differs asks for the view that removes it.
+    pub(super) fn ask_for_removal(&self, state: &ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
+        let ask = Msg::Views(coordinator::Msg::Ask(Ask { epoch: state.view.epoch }));
+        out.broadcast(&state.view.coordinators, &ask);
+        out.set_timer(Timer::Heartbeat, self.timeouts.views.heartbeat.clone());
+    }
+}
+
+impl<S: Store<Key, Row>> ReplicaState<S> {
+    /// Whether this replica's rows were found to differ from those of the other members, and it has
+    /// not begun to replace them.
+    pub fn has_diverged(&self) -> bool {
+        self.transfer == Some(DIVERGED)
+    }
+
+    /// Whether it has diverged, and is still a member of its view.
+    pub(super) fn awaits_removal(&self, id: Id) -> bool {
+        self.has_diverged() && self.view.chain.contains(&id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::chain::audit::resync;
+    use crate::chain::msg::Fetch;
+    use crate::chain::replica::tests::*;
+    use crate::chain::{Report, Term};
+
+    /// The middle of three, which has a lease, and could resume after entry 1.
+    fn member() -> Tested {
+        let rows = history(1, [1]).into_iter().chain([data("x", 1)]);
+        let mut member = started(retaining(8), 1, view(5, &[0, 1, 2], None), rows);
+        member.gets_grant_of(COORDINATOR);
+        member
+    }
+
+    #[test]
+    fn a_member_that_differs_is_silent_until_it_is_removed_and_then_fetches_everything() {
+        let mut member = member();
+        member.hears(0, update(Term { last: 1, ..TERM }, 2));
+        assert_eq!(member.hears(1, resync(5)), []);
+        assert_eq!(member.knows().lease, Lease { boot: 2, ..Lease::default() });
+        assert_eq!(member.saved(Key::Started), Some(Row::Incarnation(2)));
+        assert_eq!(member.fires(Timer::Resend), []);
+        member.restart();
+        assert!(member.knows().has_diverged() && member.ignores(GATEWAY, request(entry(2))));
+        let ask = Msg::Views(coordinator::Msg::Ask(Ask { epoch: 5 }));
+        for _ in 0..2 {
+            assert_eq!(member.fires(Timer::Heartbeat), [(COORDINATOR, ask.clone())]);
+        }
+        member.installs(view(6, &[0, 1], None));
+        assert_eq!(member.knows().view.epoch, 5, "that view still has it");
+        member.installs(view(7, &[0, 2], None));
+        let join = (COORDINATOR, report(Report::Join));
+        assert!(member.fires(Timer::Heartbeat).contains(&join));
+        member.installs(view(8, &[0, 2], Some((1, 8))));
+        assert_eq!(member.fires(Timer::Learn), [(2, Msg::Fetch(Fetch { since: 8, after: None }))]);
+        assert!(!member.knows().has_diverged() && member.saved(data("x", 1).0).is_none());
+    }
+
+    #[test]
+    fn only_a_finding_of_its_own_about_the_current_view_counts() {
+        assert!(member().ignores(2, resync(5)) && member().ignores(1, resync(4)));
+        assert!(started(replica(), 3, view(5, &[0, 1, 2], None), []).ignores(3, resync(5)));
+        let tail = started(replica(), 2, view(5, &[0, 1, 2], Some((3, 5))), [HANDED_OVER]);
+        assert!(tail.ignores(2, resync(5)));
+    }
+}

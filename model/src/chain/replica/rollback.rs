@@ -1,0 +1,108 @@
+//! How a member finds out that its disk went back in time.
+//!
+//! Every member has each committed entry in its table or log, and a head had all entries that were
+//! committed in earlier terms when its own term began. So a member that hears of a committed entry
+//! which it lacks has lost synced data. It stops, and its node ends.
+//!
+//! - An [`Ack`] beyond the log shows that.
+//! - A head may have logged other entries in the place of the lost ones, so it needs to hear in
+//!   which term they were committed. A member tells it with a [`Durable`]; in one epoch a head gets
+//!   no other `Durable` but its own.
+//! - A member takes nothing of a term that began without an entry which the member has committed.
+//!   It tells the head so.
+//! - An idle chain sends none of these. So a member that has just started, or has no lease, asks
+//!   all others with an [`Unsure`] before each heartbeat. A node answers that before it grants a
+//!   lease, so unless the answer is lost, the member stops before it has answered a read.
+//!
+//! The [`witness`](crate::witness) finds older copies of any disk, but only those that lack more
+//! than the last second.
+
+use super::{Replica, ReplicaState};
+use crate::chain::msg::{Ack, Durable, Unsure, Update};
+use crate::chain::{ChainActor, Key, Msg, Row, Term};
+use crate::mechanism::{Mechanisms, Rule};
+use crate::store::Store;
+use stateright::actor::{Id, Out};
+
+/// Before how many heartbeats of a start a member probes although it has a lease: messages get
+/// lost. Not before all, because an answer would hide a link that loses only updates.
+const PROBES: u64 = 40;
+
+impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
+    /// Whether a message shows that this member lacks a committed entry.
+    pub(in crate::chain) fn went_back(
+        &self,
+        id: Id,
+        state: &ReplicaState<S>,
+        src: Id,
+        msg: &Msg,
+    ) -> bool {
+        let (view, own) = (&state.view, state.progress.term);
+        let lacks = if let Msg::Ack(Ack { epoch, index }) = msg {
+            *epoch >= view.epoch && *index > state.last()
+        } else if let Msg::Durable(Durable { term, index }) = msg {
+            let had = if *term < own { own.last } else { state.last() };
+            view.head() == Some(id) && term.epoch == view.epoch && *index > had
+        } else {
+            false
+        };
+        lacks
+            && view.chain.contains(&id)
+            && view.chain.contains(&src)
+            && !self.rules.lacks(Rule::RollbackStops)
+    }
+
+    /// Whether a message is of a new term whose head lacks what this member has committed.
+    pub(super) fn is_of_older_head(&self, id: Id, state: &ReplicaState<S>, msg: &Msg) -> bool {
+        let (Msg::Update(Update { term, .. }) | Msg::Durable(Durable { term, .. })) = msg else {
+            return false;
+        };
+        *term > state.progress.term
+            && term.last < state.committed
+            && term.epoch == state.view.epoch
+            && state.view.chain.contains(&id)
+            && !self.rules.lacks(Rule::OlderHeadRefused)
+    }
+
+    /// Tells the head how far this member has committed, and in which term.
+    pub(super) fn tell_head(&self, state: &ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
+        let term = state.progress.term.max(Term { epoch: state.view.epoch, ..Term::default() });
+        let durable = Msg::Durable(Durable { term, index: state.committed });
+        out.broadcast(&state.view.head(), &durable);
+    }
+
+    /// A member asks the others how far they have committed.
+    pub(super) fn probe(&self, id: Id, state: &ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
+        let view = &state.view;
+        let asks = self.probes && !self.rules.lacks(Rule::MembersProbed);
+        let is_due = state.lease.n < PROBES || !state.lease.is_live();
+        if asks && is_due && view.chain.contains(&id) {
+            let others = view.chain.iter().filter(|other| **other != id);
+            out.broadcast(others, &Msg::Unsure(Unsure { epoch: view.epoch }));
+        }
+    }
+
+    /// Another member asks how far this one has committed. It may have lost the newest view, too.
+    pub(super) fn on_probe(
+        &self,
+        id: Id,
+        state: &ReplicaState<S>,
+        src: Id,
+        unsure: Unsure,
+        out: &mut Out<ChainActor<S, M>>,
+    ) {
+        let view = &state.view;
+        let is_current = unsure.epoch == view.epoch;
+        let are_members = view.chain.contains(&id) && view.chain.contains(&src);
+        if !self.probes || !are_members || is_current && view.head() == Some(id) {
+            self.on_unsure(id, state, src, unsure, out);
+        } else if is_current && view.head() == Some(src) {
+            self.tell_head(state, out);
+        } else if unsure.epoch <= view.epoch {
+            out.send(src, Msg::Ack(Ack { epoch: view.epoch, index: state.committed }));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

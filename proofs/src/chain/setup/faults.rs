@@ -1,0 +1,135 @@
+//! Models that begin with a faulty disk at one member, and what is claimed of them.
+
+use super::{Mortal, Setup, Stored};
+use crate::chain::invariants::{agreement, linearizable};
+use crate::chain::world::{
+    ChainModel, FIRST_EPOCH, ProofActor, ProofStore, System, believed, members,
+};
+use crate::checker::state::CheckedState;
+use crate::claim::Claim;
+use crate::history::History;
+use chainring_model::chain::{ChainState, Key, Msg, Place, Row, Transfer, audit};
+use chainring_model::store::Store;
+use stateright::Property;
+use stateright::actor::{Envelope, Id};
+
+type State = CheckedState<ProofActor, History>;
+
+/// What is wrong with the disk of a member at the start.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(in crate::chain) enum Fault {
+    /// It lacks the one write that the others have committed.
+    WentBack,
+    /// It has another value of `y`, and its auditor says so at any time.
+    Differs,
+}
+
+impl Setup {
+    /// With a node's settings: two copies, and entries retained for members that return. Replicas
+    /// that have both need a lease when they are alone, and probe each other unless one joins.
+    /// Only joiners complain: no member can be removed for it.
+    pub(in crate::chain) fn like_a_node(self) -> Self {
+        self.copies(2).retaining(8)
+    }
+
+    /// Whether replicas have these settings.
+    pub(in crate::chain) fn is_like_a_node(&self) -> bool {
+        self.copies > 1 && self.retained > 0
+    }
+
+    /// Where the member at this place starts with a faulty disk.
+    pub(in crate::chain) fn faulty(self, place: usize, fault: Fault) -> Self {
+        let stored = if fault == Fault::WentBack { Stored::Value } else { Stored::Values };
+        Setup { disks_lost: true, ..self.stored(stored).crashes(0, Mortal::Replica(place)) }
+    }
+
+    /// Which member starts with a faulty disk, if any.
+    pub(in crate::chain) fn fault(&self) -> Option<(usize, Fault)> {
+        let Mortal::Replica(place) = self.mortal else { return None };
+        let fault = if self.stored == Stored::Value { Fault::WentBack } else { Fault::Differs };
+        (self.disks_lost && self.crashes == 0).then_some((place, fault))
+    }
+
+    /// Makes the store of the replica at this place faulty, if it is that one.
+    pub(super) fn damage(&self, place: usize, store: &mut ProofStore) {
+        if self.fault() == Some((place, Fault::WentBack)) {
+            store.delete(&Key::Data("x".into()));
+            store.put(Key::Committed, Row::Committed { index: 0, keys: 0 });
+        } else if self.fault() == Some((place, Fault::Differs)) {
+            store.put(Key::Data("y".into()), Row::Data { index: 3, value: "7".into() });
+        }
+    }
+
+    /// What the auditor of a member that differs tells it.
+    pub(in crate::chain) fn finding(&self) -> Option<Envelope<Msg>> {
+        let (place, _) = self.fault().filter(|(_, fault)| *fault == Fault::Differs)?;
+        let id = Id::from(place);
+        Some(Envelope { src: id, dst: id, msg: audit::resync(FIRST_EPOCH) })
+    }
+
+    /// What is left of the claims of a sound chain, and what is claimed beside them.
+    pub(in crate::chain) fn despite_faults(
+        &self,
+        mut claims: Vec<Property<ChainModel>>,
+    ) -> Vec<Property<ChainModel>> {
+        match self.fault() {
+            // The invariants that compare disks are violated from the start.
+            Some((_, Fault::WentBack)) => {
+                let refused = Property::sometimes(
+                    "an older copy is refused",
+                    |_: &ChainModel, state: &State| has_stopped(&state.system),
+                );
+                return vec![linearizable(), refused];
+            }
+            Some((_, Fault::Differs)) => {
+                claims.retain(|claim| claim.name != Claim::Agreement.name());
+                claims.extend([agreement_after_finding(), resynced()]);
+            }
+            None => {}
+        }
+        claims.extend(self.is_like_a_node().then(only_older_copies_are_refused));
+        claims
+    }
+
+    /// Whether a member that went back still runs.
+    pub(in crate::chain) fn is_undetected(&self, system: &System) -> bool {
+        self.fault().is_some_and(|(place, _)| believed(system, Id::from(place)).is_some())
+    }
+}
+
+/// Whether an actor has stopped by itself.
+fn has_stopped(system: &System) -> bool {
+    let mut states = system.actor_states.iter().zip(system.crashed.iter());
+    states.any(|(state, crashed)| !crashed && matches!(**state, ChainState::Stopped))
+}
+
+/// No replica takes a sound disk for one that went back.
+fn only_older_copies_are_refused() -> Property<ChainModel> {
+    Claim::OnlyOlderCopiesAreRefused
+        .always(|_: &ChainModel, state: &State| !has_stopped(&state.system))
+}
+
+/// Whether a member was told that it differs, and is past waiting for its removal. Nothing crashes
+/// in these models, so only the finding counts as a second start.
+fn has_moved_on(system: &System) -> bool {
+    let waiting = Some(Transfer::Learning { since: 0, place: Place::After(None) });
+    members(system).iter().any(|member| member.started > 1 && member.transfer != waiting)
+}
+
+/// A member that was told that it differs never takes part with its old rows again.
+fn agreement_after_finding() -> Property<ChainModel> {
+    Claim::Agreement.always(|model: &ChainModel, state: &State| {
+        !has_moved_on(&state.system) || (agreement::<ChainModel>().condition)(model, state)
+    })
+}
+
+fn resynced() -> Property<ChainModel> {
+    Property::sometimes(
+        "a member that differed is a member again",
+        |_: &ChainModel, state: &State| {
+            members(&state.system)
+                .iter()
+                .any(|member| member.started > 1 && member.transfer.is_none())
+        },
+    )
+}
