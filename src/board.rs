@@ -14,6 +14,7 @@ use crate::config::Cluster;
 use crate::gateway::sizes::Sizes;
 use crate::protocol::{ActorConfig, Role, Traffic};
 use crate::trace::Trace;
+pub(crate) use chain::Snapshot;
 pub(crate) use ring::Repairs;
 
 use chainring_model::coordinator::View as _;

@@ -30,7 +30,7 @@ use crate::board::{ActorStatus, Board, Watches};
 use crate::config::{self, Cluster, KeysError, NodeConfig, Tuning};
 use crate::front::Front;
 use crate::gateway::door::{Courier, Door};
-use crate::operate::{Access, Context, Operate, greeting, watch_contact, watch_disks};
+use crate::operate::{Access, AuditLink, Context, Operate, greeting, watch_contact, watch_disks};
 #[cfg(feature = "mutants")]
 pub use crate::protocol::lack;
 use crate::protocol::{ActorConfig, ChainProtocol, Protocol, RingProtocol, Role, actors_with};
@@ -57,7 +57,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 use thiserror::Error;
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
+
+/// How many messages may wait for a node's auditor. Each other member sends two a second.
+const AUDIT_QUEUE: usize = 32;
 
 /// Why a node did not start, or ended.
 #[derive(Debug, Error)]
@@ -166,12 +170,13 @@ enum Kind {
 
 /// A node that runs a protocol.
 struct Running<P: Operate> {
-    /// The task that turns the actors, and the one that looks after the node's witness. The node
-    /// ends with the first of them.
+    /// The tasks that turn the actors, look after the node's witness, and audit its replica. The
+    /// node ends with the first of them.
     actors: JoinSet<Result<(), NodeError>>,
     /// The ways in to the actors.
     inboxes: Vec<(Id, Inbox<P::Msg>)>,
     coordinator: Option<Id>,
+    farewell: witness::Farewell,
     transport: Arc<OnceLock<Transport>>,
     server: Option<Server<Front<P>>>,
     loops: Loops,
@@ -288,7 +293,10 @@ impl<P: Operate> Running<P> {
         let post: Arc<OnceLock<Mutex<Out<P::Msg>>>> = Arc::default();
         let doors = doors(node, &board, &inboxes, &courier(Arc::clone(&post)), deadline);
         let routes = routes(node, &inboxes, &doors);
-        let routes = Arc::new(routes.beside(node.witness(), witness.listener()));
+        let (auditor, heard) = mpsc::channel(AUDIT_QUEUE);
+        let routes = routes.beside(node.witness(), witness.listener(auditor));
+        // Actors that are led must not lose a message.
+        let routes = Arc::new(if is_led { routes } else { routes.filter(witness.filter()) });
 
         let book = cluster.nodes.iter();
         let book = book.flat_map(|node| node.actors().map(|id| (id, node.udp)));
@@ -300,7 +308,7 @@ impl<P: Operate> Running<P> {
         let witness = witness.start(transport_ref.post())?;
         witness.judge(&mut receiver).await?;
         let turns = driver.start(Router::new(routes, transport_ref.post()))?;
-        let mut actors = JoinSet::new();
+        let (mut actors, farewell) = (JoinSet::new(), witness.farewell());
         actors.spawn(async { Ok(turns::turn(turns, receiver).await?) });
         actors.spawn(async { Err(witness.attend().await) });
         let mut beside = JoinSet::new();
@@ -333,9 +341,10 @@ impl<P: Operate> Running<P> {
             beside.spawn(watch_contact(Arc::clone(&context)));
         }
         beside.spawn(P::warn(Arc::clone(&context)));
+        actors.spawn(audit(Arc::clone(&context), &inboxes, heard));
         let (coordinator, server, resp) = (node.coordinator(), None, node.resp);
         let loops = Loops::start(cluster.loops).map_err(NodeError::Loops)?;
-        Running { actors, inboxes, coordinator, transport, server, loops, beside, resp }
+        Running { actors, inboxes, coordinator, farewell, transport, server, loops, beside, resp }
             .open(context, terms)
             .await
     }
@@ -382,8 +391,11 @@ impl<P: Operate> Running<P> {
             }
         }
         self.beside.abort_all();
+        self.farewell.tell_and_wait().await;
         self.inboxes.iter().for_each(|(_, inbox)| inbox.stop());
-        ended(&mut self.actors).await
+        ended(&mut self.actors).await?;
+        self.farewell.tell().await;
+        Ok(())
     }
 }
 
@@ -407,6 +419,20 @@ async fn open_stores<P: Protocol>(
         Ok(opened) => Ok(opened?),
         // Nothing cancels it.
         Err(panicked) => std::panic::resume_unwind(panicked.into_panic()),
+    }
+}
+
+/// Audits the node's replica, until another node's shows that this one's disk went back.
+fn audit<P: Operate>(
+    context: Arc<Context<P>>,
+    inboxes: &[(Id, Inbox<P::Msg>)],
+    heard: mpsc::Receiver<(Id, Vec<u8>)>,
+) -> impl Future<Output = Result<(), NodeError>> + use<P> {
+    let replica = inboxes.iter().find(|(id, _)| *id == context.node.replica());
+    let link = replica.map(|(_, replica)| AuditLink { replica: replica.clone(), heard });
+    async move {
+        let (node, link) = (context.node.id, link.ok_or(NodeError::EndedEarly)?);
+        Err(NodeError::WentBack { node, witness: P::audit(context, link).await })
     }
 }
 

@@ -22,10 +22,19 @@ pub(crate) use room::watch_disks;
 use crate::board::Observe;
 use crate::resp::{Lines, Order, Position, ScanPage};
 use crate::status::NodeHealth;
+use chainring_runtime::driver::Inbox;
 use stateright::actor::Id;
 use std::collections::BTreeSet;
 use std::future::Future;
 use std::sync::Arc;
+use tokio::sync::mpsc;
+
+/// What the comparison of a replica with those of other nodes needs.
+pub(crate) struct AuditLink<Msg> {
+    pub replica: Inbox<Msg>,
+    /// What other replicas' nodes say, as bytes.
+    pub heard: mpsc::Receiver<(Id, Vec<u8>)>,
+}
 
 /// How a protocol's nodes are operated.
 pub(crate) trait Operate: Observe {
@@ -56,6 +65,16 @@ pub(crate) trait Operate: Observe {
 
     /// Adds the problems and warnings that only this protocol has.
     fn health(_node: &Context<Self>, _health: &mut NodeHealth) {}
+
+    /// Compares the replica with those of other nodes. Ends only if one of these shows that this
+    /// node's disk went back in time, with the number of that node.
+    fn audit(
+        node: Arc<Context<Self>>,
+        link: AuditLink<Self::Msg>,
+    ) -> impl Future<Output = u32> + Send + 'static {
+        drop((node, link));
+        std::future::pending()
+    }
 
     /// Says aloud in the log what an operator should look at; goes on as long as the node does.
     fn warn(node: Arc<Context<Self>>) -> impl Future<Output = ()> + Send + 'static {

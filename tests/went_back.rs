@@ -1,7 +1,8 @@
 //! A node starts with an older copy of its disk, or with new stores: the other nodes know better.
 
-use crate::harness::{Cluster, Protocol, Stop, eventually, run};
+use crate::harness::{Cluster, Protocol, Stop, answer, eventually, run};
 use redis::Commands;
+use rustix::process::Signal;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::SystemTime;
@@ -235,4 +236,75 @@ fn a_node_that_joined_knows_the_disks_of_the_others() {
     cluster.add();
     cluster.restart(3);
     (0..3).for_each(|node| _ = write_until_seen(&cluster, node, &[3]));
+}
+
+/// A running cluster, stopped by `stop` right after a write that the node's disk then lacks.
+fn without_the_last_write(protocol: Protocol, node: usize, stop: fn(&mut Cluster)) -> Cluster {
+    let mut cluster = Cluster::of(protocol, 3);
+    answer(|| cluster.connect(node).set::<_, _, ()>("k", "old"));
+    let (own, older) = (directory(&cluster, node), cluster.dir.path().join("older"));
+    cluster.process(node).signal(Signal::STOP);
+    copy(&own, &older);
+    cluster.process(node).signal(Signal::CONT);
+    // Two, so that every disk knows the first to be committed.
+    for key in ["k", "other"] {
+        answer(|| cluster.connect(node).set::<_, _, ()>(key, "new"));
+    }
+    stop(&mut cluster);
+    std::fs::remove_dir_all(&own).unwrap();
+    std::fs::rename(older, own).unwrap();
+    cluster
+}
+
+/// The witnesses forget what they have seen, as if all had crashed before they heard of the write.
+#[test]
+fn a_member_that_lacks_a_committed_entry_ends_though_no_witness_knows() {
+    for node in [0, 2] {
+        let mut cluster = without_the_last_write(Protocol::Chain, node, Cluster::stop);
+        // On a slow machine the pause for the copy gets the node removed, and it may catch up.
+        if others(node).iter().any(|other| has_logged(&cluster, *other, "is left out")) {
+            continue;
+        }
+        for other in others(node) {
+            std::fs::remove_file(directory(&cluster, other).join("past")).unwrap();
+        }
+        let (first, second) = (others(node)[0], others(node)[1]);
+        // One node alone removes no member.
+        cluster.restart(first);
+        let said = cluster.refused(node);
+        assert!(said.contains("does not serve: its disk went back in time"), "{said}");
+        cluster.restart(second);
+        assert_eq!(answer(|| cluster.connect(first).get::<_, String>("k")), "new");
+    }
+}
+
+fn has_logged(cluster: &Cluster, node: usize, words: &str) -> bool {
+    std::fs::read_to_string(cluster.log_file(node)).unwrap().contains(words)
+}
+
+/// A ring has only its witnesses to find that out.
+#[test]
+fn a_node_that_stops_tells_the_others_how_far_its_disk_is() {
+    let mut cluster = without_the_last_write(Protocol::Ring, 0, Cluster::stop);
+    cluster.restart(1);
+    cluster.restart(2);
+    let said = cluster.refused(0);
+    assert!(said.contains("does not serve: its disk went back in time"), "{said}");
+}
+
+/// The older copy runs first, and a client keeps asking it while a node that knows better starts.
+#[test]
+fn an_older_copy_answers_nothing_with_the_help_of_a_node_that_knows_better() {
+    let (mut cluster, _) = Rollback::of(Protocol::Ring, 0).make();
+    cluster.restart(0);
+    let mut connection = cluster.connect(0);
+    std::thread::scope(|scope| {
+        scope.spawn(|| cluster.restart(1));
+        eventually("node 1 has ended", || {
+            let answer = connection.get::<_, Option<String>>("old");
+            let error = answer.expect_err("it has no quorum");
+            error.is_io_error() || error.is_connection_dropped()
+        });
+    });
+    eventually("it has said why", || has_logged(&cluster, 0, "its disk went back in time"));
 }

@@ -1,13 +1,19 @@
 //! What is seen of the actors of a chain.
 
+mod lookout;
+
+pub(crate) use lookout::Snapshot;
+
 use super::hearing::Hearing;
 use super::{ActorStatus, Observe};
-use crate::protocol::{ChainProtocol, Protocol};
+use crate::protocol::{ChainProtocol, Protocol, Role};
 use crate::status::Learning;
 use chainring_model::chain::{ChainState, Msg, Place as Progress, Report, Transfer, View};
-use chainring_runtime::driver::Step;
+use chainring_runtime::driver::{Event, Step};
+use lookout::Lookout;
 use stateright::actor::Id;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a replica has to wait before that is logged: one that has just started may be heard by
@@ -37,6 +43,14 @@ pub(crate) struct Status {
     pub lease: bool,
     /// Of a replica: what it is doing while it is a learner.
     pub learning: Option<Learning>,
+    /// Of a replica: whether its rows differ from the others', and are not replaced yet.
+    pub is_resyncing: bool,
+    /// Of a replica: how often they were found to differ, since its start.
+    pub resyncs: u64,
+    /// Of a replica: whether its rows differ from another member's, and no resync follows.
+    pub is_disputed: bool,
+    /// Of a replica: what other tasks wait for.
+    pub lookout: Arc<Lookout>,
     /// Of a coordinator: the members that it has not heard from for too long.
     pub suspects: Vec<Id>,
     /// Of a coordinator: the replicas that were left out, and that it does not hear since.
@@ -134,6 +148,27 @@ impl Notes {
     }
 }
 
+impl Status {
+    /// The replica has diverged or not, and has all rows or not.
+    fn note_resync(&mut self, has_diverged: bool, is_whole: bool) {
+        if has_diverged && !self.is_resyncing {
+            self.resyncs += 1;
+            tracing::error!(
+                "this node's data differs from that of the other members: it leaves the chain, and \
+                 does a full resync"
+            );
+        }
+        self.is_resyncing = has_diverged || self.is_resyncing && !is_whole;
+    }
+}
+
+impl ActorStatus<ChainProtocol> {
+    /// Shows what the audit of a replica has found.
+    pub fn show_dispute(&self, is_disputed: bool) {
+        self.update(|status| status.is_disputed = is_disputed);
+    }
+}
+
 impl Observe for ChainProtocol {
     type Status = Status;
     type Notes = Notes;
@@ -156,7 +191,8 @@ impl Observe for ChainProtocol {
     ) {
         match step.state {
             ChainState::Replica(replica) => {
-                let learning = learning(replica.transfer.as_ref());
+                let has_diverged = replica.has_diverged();
+                let learning = learning(replica.transfer.as_ref()).filter(|_| !has_diverged);
                 actor.update(|status| {
                     status.committed = replica.committed;
                     status.received = replica.last();
@@ -164,6 +200,8 @@ impl Observe for ChainProtocol {
                     status.lease = replica.lease.is_live();
                     status.retained = replica.retained;
                     status.retained_bytes = replica.held.bytes as u64;
+                    status.note_resync(has_diverged, learning.is_none());
+                    status.lookout.look(step.id, replica);
                     if notes.learning != learning {
                         notes.learns(learning, status, actor.node_of(actor.config.id));
                     }
@@ -189,7 +227,13 @@ impl Observe for ChainProtocol {
                     status.joining.extend(joining.map(|(id, _)| *id));
                 });
             }
-            ChainState::Gateway(_) | ChainState::Script(_) | ChainState::Stopped => {}
+            ChainState::Stopped => {
+                if let (Role::Replica, Event::Deliver { src, .. }) = (actor.config.role, step.event)
+                {
+                    actor.update(|status| status.lookout.stop(*src));
+                }
+            }
+            ChainState::Gateway(_) | ChainState::Script(_) => {}
         }
     }
 

@@ -4,6 +4,13 @@
 //! journal, whose length says how far the disk is; a small file for what it remembers of others; a
 //! thread of its own. The node's other actors start when it says that they may.
 
+mod farewell;
+mod gate;
+
+pub(super) use farewell::Farewell;
+
+use self::farewell::Told;
+use self::gate::Gate;
 use super::NodeError;
 use crate::config::{Cluster, NodeConfig};
 use chainring_model::witness::{Mark, Memory, Msg, Past, Start, Timeouts, Verdict, Witness};
@@ -19,9 +26,10 @@ use stateright::actor::Id;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 /// How often the witness is told how far the disk is.
@@ -36,6 +44,9 @@ const NAP: Duration = Duration::from_millis(1);
 
 /// The file, in the node's directory, with what its witness remembers.
 const FILE: &str = "past";
+
+/// How long a message for the auditor is at the most: two keys, or a digest of each bucket.
+const AUDIT_BYTES: usize = 4096;
 
 /// What a witness remembers, in a file. The rest of its [`Memory`] the journal knows.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -105,18 +116,35 @@ fn when_there_is_room(
 }
 
 /// Shows what a witness has found out.
-struct Shown(watch::Sender<Verdict>);
+struct Shown {
+    witness: Witness,
+    gate: Arc<Gate>,
+    verdict: watch::Sender<Verdict>,
+    told: watch::Sender<Told>,
+}
 
 impl Observer<Witness> for Shown {
     fn step(&mut self, step: Step<'_, Witness>, _: &mut Vec<u8>) {
-        let verdict = step.state.verdict;
-        self.0.send_if_modified(|shown| std::mem::replace(shown, verdict) != verdict);
+        let (state, verdict) = (step.state, step.state.verdict);
+        if verdict != Verdict::Open {
+            self.gate.ignore(&self.witness.ignored(state));
+        }
+        self.verdict.send_if_modified(|shown| std::mem::replace(shown, verdict) != verdict);
+        let is_seen = state.ignorant.is_subset(&state.silent);
+        self.told.send_replace(Told { records: state.memory.own.records, is_seen });
     }
+}
+
+/// Whether an actor is the witness of some node.
+fn is_witness(id: Id) -> bool {
+    usize::from(id) > u32::MAX as usize
 }
 
 /// The witness of a node, before it starts.
 pub(super) struct Prepared {
     driver: Driver<Witness, Vec<Remembered>>,
+    witness: Witness,
+    gate: Arc<Gate>,
     journal: Length,
     id: Id,
 }
@@ -125,6 +153,7 @@ pub(super) struct Prepared {
 pub(super) struct Running {
     witness: Handle<Msg>,
     verdict: watch::Receiver<Verdict>,
+    told: watch::Receiver<Told>,
     journal: Length,
     /// How many records there were before the node's other actors started.
     begun: u64,
@@ -144,36 +173,62 @@ impl Prepared {
         let file = if path.exists() { WholeDisk::open(path) } else { WholeDisk::init(path) };
         let file = file.map_err(failed)?;
         let others = cluster.nodes.iter().filter(|other| other.id != node.id);
+        let gate = Arc::new(Gate::new(others.clone()));
         let witness = Witness::new(others.map(NodeConfig::witness), Timeouts::default());
         let start =
             getrandom::u64().map_err(|why| TransportError::Random(io::Error::other(why)))?;
         let disk = Remembered { start, file, saved: Kept::default(), journal: journal.clone() };
         let id = node.witness();
-        Ok(Prepared { driver: Driver::new(id, witness, disk), journal, id })
+        Ok(Prepared { driver: Driver::new(id, witness.clone(), disk), witness, gate, journal, id })
     }
 
-    /// Takes what comes for it from the wire.
-    pub fn listener(&self) -> impl Fn(Id, &[u8]) + Send + Sync + use<> {
-        let inbox: Inbox<Msg> = self.driver.inbox();
+    /// Takes what comes for it from the wire. What replicas send there is for the node's auditor.
+    pub fn listener(
+        &self,
+        auditor: mpsc::Sender<(Id, Vec<u8>)>,
+    ) -> impl Fn(Id, &[u8]) + Send + Sync + use<> {
+        let (inbox, admits): (Inbox<Msg>, _) = (self.driver.inbox(), self.filter());
+        // What cannot be taken is lost, as any other message may be.
         move |src, bytes| {
-            // What is no message of a witness is lost, as any other would be.
-            if let Ok((msg, _)) = codec::decode_message(bytes) {
+            if !is_witness(src) {
+                if bytes.len() <= AUDIT_BYTES {
+                    let _ = auditor.try_send((src, bytes.to_vec()));
+                }
+            } else if let Ok((msg, _)) = codec::decode_message(bytes) {
+                if matches!(msg, Msg::Ask(_)) {
+                    admits(src); // a node that starts is asked before its actors speak
+                }
                 inbox.try_deliver(src, msg);
             }
         }
     }
 
+    /// Says whether the node's other actors get a message of this actor.
+    pub fn filter(&self) -> impl Fn(Id) -> bool + Send + Sync + use<> {
+        let (inbox, gate, id) = (self.driver.inbox(), Arc::clone(&self.gate), self.id);
+        // A disk that has not grown makes the witness ask again.
+        move |src| gate.admits(src, || _ = inbox.try_deliver(id, Msg::Grown(0)))
+    }
+
     /// Starts it.
     pub fn start(self, post: Post<Msg>) -> Result<Running, NodeError> {
-        let Prepared { driver, journal, id } = self;
-        let (shown, verdict) = watch::channel(Verdict::Open);
-        let witness = driver.observed(Shown(shown), io::sink()).spawn(post)?;
+        let Prepared { driver, witness, gate, journal, id } = self;
+        let (verdict, told) = (watch::Sender::new(Verdict::Open), watch::Sender::default());
+        let shown = Shown { witness, gate, verdict, told };
+        let (verdict, told) = (shown.verdict.subscribe(), shown.told.subscribe());
+        let witness = driver.observed(shown, io::sink()).spawn(post)?;
         let begun = journal.records();
-        Ok(Running { witness, verdict, journal, begun, id })
+        Ok(Running { witness, verdict, told, journal, begun, id })
     }
 }
 
 impl Running {
+    /// What the node needs of its witness when it stops.
+    pub fn farewell(&self) -> Farewell {
+        let (journal, told) = (self.journal.clone(), self.told.clone());
+        Farewell { witness: self.witness.inbox(), id: self.id, journal, told }
+    }
+
     /// Waits until the witness says that the node may serve; receives for it meanwhile.
     ///
     /// # Errors

@@ -1,13 +1,16 @@
 //! How a node of a chain answers.
 
 mod aloud;
+mod audit;
+mod digests;
 mod reform;
 mod status;
 
-use super::{Context, Operate};
+use super::{AuditLink, Context, Operate};
 use crate::gateway::door::Enquiry;
 use crate::protocol::{ChainProtocol, Role};
 use crate::resp::{Lines, Order, Position, ScanPage};
+use crate::status::NodeHealth;
 use chainring_model::chain::msg::Scan;
 use chainring_model::chain::{Msg, SCAN_KEYS};
 use chainring_model::kv;
@@ -61,6 +64,21 @@ impl Operate for ChainProtocol {
 
     fn status(node: &Context<Self>) -> String {
         status::status(node)
+    }
+
+    fn health(node: &Context<Self>, health: &mut NodeHealth) {
+        audit::health(node, health);
+    }
+
+    async fn audit(node: Arc<Context<Self>>, link: AuditLink<Msg>) -> u32 {
+        let Some(replica) = node.board.with_role(Role::Replica).next().cloned() else {
+            return std::future::pending().await;
+        };
+        let lookout = replica.status().lookout;
+        tokio::select! {
+            member = lookout.stopped() => replica.node_of(member).unwrap_or_default(),
+            never = audit::run(&node, &replica, link) => match never {},
+        }
     }
 
     async fn warn(node: Arc<Context<Self>>) {

@@ -45,7 +45,7 @@ impl Protocol for ChainProtocol {
             // A chain has no members: its file is refused if it names one.
             Role::Replica | Role::Member => {
                 let replica = Replica::with(timeouts, has()).retaining(cluster.retains());
-                ChainActor::Replica(replica.copies(copies).alone_with_lease())
+                ChainActor::Replica(replica.copies(copies).alone_with_lease().probing())
             }
             Role::Coordinator => {
                 let followers = followers(cluster, chain);

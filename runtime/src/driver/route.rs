@@ -42,6 +42,7 @@ pub struct Routes<Msg> {
     here: HashMap<Id, Route<Msg>>,
     /// Of actors beside those, which have messages of another type.
     beside: HashMap<Id, Box<ListenerOfBytes>>,
+    filter: Option<Box<Filter>>,
 }
 
 enum Route<Msg> {
@@ -50,6 +51,7 @@ enum Route<Msg> {
 }
 
 type Listener<Msg> = dyn Fn(Id, Id, Msg) + Send + Sync;
+type Filter = dyn Fn(Id) -> bool + Send + Sync;
 type ListenerOfBytes = dyn Fn(Id, &[u8]) + Send + Sync;
 
 impl<Msg> Default for Routes<Msg> {
@@ -61,7 +63,7 @@ impl<Msg> Default for Routes<Msg> {
 impl<Msg> Routes<Msg> {
     /// Nothing lives here yet.
     pub fn new() -> Self {
-        Self { here: HashMap::new(), beside: HashMap::new() }
+        Self { here: HashMap::new(), beside: HashMap::new(), filter: None }
     }
 
     /// Adds an actor.
@@ -89,6 +91,13 @@ impl<Msg> Routes<Msg> {
         self
     }
 
+    /// Loses each message for an actor or a listener whose source `admits` refuses; not those for
+    /// actors [`beside`](Self::beside) them. The function must be as quick as a listener.
+    pub fn filter(mut self, admits: impl Fn(Id) -> bool + Send + Sync + 'static) -> Self {
+        self.filter = Some(Box::new(admits));
+        self
+    }
+
     /// Whether this `Id` lives here.
     pub fn contains(&self, id: Id) -> bool {
         self.here.contains_key(&id)
@@ -103,6 +112,7 @@ impl<Msg> Routes<Msg> {
     /// destination does not live here.
     pub fn deliver(&self, src: Id, dst: Id, msg: Msg, bytes: usize) -> Result<(), Msg> {
         match self.here.get(&dst) {
+            Some(_) if self.filter.as_ref().is_some_and(|admits| !admits(src)) => Ok(()),
             Some(Route::Inbox(inbox)) => {
                 // A full inbox is a loss, and counts it.
                 inbox.try_deliver_sized(src, msg, bytes);

@@ -1,0 +1,60 @@
+//! One member of a chain holds another value than the others, with right checksums.
+
+use crate::harness::{Cluster, answer, eventually};
+use chainring_model::chain::{Key, Row};
+use chainring_model::store::Store;
+use chainring_runtime::disk::Disks;
+use chainring_runtime::journal::{Journal, JournalOptions};
+use chainring_runtime::store::{LmdbDisk, LmdbOptions, whose};
+use redis::Commands;
+
+/// A running chain in which `k` is 100, but 7 at the last node.
+fn diverged(nodes: usize) -> Cluster {
+    let mut cluster = Cluster::start(nodes);
+    answer(|| cluster.connect(0).set::<_, _, ()>("k", 100));
+    cluster.stop();
+    let node = cluster.dir.path().join(format!("node-{nodes}"));
+    let dirs = ["replica", "coordinator", "gateway"].map(|actor| node.join(actor));
+    let disks = dirs.iter().filter(|dir| dir.exists()).map(|dir| {
+        let (number, kind) = whose(dir).unwrap();
+        LmdbDisk::<Key, Row>::open(dir, number, &kind, LmdbOptions::default()).unwrap()
+    });
+    let options = JournalOptions::default();
+    let mut journal = Journal::open(&node.join("journal"), disks.collect(), options).unwrap();
+    let mut store = journal.load(0).unwrap().unwrap();
+    store.put(Key::Data("k".into()), Row::Data { index: 1, value: "7".into() });
+    journal.commit(&mut vec![(0, store)]).unwrap();
+    drop(journal);
+    cluster.restart_all();
+    cluster
+}
+
+#[test]
+fn a_member_that_differs_from_two_others_does_a_full_resync() {
+    let cluster = diverged(3);
+    eventually("status says that it does not serve", || {
+        let words = cluster.words();
+        let is_said = words.contains("node 3: its data differs from that of the other members");
+        assert!(!is_said || !words.contains("HEALTHY"), "{words}");
+        is_said || words.contains("a full resync has replaced it")
+    });
+    eventually("it is replaced", || {
+        let words = cluster.words();
+        words.contains("HEALTHY") && words.contains("node 3: its data differed")
+    });
+    for node in 0..3 {
+        assert_eq!(answer(|| cluster.connect(node).get::<_, u32>("k")), 100);
+    }
+}
+
+#[test]
+fn two_members_that_differ_are_reported_and_both_stay() {
+    let cluster = diverged(2);
+    let mut words = String::new();
+    eventually("status says that they differ", || {
+        words = cluster.words();
+        words.contains("the chain cannot tell which is right")
+    });
+    assert!(!words.contains("HEALTHY"), "{words}");
+    assert_eq!(cluster.status(1)["epoch"], 1);
+}
