@@ -7,6 +7,7 @@ use crate::cli::keys::Pair;
 use crate::cli::status::Where;
 use crate::cli::way;
 use backup::Backup;
+use chainring::config::Cluster;
 use chainring_client::Connection;
 use chainring_model::kv::MAX_VALUE_BYTES;
 use clap::Args;
@@ -38,13 +39,14 @@ const NAMED: u64 = 10;
 /// Looks at the whole file first, and then writes each of its keys.
 pub fn run(args: &ImportArgs) -> Result<ExitCode, String> {
     let mut backup = Backup::check(&args.file)?;
-    let mut connection = way::connect_to_any(&args.cluster.read()?, PATIENCE)?;
+    let cluster = args.cluster.read()?;
+    let mut connection = way::connect_to_any(&cluster, PATIENCE)?;
     if !args.replace && has_keys(&mut connection)? {
         return Err("the cluster has keys. Those of the same names would get the file's values: \
                     say --replace if that is meant"
             .to_string());
     }
-    let mut import = Import { connection, writes: Vec::new(), bytes: 0, refused: 0 };
+    let mut import = Import { cluster, connection, writes: Vec::new(), bytes: 0, refused: 0 };
     let count = backup.read(|pair| import.take(pair))?;
     import.write()?;
     let refused = import.refused;
@@ -68,6 +70,7 @@ fn has_keys(connection: &mut Connection) -> Result<bool, String> {
 
 /// An import under way.
 struct Import {
+    cluster: Cluster,
     connection: Connection,
     /// What is to be written next.
     writes: Vec<Pair>,
@@ -101,6 +104,15 @@ impl Import {
             }
             let (packed, count) = (pipe.get_packed_pipeline(), self.writes.len());
             let answers = self.connection.req_packed_commands(&packed, 0, count);
+            // The node has died or is cut off: another one gets the same writes.
+            if answers.is_err()
+                && start.elapsed() < 2 * PATIENCE
+                && let Ok(another) = way::connect_to_any(&self.cluster, PATIENCE)
+            {
+                self.connection = another;
+                std::thread::sleep(PAUSE);
+                continue;
+            }
             let answers = answers.map_err(|error| {
                 format!("the cluster stopped answering: {error}. Import it again, with --replace")
             })?;

@@ -20,18 +20,24 @@ pub fn connect(
     Ok(chainring_client::connect_by(&way, node.resp, patience))
 }
 
-/// Connects to the front door of a node that answers, and is one of this cluster.
+/// Connects to the front door of a node of this cluster: the first that can read keys, or else the
+/// first that answers.
 pub fn connect_to_any(cluster: &Cluster, patience: Duration) -> Result<Connection, String> {
     // A node that turns this program away says more than one that is down.
     let (mut why, mut refusal) = (String::new(), None);
+    let mut chosen = None;
     for node in &cluster.nodes {
-        let asked = connect(cluster, node, patience)?.and_then(|mut connection| {
+        let asked = connect(cluster, node, patience.min(TRYING))?.and_then(|mut connection| {
             let said: String = redis::cmd("CHAINRING").arg("STATUS").query(&mut connection)?;
             Ok((connection, said))
         });
         match asked {
-            Ok((connection, said)) => match said_by(cluster, node, &said) {
-                Ok(_) => return Ok(connection),
+            Ok((mut connection, said)) => match said_by(cluster, node, &said) {
+                Ok(_) if reaches_keys(&mut connection) => {
+                    chosen = Some(node);
+                    break;
+                }
+                Ok(_) => chosen = chosen.or(Some(node)),
                 Err(other) => why = other.why,
             },
             Err(error) => {
@@ -43,7 +49,24 @@ pub fn connect_to_any(cluster: &Cluster, patience: Duration) -> Result<Connectio
             }
         }
     }
-    Err(format!("no node of the cluster answers; {}", refusal.unwrap_or(why)))
+    let Some(node) = chosen else {
+        return Err(format!("no node of the cluster answers; {}", refusal.unwrap_or(why)));
+    };
+    connect(cluster, node, patience)?
+        .map_err(|error| format!("node {}: {}", node.id, Failure::of(cluster, node, &error).why))
+}
+
+/// How long a node is tried before the next one is.
+const TRYING: Duration = Duration::from_secs(5);
+
+/// Whether a node can read keys. One that is cut off from the others cannot, and says so only after
+/// some seconds.
+fn reaches_keys(connection: &mut Connection) -> bool {
+    [redis::cmd("PING"), redis::cmd("SCAN").arg(0).arg("COUNT").arg(1).clone()].iter().all(|ask| {
+        let error = ask.exec(connection).err();
+        // What the user may not do is the same at every node.
+        error.is_none_or(|error| error.code() == Some("NOPERM"))
+    })
 }
 
 /// What a front door has said of its node (`CHAINRING STATUS`), if that is this node of this
