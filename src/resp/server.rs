@@ -9,6 +9,7 @@ use std::future::Future;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::AsRawFd;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -42,6 +43,11 @@ pub struct Server<S> {
     /// Where connections are served, in turn; without any, where they are accepted.
     elsewhere: Vec<Handle>,
 }
+
+// A server was released with these auto traits. Tokio's mutex in its budget lacks them, and guards
+// one flag, which no panic can leave half written.
+impl<S: UnwindSafe> UnwindSafe for Server<S> {}
+impl<S: RefUnwindSafe> RefUnwindSafe for Server<S> {}
 
 impl<S: Service> Server<S> {
     /// Listens at an address. Without users, any program that can connect may read and write
