@@ -32,7 +32,9 @@ fn output_that_cannot_be_written_fails_and_a_closed_pipe_is_quiet() {
         assert_eq!(out.status.code(), Some(code), "{line}");
         assert!(errors(&out).contains("No space left"), "{line}");
 
-        let out = output(command.stdout(std::io::pipe().unwrap().1));
+        let (reader, writer) = std::io::pipe().unwrap();
+        drop(reader);
+        let out = output(command.stdout(writer));
         assert!(!errors(&out).contains("chainring:"), "{line}");
         assert_eq!(out.status.success(), line != "export -", "{line}");
     }
