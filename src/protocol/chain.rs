@@ -38,7 +38,8 @@ impl Protocol for ChainProtocol {
     type Page = (Vec<kv::Key>, u64);
 
     fn actor(of: &ActorConfig, cluster: &Cluster, node: &NodeConfig) -> Self::Actor {
-        let timeouts = cluster.timeouts.of_chain();
+        let mut timeouts = cluster.timeouts.of_chain();
+        timeouts.deadline = Some(of.deadline);
         let chain = of.chain;
         let copies = cluster.copies(chain);
         match of.role {
