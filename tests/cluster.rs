@@ -355,7 +355,7 @@ fn mistakes_on_the_command_line_get_a_sentence() {
         ),
         (vec!["cluster", "chain", "--coordinators", "5", "--dir", nowhere], "fewer coordinators"),
         (vec!["check", "ends-disks", "--certificate", nowhere], "`ends-disks` is about runs"),
-        (vec!["check", "chain-one", "--certificate", "/no/such"], "cannot write the certificate"),
+        (vec!["check", "chain-one", "--certificate", "/no/such"], "there is no directory /no"),
         (vec!["bench", "--preset", "generator", "--html", nowhere], "this preset has no page"),
         (vec!["verify-certificate", "/no/such"], "cannot read the certificate /no/such"),
         (vec!["verify-certificate", file], "is no certificate that can be read"),
