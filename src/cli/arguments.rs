@@ -17,7 +17,6 @@ const NEEDS: &[(&str, &[&str], &[&str])] = &[
     ("draw", &["seed"], &["simulate"]),
     ("draw", &["from", "lasts"], &["trace"]),
     ("reform", &["accept-loss"], &["from"]),
-    ("status", &["timeout"], &["wait"]),
 ];
 
 /// Of a command: flags, and those beside which they have no effect.
@@ -25,7 +24,6 @@ const IGNORED_BESIDE: &[(&str, &[&str], &[&str])] = &[
     ("check", &["json"], &["from"]),
     ("check", &["trace"], &["json", "mutants"]),
     ("check", &["mutant"], &["list"]),
-    ("check", &["verbose"], &["from", "simulate", "mutants"]),
     ("cluster", &["trace"], &["only-init"]),
     ("bench", &["seconds", "pipeline"], &["preset=seed"]),
 ];
