@@ -9,7 +9,7 @@ use crate::mutants::{Catch, Hunt};
 use crate::ring::mutants as schedules;
 use crate::{chain, ring, witness};
 use chainring_model::chain::ChainActor;
-use chainring_model::ring::RingActor;
+use chainring_model::ring::{RingActor, Script};
 use chainring_model::{Mechanism, Rule, Without};
 
 /// A protocol that breaks one rule, where that shows, and how.
@@ -73,14 +73,13 @@ pub(crate) fn break_in_witness(node: &mut witness::world::Node, rule: Rule) {
 
 /// Makes an actor of a ring break a rule, if the rule is one of its own.
 pub(crate) fn break_in_ring(actor: &mut ring::world::ProofActor, rule: Rule) {
-    match actor {
-        RingActor::Node(node) => *node = node.clone().breaking(rule),
-        // Pages are merged by the client, which asks for this mechanism there and nowhere else.
-        RingActor::Script(script) if rule == Rule::ListedJointly => {
-            if let Some(lists) = &mut script.lists {
-                lists.mechanisms = Without(Some(Mechanism::QuorumJoint));
-            }
-        }
-        _ => {}
+    if let RingActor::Node(node) = actor {
+        *node = node.clone().breaking(rule);
+    }
+    // Pages are merged by the client, which asks for this mechanism there and nowhere else.
+    if let RingActor::Script(Script { lists: Some(lists), .. }) = actor
+        && rule == Rule::ListedJointly
+    {
+        lists.mechanisms = Without(Some(Mechanism::QuorumJoint));
     }
 }
