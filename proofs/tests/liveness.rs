@@ -36,6 +36,7 @@ ends-grow 118847 915860
 ends-grow-join 6813 47910
 ends-return 187294 1468627
 ends-copies-head 26692 177587
+ends-copies-tail 401 1167
 ends-older-head 28 188
 ends-older-tail 240 1468
 ends-ring 160 781
