@@ -1,5 +1,6 @@
 //! The models by name: what `chainring check` runs.
 
+mod lack;
 mod question;
 
 use crate::checker::crash_points::Order;
@@ -12,7 +13,7 @@ use crate::checker::run::{Options, Report, run};
 use crate::checker::state::{CheckedState, Internable};
 use crate::claim::Claim;
 use crate::history::Recorder;
-use crate::{chain, coordinators, front, membership, ring, rules, witness};
+use crate::{chain, coordinators, front, membership, ring, witness};
 use chainring_model::prune::Prune;
 use chainring_model::{Mechanism, Without};
 use stateright::Model;
@@ -20,7 +21,8 @@ use std::collections::BTreeSet;
 use std::hash::Hash;
 
 pub use crate::checker::entry::{Effort, Steps};
-pub(crate) use question::{Lack, Question};
+pub(crate) use lack::Lack;
+pub(crate) use question::Question;
 
 /// A model of any protocol.
 pub type Entry = entry::Entry<Subject>;
@@ -92,12 +94,12 @@ impl Entry {
         let report = match &self.subject {
             Subject::Chain(setup) => {
                 let (model, fair) = setup.fair(mechanisms);
-                let model = lacks.apply(model, rules::break_in_chain);
+                let model = lacks.apply(model, lack::break_in_chain);
                 liveness::run(&model, &fair, &model.names(), options)
             }
             Subject::Ring(setup) => {
                 let (model, fair) = setup.fair(mechanisms);
-                let model = lacks.apply(model, rules::break_in_ring);
+                let model = lacks.apply(model, lack::break_in_ring);
                 liveness::run(&model, &fair, &model.names(), options)
             }
             Subject::Coordinators(setup) => {

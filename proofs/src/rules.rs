@@ -7,10 +7,7 @@ use crate::checker::run::Watcher;
 use crate::claim::Claim;
 use crate::mutants::{Catch, Hunt};
 use crate::ring::mutants as schedules;
-use crate::{chain, ring, witness};
-use chainring_model::chain::ChainActor;
-use chainring_model::ring::{RingActor, Script};
-use chainring_model::{Mechanism, Rule, Without};
+use chainring_model::Rule;
 
 /// A protocol that breaks one rule, where that shows, and how.
 #[derive(Clone, Debug)]
@@ -56,30 +53,5 @@ impl Breach {
     pub fn hunt(&self, progress: Option<Watcher>) -> Catch {
         let Breach { rule, ref entry, falls, schedule } = *self;
         Hunt { name: rule.mutant(), lacks: rule.into(), entry, falls, schedule }.run(progress)
-    }
-}
-
-/// Makes an actor of a chain break a rule, if the rule is one of its own.
-pub(crate) fn break_in_chain(actor: &mut chain::world::ProofActor, rule: Rule) {
-    if let ChainActor::Replica(replica) = actor {
-        *replica = replica.clone().breaking(rule);
-    }
-}
-
-/// Makes the witness of a node break a rule, if the rule is one of its own.
-pub(crate) fn break_in_witness(node: &mut witness::world::Node, rule: Rule) {
-    node.witness = node.witness.clone().breaking(rule);
-}
-
-/// Makes an actor of a ring break a rule, if the rule is one of its own.
-pub(crate) fn break_in_ring(actor: &mut ring::world::ProofActor, rule: Rule) {
-    if let RingActor::Node(node) = actor {
-        *node = node.clone().breaking(rule);
-    }
-    // Pages are merged by the client, which asks for this mechanism there and nowhere else.
-    if let RingActor::Script(Script { lists: Some(lists), .. }) = actor
-        && rule == Rule::ListedJointly
-    {
-        lists.mechanisms = Without(Some(Mechanism::QuorumJoint));
     }
 }

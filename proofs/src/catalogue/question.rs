@@ -1,47 +1,14 @@
 //! Asking something of a model, of whichever protocol it is.
 
+use super::lack::{self, Lack};
 use super::{Entry, Subject};
 use crate::checker::entry::Steps;
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
 use crate::checker::state::{CheckedState, Internable};
 use crate::history::Recorder;
-use crate::{front, membership, ring, rules, witness};
+use crate::{front, membership, ring, witness};
 use chainring_model::prune::Prune;
-use chainring_model::{Mechanism, Rule, Without};
-
-/// What a protocol lacks: nothing, a mechanism, or a rule.
-#[derive(Clone, Copy)]
-pub(crate) struct Lack {
-    pub mechanisms: Without,
-    rule: Option<Rule>,
-}
-
-impl Lack {
-    /// Makes the actors of a model break the rule, if there is one.
-    pub fn apply<A, H>(self, model: Checked<A, H>, break_in: fn(&mut A, Rule)) -> Checked<A, H>
-    where
-        A: Prune + Internable,
-        H: Recorder<A::Msg>,
-    {
-        match self.rule {
-            Some(rule) => model.each_actor(|actor| break_in(actor, rule)),
-            None => model,
-        }
-    }
-}
-
-impl From<Option<Mechanism>> for Lack {
-    fn from(mechanism: Option<Mechanism>) -> Self {
-        Lack { mechanisms: Without(mechanism), rule: None }
-    }
-}
-
-impl From<Rule> for Lack {
-    fn from(rule: Rule) -> Self {
-        Lack { mechanisms: Without(None), rule: Some(rule) }
-    }
-}
 
 /// What is asked of a model, of whichever protocol it is.
 pub(crate) trait Question {
@@ -89,10 +56,10 @@ impl Entry {
         match &self.subject {
             Subject::Chain(setup) => {
                 let finished = |model: &_, state: &_| setup.is_finished(model, state);
-                question.ask(|| lacks.apply(model_of!(setup), rules::break_in_chain), finished)
+                question.ask(|| lacks.apply(model_of!(setup), lack::break_in_chain), finished)
             }
             Subject::Ring(setup) => {
-                question.ask(|| lacks.apply(model_of!(setup), rules::break_in_ring), ring::finished)
+                question.ask(|| lacks.apply(model_of!(setup), lack::break_in_ring), ring::finished)
             }
             Subject::Coordinators(setup) => {
                 let finished = |_: &_, state: &_| setup.is_finished(state);
@@ -104,7 +71,7 @@ impl Entry {
             }
             Subject::Witnesses(setup) => {
                 let finished = |_: &_, state: &_| witness::are_judged(state);
-                question.ask(|| lacks.apply(model_of!(setup), rules::break_in_witness), finished)
+                question.ask(|| lacks.apply(model_of!(setup), lack::break_in_witness), finished)
             }
             Subject::Front(setup) => {
                 let finished = |_: &_, state: &_| front::finished(state);
