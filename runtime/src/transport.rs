@@ -474,7 +474,7 @@ impl<Msg> Receiver<Msg> {
 
 impl<Msg> Drop for Receiver<Msg> {
     fn drop(&mut self) {
-        self.carrier.paths.all().iter().for_each(|path| path.close(&self.carrier));
+        self.carrier.paths.all().iter().for_each(|path| path.close(&*self.carrier));
     }
 }
 

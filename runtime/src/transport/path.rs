@@ -25,9 +25,22 @@ pub(super) use self::size::BASE;
 
 use self::flow::Flow;
 use self::size::Search;
-use super::post::Carrier;
 use super::probe::Probe;
 use super::troubles::plain;
+
+/// What a path needs of the node's socket.
+pub(super) trait Sender {
+    /// The longest datagram that may be sent.
+    fn mtu(&self) -> usize;
+    /// The size of the socket's receive buffer.
+    fn buffer(&self) -> usize;
+    /// Encrypts a datagram in its place, and sends it.
+    fn send(&self, datagram: &mut [u8], to: SocketAddr);
+    /// Sends a probe or an echo.
+    fn probe(&self, probe: &Probe, to: SocketAddr);
+    /// Large messages to a peer have to fit this size of datagrams and this window from now on.
+    fn fit(&self, to: SocketAddr, size: usize, window: usize);
+}
 
 /// A new path is not searched for so long: a few messages are not worth it.
 const AT_FIRST: Duration = Duration::from_millis(250);
@@ -92,7 +105,7 @@ struct Trial {
 
 impl Paths {
     /// The path to a peer, for a message between these actors.
-    pub fn to(&self, to: SocketAddr, ids: (Id, Id), carrier: &Carrier) -> Arc<Path> {
+    pub fn to(&self, to: SocketAddr, ids: (Id, Id), carrier: &impl Sender) -> Arc<Path> {
         let new = || Arc::new(Path::new(to, ids, carrier));
         Arc::clone(self.lock().entry(plain(to)).or_insert_with(new))
     }
@@ -119,11 +132,11 @@ impl Paths {
 
 impl Path {
     /// Until the peer tells, its buffer is taken to be like this node's.
-    fn new(to: SocketAddr, ids: (Id, Id), carrier: &Carrier) -> Self {
-        let (now, share) = (Instant::now(), carrier.buffer / 2);
+    fn new(to: SocketAddr, ids: (Id, Id), carrier: &impl Sender) -> Self {
+        let (now, share) = (Instant::now(), carrier.buffer() / 2);
         let state = State {
             ids,
-            search: Search::new(carrier.mtu),
+            search: Search::new(carrier.mtu()),
             flow: Flow::new(share / 2, now),
             origin: (now, fastrand::u64(..)),
             asked: now,
@@ -167,18 +180,18 @@ impl Path {
     }
 
     /// Sends what has waited and may leave, and the probes that mark it.
-    pub fn pump(&self, carrier: &Carrier) {
+    pub fn pump(&self, carrier: &impl Sender) {
         self.lock().pump(self.to, carrier, Instant::now());
     }
 
     /// Sends all that waits: no echo will be received any more.
-    pub fn close(&self, carrier: &Carrier) {
+    pub fn close(&self, carrier: &impl Sender) {
         self.lock().flow.stop_waiting();
         self.pump(carrier);
     }
 
     /// Takes an echo from the peer.
-    pub fn echoed(&self, echo: &Probe, carrier: &Carrier) {
+    pub fn echoed(&self, echo: &Probe, carrier: &impl Sender) {
         let (mut state, now) = (self.lock(), Instant::now());
         let round_trip = Duration::from_micros(state.number(now).wrapping_sub(echo.number));
         if round_trip > STALE {
@@ -204,7 +217,7 @@ impl Path {
     }
 
     /// Does what is due. Returns whether more will be soon.
-    pub fn tick(&self, is_heard: bool, carrier: &Carrier, now: Instant) -> bool {
+    pub fn tick(&self, is_heard: bool, carrier: &impl Sender, now: Instant) -> bool {
         let mut state = self.lock();
         state.is_heard |= is_heard;
         state.pump(self.to, carrier, now);
@@ -215,8 +228,14 @@ impl Path {
     }
 
     /// Tells senders, and the log, what has changed.
-    fn publish(&self, mut state: MutexGuard<'_, State>, share: usize, by: &Carrier, now: Instant) {
-        let (peer, mtu) = (self.to, by.mtu);
+    fn publish(
+        &self,
+        mut state: MutexGuard<'_, State>,
+        share: usize,
+        by: &impl Sender,
+        now: Instant,
+    ) {
+        let (peer, mtu) = (self.to, by.mtu());
         match state.search.news(now) {
             Some(passes) if passes < mtu => tracing::warn!(
                 %peer, passes, mtu,
@@ -231,7 +250,7 @@ impl Path {
         let before = (self.size.swap(size, Relaxed), self.share.swap(share, Relaxed));
         drop(state);
         if before != (size, share) {
-            by.large().fit(self.to, self.size(), self.window());
+            by.fit(self.to, self.size(), self.window());
         }
     }
 
@@ -242,7 +261,7 @@ impl Path {
 }
 
 impl State {
-    fn pump(&mut self, to: SocketAddr, carrier: &Carrier, now: Instant) {
+    fn pump(&mut self, to: SocketAddr, carrier: &impl Sender, now: Instant) {
         loop {
             if self.flow.wants_mark() || self.flow.is_waiting() && now >= self.asked + AGAIN {
                 self.probe(Probe::SHORT, to, carrier, now);
@@ -253,7 +272,7 @@ impl State {
     }
 
     /// Ends a trial and begins the next, where it is time. Returns whether sizes are of interest.
-    fn try_sizes(&mut self, to: SocketAddr, carrier: &Carrier, now: Instant) -> bool {
+    fn try_sizes(&mut self, to: SocketAddr, carrier: &impl Sender, now: Instant) -> bool {
         if let Some(Trial { size, at, is_overtaken }) = self.trial {
             let round_trip = self.round_trip.unwrap_or_default();
             if now
@@ -285,7 +304,7 @@ impl State {
         true
     }
 
-    fn probe(&mut self, length: usize, to: SocketAddr, carrier: &Carrier, now: Instant) {
+    fn probe(&mut self, length: usize, to: SocketAddr, carrier: &impl Sender, now: Instant) {
         let ((src, dst), number, mark) = (self.ids, self.number(now), self.flow.mark());
         let length = length as u32;
         carrier.probe(&Probe { src, dst, is_echo: false, number, length, mark, share: 0 }, to);

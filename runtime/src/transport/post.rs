@@ -16,7 +16,7 @@ use super::bundle::Bundle;
 use super::counters::{Tally, add};
 use super::large::Large;
 use super::lossy::LossyLink;
-use super::path::{Admitted, Path, Paths};
+use super::path::{Admitted, Path, Paths, Sender};
 use super::probe::Probe;
 use super::seal::Seals;
 use super::troubles::{Trouble, Troubles};
@@ -44,6 +44,28 @@ pub(super) struct Carrier {
     /// What the node says of itself from now on, until its receiver takes it.
     pub news: Mutex<Option<Vec<u8>>>,
     pub large: Mutex<Large>,
+}
+
+impl Sender for Carrier {
+    fn mtu(&self) -> usize {
+        self.mtu
+    }
+
+    fn buffer(&self) -> usize {
+        self.buffer
+    }
+
+    fn send(&self, datagram: &mut [u8], to: SocketAddr) {
+        Carrier::send(self, datagram, to);
+    }
+
+    fn probe(&self, probe: &Probe, to: SocketAddr) {
+        Carrier::probe(self, probe, to);
+    }
+
+    fn fit(&self, to: SocketAddr, size: usize, window: usize) {
+        self.large().fit(to, size, window);
+    }
 }
 
 impl Carrier {
@@ -190,7 +212,7 @@ impl<Msg> Post<Msg> {
         let address = self.book.address(dst)?;
         let known = self.peers.iter().position(|peer| peer.path.to == address);
         let place = known.unwrap_or_else(|| {
-            let path = self.carrier.paths.to(address, (src, dst), &self.carrier);
+            let path = self.carrier.paths.to(address, (src, dst), &*self.carrier);
             let datagram = Vec::with_capacity(self.carrier.mtu);
             self.peers.push(Peer { path, datagram, ids: None });
             self.peers.len() - 1
@@ -259,7 +281,7 @@ impl<Msg: Serialize> Outbox<Msg> for Post<Msg> {
         self.carrier.send_all(&mut self.bundle);
         for Peer { path, ids, .. } in &mut self.peers {
             if ids.take().is_some() {
-                path.pump(&self.carrier);
+                path.pump(&*self.carrier);
             }
         }
         if self.book.refresh() {
