@@ -5,7 +5,8 @@ use chainring_proofs::claim::Claim;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Words in backticks that look like the name of a test and are none.
-pub const OTHER_NAMES: [&str; 0] = [];
+pub const OTHER_NAMES: [&str; 2] =
+    ["tls_certificate_expires_at", "tls_certificate_expires_in_seconds"];
 
 /// The pinned numbers of unique states.
 pub fn pinned(agreement: &File) -> BTreeMap<String, usize> {

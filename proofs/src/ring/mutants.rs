@@ -65,8 +65,8 @@ pub(crate) const HELD_AS_VOTE: &str = "
     g2 > n1, n2: Read #2; n1, n2 > g2: Vote #2
 ";
 
-/// A write comes to n0 and n1 after the newcomer n3 has fetched. It is listed, and then n2 and n3 go
-/// on without it.
+/// A write comes to n0 and n1 after the newcomer n3 has fetched. It is listed, and then n2 and n3
+/// go on without it.
 pub(crate) const LISTED_JOINTLY: &str = "
     o0: Decide(0); o0 > n0, n1, n2, n3, g0: Install; n3 > n1, n2: Fetch; n1, n2 > n3: Rows
     g0 > n0, n1, n2: Prepare; n0, n1, n2 > g0: Promise; g0 > n0, n1: Accept

@@ -110,9 +110,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     }
 
     /// Another replica would purge a tombstone. Takes it as a copy, which is always safe, unless
-    /// a higher ballot was promised here. Answers that it is held, also if it was purged here before: a
-    /// missing register under a floor this high is as good as the tombstone, because nothing older
-    /// is here or will ever be.
+    /// a higher ballot was promised here. Answers that it is held, also if it was purged here
+    /// before: a missing register under a floor this high is as good as the tombstone, because
+    /// nothing older is here or will ever be.
     pub(super) fn on_sweep(
         &self,
         id: Id,
