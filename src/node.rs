@@ -340,7 +340,7 @@ impl<P: Operate> Running<P> {
         if !is_led {
             beside.spawn(watch_contact(Arc::clone(&context)));
         }
-        beside.spawn(P::warn(Arc::clone(&context)));
+        beside.spawn(P::attend(Arc::clone(&context)));
         actors.spawn(audit(Arc::clone(&context), &inboxes, heard));
         let (coordinator, server, resp) = (node.coordinator(), None, node.resp);
         let loops = Loops::start(cluster.loops).map_err(NodeError::Loops)?;

@@ -76,9 +76,6 @@ pub(crate) trait Operate: Observe {
         std::future::pending()
     }
 
-    /// Says aloud in the log what an operator should look at; goes on as long as the node does.
-    fn warn(node: Arc<Context<Self>>) -> impl Future<Output = ()> + Send + 'static {
-        drop(node);
-        std::future::ready(())
-    }
+    /// The protocol's work beside its actors, for as long as the node runs.
+    fn attend(node: Arc<Context<Self>>) -> impl Future<Output = ()> + Send + 'static;
 }

@@ -81,7 +81,7 @@ impl Operate for ChainProtocol {
         }
     }
 
-    async fn warn(node: Arc<Context<Self>>) {
+    async fn attend(node: Arc<Context<Self>>) {
         aloud::tell(&node).await;
     }
 }

@@ -87,8 +87,8 @@ impl Operate for RingProtocol {
         status::status(node)
     }
 
-    fn warn(node: Arc<Context<Self>>) -> impl Future<Output = ()> + Send + 'static {
-        rewrites::attend(node)
+    async fn attend(node: Arc<Context<Self>>) {
+        rewrites::attend(node).await;
     }
 }
 
