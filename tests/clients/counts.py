@@ -63,7 +63,7 @@ class Counter(threading.Thread):
             self.calls += 1
             try:
                 counted = self.increment(self.key)
-            except Exception as why:  # each library has errors of its own
+            except Exception as why:  # noqa: BLE001 (each library has errors of its own)
                 self.errors += 1
                 print(self.key, repr(why), flush=True)
                 time.sleep(0.1)
