@@ -108,7 +108,7 @@ fn add_arguments(found: &mut Found, command: &str, help: &str) {
             add_values(found, None, typed);
             continue;
         }
-        let flags = typed.split([' ', ',']).filter(|word| word.starts_with('-'));
+        let mut flags = typed.split([' ', ',']).filter(|word| word.starts_with('-'));
         let value = if typed.contains('<') { " VALUE" } else { "" };
         flags.clone().for_each(|flag| found.add(format!("{command} {flag}{value}")));
         add_values(found, flags.next_back().map(str::to_string), description);
