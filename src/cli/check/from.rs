@@ -5,6 +5,7 @@ use chainring::config::Protocol;
 use chainring::trace::{self, ChainNode, RingNode, Watcher};
 use chainring_model::Mechanism;
 use chainring_model::chain::{Msg, Timer};
+use chainring_model::coordinator;
 use chainring_proofs::chain::moment::{Future, Moment};
 use chainring_proofs::checker::run::{Options, Watcher as Progress, grouped};
 use chainring_proofs::picture::Ending;
@@ -174,7 +175,7 @@ impl Seen {
         let mut timers: Vec<_> = running.collect();
         timers.sort_by_key(|((id, _), (since, _))| (*since, *id));
         for ((id, timer), (_, lasts)) in timers {
-            moment.set(id, timer, lasts);
+            moment.set(id, timer, as_in_models(timer).unwrap_or(lasts));
         }
         for ((src, dst, msg), count) in self.under_way {
             if count > 0 {
@@ -182,5 +183,16 @@ impl Seen {
             }
         }
         Ok(moment)
+    }
+}
+
+/// How long a model arms a timer of a lease for. The model compares these timers by their lengths,
+/// so those that it inherits must not have the lengths of another cluster file.
+fn as_in_models(timer: Timer) -> Option<Range<Duration>> {
+    let coordinator::Timeouts { lease, grant, .. } = coordinator::Timeouts::default();
+    match timer {
+        Timer::Lapse(_) => Some(lease..lease),
+        Timer::Views(coordinator::Timer::Expire(_)) => Some(grant..grant),
+        _ => None,
     }
 }
