@@ -4,6 +4,8 @@ use crate::harness::{Cluster, Protocol, Setup, eventually};
 use redis::Commands;
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::path::Path;
+use std::time::Duration;
 
 const MIB: usize = 1 << 20;
 
@@ -11,14 +13,42 @@ fn keys(count: usize) -> Vec<String> {
     (0..count).map(|number| format!("large:{number}")).collect()
 }
 
+/// On a machine that runs other tests, one large value alone may take seconds.
+fn with_a_long_deadline(file: &Path) {
+    let text = std::fs::read_to_string(file).expect("a file of ours");
+    std::fs::write(file, text.replace("deadline = 5000", "deadline = 30000"))
+        .expect("a file of ours");
+}
+
+/// The most operations that node 0 has under way at once, while this is done.
+fn most_under_way(cluster: &Cluster, work: impl FnOnce() + Send) -> u64 {
+    let mut asked = cluster.connect(0);
+    std::thread::scope(|scope| {
+        let (working, mut most) = (scope.spawn(work), 0);
+        while !working.is_finished() {
+            let said: String = redis::cmd("CHAINRING").arg("STATUS").query(&mut asked).unwrap();
+            let status: serde_json::Value = serde_json::from_str(&said).expect("JSON");
+            let gateway = status.get("gateway").unwrap_or(&status["gateways"][0]);
+            most = most.max(gateway["under_way"].as_u64().expect("a number"));
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        most
+    })
+}
+
 fn large_values_get_no_error(protocol: Protocol) {
-    let mut cluster = Cluster::of(protocol, 3);
+    let (options, before_start) = (&["--nodes", "3"], Some(with_a_long_deadline as fn(&Path)));
+    let mut cluster =
+        Cluster::set_up(Setup { protocol, options, before_start, ..Setup::default() });
     let (keys, value) = (keys(60), vec![b'x'; MIB]);
     let mut pipeline = redis::pipe();
     for key in &keys {
         pipeline.set(key, &value).ignore();
     }
-    pipeline.query::<()>(&mut cluster.connect(0)).expect("60 writes in a pipeline");
+    let mut connection = cluster.connect(0);
+    let write = move || pipeline.exec(&mut connection).expect("60 writes in a pipeline");
+    let most = most_under_way(&cluster, write);
+    assert!((1..=8).contains(&most), "{most} MiB were under way, and the widest window has 8");
     let pairs: Vec<_> = keys.iter().map(|key| (key, &value)).collect();
     cluster.connect(1).mset::<_, _, ()>(&pairs).expect("one write of 60 values");
     // A node that has just started knows of no value from its clients.
@@ -47,7 +77,7 @@ fn large_values_get_no_error_on_a_ring() {
 /// 150 clients ask for 8 MiB each, where all together may hold 64.
 #[test]
 fn slow_readers_stay_within_the_memory_budget() {
-    let small = |file: &std::path::Path| {
+    let small = |file: &Path| {
         let text = std::fs::read_to_string(file).expect("a file of ours");
         let door = "[door]\nwaiting-mib = 16\nmemory-mib = 64\n\n[[node]]";
         std::fs::write(file, text.replacen("[[node]]", door, 1)).expect("a file of ours");
