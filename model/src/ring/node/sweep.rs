@@ -408,11 +408,11 @@ mod tests {
     fn tombstones_that_live_elsewhere_are_not_shown_again_and_again() {
         let view = View::stable(1, Ring::of((0..10).map(Id::from)));
         let is_own = |key: &String| view.replicas(position(key.as_bytes())).contains(&Id::from(0));
-        let (own, others): (Vec<_>, Vec<_>) = (0..3000).map(|n| n.to_string()).partition(is_own);
+        let (own, others): (Vec<_>, Vec<_>) = (0..300).map(|n| n.to_string()).partition(is_own);
         let keys = others.iter().chain(&own[..1]);
         let held: Vec<_> = keys.map(|key| (key.as_str(), tombstone(1))).collect();
-        let mut node = start(usual(), 0, view, &held);
-        for turns in [held.len().div_ceil(SWEPT), 1, 1] {
+        let mut node = start(usual().parts(64), 0, view, &held);
+        for turns in [held.len().div_ceil(64), 1, 1] {
             let sent = (0..turns).flat_map(|_| node.fires(Timer::Sweep));
             let shown: Vec<_> = sent.map(|(_, msg)| msg).collect();
             assert_eq!(shown, [sweep(&own[0], 1), sweep(&own[0], 1)]);
