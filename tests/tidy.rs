@@ -15,6 +15,7 @@ mod words;
 
 use chainring_model::Mechanism;
 use chainring_proofs::catalogue::{self, Effort};
+use chainring_proofs::rules;
 use files::{File, assert_none, with_ending};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -170,7 +171,8 @@ fn results_are_those_of_the_catalogue() {
             _ => {}
         }
     }
-    let mutants: Vec<_> = Mechanism::ALL.iter().map(|lacks| lacks.mutant()).collect();
+    let breaches = rules::all().into_iter().map(|breach| breach.rule.mutant());
+    let mutants: Vec<_> = Mechanism::ALL.iter().map(|it| it.mutant()).chain(breaches).collect();
     if markdown::rows_of_mutants(&results) != mutants {
         found.push("RESULTS.md: the table of mutants has other names".to_string());
     }
