@@ -153,6 +153,8 @@ pub(super) struct Connection<S> {
     full: bool,
     /// Whether no further command is carried out.
     pub(super) closing: bool,
+    /// Whether it closes because an operation has failed at a node that is cut off.
+    pub(super) is_sent_away: bool,
     /// Whether no further bytes come; whole commands that have come are still carried out.
     pub(super) ended: bool,
 }
@@ -190,6 +192,7 @@ impl<S: Service> Connection<S> {
             alone: None,
             full: false,
             closing: false,
+            is_sent_away: false,
             ended: false,
         }
     }
@@ -354,7 +357,8 @@ impl<S: Service> Connection<S> {
                 self.take_answer((slot, index), answer, size);
                 if is_late && self.note_failure(began) {
                     self.refuse_queue(&key);
-                    self.closing |= !self.stays_when_cut_off() && self.service.is_cut_off();
+                    self.is_sent_away |= !self.stays_when_cut_off() && self.service.is_cut_off();
+                    self.closing |= self.is_sent_away;
                 } else {
                     self.pass_queue(&key);
                 }

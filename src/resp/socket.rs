@@ -146,6 +146,9 @@ impl<S: Service> Conversation<'_, S> {
             worked += began.elapsed();
             let hides = self.veil.wants_write();
             if connection.out.is_empty() && connection.is_finished() && !hides {
+                if connection.is_sent_away {
+                    self.await_next_command().await;
+                }
                 return Ok(());
             }
             let is_unknown = self.veil.is_beginning() || connection.is_stranger();
@@ -206,6 +209,16 @@ impl<S: Service> Conversation<'_, S> {
                 }
             }
         }
+    }
+
+    /// Waits a while for the client's next command, which is not carried out. A pool that finds an
+    /// idle connection closed just opens another one to the same node. A library looks for another
+    /// node only when a connection breaks under a command.
+    async fn await_next_command(&mut self) {
+        const LINGER: Duration = Duration::from_secs(1);
+        let input: &TcpStream = self.input.as_ref();
+        // However that ends, the connection is closed.
+        let _ = tokio::time::timeout(LINGER, input.peek(&mut [0])).await;
     }
 
     /// The client has taken so many bytes.
