@@ -121,6 +121,8 @@ impl Setup {
     /// - suspicions beyond the number of view changes, heartbeats beyond theirs, ballots beyond
     ///   those that a crash or impatience makes necessary, and reports beside an operator's word
     ///   that [most coordinators contradict](Self::is_contradicted): these bound the model;
+    /// - in the last view, the handover of a tail in doubt that `min-copies` keeps: writes then
+    ///   wait for one more view, so this belongs to the bound, too;
     /// - suspicions of all: a coordinator that hears no member waits for one to be heard;
     /// - suspicions and ballots of a coordinator whose own proposal is under way, unless it is
     ///   impatient: they would not change the proposal, and can come after it;
@@ -160,6 +162,11 @@ impl Setup {
                     ) => {
                         let is_word = matches!(report, Report::BeginAnew { .. });
                         self.is_open(&state.decided) && (is_word || !self.is_contradicted())
+                    }
+                    (ChainState::Replica(tail), Msg::Caught(caught)) => {
+                        let is_kept = (2..=self.copies).contains(&tail.view.chain.len());
+                        let is_last = tail.view.learner.is_some() && !self.is_open(&tail.view);
+                        !(caught.done && is_kept && is_last && tail.is_in_doubt())
                     }
                     _ => true,
                 };
