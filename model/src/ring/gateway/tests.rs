@@ -442,3 +442,17 @@ fn a_gateway_keeps_its_view_across_a_crash_and_tells_it_to_nodes_that_lag() {
     assert_eq!(gateway.hears(1, ask(1)), [(1, install(&view(2)))]);
     assert!(gateway.ignores(1, ask(2)) && gateway.ignores(1, ask(3)));
 }
+
+/// Otherwise the tombstone would stay below this promise, where it cannot be purged.
+#[test]
+fn a_refused_write_has_a_chosen_tombstone_accepted_again_where_tombstones_are_purged() {
+    let tombstone = Content { value: None, ..old(1) };
+    let refused = || returns(Outcome::Refused(Refusal::Absent));
+    let mut gateway = doing(Op::Delete);
+    assert_eq!(proposed(promise(&mut gateway, Shown::Chosen, tombstone.clone())), tombstone);
+    assert_eq!(accept(&mut gateway), [refused()]);
+
+    let mut gateway = started_with(view(1), None, Timeouts { sweep: None, ..Timeouts::default() });
+    gateway.hears(CLIENT, invoke(Op::Delete));
+    assert_eq!(promise(&mut gateway, Shown::Chosen, tombstone), [refused()]);
+}
