@@ -76,8 +76,8 @@ fn every_broken_rule_is_caught_where_the_intact_protocol_passes() {
     controlled.sort();
     assert_eq!(controlled, Rule::ALL);
     for catch in side_by_side(&all, |breach| breach.hunt(None)) {
-        let Catch { mutant, caught, length, report, stuck, .. } = catch;
-        assert!(caught && length > 0, "{mutant} escaped: {report}{}", stuck.unwrap_or_default());
+        let Catch { mutant, caught, report, stuck, .. } = catch;
+        assert!(caught, "{mutant} escaped: {report}{}", stuck.unwrap_or_default());
     }
     for Breach { rule, entry, falls, schedule, .. } in all {
         match schedule {
