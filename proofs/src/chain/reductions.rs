@@ -166,7 +166,8 @@ impl Setup {
                     (ChainState::Replica(tail), Msg::Caught(caught)) => {
                         let is_kept = (2..=self.copies).contains(&tail.view.chain.len());
                         let is_last = tail.view.learner.is_some() && !self.is_open(&tail.view);
-                        !(caught.done && is_kept && is_last && tail.is_in_doubt())
+                        let is_in_doubt = tail.committed < tail.doubt;
+                        !(caught.done && is_kept && is_last && is_in_doubt)
                     }
                     _ => true,
                 };
