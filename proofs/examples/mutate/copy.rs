@@ -1,5 +1,6 @@
 //! The copy of this workspace that has all mutations in it, and what is built there.
 
+use super::code;
 use super::places::{Edits, Point, Source};
 use super::points::Finder;
 use serde::{Deserialize, Serialize};
@@ -13,7 +14,7 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 /// What protocols are not made of: mechanisms have mutants of their own, and which messages are
 /// obsolete the checker alone asks.
-const LEFT_OUT: [&str; 4] = ["mechanism.rs", "obsolete.rs", "prune.rs", "tests.rs"];
+const LEFT_OUT: [&str; 5] = ["mechanism.rs", "mutants.rs", "obsolete.rs", "prune.rs", "tests.rs"];
 
 /// What models, schedules and simulations are made of.
 const CHECKED: [&str; 4] = [
@@ -37,7 +38,7 @@ pub struct Build {
     pub digest: u64,
     /// Stands for the unit tests of the protocols.
     pub tests_digest: u64,
-    /// The [`digest`] of each file that is mutated.
+    /// The [digest](code::digest) of each file that is mutated.
     pub files: BTreeMap<String, u64>,
     /// Every mutation.
     pub points: Vec<Point>,
@@ -71,7 +72,7 @@ pub fn build(root: &Path, folder: &Path) -> Result<Build, String> {
     for file in &tracked(root)? {
         let bytes = fs::read(root.join(file)).map_err(|why| format!("{file}: {why}"))?;
         if CHECKED.iter().any(|it| file.starts_with(it)) && !file.ends_with("/tests.rs") {
-            code.update(&digest(&String::from_utf8_lossy(&bytes)).to_le_bytes());
+            code.update(&text_digest(&String::from_utf8_lossy(&bytes)).to_le_bytes());
         }
         if file.starts_with("model/") {
             tested.update(&bytes);
@@ -123,9 +124,9 @@ pub fn build(root: &Path, folder: &Path) -> Result<Build, String> {
     Ok(build)
 }
 
-/// Stands for the code of a file: lines of comments make no difference, nor does the module of
-/// tests at its end. It is the same on each machine.
-pub fn digest(text: &str) -> u64 {
+/// Stands for what the program is built of in a file: lines of comments make no difference, nor
+/// does the module of tests at its end.
+fn text_digest(text: &str) -> u64 {
     let code = text.lines().take_while(|line| !line.ends_with("mod tests {")).map(str::trim);
     let is_of_tests = |line: &str| line == "#[cfg(test)]" || line.ends_with("mod tests;");
     let code =
@@ -150,6 +151,36 @@ pub fn protocols(root: &Path) -> Result<BTreeMap<String, String>, String> {
     files.map(|file| read(root, &file).map(|text| (file, text))).collect()
 }
 
+/// The [digest](code::digest) of each file that is mutated.
+///
+/// # Errors
+/// When one cannot be read, or is not Rust.
+pub fn digests(root: &Path) -> Result<BTreeMap<String, u64>, String> {
+    each_source(root, &BTreeSet::new(), |source| {
+        code::digest(source).map_err(|why| format!("{}: {why}", source.path))
+    })
+}
+
+/// What `visit` makes of each file that is mutated.
+fn each_source<T>(
+    root: &Path,
+    broken: &BTreeSet<String>,
+    mut visit: impl FnMut(&Source<'_>) -> Result<T, String>,
+) -> Result<BTreeMap<String, T>, String> {
+    let texts = protocols(root)?;
+    let is_of_mutants =
+        |file: &String| file.starts_with("model/src/") && file.ends_with("/mutants.rs");
+    let mutants = tracked(root)?.into_iter().filter(is_of_mutants);
+    let mutants = mutants.map(|file| read(root, &file)).collect::<Result<Vec<_>, _>>()?;
+    let single = single(texts.values().chain(&mutants).map(String::as_str));
+    let hooks = code::hooks(mutants.iter().map(String::as_str));
+    let hooks = hooks.map_err(|why| format!("a mutants.rs in model/src: {why}"))?;
+    let sources = texts.iter();
+    let sources =
+        sources.map(|(path, text)| Source { path, text, broken, single: &single, hooks: &hooks });
+    sources.map(|source| Ok((source.path.to_string(), visit(&source)?))).collect()
+}
+
 /// The files that git knows, or would know.
 fn tracked(root: &Path) -> Result<Vec<String>, String> {
     let mut git = Command::new("git");
@@ -171,23 +202,19 @@ fn is_mutated(file: &str) -> bool {
 type Mutated = (BTreeMap<String, u64>, Vec<Point>, Places);
 
 fn mutate(root: &Path, source: &Path, broken: &BTreeSet<String>) -> Result<Mutated, String> {
-    let (mut digests, mut points, mut all) = (BTreeMap::new(), Vec::new(), Places::new());
-    let texts = protocols(root)?;
-    let single = single(texts.values().map(String::as_str));
-    for (path, text) in texts {
-        let of = Source { path: &path, text: &text, broken, single: &single };
-        let edits =
-            Finder::search(&of, points.len() + 1).map_err(|why| format!("{path}: {why}"))?;
-        let (mut applied, places) = Edits::applied(&edits, &text);
+    let mut points = Vec::new();
+    let places = each_source(root, broken, |of| {
+        let Source { path, text, .. } = *of;
+        let edits = Finder::search(of, points.len() + 1).map_err(|why| format!("{path}: {why}"))?;
+        let (mut applied, places) = Edits::applied(&edits, text);
         if path == "model/src/lib.rs" {
             applied = format!("#![allow(warnings)] {applied}pub mod mutation;\n");
         }
-        write(&source.join(&path), applied.as_bytes())?;
-        all.insert(path.clone(), places.into_iter().zip(edits.points.clone()).collect());
-        digests.insert(path.clone(), digest(&text));
-        points.extend(edits.points);
-    }
-    Ok((digests, points, all))
+        write(&source.join(path), applied.as_bytes())?;
+        points.extend(edits.points.clone());
+        Ok(places.into_iter().zip(edits.points).collect())
+    })?;
+    Ok((digests(root)?, points, places))
 }
 
 /// The mechanisms that are named once.

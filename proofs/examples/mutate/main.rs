@@ -32,6 +32,7 @@
 
 mod arms;
 mod checks;
+mod code;
 mod copy;
 mod places;
 mod points;

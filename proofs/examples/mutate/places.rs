@@ -54,6 +54,8 @@ pub struct Source<'a> {
     /// The mechanisms that are asked for at one place alone: to mutate the answer would make the
     /// mutant that lacks them.
     pub single: &'a BTreeSet<String>,
+    /// The [hooks](super::code::hooks): calls of these are not mutated.
+    pub hooks: &'a BTreeSet<String>,
 }
 
 impl Source<'_> {

@@ -13,7 +13,9 @@
 //! change nothing, and note that they were taken.
 
 use super::places::{ARM, Edits, Source};
-use super::syntax::{Value, asked, flatten, has_effect, is_comparison, is_number, moved, returned};
+use super::syntax::{
+    Value, asked, flatten, has_effect, is_comparison, is_hook_call, is_number, moved, returned,
+};
 use std::collections::BTreeMap;
 use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
@@ -146,6 +148,7 @@ impl<'a> Finder<'a> {
         for (place, statement) in block.stmts.iter().enumerate() {
             let is_last = place + 1 == block.stmts.len();
             match statement {
+                _ if is_hook_call(statement, self.source.hooks) => {}
                 Stmt::Expr(expr, Some(_)) => {
                     if has_effect(expr) {
                         self.effect(statement);

@@ -22,7 +22,7 @@ pub struct Row {
     pub explained: usize,
     /// How many survive without one.
     pub open: usize,
-    /// The [digest](copy::digest) of the file.
+    /// The [digest](super::code::digest) of the file.
     pub code: u64,
 }
 
@@ -61,8 +61,8 @@ pub fn parse(page: &str) -> Score {
 /// When a file cannot be read.
 pub fn changed(root: &Path) -> Result<Vec<String>, String> {
     let score = parse(&copy::read(root, PAGE)?);
-    let mut files = copy::protocols(root)?;
-    files.retain(|file, text| score.get(file).is_none_or(|row| row.code != copy::digest(text)));
+    let mut files = copy::digests(root)?;
+    files.retain(|file, code| score.get(file).is_none_or(|row| row.code != *code));
     Ok(files.into_keys().collect())
 }
 

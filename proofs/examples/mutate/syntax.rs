@@ -1,6 +1,7 @@
 //! What expressions are, as far as it matters to mutations.
 
-use syn::{BinOp, Expr, ReturnType, Type};
+use std::collections::BTreeSet;
+use syn::{BinOp, Expr, ReturnType, Stmt, Type};
 
 /// What an expression is there for.
 #[derive(Clone, Copy, PartialEq)]
@@ -54,6 +55,25 @@ pub fn asked(expr: &Expr) -> Option<(String, bool)> {
             Some((it.path.segments.last()?.ident.to_string(), value))
         }
         _ => None,
+    }
+}
+
+/// Whether this is `mutants::hook(…);`, with arguments that do nothing themselves.
+pub fn is_hook_call(statement: &Stmt, hooks: &BTreeSet<String>) -> bool {
+    let Stmt::Expr(Expr::Call(call), Some(_)) = statement else { return false };
+    let Expr::Path(function) = &*call.func else { return false };
+    let names: Vec<_> = function.path.segments.iter().map(|it| it.ident.to_string()).collect();
+    matches!(&names[..], [module, name] if module == "mutants" && hooks.contains(name))
+        && call.args.iter().all(is_plain)
+}
+
+/// Whether this is a variable, a field, or a reference to one.
+pub fn is_plain(expr: &Expr) -> bool {
+    match expr {
+        Expr::Path(_) => true,
+        Expr::Field(field) => is_plain(&field.base),
+        Expr::Reference(reference) => is_plain(&reference.expr),
+        _ => false,
     }
 }
 

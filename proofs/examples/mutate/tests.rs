@@ -1,7 +1,8 @@
 //! What is mutated, and how the text is that has all mutations.
 
 use super::arms::{ARMS, complaints};
-use super::copy::{digest, protocols};
+use super::code;
+use super::copy::protocols;
 use super::places::{Point, Source};
 use super::points::Finder;
 use super::report::{self, REASONS, reasons};
@@ -9,10 +10,28 @@ use super::score::{self, Row, Score};
 use super::switch;
 use std::collections::BTreeSet;
 
+/// A `mutants.rs` with one hook, and two functions that do something for the intact protocol.
+const MUTANTS: &str = "fn hook(it: &It) { if it.lacks(Rule::A) { g(); } } \
+                       fn more(it: &It) { if it.lacks(Rule::A) { g(); } h(); } \
+                       fn other(it: &It) { if it.lacks(Rule::A) || x() { g(); } }";
+
+fn with_source<T>(text: &str, visit: impl FnOnce(&Source<'_>) -> syn::Result<T>) -> T {
+    let single = &BTreeSet::from(["Known".to_string()]);
+    let hooks = &code::hooks([MUTANTS].into_iter()).expect("it is Rust");
+    visit(&Source { path: "it.rs", text, broken: &BTreeSet::new(), single, hooks })
+        .expect("it is Rust")
+}
+
+fn digest(text: &str) -> u64 {
+    with_source(text, code::digest)
+}
+
+fn digest_of_body(body: &str) -> u64 {
+    digest(&format!("fn f(&self) {{ {body} }}"))
+}
+
 fn mutated(text: &str) -> (Vec<String>, String) {
-    let single = BTreeSet::from(["Known".to_string()]);
-    let source = Source { path: "it.rs", text, broken: &BTreeSet::new(), single: &single };
-    let edits = Finder::search(&source, 1).expect("it is Rust");
+    let edits = with_source(text, |source| Finder::search(source, 1));
     let applied = edits.applied(text).0.replace("crate::mutation::", "");
     syn::parse_file(&applied).unwrap_or_else(|why| panic!("{why}: {applied}"));
     (edits.points.into_iter().map(|point| point.what).collect(), applied)
@@ -127,6 +146,54 @@ fn comments_and_tests_do_not_change_the_code_of_a_file() {
     let more = "/// It.\nfn f() {\n    // Why.\n    g(1);\n}\n\n#[cfg(test)]\nmod tests;\n";
     assert_eq!(code, digest(more));
     assert_ne!(code, digest("fn f() {\n    g(2);\n}\n"));
+}
+
+#[test]
+fn imports_and_declarations_do_not_change_the_code_of_a_file() {
+    let more = "//! It.\nmod mutants;\nuse super::{a, b};\npub(super) fn f() { g(1); }";
+    assert_eq!(digest("fn f() { g(1); }"), digest(more));
+    assert_ne!(digest("mod a { fn f() -> u8 { 1 } }"), digest("mod a { fn f() -> u8 { 2 } }"));
+}
+
+#[test]
+fn what_only_mutants_run_does_not_change_the_code_of_a_file() {
+    for (one, other) in [
+        ("g();", "g(); if x && self.lacks(Mechanism::A) { h(); }"),
+        ("g();", "g(); if !self.has(Mechanism::A) { h(); }"),
+        ("g();", "g(); mutants::hook(self, &mut state.x);"),
+        ("g();", "g(); match &mut x { X if self.lacks(Rule::A) => h(), _ => {} }"),
+        ("match x { _ => g() }", "match x { X if self.lacks(Rule::A) => h(), _ => g() }"),
+        ("if self.lacks(Rule::A) { 1 } else { 2 }", "if self.lacks(Rule::A) { 3 } else { 2 }"),
+        ("if self.has(Rule::A) { 1 } else { 2 }", "if self.has(Rule::A) { 1 } else { 3 }"),
+    ] {
+        assert_eq!(digest_of_body(one), digest_of_body(other), "{other}");
+    }
+}
+
+#[test]
+fn what_the_protocol_runs_or_is_mutated_changes_the_code_of_a_file() {
+    for body in [
+        "if self.has(Mechanism::A) { g(N); }",
+        "if self.lacks(Mechanism::A) {} else { g(N); }",
+        "if x || self.lacks(Mechanism::A) { g(N); }",
+        "if x && self.has(Mechanism::A) {} else { g(N); }",
+        "let mut it = false; it = x; if it { g(N); }",
+        "match g(N) { X if self.lacks(Rule::A) => h(), _ => {} }",
+        "mutants::hook(state.to_mut(), N);",
+        "mutants::more(N);",
+        "mutants::other(N);",
+        "if self.lacks(Mechanism::Known) { g(N + 1); }",
+    ] {
+        assert_ne!(digest_of_body(body), digest_of_body(&body.replace('N', "M")), "{body}");
+    }
+}
+
+#[test]
+fn a_call_into_mutants_is_mutated_unless_it_is_of_a_hook() {
+    let text = "fn f(&self) { mutants::hook(self); mutants::more(self); }";
+    assert_eq!(mutated(text).0, ["without `mutants::more(self);`"]);
+    let twice = [MUTANTS, "fn hook() { g(); }"];
+    assert_eq!(code::hooks(twice.into_iter()).expect("it is Rust"), BTreeSet::new());
 }
 
 /// What stood behind the tests of a file would be in no digest.
