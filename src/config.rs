@@ -56,7 +56,7 @@
 //! order.
 //!
 //! A chain whose nodes have no coordinators keeps its members for ever. Keys are spread over the
-//! chains by [`shard`](crate::gateway::shard); so the number of chains is fixed when the cluster is
+//! chains by [`shard`](crate::node::shard); so the number of chains is fixed when the cluster is
 //! made.
 //!
 //! A file that cannot be right is refused with a sentence that names the line.

@@ -3,22 +3,14 @@
 //! The actors are `chainring-model`'s, and `chainring-runtime` runs them as it runs any stateright
 //! actor. This library is the rest of a node.
 //!
-//! From below, and each room names only those above it in this list:
+//! Modules, lowest layer first. Each imports only earlier ones.
 //!
-//! - [`files`] reads text as editors save it, and writes files whole or not at all.
-//! - [`resp`] is the Redis protocol, and knows a node as its [`Service`](resp::Service) only;
-//!   [`status`] is what a node says of itself to `chainring status`; [`tell`] writes log lines, and
-//!   lets nothing wait for them.
+//! - [`files`] reads text as editors save it, and writes files atomically.
+//! - [`resp`] is the Redis protocol, and knows a node only as its [`Service`](resp::Service).
+//!   [`status`] is what a node reports to `chainring status`. [`tell`] logs without blocking.
 //! - [`config`] is the cluster file.
-//! - [`ports`] finds free ports, and [`links`] are links that misbehave on purpose: for clusters on
-//!   one machine.
-//! - `protocol` says what a node has to know of a protocol: types, and pure functions of them.
-//! - [`stores`] makes and opens a node's stores; [`trace`] records what its actors do, and replays
-//!   it; [`gateway`] is the way of an operation to an actor, and back.
-//! - `board` is what a node's actors show of themselves.
-//! - `operate` answers what operators ask, and questions about all keys.
-//! - `front` is a node as [`resp`] sees it, and [`node`] puts all of this together: the only file
-//!   that knows all.
+//! - [`node`] runs the actors of a chain or a ring. [`local`] has free ports and faulty links for
+//!   clusters on one machine.
 //!
 //! # A node inside a program
 //!
@@ -46,25 +38,17 @@
 //! The program speaks to its node as to any other, by a Redis client. Its actors compute on one
 //! thread. So give it a tokio runtime of that kind (`Builder::new_current_thread`), on a thread
 //! where nothing else blocks: without a turn for a while, it loses its lease and its place. A node
-//! on another machine gets its stores by [`stores::init`], once in its life, and never because they
-//! are missing.
+//! on another machine gets its stores by [`node::stores::init`], once in its life, and never
+//! because they are missing.
 
-mod board;
 pub mod compat;
 pub mod config;
 pub mod files;
-mod front;
-pub mod gateway;
-pub mod links;
+pub mod local;
 pub mod node;
-mod operate;
-pub mod ports;
-mod protocol;
 pub mod resp;
 pub mod status;
-pub mod stores;
 pub mod tell;
-pub mod trace;
 
 #[doc(no_inline)]
 pub use compat::*;

@@ -10,33 +10,47 @@
 //! interpreter is the [driver](chainring_runtime::driver), and a gateway's client is a `Door`. A
 //! node has one replica, in one chain or in the ring; a gateway to each chain, so that it serves
 //! every key; and a coordinator if the cluster file says so, of its replica's chain. A node of a
-//! ring may also have a member, which takes part in detecting failures. What is different from
-//! protocol to protocol is in `protocol`, `board` and `operate`; this file puts them together, and
-//! is the only one that knows all.
+//! ring may also have a member, which takes part in detecting failures. This file puts the parts
+//! together. They are, lowest layer first:
+//!
+//! | module | job |
+//! |---|---|
+//! | `protocol` | the types and pure functions that a node needs of a protocol |
+//! | [`shard`] | which chain a key belongs to |
+//! | `session` | carries a client's operation to a gateway, and its outcome back |
+//! | `board` | the status that each actor publishes after its steps |
+//! | `operate` | answers operators' commands, and listings of keys |
+//! | `chain`, `ring` | each protocol's implementation of `protocol`, `board` and `operate` |
+//! | [`stores`], [`trace`] | create and open a node's stores; replay its recorded steps |
+//! | `service` | the node as the Redis server sees it |
 //!
 //! [`Store`]: chainring_model::store::Store
 
 mod alarm;
+mod board;
+mod chain;
 mod descriptors;
 mod follow;
 mod keys;
 mod links;
 mod loops;
+mod operate;
+mod protocol;
+mod ring;
+mod service;
+mod session;
+pub mod shard;
+pub mod stores;
 mod terms;
+pub mod trace;
 mod turns;
 mod witness;
 
-use crate::board::{ActorStatus, Board, Watches};
 use crate::config::{self, Cluster, KeysError, NodeConfig, Tuning};
-use crate::front::Front;
-use crate::gateway::door::{Courier, Door};
-use crate::operate::{Access, AuditLink, Context, Operate, greeting, watch_contact, watch_disks};
-#[cfg(feature = "mutants")]
-pub use crate::protocol::lack;
-use crate::protocol::{ActorConfig, ChainProtocol, Protocol, RingProtocol, Role, actors_with};
 use crate::resp::{Server, Terms};
 use crate::status::me;
-use crate::stores::{self, DisksOf, StoresError};
+use board::{ActorStatus, Board, Watches};
+use chain::ChainProtocol;
 use chainring_model::release::Release;
 #[cfg(feature = "mutants")]
 use chainring_runtime::driver::Lead;
@@ -48,7 +62,14 @@ use chainring_runtime::transport::{
     AddressBook, Endpoint, Key, Post, Transport, TransportConfig, TransportCounters, TransportError,
 };
 use loops::Loops;
+use operate::{Access, AuditLink, Context, Operate, greeting, watch_contact, watch_disks};
+#[cfg(feature = "mutants")]
+pub use protocol::lack;
+use protocol::{ActorConfig, Protocol, Role, actors_with};
+use ring::RingProtocol;
 use serde::Serialize;
+use service::Front;
+use session::door::{Courier, Door};
 use stateright::actor::Id;
 use std::future::Future;
 use std::io;
@@ -56,6 +77,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
+use stores::{DisksOf, StoresError};
 use thiserror::Error;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;

@@ -3,7 +3,7 @@
 
 use crate::harness::{Cluster, Protocol, Setup, eventually, run};
 use chainring::config::Cluster as File;
-use chainring::stores::ring_replica;
+use chainring::node::stores::ring_replica;
 use chainring_model::ring::place::position;
 use chainring_model::ring::{Key, Row};
 use chainring_model::store::Store;

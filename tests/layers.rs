@@ -204,36 +204,65 @@ fn no_spelling_of_a_use_hides_what_it_names() {
     assert_eq!(paths("format!(\"{}\", std::env::args().count())"), ["std::env::args"]);
 }
 
-/// The rooms of the library, from below; a file names rooms below its own alone.
-const FLOORS: [&[&str]; 10] = [
-    &["files"],
-    &["resp", "status", "tell", "ports"],
-    &["config"],
-    &["links"],
-    &["protocol"],
-    &["stores", "trace", "gateway"],
-    &["board"],
-    &["operate"],
-    &["front"],
-    &["node"],
-];
-
-#[test]
-fn rooms_of_the_library_name_rooms_below_them_alone() {
-    let floor = |room: &str| FLOORS.iter().position(|rooms| rooms.contains(&room));
-    let (modules, arrows) = arrows(&root().join("src"), &["main", "cli", "compat"]);
-    let rooms: BTreeSet<_> = modules.iter().filter_map(|path| path.first().cloned()).collect();
-    let known = FLOORS.iter().flat_map(|rooms| rooms.iter().map(|room| room.to_string()));
-    assert_eq!(rooms, known.collect(), "the rooms of src/");
+/// Fails unless the modules in `parent` are those of `layers`, which are listed lowest first, and
+/// each imports from lower layers only. `*` stands for all that are not listed.
+fn assert_layered(parent: &[&str], layers: &[&[&str]]) {
+    let (modules, arrows) = arrows(&root().join("src"), &["main", "compat"]);
+    let child = |path: &Module| {
+        let is_inside = path.iter().zip(parent).all(|(name, wanted)| name == wanted);
+        path.get(parent.len()).filter(|_| is_inside).cloned()
+    };
+    let listed = |name: &str| layers.iter().position(|layer| layer.contains(&name));
+    let layer = |name: &str| {
+        listed(name).or_else(|| listed("*")).unwrap_or_else(|| panic!("give `{name}` a layer"))
+    };
+    let children: BTreeSet<_> = modules.iter().filter_map(child).collect();
+    for name in layers.iter().copied().flatten().filter(|name| **name != "*") {
+        assert!(children.contains(*name), "there is no module `{name}` in {parent:?}");
+    }
     for (from, to) in arrows {
-        let (Some(from_room), Some(to_room)) = (from.first(), to.first()) else { continue };
+        let (Some(upper), Some(lower)) = (child(&from), child(&to)) else { continue };
+        let (above, below) = (layer(&upper), layer(&lower));
+        // `no_two_modules_know_each_other` keeps cycles out of `*`.
+        let are_unlisted = listed(&upper).is_none() && listed(&lower).is_none();
         assert!(
-            from_room == to_room || floor(from_room) > floor(to_room),
-            "{} names {}, which is not below it",
+            upper == lower || above > below || are_unlisted,
+            "{} imports {}, which is not below it",
             from.join("::"),
             to.join("::")
         );
     }
+}
+
+#[test]
+fn the_library_and_the_program_import_downward_only() {
+    let base = ["resp", "status", "tell"];
+    assert_layered(&[], &[&["files"], &base, &["config"], &["local", "node"], &["cli"], &["lab"]]);
+}
+
+#[test]
+fn the_parts_of_a_node_import_downward_only() {
+    assert_layered(
+        &["node"],
+        &[
+            &["protocol", "shard"],
+            &["session"],
+            &["board"],
+            &["operate"],
+            &["chain", "ring"],
+            &["stores", "trace", "service"],
+            &["*"],
+        ],
+    );
+}
+
+#[test]
+fn commands_share_only_what_is_common_and_the_status() {
+    let commands = [
+        "cluster", "export", "forget", "import", "join", "keygen", "node", "passwd", "plan",
+        "reform", "shell",
+    ];
+    assert_layered(&["cli"], &[&["common"], &["status"], &commands]);
 }
 
 #[test]
@@ -245,8 +274,7 @@ fn no_two_modules_know_each_other() {
         // `compat` only has earlier names of what the others define.
         ("proofs/src", &["compat"]),
         ("runtime/src", &["compat"]),
-        ("src", &["main", "cli", "compat"]),
-        ("src/cli", &[]),
+        ("src", &["main", "compat"]),
     ] {
         let (_, arrows) = arrows(&root().join(folder), without);
         found.extend(circles(&arrows).into_iter().map(|circle| format!("{folder}: {circle}")));
@@ -277,7 +305,7 @@ fn arrows(folder: &Path, without: &[&str]) -> (BTreeSet<Module>, BTreeSet<(Modul
         let code = without_tests(tokens(file));
         collect_paths(code, &["crate", "self", "super"], &mut paths);
         for path in paths {
-            let target = resolve(module, &path, folder.ends_with("cli"));
+            let target = resolve(module, &path);
             // The longest module that the path leads to.
             let ends = (0..=target.len()).rev().map(|end| target[..end].to_vec());
             let Some(target) = ends.into_iter().find(|end| modules.contains(end)) else { continue };
@@ -290,7 +318,7 @@ fn arrows(folder: &Path, without: &[&str]) -> (BTreeSet<Module>, BTreeSet<(Modul
 }
 
 /// The absolute path of what a module names.
-fn resolve(module: &[String], path: &str, is_cli: bool) -> Module {
+fn resolve(module: &[String], path: &str) -> Module {
     let mut at: Module = Vec::new();
     for (place, name) in path.split("::").enumerate() {
         match name {
@@ -298,7 +326,6 @@ fn resolve(module: &[String], path: &str, is_cli: bool) -> Module {
             "self" if place == 0 => at = module.to_vec(),
             "super" if place == 0 => at = module[..module.len().saturating_sub(1)].to_vec(),
             "super" => drop(at.pop()),
-            "cli" if is_cli && place == 1 => {}
             name => at.push(name.to_string()),
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::harness::{Cluster, Protocol, Setup, answer, eventually, role_of};
 use chainring::config::Cluster as File;
-use chainring::links::Links;
+use chainring::local::links::Links;
 use chainring_runtime::transport::Faults;
 use redis::Commands;
 use std::time::{Duration, Instant};

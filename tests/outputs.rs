@@ -76,7 +76,7 @@ impl Redis {
     fn start(dir: &Path, options: &[&str]) -> Self {
         let free = || {
             let listener =
-                chainring::ports::somewhere(|port| TcpListener::bind(("127.0.0.1", port)));
+                chainring::local::ports::somewhere(|port| TcpListener::bind(("127.0.0.1", port)));
             listener.unwrap()
         };
         let [address, bus] = [free(), free()].map(|listener| listener.local_addr().unwrap());

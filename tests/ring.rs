@@ -4,7 +4,7 @@ mod deletes;
 
 use crate::harness::{Cluster, PATIENCE, Protocol, Setup, Stop, answer, eventually, output, run};
 use chainring::config::Cluster as File;
-use chainring::stores::ring_replica;
+use chainring::node::stores::ring_replica;
 use chainring_client::Connection;
 use chainring_model::ring::place::position;
 use chainring_model::ring::{Key, RECENT, Row, Timeouts, View};

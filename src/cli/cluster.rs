@@ -1,16 +1,13 @@
 //! `chainring cluster`: a cluster of processes on this machine.
 
-mod plan;
-mod processes;
-
-pub use plan::{Plan, copies};
-pub use processes::{How, Processes};
-
-use crate::cli::file::{CLUSTER_FILE, USUAL_DIR};
+use crate::cli::common::file::{CLUSTER_FILE, USUAL_DIR};
+use crate::cli::common::plan::{Plan, ProtocolName, copies};
 use crate::cli::status;
-use chainring::config::{Cluster, NodeConfig, Protocol};
-use chainring::{stores, tell};
-use clap::{Args, ValueEnum};
+use chainring::config::{Cluster, NodeConfig};
+use chainring::local::processes::{How, Processes};
+use chainring::node::stores;
+use chainring::tell;
+use clap::Args;
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -54,24 +51,6 @@ pub struct ClusterArgs {
     /// Make the cluster file and the stores, and start nothing.
     #[arg(long)]
     pub only_init: bool,
-}
-
-/// The protocols that a cluster can run.
-#[derive(Clone, Copy, Debug, ValueEnum)]
-pub enum ProtocolName {
-    /// Chain replication.
-    Chain,
-    /// A quorum ring.
-    Ring,
-}
-
-impl From<ProtocolName> for Protocol {
-    fn from(name: ProtocolName) -> Self {
-        match name {
-            ProtocolName::Chain => Protocol::Chain,
-            ProtocolName::Ring => Protocol::Ring,
-        }
-    }
 }
 
 /// Starts the cluster, and waits until Ctrl-C, SIGTERM, or the end of its last node.

@@ -2,13 +2,12 @@
 //! the disk of one node, where the cluster is lost.
 
 mod other;
-pub mod pages;
+mod rescue;
 
-use crate::cli::keys::{Pair, Writer};
-use crate::cli::status::Where;
-use crate::cli::{identity, output, rescue, way};
+use crate::cli::common::keys::{Pair, Writer};
+use crate::cli::common::{Where, identity, output, pages, way};
 use chainring::files::Access;
-use chainring::stores::Rescue;
+use chainring::node::stores::Rescue;
 use chainring_client::Connection;
 use clap::Args;
 use other::{Held, Server};

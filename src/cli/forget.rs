@@ -1,9 +1,10 @@
 //! `chainring forget`: removes from the cluster file what a wrong `join` has put there.
 
-use crate::cli::failure::Cause;
-use crate::cli::file::{base_of, lock, read_text};
+use crate::cli::common::Where;
+use crate::cli::common::failure::Cause;
+use crate::cli::common::file::{base_of, lock, read_text};
 use crate::cli::me;
-use crate::cli::status::{self, Answer, Report, Where};
+use crate::cli::status::{self, Answer, Report};
 use chainring::config::{self, Cluster, NodeConfig, Protocol};
 use clap::Args;
 use serde_json::Value;

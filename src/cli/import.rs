@@ -2,10 +2,9 @@
 
 mod backup;
 
-use crate::cli::export::pages::{PATIENCE, PAUSE, explain, page};
-use crate::cli::keys::Pair;
-use crate::cli::status::Where;
-use crate::cli::way;
+use crate::cli::common::keys::Pair;
+use crate::cli::common::pages::{PATIENCE, PAUSE, explain, page};
+use crate::cli::common::{Where, way};
 use backup::Backup;
 use chainring::config::Cluster;
 use chainring_client::Connection;

@@ -1,12 +1,12 @@
 //! `chainring join`: adds a node to a cluster that may be running. `chainring leave`: takes one out
 //! of a ring.
 
-use crate::cli::arguments;
-use crate::cli::file::{base_of, explain, lock, read_text};
-use crate::cli::status::{self, NodeOfRing, RingReport, Where};
+use crate::cli::common::file::{base_of, explain, lock, read_text};
+use crate::cli::common::{Where, arguments};
+use crate::cli::status::{self, NodeOfRing, RingReport};
 use chainring::config::{self, Cluster, NodeConfig, Protocol};
-use chainring::ports::somewhere;
-use chainring::stores;
+use chainring::local::ports::somewhere;
+use chainring::node::stores;
 use clap::Args;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;

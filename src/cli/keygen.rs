@@ -1,9 +1,10 @@
 //! `chainring keygen`: makes the key that nodes seal their links with, and exchanges it while they
 //! serve.
 
-use crate::cli::file::{base_of, lock};
+use crate::cli::common::Where;
+use crate::cli::common::file::{base_of, lock};
 use crate::cli::me;
-use crate::cli::status::{self, Where};
+use crate::cli::status::{self};
 use chainring::config::{Cluster, KEY_FILE, NodeConfig, write_keys};
 use chainring_runtime::transport::Key;
 use clap::Args;

@@ -4,12 +4,11 @@ mod notify;
 mod parent;
 mod refused;
 
-use crate::cli::file::{self, lock};
-use crate::cli::status::Where;
+use crate::cli::common::Where;
+use crate::cli::common::file::{self, lock};
 use chainring::config::{self, Cluster, KEY_FILE, NodeConfig};
-use chainring::node::{Node, NodeError, NodeOptions};
-use chainring::stores;
-use chainring::{tell, trace};
+use chainring::node::{Node, NodeError, NodeOptions, stores, trace};
+use chainring::tell;
 use clap::Args;
 use notify::tell_service_manager;
 use std::path::{Path, PathBuf};
@@ -51,14 +50,6 @@ pub struct NodeArgs {
     /// End when the process that started this one does.
     #[arg(long, hide = true)]
     with_parent: bool,
-    /// Lack a mechanism of the protocol: the name of a mutant.
-    #[cfg(feature = "mutants")]
-    #[arg(long, hide = true)]
-    mutant: Option<String>,
-    /// Take no step but those that are told at this socket.
-    #[cfg(feature = "mutants")]
-    #[arg(long, hide = true)]
-    led: Option<PathBuf>,
 }
 
 /// What to replay.
@@ -149,12 +140,16 @@ fn make_key(cluster: &Cluster, node: &NodeConfig, base: &Path) -> Result<(), Str
 }
 
 /// Runs a node until SIGTERM or Ctrl-C.
+#[cfg(not(feature = "mutants"))]
 pub fn run(args: &NodeArgs) -> Result<ExitCode, String> {
-    #[cfg(feature = "mutants")]
-    if let Some(mutant) = &args.mutant {
-        chainring::node::lack(crate::cli::mutant::mechanism(mutant)?);
-        tracing::warn!(mutant, "this node lacks a mechanism on purpose, and will go wrong");
-    }
+    run_with(args, |_, _| Ok(NodeOptions::default()))
+}
+
+/// The same, with further options, which are made for the cluster and the node's number.
+pub fn run_with(
+    args: &NodeArgs,
+    options: impl FnOnce(&Cluster, u32) -> Result<NodeOptions, String>,
+) -> Result<ExitCode, String> {
     if args.with_parent {
         parent::end_with_parent()
             .map_err(|error| format!("cannot ask to end with the parent process: {error}"))?;
@@ -180,11 +175,9 @@ pub fn run(args: &NodeArgs) -> Result<ExitCode, String> {
         .enable_all()
         .build()
         .map_err(|error| format!("cannot start the runtime: {error}"))?;
-    #[cfg(feature = "mutants")]
-    let lead = {
-        let led = args.led.as_deref();
-        led.map(|socket| crate::cli::enact::led::leader(node.id, &cluster, socket)).transpose()?
-    };
+    let mut options = options(&cluster, node.id)?;
+    options.trace.clone_from(&args.trace);
+    options.follow = Some(config.clone());
     let failed = |error: NodeError| match args.refused_exit_code {
         Some(code) if refused::are_stores_refused(&error) => {
             tell::complain(format_args!("chainring: node {}: {error}", node.id));
@@ -194,13 +187,6 @@ pub fn run(args: &NodeArgs) -> Result<ExitCode, String> {
     };
     let done = runtime.block_on(async {
         let mut signals = Signals::new()?;
-        let follow = Some(config.clone());
-        let options = NodeOptions {
-            trace: args.trace.clone(),
-            follow,
-            #[cfg(feature = "mutants")]
-            lead,
-        };
         let running = tokio::select! {
             running = Node::start(&cluster, node, &base, options) => running,
             // Nothing of a start has to be finished: a crash may cut it off at any moment.

@@ -1,8 +1,7 @@
 //! `chainring passwd`: makes a user, or gives one another password.
 
-use crate::cli::file::{lock, read_text};
-use crate::cli::secret;
-use crate::cli::status::Where;
+use crate::cli::common::file::{lock, read_text};
+use crate::cli::common::{Where, secret};
 use chainring::config::{self, Cluster, UserConfig};
 use chainring::resp::{May, PasswordHash};
 use chainring::tell;

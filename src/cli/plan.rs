@@ -4,8 +4,8 @@
 //! as `chainring cluster` derives them, so no operator writes them; every node has the same ports
 //! on its machine.
 
-use crate::cli::cluster::{Plan, ProtocolName, copies};
-use crate::cli::file::CLUSTER_FILE;
+use crate::cli::common::file::CLUSTER_FILE;
+use crate::cli::common::plan::{Plan, ProtocolName, copies};
 use chainring::config::{Cluster, KEY_FILE};
 use chainring::tell;
 use clap::Args;

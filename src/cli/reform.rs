@@ -4,8 +4,9 @@
 mod anew;
 mod chain;
 
+use crate::cli::common::Where;
 use crate::cli::me;
-use crate::cli::status::{self, Answer, NodeOfRing, RingReport, Where};
+use crate::cli::status::{self, Answer, NodeOfRing, RingReport};
 use chainring::config::{Cluster, Protocol};
 use chainring::status::RingNodeStatus;
 use clap::Args;

@@ -1,7 +1,7 @@
 //! `chainring completions` and `chainring man`: what a shell and `man` want to know of this command
 //! line.
 
-use crate::cli::output;
+use crate::cli::common::output;
 use clap::{Args, Command, CommandFactory};
 use clap_complete::Shell;
 use clap_mangen::Man;

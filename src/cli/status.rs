@@ -10,16 +10,15 @@ mod ring;
 mod verdict;
 mod words;
 
-use crate::cli::failure::{Cause, Failure};
-use crate::cli::file::{base_of, find, read};
-use crate::cli::{arguments, output, way};
+use crate::cli::common::failure::{Cause, Failure};
+use crate::cli::common::file::base_of;
+use crate::cli::common::{Where, arguments, output, way};
 use ask::PATIENCE;
 use chainring::config::{Cluster, Protocol};
 use chainring::tell;
 use clap::{Args, ValueEnum};
 use look::{Look, look};
 use std::io::{IsTerminal, stdout};
-use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 use verdict::State;
@@ -33,18 +32,6 @@ pub use ring::{NodeOfRing, RingReport};
 /// What is said of an actor in the view that the cluster file does not have.
 const NOT_HERE: &str =
     "it is in another copy of the cluster file, and not in this one: give all machines the same";
-
-/// Which cluster.
-#[derive(Args, Debug)]
-pub struct Where {
-    /// The cluster file. [default: cluster.toml in --dir]
-    #[arg(long, value_name = "FILE", conflicts_with = "dir")]
-    config: Option<PathBuf>,
-    /// The directory that `chainring cluster` has made, with the cluster file in it. [default:
-    /// chainring-data; or the working directory, if only that has a cluster.toml]
-    #[arg(long)]
-    dir: Option<PathBuf>,
-}
 
 /// Which cluster to ask, and how to say it.
 #[derive(Args, Debug)]
@@ -80,18 +67,6 @@ pub const UNKNOWN: u8 = 3;
 
 /// How often a cluster is looked at again.
 const AGAIN: Duration = Duration::from_secs(1);
-
-impl Where {
-    /// The cluster file.
-    pub fn file(&self) -> PathBuf {
-        find(self.config.as_deref(), self.dir.as_deref())
-    }
-
-    /// What is in it.
-    pub fn read(&self) -> Result<Cluster, String> {
-        read(&self.file())
-    }
-}
 
 /// Prints the status of a cluster; the exit code is the verdict's.
 pub fn run(args: &StatusArgs) -> Result<ExitCode, String> {

@@ -1,10 +1,10 @@
 //! Notices nodes that are added to the cluster file, or forgotten in it, while this one runs.
 
 use super::terms::Follower;
-use crate::board::Roster;
 use crate::config::{Changes, Cluster, NodeConfig};
 use crate::files;
-use crate::operate::Unapplied;
+use crate::node::board::Roster;
+use crate::node::operate::Unapplied;
 use chainring_runtime::transport::AddressBook;
 use std::path::{Path, PathBuf};
 use std::sync::PoisonError;

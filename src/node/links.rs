@@ -1,6 +1,6 @@
 //! Says in the log which links are in trouble, and whose file differs.
 
-use crate::operate::{Context, Notes, Operate};
+use crate::node::operate::{Context, Notes, Operate};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};

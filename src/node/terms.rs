@@ -2,7 +2,7 @@
 
 use super::{NodeError, descriptors};
 use crate::config::{Cluster, DoorConfig, NodeConfig};
-use crate::operate::{Access, Unapplied};
+use crate::node::operate::{Access, Unapplied};
 use crate::resp::{Guard, Limits, Terms, Tls, TlsFiles};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 use super::in_order;
 use crate::harness::{Cluster, PATIENCE, Process, Protocol, eventually, run, start};
 use chainring::config::Cluster as File;
-use chainring::links::Links;
+use chainring::local::links::Links;
 use redis::{Commands, Value};
 use rustix::process::Signal;
 use std::fs;

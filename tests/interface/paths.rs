@@ -1,5 +1,5 @@
-//! The paths of commit cd87285 that the `compat` modules bring back. If one goes, the tests do not
-//! compile.
+//! The paths of earlier releases that the `compat` modules bring back. If one goes, the tests do
+//! not compile.
 
 #![expect(unused_imports, reason = "to name them is the test")]
 
@@ -7,6 +7,7 @@ use chainring::{
     Order as _, clock as _, codec as _, disk as _, driver as _, shard as _, store as _,
     transport as _, whole as _,
 };
+use chainring::{gateway::shard as _, links as _, ports as _, stores as _, trace as _};
 use chainring_proofs::checked::{Checked as _, CheckedState as _, Pruning as _};
 use chainring_proofs::council::{
     Council as _, CouncilActor as _, CouncilModel as _, CouncilStore as _,

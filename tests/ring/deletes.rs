@@ -2,7 +2,7 @@
 
 use crate::harness::{Cluster, Protocol, answer, eventually};
 use chainring::config::Cluster as File;
-use chainring::stores::ring_replica;
+use chainring::node::stores::ring_replica;
 use chainring_model::ring::{Key, Row};
 use chainring_model::store::Store;
 use std::ops::Bound;

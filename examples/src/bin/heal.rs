@@ -15,7 +15,7 @@
 //! that was written.
 
 use chainring::config::Cluster as File;
-use chainring::stores::ring_replica;
+use chainring::node::stores::ring_replica;
 use chainring_client::Connection;
 use chainring_examples::{Anything, Cluster, Stop, name, program};
 use chainring_model::ring::{Key, Row, View};

@@ -1,8 +1,8 @@
 //! Another store that speaks Redis' protocol: where its keys are, and which of them an export
 //! cannot hold.
 
-use super::pages::PATIENCE;
-use crate::cli::secret;
+use crate::cli::common::pages::PATIENCE;
+use crate::cli::common::secret;
 use chainring_client::{Connection, Login, Way};
 use redis::{ConnectionLike, InfoDict, RedisError, RedisResult, Value};
 use std::collections::BTreeSet;

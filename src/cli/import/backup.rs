@@ -1,6 +1,6 @@
 //! An export as it comes to `import`: a file or a pipe, plain or compressed by gzip.
 
-use crate::cli::keys::{self, Pair};
+use crate::cli::common::keys::{self, Pair};
 use flate2::read::MultiGzDecoder;
 use std::fs::File;
 use std::io::{self, BufReader, Cursor, IsTerminal, Read, Seek, SeekFrom, Write};
@@ -144,7 +144,7 @@ fn other_format(head: &[u8]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::keys::Writer;
+    use crate::cli::common::keys::Writer;
     use flate2::{Compression, write::GzEncoder};
 
     fn export() -> Vec<u8> {

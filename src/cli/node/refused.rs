@@ -1,7 +1,7 @@
 //! Which failures of a node another start cannot cure, so that a service manager need not try.
 
 use chainring::node::NodeError;
-use chainring::stores::StoresError;
+use chainring::node::stores::StoresError;
 use chainring_runtime::disk::DiskError;
 use chainring_runtime::driver::DriverError;
 

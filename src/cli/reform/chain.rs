@@ -5,8 +5,9 @@
 //! operator that knows these to be lost says so.
 
 use super::{AGAIN, PATIENCE, ReformArgs, confirmed, if_they_are_lost, list};
+use crate::cli::common::Where;
 use crate::cli::me;
-use crate::cli::status::{self, Answer, Chain, Report, Where};
+use crate::cli::status::{self, Answer, Chain, Report};
 use chainring::config::Cluster;
 use chainring::status::NodeStatus;
 use std::process::ExitCode;

@@ -5,7 +5,7 @@
 //! node's own machine, whether a process holds its stores.
 
 use super::words::{nodes, note};
-use crate::cli::failure::{Cause, Failure};
+use crate::cli::common::failure::{Cause, Failure};
 use chainring::config::NodeConfig;
 use chainring_runtime::store::DATA;
 use serde::Serialize;

@@ -1,8 +1,7 @@
 //! Asks nodes for their status, and gives them an operator's orders.
 
-use super::Where;
-use crate::cli::failure::{Cause, Failure};
-use crate::cli::way;
+use crate::cli::common::failure::{Cause, Failure};
+use crate::cli::common::{Where, way};
 use chainring::config::{Cluster, NodeConfig};
 use redis::FromRedisValue;
 use serde::de::DeserializeOwned;

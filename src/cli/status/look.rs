@@ -6,7 +6,7 @@ use super::health::{Health, Reply};
 use super::report::Report;
 use super::ring::RingReport;
 use super::verdict::{SETTLES, State, Verdict};
-use crate::cli::failure::{Cause, Failure};
+use crate::cli::common::failure::{Cause, Failure};
 use crate::cli::me;
 use chainring::config::{Cluster, NodeConfig, Protocol};
 use chainring::status::{NodeStatus, RingNodeStatus};

@@ -1,0 +1,145 @@
+//! Why a node could not be asked: the cause behind an error of a connection, and what to do.
+
+mod tls;
+
+use crate::cli::common::login;
+use chainring::config::{Cluster, NodeConfig};
+use redis::RedisError;
+use serde::Serialize;
+use std::error::Error;
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+
+/// As much as is repeated of what an unknown program has answered.
+const LONGEST_QUOTE: usize = 100;
+
+/// Why a node could not be asked.
+#[derive(Clone, Debug)]
+pub struct Failure {
+    /// The kind.
+    pub cause: Cause,
+    /// A sentence about the node, with what to do.
+    pub why: String,
+}
+
+/// What kept a node from answering.
+#[derive(Clone, Copy, Debug, Eq, PartialEq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Cause {
+    /// When its machine refuses the connection.
+    NotListening,
+    /// When no connection comes about, and none is refused.
+    NoRoute,
+    /// When it accepts the connection, and says nothing in time.
+    Silent,
+    /// When it accepts the connection, and closes it without a word.
+    Closed,
+    /// When it wants another user or password.
+    Password,
+    /// When the TLS handshake fails, or only one side speaks TLS.
+    Tls,
+    /// When it has no room for another client.
+    Busy,
+    /// When what answers is no node.
+    OtherProgram,
+    /// When it is another node, or one of another cluster.
+    OtherNode,
+    /// When it is the node, and its answer is not understood.
+    OtherVersion,
+}
+
+impl Cause {
+    /// Whether the node runs, and this program cannot find out how it is.
+    pub fn is_refusal(self) -> bool {
+        matches!(self, Cause::Password | Cause::Tls | Cause::Busy | Cause::OtherVersion)
+    }
+
+    /// A failure of this kind.
+    pub fn because(self, why: impl Into<String>) -> Failure {
+        Failure { cause: self, why: why.into() }
+    }
+}
+
+impl Failure {
+    /// What it means that connecting to a node, or asking it for its status, ended in this error.
+    pub fn of(cluster: &Cluster, node: &NodeConfig, error: &RedisError) -> Self {
+        let at = node.resp;
+        let Some(io) = io_error(error) else { return Self::of_reply(cluster, node, error) };
+        if let Some(failure) = tls::failure(cluster, node, io) {
+            return failure;
+        }
+        match io.kind() {
+            ErrorKind::ConnectionRefused => {
+                Cause::NotListening.because(format!("it does not answer at {at}: {error}"))
+            }
+            // A read that times out says this; a connect says `TimedOut`.
+            ErrorKind::WouldBlock => Cause::Silent.because(format!(
+                "it does not answer at {at}, though it accepts connections: its process is paused \
+                 or overloaded"
+            )),
+            _ if is_closed(io) => Cause::Closed.because(format!(
+                "it does not answer at {at}, and closes the connection: it is shutting down, or a \
+                 proxy or another program has that port"
+            )),
+            _ => Cause::NoRoute.because(format!(
+                "it does not answer at {at} ({error}): check its machine, and the network and \
+                 firewalls on the way"
+            )),
+        }
+    }
+
+    /// The same, of an error that the other side has sent, or of a reply that makes no sense.
+    fn of_reply(cluster: &Cluster, node: &NodeConfig, error: &RedisError) -> Self {
+        let (at, detail) = (node.resp, error.detail().unwrap_or_default());
+        if let Some(mut why) = login::explain(error) {
+            if cluster.users.is_empty() {
+                why += ". This cluster file has no [[user]]. A node whose last user was removed \
+                        lets nobody in until its file has a user again, or it is restarted";
+            }
+            return Cause::Password.because(why);
+        }
+        match error.code() {
+            Some("ERR") if detail.contains("max number of clients") => {
+                Cause::Busy.because(format!(
+                    "it has reached its connection limit at {at} (max number of clients): close \
+                     some clients, or raise `connections` under [door] and the limit of open files"
+                ))
+            }
+            Some("ERR") if detail.contains("TLS only") => Cause::Tls.because(format!(
+                "it speaks only TLS at {at}, and this cluster file has no [tls]: use the file that \
+                 the node was started with"
+            )),
+            Some("TRYAGAIN") => Cause::Busy.because("it is busy checking passwords: ask again"),
+            Some(code) => {
+                let said = format!("{code} {detail}");
+                let said = said.chars().take(LONGEST_QUOTE).flat_map(char::escape_debug);
+                Self::other_program(node, &format!("it says \"{}\"", String::from_iter(said)))
+            }
+            None => Self::other_program(node, "its reply is not that of a node"),
+        }
+    }
+
+    /// That what answers at a node's address is no node, as this shows.
+    pub fn other_program(node: &NodeConfig, evidence: &str) -> Self {
+        Cause::OtherProgram.because(format!(
+            "another program answers at {} ({evidence}): free that port, or correct `resp` in the \
+             cluster file",
+            node.resp
+        ))
+    }
+}
+
+/// Whether the other side has closed the connection.
+fn is_closed(error: &io::Error) -> bool {
+    use ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
+    matches!(error.kind(), BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof)
+}
+
+/// The error of the socket, if that is what failed. The redis crate keeps it in an `Arc`.
+fn io_error(error: &RedisError) -> Option<&io::Error> {
+    let source = error.source()?;
+    match source.downcast_ref::<Arc<dyn Error + Send + Sync>>() {
+        Some(shared) => shared.downcast_ref(),
+        None => source.downcast_ref(),
+    }
+}

@@ -1,0 +1,83 @@
+//! The cluster file as commands read it: what is wrong with it is said in the same words by all.
+
+use chainring::config::{Cluster, ConfigError};
+use chainring::files;
+use std::fs::File;
+use std::path::{Path, PathBuf};
+
+pub use chainring::local::processes::CLUSTER_FILE;
+
+/// Where `chainring cluster` makes a cluster if nothing else is said.
+pub const USUAL_DIR: &str = "chainring-data";
+
+/// The cluster file that `--config` or `--dir` names; either may be the file or its directory.
+/// Without them it is the one in the usual directory, or else the one in the working directory.
+pub fn find(config: Option<&Path>, dir: Option<&Path>) -> PathBuf {
+    let (usual, here) = (Path::new(USUAL_DIR).join(CLUSTER_FILE), Path::new(CLUSTER_FILE));
+    match (config, dir) {
+        (Some(dir), _) if dir.is_dir() => dir.join(CLUSTER_FILE),
+        (Some(file), _) => file.to_path_buf(),
+        (None, Some(file)) if file.is_file() => file.to_path_buf(),
+        (None, Some(dir)) => dir.join(CLUSTER_FILE),
+        // One that is there and cannot be looked at is no reason to turn to another cluster.
+        (None, None) if is_absent(&usual) && here.exists() => here.to_path_buf(),
+        (None, None) => usual,
+    }
+}
+
+fn is_absent(file: &Path) -> bool {
+    file.symlink_metadata().is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound)
+}
+
+/// Keeps two programs from changing a cluster file or its key at the same time, by whichever links
+/// they name it. Its directory is what is locked, since the file gets replaced.
+pub fn lock(file: &Path) -> Result<File, String> {
+    let unread = |source| explain(&ConfigError::Read { path: file.to_path_buf(), source }, file);
+    let real = file.canonicalize().map_err(unread)?;
+    let failed = |error| format!("cannot lock {}: {error}", base_of(&real).display());
+    let directory = File::open(base_of(&real)).map_err(failed)?;
+    directory.lock().map_err(failed)?;
+    Ok(directory)
+}
+
+/// Reads a cluster file.
+pub fn read(file: &Path) -> Result<Cluster, String> {
+    Cluster::read(file).map(|cluster| placed(cluster, file)).map_err(|error| explain(&error, file))
+}
+
+/// The same cluster with paths of certificates that can be opened from anywhere.
+fn placed(cluster: Cluster, file: &Path) -> Cluster {
+    // Where there is no current directory, relative paths would lead nowhere either way.
+    let base = std::path::absolute(base_of(file)).unwrap_or_default();
+    Cluster { tls: cluster.tls.map(|tls| tls.at(&base)), ..cluster }
+}
+
+/// The same, and its text.
+pub fn read_text(file: &Path) -> Result<(String, Cluster), String> {
+    let failed = |source| ConfigError::Read { path: file.to_path_buf(), source };
+    let text = files::read_text(file).map_err(|error| explain(&failed(error), file))?;
+    let cluster = Cluster::parse(&text).map_err(|error| explain(&error, file))?;
+    Ok((text, placed(cluster, file)))
+}
+
+/// The directory of a cluster file.
+pub fn base_of(file: &Path) -> &Path {
+    match file.parent() {
+        Some(parent) if !parent.as_os_str().is_empty() => parent,
+        _ => Path::new("."),
+    }
+}
+
+/// What is wrong with a cluster file, and which.
+pub fn explain(error: &ConfigError, file: &Path) -> String {
+    match error {
+        ConfigError::Read { source, .. } if source.kind() == std::io::ErrorKind::NotFound => {
+            format!(
+                "{error}. Start a cluster (`{} cluster chain`), or say with --dir or --config where one is",
+                crate::cli::me()
+            )
+        }
+        ConfigError::Read { .. } => error.to_string(), // names the file
+        error => format!("{error} ({})", file.display()),
+    }
+}

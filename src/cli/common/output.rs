@@ -1,0 +1,144 @@
+//! What commands print and the files that they write. Output that is lost makes a command fail.
+
+use chainring::files::{Access, Output};
+use std::fmt::Arguments;
+use std::io::{self, ErrorKind, Write};
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+/// Why standard output could not be written, the first time.
+static LOST: OnceLock<String> = OnceLock::new();
+/// Whether a file goes to standard output, so that messages must not.
+static IS_TAKEN: AtomicBool = AtomicBool::new(false);
+/// Whether the reader of that file has closed the pipe.
+static IS_CLOSED: AtomicBool = AtomicBool::new(false);
+
+/// Prints a line; whether more can be printed.
+pub fn line(text: Arguments<'_>) -> bool {
+    print(format!("{text}\n").as_bytes())
+}
+
+/// Prints bytes; whether more can be printed.
+pub fn print(bytes: &[u8]) -> bool {
+    if IS_TAKEN.load(Relaxed) {
+        return io::stderr().write_all(bytes).is_ok();
+    }
+    let mut stdout = io::stdout().lock();
+    printed(stdout.write_all(bytes).and_then(|()| stdout.flush()))
+}
+
+/// Takes note of how a write to standard output went; whether it worked. A reader that has gone
+/// away (`chainring check | head`) has all that it wanted.
+pub fn printed(written: io::Result<()>) -> bool {
+    let Err(error) = written else { return true };
+    if error.kind() != ErrorKind::BrokenPipe {
+        LOST.get_or_init(|| format!("cannot write to standard output: {error}"));
+    }
+    false
+}
+
+/// Why some of what was printed is lost, if it is.
+pub fn lost() -> Option<&'static str> {
+    LOST.get().map(String::as_str)
+}
+
+/// Whether a [`File`] was cut off by its reader, who needs no message about that.
+pub fn is_closed() -> bool {
+    IS_CLOSED.load(Relaxed)
+}
+
+/// Writes a file at once.
+pub fn write(path: &Path, bytes: impl AsRef<[u8]>) -> Result<(), String> {
+    File::create(path)?.finish_with(bytes)
+}
+
+/// A file that a command was asked to write, as an [`Output`] whose errors name it. `-` is standard
+/// output.
+pub struct File {
+    path: PathBuf,
+    output: Output,
+}
+
+impl File {
+    /// Begins a file that may replace another.
+    pub fn create(path: &Path) -> Result<Self, String> {
+        // A rename would not ask the old file.
+        let is_protected = rustix::fs::access(path, rustix::fs::Access::WRITE_OK);
+        if path.is_file() && is_protected == Err(rustix::io::Errno::ACCESS) {
+            return Err(format!("{} is write-protected: choose another name", path.display()));
+        }
+        Self::with(path, Access::Usual)
+    }
+
+    /// Begins a file with these rights.
+    pub fn with(path: &Path, access: Access) -> Result<Self, String> {
+        let path = if path == Path::new("-") { Path::new("/dev/stdout") } else { path };
+        let output = Output::create(path, access).map_err(|error| explain(path, &error))?;
+        IS_TAKEN.fetch_or(output.is_stdout(), Relaxed);
+        Ok(File { path: path.to_path_buf(), output })
+    }
+
+    /// Where it goes.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Writes the last bytes, and puts the file in its place.
+    pub fn finish_with(mut self, bytes: impl AsRef<[u8]>) -> Result<(), String> {
+        self.write_all(bytes.as_ref()).map_err(|error| error.to_string())?;
+        self.finish()
+    }
+
+    /// Puts the file in its place.
+    pub fn finish(self) -> Result<(), String> {
+        self.output.finish().map_err(|error| explain(&self.path, &error))
+    }
+
+    fn named(&self, error: &io::Error) -> io::Error {
+        io::Error::new(error.kind(), explain(&self.path, error))
+    }
+}
+
+impl Write for File {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.output.write(bytes).map_err(|error| self.named(&error))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.output.flush().map_err(|error| self.named(&error))
+    }
+}
+
+fn explain(path: &Path, error: &io::Error) -> String {
+    let name = path.display();
+    IS_CLOSED.fetch_or(error.kind() == ErrorKind::BrokenPipe && IS_TAKEN.load(Relaxed), Relaxed);
+    match error.kind() {
+        ErrorKind::AlreadyExists => {
+            format!("{name} is there already: remove it, or choose another name")
+        }
+        _ => format!("cannot write {name}: {error}"),
+    }
+}
+
+/// Begins the files of two flags, where they are given.
+pub fn both(paths: [Option<&Path>; 2]) -> Result<[Option<File>; 2], String> {
+    let place = |path: &Path| {
+        let real = std::path::absolute(chainring::files::real_path(path).ok()?).ok()?;
+        Some(real.parent()?.canonicalize().ok()?.join(real.file_name()?))
+    };
+    if let [Some(one), Some(other)] = paths
+        && (one.is_file() || !one.exists())
+        && place(one).is_some_and(|one| Some(one) == place(other))
+    {
+        return Err(format!("two files would be written to {}: give each a name", one.display()));
+    }
+    let [one, other] = paths.map(|path| path.map(File::create).transpose());
+    Ok([one?, other?])
+}
+
+/// Prints a value as JSON.
+pub fn print_json(value: &impl serde::Serialize) {
+    // Reports hold strings and numbers only, which always have a JSON form.
+    say!("{}", serde_json::to_string_pretty(value).unwrap_or_default());
+}

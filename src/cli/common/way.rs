@@ -1,0 +1,105 @@
+//! How this program comes in at the front doors of a cluster: as which user, and by which keys.
+//!
+//! [`login`] has the user, and [`identity`] what TLS needs.
+
+use crate::cli::common::failure::{Cause, Failure};
+use crate::cli::common::{identity, login};
+use chainring::config::{Cluster, NodeConfig};
+use chainring_client::{Connection, Way};
+use redis::{RedisError, RedisResult};
+use serde_json::Value;
+use std::time::Duration;
+
+/// Connects to a node's front door.
+pub fn connect(
+    cluster: &Cluster,
+    node: &NodeConfig,
+    patience: Duration,
+) -> Result<RedisResult<Connection>, String> {
+    let way = to(cluster)?;
+    Ok(chainring_client::connect_by(&way, node.resp, patience))
+}
+
+/// Connects to the front door of a node of this cluster: the first that can read keys, or else the
+/// first that answers.
+pub fn connect_to_any(cluster: &Cluster, patience: Duration) -> Result<Connection, String> {
+    // A node that turns this program away says more than one that is down.
+    let (mut why, mut refusal) = (String::new(), None);
+    let mut chosen = None;
+    for node in &cluster.nodes {
+        let asked = connect(cluster, node, patience.min(TRYING))?.and_then(|mut connection| {
+            let said: String = redis::cmd("CHAINRING").arg("STATUS").query(&mut connection)?;
+            Ok((connection, said))
+        });
+        match asked {
+            Ok((mut connection, said)) => match said_by(cluster, node, &said) {
+                Ok(_) if reaches_keys(&mut connection) => {
+                    chosen = Some(node);
+                    break;
+                }
+                Ok(_) => chosen = chosen.or(Some(node)),
+                Err(other) => why = other.why,
+            },
+            Err(error) => {
+                let failure = Failure::of(cluster, node, &error);
+                if failure.cause.is_refusal() {
+                    refusal.get_or_insert(format!("node {}: {}", node.id, failure.why));
+                }
+                why = format!("node {}: {}", node.id, failure.why);
+            }
+        }
+    }
+    let Some(node) = chosen else {
+        return Err(format!("no node of the cluster answers; {}", refusal.unwrap_or(why)));
+    };
+    connect(cluster, node, patience)?
+        .map_err(|error| format!("node {}: {}", node.id, Failure::of(cluster, node, &error).why))
+}
+
+/// How long a node is tried before the next one is.
+const TRYING: Duration = Duration::from_secs(5);
+
+/// Whether a node can read keys. One that is cut off from the others cannot, and says so only after
+/// some seconds.
+fn reaches_keys(connection: &mut Connection) -> bool {
+    [redis::cmd("PING"), redis::cmd("SCAN").arg(0).arg("COUNT").arg(1).clone()].iter().all(|ask| {
+        let error = ask.exec(connection).err();
+        // What the user may not do is the same at every node.
+        error.is_none_or(|error| error.code() == Some("NOPERM"))
+    })
+}
+
+/// What a front door has said of its node (`CHAINRING STATUS`), if that is this node of this
+/// cluster: while a node is down, another cluster on its machine may take its port.
+pub fn said_by(cluster: &Cluster, node: &NodeConfig, said: &str) -> Result<Value, Failure> {
+    let status: Value = serde_json::from_str(said).unwrap_or_default();
+    if !(status["cluster"].is_u64() && status["node"].is_u64()) {
+        return Err(Failure::other_program(node, "its reply is no node's status"));
+    }
+    if status["cluster"] != cluster.cluster || status["node"] != node.id {
+        return Err(Cause::OtherNode.because(format!(
+            "at {} answers node {} of cluster {}, and not node {} of cluster {}: check that this is \
+             the right cluster file, and `resp` in it",
+            node.resp, status["node"], status["cluster"], node.id, cluster.cluster
+        )));
+    }
+    Ok(status)
+}
+
+/// What a node's refusal of a user means to a command that reads and writes keys.
+pub fn explain_data(error: &RedisError) -> Option<String> {
+    match (error.code()?, error.detail()) {
+        ("NOPERM", Some(why)) => Some(format!(
+            "{why}. `export` needs `read`, and `import` `read` and `write`, for all keys concerned"
+        )),
+        _ => login::explain(error),
+    }
+}
+
+/// Who this program is to a cluster's nodes, and how it comes to them.
+///
+/// # Errors
+/// When the password or a certificate cannot be read: a sentence.
+pub fn to(cluster: &Cluster) -> Result<Way, String> {
+    Ok(Way { login: login::of(cluster)?, tls: identity::tls(cluster)? })
+}

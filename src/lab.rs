@@ -1,0 +1,16 @@
+//! The commands that check, draw, test and measure the protocols. Operators need none of them.
+
+pub mod bench;
+pub mod check;
+pub mod demo;
+pub mod draw;
+pub mod enact;
+pub mod explore;
+#[cfg(feature = "mutants")]
+pub mod faulty;
+mod mutant;
+mod page;
+mod script;
+mod simulate;
+mod table;
+pub mod torture;

@@ -1,0 +1,309 @@
+//! `chainring bench`: how fast a cluster is, beside other stores on the same machine.
+
+mod chart;
+mod generator;
+mod load;
+mod machine;
+mod measure;
+mod report;
+mod seed;
+mod systems;
+
+mod turns;
+mod wire;
+
+use crate::cli::common::output::{self, File};
+use crate::cli::common::plan::ProtocolName;
+use clap::{Args, ValueEnum};
+use generator::Comparison;
+use load::{End, IS_INTERRUPTED, Load};
+use machine::Watch;
+use measure::Usage;
+use report::{Case, Report, Settings, Store};
+use seed::Experiment;
+use serde::Serialize;
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+use systems::{Other, System};
+use tokio::signal::unix::{SignalKind, signal};
+use turns::{Entrant, in_turn, progress};
+
+/// What is measured, and how.
+#[derive(Args, Debug)]
+pub struct BenchArgs {
+    /// Which protocols of Chainring.
+    #[arg(long, value_delimiter = ',', default_value = "chain")]
+    protocol: Vec<ProtocolName>,
+    /// Which stores of others, beside them.
+    #[arg(long, value_delimiter = ',')]
+    against: Vec<Other>,
+    /// Another build of this program. It runs each of our clusters once more, to be compared with.
+    #[arg(long, value_name = "PROGRAM", conflicts_with = "preset")]
+    before: Option<PathBuf>,
+    /// How many clients. Each of these numbers is measured by itself.
+    #[arg(long, value_delimiter = ',', default_value = "1,16,64,256")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    clients: Vec<u32>,
+    /// How large values are, in bytes.
+    #[arg(long, default_value_t = 100)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    value: u32,
+    /// How many of a hundred operations are reads. Each of these numbers is measured by itself.
+    #[arg(long, value_delimiter = ',', default_value = "0,50,95,100")]
+    #[arg(value_parser = clap::value_parser!(u8).range(..=100))]
+    reads: Vec<u8>,
+    /// How many keys there are.
+    #[arg(long, default_value_t = 10_000)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
+    keys: u64,
+    /// How often each store is measured under each load, in turn with the others.
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    rounds: u32,
+    /// How many nodes a cluster of Chainring has. Each of these numbers is a cluster.
+    #[arg(long, value_delimiter = ',', default_value = "3")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=100))]
+    nodes: Vec<u32>,
+    /// How many operations a client has under way.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    pipeline: u32,
+    /// How many operations are due a second, from all clients together; without it, a client asks
+    /// again when it is answered.
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
+    rate: Option<u32>,
+    /// How many seconds a round takes, after a warm-up of a quarter of that.
+    #[arg(long, default_value_t = 2.0, value_parser = seconds)]
+    seconds: f64,
+    /// Measure something else, whose loads are given: --keys, --value and --rounds still count.
+    #[arg(long, conflicts_with_all = ["protocol", "against", "clients", "reads", "nodes", "rate"])]
+    preset: Option<Preset>,
+    /// Write everything that was measured to this file, too, as JSON.
+    #[arg(long, value_name = "FILE")]
+    json: Option<PathBuf>,
+    /// Write a page with charts to this file.
+    #[arg(long, value_name = "FILE")]
+    html: Option<PathBuf>,
+    /// Where to make the directory that the stores have their data in, and that is removed at the
+    /// end: what is synced there is what is measured. [default: the system's temporary directory]
+    #[arg(long)]
+    dir: Option<PathBuf>,
+}
+
+/// What else can be measured.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Preset {
+    /// Chains of 2, 5 and 10 nodes with strong, apportioned and weak reads, while 0 to 50 of a
+    /// hundred operations are updates: 25 clients with 500 operations each.
+    Seed,
+    /// The load generator itself, beside redis-benchmark, against one Redis that keeps nothing.
+    Generator,
+}
+
+/// A time that a round can take.
+fn seconds(text: &str) -> Result<f64, String> {
+    let seconds = text.parse().ok().filter(|seconds| (0.1..=3600.0).contains(seconds));
+    seconds.ok_or("it is a number from 0.1 to 3600".to_string())
+}
+
+/// Starts the stores, measures them in turn, and prints what they have shown.
+pub fn run(args: &BenchArgs) -> Result<ExitCode, String> {
+    check(args)?;
+    // What cannot be written in the end is better known now.
+    let [json, html] = output::both([args.json.as_deref(), args.html.as_deref()])?;
+    let written = Written { json, html };
+    heed_signals()?;
+    let dir = match &args.dir {
+        Some(dir) => tempfile::tempdir_in(dir),
+        None => tempfile::tempdir(),
+    };
+    let dir = dir.map_err(|error| format!("cannot make a directory for the stores: {error}"))?;
+    let dir = dir.path();
+    let watch = Watch::begin(dir)?;
+    match args.preset {
+        None => {
+            let report = compare(args, watch, dir)?;
+            written.write(&report, || report.page())
+        }
+        Some(Preset::Seed) => {
+            let size = (args.keys, args.value as usize);
+            let experiment = Experiment::run(watch, size, args.rounds, dir)?;
+            written.write(&experiment, || experiment.page())
+        }
+        Some(Preset::Generator) => {
+            let comparison = Comparison::run(watch, &args.load(), args.rounds, dir)?;
+            written.write(&comparison, || Err(NO_PAGE.to_string()))
+        }
+    }
+}
+
+impl BenchArgs {
+    /// The load that the first clients put on a store.
+    fn load(&self) -> Load {
+        Load {
+            clients: 1,
+            pipeline: self.pipeline as usize,
+            keys: self.keys,
+            value: self.value as usize,
+            reads: 0,
+            read_policy: None,
+            rate: self.rate.map(f64::from),
+            warm_up: Duration::from_secs_f64(self.seconds / 4.0),
+            end: End::After(Duration::from_secs_f64(self.seconds)),
+            seed: 0,
+        }
+    }
+}
+
+/// What is said of a page that is wanted of the load generator.
+const NO_PAGE: &str = "this preset has no page; leave --html out";
+
+/// Refuses what a store cannot be asked, and what would fail when all is measured.
+fn check(args: &BenchArgs) -> Result<(), String> {
+    if matches!(args.preset, Some(Preset::Generator)) && args.html.is_some() {
+        return Err(NO_PAGE.to_string());
+    }
+    if let Some(program) = args.before.as_ref().filter(|program| !program.is_file()) {
+        let program = program.display();
+        return Err(format!(
+            "--before {program}: there is no such file. Name a build of chainring"
+        ));
+    }
+    if args.against.contains(&Other::Etcd) {
+        let (value, pipeline) = (args.value as usize, args.pipeline as usize);
+        let (largest, batch) = (wire::LARGEST_VALUE, wire::LARGEST_BATCH);
+        if value > largest || (value + wire::REQUEST) * pipeline > batch {
+            return Err(format!(
+                "the load generator sends etcd values of at most {largest} bytes, and {batch} bytes at once on a \
+                 connection; choose a smaller --value or --pipeline"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Puts every load on every store.
+fn compare(args: &BenchArgs, watch: Watch, dir: &Path) -> Result<Report, String> {
+    let systems = start(args, dir)?;
+    let stores = idle(&systems, Duration::from_secs_f64(5.0 * args.seconds));
+    let entrants = systems.iter();
+    let entrants = entrants.map(|system| Entrant { name: &system.name, system, read_policy: None });
+    let entrants: Vec<_> = entrants.collect();
+    let mut cases = Vec::new();
+    for reads in &args.reads {
+        for clients in &args.clients {
+            let load = Load { reads: *reads, clients: *clients as usize, ..args.load() };
+            let rounds = in_turn(&entrants, &load, args.rounds)?;
+            cases.push(Case::new(load.reads, load.clients, &stores, rounds));
+        }
+    }
+    let settings = Settings {
+        keys: args.keys,
+        value: args.value as usize,
+        pipeline: args.pipeline as usize,
+        rate: args.rate,
+        rounds: args.rounds,
+        seconds: args.seconds,
+    };
+    drop(systems);
+    Ok(Report { machine: watch.end(), settings, stores, cases })
+}
+
+/// Starts the stores, and writes every key to each.
+fn start(args: &BenchArgs, dir: &Path) -> Result<Vec<System>, String> {
+    // A store that is not installed is known before others have started.
+    let place = |number: usize| dir.join(number.to_string());
+    let others = args.against.iter().enumerate();
+    let others = others.map(|(number, other)| System::other(*other, &place(number)));
+    let others = others.collect::<Result<Vec<_>, _>>()?;
+    let mut systems = Vec::new();
+    for protocol in &args.protocol {
+        for nodes in &args.nodes {
+            let dir = place(others.len() + systems.len());
+            let mut system = System::ours((*protocol).into(), *nodes, &dir)?;
+            if args.nodes.len() > 1 {
+                system.name = format!("{} of {nodes}", system.name);
+            }
+            let name = format!("{} before", system.name);
+            systems.push(system);
+            if let Some(program) = &args.before {
+                let dir = place(others.len() + systems.len());
+                let mut before = System::before(program, ((*protocol).into(), *nodes), &dir)?;
+                before.name = name;
+                systems.push(before);
+            }
+        }
+    }
+    systems.extend(others);
+    for system in &mut systems {
+        progress(format_args!("{}: writing {} keys", system.name, args.keys));
+        system.fill(args.keys, args.value as usize)?;
+    }
+    Ok(systems)
+}
+
+/// Looks at the stores while no operation is asked, for this long.
+fn idle(systems: &[System], time: Duration) -> Vec<Store> {
+    progress(format_args!("nothing is asked for {time:?}"));
+    let before: Vec<_> = systems.iter().map(System::usage).collect();
+    let start = Instant::now();
+    while start.elapsed() < time && !IS_INTERRUPTED.load(Ordering::Relaxed) {
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    let used = |(system, before): (&System, Usage)| {
+        let cpu = system.usage().cpu.saturating_sub(before.cpu);
+        Store::new(system, 100.0 * cpu.as_secs_f64() / start.elapsed().as_secs_f64())
+    };
+    systems.iter().zip(before).map(used).collect()
+}
+
+/// The files that a report goes to, beside standard output.
+struct Written {
+    json: Option<File>,
+    html: Option<File>,
+}
+
+impl Written {
+    /// Prints a report, and writes it as data and as a page where that is wanted.
+    fn write(
+        self,
+        report: &(impl Display + Serialize),
+        page: impl FnOnce() -> Result<String, String>,
+    ) -> Result<ExitCode, String> {
+        say!("{report}");
+        if let Some(file) = self.json {
+            // Numbers and words, which always have a JSON form.
+            let text = serde_json::to_string_pretty(report).unwrap_or_default();
+            file.finish_with(text + "\n")?;
+        }
+        if let Some(file) = self.html {
+            file.finish_with(page()?)?;
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+/// Lets Ctrl-C and SIGTERM end the run under way, so that the stores and their directory go.
+fn heed_signals() -> Result<(), String> {
+    let failed = |error| format!("cannot wait for signals: {error}");
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
+    let (mut interrupt, mut terminate) = {
+        let _entered = runtime.enter();
+        (
+            signal(SignalKind::interrupt()).map_err(failed)?,
+            signal(SignalKind::terminate()).map_err(failed)?,
+        )
+    };
+    std::thread::spawn(move || {
+        runtime.block_on(async {
+            tokio::select! {
+                _ = interrupt.recv() => {}
+                _ = terminate.recv() => {}
+            }
+        });
+        IS_INTERRUPTED.store(true, Ordering::Relaxed);
+    });
+    Ok(())
+}

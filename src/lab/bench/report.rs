@@ -1,0 +1,245 @@
+//! What a benchmark says: tables for people, and the same as data.
+
+use super::chart::Chart;
+use super::machine::Machine;
+use super::measure::{Latency, Round, Spread};
+use super::systems::System;
+use crate::lab::page::Page;
+use crate::lab::table::Table;
+use chainring_proofs::checker::run::grouped;
+use serde::Serialize;
+use std::fmt;
+
+/// A benchmark: which stores took part, and what each has shown under each load.
+#[derive(Debug, Serialize)]
+pub struct Report {
+    /// Where it ran.
+    pub machine: Machine,
+    /// What all loads have in common.
+    pub settings: Settings,
+    /// The stores.
+    pub stores: Vec<Store>,
+    /// A case for each number of clients and each share of reads.
+    pub cases: Vec<Case>,
+}
+
+/// What all loads have in common.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Settings {
+    /// How many keys there are.
+    pub keys: u64,
+    /// How large their values are, in bytes.
+    pub value: usize,
+    /// How many operations a client has under way.
+    pub pipeline: usize,
+    /// How many operations are due a second, if not as many as are answered.
+    pub rate: Option<u32>,
+    /// How often each store was measured, in turn with the others.
+    pub rounds: u32,
+    /// How long each time.
+    pub seconds: f64,
+}
+
+/// A store that took part.
+#[derive(Debug, Serialize)]
+pub struct Store {
+    /// Its name in tables.
+    pub name: String,
+    /// What it is, and what its answers mean.
+    pub what: String,
+    /// Whether it is a cluster of ours.
+    pub is_ours: bool,
+    /// What all its nodes together computed while nothing was asked, in hundredths of a core.
+    pub idle_percent: f64,
+}
+
+impl Store {
+    /// A store that computes so much while it is idle.
+    pub fn new(system: &System, idle_percent: f64) -> Self {
+        let System { name, what, is_ours, .. } = system;
+        Store { name: name.clone(), what: what.clone(), is_ours: *is_ours, idle_percent }
+    }
+}
+
+impl fmt::Display for Store {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Store { name, what, idle_percent, .. } = self;
+        write!(f, "{name}: {what}. Idle, it takes {idle_percent:.1} % of a core.")
+    }
+}
+
+/// One load, put on each store in turn.
+#[derive(Debug, Serialize)]
+pub struct Case {
+    /// How many of a hundred operations were reads.
+    pub reads: u8,
+    /// How many clients there were.
+    pub clients: usize,
+    /// What each store has shown, in the order of the stores.
+    pub rounds: Vec<Vec<Round>>,
+    /// How many times as many operations a second each of ours had as each of the others.
+    pub ratios: Vec<Ratio>,
+}
+
+/// What is looked at of a round.
+type Of<T> = fn(&Round) -> T;
+
+/// Two stores compared round by round: in each, one ran right after the other.
+#[derive(Debug, Serialize)]
+pub struct Ratio {
+    /// The store of ours.
+    pub of: String,
+    /// The other.
+    pub to: String,
+    /// The ratio of their operations a second, over the rounds.
+    #[serde(flatten)]
+    pub spread: Spread,
+}
+
+impl Case {
+    /// The case of these rounds.
+    pub fn new(reads: u8, clients: usize, stores: &[Store], rounds: Vec<Vec<Round>>) -> Self {
+        let mut ratios = Vec::new();
+        for (ours, of) in stores.iter().zip(&rounds).filter(|(store, _)| store.is_ours) {
+            for (other, to) in stores.iter().zip(&rounds).filter(|(store, _)| !store.is_ours) {
+                let pairs = of.iter().zip(to);
+                let spread = Spread::of(pairs.map(|(of, to)| of.per_second / to.per_second));
+                ratios.push(Ratio { of: ours.name.clone(), to: other.name.clone(), spread });
+            }
+        }
+        Case { reads, clients, rounds, ratios }
+    }
+
+    /// The row of a store, below the [heads](Self::heads).
+    fn row(&self, at: usize, stores: &[Store]) -> Vec<String> {
+        let rounds = &self.rounds[at];
+        let median = |of: &dyn Fn(&Round) -> f64| Spread::of(rounds.iter().map(of)).median;
+        let mut row = vec![
+            self.clients.to_string(),
+            stores[at].name.clone(),
+            grouped(median(&|round| round.per_second).round() as usize),
+        ];
+        for other in stores.iter().filter(|store| !store.is_ours) {
+            let is_it = |ratio: &&Ratio| ratio.of == stores[at].name && ratio.to == other.name;
+            row.push(self.ratios.iter().find(is_it).map_or(String::new(), |ratio| {
+                let Spread { min, median, max } = ratio.spread;
+                format!("{median:.2} ({min:.2} to {max:.2})")
+            }));
+        }
+        for (is_there, of) in self.latencies() {
+            if is_there {
+                let at = |quantile: &dyn Fn(Latency) -> f64| {
+                    median(&|round| of(round).map_or(f64::NAN, quantile))
+                };
+                row.push(format!("{:.2}, {:.2}", at(&|it| it.p50), at(&|it| it.p99)));
+            }
+        }
+        row.push(format!("{:.0}", median(&|round| round.nodes_cpu_us)));
+        row.push(format!("{:.1}", median(&|round| round.client_cpu_us)));
+        row.push(format!("{:.0}", median(&|round| round.memory_mib)));
+        row
+    }
+
+    /// Writes and reads, and whether this case has them.
+    fn latencies(&self) -> [(bool, Of<Option<Latency>>); 2] {
+        [(self.reads < 100, |round| round.writes), (self.reads > 0, |round| round.reads)]
+    }
+
+    /// What the columns hold.
+    fn heads(&self, stores: &[Store]) -> Vec<String> {
+        let mut heads = ["clients", "store", "operations/s"].map(str::to_string).to_vec();
+        let others = stores.iter().filter(|store| !store.is_ours);
+        heads.extend(others.map(|store| format!("times {}", store.name)));
+        let [(has_writes, _), (has_reads, _)] = self.latencies();
+        heads.extend(has_writes.then(|| "writes p50, p99 ms".to_string()));
+        heads.extend(has_reads.then(|| "reads p50, p99 ms".to_string()));
+        heads.extend(["nodes CPU µs", "client CPU µs", "nodes MiB"].map(str::to_string));
+        heads
+    }
+}
+
+impl Report {
+    /// The cases with each share of reads: what to call them, and the cases.
+    fn shares(&self) -> impl Iterator<Item = (String, &[Case])> {
+        self.cases.chunk_by(|one, next| one.reads == next.reads).map(|cases| {
+            let title = match cases[0].reads {
+                0 => "Writes".to_string(),
+                100 => "Reads".to_string(),
+                reads => format!("{reads} % reads"),
+            };
+            (title, cases)
+        })
+    }
+
+    /// A row for each store under each of these loads.
+    fn table(&self, cases: &[Case]) -> Table {
+        let rows = cases.iter().flat_map(|case| {
+            (0..self.stores.len()).map(|at| case.row(at, &self.stores)).collect::<Vec<_>>()
+        });
+        Table { heads: cases[0].heads(&self.stores), rows: rows.collect() }
+    }
+
+    /// What all loads have in common, in a paragraph.
+    fn setting(&self) -> String {
+        let Settings { keys, value, pipeline, rate, rounds, seconds } = self.settings;
+        let loop_of = match rate {
+            None => "each asks again when it is answered".to_string(),
+            Some(rate) => format!("{rate} operations are due a second; latencies count from then"),
+        };
+        let at_once = if pipeline == 1 { String::new() } else { format!(", {pipeline} at once") };
+        format!(
+            "{} keys, values of {value} bytes; clients are spread over the nodes, and {loop_of}{at_once}. Medians \
+             of {rounds} rounds of {seconds} s, the stores in turn; ratios are of rounds side by side: median \
+             (least to most). CPU is of an operation, that of the nodes all together.",
+            grouped(keys as usize)
+        )
+    }
+
+    /// The report as a page of HTML.
+    pub fn page(&self) -> Result<String, String> {
+        let mut page = Page::new("Chainring beside other stores");
+        page.paragraph(&format!("{}.", self.machine));
+        for store in &self.stores {
+            page.paragraph(&store.to_string());
+        }
+        page.paragraph(&self.setting());
+        for (title, cases) in self.shares() {
+            page.heading(&title);
+            let slower = |round: &Round| {
+                let latencies = [round.reads, round.writes].into_iter().flatten();
+                latencies.map(|latency| latency.p99).fold(0.0, f64::max)
+            };
+            let shown: [(_, Of<f64>); 3] = [
+                ("operations a second", |round| round.per_second),
+                ("p99 in milliseconds", slower),
+                ("CPU µs of all nodes for an operation", |round| round.nodes_cpu_us),
+            ];
+            for (up, of) in shown {
+                let point =
+                    |case: &Case, at: usize| Some(Spread::of(case.rounds[at].iter().map(of)));
+                let line = |(at, store): (usize, &Store)| {
+                    (store.name.clone(), cases.iter().map(|case| point(case, at)).collect())
+                };
+                let lines = self.stores.iter().enumerate().map(line).collect();
+                let clients = cases.iter().map(|case| case.clients.to_string()).collect();
+                page.chart(&Chart { across: "clients", up, cases: clients, lines }.draw()?);
+            }
+            page.table(&self.table(cases));
+        }
+        Ok(page.finish())
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{}.\n", self.machine)?;
+        for store in &self.stores {
+            writeln!(f, "- {store}")?;
+        }
+        writeln!(f, "\n{}", self.setting())?;
+        for (title, cases) in self.shares() {
+            write!(f, "\n**{title}**\n\n{}", self.table(cases))?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,236 @@
+//! The stores that are measured: clusters of ours and of others, as processes on this machine.
+
+mod etcd;
+mod redis;
+mod servers;
+
+use super::load::{self, End, Load, Moment, Taken};
+use super::measure::{Round, Usage};
+use super::wire::{Grpc, Resp};
+use crate::cli::common::file::{self, CLUSTER_FILE};
+use crate::cli::common::plan::Plan;
+use chainring::config::{self, Cluster, Protocol};
+use chainring::local::processes::{How, Processes};
+use clap::ValueEnum;
+use servers::Servers;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+/// What a cluster of ours can be compared with.
+#[derive(Clone, Copy, Debug, Eq, PartialEq, ValueEnum)]
+pub enum Other {
+    /// Three members, as they come.
+    Etcd,
+    /// A primary and two replicas, each with a synced log; every write waits for all three.
+    Redis,
+    /// Our own chain of three with `sealed = false`: what it costs to seal links.
+    Unsealed,
+    /// Our own chain of three whose nodes record every step: what a trace costs.
+    Traced,
+    /// Our own chain of three with `loops = 2`: what a thread for connections gives.
+    TwoLoops,
+}
+
+/// A store that runs.
+pub struct System {
+    /// Its name in tables.
+    pub name: String,
+    /// What it is, and what its answers mean.
+    pub what: String,
+    /// Whether it is a cluster of ours that the others are compared with.
+    pub is_ours: bool,
+    speech: Speech,
+    doors: Vec<SocketAddr>,
+    processes: Running,
+}
+
+/// What a store speaks.
+#[derive(Clone, Copy, Debug)]
+enum Speech {
+    /// Redis' protocol; after the writes of a batch, so many replicas are waited for.
+    Resp {
+        wait: Option<u32>,
+    },
+    Grpc,
+}
+
+/// The processes of a store; they end when this is dropped.
+enum Running {
+    Ours(Processes),
+    Others(Servers),
+}
+
+/// How long a store may take until it carries out operations.
+const START_TIME: Duration = Duration::from_secs(60);
+
+impl System {
+    /// Starts a cluster of ours with its data in this directory.
+    pub fn ours(protocol: Protocol, nodes: u32, dir: &Path) -> Result<Self, String> {
+        Self::of(&prepare(protocol, nodes, dir)?, How::default(), dir)
+    }
+
+    /// Starts the same with the nodes of another build, to be compared with.
+    pub fn before(
+        program: &Path,
+        (protocol, nodes): (Protocol, u32),
+        dir: &Path,
+    ) -> Result<Self, String> {
+        let how = How { program: Some(program.to_path_buf()), ..How::default() };
+        let system = Self::of(&prepare_by(program, (protocol, nodes), dir)?, how, dir)?;
+        let what = format!("the same {} of {nodes}, run by {}", system.name, program.display());
+        Ok(System { what, is_ours: false, ..system })
+    }
+
+    /// Starts a chain of three that differs from the usual one in its file, or in how it is run.
+    fn variant(
+        name: &str,
+        (change, how): (fn(&mut Cluster), How),
+        dir: &Path,
+    ) -> Result<Self, String> {
+        let mut cluster = prepare(Protocol::Chain, 3, dir)?;
+        change(&mut cluster);
+        let file = dir.join(CLUSTER_FILE);
+        let written = config::write(&file, &cluster.to_text());
+        written.map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+        Ok(System { name: name.to_string(), is_ours: false, ..Self::of(&cluster, how, dir)? })
+    }
+
+    /// Starts the nodes of this cluster.
+    fn of(cluster: &Cluster, how: How, dir: &Path) -> Result<Self, String> {
+        let (protocol, nodes) = (cluster.protocol, cluster.nodes.len());
+        let mut processes = Processes::new(dir, how);
+        processes.start(cluster.nodes.iter().map(|node| node.id))?;
+        let synced = match protocol {
+            Protocol::Chain => "every write is synced by all of them",
+            Protocol::Ring => "every write is synced by a majority of its replicas",
+        };
+        let name = protocol.name().to_string();
+        let what =
+            format!("Chainring {}, a {name} of {nodes}: {synced}", env!("CARGO_PKG_VERSION"));
+        Ok(System {
+            name,
+            what,
+            is_ours: true,
+            speech: Speech::Resp { wait: None },
+            doors: cluster.nodes.iter().map(|node| node.resp).collect(),
+            processes: Running::Ours(processes),
+        })
+    }
+
+    /// Starts a store of others, in the same way.
+    pub fn other(which: Other, dir: &Path) -> Result<Self, String> {
+        let how = How { trace: which == Other::Traced, ..How::default() };
+        match which {
+            Other::Etcd => etcd::start(dir),
+            Other::Redis => redis::start(dir),
+            Other::Unsealed => Self::variant("unsealed", (|it| it.sealed = false, how), dir),
+            Other::Traced => Self::variant("traced", (|_| (), how), dir),
+            Other::TwoLoops => Self::variant("two-loops", (|it| it.loops = 2, how), dir),
+        }
+    }
+
+    /// Starts one Redis that keeps nothing.
+    pub fn redis_alone(dir: &Path) -> Result<Self, String> {
+        redis::alone(dir)
+    }
+
+    /// Where clients connect.
+    pub fn doors(&self) -> &[SocketAddr] {
+        &self.doors
+    }
+
+    /// Waits until the store carries out operations, and writes every key once.
+    pub fn fill(&mut self, keys: u64, value: usize) -> Result<(), String> {
+        let doors = self.doors.len();
+        let load = |clients, pipeline, keys| Load {
+            clients,
+            pipeline,
+            keys,
+            value,
+            reads: 0,
+            read_policy: None,
+            rate: None,
+            warm_up: Duration::ZERO,
+            end: End::Filled,
+            seed: 0,
+        };
+        let start = Instant::now();
+        while let Err(why) = self.carry(&load(doors, 1, doors as u64), |_| ()) {
+            let ended = match &mut self.processes {
+                Running::Ours(_) => None,
+                Running::Others(servers) => servers.ended(),
+            };
+            if let Some(why) = ended.or((start.elapsed() > START_TIME).then_some(why)) {
+                return Err(format!("{} does not serve: {why}", self.name));
+            }
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        self.carry(&load(64, 2, keys), |_| ()).map(drop)
+    }
+
+    /// The process numbers of its nodes.
+    fn pids(&self) -> Vec<u32> {
+        match &self.processes {
+            Running::Ours(processes) => processes.pids(),
+            Running::Others(servers) => servers.pids(),
+        }
+    }
+
+    /// What its nodes have used until now.
+    pub fn usage(&self) -> Usage {
+        Usage::of(&self.pids())
+    }
+
+    /// Puts a load on the store, and says what it has shown.
+    pub fn measure(&self, load: &Load) -> Result<Round, String> {
+        let pids = self.pids();
+        let (mut before, mut after) = (Usage::default(), Usage::default());
+        let taken = self.carry(load, |moment| match moment {
+            Moment::Begin => before = Usage::of(&pids),
+            Moment::End => after = Usage::of(&pids),
+        });
+        let round = taken.and_then(|taken| Round::new(&taken, before, after));
+        round.map_err(|why| format!("{}: {why}", self.name))
+    }
+
+    /// Puts a load on the store, in the words that it understands.
+    fn carry(&self, load: &Load, tell: impl FnMut(Moment)) -> Result<Taken, String> {
+        match self.speech {
+            Speech::Resp { wait } => {
+                let resp = Resp::new(load.value, wait, load.read_policy);
+                load::run(load, &self.doors, || resp.clone(), tell)
+            }
+            Speech::Grpc => {
+                let grpc = Grpc::new(load.value);
+                load::run(load, &self.doors, || grpc.clone(), tell)
+            }
+        }
+    }
+}
+
+/// Makes the file and the stores of a cluster of ours, on free ports.
+fn prepare(protocol: Protocol, nodes: u32, dir: &Path) -> Result<Cluster, String> {
+    Plan { protocol, nodes: Some(nodes), resp_port: Some(0), ..Plan::default() }.prepare(dir)
+}
+
+/// Lets another build make them: it may not know the formats of this one.
+fn prepare_by(
+    program: &Path,
+    (protocol, nodes): (Protocol, u32),
+    dir: &Path,
+) -> Result<Cluster, String> {
+    let mut command = Command::new(program);
+    command.args(["cluster", protocol.name(), "--only-init", "--resp-port", "0", "--nodes"]);
+    command.arg(nodes.to_string()).arg("--dir").arg(dir);
+    let failed = |why: &str| {
+        let program = program.display();
+        format!("--before {program} made no cluster ({}). Name a build of chainring", why.trim())
+    };
+    let out = command.output().map_err(|error| failed(&error.to_string()))?;
+    if !out.status.success() {
+        return Err(failed(&format!("{} {}", out.status, String::from_utf8_lossy(&out.stderr))));
+    }
+    file::read(&dir.join(CLUSTER_FILE))
+}

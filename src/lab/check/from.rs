@@ -1,0 +1,198 @@
+//! `chainring check --from`: what could still go wrong, from a moment of a traced run on.
+
+use crate::lab::draw;
+use chainring::config::Protocol;
+use chainring::node::trace::{self, ChainNode, RingNode, Watcher};
+use chainring_model::Mechanism;
+use chainring_model::chain::{Msg, Timer};
+use chainring_model::coordinator;
+use chainring_proofs::chain::moment::{Future, Moment};
+use chainring_proofs::checker::run::{Options, Watcher as Progress, grouped};
+use chainring_proofs::picture::Ending;
+use chainring_runtime::driver::{Event, Step};
+use clap::Args;
+use stateright::actor::{Actor, Command, Id};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Range;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Duration;
+
+/// From which moment on, and what may happen then.
+#[derive(Args, Debug)]
+pub struct FromArgs {
+    /// Explore what could still go wrong in a real run: the files of `chainring node --trace`, of
+    /// all nodes of a chain, on one machine.
+    #[arg(
+        long = "from",
+        value_name = "FILE",
+        num_args = 1..,
+        conflicts_with_all = ["models", "list", "deep", "mutants", "liveness", "certificate", "simulate"]
+    )]
+    pub files: Vec<PathBuf>,
+    /// With --from: at which moment, in seconds since the first traced step. [default: the last]
+    #[arg(long, value_name = "SECONDS", requires = "files", conflicts_with = "models", value_parser = draw::seconds)]
+    at: Option<Duration>,
+    /// With --from: how many replicas may crash, and come back.
+    #[arg(
+        long,
+        value_name = "N",
+        requires = "files",
+        conflicts_with = "models",
+        default_value = "0"
+    )]
+    crashes: u8,
+    /// With --from: how often a member may be suspected, and left out.
+    #[arg(long, value_name = "N", requires = "files", conflicts_with = "models", default_value = "1", value_parser = clap::value_parser!(u64).range(0..=9))]
+    suspicions: u64,
+    /// With --from: for how long to explore, in seconds.
+    #[arg(long, value_name = "SECONDS", requires = "files", conflicts_with = "models", default_value = "60", value_parser = draw::seconds)]
+    most: Duration,
+    /// With --from: where to draw what goes wrong.
+    #[arg(
+        long,
+        value_name = "FILE",
+        requires = "files",
+        conflicts_with = "models",
+        default_value = "run.html"
+    )]
+    out: PathBuf,
+}
+
+/// A state of an actor, as it runs.
+type State = <ChainNode as Actor>::State;
+
+/// What was seen of a run until a moment.
+struct Seen {
+    until: Option<Duration>,
+    /// When the last step was taken.
+    last: Duration,
+    /// What each actor believed last.
+    states: BTreeMap<Id, State>,
+    /// The timers that are set: since when, and for how long.
+    timers: HashMap<(Id, Timer), (Duration, Range<Duration>)>,
+    /// How often each message was sent, less how often it was heard.
+    under_way: HashMap<(Id, Id, Msg), i64>,
+}
+
+impl Watcher<ChainNode> for Seen {
+    fn sees(&mut self, step: &Step<'_, ChainNode>, _: &State) {
+        let Step { id, now, .. } = *step;
+        if self.until.is_some_and(|until| now > until) {
+            return;
+        }
+        self.last = self.last.max(now);
+        match step.event {
+            Event::Start { .. } => self.timers.retain(|(of, _), _| *of != id),
+            Event::Deliver { src, msg } => {
+                *self.under_way.entry((*src, id, msg.clone())).or_default() -= 1;
+            }
+            Event::Timeout { timer } => drop(self.timers.remove(&(id, *timer))),
+            Event::Random { .. } => {}
+        }
+        for command in step.out {
+            match command {
+                // What is for clients arrives at no actor.
+                Command::Send(_, Msg::Opened(_) | Msg::Return(_) | Msg::Scanned(_)) => {}
+                Command::Send(dst, msg) => {
+                    *self.under_way.entry((id, *dst, msg.clone())).or_default() += 1;
+                }
+                Command::SetTimer(timer, lasts) => {
+                    self.timers.insert((id, *timer), (now, lasts.clone()));
+                }
+                Command::CancelTimer(timer) => drop(self.timers.remove(&(id, *timer))),
+                Command::Save(_) | Command::ChooseRandom(..) => {}
+            }
+        }
+        self.states.insert(id, step.state.clone());
+    }
+}
+
+/// A model goes on from chains only.
+impl Watcher<RingNode> for Seen {}
+
+/// Explores it, watched until it is done; success only if nothing is found.
+pub fn check(
+    args: &FromArgs,
+    lacks: Option<Mechanism>,
+    watch: impl Fn() -> Progress,
+    clear: impl Fn(),
+) -> Result<ExitCode, String> {
+    let cluster = trace::cluster(&args.files).map_err(|error| error.to_string())?;
+    if cluster.protocol != Protocol::Chain || cluster.chains().count() != 1 {
+        return Err("a model can go on from the traces of a single chain only".to_string());
+    }
+    let began = trace::began(&args.files).map_err(|error| error.to_string())?;
+    let mut seen = Seen {
+        until: args.at.map(|at| began.saturating_add(at)),
+        last: began,
+        states: BTreeMap::new(),
+        timers: HashMap::new(),
+        under_way: HashMap::new(),
+    };
+    trace::watch(&args.files, &mut seen).map_err(|error| error.to_string())?;
+    let moment = seen.moment()?;
+    let FromArgs { crashes, suspicions: views, most, .. } = *args;
+    let future = Future { crashes, views, copies: cluster.copies(1), most };
+    let options = Options { progress: Some(watch()), ..Options::default() };
+    let explored = moment.explore(lacks, future, &options);
+    clear();
+    let (report, picture) = explored?;
+    let (states, seconds) = (grouped(report.unique_states), report.seconds);
+    say!("{}: {states} states in {seconds:.1} s", report.configuration);
+    let fallen = report.properties.iter().find(|verdict| !verdict.stands);
+    if let (Some(verdict), Some(mut picture)) = (fallen, picture) {
+        say!("`{}` can still fall:", verdict.property);
+        draw::say_steps(&picture);
+        picture.title = "What could still go wrong".to_string();
+        picture.ending = Some(Ending::of(verdict.property));
+        draw::write(&picture, &args.out)?;
+        return Ok(ExitCode::FAILURE);
+    }
+    let extent = if report.exhaustive { "from there on" } else { "as far as it was explored" };
+    say!("nothing can go wrong {extent}");
+    Ok(ExitCode::SUCCESS)
+}
+
+impl Seen {
+    /// What the run has come to. An actor with a timer that is overdue does not run: its node was
+    /// killed, or sleeps.
+    fn moment(self) -> Result<Moment, String> {
+        /// A turn may take so long, where the machine has much else to do.
+        const TURN: Duration = Duration::from_millis(500);
+        let until = self.until.unwrap_or(self.last).min(self.last);
+        let is_overdue = |(since, lasts): &(Duration, Range<Duration>)| {
+            lasts.end.saturating_add(*since).saturating_add(TURN) < until
+        };
+        let timers = self.timers.iter();
+        let overdue = timers.filter(|(_, armed)| is_overdue(armed)).map(|((id, _), _)| *id);
+        let down: BTreeSet<_> = overdue.collect();
+        let mut moment = Moment::default();
+        for (id, state) in &self.states {
+            moment.believes(*id, state, !down.contains(id))?;
+        }
+        let running = self.timers.into_iter().filter(|((id, _), _)| !down.contains(id));
+        let mut timers: Vec<_> = running.collect();
+        timers.sort_by_key(|((id, _), (since, _))| (*since, *id));
+        for ((id, timer), (_, lasts)) in timers {
+            moment.set(id, timer, as_in_models(timer).unwrap_or(lasts));
+        }
+        for ((src, dst, msg), count) in self.under_way {
+            if count > 0 {
+                moment.send(src, dst, msg);
+            }
+        }
+        Ok(moment)
+    }
+}
+
+/// How long a model arms a timer of a lease for. The model compares these timers by their lengths,
+/// so those that it inherits must not have the lengths of another cluster file.
+fn as_in_models(timer: Timer) -> Option<Range<Duration>> {
+    let coordinator::Timeouts { lease, grant, .. } = coordinator::Timeouts::default();
+    match timer {
+        Timer::Lapse(_) => Some(lease..lease),
+        Timer::Views(coordinator::Timer::Expire(_)) => Some(grant..grant),
+        _ => None,
+    }
+}

@@ -1,0 +1,205 @@
+//! `chainring torture`: real processes, clients that write down what they see, and a nemesis.
+//!
+//! What is claimed of the protocols is shown for small systems, in models. This looks at what runs:
+//! the released program, its disks and its sockets, while processes die and sleep and links fail.
+//! It proves nothing. A history that no order explains is an error, though, whatever caused it.
+
+mod asks;
+mod chart;
+mod clients;
+mod edn;
+mod nemesis;
+mod nodes;
+mod report;
+mod verdict;
+mod watch;
+
+use crate::cli::common::output::{self, File};
+use crate::cli::common::plan::{Plan, ProtocolName};
+use crate::cli::status;
+use crate::lab::mutant;
+use chainring::local::processes::How;
+use chainring::node::trace::Replayed;
+use chainring_proofs::checker::run::grouped;
+use clap::Args;
+use clients::{Clients, Seen};
+use nemesis::{Act, Nemesis};
+use nodes::Nodes;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+use verdict::Verdict;
+use watch::Watch;
+
+/// What to torture, and for how long.
+#[derive(Args, Debug)]
+pub struct TortureArgs {
+    /// The protocol.
+    protocol: ProtocolName,
+    /// How many nodes.
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=15))]
+    nodes: u32,
+    /// How many clients, each with one command at a time.
+    #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u64).range(1..=64))]
+    clients: u64,
+    /// For how many minutes; a fraction will do.
+    #[arg(long, default_value_t = 1.0, value_parser = minutes)]
+    minutes: f64,
+    /// What clients do and what fails is drawn from this number. [default: another one each time]
+    #[arg(long)]
+    seed: Option<u64>,
+    /// Let the nodes run this build of the program. [default: this one]
+    #[arg(long, value_name = "FILE")]
+    program: Option<PathBuf>,
+    /// Let the nodes lack a mechanism: the name of a mutant, as `chainring check --mutants` prints
+    /// it. Only a program that was built with `--features mutants` can do so.
+    #[arg(long, value_name = "NAME")]
+    mutant: Option<String>,
+    /// Let all nodes write traces, and replay these when the nodes have stopped: a step that does
+    /// not agree, a timer that fired at the wrong time, or a wrong call of a front door fails the
+    /// run. The nodes have to run this program. A node whose disk is full then mostly fails at its
+    /// trace, before its stores notice: to try these, do runs without --replay, too.
+    #[arg(long, conflicts_with_all = ["mutant", "program"])]
+    replay: bool,
+    /// Draw the run in a page that any browser shows.
+    #[arg(long, value_name = "FILE.html")]
+    report: Option<PathBuf>,
+    /// Write down what clients saw, in the form of Jepsen's `history.edn`.
+    #[arg(long, value_name = "FILE.edn")]
+    history: Option<PathBuf>,
+}
+
+/// How long a cluster may take to be whole again after the last fault.
+const HEAL: Duration = Duration::from_secs(30);
+
+/// How long clients go on when it is.
+const AFTERWARDS: Duration = Duration::from_secs(1);
+
+fn minutes(text: &str) -> Result<f64, String> {
+    let minutes = text.parse().map_err(|_| "not a number".to_string())?;
+    if (0.05..=1440.0).contains(&minutes) {
+        Ok(minutes)
+    } else {
+        Err("choose from 0.05 (3 s) to 1440 (a day)".to_string())
+    }
+}
+
+/// Everything that is known of a run.
+struct Run {
+    seen: Vec<Seen>,
+    acts: Vec<Act>,
+    views: std::collections::BTreeMap<u64, watch::Sight>,
+    /// How long it took to heal; or how the cluster was when it had not.
+    healed: Result<Duration, String>,
+    /// What a replay of the nodes' traces has seen, if they have some and all of it agrees.
+    replayed: Option<Replayed>,
+    /// What else went wrong.
+    complaints: Vec<String>,
+}
+
+/// Tortures a cluster, and judges what its clients saw.
+pub fn run(args: &TortureArgs) -> Result<ExitCode, String> {
+    let seed = match args.seed {
+        Some(seed) => seed,
+        None => u64::from(getrandom::u32().map_err(|error| format!("got no seed: {error}"))?),
+    };
+    // What cannot be written in the end is better known now.
+    let [history, page] = output::both([args.history.as_deref(), args.report.as_deref()])?;
+    let dir = tempfile::Builder::new().prefix("chainring-torture-").tempdir();
+    let dir = dir.map_err(|error| format!("no temporary directory: {error}"))?;
+    say!("{}, in {}", again(args, seed), dir.path().display());
+    let run = torture(args, seed, dir.path())?;
+    let (operations, views) = (grouped(run.seen.len()), run.views.len());
+    say!("{operations} operations, {views} views, {}", nemesis::counted(&run.acts));
+    let verdict = Verdict::of(&run);
+    // What went wrong is kept, whole.
+    let kept = (!verdict.is_right()).then(|| dir.keep());
+    let beside = |name: &str| kept.as_ref().map(|dir| dir.join(name));
+    let or_beside = |file: Option<File>, name| {
+        file.map(Ok).or_else(|| beside(name).map(|path| File::create(&path))).transpose()
+    };
+    if let Some(mut file) = or_beside(history, "history.edn")? {
+        edn::write(&mut file, &run.seen, &run.acts).map_err(|error| error.to_string())?;
+        file.finish()?;
+    }
+    if let Some(file) = or_beside(page, "report.html")? {
+        let path = file.path().to_path_buf();
+        file.finish_with(report::page(&again(args, seed), &run, &verdict))?;
+        say!("the report is {}", path.display());
+    }
+    if let Some(dir) = &kept {
+        let traces = if args.replay { "traces, " } else { "" };
+        say!("stores, logs, {traces}history and report are in {}", dir.display());
+        say!("again: {}", again(args, seed));
+    }
+    say!("{verdict}");
+    Ok(if verdict.is_right() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// The command that does the same: the same is asked and done, if not at the same moments.
+fn again(args: &TortureArgs, seed: u64) -> String {
+    let TortureArgs { nodes, clients, minutes, program, mutant, replay, .. } = args;
+    let protocol = chainring::config::Protocol::from(args.protocol).name();
+    let program = program.as_ref().map(|file| format!(" --program {}", file.display()));
+    let mutant = mutant.as_ref().map(|name| format!(" --mutant {name:?}"));
+    let replay = if *replay { " --replay" } else { "" };
+    format!(
+        "{} torture {protocol} --nodes {nodes} --clients {clients} --minutes {minutes} --seed {seed}{}{}{replay}",
+        crate::cli::me(),
+        program.unwrap_or_default(),
+        mutant.unwrap_or_default()
+    )
+}
+
+/// How the nodes are run.
+fn how(args: &TortureArgs) -> Result<How, String> {
+    let options = match &args.mutant {
+        Some(name) => mutant::options(args.program.as_deref(), name)?,
+        None => Vec::new(),
+    };
+    Ok(How { trace: args.replay, program: args.program.clone(), options, ..How::default() })
+}
+
+fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
+    let protocol = args.protocol.into();
+    let plan = Plan { protocol, nodes: Some(args.nodes), resp_port: Some(0), ..Plan::default() };
+    let mut nodes = Nodes::start(&plan, dir, how(args)?, seed)?;
+    let start = Instant::now();
+    let clients = Clients::start(args.clients, seed, start, nodes.doors.clone())?;
+    let watch = Watch::start(&nodes.cluster, start)?;
+    let mut nemesis = Nemesis::new(seed, start);
+    nemesis.torture(&mut nodes, Duration::from_secs_f64(args.minutes * 60.0));
+    let healed = heal(&mut nodes, &clients);
+    let mut complaints = std::mem::take(&mut nemesis.complaints);
+    complaints.extend(nodes.ended());
+    let (seen, strange) = clients.stop();
+    complaints.extend(strange);
+    let views = watch.stop(&nodes.cluster);
+    nodes.stop();
+    let replayed = args.replay.then(|| nodes.replay()).transpose();
+    let replayed = replayed.unwrap_or_else(|why| {
+        complaints.push(why);
+        None
+    });
+    Ok(Run { seen, acts: nemesis.acts(), views, healed, replayed, complaints })
+}
+
+/// Waits until the cluster is whole and clients are answered, and how long that took.
+fn heal(nodes: &mut Nodes, clients: &Clients) -> Result<Duration, String> {
+    let start = Instant::now();
+    loop {
+        let (is_healthy, said) = status::is_healthy(&nodes.cluster);
+        if is_healthy {
+            let healed = start.elapsed();
+            let answered = clients.answered();
+            std::thread::sleep(AFTERWARDS);
+            if clients.answered() > answered {
+                return Ok(healed);
+            }
+        }
+        if start.elapsed() >= HEAL {
+            return Err(said);
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}

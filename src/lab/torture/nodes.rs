@@ -1,0 +1,242 @@
+//! The nodes of a tortured cluster: processes that can be killed, put to sleep, cut off, left
+//! without room on their disks, and joined by others.
+
+use crate::cli::common::file::CLUSTER_FILE;
+use crate::cli::common::plan::Plan;
+use crate::cli::join;
+use chainring::config::{self, Cluster, Protocol, TimeoutsConfig};
+use chainring::local::links::Links;
+use chainring::local::processes::{How, Processes};
+use chainring::node::trace::{self, Replayed};
+use rustix::process::{Resource, Signal, getrlimit};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::os::unix::process::ExitStatusExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// The nodes, and the links between them.
+pub struct Nodes {
+    pub cluster: Cluster,
+    pub links: Links,
+    pub doors: Doors,
+    dir: PathBuf,
+    processes: Processes,
+    states: BTreeMap<u32, State>,
+    /// Those that have no room on their disks: they may end because of it.
+    full: BTreeSet<u32>,
+    /// With how many nodes it began.
+    first: usize,
+    /// Where nodes serve clients: an address of this run alone. The port of a node that is down is
+    /// free, and another cluster may take it; the clients of both would ask the wrong nodes.
+    home: Ipv4Addr,
+}
+
+/// How a node is.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum State {
+    /// When its process runs.
+    Up,
+    /// When its process is stopped, as by a machine that sleeps.
+    Asleep,
+    /// When it has no process.
+    Down,
+}
+
+/// Where nodes serve clients. Clones are the same list.
+#[derive(Clone, Default)]
+pub struct Doors(Arc<Mutex<Vec<(u32, SocketAddr)>>>);
+
+impl Doors {
+    /// All of them, by node.
+    pub fn all(&self) -> Vec<(u32, SocketAddr)> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn set(&self, cluster: &Cluster) {
+        let doors = cluster.nodes.iter().map(|node| (node.id, node.resp)).collect();
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = doors;
+    }
+}
+
+/// Longer than the usual ones, so that a node is seldom suspected because the machine is busy: what
+/// is done to nodes here takes longer still.
+const TIMEOUTS: TimeoutsConfig = TimeoutsConfig {
+    heartbeat: Some(100),
+    lease: Some(1000),
+    grant: Some(1200),
+    suspect: Some(1200),
+};
+
+/// How many nodes join in a run.
+const NEWCOMERS: usize = 2;
+
+/// As much as a file may have of a node without room, in bytes: all that its stores write is behind
+/// it. The first record of a trace fits, and has to: no restart goes on with a trace that lacks it.
+const ROOM: u64 = 4096;
+
+impl Nodes {
+    /// Makes a cluster in a directory, and starts all of its nodes.
+    pub fn start(plan: &Plan, dir: &Path, how: How, seed: u64) -> Result<Self, String> {
+        let mut cluster = plan.prepare(dir)?;
+        cluster.timeouts = TIMEOUTS;
+        let drawn = getrandom::u32().map_err(|error| format!("got no address: {error}"))?;
+        let [_, two, three, four] = drawn.to_be_bytes();
+        let how = How { own_files: true, survive_limits: true, ..how };
+        let mut nodes = Nodes {
+            first: cluster.nodes.len(),
+            links: Links::new(seed)?,
+            doors: Doors::default(),
+            dir: dir.to_path_buf(),
+            processes: Processes::new(dir, how),
+            states: cluster.nodes.iter().map(|node| (node.id, State::Up)).collect(),
+            full: BTreeSet::new(),
+            home: Ipv4Addr::new(127, two, three, four.clamp(1, 254)),
+            cluster,
+        };
+        nodes.connect()?;
+        nodes.processes.start(nodes.states.keys().copied())?;
+        Ok(nodes)
+    }
+
+    /// Brings all doors home, lays the links that are missing, and gives each node its file.
+    fn connect(&mut self) -> Result<(), String> {
+        self.cluster.nodes.iter_mut().for_each(|node| node.resp.set_ip(self.home.into()));
+        write(&self.dir.join(CLUSTER_FILE), &self.cluster.to_text())?;
+        self.links.lay(&self.cluster)?;
+        for node in &self.cluster.nodes {
+            let text = self.links.file_of(node.id, &self.cluster)?;
+            write(&self.processes.file_of(node.id), &text)?;
+        }
+        self.doors.set(&self.cluster);
+        Ok(())
+    }
+
+    /// The nodes that are like this, in order.
+    pub fn which_are(&self, state: State) -> Vec<u32> {
+        let alike = self.states.iter().filter(|(_, it)| **it == state);
+        alike.map(|(id, _)| *id).collect()
+    }
+
+    /// Kills a node, awake or not.
+    pub fn kill(&mut self, id: u32) -> Result<(), String> {
+        self.states.insert(id, State::Down);
+        self.processes.kill(id)
+    }
+
+    /// Starts a node if it is down, and does not wait until it serves.
+    pub fn restart(&mut self, id: u32) -> Result<(), String> {
+        if self.processes.pid(id).is_some() {
+            return Ok(());
+        }
+        self.states.insert(id, State::Up);
+        self.processes.spawn(id).map(drop)
+    }
+
+    /// Stops the process of a node for a while.
+    pub fn put_to_sleep(&mut self, id: u32) {
+        self.states.insert(id, State::Asleep);
+        self.processes.signal(id, Signal::STOP);
+    }
+
+    /// Lets it go on.
+    pub fn wake(&mut self, id: u32) {
+        if self.states.get(&id) == Some(&State::Asleep) {
+            self.states.insert(id, State::Up);
+            self.processes.signal(id, Signal::CONT);
+        }
+    }
+
+    /// Leaves a node no room on its disk; whether that can be done here.
+    pub fn fill_disk(&mut self, id: u32) -> bool {
+        let is_full = self.limit(id, Some(ROOM));
+        if is_full {
+            self.full.insert(id);
+        }
+        is_full
+    }
+
+    /// Gives it room again, and starts it if it has ended meanwhile.
+    pub fn make_room(&mut self, id: u32) -> Result<(), String> {
+        self.full.remove(&id);
+        self.limit(id, getrlimit(Resource::Fsize).current);
+        self.restart(id)
+    }
+
+    #[cfg(target_os = "linux")]
+    fn limit(&self, id: u32, current: Option<u64>) -> bool {
+        use rustix::process::{Rlimit, prlimit};
+
+        let limit = Rlimit { current, ..getrlimit(Resource::Fsize) };
+        self.processes.pid(id).is_some_and(|pid| prlimit(Some(pid), Resource::Fsize, limit).is_ok())
+    }
+
+    /// Other systems cannot set a limit of another process.
+    #[cfg(not(target_os = "linux"))]
+    fn limit(&self, _: u32, _: Option<u64>) -> bool {
+        false
+    }
+
+    /// Lets one more node join, if there are not enough; which.
+    pub fn join(&mut self) -> Result<Option<u32>, String> {
+        if self.cluster.nodes.len() >= self.first + NEWCOMERS {
+            return Ok(None);
+        }
+        let (grown, node) = join::add(&self.dir.join(CLUSTER_FILE), None, None, None)?;
+        self.cluster = grown;
+        self.connect()?;
+        self.restart(node.id)?;
+        Ok(Some(node.id))
+    }
+
+    /// Tells a node of a ring to leave it; whether it was told, and may do so.
+    pub fn leave(&self, id: u32) -> bool {
+        self.cluster.protocol == Protocol::Ring
+            && self.cluster.nodes.len() > usize::from(self.cluster.ring.replicas)
+            && join::belong(&self.cluster, id, "LEAVE").is_ok()
+    }
+
+    /// Tells it to come back; whether it was told.
+    pub fn come_back(&self, id: u32) -> bool {
+        join::belong(&self.cluster, id, "JOIN").is_ok()
+    }
+
+    /// The nodes that have ended by themselves since the last call and should not have, each with
+    /// its last words.
+    pub fn ended(&mut self) -> Vec<String> {
+        self.processes.bound_logs();
+        let mut complaints = Vec::new();
+        for (id, status) in self.processes.reap() {
+            self.states.insert(id, State::Down);
+            // A node that cannot store ends, in order and with a sentence.
+            if self.full.contains(&id) && status.signal().is_none() {
+                continue;
+            }
+            let log = std::fs::read_to_string(self.processes.log(id)).unwrap_or_default();
+            let last = log.lines().last().unwrap_or("it has said nothing");
+            complaints.push(format!("node {id} ended by itself ({status}): {last}"));
+        }
+        complaints
+    }
+
+    /// Ends all of them.
+    pub fn stop(&mut self) {
+        self.processes.stop();
+    }
+
+    /// Replays the traces of all nodes, newcomers too. The nodes have to be stopped.
+    pub fn replay(&self) -> Result<Replayed, String> {
+        let traces = self.cluster.nodes.iter().map(|node| self.processes.trace(node.id));
+        trace::replay(&traces.collect::<Vec<_>>()).map_err(|error| {
+            format!(
+                "the traces of the nodes do not replay: {error}\nthe same again: {} replay {}/trace-*",
+                crate::cli::me(),
+                self.dir.display()
+            )
+        })
+    }
+}
+
+fn write(file: &Path, text: &str) -> Result<(), String> {
+    config::write(file, text).map_err(|error| format!("cannot write {}: {error}", file.display()))
+}

@@ -1,0 +1,107 @@
+//! What is said of a run.
+
+use super::Run;
+use super::asks::Key;
+use chainring::node::trace::Replayed;
+use chainring_proofs::checker::run::grouped;
+use chainring_proofs::history::search::{self, Call, judge};
+use chainring_proofs::threads::side_by_side;
+use std::collections::BTreeMap;
+use std::fmt::{self, Display, Formatter};
+use std::time::Duration;
+
+/// The verdict on a run.
+pub struct Verdict {
+    keys: usize,
+    operations: usize,
+    /// The keys whose histories no order explains, and the operation whose answer is the first that
+    /// none does: its place among all that were seen.
+    pub wrong: Vec<(Key, usize)>,
+    /// The keys whose histories were too hard to judge.
+    given_up: Vec<Key>,
+    healed: Result<Duration, String>,
+    replayed: Option<Replayed>,
+    complaints: Vec<String>,
+}
+
+impl Verdict {
+    /// Judges a run: the history of each key by itself.
+    pub fn of(run: &Run) -> Self {
+        let mut keys = BTreeMap::<Key, Vec<usize>>::new();
+        for (place, seen) in run.seen.iter().enumerate().filter(|(_, seen)| !seen.is_refused) {
+            keys.entry(seen.key).or_default().push(place);
+        }
+        let keys: Vec<_> = keys.into_iter().collect();
+        let said = side_by_side(&keys, |(key, places)| {
+            let calls = places.iter().map(|place| run.seen[*place].call.clone());
+            (*key, places, judge(&calls.collect::<Vec<Call>>()))
+        });
+        let (mut wrong, mut given_up) = (Vec::new(), Vec::new());
+        for (key, places, said) in said {
+            match said {
+                search::Verdict::Linearizable => {}
+                search::Verdict::Wrong(call) => wrong.push((key, places[call])),
+                search::Verdict::GivenUp => given_up.push(key),
+            }
+        }
+        wrong.sort_unstable();
+        given_up.sort_unstable();
+        Verdict {
+            keys: keys.len(),
+            operations: run.seen.len(),
+            wrong,
+            given_up,
+            healed: run.healed.clone(),
+            replayed: run.replayed.clone(),
+            complaints: run.complaints.clone(),
+        }
+    }
+
+    /// Whether nothing at all went wrong.
+    pub fn is_right(&self) -> bool {
+        self.wrong.is_empty()
+            && self.given_up.is_empty()
+            && self.healed.is_ok()
+            && self.complaints.is_empty()
+    }
+}
+
+impl Display for Verdict {
+    /// The last line says it in short.
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let (keys, operations) = (self.keys, grouped(self.operations));
+        if let Some(Replayed { steps, fired, .. }) = &self.replayed {
+            let (steps, fired) = (grouped(*steps), grouped(*fired));
+            writeln!(
+                f,
+                "{steps} steps of the nodes were executed again, and all agree; {fired} timers fired, each in its time"
+            )?;
+        }
+        for complaint in &self.complaints {
+            writeln!(f, "{complaint}")?;
+        }
+        if let Err(how) = &self.healed {
+            writeln!(f, "30 s after the last fault the cluster had not healed: {how}")?;
+        }
+        for key in &self.given_up {
+            writeln!(f, "the history of {key} was too hard to judge")?;
+        }
+        for (key, call) in &self.wrong {
+            writeln!(f, "no order explains the history of {key}, from operation {call} on")?;
+        }
+        match &self.healed {
+            _ if !self.wrong.is_empty() => {
+                write!(f, "WRONG: {} of {keys} keys are not linearizable", self.wrong.len())
+            }
+            Ok(healed) if self.is_right() => write!(
+                f,
+                "RIGHT: {operations} operations on {keys} keys are linearizable, and the cluster healed in {:.1} s",
+                healed.as_secs_f64()
+            ),
+            _ => write!(
+                f,
+                "FAILED: see above; {operations} operations on {keys} keys show no wrong answer"
+            ),
+        }
+    }
+}

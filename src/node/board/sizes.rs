@@ -1,0 +1,89 @@
+//! Learns which keys of a node's replica hold large values: from its messages, and after a start
+//! from its store.
+
+use crate::node::protocol::{StoreOf, Traffic};
+use crate::node::session::sizes::Sizes;
+use crate::resp::LARGE;
+use chainring_model::store::Store;
+use chainring_runtime::driver::{Event, Step};
+use std::ops::Bound;
+use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+/// How long one snapshot of the store is read. What is written meanwhile stays in memory.
+const SLICE: Duration = Duration::from_millis(50);
+
+/// How many rows are read at a time.
+const ROWS: usize = 8;
+
+/// Looks at the steps of a node's actors for large values.
+pub(super) struct Survey<P: Traffic> {
+    sizes: Arc<Sizes>,
+    is_begun: bool,
+    /// The thread that reads a slice of the store. It says where it stopped, if rows are left.
+    reading: Option<JoinHandle<Option<P::Key>>>,
+}
+
+impl<P: Traffic> Survey<P> {
+    pub fn new(sizes: Arc<Sizes>) -> Self {
+        Survey { sizes, is_begun: false, reading: None }
+    }
+
+    /// Whether a message brings a large value.
+    pub fn wants(msg: &P::Msg) -> bool {
+        let mut is_large = false;
+        P::values(msg, |_, bytes| is_large |= bytes > LARGE);
+        is_large
+    }
+
+    /// Notes the large values of a step's message, and reads on in the store.
+    pub fn look(&mut self, step: &Step<'_, P::Actor>) {
+        let Some(store) = P::replica_store(step.state) else { return };
+        if let Event::Deliver { msg, .. } = step.event {
+            P::values(msg, |key, bytes| note(&self.sizes, key, bytes));
+        }
+        let from = if std::mem::replace(&mut self.is_begun, true) {
+            // A thread that met damage has ended by it. The replica finds that out for itself.
+            let ended = self.reading.take_if(|reading| reading.is_finished());
+            let Some(Ok(Some(last))) = ended.map(JoinHandle::join) else { return };
+            Bound::Excluded(last)
+        } else {
+            Bound::Unbounded
+        };
+        let (store, sizes) = (store.clone(), Arc::clone(&self.sizes));
+        let thread = thread::Builder::new().name("sizes".to_string());
+        // Without a thread there are fewer hints.
+        self.reading = thread.spawn(move || read::<P>(&store, from, &sizes)).ok();
+    }
+}
+
+impl<P: Traffic> Drop for Survey<P> {
+    /// The store is closed when its node has ended.
+    fn drop(&mut self) {
+        let _ = self.reading.take().map(JoinHandle::join);
+    }
+}
+
+/// Small values are left out: a message of a read has none, and a row may be out of date.
+fn note(sizes: &Sizes, key: &chainring_model::kv::Key, bytes: usize) {
+    if bytes > LARGE {
+        sizes.note(key, bytes);
+    }
+}
+
+/// Reads rows for a [`SLICE`]; the last one's key, unless the store has ended.
+fn read<P: Traffic>(store: &StoreOf<P>, mut from: Bound<P::Key>, sizes: &Sizes) -> Option<P::Key> {
+    let end = Instant::now() + SLICE;
+    loop {
+        let mut rows = store.scan(from.as_ref(), Bound::Unbounded, ROWS);
+        for (key, bytes) in rows.iter().filter_map(|(key, row)| P::value(key, row)) {
+            note(sizes, key, bytes);
+        }
+        let (last, _) = rows.pop()?;
+        if Instant::now() >= end {
+            return Some(last);
+        }
+        from = Bound::Excluded(last);
+    }
+}

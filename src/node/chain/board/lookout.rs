@@ -1,0 +1,70 @@
+//! What the node's other tasks wait for from a chain's replica: a snapshot of its rows, and the
+//! moment when it stops because its disk went back.
+
+use crate::node::chain::ChainProtocol;
+use crate::node::protocol::StoreOf;
+use chainring_model::chain::{ReplicaState, View};
+use stateright::actor::Id;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use tokio::sync::{oneshot, watch};
+
+/// A replica's rows as of one commit index. Drop it soon: it keeps later writes in memory.
+pub(crate) struct Snapshot {
+    pub store: StoreOf<ChainProtocol>,
+    pub committed: u64,
+    pub view: View,
+}
+
+/// Shared by the observer of a replica and the tasks that wait for it.
+#[derive(Debug, Default)]
+pub(crate) struct Lookout {
+    wanted: Mutex<Option<oneshot::Sender<Box<Snapshot>>>>,
+    /// The member whose message has stopped the replica.
+    stopped_by: watch::Sender<Option<Id>>,
+}
+
+impl std::fmt::Debug for Snapshot {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Snapshot at {}", self.committed)
+    }
+}
+
+impl Lookout {
+    /// The replica's rows after its next step; `None` if it is no member then, or has diverged.
+    pub async fn snapshot(&self) -> Option<Box<Snapshot>> {
+        let (sender, receiver) = oneshot::channel();
+        *self.wanted() = Some(sender);
+        receiver.await.ok()
+    }
+
+    /// Waits until the replica stops, and returns the member that knew of a newer disk.
+    pub async fn stopped(&self) -> Id {
+        let mut stopped_by = self.stopped_by.subscribe();
+        loop {
+            if let Some(member) = *stopped_by.borrow_and_update() {
+                return member;
+            }
+            // The sender lives as long as `self`.
+            let _ = stopped_by.changed().await;
+        }
+    }
+
+    /// The replica has taken a step.
+    pub(super) fn look(&self, id: Id, replica: &ReplicaState<StoreOf<ChainProtocol>>) {
+        let Some(wanted) = self.wanted().take() else { return };
+        if replica.view.chain.contains(&id) && !replica.has_diverged() {
+            let (store, view) = (replica.store.clone(), replica.view.clone());
+            // The task may have stopped waiting.
+            let _ = wanted.send(Box::new(Snapshot { store, committed: replica.committed, view }));
+        }
+    }
+
+    /// The replica is stopped after a message of this actor. The first one has stopped it.
+    pub(super) fn stop(&self, src: Id) {
+        self.stopped_by.send_modify(|member| _ = member.get_or_insert(src));
+    }
+
+    fn wanted(&self) -> MutexGuard<'_, Option<oneshot::Sender<Box<Snapshot>>>> {
+        self.wanted.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

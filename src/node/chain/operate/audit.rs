@@ -1,0 +1,221 @@
+//! Runs the [auditor](chainring_model::chain::audit) of a node's replica: one round a second, of
+//! one range of keys. Rows are read from a snapshot, on a thread beside the node's own.
+
+use super::digests::{BUCKETS, Range};
+use crate::node::board::ActorStatus;
+use crate::node::chain::ChainProtocol;
+use crate::node::chain::board::Snapshot;
+use crate::node::operate::{AuditLink, Context};
+use crate::node::protocol::Role;
+use crate::status::{NodeHealth, me};
+use chainring_model::chain::audit::{self, Auditor, AuditorState, Finding};
+use chainring_model::chain::{Msg, View};
+use chainring_model::kv;
+use chainring_runtime::codec;
+use chainring_runtime::driver::Outbox;
+use serde::{Deserialize, Serialize};
+use stateright::actor::{Actor, Id, Out};
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::task::spawn_blocking;
+use tokio::time::{MissedTickBehavior, interval, timeout};
+
+/// How long a round lasts.
+const ROUND: Duration = Duration::from_secs(1);
+
+/// After how many rounds of agreement about its range a dispute is over. One would not do: a write
+/// may hide the bucket that differs.
+const CLEARING: u8 = 5;
+
+/// Stands before each message. These go to the address of a node's witness, and no message of a
+/// witness begins so: a node that has no auditor drops them.
+const TAG: u8 = 200;
+
+/// What the auditors of two nodes say to each other.
+#[derive(Deserialize, Serialize)]
+enum Wire {
+    /// The range's seed is the number of the round.
+    Question {
+        epoch: u64,
+        range: Range,
+    },
+    Answer {
+        number: u64,
+        digests: Vec<Option<u64>>,
+    },
+}
+
+struct Audit<'a> {
+    node: &'a Context<ChainProtocol>,
+    replica: &'a ActorStatus<ChainProtocol>,
+    link: AuditLink<Msg>,
+    state: AuditorState,
+    /// Of the round under way.
+    round: Option<(View, Range)>,
+    /// How many more rounds have to agree before it goes on to the next range.
+    disputed: u8,
+    /// The members whose first question it has answered in this round, and whose second.
+    answered: [BTreeSet<Id>; 2],
+}
+
+/// Audits the replica, and answers other members, as long as the node runs.
+pub(super) async fn run(
+    node: &Context<ChainProtocol>,
+    replica: &ActorStatus<ChainProtocol>,
+    link: AuditLink<Msg>,
+) -> std::convert::Infallible {
+    let (state, answered) = Default::default();
+    let mut audit = Audit { node, replica, link, state, round: None, disputed: 0, answered };
+    let mut rounds = interval(ROUND);
+    rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        tokio::select! {
+            _ = rounds.tick() => {
+                audit.next_round().await;
+            }
+            Some((src, bytes)) = audit.link.heard.recv() => {
+                if let Ok(((TAG, wire), _)) = codec::decode_message::<(u8, Wire)>(&bytes) {
+                    audit.hear(src, wire).await;
+                }
+            }
+        }
+    }
+}
+
+impl Audit<'_> {
+    /// Ends the round under way, and begins another one if there are other members.
+    async fn next_round(&mut self) -> Option<()> {
+        self.answered = Default::default();
+        let after = self.end_round();
+        let snapshot = self.snapshot().await?;
+        let own = self.replica.config.id;
+        let others: Vec<_> = snapshot.view.chain.iter().copied().filter(|it| *it != own).collect();
+        let (view, number) = (snapshot.view.clone(), getrandom::u64().ok()?);
+        if others.is_empty() {
+            return None;
+        }
+        let read = move || Range::next(&snapshot.store, number, snapshot.committed, after);
+        // A damaged page unwinds that thread. The store's own checks end the node for it.
+        let (range, digests) = spawn_blocking(read).await.ok()?;
+        for other in &others {
+            self.send(*other, Wire::Question { epoch: view.epoch, range: range.clone() });
+        }
+        self.tell_auditor(own, audit::Msg::Round { number, others, digests });
+        self.round = Some((view, range));
+        Some(())
+    }
+
+    /// Shows what the round has found, and returns the key after which the next one begins.
+    fn end_round(&mut self) -> Option<kv::Key> {
+        let (round, finding) = (self.round.take(), self.state.finding());
+        let was_disputed = self.disputed > 0;
+        self.disputed = match (&round, finding) {
+            (None, _) => 0,
+            (Some(_), Finding::Disputed | Finding::Outvoted) => CLEARING,
+            (Some(_), Finding::Agreed) => self.disputed.saturating_sub(1),
+            (Some(_), _) => self.disputed,
+        };
+        let is_disputed = self.disputed > 0;
+        if is_disputed && !was_disputed {
+            tracing::error!("{}", dispute());
+        }
+        self.replica.show_dispute(is_disputed);
+        let (_, range) = round?;
+        if is_disputed { range.after } else { range.upto }
+    }
+
+    async fn hear(&mut self, src: Id, wire: Wire) {
+        match wire {
+            Wire::Question { epoch, range } => _ = self.answer(src, epoch, range).await,
+            Wire::Answer { number, digests } if digests.len() == BUCKETS => {
+                self.tell_auditor(src, audit::Msg::Answer { number, digests });
+                // Without coordinators it could not leave the chain and join again.
+                let resyncs = |(view, _): &mut (View, Range)| {
+                    self.state.finding() == Finding::Outvoted && !view.coordinators.is_empty()
+                };
+                if let Some((view, _)) = self.round.take_if(resyncs) {
+                    let own = self.replica.config.id;
+                    self.link.replica.try_deliver(own, audit::resync(view.epoch));
+                }
+            }
+            Wire::Answer { .. } => {}
+        }
+    }
+
+    /// Answers a member at most twice a round: its rounds are as long, but not in step.
+    async fn answer(&mut self, src: Id, epoch: u64, range: Range) -> Option<()> {
+        self.answered.iter_mut().find(|answered| !answered.contains(&src))?.insert(src);
+        let snapshot = self.snapshot().await?;
+        if snapshot.view.epoch != epoch || !snapshot.view.chain.contains(&src) {
+            return None;
+        }
+        let number = range.seed;
+        let read = move || range.digests(&snapshot.store, snapshot.committed);
+        let digests = spawn_blocking(read).await.ok()??;
+        self.send(src, Wire::Answer { number, digests });
+        Some(())
+    }
+
+    /// A replica of an idle chain without coordinators takes no step, and gives none.
+    async fn snapshot(&mut self) -> Option<Box<Snapshot>> {
+        let lookout = self.replica.status().lookout;
+        timeout(ROUND / 2, lookout.snapshot()).await.ok()?
+    }
+
+    fn tell_auditor(&mut self, src: Id, msg: audit::Msg) {
+        let mut state = Cow::Owned(std::mem::take(&mut self.state));
+        Auditor::default().on_msg(self.replica.config.id, &mut state, src, msg, &mut Out::new());
+        self.state = state.into_owned();
+    }
+
+    fn send(&self, member: Id, wire: Wire) {
+        let witness = self.node.with_roster(|cluster| {
+            cluster.nodes.iter().find(|node| node.replica() == member).map(|node| node.witness())
+        });
+        if let Some((witness, transport)) = witness.zip(self.node.transport.get()) {
+            let mut post = transport.post();
+            post.send(self.replica.config.id, witness, (TAG, wire));
+            post.flush();
+        }
+    }
+}
+
+fn dispute() -> String {
+    format!(
+        "its data differs from that of another member, and the chain cannot tell which is right, \
+         or cannot replace it. Compare what the nodes answer with `read-policy eventual`; then \
+         write the keys that differ again, or stop the wrong node and replace it (`{} join`)",
+        me()
+    )
+}
+
+/// Adds what the audit has found.
+pub(super) fn health(node: &Context<ChainProtocol>, health: &mut NodeHealth) {
+    let Some(replica) = node.board.with_role(Role::Replica).next() else { return };
+    let status = replica.status();
+    if status.is_resyncing {
+        let copies = node.with_roster(|cluster| cluster.copies(node.node.chain));
+        let is_needed = |view: View| {
+            view.chain.contains(&replica.config.id) && view.chain.len() <= view.enough(copies)
+        };
+        let next = if replica.view().is_some_and(is_needed) {
+            let (me, id) = (me(), node.node.id);
+            format!(
+                "`min-copies` keeps it in the chain: `{me} reform {id}` lets it do a full resync"
+            )
+        } else {
+            "It does a full resync by itself".to_string()
+        };
+        health.problems.push(format!(
+            "its data differs from that of the other members, so its replica does not serve. {next}"
+        ));
+    } else if status.resyncs > 0 {
+        health.warnings.push(
+            "its data differed from that of the other members, and a full resync has replaced it: \
+             check the memory and the disk of its machine"
+                .to_string(),
+        );
+    }
+    health.problems.extend(status.is_disputed.then(dispute));
+}

@@ -1,0 +1,79 @@
+//! What a node answers to operators, and to questions about all keys.
+//!
+//! An operation on a key passes the node by its door, and is the same for every protocol. The rest
+//! of what clients and operators ask is answered from what the actors show on the [`Board`], or by
+//! asking actors: [`Operate`] says how, protocol by protocol.
+
+mod access;
+mod contact;
+mod context;
+mod health;
+mod links;
+mod room;
+
+pub(crate) use access::{Access, Unapplied};
+pub(crate) use contact::watch_contact;
+pub(crate) use context::{Context, yes_or_no};
+pub(crate) use links::{Notes, greeting};
+pub(crate) use room::watch_disks;
+
+use crate::node::board::Observe;
+use crate::resp::{Lines, Order, Position, ScanPage};
+use crate::status::NodeHealth;
+use chainring_runtime::driver::Inbox;
+use stateright::actor::Id;
+use std::collections::BTreeSet;
+use std::future::Future;
+use std::sync::Arc;
+use tokio::sync::mpsc;
+
+/// What the comparison of a replica with those of other nodes needs.
+pub(crate) struct AuditLink<Msg> {
+    pub replica: Inbox<Msg>,
+    /// What other replicas' nodes say, as bytes.
+    pub heard: mpsc::Receiver<(Id, Vec<u8>)>,
+}
+
+/// How a protocol's nodes are operated.
+pub(crate) trait Operate: Observe {
+    /// A page of keys: see [`Service::scan`](crate::resp::Service::scan).
+    fn list(
+        node: &Context<Self>,
+        from: Position,
+        limit: usize,
+    ) -> impl Future<Output = Option<ScanPage>> + Send;
+
+    /// How many keys there are: see [`Service::size`](crate::resp::Service::size).
+    fn size(node: &Context<Self>) -> impl Future<Output = Option<u64>> + Send;
+
+    /// The replicas that this node's actors suspect, or hold to be gone.
+    fn gone(node: &Context<Self>) -> BTreeSet<Id>;
+
+    /// What an operator wants of the node, beyond its status.
+    ///
+    /// # Errors
+    /// Why that cannot be: a sentence.
+    fn order(node: &Context<Self>, order: Order) -> Result<(), String>;
+
+    /// What `INFO` says of the actors.
+    fn info(node: &Context<Self>) -> Lines;
+
+    /// The reply to `CHAINRING STATUS`.
+    fn status(node: &Context<Self>) -> String;
+
+    /// Adds the problems and warnings that only this protocol has.
+    fn health(_node: &Context<Self>, _health: &mut NodeHealth) {}
+
+    /// Compares the replica with those of other nodes. Ends only if one of these shows that this
+    /// node's disk went back in time, with the number of that node.
+    fn audit(
+        node: Arc<Context<Self>>,
+        link: AuditLink<Self::Msg>,
+    ) -> impl Future<Output = u32> + Send + 'static {
+        drop((node, link));
+        std::future::pending()
+    }
+
+    /// The protocol's work beside its actors, for as long as the node runs.
+    fn attend(node: Arc<Context<Self>>) -> impl Future<Output = ()> + Send + 'static;
+}

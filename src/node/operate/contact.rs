@@ -1,0 +1,142 @@
+//! Whether a node is cut off from the others.
+//!
+//! Twice a second each door asks other nodes a question that changes nothing. An answer shows that
+//! datagrams pass both ways. A door is in contact with its chain, or the ring, while a majority of
+//! the coordinators' nodes answers, or a majority of a ring's members, or while its writes succeed.
+//! A node is *cut off* when no door has been in contact for some seconds.
+//!
+//! That changes what clients are told about where to go, and no operation: see
+//! [`Service::is_cut_off`](crate::resp::Service::is_cut_off).
+
+use super::{Context, Operate};
+use crate::config::{Cluster, NodeConfig};
+use crate::node::board::ActorStatus;
+use chainring_model::coordinator::View as _;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::{MissedTickBehavior, interval};
+
+/// How often other nodes are asked. Silence is counted in rounds and not by the clock, so a node
+/// that was paused does not take its own pause for the silence of others.
+const ROUND: Duration = Duration::from_millis(500);
+
+/// After how much silence a node is cut off, unless `suspect` is longer than half of it.
+const SILENCE: Duration = Duration::from_secs(3);
+
+/// What a node says of itself while it is cut off.
+pub(super) const CUT_OFF: &str = "it hears no majority of the nodes, and sends its clients \
+                                  elsewhere. If the others run, look at the network (UDP)";
+
+impl<P: Operate> Context<P> {
+    /// While the node is cut off: the nodes that it still hears, which are no better off.
+    pub fn minority(&self) -> MutexGuard<'_, Option<BTreeSet<u32>>> {
+        // It is replaced, never changed half.
+        self.cut_off.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Asks other nodes again and again whether they hear this one; ends with the node.
+pub(crate) async fn watch_contact<P: Operate>(node: Arc<Context<P>>) {
+    let suspect = node.with_roster(|cluster| cluster.timeouts.views().suspect.start);
+    let silence = SILENCE.max(suspect * 2);
+    let rounds = silence.as_millis().div_ceil(ROUND.as_millis()) as u64; // of 32 bits, twice
+    let mut tick = interval(ROUND);
+    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut hearing = Hearing::default();
+    loop {
+        tick.tick().await;
+        let minority = hearing.round(&node, rounds);
+        let is_cut_off = minority.is_some();
+        let was_cut_off = std::mem::replace(&mut *node.minority(), minority).is_some();
+        if is_cut_off && !was_cut_off {
+            tracing::warn!(
+                "no majority of the nodes has answered for {} s: this node closes its clients' \
+                 connections and sends them to other nodes. If the others run, look at the network",
+                silence.as_secs_f32()
+            );
+        } else if was_cut_off && !is_cut_off {
+            tracing::info!("a majority of the nodes answers again: this node is ready for clients");
+        }
+    }
+}
+
+/// In which round what happened last.
+#[derive(Default)]
+struct Hearing {
+    round: u64,
+    /// When each node answered.
+    answered: BTreeMap<u32, u64>,
+    /// When a write succeeded.
+    written: u64,
+}
+
+impl Hearing {
+    /// Takes the answers and asks again. If the node is cut off, the nodes that it hears.
+    fn round<P: Operate>(&mut self, node: &Context<P>, rounds: u64) -> Option<BTreeSet<u32>> {
+        self.round += 1;
+        self.answered.insert(node.node.id, self.round);
+        let mut is_in_contact = false;
+        for (number, door) in node.doors.iter().enumerate() {
+            let (heard, has_written) = door.take_signs_of_life();
+            if has_written {
+                self.written = self.round;
+            }
+            let gateway = node.gateway(number);
+            let view = gateway.and_then(ActorStatus::view);
+            let epoch = view.as_ref().map_or(0, |view| view.epoch());
+            let members: BTreeSet<_> = view.iter().flat_map(|view| view.members()).collect();
+            let chain = gateway.map_or(1, |gateway| gateway.config.chain);
+            let probes = node.with_roster(|cluster| {
+                for other in cluster.nodes_of(chain) {
+                    if other.actors().any(|actor| heard.contains(&actor)) {
+                        self.answered.insert(other.id, self.round);
+                    }
+                }
+                let is_member = |other: &NodeConfig| members.contains(&other.replica());
+                let groups = groups::<P>(cluster, chain, is_member);
+                is_in_contact |= groups.is_empty();
+                let mut asked = BTreeMap::new();
+                for group in groups {
+                    is_in_contact |= self.hears_majority(&group, rounds);
+                    let others = group.iter().filter(|other| other.id != node.node.id);
+                    asked.extend(others.filter_map(|other| P::probe(other, epoch)));
+                    // The members of a ring are many, and asked only when coordinators are silent.
+                    if self.hears_majority(&group, 1) {
+                        break;
+                    }
+                }
+                asked
+            });
+            for (actor, probe) in probes {
+                door.send(actor, probe);
+            }
+        }
+        // `written` begins at 0, so a node that has just started has its time, too.
+        if is_in_contact || self.round - self.written <= rounds {
+            return None;
+        }
+        Some(self.answered.keys().copied().filter(|other| self.hears(*other, rounds)).collect())
+    }
+
+    fn hears(&self, node: u32, rounds: u64) -> bool {
+        self.answered.get(&node).is_some_and(|round| self.round - round <= rounds)
+    }
+
+    fn hears_majority(&self, group: &[&NodeConfig], rounds: u64) -> bool {
+        group.iter().filter(|node| self.hears(node.id, rounds)).count() > group.len() / 2
+    }
+}
+
+/// The groups of nodes of which a majority is enough: those with coordinators, and the members of a
+/// ring. A chain without coordinators has none: it needs every member, so no node is better off.
+fn groups<P: Operate>(
+    cluster: &Cluster,
+    chain: u32,
+    is_member: impl Fn(&NodeConfig) -> bool,
+) -> Vec<Vec<&NodeConfig>> {
+    let deciders = cluster.nodes_of(chain).filter(|node| node.coordinator.is_some());
+    let members = cluster.nodes_of(chain).filter(|node| P::SERVES_BY_QUORUM && is_member(node));
+    let groups: [Vec<_>; 2] = [deciders.collect(), members.collect()];
+    groups.into_iter().filter(|group| !group.is_empty()).collect()
+}

@@ -1,0 +1,35 @@
+//! Collects what a node reports of itself beside the state of its actors.
+
+use super::contact::CUT_OFF;
+use super::{Context, Operate};
+use crate::status::NodeHealth;
+use chainring_runtime::store::FORMAT;
+use chainring_runtime::transport::WIRE_VERSION;
+use serde::Serialize;
+
+impl<P: Operate> Context<P> {
+    /// The node's problems and warnings at this moment.
+    pub fn health(&self) -> NodeHealth {
+        let mut health = NodeHealth {
+            wire_version: Some(WIRE_VERSION.into()),
+            store_version: Some(FORMAT),
+            ..NodeHealth::default()
+        };
+        self.access.report(&mut health);
+        health.problems.extend(self.minority().is_some().then(|| CUT_OFF.to_string()));
+        P::health(self, &mut health);
+        health
+    }
+
+    /// The reply to `CHAINRING STATUS`: the fields of `status`, and `health`.
+    pub(crate) fn status_reply(&self, status: &impl Serialize) -> String {
+        #[derive(Serialize)]
+        struct Reply<'a, S> {
+            #[serde(flatten)]
+            status: &'a S,
+            health: NodeHealth,
+        }
+        // Numbers, words and lists of them: all have a JSON form.
+        serde_json::to_string(&Reply { status, health: self.health() }).unwrap_or_default()
+    }
+}

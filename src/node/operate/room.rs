@@ -1,0 +1,155 @@
+//! What a node does when a disk is nearly full: its own, or another member's.
+//!
+//! A node whose store has to grow ends where there is no room. All members of a chain hold the
+//! same, so equal disks would end all of them, and then no key could be deleted. So each node adds
+//! to its greeting that its disk is nearly full, and every front door refuses what adds as long as
+//! a member says so. Reads and deletes go on: the room for them is kept. No actor knows of it, as
+//! with other bounds of a front door: what is refused there never was an operation.
+
+use super::{Context, Operate, greeting};
+use crate::config::Settings;
+use crate::node::board::ActorStatus;
+use crate::node::shard;
+use crate::status::{ENOUGH_ROOM, nearly_full};
+use chainring_model::coordinator::View as _;
+use chainring_model::kv::Key;
+use chainring_runtime::codec;
+use chainring_runtime::transport::Transport;
+use std::collections::BTreeSet;
+use std::sync::{Arc, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::{MissedTickBehavior, interval};
+
+/// How often it looks.
+const LOOK: Duration = Duration::from_millis(250);
+
+/// A disk with less room than this is nearly full. Stores follow what is acknowledged within two
+/// seconds, and every node knows of it within another. What clients add until then has to fit, and
+/// afterwards what deletes need.
+const LEAST: u64 = 256 << 20;
+
+/// What a greeting has beside the settings of a node whose disk is nearly full.
+const DISK: (&str, &str) = ("disk", "nearly full");
+
+/// Looks at the disks again and again; ends with the node.
+pub(crate) async fn watch_disks<P: Operate>(node: Arc<Context<P>>) {
+    let mut look = interval(LOOK);
+    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut is_full = false;
+    loop {
+        look.tick().await;
+        let was_full = is_full;
+        is_full = is_nearly_full(node.room.bytes(), was_full);
+        if is_full != was_full {
+            node.tell_others(is_full);
+        }
+        node.look_at_disks(is_full);
+    }
+}
+
+/// More than [`LEAST`] has to be there before a disk is not nearly full any more: what is added and
+/// deleted in turns is not to be refused in turns.
+fn is_nearly_full(room: u64, was: bool) -> bool {
+    room < if was { ENOUGH_ROOM } else { LEAST }
+}
+
+/// Whether a node says that its disk is nearly full.
+fn says_so(greeting: &[u8]) -> bool {
+    let said = codec::decode_message::<Settings>(greeting);
+    said.is_ok_and(|(said, _)| said.get(DISK.0).is_some_and(|disk| disk == DISK.1))
+}
+
+impl<P: Operate> Context<P> {
+    /// Why nothing can be added under this key: see [`Service::full`](crate::resp::Service::full).
+    pub fn full(&self, key: &Key) -> Option<String> {
+        let full = self.lock_full();
+        // Mostly none is, and then no key has to be hashed.
+        let nodes = if full.is_empty() { None } else { full.get(shard::place(key, full.len())) };
+        nodes.filter(|nodes| !nodes.is_empty()).map(nearly_full)
+    }
+
+    /// The nodes whose disks are nearly full, so that this node refuses what adds.
+    pub fn full_disks(&self) -> BTreeSet<u32> {
+        self.lock_full().iter().flatten().copied().collect()
+    }
+
+    fn tell_others(&self, is_full: bool) {
+        let mut said = self.with_roster(|cluster| cluster.settings());
+        if is_full {
+            said.insert(DISK.0.to_string(), DISK.1.to_string());
+        }
+        if let Some(transport) = self.transport.get() {
+            transport.greet(greeting(&said));
+        }
+    }
+
+    /// Keeps which disks are nearly full, and says in the log when others are than before.
+    fn look_at_disks(&self, is_own: bool) {
+        let greetings = self.transport.get().map(Transport::greetings).unwrap_or_default();
+        let others = greetings.iter().filter(|(_, greeting)| says_so(greeting));
+        let others = others.filter_map(|(at, _)| self.node_at(*at));
+        let said: BTreeSet<_> = others.chain(is_own.then_some(self.node.id)).collect();
+        let mut full = Vec::new();
+        if !said.is_empty() {
+            full.extend((0..self.doors.len()).map(|door| self.members_among(&said, door)));
+        }
+        let before = self.full_disks();
+        *self.lock_full() = full;
+        let now = self.full_disks();
+        if now.is_empty() && !before.is_empty() {
+            tracing::info!("there is room on the disks again: clients can add");
+        } else if now != before {
+            let (room, why) = (self.room.bytes(), nearly_full(&now));
+            tracing::warn!(room, "clients cannot add while {why}");
+        }
+    }
+
+    /// Those of these nodes that hold what is added through a door. One that is gone does not, and
+    /// neither does a learner.
+    fn members_among(&self, nodes: &BTreeSet<u32>, door: usize) -> BTreeSet<u32> {
+        let Some(view) = self.gateway(door).and_then(ActorStatus::view) else {
+            return BTreeSet::new();
+        };
+        let members = match view.leased() {
+            [] => view.members(), // of a ring
+            members => members.to_vec(),
+        };
+        let gone = P::gone(self);
+        self.with_roster(|cluster| {
+            let nodes = cluster.nodes.iter().filter(|node| nodes.contains(&node.id));
+            let there = nodes.filter(|node| {
+                let replica = node.replica();
+                members.contains(&replica) && !gone.contains(&replica)
+            });
+            there.map(|node| node.id).collect()
+        })
+    }
+
+    fn lock_full(&self) -> MutexGuard<'_, Vec<BTreeSet<u32>>> {
+        // It is replaced, never changed half.
+        self.full.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_disk_is_not_full_again_at_once() {
+        let mut is_full = false;
+        let seen = [LEAST, LEAST - 1, LEAST, ENOUGH_ROOM, LEAST].map(|room| {
+            is_full = is_nearly_full(room, is_full);
+            is_full
+        });
+        assert_eq!(seen, [false, true, true, false, false]);
+    }
+
+    #[test]
+    fn a_full_disk_is_said_beside_the_settings() {
+        let mut said = Settings::from([("lease".to_string(), "250 ms".to_string())]);
+        assert!(!says_so(&greeting(&said)) && !says_so(b"no greeting"));
+        said.insert(DISK.0.to_string(), DISK.1.to_string());
+        assert!(says_so(&greeting(&said)));
+    }
+}

@@ -1,0 +1,65 @@
+//! How the actors of a protocol are recorded in a trace, and made again from its header.
+
+use super::{Protocol, StoreOf, actors_with};
+use crate::config::{Cluster, Tuning};
+use chainring_runtime::trace::{Made, Traced};
+use stateright::actor::Id;
+use std::marker::PhantomData;
+use std::time::Duration;
+
+/// The deadline in a trace whose header has none: version 0.1.0 wrote it.
+const UNSAID_DEADLINE: Duration = Duration::from_secs(5);
+
+/// The actors of a protocol, as a trace knows them.
+pub(crate) struct Trace<P>(PhantomData<P>);
+
+impl<P: Protocol> Traced for Trace<P> {
+    type Storage = StoreOf<P>;
+    type Msg = P::Msg;
+    type Timer = P::Timer;
+    type State = P::State;
+    type Actor = P::Actor;
+
+    fn digest(state: &P::State, step: u64) -> u64 {
+        P::digest(state, step)
+    }
+
+    fn stopped() -> P::State {
+        P::stopped()
+    }
+
+    fn actors(node: u32, file: &str) -> Result<Vec<Made<P::Actor>>, String> {
+        let cluster = Cluster::parse(file).map_err(|error| error.to_string())?;
+        if cluster.protocol.name() != P::NAME {
+            return Err(format!("it is not of a {}, as the first one is", P::NAME));
+        }
+        let node = cluster.node(node).map_err(|error| error.to_string())?;
+        let tuning = Tuning::parse(file).map_err(|error| error.to_string())?;
+        let deadline = tuning.explicit_deadline().unwrap_or(UNSAID_DEADLINE);
+        let actors = actors_with::<P>(&cluster, node, deadline).into_iter();
+        Ok(actors.map(|(config, actor)| (config.id, actor, config.door)).collect())
+    }
+
+    /// A door calls in its gateway's newest start, in a free lane, with a greater number than
+    /// before. The gateway drops any other call without a word. Its state says what it allows: a
+    /// start begins without lanes, and the step that returns an operation, at its deadline too,
+    /// frees the lane. Numbers may have gaps: a gateway does not hear a call that finds its inbox
+    /// full.
+    fn judge(gateway: Id, state: &P::State, msg: &P::Msg) -> Result<bool, String> {
+        let Some((sessions, id)) = P::invoked(state, msg) else { return Ok(false) };
+        let start = sessions.incarnation();
+        if (id.gateway, id.incarnation) != (gateway, start) {
+            let gateway = usize::from(gateway);
+            return Err(format!("{id:?} is not of start {start} of gateway {gateway}"));
+        }
+        match sessions.newest(id.lane) {
+            Some((newest, true)) => {
+                Err(format!("{id:?} comes while #{newest} of that lane is under way"))
+            }
+            Some((newest, false)) if id.seq <= newest => {
+                Err(format!("{id:?} comes after #{newest} of that lane"))
+            }
+            Some(_) | None => Ok(true),
+        }
+    }
+}

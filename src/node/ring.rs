@@ -1,0 +1,239 @@
+//! The ring, as a node sees it.
+
+// A match over an enum names all of its variants, so that a new message is seen to here, too.
+#![deny(clippy::wildcard_enum_match_arm)]
+
+mod board;
+mod operate;
+mod traffic;
+
+use crate::config::{Cluster, NodeConfig};
+use crate::node::protocol::followers;
+use crate::node::protocol::{ActorConfig, Heard, Protocol, Role, StoreOf};
+use crate::node::protocol::{Has, has};
+use chainring_model::chain::Reads;
+use chainring_model::coordinator::{self, Coordinator};
+use chainring_model::kv::{self, Op, OpId};
+use chainring_model::membership::{self, Member};
+use chainring_model::ring::listing::Page;
+use chainring_model::ring::msg::{Invoke, Opened, Return, Scanned};
+use chainring_model::ring::{
+    self, Gateway, GatewayState, Key, Msg, Nested, Node, NodeState, RingActor, RingState, Row,
+    Timer, View,
+};
+use chainring_model::session::Sessions;
+use chainring_model::store::Store;
+use chainring_runtime::trace::digest_of;
+use stateright::actor::Id;
+
+/// A quorum ring.
+pub(crate) struct RingProtocol;
+
+impl Protocol for RingProtocol {
+    const NAME: &'static str = "ring";
+    const LONGEST_KEY: usize = ring::MAX_KEY_BYTES;
+    const IN_TURN: bool = true;
+
+    type Key = Key;
+    type Row = Row;
+    type Msg = Msg;
+    type Timer = Timer;
+    type State = RingState<StoreOf<Self>>;
+    type Actor = RingActor<StoreOf<Self>, Has>;
+    type View = View;
+    type Page = Page;
+
+    fn actor(of: &ActorConfig, cluster: &Cluster, node: &NodeConfig) -> Self::Actor {
+        let mut timeouts = cluster.timeouts.of_ring();
+        timeouts.deadline = Some(of.deadline);
+        let recent = cluster.ring.recent;
+        match of.role {
+            Role::Replica => {
+                let replica = Node::with(recent, timeouts, has());
+                // A node of a ring has one client, which writes keys again for it.
+                RingActor::Node(node.doors().fold(replica, Node::rewriting))
+            }
+            Role::Member => {
+                let seeds = cluster.nodes.iter();
+                let seeds = seeds.filter_map(|node| Some((node.member()?, node.replica())));
+                let (seeds, timeouts) = (seeds.collect(), membership::Timeouts::default());
+                let coordinator = node.coordinator();
+                let member = Member::with(node.replica(), seeds, coordinator, timeouts, has());
+                RingActor::Member(member)
+            }
+            Role::Coordinator => {
+                let followers = followers(cluster, of.chain);
+                let give_up = cluster.ring.gives_up_after();
+                let timeouts = coordinator::Timeouts { give_up, ..timeouts.views };
+                RingActor::Coordinator(Coordinator::with(followers, timeouts, has()))
+            }
+            Role::Gateway => {
+                let doors = of.door.into_iter().collect();
+                RingActor::Gateway(Gateway::with(doors, recent, None, timeouts, has()))
+            }
+        }
+    }
+
+    fn stopped() -> Self::State {
+        RingState::Stopped
+    }
+
+    fn first_view(cluster: &Cluster, _: u32) -> View {
+        cluster.first_ring()
+    }
+
+    fn init(role: Role, first: View, store: &mut StoreOf<Self>) {
+        match role {
+            Role::Replica => Node::init(store, first),
+            Role::Gateway => Gateway::init(store, first),
+            Role::Member => {
+                let mut nested = Nested(store.clone());
+                Member::init(&mut nested);
+                *store = nested.0;
+            }
+            Role::Coordinator => {
+                let mut nested = Nested(store.clone());
+                Coordinator::init(&mut nested, first);
+                *store = nested.0;
+            }
+        }
+    }
+
+    fn stored_view(role: Role, store: &StoreOf<Self>) -> Option<View> {
+        match role {
+            Role::Member => None,
+            Role::Replica | Role::Gateway => match store.get(&Key::View) {
+                Some(Row::View(view)) => Some(view),
+                _ => None,
+            },
+            Role::Coordinator => match store.get(&Key::Views(coordinator::Key::Decided)) {
+                Some(Row::Views(coordinator::Row::Decided(view))) => Some(view),
+                _ => None,
+            },
+        }
+    }
+
+    fn can_follow(view: &View, first: &View, known: &dyn Fn(Id) -> bool) -> bool {
+        view.coordinators == first.coordinators
+            && [&view.old, &view.new].iter().all(|ring| ring.replicas == first.old.replicas)
+            && view.members().into_iter().all(known)
+    }
+
+    fn view(state: &Self::State) -> Option<&View> {
+        state.view()
+    }
+
+    fn digest(state: &Self::State, step: u64) -> u64 {
+        /// How often everything is in it.
+        const WHOLE: u64 = 256;
+        match state {
+            RingState::Node(NodeState {
+                store,
+                view,
+                floors,
+                transfers,
+                sweeping,
+                unswept,
+                walk,
+            }) if !step.is_multiple_of(WHOLE) => {
+                let transfers = (transfers.len(), transfers.first_key_value());
+                let sweeps = (sweeping.len(), unswept);
+                digest_of(&(store, view.epoch, floors, transfers, sweeps, walk))
+            }
+            RingState::Gateway(GatewayState { store, incarnation, view, n, lanes, kept })
+                if !step.is_multiple_of(WHOLE) =>
+            {
+                digest_of(&(store, incarnation, view.epoch, n, lanes.len(), kept.len()))
+            }
+            state @ (RingState::Stopped
+            | RingState::Node(_)
+            | RingState::Gateway(_)
+            | RingState::Coordinator(_)
+            | RingState::Member(_)
+            | RingState::Oracle(_)
+            | RingState::Script(_)) => digest_of(state),
+        }
+    }
+
+    /// Every read is a quorum's, whatever the client's policy.
+    fn invoke(id: OpId, key: kv::Key, op: Op, _: Reads) -> Msg {
+        Msg::Invoke(Invoke { id, key, op })
+    }
+
+    fn invoked<'a>(state: &'a Self::State, msg: &Msg) -> Option<(&'a dyn Sessions, OpId)> {
+        let RingState::Gateway(gateway) = state else { return None };
+        let Msg::Invoke(Invoke { id, .. }) = msg else { return None };
+        Some((gateway, *id))
+    }
+
+    fn heard(msg: Msg) -> Option<Heard<Page>> {
+        Some(match msg {
+            Msg::Opened(Opened { incarnation }) => Heard::Opened(incarnation),
+            Msg::Return(Return { id, outcome }) => Heard::Returned(id, outcome),
+            Msg::Scanned(Scanned { epoch, ticket, rows, upto }) => {
+                Heard::Listed(ticket, Page { epoch, rows, upto })
+            }
+            Msg::Invoke(_)
+            | Msg::Read(_)
+            | Msg::Vote(_)
+            | Msg::Prepare(_)
+            | Msg::Promise(_)
+            | Msg::Accept(_)
+            | Msg::Accepted(_)
+            | Msg::Refuse(_)
+            | Msg::Sweep(_)
+            | Msg::Held(_)
+            | Msg::Fetch(_)
+            | Msg::Rows(_)
+            | Msg::Scan(_)
+            | Msg::Belong(_)
+            | Msg::Views(_)
+            | Msg::Members(_)
+            | Msg::Compare(_)
+            | Msg::Compared(_)
+            | Msg::Want(_)
+            | Msg::Copies(_)
+            | Msg::Behind(_)
+            | Msg::Outbid(_) => return None,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use chainring_model::ring::Ring;
+    use chainring_runtime::codec::{MAX_MESSAGE_WEIGHT, decode, decode_message, encode};
+    use std::collections::BTreeMap;
+    use std::sync::Arc;
+
+    #[test]
+    fn the_rings_of_a_stable_view_are_one_in_memory() {
+        let ring = |members: std::ops::Range<usize>| Ring::of(members.map(Id::from));
+        let again = |view: &View| {
+            let read: View = decode(&encode(view).unwrap()).unwrap();
+            assert_eq!(read, *view);
+            Arc::ptr_eq(&read.old.tokens, &read.new.tokens)
+        };
+        assert!(again(&View::stable(1, ring(0..10))));
+        assert!(!again(&View::joint(2, ring(0..10), ring(1..10))));
+    }
+
+    /// The largest that nodes send.
+    #[test]
+    fn honest_messages_are_light_enough() {
+        let tokens = |from: u64| {
+            let members = (0..100 * 4096_u64).map(|n| {
+                let token = n.wrapping_mul(0x9e37_79b9_7f4a_7c15).wrapping_add(from);
+                (token, Id::from((n % 100) as usize))
+            });
+            members.collect::<BTreeMap<_, _>>()
+        };
+        let mut view =
+            View::joint(2, Ring::of((0..100).map(Id::from)), Ring::of((1..101).map(Id::from)));
+        (view.old.tokens, view.new.tokens) = (tokens(0).into(), tokens(1).into());
+        let bytes = encode(&view).unwrap();
+        let (read, weight) = decode_message::<View>(&bytes).unwrap();
+        assert!(read == view && weight < MAX_MESSAGE_WEIGHT / 2, "{weight} of {}", bytes.len());
+    }
+}

@@ -1,0 +1,109 @@
+//! How a node of a ring answers.
+
+mod lists;
+mod rewrites;
+mod status;
+
+use crate::node::board::ActorStatus;
+use crate::node::operate::{Context, Operate};
+use crate::node::protocol::Role;
+use crate::node::ring::RingProtocol;
+use crate::resp::{Lines, Order, Position, ScanPage};
+use crate::status::me;
+use chainring_model::coordinator;
+use chainring_model::ring::msg::Belong;
+use chainring_model::ring::{Msg, Report, View};
+use stateright::actor::Id;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+impl Operate for RingProtocol {
+    async fn list(node: &Context<Self>, from: Position, limit: usize) -> Option<ScanPage> {
+        lists::list(node, from, limit).await
+    }
+
+    async fn size(node: &Context<Self>) -> Option<u64> {
+        lists::size(node).await
+    }
+
+    fn gone(node: &Context<Self>) -> BTreeSet<Id> {
+        let members = node.board.with_role(Role::Member);
+        members.flat_map(|member| member.status().gone).collect()
+    }
+
+    fn order(node: &Context<Self>, order: Order) -> Result<(), String> {
+        let door = node.doors.first().ok_or("the node has no gateway")?; // every node has one
+        let view = node.gateway(0).and_then(ActorStatus::view);
+        let view = view.ok_or("the node's gateway has not started")?;
+        if view.coordinators.is_empty() {
+            return Err("this ring has no coordinators, so its members are fixed".to_string());
+        }
+        let report = match order {
+            Order::BeginAnew(_) => {
+                return Err(format!(
+                    "a ring gives up nodes, not its data: `{} reform --all`",
+                    me()
+                ));
+            }
+            // One that is leaving already may be told again.
+            Order::Belong(false)
+                if [&view.old, &view.new].iter().all(|ring| ring.has(node.node.replica()))
+                    && !view.can_spare_one() =>
+            {
+                return Err(cannot_spare(&view));
+            }
+            Order::Belong(wanted) => {
+                door.send(node.node.replica(), Msg::Belong(Belong { wanted }));
+                return Ok(());
+            }
+            Order::Reform(epoch, _) if epoch != view.epoch => {
+                return Err(format!(
+                    "the ring's view is of epoch {}, not {epoch}: look at it again before you give \
+                     anybody up",
+                    view.epoch
+                ));
+            }
+            Order::Reform(epoch, named) if named.is_empty() => {
+                Report::Reform { epoch, lost: view.old.members() }
+            }
+            Order::Reform(epoch, named) => {
+                let lost: BTreeSet<_> = named.iter().map(|id| Id::from(*id as usize)).collect();
+                if let Some(stranger) = lost.difference(&view.old.members()).next() {
+                    return Err(format!("{stranger} is the replica of no member of the ring"));
+                }
+                Report::Reform { epoch, lost }
+            }
+        };
+        for coordinator in &view.coordinators {
+            door.send(*coordinator, Msg::Views(coordinator::Msg::Report(report.clone())));
+        }
+        Ok(())
+    }
+
+    fn info(node: &Context<Self>) -> Lines {
+        status::lines(node)
+    }
+
+    fn status(node: &Context<Self>) -> String {
+        status::status(node)
+    }
+
+    async fn attend(node: Arc<Context<Self>>) {
+        rewrites::attend(node).await;
+    }
+}
+
+/// Why no node can leave.
+fn cannot_spare(view: &View) -> String {
+    let (members, replicas) = (view.old.members().len(), view.old.replicas);
+    if members == 1 {
+        return "this is the only node of the ring, and has everything: a ring of none keeps nothing"
+            .to_string();
+    }
+    format!(
+        "a ring of {members} nodes that keeps {replicas} copies of each key cannot lose one of them: let another \
+         node join first (`{me} join`, and start it), wait until `{me} status` shows it as a member, and say \
+         `leave` again",
+        me = me()
+    )
+}

@@ -1,0 +1,118 @@
+//! How a ring's keys are listed: all members are asked, and a quorum of each key's replicas has to
+//! answer.
+//!
+//! A page is a stretch of the circle. All members of the view are asked at once for their registers
+//! behind the page's beginning, each for about its share of a page. What their answers come to is
+//! the model's business ([`listing`](chainring_model::ring::listing)). A key on which replicas
+//! differ is read, as by `GET`.
+
+use crate::node::board::ActorStatus;
+use crate::node::operate::Context;
+use crate::node::protocol::has;
+use crate::node::ring::RingProtocol;
+use crate::node::session::door::Enquiry;
+use crate::resp::{Position, ScanPage};
+use chainring_model::chain::Reads;
+use chainring_model::kv::{Key, Op, Outcome, Refusal};
+use chainring_model::ring::listing::{At, Found, Page, merge};
+use chainring_model::ring::msg::Scan;
+use chainring_model::ring::place::position;
+use chainring_model::ring::{Msg, View};
+use futures_util::stream::{self, StreamExt, TryStreamExt};
+use stateright::actor::Id;
+use std::collections::BTreeMap;
+
+/// The most keys on a page.
+const PAGE: usize = 1000;
+
+/// How many registers a node is asked for beyond its share: keys are not spread that evenly.
+const SPARE: usize = 8;
+
+/// How many keys on which replicas disagree are read side by side.
+const SIDE_BY_SIDE: usize = 64;
+
+/// A page of keys behind one of them.
+pub(super) async fn list(
+    node: &Context<RingProtocol>,
+    from: Position,
+    limit: usize,
+) -> Option<ScanPage> {
+    let (door, gateway) = (node.doors.first()?, node.gateway(0)?);
+    let after = from.after.map(|key| (position(&key), key));
+    let limit = limit.clamp(1, PAGE);
+    let merge = Merge { gateway, after, limit, view: None, answers: BTreeMap::new() };
+    let (found, end) = door.enquire(merge).await?;
+    // Whether each is there. The first that cannot be found out ends the page.
+    let look = async |(key, is_agreed): (Key, bool)| {
+        if is_agreed {
+            return Ok((key, true));
+        }
+        match door.call(key.clone(), Op::Get, Reads::Any).await {
+            Outcome::Value(_) => Ok((key, true)),
+            Outcome::Refused(Refusal::Absent) => Ok((key, false)),
+            outcome => Err(outcome),
+        }
+    };
+    let looked = stream::iter(found).map(look).buffered(SIDE_BY_SIDE).try_collect();
+    let looked: Vec<_> = looked.await.ok()?;
+    let keys = looked.into_iter().filter_map(|(key, is_there)| is_there.then_some(key)).collect();
+    let next = end.map(|key| Position { part: 0, after: Some(key) });
+    Some(ScanPage { keys, next })
+}
+
+/// How many keys there are: it takes a walk through all of them, page by page.
+pub(super) async fn size(node: &Context<RingProtocol>) -> Option<u64> {
+    let (mut size, mut from) = (0, Position::default());
+    loop {
+        let page = list(node, from, PAGE).await?;
+        size += page.keys.len() as u64;
+        match page.next {
+            Some(next) => from = next,
+            None => return Some(size),
+        }
+    }
+}
+
+/// A page under way.
+struct Merge<'a> {
+    gateway: &'a ActorStatus<RingProtocol>,
+    after: Option<At>,
+    limit: usize,
+    /// The view in which everyone was asked.
+    view: Option<View>,
+    /// Invariant: of that view's epoch, and of members of its rings.
+    answers: BTreeMap<Id, Page>,
+}
+
+impl Enquiry<RingProtocol> for Merge<'_> {
+    type Answer = Found;
+
+    fn ask(&mut self, ticket: u64) -> Vec<(Id, Msg)> {
+        let Some(view) = self.gateway.view() else { return Vec::new() };
+        if self.view.as_ref().is_none_or(|asked| asked.epoch != view.epoch) {
+            self.answers.clear();
+        }
+        let members = view.members();
+        let holders = view.old.members().len().max(1);
+        let share = (self.limit * usize::from(view.old.replicas)).div_ceil(holders);
+        let limit = (share + SPARE) as u32; // a page's, at most
+        let (epoch, after) = (view.epoch, &self.after);
+        let missing = members.into_iter().filter(|id| !self.answers.contains_key(id));
+        let asked = missing.map(|id| {
+            let after = after.clone();
+            (id, Msg::Scan(Scan { epoch, ticket, after, limit }))
+        });
+        let asked = asked.collect();
+        self.view = Some(view);
+        asked
+    }
+
+    fn take(&mut self, src: Id, page: Page) -> Option<Self::Answer> {
+        let view = self.view.as_ref()?;
+        if page.epoch != view.epoch || !view.members().contains(&src) {
+            return None;
+        }
+        self.answers.insert(src, page);
+        merge(view, self.after.as_ref(), &self.answers, self.limit, &has())
+    }
+}

@@ -1,0 +1,42 @@
+//! The client that writes keys again for its node, with the values that they have.
+//!
+//! The node says which keys, and the model's `node/rewrite.rs` says why. To the protocol these are
+//! ordinary operations. One that fails is not repeated: the node names its key again.
+
+use crate::node::operate::Context;
+use crate::node::protocol::Role;
+use crate::node::ring::RingProtocol;
+use crate::node::session::door::Door;
+use chainring_model::chain::Reads;
+use chainring_model::kv::{Key, Op, Outcome, Refusal, Value};
+use futures_util::stream::{self, StreamExt};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a key waits at least. A key may have been named because a client's write of it was
+/// under way, and that write should not meet a rival.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// How many keys are written side by side.
+const SIDE_BY_SIDE: usize = 32;
+
+/// Writes again what the node names, for as long as it runs.
+pub(super) async fn attend(node: Arc<Context<RingProtocol>>) {
+    let replica = node.board.with_role(Role::Replica).next();
+    let (Some(replica), Some(door)) = (replica, node.doors.first()) else { return };
+    loop {
+        let keys = replica.status().rewrites.take();
+        tokio::time::sleep(PAUSE).await;
+        stream::iter(keys).for_each_concurrent(SIDE_BY_SIDE, |key| rewrite(door, key)).await;
+    }
+}
+
+/// Swaps a key's value for itself. That changes no value, whatever was written since the read.
+async fn rewrite(door: &Door<RingProtocol>, key: Key) {
+    let value = match door.call(key.clone(), Op::Get, Reads::Any).await {
+        Outcome::Value(value) => value,
+        Outcome::Refused(Refusal::Absent) => Value::from(""),
+        _ => return,
+    };
+    door.call(key, Op::CompareAndSwap { expected: value.clone(), new: value }, Reads::Any).await;
+}

@@ -1,0 +1,142 @@
+//! What a node of a ring says of itself.
+
+use crate::node::board::ActorStatus;
+use crate::node::operate::Context;
+use crate::node::operate::yes_or_no;
+use crate::node::protocol::{ActorConfig, Role};
+use crate::node::ring::RingProtocol;
+use crate::node::ring::board::Repairs;
+use crate::node::session::door::Door;
+use crate::resp::Lines;
+use crate::status::{
+    RingCoordinatorStatus, RingCopiesStatus, RingGatewayStatus, RingLostStatus, RingNodeStatus,
+    RingReplicaStatus, RingViewStatus, number,
+};
+use chainring_model::ring::{Span, View};
+use chainring_runtime::store::DATA;
+use stateright::actor::Id;
+use std::collections::BTreeSet;
+use std::fs;
+use std::time::Duration;
+
+/// How many ranges without a majority are told of one by one.
+const LOST_RANGES: usize = 1000;
+
+/// What `INFO` says of the actors.
+pub(super) fn lines(node: &Context<RingProtocol>) -> Lines {
+    let line = |name: &str, value: String| (name.to_string(), value);
+    let nodes = |ids: BTreeSet<Id>| {
+        let nodes: Vec<_> = ids.into_iter().map(|id| node.node_of(id)).collect();
+        nodes.join(" ")
+    };
+    let mut lines = Vec::new();
+    for actor in node.board.with_role(Role::Replica) {
+        let Some(view) = actor.view() else { continue };
+        let is_member = view.members().contains(&actor.config.id);
+        // Let go before the lines are made: a guard lives to the end of its statement, and the lock
+        // is taken once.
+        let (left, behind, copied, tombstones) = {
+            let status = actor.status();
+            (status.left, status.repairs.behind, status.repairs.copied, status.tombstones)
+        };
+        lines.extend([
+            line("epoch", view.epoch.to_string()),
+            line("view", if view.is_stable() { "stable" } else { "joint" }.to_string()),
+            line("member", yes_or_no(is_member).to_string()),
+            line("members", nodes(view.old.members())),
+            line("next_members", nodes(view.new.members())),
+            line("replicas", view.old.replicas(0).len().to_string()), // as many at each position
+            line("ranges_to_fetch", left.to_string()),
+            line("keys_behind", behind.to_string()),
+            line("keys_copied", copied.to_string()),
+            line("tombstones", tombstones.to_string()),
+        ]);
+    }
+    for actor in node.board.with_role(Role::Coordinator) {
+        let status = actor.status();
+        lines.extend([
+            line("coordinator_epoch", actor.view().map_or(0, |view| view.epoch).to_string()),
+            line("coordinator_suspects", nodes(status.gone)),
+        ]);
+    }
+    for actor in node.board.with_role(Role::Member) {
+        let status = actor.status();
+        lines.extend([line("alive", status.alive.to_string()), line("gone", nodes(status.gone))]);
+    }
+    lines
+}
+
+/// The reply to `CHAINRING STATUS`.
+pub(super) fn status(node: &Context<RingProtocol>) -> String {
+    let view = |actor: &ActorStatus<RingProtocol>| actor.view();
+    let numbers = |ids: BTreeSet<Id>| ids.into_iter().map(number).collect::<Vec<_>>();
+    let replica = node.board.with_role(Role::Replica).next().and_then(|actor| {
+        let (view, id) = (view(actor)?, actor.config.id);
+        Some(RingReplicaStatus {
+            actor: number(id),
+            ranges_left: actor.status().left,
+            ranges: view.fetches(id).len() as u64,
+            copies: copies(&actor.status().repairs),
+            bytes: bytes(node, &actor.config),
+            view: RingViewStatus::from(&view),
+        })
+    });
+    let gateway = node.board.with_role(Role::Gateway).next().and_then(|actor| {
+        let epoch = view(actor)?.epoch;
+        let under_way = node.doors.iter().map(Door::under_way).sum();
+        let hottest = node.doors.iter().map(Door::hottest).max().unwrap_or(0);
+        Some(RingGatewayStatus { actor: number(actor.config.id), epoch, under_way, hottest })
+    });
+    let coordinator = node.board.with_role(Role::Coordinator).next().and_then(|actor| {
+        let (view, status): (View, _) = (view(actor)?, actor.status());
+        let lost = view.without_majority(&status.gone);
+        let of_lost = |span: &Span| {
+            let replicas = view.old_replicas(span.upto).into_iter();
+            let gone = replicas.filter(|id| status.gone.contains(id)).collect();
+            RingLostStatus { upto: format!("{:016x}", span.upto), gone: numbers(gone) }
+        };
+        Some(RingCoordinatorStatus {
+            actor: number(actor.config.id),
+            without_majority: lost.len() as u64,
+            lost_ranges: lost.iter().take(LOST_RANGES).map(of_lost).collect(),
+            view: RingViewStatus::from(&view),
+            suspects: numbers(status.gone),
+            joining: numbers(status.joining),
+            leaving: numbers(status.leaving),
+            deciding: status.deciding,
+        })
+    });
+    // Before its actors have started, no client can ask.
+    let (Some(replica), Some(gateway)) = (replica, gateway) else { return "{}".to_string() };
+    let status = RingNodeStatus {
+        cluster: node.cluster(),
+        node: node.node.id,
+        version: env!("CARGO_PKG_VERSION").to_string(),
+        replica,
+        gateway,
+        coordinator,
+        settings: node.settings(),
+        links: node.links(),
+        differences: node.differences(),
+        full: node.full_disks(),
+    };
+    node.status_reply(&status)
+}
+
+/// How long the file of an actor's store is.
+fn bytes(node: &Context<RingProtocol>, actor: &ActorConfig) -> u64 {
+    let store = node.dir.join(node.with_roster(|cluster| actor.directory(cluster)));
+    fs::metadata(store.join(DATA)).map_or(0, |file| file.len())
+}
+
+/// What a node has found in comparing.
+fn copies(known: &Repairs) -> RingCopiesStatus {
+    let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+    RingCopiesStatus {
+        behind: known.behind as u64,
+        copied: known.copied,
+        compared_ms_ago: known.ended.map(|ended| millis(ended.elapsed())),
+        took_ms: millis(known.took),
+        unheard: known.unheard.iter().copied().map(number).collect(),
+    }
+}

@@ -1,0 +1,51 @@
+//! Where values are in a ring's messages and rows, and how to probe one of its nodes.
+
+use super::RingProtocol;
+use crate::config::NodeConfig;
+use crate::node::protocol::{StoreOf, Traffic};
+use chainring_model::kv::Key;
+use chainring_model::ring::{self, RingState};
+use stateright::actor::Id;
+
+impl Traffic for RingProtocol {
+    const MOVES_OLD_VALUE: bool = true;
+    const SERVES_BY_QUORUM: bool = true;
+
+    fn values(msg: &ring::Msg, mut each: impl FnMut(&Key, usize)) {
+        let copies = match msg {
+            ring::Msg::Accept(accept) => return each(&accept.key, length(&accept.content)),
+            ring::Msg::Rows(fetched) => &fetched.rows,
+            ring::Msg::Copies(repaired) => &repaired.rows,
+            _ => return,
+        };
+        for copy in copies {
+            each(&copy.key, length(&copy.content));
+        }
+    }
+
+    fn replica_store(state: &Self::State) -> Option<&StoreOf<Self>> {
+        let RingState::Node(node) = state else { return None };
+        Some(&node.store)
+    }
+
+    fn value<'a>(key: &'a ring::Key, row: &ring::Row) -> Option<(&'a Key, usize)> {
+        match (key, row) {
+            (ring::Key::Register(_, key), ring::Row::Register(register)) => {
+                Some((key, length(&register.content)))
+            }
+            _ => None,
+        }
+    }
+
+    /// A ring's view may be large, so this asks for the keys behind the end of the circle. No
+    /// listing has that ticket.
+    fn probe(node: &NodeConfig, epoch: u64) -> Option<(Id, ring::Msg)> {
+        let after = Some((u64::MAX, Key::from("")));
+        let scan = ring::msg::Scan { epoch, ticket: u64::MAX, after, limit: 1 };
+        Some((node.replica(), ring::Msg::Scan(scan)))
+    }
+}
+
+fn length(content: &ring::Content) -> usize {
+    content.value.as_ref().map_or(0, |value| value.len())
+}

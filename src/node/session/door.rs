@@ -1,0 +1,397 @@
+//! A door: turns what clients ask into operations of one gateway, which is one chain's, or the
+//! ring's.
+//!
+//! It is to the running gateway what a script is to the checked one, and keeps the same rules: it
+//! begins when the gateway says which start this is; a lane has one operation outstanding; a lane's
+//! numbers only grow. Door and gateway are one process and start together, so what was under way at
+//! a crash has lost its client too.
+//!
+//! An operation may wait before it is sent: for its turn at a key, for a [`Window`] if it writes
+//! much, and for a lane. Its deadline does not run meanwhile. If one that it waits for misses its
+//! deadline, it is refused; so no queue adds deadlines up.
+//!
+//! A node has a door for each chain; [`Front`](crate::node::service::Front) puts them together.
+
+use super::sizes::Sizes;
+use super::turns::Turns;
+use crate::node::protocol::{Heard, Protocol, Traffic};
+use crate::resp::{LARGE, Share, Window};
+use chainring_model::chain::Reads;
+use chainring_model::kv::{Key, Op, OpId, Outcome, Refusal};
+use chainring_runtime::driver::Inbox;
+use futures_util::FutureExt;
+use stateright::actor::Id;
+use std::collections::{BTreeSet, HashMap};
+use std::future::Future;
+use std::pin::pin;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::time::{Instant, timeout_at};
+
+/// How many operations of one node are under way at the most; more wait.
+const LANES: u32 = 1024;
+
+/// How long those that were asked for keys may take before others are.
+const SCAN_PATIENCE: Duration = Duration::from_millis(500);
+
+/// How many answers to one question wait at the most; more are lost.
+const ANSWERS: usize = 64;
+
+/// Sends a message of the door to an actor, here or elsewhere; it may be lost.
+pub(crate) type Courier<Msg> = dyn Fn(Id, Id, Msg) + Send + Sync;
+
+/// A question for keys, to the replica that can answer it, or to several.
+pub(crate) trait Enquiry<P: Protocol>: Send {
+    /// What it comes to.
+    type Answer: Send;
+
+    /// Which actors to ask what at this moment. Called again when there was no answer for a while:
+    /// one may have died.
+    fn ask(&mut self, ticket: u64) -> Vec<(Id, P::Msg)>;
+
+    /// Takes an answer; what it comes to, if that is enough.
+    fn take(&mut self, src: Id, page: P::Page) -> Option<Self::Answer>;
+}
+
+/// The client of one gateway. Clones are the same door.
+pub(crate) struct Door<P: Protocol>(Arc<Inner<P>>);
+
+struct Inner<P: Protocol> {
+    id: Id,
+    gateway: Id,
+    to_gateway: Inbox<P::Msg>,
+    courier: Arc<Courier<P::Msg>>,
+    incarnation: watch::Sender<Option<u32>>,
+    lanes: Semaphore,
+    deadline: Duration,
+    /// Admits large writes. Large reads are admitted by the server, which holds their answers.
+    writes: Arc<Window>,
+    sizes: Arc<Sizes>,
+    /// How many operations have failed for want of an answer.
+    late: AtomicU64,
+    turns: Turns,
+    /// Grows at each question.
+    tickets: AtomicU64,
+    state: Mutex<State<P::Page>>,
+}
+
+struct State<Page> {
+    /// The lanes, by number. A door makes lanes until it has [`LANES`].
+    lanes: Vec<Lane>,
+    /// Those with nothing under way.
+    free: Vec<u32>,
+    questions: HashMap<u64, mpsc::Sender<(Id, Page)>>,
+    /// The actors that have answered a question, since that was last looked at.
+    heard: BTreeSet<Id>,
+    /// Whether a write has succeeded since then.
+    has_written: bool,
+}
+
+#[derive(Default)]
+struct Lane {
+    /// The number of its newest operation.
+    newest: u64,
+    /// That operation, while it is under way.
+    operation: Option<Operation>,
+}
+
+struct Operation {
+    tell: oneshot::Sender<Outcome>,
+    is_write: bool,
+    share: Option<Box<Share>>,
+}
+
+impl<P: Protocol> Clone for Door<P> {
+    fn clone(&self) -> Self {
+        Door(Arc::clone(&self.0))
+    }
+}
+
+impl<P: Traffic> Door<P> {
+    /// The door `id` of the gateway behind this inbox, whose operations have this deadline.
+    pub fn new(
+        id: Id,
+        (gateway, to_gateway): (Id, Inbox<P::Msg>),
+        courier: Arc<Courier<P::Msg>>,
+        sizes: Arc<Sizes>,
+        deadline: Duration,
+    ) -> Self {
+        Door(Arc::new(Inner {
+            id,
+            gateway,
+            to_gateway,
+            courier,
+            incarnation: watch::Sender::new(None),
+            lanes: Semaphore::new(LANES as usize),
+            deadline,
+            writes: Window::new(),
+            sizes,
+            late: AtomicU64::new(0),
+            turns: Turns::default(),
+            tickets: AtomicU64::new(0),
+            state: Mutex::new(State {
+                lanes: Vec::new(),
+                free: Vec::new(),
+                questions: HashMap::new(),
+                heard: BTreeSet::new(),
+                has_written: false,
+            }),
+        }))
+    }
+
+    /// Sends a message that is no operation; it may be lost.
+    pub fn send(&self, dst: Id, msg: P::Msg) {
+        (self.0.courier)(self.0.id, dst, msg);
+    }
+
+    /// Takes what is said to the door.
+    pub fn deliver(&self, src: Id, msg: P::Msg) {
+        match P::heard(msg) {
+            Some(Heard::Opened(incarnation)) => {
+                self.0.incarnation.send_replace(Some(incarnation));
+            }
+            Some(Heard::Returned(id, outcome)) => self.returned(id, outcome),
+            Some(Heard::Listed(ticket, page)) => {
+                let mut state = self.0.state();
+                state.heard.insert(src);
+                if let Some(tell) = state.questions.get(&ticket) {
+                    // The client may have gone, or have enough to read; then this is lost.
+                    let _ = tell.try_send((src, page));
+                }
+            }
+            None => drop(self.0.state().heard.insert(src)),
+        }
+    }
+
+    /// Which actors have answered a question since the last call, and whether a write succeeded.
+    pub fn take_signs_of_life(&self) -> (BTreeSet<Id>, bool) {
+        let mut state = self.0.state();
+        (std::mem::take(&mut state.heard), std::mem::take(&mut state.has_written))
+    }
+
+    /// How long an operation may take once it was sent.
+    pub fn deadline(&self) -> Duration {
+        self.0.deadline
+    }
+
+    /// Waits until the gateway has started.
+    pub async fn opened(&self) -> u32 {
+        if let Some(opened) = *self.0.incarnation.borrow() {
+            return opened;
+        }
+        let mut incarnation = self.0.incarnation.subscribe();
+        let opened = incarnation.wait_for(Option::is_some).await;
+        // The sender is in `self`, so it is there while we wait.
+        opened.ok().and_then(|opened| *opened).unwrap_or_default()
+    }
+
+    fn returned(&self, id: OpId, outcome: Outcome) {
+        let mut state = self.0.state();
+        let lane = state.lanes.get_mut(id.lane as usize).filter(|lane| lane.newest == id.seq);
+        // Of an earlier start of the gateway there is nothing: door and gateway start together.
+        let Some(Operation { tell, is_write, share }) = lane.and_then(|lane| lane.operation.take())
+        else {
+            return;
+        };
+        let is_late = matches!(outcome, Outcome::Unknown | Outcome::Refused(Refusal::Unavailable));
+        state.free.push(id.lane);
+        state.has_written |= is_write && !is_late;
+        drop(state);
+        // Before those go on that wait for it.
+        if is_late {
+            self.0.late.fetch_add(1, Ordering::Relaxed);
+        }
+        if let Some(share) = share {
+            share.leave(!is_late, self.0.deadline);
+        }
+        self.0.lanes.add_permits(1);
+        let _ = tell.send(outcome); // as above
+    }
+
+    /// How many operations are under way.
+    pub fn under_way(&self) -> usize {
+        let state = self.0.state();
+        state.lanes.len() - state.free.len()
+    }
+
+    /// How many operations take turns at one key: of the hottest key.
+    pub fn hottest(&self) -> usize {
+        self.0.turns.longest()
+    }
+
+    /// Carries out one operation: see [`Service::call`](crate::resp::Service::call).
+    pub async fn call(&self, key: Key, op: Op, reads: Reads) -> Outcome {
+        // What waited in vain was not sent, so nothing has happened, nor will.
+        const UNSENT: Outcome = Outcome::Refused(Refusal::Unavailable);
+        let door = &self.0;
+        let incarnation = self.opened().await;
+        let is_write = !op.is_read();
+        let _turn = if P::IN_TURN {
+            let Some(turn) = door.wait(door.turns.wait(key.clone(), !is_write)).await else {
+                return UNSENT;
+            };
+            Some(turn)
+        } else {
+            None
+        };
+        let old = if is_write && P::MOVES_OLD_VALUE { door.sizes.of(&key) } else { 0 };
+        let mut share = None;
+        if op.bytes() + old > LARGE {
+            let entering = door.writes.enter(op.bytes() + old, Instant::now().into_std());
+            // In a box, since every operation would be as large otherwise.
+            let Some(entered) = Box::pin(entering).await else { return UNSENT };
+            share = Some(Box::new(entered));
+        }
+        // Most of the time there is a lane, and nothing has to be set up for waiting.
+        let lane = match door.lanes.try_acquire() {
+            Ok(lane) => lane,
+            Err(_) => match door.wait(door.lanes.acquire()).await {
+                Some(Ok(lane)) => lane,
+                Some(Err(_)) | None => return UNSENT, // the semaphore is never closed
+            },
+        };
+        // From here on the operation gives lane and share back when it returns, not when its client
+        // goes away: until then they are taken.
+        lane.forget();
+        let written = op.values()[0].map_or(0, |value| value.len());
+        let (id, told) = door.begin(incarnation, is_write, share);
+        if !door.to_gateway.try_deliver(door.id, P::invoke(id, key.clone(), op, reads)) {
+            // The gateway has not seen it.
+            self.returned(id, UNSENT);
+        }
+        let outcome = told.await.unwrap_or(Outcome::Unknown);
+        match &outcome {
+            Outcome::Value(value) => door.sizes.note(&key, value.len()),
+            Outcome::Done => door.sizes.note(&key, written),
+            Outcome::Number(_) | Outcome::Refused(Refusal::Absent) => door.sizes.note(&key, 0),
+            Outcome::Refused(_) | Outcome::Unknown => {}
+        }
+        outcome
+    }
+
+    /// Asks for keys, and after a while again. `None` if there is no answer in time.
+    pub async fn enquire<E: Enquiry<P>>(&self, mut enquiry: E) -> Option<E::Answer> {
+        let door = &self.0;
+        let ticket = door.tickets.fetch_add(1, Ordering::Relaxed);
+        let (tell, mut told) = mpsc::channel(ANSWERS);
+        door.state().questions.insert(ticket, tell);
+        let _forget = Forget { door, ticket };
+        let end = Instant::now() + door.deadline;
+        while Instant::now() < end {
+            for (dst, msg) in enquiry.ask(ticket) {
+                self.send(dst, msg);
+            }
+            let again = end.min(Instant::now() + SCAN_PATIENCE);
+            while let Ok(Some((src, page))) = timeout_at(again, told.recv()).await {
+                if let Some(answer) = enquiry.take(src, page) {
+                    return Some(answer);
+                }
+            }
+        }
+        None
+    }
+}
+
+/// Forgets a question when no client waits for its answers any more.
+struct Forget<'a, P: Protocol> {
+    door: &'a Inner<P>,
+    ticket: u64,
+}
+
+impl<P: Protocol> Drop for Forget<'_, P> {
+    fn drop(&mut self) {
+        self.door.state().questions.remove(&self.ticket);
+    }
+}
+
+impl<P: Protocol> Inner<P> {
+    fn state(&self) -> MutexGuard<'_, State<P::Page>> {
+        // No code that holds this lock can panic half way through a change.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits for what other operations hold. `None` if that took a while, and an operation has
+    /// failed meanwhile: this one would add a deadline of its own to the time that it has waited.
+    async fn wait<T>(&self, held: impl Future<Output = T>) -> Option<T> {
+        let mut held = pin!(held);
+        if let Some(free) = held.as_mut().now_or_never() {
+            return Some(free);
+        }
+        let (since, late) = (Instant::now(), self.late.load(Ordering::Relaxed));
+        let free = held.await;
+        let has_failed = self.late.load(Ordering::Relaxed) != late;
+        (!has_failed || since.elapsed() < self.deadline / 8).then_some(free)
+    }
+
+    /// Names an operation in a free lane. The caller holds a permit of `lanes`, so there is one.
+    fn begin(
+        &self,
+        incarnation: u32,
+        is_write: bool,
+        share: Option<Box<Share>>,
+    ) -> (OpId, oneshot::Receiver<Outcome>) {
+        let (tell, told) = oneshot::channel();
+        let mut state = self.state();
+        let lane = state.free.pop().unwrap_or_else(|| {
+            state.lanes.push(Lane::default());
+            state.lanes.len() as u32 - 1 // at most `LANES`
+        });
+        let Lane { newest, operation } = &mut state.lanes[lane as usize];
+        *newest += 1;
+        *operation = Some(Operation { tell, is_write, share });
+        (OpId { gateway: self.gateway, incarnation, lane, seq: *newest }, told)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::chain::ChainProtocol;
+    use crate::node::protocol::StoreOf;
+    use crate::node::trace::ChainNode;
+    use chainring_model::chain::{Msg, Script};
+    use chainring_model::session::Opened;
+    use chainring_runtime::disk::MemoryDisk;
+    use chainring_runtime::driver::Driver;
+    use tokio::time::timeout;
+
+    const SOON: Duration = Duration::from_millis(20);
+
+    /// A door whose gateway never runs.
+    fn door() -> Door<ChainProtocol> {
+        let [gateway, id] = [0, 1].map(Id::from);
+        let script = Script { gateway, reads: Reads::Any, lanes: Vec::new(), lists: None };
+        let disk = MemoryDisk::<StoreOf<ChainProtocol>>::new();
+        let driver = Driver::new(gateway, ChainNode::Script(script), disk);
+        let courier = Arc::new(|_, _, _| ());
+        let door = Door::new(id, (gateway, driver.inbox()), courier, Arc::default(), SOON);
+        door.deliver(gateway, Msg::Opened(Opened { incarnation: 1 }));
+        door
+    }
+
+    #[tokio::test]
+    async fn a_client_that_leaves_takes_no_room_with_it() {
+        let door = door();
+        let lanes = door.0.lanes.acquire_many(LANES).await.unwrap();
+        let write = door.call("k".into(), Op::Put(vec![0; 1 << 20].into()), Reads::Any);
+        assert!(timeout(SOON, write).await.is_err());
+        drop(lanes);
+        let all = door.0.writes.enter(usize::MAX, Instant::now().into_std());
+        assert!(timeout(Duration::from_secs(60), all).await.unwrap().is_some());
+        assert_eq!(door.0.lanes.available_permits(), LANES as usize);
+    }
+
+    #[tokio::test]
+    async fn waiting_ends_with_a_refusal_only_behind_a_failure() {
+        let door = door();
+        for failures in [0, 1] {
+            let held = async {
+                tokio::time::sleep(SOON * 2).await;
+                door.0.late.fetch_add(failures, Ordering::Relaxed);
+            };
+            assert_eq!(door.0.wait(held).await.is_some(), failures == 0);
+        }
+    }
+}

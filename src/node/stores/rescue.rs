@@ -1,0 +1,146 @@
+//! What one node has of its cluster's keys, for a cluster that is lost: read from the node's disk,
+//! while the node does not run.
+//!
+//! No cluster file is asked for, since the stores say whose they are: the file may be lost with the
+//! other machines, or may have been changed in the hope of a way out. Of the node's stores only the
+//! replica's is opened, with its lock, and what the journal has beyond it is read into memory. So
+//! the node can start again as if nothing had been looked at, and a disk that is full can be read.
+
+use super::{DiskOf, JOURNAL, StoresError};
+use crate::config;
+use crate::node::chain::ChainProtocol;
+use crate::node::protocol::{Protocol, Role, StoreOf, read_kind};
+use crate::node::ring::RingProtocol;
+use chainring_model::{chain, kv, ring};
+use chainring_runtime::disk::DiskError;
+use chainring_runtime::journal::Journal;
+use chainring_runtime::store::{LmdbOptions, whose};
+use stateright::actor::Id;
+use std::fs;
+use std::path::Path;
+use std::time::SystemTime;
+
+/// What a node that does not run has of its cluster's keys.
+pub struct Rescue {
+    /// The number of its cluster.
+    pub cluster: u64,
+    /// What that ran.
+    pub protocol: config::Protocol,
+    /// Where there are several chains: which one this is, and how many there are.
+    pub chain: Option<(u32, u32)>,
+    /// The epoch of the newest view that the node knows.
+    pub epoch: u64,
+    /// Whether it is a member in that view.
+    pub is_member: bool,
+    /// Whether it has what a member has. Others may have been sending it that.
+    pub is_whole: bool,
+    /// Of a chain: how far its history goes here.
+    pub history: Option<History>,
+    /// When the node last wrote anything, if its files are to be believed.
+    pub written: Option<SystemTime>,
+    /// The keys, each with its value.
+    pub pairs: Box<dyn Iterator<Item = (Vec<u8>, Vec<u8>)>>,
+}
+
+/// How far the history of a chain goes at one replica.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub struct History {
+    /// The index of the last entry.
+    pub last: u64,
+    /// How many entries up to there are not known to be committed: some may never have been
+    /// acknowledged.
+    pub unsure: u64,
+}
+
+/// The store of a replica, and whose it is.
+struct Found<P: Protocol> {
+    store: StoreOf<P>,
+    cluster: u64,
+    id: Id,
+    chain: Option<(u32, u32)>,
+    written: Option<SystemTime>,
+}
+
+impl Rescue {
+    /// Opens what is in the directory of a node.
+    ///
+    /// # Errors
+    /// When it is no such directory, when the node runs, or when its replica's store or its journal
+    /// is damaged.
+    pub fn open(dir: &Path) -> Result<Self, StoresError> {
+        // Only a ring's nodes have members, and nearly all of them do.
+        if dir.join(Role::Member.name()).exists() {
+            return of_ring(dir);
+        }
+        match of_chain(dir) {
+            // What makes no sense as a chain's may be a ring's.
+            Err(error @ StoresError::Disk(DiskError::Damaged { .. })) => {
+                of_ring(dir).map_err(|_| error)
+            }
+            opened => opened,
+        }
+    }
+}
+
+fn of_chain(dir: &Path) -> Result<Rescue, StoresError> {
+    let Found { store, cluster, id, chain, written } = find::<ChainProtocol>(dir)?;
+    let replica = chain::Replica::new(chain::Timeouts::default());
+    let (state, unsure) = replica.rescue(id, store).ok_or_else(|| without_view(dir))?;
+    Ok(Rescue {
+        cluster,
+        protocol: config::Protocol::Chain,
+        chain,
+        epoch: state.view.epoch,
+        is_member: state.view.chain.contains(&id),
+        is_whole: state.is_whole(),
+        history: Some(History { last: state.committed, unsure }),
+        written,
+        pairs: Box::new(state.into_pairs().map(bytes)),
+    })
+}
+
+fn of_ring(dir: &Path) -> Result<Rescue, StoresError> {
+    let Found { store, cluster, id, chain, written } = find::<RingProtocol>(dir)?;
+    let node = ring::Node::new(ring::RECENT, ring::Timeouts::default());
+    let state = node.rescue(id, store).ok_or_else(|| without_view(dir))?;
+    Ok(Rescue {
+        cluster,
+        protocol: config::Protocol::Ring,
+        chain,
+        epoch: state.view.epoch,
+        is_member: state.view.members().contains(&id),
+        is_whole: state.transfers.is_empty(),
+        history: None,
+        written,
+        pairs: Box::new(state.into_pairs(id).map(bytes)),
+    })
+}
+
+fn bytes((key, value): (kv::Key, kv::Value)) -> (Vec<u8>, Vec<u8>) {
+    (key.to_vec(), value.to_vec())
+}
+
+/// Opens the replica's store in the directory of a node, as one of this protocol.
+fn find<P: Protocol>(dir: &Path) -> Result<Found<P>, StoresError> {
+    let (place, journal) = (dir.join(Role::Replica.name()), dir.join(JOURNAL));
+    let none = || StoresError::NoNode { dir: dir.to_path_buf() };
+    let (cluster, kind) = whose(&place).map_err(|error| match error {
+        DiskError::Missing { .. } => none(),
+        error => error.into(),
+    })?;
+    let (id, chain) = read_kind(&kind).ok_or_else(none)?;
+    let disk = DiskOf::<P>::open(&place, cluster, &kind, LmdbOptions::default())?;
+    let store = Journal::look(&journal, &disk)?;
+    Ok(Found { store, cluster, id, chain, written: last_written(&journal) })
+}
+
+/// When a file of a directory was last written to.
+fn last_written(dir: &Path) -> Option<SystemTime> {
+    let files = fs::read_dir(dir).ok()?.flatten();
+    files.filter_map(|file| file.metadata().ok()?.modified().ok()).max()
+}
+
+fn without_view(dir: &Path) -> StoresError {
+    let what = "it has no view, which every replica's store has".to_string();
+    StoresError::Disk(DiskError::Damaged { path: dir.join(Role::Replica.name()), what })
+}

@@ -1,0 +1,150 @@
+//! The traces of nodes: their actors are those of a cluster file, which stands in each trace's
+//! header.
+//!
+//! What a trace is, and what a replay holds it to, is said in [`chainring_runtime::trace`]. Tables
+//! that grow with the load (a replica's window, a gateway's lanes) are in the digest of every 256th
+//! step whole, and in the others by their bounds: see `Protocol::digest`.
+//!
+//! The front doors of nodes have no traces. A replay judges them by what their gateways hear.
+
+use crate::config::{self, Cluster};
+use crate::node::chain::ChainProtocol;
+use crate::node::protocol::{Has, Trace};
+use crate::node::ring::RingProtocol;
+use chainring_model::chain::{self, ChainActor};
+use chainring_model::ring::{self, RingActor};
+use chainring_runtime::store::LmdbStore;
+use chainring_runtime::trace;
+use std::path::PathBuf;
+use std::time::Duration;
+
+pub use chainring_runtime::trace::{ReplayError, Replayed, Watcher};
+
+/// An actor of a chain, as it runs on nodes.
+pub type ChainNode = ChainActor<LmdbStore<chain::Key, chain::Row>, Has>;
+
+/// An actor of a ring, as it runs on nodes.
+pub type RingNode = RingActor<LmdbStore<ring::Key, ring::Row>, Has>;
+
+/// Executes the steps of these nodes' traces again.
+///
+/// # Errors
+/// At the first step that does not agree, call that a front door may not make, or message that was
+/// never sent.
+pub fn replay(paths: &[PathBuf]) -> Result<Replayed, ReplayError> {
+    match protocol(paths)? {
+        config::Protocol::Chain => trace::replay::<Trace<ChainProtocol>>(paths, None),
+        config::Protocol::Ring => trace::replay::<Trace<RingProtocol>>(paths, None),
+    }
+}
+
+/// The same, while a watcher looks on.
+///
+/// # Errors
+/// As of [`replay`].
+pub fn watch<W>(paths: &[PathBuf], watcher: &mut W) -> Result<Replayed, ReplayError>
+where
+    W: Watcher<ChainNode> + Watcher<RingNode>,
+{
+    match protocol(paths)? {
+        config::Protocol::Chain => trace::replay::<Trace<ChainProtocol>>(paths, Some(watcher)),
+        config::Protocol::Ring => trace::replay::<Trace<RingProtocol>>(paths, Some(watcher)),
+    }
+}
+
+/// When the first of these steps was taken, by the clock of the machine.
+///
+/// # Errors
+/// When a file cannot be read, or has no step.
+pub fn began(paths: &[PathBuf]) -> Result<Duration, ReplayError> {
+    let protocol = protocol(paths)?;
+    let mut first = None;
+    for path in paths {
+        let began = match protocol {
+            config::Protocol::Chain => trace::began::<Trace<ChainProtocol>>(path)?,
+            config::Protocol::Ring => trace::began::<Trace<RingProtocol>>(path)?,
+        };
+        first = first.into_iter().chain(began).min();
+    }
+    first.ok_or_else(|| ReplayError::NoTrace {
+        path: paths.first().cloned().unwrap_or_default(),
+        what: "it has no step".to_string(),
+    })
+}
+
+/// The cluster whose nodes these traces are of, as the first one says.
+///
+/// # Errors
+/// When that file is no trace.
+pub fn cluster(paths: &[PathBuf]) -> Result<Cluster, ReplayError> {
+    let path = paths.first().cloned().unwrap_or_default();
+    let cluster = Cluster::parse(&trace::about(&path)?);
+    cluster.map_err(|error| ReplayError::NoTrace { path, what: error.to_string() })
+}
+
+/// What the nodes of these traces ran, as the first one says.
+fn protocol(paths: &[PathBuf]) -> Result<config::Protocol, ReplayError> {
+    if paths.is_empty() {
+        return Ok(config::Protocol::Chain);
+    }
+    Ok(cluster(paths)?.protocol)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::protocol::{Protocol, Role, StoreOf};
+    use chainring_model::chain::Reads;
+    use chainring_model::kv::{Op, OpId};
+    use chainring_runtime::trace::Traced;
+    use stateright::actor::{Actor, Command, Out};
+    use std::borrow::Cow;
+
+    /// A gateway hears calls, and no answers to them; then the deadline of lane 0 passes.
+    fn judges<P: Protocol>(deadline: P::Timer) {
+        let node = "[[node]]\nid = 1\nudp = \"127.0.0.1:1\"\nresp = \"127.0.0.1:2\"\nreplica = 0\n\
+                    gateway = 1\ndoor = 2\n";
+        let file = format!("cluster = 1\nprotocol = \"{}\"\n{node}", P::NAME);
+        let (gateway, actor, door) = Trace::<P>::actors(1, &file).unwrap().pop().unwrap();
+        let door = door.expect("gateways come last");
+        let start = |store: &StoreOf<P>| {
+            let mut out = Out::new();
+            let state = actor.on_start(gateway, &Some(store.clone()), &mut out);
+            let saved = out.into_iter().find_map(|command| match command {
+                Command::Save(store) => Some(store),
+                _ => None,
+            });
+            (Cow::<P::State>::Owned(state), saved.expect("it counts its starts"))
+        };
+        let may = |state: &mut Cow<'_, P::State>, incarnation, lane, seq| {
+            let id = OpId { gateway, incarnation, lane, seq };
+            let call = P::invoke(id, "key".into(), Op::Get, Reads::Any);
+            let judged = Trace::<P>::judge(gateway, state, &call);
+            actor.on_msg(gateway, state, door, call, &mut Out::new());
+            judged == Ok(true)
+        };
+        let mut store = StoreOf::<P>::in_memory();
+        P::init(Role::Gateway, P::first_view(&Cluster::parse(&file).unwrap(), 1), &mut store);
+
+        let (mut first, saved) = start(&store);
+        assert!(may(&mut first, 1, 0, 1));
+        assert!(!may(&mut first, 1, 0, 1), "the same call again");
+        assert!(!may(&mut first, 1, 0, 2), "the lane is not free");
+        assert!(may(&mut first, 1, 1, 3), "another lane; two calls found the inbox full");
+        actor.on_timeout(gateway, &mut first, &deadline, &mut Out::new());
+        assert!(!may(&mut first, 1, 0, 1), "the same call, after its end");
+        assert!(may(&mut first, 1, 0, 2), "the deadline has freed the lane");
+
+        let (mut again, _) = start(&store);
+        assert!(may(&mut again, 1, 0, 1), "no disk had the first start");
+        let (mut second, _) = start(&saved);
+        assert!(!may(&mut second, 1, 2, 1), "of the start before");
+        assert!(may(&mut second, 2, 0, 1), "lanes begin anew");
+    }
+
+    #[test]
+    fn a_door_is_held_to_what_its_gateway_allows() {
+        judges::<ChainProtocol>(chain::Timer::Deadline(0));
+        judges::<RingProtocol>(ring::Timer::Deadline(0));
+    }
+}
