@@ -13,11 +13,9 @@ mod rust;
 #[path = "tidy/words.rs"]
 mod words;
 
-use chainring_model::Mechanism;
-use chainring_proofs::catalogue::{self, Effort};
-use chainring_proofs::rules;
+use chainring_proofs::catalogue;
 use files::{File, assert_none, with_ending};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// How wide a line may be.
 const COLUMNS: usize = 100;
@@ -149,38 +147,6 @@ fn models_and_tests_that_are_named_exist() {
         }
     }
     assert_none("Mend these names", &found);
-}
-
-/// The tables of RESULTS.md are those of the catalogue, with the numbers that are pinned.
-#[test]
-fn results_are_those_of_the_catalogue() {
-    let results = files::read("RESULTS.md");
-    let rows: BTreeMap<_, _> = markdown::rows_of_models(&results).into_iter().collect();
-    let pinned = words::pinned(&files::read("proofs/tests/agreement.rs"));
-    let mut found = Vec::new();
-    for entry in catalogue::all() {
-        let name = entry.name;
-        match (rows.get(name), entry.effort) {
-            (None, Effort::Default) => found.push(format!("RESULTS.md: no row of {name}")),
-            (Some((configuration, _)), _) if *configuration != entry.configuration() => {
-                found.push(format!("RESULTS.md: {name} is now: {}", entry.configuration()));
-            }
-            (Some((_, states)), Effort::Default) if Some(states) != pinned.get(name) => {
-                found.push(format!("RESULTS.md: {name} has {:?} states", pinned.get(name)));
-            }
-            _ => {}
-        }
-    }
-    let breaches = rules::all().into_iter().map(|breach| breach.rule.mutant());
-    let mutants: Vec<_> = Mechanism::ALL.iter().map(|it| it.mutant()).chain(breaches).collect();
-    if markdown::rows_of_mutants(&results) != mutants {
-        found.push("RESULTS.md: the table of mutants has other names".to_string());
-    }
-    let said = format!("{} mutants", mutants.len());
-    if !files::read("README.md").text.contains(&said) {
-        found.push(format!("README.md: there are {said} now"));
-    }
-    assert_none("Write the tables anew, by the command at their head", &found);
 }
 
 /// The README is one page, and the code on it is that of an example.

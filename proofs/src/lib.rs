@@ -17,6 +17,7 @@
 //! - [`picture`] shows a run, whichever interpreter took it;
 //! - [`claim`] names what is claimed, [`catalogue`] lists all models by name, and [`mutants`] those
 //!   that must fail: one for each mechanism; [`runs`] shows what was found, step by step;
+//! - [`record`] has the number of states that each model was last found to have;
 //! - [`certificate`] writes all states of a model down, so that they are verified without a search;
 //! - [`simulate`] takes a random walk through systems that are too large to be explored, in virtual
 //!   time, and [`simulations`] lists those.
@@ -34,6 +35,7 @@ pub mod compat;
 pub mod history;
 pub mod mutants;
 pub mod picture;
+pub mod record;
 pub mod rules;
 pub mod runs;
 pub mod simulate;

@@ -4,7 +4,6 @@ mod bounds;
 mod certificate;
 mod endings;
 mod from;
-mod known;
 mod lines;
 
 pub use certificate::{VerifyArgs, verify};
@@ -19,10 +18,10 @@ use chainring_model::Mechanism;
 use chainring_proofs::catalogue::{self, Effort, Entry};
 use chainring_proofs::checker::run::{Options, Report, Watcher, grouped};
 use chainring_proofs::mutants::{self, Catch};
+use chainring_proofs::record::{self, Record};
 use chainring_proofs::rules;
 use clap::Args;
 use from::FromArgs;
-use known::Known;
 use lines::{Colours, Numbered};
 use std::io::IsTerminal;
 use std::path::PathBuf;
@@ -125,8 +124,7 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
         );
         return Ok(ExitCode::SUCCESS);
     }
-    let known = known::known();
-    let record = |entry: &Entry| known.get(entry.name).copied();
+    let record = |entry: &Entry| record::of(entry.name);
     if args.list {
         list(args, &entries, record);
         return Ok(ExitCode::SUCCESS);
@@ -144,7 +142,7 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
 fn check_models(
     args: &CheckArgs,
     entries: &[Entry],
-    record: impl Fn(&Entry) -> Option<Known>,
+    record: impl Fn(&Entry) -> Option<Record>,
 ) -> Result<ExitCode, String> {
     let certificates = args.certificate.as_deref().map(|file| Certificates::create(file, entries));
     let mut certificates = certificates.transpose()?;
@@ -194,7 +192,7 @@ fn check_endings(
 }
 
 /// The models, and what is on record of them.
-fn list(args: &CheckArgs, entries: &[Entry], record: impl Fn(&Entry) -> Option<Known>) {
+fn list(args: &CheckArgs, entries: &[Entry], record: impl Fn(&Entry) -> Option<Record>) {
     let effort = |entry: &Entry| match entry.effort {
         Effort::Default => "default",
         Effort::Deep => "deep",
@@ -208,7 +206,7 @@ fn list(args: &CheckArgs, entries: &[Entry], record: impl Fn(&Entry) -> Option<K
                 "about": entry.about,
                 "configuration": entry.configuration(),
                 "effort": effort(entry),
-                "unique_states": known.map(|known| known.states),
+                "unique_states": known.map(|known| known.unique_states),
                 "seconds": known.map(|known| known.seconds),
             })
         });
@@ -219,7 +217,7 @@ fn list(args: &CheckArgs, entries: &[Entry], record: impl Fn(&Entry) -> Option<K
     say!("{:width$} {:>11} {:>8}  {:7}  what it is", "model", "states", "seconds", "run");
     for entry in entries {
         let known = record(entry);
-        let states = known.map_or("-".to_string(), |known| grouped(known.states));
+        let states = known.map_or("-".to_string(), |known| grouped(known.unique_states));
         let seconds = known.map_or("-".to_string(), |known| format!("{:.1}", known.seconds));
         let (name, about, effort) = (entry.name, entry.about, effort(entry));
         say!("{name:width$} {states:>11} {seconds:>8}  {effort:7}  {about}");
@@ -228,7 +226,7 @@ fn list(args: &CheckArgs, entries: &[Entry], record: impl Fn(&Entry) -> Option<K
         }
     }
     say!(
-        "States and seconds are of the last run on record (RESULTS.md). `deep` ones run with --deep, or by name;"
+        "States and seconds are of the last run on record. `deep` ones run with --deep, or by name;"
     );
     say!(
         "what is explored `in part` is no claim, and never explored to the end. -v says what models are made of."
@@ -289,7 +287,7 @@ impl Screen {
     }
 
     /// Shows how far a model is.
-    fn watch(self, place: Numbered, name: &'static str, known: Option<Known>) -> Watcher {
+    fn watch(self, place: Numbered, name: &'static str, known: Option<Record>) -> Watcher {
         if self.terminal {
             let Numbered { number, of } = place;
             show!("\r\x1b[K[{number}/{of}] {name}");

@@ -76,9 +76,7 @@ pub fn enact(args: &EnactArgs) -> Result<ExitCode, String> {
         Ok(true) => say!("WRONG, as in the model: no order of the operations explains that\n"),
         Ok(false) => return Err("clients saw nothing wrong".to_string()),
         Err(Stop::Refused(why) | Stop::Failed(why)) => {
-            return Err(format!(
-                "this run cannot be taken to a cluster (RESULTS.md names those that can): {why}"
-            ));
+            return Err(format!("this run cannot be taken to a cluster: {why}"));
         }
     }
     say!("The same of nodes that lack nothing:");

@@ -42,7 +42,7 @@ pub(super) struct Command {
     pub(super) since: &'static str,
     /// What it does, in one sentence.
     pub(super) summary: &'static str,
-    /// What differs from Redis on purpose: where, and what. COMMANDS.md has it.
+    /// What differs from Redis on purpose: where, and what. docs/commands.md has it.
     pub(super) differs: Option<(&'static str, &'static str)>,
     /// The arguments behind its name.
     pub(super) arguments: &'static [Argument],

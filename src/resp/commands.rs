@@ -3,7 +3,7 @@
 //! A command's file has everything that is particular to it: its row (name, arity, flags, keys,
 //! arguments, summary, what differs from Redis), how it reads its arguments, what it asks of the
 //! cluster, how its reply is made, its tests. To add one, add its file and its line in
-//! [`COMMANDS`]: `COMMAND`, `COMMAND DOCS`, `COMMAND GETKEYS` and COMMANDS.md read the table.
+//! [`COMMANDS`]: `COMMAND`, `COMMAND DOCS`, `COMMAND GETKEYS` and docs/commands.md read the table.
 
 mod acl;
 mod auth;

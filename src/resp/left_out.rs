@@ -334,13 +334,15 @@ pub(super) fn reply(name: &[u8], container: Option<&str>) -> Option<Reply> {
 /// The reply to a command of this name, which belongs to what is left out.
 pub(super) fn refusal(what: &str, name: &str) -> Reply {
     Reply::Error(
-        format!("ERR {what} are not supported: {name} is left out on purpose, see COMMANDS.md")
-            .replace("expiry are", "expiry is")
-            .into(),
+        format!(
+            "ERR {what} are not supported: {name} is left out on purpose, see docs/commands.md"
+        )
+        .replace("expiry are", "expiry is")
+        .into(),
     )
 }
 
-/// The list in COMMANDS.md of what is left out, and why.
+/// The list in docs/commands.md of what is left out, and why.
 pub(super) fn table() -> String {
     let mut list = String::from("| left out | why, and what to do | commands |\n|---|---|---|\n");
     for Group { what, instead, names } in GROUPS {
@@ -374,7 +376,7 @@ mod tests {
         };
         assert_eq!(
             words("expire", None),
-            "ERR expiry is not supported: EXPIRE is left out on purpose, see COMMANDS.md"
+            "ERR expiry is not supported: EXPIRE is left out on purpose, see docs/commands.md"
         );
         assert!(words("pause", Some("CLIENT")).contains("CLIENT PAUSE is left out"));
         assert_eq!(reply(b"WAT", None), None);

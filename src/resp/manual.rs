@@ -1,4 +1,4 @@
-//! The tables of COMMANDS.md, written from the table of commands and from what is left out.
+//! The tables of docs/commands.md, written from the table of commands and from what is left out.
 //!
 //! A test holds the file to them; with `UPDATE=1` in its environment it writes them into the file.
 
@@ -79,7 +79,7 @@ fn every() -> impl Iterator<Item = (String, &'static Command)> {
     })
 }
 
-/// COMMANDS.md with its tables written anew; each stands where one with the same header stood.
+/// docs/commands.md with its tables written anew; each stands where one with the same header stood.
 ///
 /// # Errors
 /// The header that is missing.
@@ -98,17 +98,20 @@ pub fn commands_md(file: &str) -> Result<String, String> {
 mod tests {
     use super::*;
 
-    const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/COMMANDS.md");
+    const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/commands.md");
 
     #[test]
     fn the_tables_are_in_commands_md() {
-        let file = std::fs::read_to_string(PATH).expect("COMMANDS.md can be read");
-        let whole = commands_md(&file).expect("each table has its header in COMMANDS.md");
+        let file = std::fs::read_to_string(PATH).expect("docs/commands.md can be read");
+        let whole = commands_md(&file).expect("each table has its header in docs/commands.md");
         if std::env::var_os("UPDATE").is_some() {
-            std::fs::write(PATH, &whole).expect("COMMANDS.md can be written");
+            std::fs::write(PATH, &whole).expect("docs/commands.md can be written");
             return;
         }
-        assert!(file == whole, "COMMANDS.md is to be as follows; UPDATE=1 writes it:\n{whole}");
+        assert!(
+            file == whole,
+            "docs/commands.md is to be as follows; UPDATE=1 writes it:\n{whole}"
+        );
     }
 
     #[test]

@@ -1,5 +1,5 @@
 # What the runner adds to Redis' suite, whose helpers source this file last. A test ends at its
-# first command that COMMANDS.md leaves out. Each test is told of in one line:
+# first command that docs/commands.md leaves out. Each test is told of in one line:
 # `[result]: NAME | OUTCOME | WHY`.
 
 set ::testing 0

@@ -5,8 +5,8 @@ use std::path::Path;
 
 /// The folders that hold what is ours; what a cluster or a build leaves beside them is not looked
 /// at.
-const FOLDERS: [&str; 8] =
-    ["client", "docs", "examples", "model", "proofs", "runtime", "src", "tests"];
+const FOLDERS: [&str; 9] =
+    ["client", "docs", "examples", "model", "proofs", "runtime", "src", "tests", "xtask"];
 
 /// A text file.
 pub struct File {

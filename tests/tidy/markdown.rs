@@ -143,20 +143,3 @@ pub fn named_models(file: &File) -> Vec<(usize, String)> {
     }
     found
 }
-
-/// The models of RESULTS.md, with configuration and unique states.
-pub fn rows_of_models(results: &File) -> Vec<(&str, (String, usize))> {
-    let row = |line| {
-        let [name, configuration, unique, _, _, _] = cells(line)[..] else { return None };
-        let unique = unique.replace(',', "").parse().ok()?;
-        Some((name, (configuration.to_string(), unique)))
-    };
-    results.text.lines().filter_map(row).collect()
-}
-
-/// The mutants of RESULTS.md.
-pub fn rows_of_mutants(results: &File) -> Vec<&str> {
-    let table = results.text.split("| without |").nth(1).unwrap_or_default();
-    let rows = table.lines().skip(2).take_while(|line| line.starts_with('|'));
-    rows.filter_map(|line| cells(line).first().copied()).collect()
-}

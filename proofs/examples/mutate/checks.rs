@@ -2,10 +2,9 @@
 
 use chainring_proofs::catalogue::{self, Effort};
 use chainring_proofs::checker::run::Options;
-use chainring_proofs::{mutants, simulations};
+use chainring_proofs::{mutants, record, simulations};
 use serde::{Deserialize, Serialize};
 use simulations::Simulation;
-use std::collections::BTreeMap;
 
 /// The name of the check that is all unit tests of the protocols.
 pub const TESTS: &str = "unit tests";
@@ -33,13 +32,13 @@ pub struct Seen {
     pub steps: usize,
 }
 
-/// All checks: models of at most so many states, as `results` (RESULTS.md) knows them, schedules,
-/// so many seeds of each system at least, and unit tests.
-pub fn all(results: &str, states: usize, seeds: u64) -> Vec<Check> {
-    let sizes: BTreeMap<_, _> = results.lines().rev().filter_map(size).collect();
+/// All checks: models of at most so many states on record, schedules, so many seeds of each system
+/// at least, and unit tests.
+pub fn all(states: usize, seeds: u64) -> Vec<Check> {
     let models = catalogue::all().into_iter().chain(catalogue::endings());
     let models = models.filter(|entry| entry.effort == Effort::Default);
-    let models = models.filter_map(|entry| Some((*sizes.get(entry.name)?, entry.name.to_string())));
+    let models = models
+        .filter_map(|entry| Some((record::of(entry.name)?.unique_states, entry.name.to_string())));
     let mut models: Vec<_> = models.filter(|(size, _)| *size <= states).collect();
     models.sort();
     let schedules = mutants::all().into_iter().filter(|mutant| mutant.schedule.is_some());
@@ -48,13 +47,6 @@ pub fn all(results: &str, states: usize, seeds: u64) -> Vec<Check> {
     let seeds = (0..seeds).step_by(SEEDS as usize).flat_map(from);
     let others = schedules.chain(seeds).chain([TESTS.to_string()]).map(|name| (0, name));
     models.into_iter().chain(others).map(|(states, name)| Check { name, states }).collect()
-}
-
-/// Reads a row of a model: its first number is that of its states.
-fn size(row: &str) -> Option<(&str, usize)> {
-    let mut cells = row.strip_prefix('|')?.split('|').map(str::trim);
-    let name = cells.next()?;
-    Some((name, cells.find_map(|cell| cell.replace(',', "").parse().ok())?))
 }
 
 /// Does one of them, but for unit tests, in this process.

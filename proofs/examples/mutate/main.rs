@@ -24,8 +24,9 @@
 //! models; with `--in chain-lease-council`, that model alone. `--at` chooses files, or a line of
 //! one: `--at replica/updates.rs:406`.
 //!
-//! `changed` does all that for the files whose code is not that of the score in `docs/mutation.md`,
-//! and writes their score there. It fails where a survivor has no reason. CI runs it.
+//! `changed` does all that for the files whose code is not that of the score in
+//! `proofs/data/mutation.tsv`, and writes their score there. It fails where a survivor has no
+//! reason. CI runs it.
 //!
 //! `arms` says which models take which arms of the protocols, as far as `run` has done them. Arms
 //! are no mutations, and `run` tries none of them.
@@ -80,7 +81,7 @@ fn root() -> &'static Path {
 /// Mutates the files whose code is not that of the score, and writes their score.
 fn changed(root: &Path, folder: &Path) -> Result<(), String> {
     let files = score::changed(root)?;
-    println!("{} files of the protocols have changed since {}", files.len(), score::PAGE);
+    println!("{} files of the protocols have changed since {}", files.len(), score::FILE);
     if !files.is_empty() {
         copy::build(root, folder)?;
     }

@@ -1,7 +1,7 @@
 //! Tries the mutations, each in processes of its own, and keeps what came of it.
 
 use super::checks::{self, Check, Seen, TESTS};
-use super::copy::{self, Build};
+use super::copy::Build;
 use super::places::Point;
 use super::report::{self, REASONS, Reason};
 use chainring_proofs::catalogue::{self, Effort};
@@ -104,7 +104,7 @@ impl Known {
 /// When a check fails without any mutation, or a file cannot be written.
 pub fn run(root: &Path, folder: &Path, options: &Options) -> Result<(), String> {
     let (build, start) = (Build::read(folder)?, Instant::now());
-    let known = baseline(root, folder, &build, options)?;
+    let known = baseline(folder, &build, options)?;
     let (verdicts, reasons) = (verdicts(folder, &build), report::read(root, REASONS)?);
     let is_open = |point: &&Point| {
         point.place().contains(&options.at)
@@ -165,20 +165,15 @@ pub fn unmutated(folder: &Path, build: &Build) -> Vec<Known> {
 
 /// Every check without a mutation: what it comes to, and which mutations could matter in it. The
 /// quickest comes first.
-fn baseline(
-    root: &Path,
-    folder: &Path,
-    build: &Build,
-    options: &Options,
-) -> Result<Vec<Known>, String> {
+fn baseline(folder: &Path, build: &Build, options: &Options) -> Result<Vec<Known>, String> {
     let read = || unmutated(folder, build).into_iter();
     let there: BTreeSet<_> = read().map(|known| known.check.name).collect();
     let states = if options.only.is_some() { usize::MAX } else { options.states };
-    let mut checks = checks::all(&copy::read(root, "RESULTS.md")?, states, options.seeds);
+    let mut checks = checks::all(states, options.seeds);
     if let Some(only) = &options.only {
         checks.retain(|check| check.name == *only);
         if checks.is_empty() {
-            return Err(format!("there is no model `{only}` in RESULTS.md"));
+            return Err(format!("`{only}` is no default model in proofs/data/models.tsv"));
         }
     }
     let missing: Vec<_> = checks.iter().filter(|check| !there.contains(&check.name)).collect();

@@ -1,13 +1,13 @@
-//! The score: how many mutations of each file are caught. It is kept in a page of the
-//! documentation, with a digest of the code that was mutated, so that CI mutates what has changed.
+//! The score: how many mutations of each file are caught. It is kept in a data file, with a digest
+//! of the code that was mutated, so that CI mutates what has changed.
 
 use super::copy;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-/// The page that has the score.
-pub const PAGE: &str = "docs/mutation.md";
+/// The file that has the score.
+pub const FILE: &str = "proofs/data/mutation.tsv";
 
 /// What the table begins with.
 const HEAD: &str = "| file | mutations | caught | with a reason | open | score | code |\n\
@@ -43,16 +43,25 @@ pub fn table(score: &Score) -> String {
     format!("{HEAD}{}{}", rows.collect::<String>(), line("all", all, "-"))
 }
 
-/// The score that a page has.
-pub fn parse(page: &str) -> Score {
+/// The score as the text of its file.
+pub fn to_text(score: &Score) -> String {
+    let row = |(file, Row { caught, explained, open, code }): (&String, &Row)| {
+        format!("{file}\t{caught}\t{explained}\t{open}\t{code:016x}\n")
+    };
+    let rows: String = score.iter().map(row).collect();
+    format!("file\tcaught\twith a reason\topen\tcode\n{rows}")
+}
+
+/// The score in the text of its file. A file whose row is malformed has no score.
+pub fn parse(text: &str) -> Score {
     let row = |line: &str| {
-        let cells: Vec<_> = line.strip_prefix("| ")?.strip_suffix(" |")?.split(" | ").collect();
-        let [file, _, caught, explained, open, _, code] = cells[..] else { return None };
+        let cells: Vec<_> = line.split('\t').collect();
+        let [file, caught, explained, open, code] = cells[..] else { return None };
         let [caught, explained, open] = [caught, explained, open].map(|it| it.parse().ok());
         let code = u64::from_str_radix(code, 16).ok()?;
         Some((file.to_string(), Row { caught: caught?, explained: explained?, open: open?, code }))
     };
-    page.lines().filter_map(row).collect()
+    text.lines().filter_map(row).collect()
 }
 
 /// The files of the protocols whose code is not that of the score.
@@ -60,22 +69,19 @@ pub fn parse(page: &str) -> Score {
 /// # Errors
 /// When a file cannot be read.
 pub fn changed(root: &Path) -> Result<Vec<String>, String> {
-    let score = parse(&copy::read(root, PAGE)?);
+    let score = parse(&copy::read(root, FILE)?);
     let mut files = copy::digests(root)?;
     files.retain(|file, code| score.get(file).is_none_or(|row| row.code != *code));
     Ok(files.into_keys().collect())
 }
 
-/// Writes these rows into the page, which ends with the table. Rows of files that are gone go.
+/// Writes these rows into the score, and removes the rows of files that are gone.
 ///
 /// # Errors
-/// When the page cannot be read or written.
+/// When the score cannot be read or written.
 pub fn record(root: &Path, rows: Score) -> Result<(), String> {
-    let page = copy::read(root, PAGE)?;
-    let mut score = parse(&page);
+    let mut score = parse(&copy::read(root, FILE)?);
     score.extend(rows);
     score.retain(|file, _| root.join(file).is_file());
-    let text = page.split(HEAD).next().unwrap_or_default();
-    fs::write(root.join(PAGE), text.to_string() + &table(&score))
-        .map_err(|why| format!("{PAGE}: {why}"))
+    fs::write(root.join(FILE), to_text(&score)).map_err(|why| format!("{FILE}: {why}"))
 }

@@ -211,5 +211,5 @@ fn a_score_is_read_as_it_was_written() {
     let score = Score::from([("a.rs".to_string(), row(3, 7)), ("b.rs".into(), row(5, u64::MAX))]);
     let table = score::table(&score);
     assert!(table.ends_with("| all | 10 | 8 | 2 | 0 | 80 % | - |\n"), "{table}");
-    assert_eq!(score::parse(&format!("# Title\n\n{table}")), score);
+    assert_eq!(score::parse(&score::to_text(&score)), score);
 }

@@ -1,12 +1,12 @@
 //! `chainring check --certificate`, and `chainring verify-certificate`.
 
-use super::known::known;
 use super::lines::Colours;
 use crate::cli::common::output::File;
 use crate::lab::mutant::mechanism;
 use chainring_proofs::catalogue::{self, Effort, Entry};
 use chainring_proofs::certificate::{self, Certificate, Confirmed, Fault, Heading, Sample};
 use chainring_proofs::checker::run::{Report, grouped};
+use chainring_proofs::record;
 use chainring_proofs::threads::side_by_side;
 use clap::Args;
 use std::collections::BTreeMap;
@@ -152,9 +152,8 @@ pub fn verify(args: &VerifyArgs) -> Result<ExitCode, String> {
 /// The models that a check explores if none is named, with their states on record. (What is on
 /// record of others may be of an earlier version.)
 fn checked_by_default() -> BTreeMap<&'static str, Option<usize>> {
-    let known = known();
     let all = catalogue::all().into_iter().filter(|entry| entry.effort == Effort::Default);
-    all.map(|entry| (entry.name, known.get(entry.name).map(|known| known.states))).collect()
+    all.map(|entry| (entry.name, record::of(entry.name).map(|it| it.unique_states))).collect()
 }
 
 /// Confirms that a model has as many states as are on record of it, if any are.
@@ -167,7 +166,9 @@ fn as_recorded(
         None => Ok(()),
         Some(known) => {
             let (states, known) = (grouped(*states), grouped(known));
-            Err(Fault::new(format!("it has {states} states, and RESULTS.md says {known}")))
+            Err(Fault::new(format!(
+                "it has {states} states, but {known} are on record for this model"
+            )))
         }
     }
 }

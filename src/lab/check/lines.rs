@@ -1,7 +1,7 @@
 //! What a check prints: a line for each model, how far it is, and a table of all at the end.
 
-use super::known::Known;
 use chainring_proofs::checker::run::{Expectation, Finding, Progress, Report, Verdict, grouped};
+use chainring_proofs::record::Record;
 use std::fmt::Write as _;
 
 /// A model's place among those that are checked, as `[12/80]`.
@@ -14,16 +14,16 @@ pub struct Numbered {
 }
 
 /// How far a model is: `[12/80] chain-views 93,892 of 141,276 (66 %), 2 s left`.
-pub fn progress(place: Numbered, name: &str, known: Option<Known>, at: &Progress) -> String {
+pub fn progress(place: Numbered, name: &str, known: Option<Record>, at: &Progress) -> String {
     let Numbered { number, of } = place;
     let seconds = at.elapsed.as_secs_f64();
     let found = grouped(at.unique_states);
     let rest = match known {
-        Some(known) if at.unique_states <= known.states => {
-            let left =
-                (known.states - at.unique_states) as f64 * seconds / at.unique_states.max(1) as f64;
-            let percent = at.unique_states * 100 / known.states.max(1);
-            format!("{found} of {} ({percent} %), {left:.0} s left", grouped(known.states))
+        Some(known) if at.unique_states <= known.unique_states => {
+            let left = (known.unique_states - at.unique_states) as f64 * seconds
+                / at.unique_states.max(1) as f64;
+            let percent = at.unique_states * 100 / known.unique_states.max(1);
+            format!("{found} of {} ({percent} %), {left:.0} s left", grouped(known.unique_states))
         }
         _ => format!("{found} states, {seconds:.0} s"),
     };
@@ -127,7 +127,9 @@ mod tests {
             elapsed: Duration::from_secs(seconds),
         };
         let place = Numbered { number: 12, of: 80 };
-        let known = Some(Known { states: 141_276, seconds: 5.1 });
+        let mut record = Record::default();
+        record.unique_states = 141_276;
+        let known = Some(record);
         assert_eq!(
             progress(place, "chain-views", known, &at(93_892, 4)),
             "[12/80] chain-views 93,892 of 141,276 (66 %), 2 s left"
