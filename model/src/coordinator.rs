@@ -145,6 +145,7 @@ mod bounds;
 mod consensus;
 mod leases;
 pub mod msg;
+mod mutants;
 mod obsolete;
 mod suspicion;
 mod timeouts;

@@ -20,6 +20,8 @@
 //! - **Clients** are told of a start with [`Msg::Opened`], and name operations after it. A late
 //!   [`Msg::Invoke`] of an earlier start, or a duplicate, is refused.
 
+mod mutants;
+
 use super::bounds::is_believable;
 use super::{ChainActor, ChainState, Key, Msg, Reads, Row, Timeouts, Timer, View};
 use crate::chain::msg::{Invoke, Opened, Redirect, Reply, Request, Return};
@@ -259,9 +261,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             }
         }
         for (number, lane) in &mut state.lanes {
-            if self.mechanisms.lacks(Mechanism::SentRemembered) {
-                lane.sent = false;
-            }
+            mutants::after_install(&self.mechanisms, lane);
             lane.sent |= sent.contains(number);
         }
     }

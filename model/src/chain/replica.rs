@@ -43,13 +43,14 @@
 //! view changes; `teach` and `learn` say how a chain grows, at the tail and at the learner;
 //! `outage` says how it grows while a member is down; `rollback` and `resync` say what a member
 //! does whose disk went back, or whose rows differ; `rescue` says what one replica has where all
-//! others are lost.
+//! others are lost. `mutants` has the wrong code of mutants: skip calls into it as you read.
 //!
 //! A replica's *successor* is the next member of the chain. A tail that has handed over to a
 //! learner has the learner as its successor, and is the learner's *predecessor*. The replica
 //! without a successor is the *last replica*: it commits, and replies.
 
 mod learn;
+mod mutants;
 mod outage;
 mod reads;
 mod rescue;
@@ -335,9 +336,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         self.begin_doubt(id, &mut state);
         self.begin_term(id, &mut state, out);
-        if self.mechanisms.lacks(Mechanism::DoubtOnStart) {
-            state.doubt = 0;
-        }
+        mutants::after_start(self, &mut state);
         if !state.window.is_empty() && self.mechanisms.has(Mechanism::ResumeAfterRestart) {
             out.set_timer(Timer::Resend, self.timeouts.resend.clone());
         }

@@ -1,6 +1,6 @@
 //! How a view is decided: one instance of Paxos an epoch.
 
-use super::{Ballot, Coordinator, Key, Msg, Row, StateOf, Timer, View};
+use super::{Ballot, Coordinator, Key, Msg, Row, StateOf, Timer, View, mutants};
 use crate::coordinator::msg::{Accept, Accepted, Ask, Install, Prepare, Promise};
 use crate::mechanism::{Mechanism, Mechanisms};
 use crate::store::Store;
@@ -55,7 +55,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         if decided.epoch() < state.decided.epoch() {
             let epoch = decided.epoch() + 1;
             if self.mechanisms.lacks(Mechanism::DecidedAnswers) {
-                return out.send(src, Msg::Promise(Promise { epoch, ballot, accepted: None }));
+                return mutants::promise_again(src, epoch, ballot, out);
             }
             let view = state.decided.clone();
             return out.send(src, Msg::Install(Install { view }));
@@ -108,7 +108,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         let epoch = view.epoch();
         if epoch <= state.decided.epoch() {
             if self.mechanisms.lacks(Mechanism::DecidedAnswers) {
-                return out.send(src, Msg::Accepted(Accepted { epoch, ballot }));
+                return mutants::vote_again(src, epoch, ballot, out);
             }
             let view = state.decided.clone();
             return out.send(src, Msg::Install(Install { view }));

@@ -12,6 +12,7 @@
 //!
 //! How a write can do without its `Prepare` is in `gateway/rider.rs`.
 
+mod mutants;
 pub(super) mod rider;
 
 pub use rider::Kept;
@@ -330,9 +331,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         votes.insert(src, (ballot, vote.voted, vote.value));
         let agrees = |id: &Id| matches!(votes.get(id), Some((other, true, _)) if *other == ballot);
         let answer = if self.mechanisms.lacks(Mechanism::ReadQuorum) {
-            let highest = votes.values().max_by_key(|(ballot, ..)| *ballot);
-            let answered = self.is_quorum(view, at, |id| votes.contains_key(&id));
-            highest.filter(|_| answered).map(|(.., value)| value.clone())
+            mutants::highest_vote(self, view, at, votes)
         } else if self.is_quorum(view, at, |id| agrees(&id)) {
             votes.get(&src).map(|(.., value)| value.clone())
         } else {
@@ -795,7 +794,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             return view.replicas(at).into_iter().any(has);
         }
         if self.mechanisms.lacks(Mechanism::QuorumJoint) {
-            return View::stable(view.epoch, view.new.clone()).is_quorum(at, has);
+            return mutants::is_quorum_of_new_ring(view, at, has);
         }
         view.is_quorum(at, has)
     }

@@ -9,6 +9,8 @@
 //! read. In a joint view that is so also where all of a majority of the old replicas agree: the new
 //! ones may go on without what these have accepted.
 
+mod mutants;
+
 use super::place::position;
 use super::{Ballot, Listed, View};
 use crate::kv::Key;
@@ -46,7 +48,7 @@ pub fn merge(
     let has = |id: Id| answers.contains_key(&id);
     let is_enough = |at: u64| {
         if mechanisms.lacks(Mechanism::ListQuorum) {
-            return view.old_replicas(at).into_iter().any(has);
+            return mutants::has_any_replica(view, at, has);
         }
         view.is_quorum(at, has)
     };
@@ -78,7 +80,7 @@ pub fn merge(
     }
     let found = newest.into_iter().filter_map(|((at, key), (_, is_live, holders))| {
         let is_agreed = if mechanisms.lacks(Mechanism::QuorumJoint) {
-            holders.len() * 2 > view.old_replicas(at).len()
+            mutants::is_majority_of_old_ring(view, at, &holders)
         } else {
             view.is_quorum(at, |id| holders.contains(&id))
         };

@@ -7,6 +7,7 @@
 
 mod fetch;
 mod list;
+mod mutants;
 mod repair;
 mod rescue;
 mod rewrite;
@@ -143,10 +144,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         else {
             return RingState::Stopped;
         };
-        if self.mechanisms.lacks(Mechanism::PromiseDurable) {
-            forget_promises(&mut store);
-            out.save(store.clone());
-        }
+        mutants::before_start(self, &mut store, out);
         let (first, last) = (Key::Transfer(0), Key::Transfer(u64::MAX));
         let rows = store.scan(Bound::Included(&first), Bound::Included(&last), usize::MAX);
         let transfers = rows.into_iter().filter_map(|(key, row)| match (key, row) {

@@ -27,7 +27,7 @@
 //! way; a timer asks again. So a tail is not flooded, nothing is sent that finds no room, and
 //! losing any one message loses nothing.
 
-use super::{Held, Replica, ReplicaState, TRIM_ROWS, Transfer};
+use super::{Held, Replica, ReplicaState, TRIM_ROWS, Transfer, mutants};
 use crate::chain::bounds::is_storable;
 use crate::chain::msg::{Caught, Changes, Fetch, Resume, Resumed, Rows};
 use crate::chain::term::Progress;
@@ -62,17 +62,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         state: &mut ReplicaState<S>,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        match &mut state.transfer {
-            Some(Transfer::HandedOver) if self.mechanisms.lacks(Mechanism::HandoverDurable) => {
-                state.transfer = None;
-            }
-            Some(Transfer::Learning { place: place @ (Place::After(_) | Place::Done), .. })
-                if self.mechanisms.lacks(Mechanism::PlaceDurable) =>
-            {
-                *place = Place::After(None);
-            }
-            _ => {}
-        }
+        mutants::before_resuming(self, state);
         if state.learns(id).is_some() {
             out.set_timer(Timer::Learn, self.timeouts.resend.clone());
         }
@@ -93,8 +83,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         state.window = Window::default();
         (state.unheard, state.doubt) = (0, 0);
         if self.mechanisms.lacks(Mechanism::JoinsByLearning) {
-            (state.retained, state.held) = (state.committed + 1, Held::default());
-            state.put_place(since, Place::Done);
+            mutants::skip_learning(state, since);
         } else if self.has_prefix(state) {
             if self.mechanisms.has(Mechanism::LogDropped) {
                 state.drop_log();
@@ -288,9 +277,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                 self.merge(state, key, row, buries);
             }
             if index > state.committed {
-                if self.mechanisms.lacks(Mechanism::LogBeforeChanges) {
-                    state.window.pop(index);
-                }
+                mutants::before_retaining(self, state, index);
                 self.retain_change(state, index, own);
             }
         }
@@ -386,7 +373,7 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         }
     }
 
-    fn put_place(&mut self, since: u64, place: Place) {
+    pub(super) fn put_place(&mut self, since: u64, place: Place) {
         let transfer = Transfer::Learning { since, place };
         self.store.put(Key::Transfer, Row::Transfer(transfer.clone()));
         self.transfer = Some(transfer);

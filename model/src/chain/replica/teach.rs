@@ -39,8 +39,8 @@
 //! nothing.
 
 use super::updates::is_heard;
-use super::{PART_BYTES, Replica, ReplicaState, Transfer};
-use crate::chain::msg::{Caught, Changes, Fetch, Resume, Resumed, Rows, Update};
+use super::{PART_BYTES, Replica, ReplicaState, Transfer, mutants};
+use crate::chain::msg::{Caught, Changes, Fetch, Resume, Resumed, Rows};
 use crate::chain::{ChainActor, Key, Msg, Report, Row, Timer};
 use crate::coordinator;
 use crate::kv::{self, OpId};
@@ -171,10 +171,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             if self.mechanisms.has(Mechanism::TrimWhenCaughtUp) {
                 self.send_changes(state, src, since, from, out);
             } else {
-                let state = state.to_mut();
-                self.send_changes(state, src, since, from, out);
-                state.trim(state.committed, 0, usize::MAX);
-                out.save(state.store.clone());
+                mutants::send_and_trim(self, state, src, since, from, out);
             }
         }
         let caught = Caught { since, upto, done };
@@ -247,7 +244,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Sends what the retained entries from `from` on touched, as far as one message goes.
-    fn send_changes(
+    pub(super) fn send_changes(
         &self,
         state: &ReplicaState<S>,
         learner: Id,
@@ -258,13 +255,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let (first, to) = (Key::Log(from), Key::Log(state.committed));
         let log = state.page(Bound::Included(&first), Bound::Included(&to), self.part_rows);
         if self.mechanisms.lacks(Mechanism::RowsNotOperations) {
-            let term = state.progress.term;
-            for row in log {
-                if let (Key::Log(index), Row::Entry(entry)) = row {
-                    out.send(learner, Msg::Update(Update { term, index, entry }));
-                }
-            }
-            return;
+            return mutants::send_operations(state, learner, log, out);
         }
         let mut bytes = 0;
         let mut changes = Vec::new();

@@ -37,7 +37,7 @@
 //! touch, and hands over to no learner. A replica in doubt asks the head ([`Unsure`]), which tells
 //! it what is committed, and the term, and so which entries are gone.
 
-use super::{RESEND_BYTES, RESEND_ENTRIES, Replica, ReplicaState};
+use super::{RESEND_BYTES, RESEND_ENTRIES, Replica, ReplicaState, mutants};
 use crate::chain::msg::{Ack, Durable, Missing, Reply, Unsure, Update};
 use crate::chain::term::Progress;
 use crate::chain::{ChainActor, Entry, Key, Msg, Report, Row, Term, Timer};
@@ -93,7 +93,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         state.store.put(Key::Term, Row::Term(term));
         if self.mechanisms.lacks(Mechanism::Terms) {
-            return state.progress.term = term;
+            return mutants::note_term_only(state, term);
         }
         if self.mechanisms.has(Mechanism::LostCut) {
             state.cut(term.last.saturating_add(1));
@@ -104,12 +104,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let before = state.progress;
         state.early = 0;
         state.progress = Progress::since(term, state.committed);
-        if self.mechanisms.lacks(Mechanism::SaidAgain) {
-            state.progress.said = state.last();
-        }
-        if self.mechanisms.lacks(Mechanism::SyncedAgain) {
-            state.progress.synced = before.synced;
-        }
+        mutants::after_entering(self, state, before);
     }
 
     /// Takes the entry at `index`: logs it, and passes it on.
@@ -135,21 +130,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         state.progress.said = index;
         out.save(state.store.clone());
         let term = state.progress.term;
-        if successor.is_some() && self.mechanisms.lacks(Mechanism::TailReplies) {
-            let (id, (_, outcome)) = (entry.id, state.peek(&entry.key, &entry.op));
-            out.send(id.gateway, Msg::Reply(Reply { id, outcome }));
-        }
-        if self.mechanisms.lacks(Mechanism::ApplyThenAcknowledge) {
-            let predecessor = self.predecessor(id, state).into_iter();
-            predecessor.for_each(|it| out.send(it, Msg::Ack(Ack { epoch: term.epoch, index })));
-        }
+        mutants::after_logging(self, id, state, index, &entry, out);
         if let Some(successor) = successor {
             out.send(successor, Msg::Update(Update { term, index, entry }));
         }
         out.send(id, Msg::Durable(Durable { term, index }));
-        if successor.is_none() && self.mechanisms.lacks(Mechanism::DurableEverywhere) {
-            self.commit_log(id, state, index, out);
-        }
+        mutants::after_passing_on(self, id, state, index, out);
     }
 
     /// The predecessor passes an update on.

@@ -27,7 +27,7 @@
 //! again. Its old `Update` is still for the next index, and its old `Durable` would let the tail
 //! commit the entry.
 
-use super::{Held, Replica, ReplicaState, Transfer};
+use super::{Held, Replica, ReplicaState, Transfer, mutants};
 use crate::chain::{ChainActor, Key, Msg, Report, Row, Timer, View};
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
@@ -142,9 +142,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             self.begin_doubt(id, state);
         }
         self.begin_term(id, state, out);
-        if self.mechanisms.lacks(Mechanism::DoubtOnInstall) {
-            state.doubt = 0;
-        }
+        mutants::after_install(self, state);
         if !state.view.chain.contains(&id) {
             for slot in state.lease.end() {
                 out.cancel_timer(Timer::Lapse(slot));
@@ -271,11 +269,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         for slot in state.lease.count(src, n, majority) {
             out.cancel_timer(Timer::Lapse(slot));
         }
-        if self.mechanisms.lacks(Mechanism::LeaseFromSending)
-            && let Some(held) = &state.lease.held
-        {
-            self.set_lapse(held.slot, out);
-        }
+        mutants::after_grant(self, state, out);
     }
 
     /// Whether this replica may answer reads: while it has a lease, or where no coordinator grants
@@ -294,7 +288,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             || self.may_read(state)
     }
 
-    fn set_lapse(&self, slot: u8, out: &mut Out<ChainActor<S, M>>) {
+    pub(super) fn set_lapse(&self, slot: u8, out: &mut Out<ChainActor<S, M>>) {
         let coordinator::Timeouts { lease, grant, .. } = self.timeouts.views;
         let lease = if self.mechanisms.has(Mechanism::LeaseShorter) { lease } else { grant };
         out.set_timer(Timer::Lapse(slot), lease..lease);

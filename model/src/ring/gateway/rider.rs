@@ -37,7 +37,7 @@
 //! No rider goes with a tombstone, because no node purges below a promise. None goes with a large
 //! content, or for more than so many keys, so that the memory is bounded.
 
-use super::{Gateway, GatewayState, Pending, Phase, under_way};
+use super::{Gateway, GatewayState, Pending, Phase, mutants, under_way};
 use crate::kv::{self, OpId, Outcome};
 use crate::mechanism::{Mechanism, Mechanisms};
 use crate::ring::msg::Outbid;
@@ -75,7 +75,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let kept = if self.mechanisms.has(Mechanism::RiderOnce) {
             take(&mut state.kept, &pending.key)
         } else {
-            state.kept.get(&pending.key).cloned()
+            mutants::reuse_rider(&state.kept, &pending.key)
         };
         let Some(Kept::Promised(ballot, newest)) = kept else {
             return self.attempt(id.gateway, state, id.lane, out);
@@ -124,7 +124,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let kept = if self.mechanisms.has(Mechanism::RiderQuorum) {
             Kept::Named(ballot)
         } else {
-            Kept::Promised(ballot, content.clone())
+            mutants::promised_without_quorum(ballot, content)
         };
         state.kept.insert(key.clone(), kept);
     }

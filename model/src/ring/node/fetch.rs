@@ -31,7 +31,7 @@
 //! replicas, too. It is the view after it that does: there newcomers vote among themselves, and
 //! what they have not fetched is gone.
 
-use super::{Node, NodeState, put};
+use super::{Node, NodeState, mutants, put};
 use crate::coordinator;
 use crate::kv;
 use crate::mechanism::{Mechanism, Mechanisms};
@@ -66,9 +66,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         if state.transfers.is_empty() {
             return self.report(state, out);
         }
-        if self.mechanisms.lacks(Mechanism::FetchThenVote) {
-            self.report(state, out);
-        }
+        mutants::before_fetching(self, state, out);
         for (upto, transfer) in state.transfers.iter().take(self.spans) {
             self.fetch_span(id, state, *upto, transfer, out);
         }
@@ -180,7 +178,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    fn report(&self, state: &NodeState<S>, out: &mut Out<RingActor<S, M>>) {
+    pub(super) fn report(&self, state: &NodeState<S>, out: &mut Out<RingActor<S, M>>) {
         let epoch = state.view.epoch;
         let report = coordinator::Msg::Report(Report::Stabilized { epoch });
         out.broadcast(&state.view.coordinators, &Msg::Views(report));

@@ -1,0 +1,12 @@
+//! The wrong code that [mutants](crate::mechanism) of a chain's gateway run.
+//! The intact protocol runs none of it.
+
+use super::Lane;
+use crate::mechanism::{Mechanism, Mechanisms};
+
+/// Forgets that an operation was sent in an earlier view.
+pub(super) fn after_install(mechanisms: &impl Mechanisms, lane: &mut Lane) {
+    if mechanisms.lacks(Mechanism::SentRemembered) {
+        lane.sent = false;
+    }
+}

@@ -1,0 +1,166 @@
+//! The wrong code that mutants of a replica run. The intact protocol runs none of it.
+//!
+//! A function named `before_…` or `after_…` is a hook: a handler always calls it, and it does
+//! nothing unless a [mechanism](crate::mechanism) is missing. The others take the place of correct
+//! code, and their callers ask for the mechanism.
+
+use super::{Held, Place, Replica, ReplicaState, Transfer};
+use crate::chain::msg::{Ack, Reply, Update};
+use crate::chain::term::Progress;
+use crate::chain::{ChainActor, Entry, Key, Msg, Row, Term};
+use crate::mechanism::{Mechanism, Mechanisms};
+use crate::store::Store;
+use stateright::actor::{Id, Out};
+use std::borrow::Cow;
+
+/// Has no doubt about its log after a restart.
+pub(super) fn after_start<S: Store<Key, Row>, M: Mechanisms>(
+    replica: &Replica<S, M>,
+    state: &mut ReplicaState<S>,
+) {
+    if replica.mechanisms.lacks(Mechanism::DoubtOnStart) {
+        state.doubt = 0;
+    }
+}
+
+/// Has no doubt about its log in a new view.
+pub(super) fn after_install<S: Store<Key, Row>, M: Mechanisms>(
+    replica: &Replica<S, M>,
+    state: &mut ReplicaState<S>,
+) {
+    if replica.mechanisms.lacks(Mechanism::DoubtOnInstall) {
+        state.doubt = 0;
+    }
+}
+
+/// Times a lease from the arrival of a grant, not from the heartbeat that asked for it.
+pub(super) fn after_grant<S: Store<Key, Row>, M: Mechanisms>(
+    replica: &Replica<S, M>,
+    state: &ReplicaState<S>,
+    out: &mut Out<ChainActor<S, M>>,
+) {
+    if replica.mechanisms.lacks(Mechanism::LeaseFromSending)
+        && let Some(held) = &state.lease.held
+    {
+        replica.set_lapse(held.slot, out);
+    }
+}
+
+/// Goes on in a new term with the log and the progress of the old one.
+pub(super) fn note_term_only<S>(state: &mut ReplicaState<S>, term: Term) {
+    state.progress.term = term;
+}
+
+/// Counts in a new term what was said, or synced, in the one `before`.
+pub(super) fn after_entering<S: Store<Key, Row>, M: Mechanisms>(
+    replica: &Replica<S, M>,
+    state: &mut ReplicaState<S>,
+    before: Progress,
+) {
+    if replica.mechanisms.lacks(Mechanism::SaidAgain) {
+        state.progress.said = state.last();
+    }
+    if replica.mechanisms.lacks(Mechanism::SyncedAgain) {
+        state.progress.synced = before.synced;
+    }
+}
+
+/// Replies to the gateway, or acknowledges, on receipt of an entry.
+pub(super) fn after_logging<S: Store<Key, Row>, M: Mechanisms>(
+    replica: &Replica<S, M>,
+    id: Id,
+    state: &ReplicaState<S>,
+    index: u64,
+    entry: &Entry,
+    out: &mut Out<ChainActor<S, M>>,
+) {
+    if replica.mechanisms.lacks(Mechanism::TailReplies) && replica.successor(id, state).is_some() {
+        let (id, (_, outcome)) = (entry.id, state.peek(&entry.key, &entry.op));
+        out.send(id.gateway, Msg::Reply(Reply { id, outcome }));
+    }
+    if replica.mechanisms.lacks(Mechanism::ApplyThenAcknowledge)
+        && let Some(predecessor) = replica.predecessor(id, state)
+    {
+        out.send(predecessor, Msg::Ack(Ack { epoch: state.progress.term.epoch, index }));
+    }
+}
+
+/// Commits on receipt, as the last replica.
+pub(super) fn after_passing_on<S: Store<Key, Row>, M: Mechanisms>(
+    replica: &Replica<S, M>,
+    id: Id,
+    state: &mut ReplicaState<S>,
+    index: u64,
+    out: &mut Out<ChainActor<S, M>>,
+) {
+    if replica.mechanisms.lacks(Mechanism::DurableEverywhere)
+        && replica.successor(id, state).is_none()
+    {
+        replica.commit_log(id, state, index, out);
+    }
+}
+
+/// Forgets in a crash that it has handed over, or how far its scan was.
+pub(super) fn before_resuming<S: Store<Key, Row>, M: Mechanisms>(
+    replica: &Replica<S, M>,
+    state: &mut ReplicaState<S>,
+) {
+    match &mut state.transfer {
+        Some(Transfer::HandedOver) if replica.mechanisms.lacks(Mechanism::HandoverDurable) => {
+            state.transfer = None;
+        }
+        Some(Transfer::Learning { place: place @ (Place::After(_) | Place::Done), .. })
+            if replica.mechanisms.lacks(Mechanism::PlaceDurable) =>
+        {
+            *place = Place::After(None);
+        }
+        _ => {}
+    }
+}
+
+/// Joins with whatever it holds, as if its scan were done.
+pub(super) fn skip_learning<S: Store<Key, Row>>(state: &mut ReplicaState<S>, since: u64) {
+    (state.retained, state.held) = (state.committed + 1, Held::default());
+    state.put_place(since, Place::Done);
+}
+
+/// Takes a change in place of an entry that is still in its log.
+pub(super) fn before_retaining<S: Store<Key, Row>, M: Mechanisms>(
+    replica: &Replica<S, M>,
+    state: &mut ReplicaState<S>,
+    index: u64,
+) {
+    if replica.mechanisms.lacks(Mechanism::LogBeforeChanges) {
+        state.window.pop(index);
+    }
+}
+
+/// Drops the retained entries as it sends their changes, before the learner has them.
+pub(super) fn send_and_trim<S: Store<Key, Row>, M: Mechanisms>(
+    replica: &Replica<S, M>,
+    state: &mut Cow<'_, ReplicaState<S>>,
+    learner: Id,
+    since: u64,
+    from: u64,
+    out: &mut Out<ChainActor<S, M>>,
+) {
+    let state = state.to_mut();
+    replica.send_changes(state, learner, since, from, out);
+    state.trim(state.committed, 0, usize::MAX);
+    out.save(state.store.clone());
+}
+
+/// Sends a learner the retained operations, not the rows that they left.
+pub(super) fn send_operations<S: Store<Key, Row>, M: Mechanisms>(
+    state: &ReplicaState<S>,
+    learner: Id,
+    log: Vec<(Key, Row)>,
+    out: &mut Out<ChainActor<S, M>>,
+) {
+    let term = state.progress.term;
+    for row in log {
+        if let (Key::Log(index), Row::Entry(entry)) = row {
+            out.send(learner, Msg::Update(Update { term, index, entry }));
+        }
+    }
+}

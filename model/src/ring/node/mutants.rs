@@ -1,0 +1,31 @@
+//! The wrong code that [mutants](crate::mechanism) of a ring's node run.
+//! The intact protocol runs none of it.
+
+use super::{Node, NodeState, forget_promises};
+use crate::mechanism::{Mechanism, Mechanisms};
+use crate::ring::{Key, RingActor, Row};
+use crate::store::Store;
+use stateright::actor::Out;
+
+/// Forgets its promises in a crash.
+pub(super) fn before_start<S: Store<Key, Row>, M: Mechanisms>(
+    node: &Node<S, M>,
+    store: &mut S,
+    out: &mut Out<RingActor<S, M>>,
+) {
+    if node.mechanisms.lacks(Mechanism::PromiseDurable) {
+        forget_promises(store);
+        out.save(store.clone());
+    }
+}
+
+/// Reports that its fetch has ended while it still fetches.
+pub(super) fn before_fetching<S: Store<Key, Row>, M: Mechanisms>(
+    node: &Node<S, M>,
+    state: &NodeState<S>,
+    out: &mut Out<RingActor<S, M>>,
+) {
+    if node.mechanisms.lacks(Mechanism::FetchThenVote) {
+        node.report(state, out);
+    }
+}
