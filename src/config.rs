@@ -3,51 +3,19 @@
 //! ```toml
 //! cluster = 42            # datagrams and stores of other clusters are refused
 //! protocol = "chain"      # or "ring"
-//! mtu = 1400              # optional: the largest datagram
-//! loops = 1               # optional: on how many threads a node computes
-//! min-copies = 2          # optional, for chains only: see `Cluster::copies`
-//! retain-bytes = 16777216 # optional, for chains only: see `Cluster::retains`
-//! sealed = false          # optional, on loopback only: see `Cluster::sealed`
-//!
-//! [timeouts]              # optional, in milliseconds: see `TimeoutsConfig`
-//! suspect = 300
-//! deadline = 2500         # of an operation: see `Tuning::deadline`
-//!
-//! [ring]                  # optional, for a ring only: see `RingConfig`
-//! replicas = 3
-//! on-quorum-loss = "wait" # or "reform"
-//!
-//! [door]                  # optional: see `DoorConfig`
-//! connections = 10000
-//!
-//! [tls]                   # optional: see `TlsConfig`
-//! certificate = "tls/node.crt"
-//! key = "tls/node.key"
-//!
-//! [[user]]                # optional: see `UserConfig`; without one every client may do everything
-//! name = "app"
-//! password = "$argon2id…" # `chainring passwd app` prints it
-//! may = ["read", "write"] # and "admin"
-//! keys = ["app:*"]        # optional
 //!
 //! [[node]]                # nodes stand in their chain in the order of this file
 //! id = 1
-//! chain = 1               # which chain its replica is in; 1 where it is left out
-//! udp = "127.0.0.1:7001"  # where its actors hear each other
+//! udp = "127.0.0.1:7001"  # for traffic between nodes
 //! resp = "127.0.0.1:6380" # where Redis clients connect
 //! replica = 0             # the `Id`s of its actors, as traces and proofs print them
 //! gateway = 3             # with several chains a list, one for each: [3, 6]
-//! door = 6                # the same
+//! listener = 6            # the same
 //! coordinator = 9         # optional: it is one of those that decide its chain's views
-//! member = 12             # optional, in a ring: it takes part in detecting failures
-//! joins = true            # optional: not in the first view; `chainring join` writes it
-//! store = "9f2c…"         # optional: the identity of its store; `chainring init` prints it
-//! dir = "node-1"          # optional: its data, relative to this file
-//!
-//! [given-out]             # optional: `chainring forget` writes it; no number is given out twice
-//! node = 4                # the highest number that a node ever had
-//! actor = 15              # and the highest `Id`
 //! ```
+//!
+//! `docs/configuration.md` lists every key. Some have two names, such as `listener` and `door`:
+//! both are read, and the fields here and [`Cluster::to_text`] use the older one.
 //!
 //! A duration or a size is a plain number in the unit of its key, or a string with a unit:
 //! `suspect = "0.3s"`, `retain-bytes = "64MiB"`.
@@ -67,6 +35,9 @@ mod file;
 mod grow;
 mod hints;
 mod keys;
+mod names;
+#[cfg(test)]
+mod reference;
 mod ring;
 mod settings;
 mod timeouts;
@@ -88,6 +59,7 @@ pub use user::UserConfig;
 
 use crate::files;
 use chainring_model::{chain, ring as model_ring};
+use names::Names;
 use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
 use std::net::SocketAddr;
@@ -179,12 +151,13 @@ pub struct NodeConfig {
     /// The `Id`s of its gateways, one for each chain.
     pub gateway: PerChain,
     /// The `Id`s of its front door, as client of each gateway.
+    #[serde(alias = "listener")]
     pub door: PerChain,
     /// The `Id` of its coordinator, if it has one: of the same chain as the replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub coordinator: Option<u32>,
     /// The `Id` of its member, if it has one: it helps to detect failures in a ring.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, alias = "failure-detector", skip_serializing_if = "Option::is_none")]
     pub member: Option<u32>,
     /// Whether it is not in the first view of its chain, and has to join.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -201,7 +174,7 @@ pub struct NodeConfig {
 /// `Id`s of actors that a node has for each chain. In a file with one chain it is a number, not a
 /// list.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
-#[serde(untagged, expecting = "an Id, or a list with an Id for each chain")]
+#[serde(untagged, expecting = "an actor id, or a list with one actor id for each chain")]
 pub enum PerChain {
     /// Of the only chain.
     One(u32),
@@ -246,22 +219,23 @@ struct File {
     protocol: Protocol,
     #[serde(default = "default_mtu", deserialize_with = "units::bytes")]
     mtu: Spanned<usize>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, alias = "threads", skip_serializing_if = "Option::is_none")]
     loops: Option<Spanned<u32>>,
     #[serde(default, rename = "min-copies", skip_serializing_if = "Option::is_none")]
     min_copies: Option<Spanned<u32>>,
     #[serde(default, rename = "retain-bytes", skip_serializing_if = "Option::is_none")]
     #[serde(deserialize_with = "units::optional_bytes")]
     retain_bytes: Option<Spanned<u32>>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, alias = "encrypted", skip_serializing_if = "Option::is_none")]
     sealed: Option<Spanned<bool>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     timeouts: Option<Spanned<TimeoutsTable>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     ring: Option<Spanned<RingConfig>>,
     #[serde(default, rename = "given-out", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "highest-ids")]
     given_out: Option<GivenOut>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, alias = "clients", skip_serializing_if = "Option::is_none")]
     door: Option<Spanned<DoorConfig>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     tls: Option<TlsConfig>,
@@ -293,7 +267,8 @@ impl File {
             let span = error.span().unwrap_or(0..0);
             wrong(span.clone(), hints::explain(text, span.start, error.message()))
         })?;
-        check::file(&file, text.len()).map_err(|(span, what)| wrong(span, what))?;
+        check::file(&file, text.len(), &Names::of(text))
+            .map_err(|(span, what)| wrong(span, what))?;
         Ok(file)
     }
 }
@@ -616,7 +591,7 @@ door = 5
 
         for (from, to, what) in [
             ("coordinator = 55", "", "chain 1 has 2 coordinators"),
-            ("chain = 2", "chain = 2\njoins = true", "chain 2 has no node that is in it from the"),
+            ("chain = 2", "chain = 2\njoins = true", "chain 2 has no initial member"),
         ] {
             let error = Cluster::parse(&text.replace(from, to)).unwrap_err().to_string();
             assert!(error.contains(what), "{error}");
@@ -645,7 +620,7 @@ door = 5
             ("replicas = 2", "replicas = 10", "replicas = 10 is not between"),
             ("replicas = 2", "recent = 0", "recent = 0 is not between"),
             ("replicas = 2", "on-quorum-loss = \"pray\"", "unknown variant `pray`"),
-            ("door = 4", "door = 4\nchain = 2", "a ring is one"),
+            ("door = 4", "door = 4\nchain = 2", "a ring has no chains"),
         ] {
             let error = Cluster::parse(&ring.replace(from, to)).unwrap_err().to_string();
             assert!(error.contains(what), "{error}");
@@ -677,47 +652,42 @@ door = 5
     #[test]
     fn mistakes_are_named_with_their_line() {
         for (from, to, line, what) in [
-            ("id = 2", "id = 1", 12, "another node before this one has id = 1 too"),
-            ("replica = 1", "replica = 4", 12, "replica = 4 is the door of node 1 already"),
-            ("7002", "7001", 12, "udp = \"127.0.0.1:7001\" is node 1's already"),
-            ("127.0.0.1:6381", "127.0.0.1:6380", 12, "already: give one of them another port"),
+            ("id = 2", "id = 1", 12, "an earlier node already has id = 1"),
+            ("replica = 1", "replica = 4", 12, "replica = 4 is already the door of node 1"),
+            ("7002", "7001", 12, "udp = \"127.0.0.1:7001\" is already used by node 1"),
+            ("127.0.0.1:6381", "127.0.0.1:6380", 12, "node 1: give one of them another port"),
             (
                 "127.0.0.1:7002\"\nresp = \"127.0.0.1:6381",
                 "10.0.0.2:7002\"\nresp = \"127.0.0.1:6380",
                 12,
                 "Write its own address, as in \"10.0.0.2:6380\"",
             ),
-            ("udp = \"127.0.0.1:7002\"", "udp = \"0.0.0.0:7002\"", 12, "no address that other"),
+            ("udp = \"127.0.0.1:7002\"", "udp = \"0.0.0.0:7002\"", 12, "not an address that other"),
             ("gateway = 3", "gatewy = 3", 17, "unknown field `gatewy`"),
             ("\"127.0.0.1:6381\"", "\"localhost\"", 15, "invalid socket address syntax"),
             ("protocol = \"chain\"", "protocol = \"raft\"", 2, "unknown variant `raft`"),
             ("cluster = 42", "cluster = 42\nmtu = 9", 2, "mtu = 9 is not between"),
             ("cluster = 42", "cluster = 42\nloops = 0", 2, "loops = 0 is not between 1 and 64"),
-            ("cluster = 42", "cluster = 42\nmin-copies = 0", 2, "no copy would hold"),
-            ("cluster = 42", "cluster = 42\nmin-copies = 3", 2, "has 2 members"),
+            ("cluster = 42", "cluster = 42\nmin-copies = 0", 2, "needs at least 1 copy"),
+            ("cluster = 42", "cluster = 42\nmin-copies = 3", 2, "chain 1 can have (2)"),
             ("cluster = 42", "cluster = ", 1, ""),
             (
                 "\n\n[[node]]\nid = 1\nudp = \"127",
                 "\nsealed = false\n[[node]]\nid = 1\nudp = \"10",
                 3,
-                "always sealed",
+                "is always encrypted",
             ),
-            (
-                "gateway = 3",
-                "gateway = [3, 7]",
-                12,
-                "a gateway for each of the 1 chains, and has 2",
-            ),
-            ("gateway = 3", "gateway = [3, 3]", 12, "gateway = 3 is the gateway of node 2 already"),
-            ("gateway = 3", "gateway = \"3\"", 17, "an Id, or a list with an Id for each chain"),
-            ("door = 5", "door = 5\nchain = 2", 4, "a gateway for each of the 2 chains, and has 1"),
+            ("gateway = 3", "gateway = [3, 7]", 12, "one gateway id for each chain (1), but has 2"),
+            ("gateway = 3", "gateway = [3, 3]", 12, "gateway = 3 is already the gateway of node 2"),
+            ("gateway = 3", "gateway = \"3\"", 17, "an actor id, or a list with one"),
+            ("door = 5", "door = 5\nchain = 2", 4, "one gateway id for each chain (2), but has 1"),
             ("door = 5", "door = 5\nchain = 0", 12, "chains are numbered from 1"),
             ("door = 4", "door = 4\njoins = true\ncoordinator = 9", 4, "cannot have a coordinator"),
             (
                 "door = 4",
                 "door = 4\ncoordinator = 1",
                 13,
-                "replica = 1 is the coordinator of node 1",
+                "replica = 1 is already the coordinator of node 1",
             ),
             ("\"chain\"", "\"chain\"\n[timeouts]\nlease = 900", 3, "is not less than grant = 300"),
             ("\"chain\"", "\"chain\"\n[timeouts]\nleash = 9", 4, "unknown field `leash`"),

@@ -1,5 +1,6 @@
 //! What a cluster file must be to make sense: each mistake with where it is and what to do.
 
+use super::names::Names;
 use super::{File, MOST_LOOPS, NodeConfig, Protocol};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -9,10 +10,13 @@ use toml::Spanned;
 /// Where a mistake is, in bytes, and what it is.
 type Mistake = (Range<usize>, String);
 
-/// Checks a file of so many bytes.
-pub(super) fn file(file: &File, length: usize) -> Result<(), Mistake> {
+/// Checks a file of so many bytes, which uses these names.
+pub(super) fn file(file: &File, length: usize, names: &Names) -> Result<(), Mistake> {
     if file.node.is_empty() {
-        return Err((length..length, "there is no [[node]]; a cluster needs one".into()));
+        return Err((
+            length..length,
+            "there is no [[node]] table; a cluster needs at least one".into(),
+        ));
     }
     let mtu = *file.mtu.get_ref();
     if !(256..=65_507).contains(&mtu) {
@@ -21,7 +25,8 @@ pub(super) fn file(file: &File, length: usize) -> Result<(), Mistake> {
     if let Some(loops) = &file.loops
         && !(1..=MOST_LOOPS).contains(loops.get_ref())
     {
-        return Err((loops.span(), format!("loops = {loops} is not between 1 and {MOST_LOOPS}")));
+        let key = names.written("threads");
+        return Err((loops.span(), format!("{key} = {loops} is not between 1 and {MOST_LOOPS}")));
     }
     if let Some(timeouts) = &file.timeouts
         && let Some(mistake) = timeouts.get_ref().mistake()
@@ -31,7 +36,9 @@ pub(super) fn file(file: &File, length: usize) -> Result<(), Mistake> {
     if let Some(bytes) = &file.retain_bytes
         && file.protocol == Protocol::Ring
     {
-        let what = "retain-bytes is of chains: a ring's nodes fetch what they lack".to_string();
+        let what =
+            "retain-bytes applies only to chains, and this cluster is a ring: remove the line"
+                .to_string();
         return Err((bytes.span(), what));
     }
     if let Some(sealed) = &file.sealed
@@ -40,8 +47,9 @@ pub(super) fn file(file: &File, length: usize) -> Result<(), Mistake> {
     {
         let NodeConfig { id, udp, .. } = node.get_ref();
         let what = format!(
-            "sealed = false, and node {id} is at {udp}: links through a network are always sealed. Leave the \
-             line out"
+            "{} = false is allowed only on loopback addresses, and node {id} is at {udp}: traffic \
+             over a network is always encrypted. Remove the line",
+            names.written("encrypted")
         );
         return Err((sealed.span(), what));
     }
@@ -51,41 +59,43 @@ pub(super) fn file(file: &File, length: usize) -> Result<(), Mistake> {
         return Err((ring.span(), mistake));
     }
     if let Some(door) = &file.door
-        && let Some(mistake) = door.get_ref().mistake()
+        && let Some(mistake) = door.get_ref().mistake(names)
     {
         return Err((door.span(), mistake));
     }
     if let Some(copies) = &file.min_copies {
         min_copies(*copies.get_ref(), file).map_err(|what| (copies.span(), what))?;
     }
-    let mut names = BTreeSet::new();
+    let mut users = BTreeSet::new();
     for user in &file.user {
         let (span, user) = (user.span(), user.get_ref());
         user.user().map_err(|what| (span.clone(), what))?;
-        if !names.insert(&user.name) {
+        if !users.insert(&user.name) {
             return Err((
                 span,
-                format!("another user before this one is called {}, too", user.name),
+                format!("user {} is defined twice: remove or rename one of them", user.name),
             ));
         }
     }
     let mut seen = Seen::default();
     for node in &file.node {
-        seen.node(node.get_ref()).map_err(|what| (node.span(), what))?;
+        seen.node(node.get_ref(), names).map_err(|what| (node.span(), what))?;
     }
     for node in &file.node {
-        one_ring(file.protocol, node.get_ref()).map_err(|what| (node.span(), what))?;
+        one_ring(file.protocol, node.get_ref(), names).map_err(|what| (node.span(), what))?;
     }
-    chains(&file.node)
+    chains(&file.node, names)
 }
 
 /// How many copies a chain is to keep: as many as it can have.
 fn min_copies(copies: u32, file: &File) -> Result<(), String> {
     if file.protocol == Protocol::Ring {
-        return Err("min-copies is of chains, and a ring keeps [ring] replicas".to_string());
+        return Err("min-copies applies only to chains: for a ring, set `replicas` under [ring]"
+            .to_string());
     }
     if copies == 0 {
-        return Err("min-copies = 0: no copy would hold what is acknowledged".to_string());
+        return Err("min-copies = 0 is not allowed: an acknowledged write needs at least 1 copy"
+            .to_string());
     }
     let nodes = || file.node.iter().map(Spanned::get_ref);
     for chain in nodes().map(|node| node.chain).collect::<BTreeSet<_>>() {
@@ -94,8 +104,8 @@ fn min_copies(copies: u32, file: &File) -> Result<(), String> {
         let members = of_chain().filter(|node| grows || !node.joins).count();
         if (copies as usize) > members {
             return Err(format!(
-                "min-copies = {copies}, and chain {chain} has {members} members at the most: it would never \
-                 take a write"
+                "min-copies = {copies} is more than the number of members that chain {chain} can \
+                 have ({members}), so it would never accept a write"
             ));
         }
     }
@@ -103,14 +113,16 @@ fn min_copies(copies: u32, file: &File) -> Result<(), String> {
 }
 
 /// What only one of the protocols has.
-fn one_ring(protocol: Protocol, node: &NodeConfig) -> Result<(), String> {
+fn one_ring(protocol: Protocol, node: &NodeConfig, names: &Names) -> Result<(), String> {
     let NodeConfig { id, chain, .. } = node;
     match protocol {
         Protocol::Ring if *chain != 1 => {
-            Err(format!("node {id} has chain = {chain}, and a ring is one: leave it out"))
+            Err(format!("node {id} has chain = {chain}, but a ring has no chains: remove the line"))
         }
         Protocol::Chain if node.member.is_some() => Err(format!(
-            "node {id} has a member, and a chain has none: its coordinators detect failures"
+            "node {id} has `{}`, which applies only to rings: in a chain the coordinators detect \
+             failures",
+            names.written("failure-detector")
         )),
         _ => Ok(()),
     }
@@ -125,29 +137,32 @@ struct Seen {
 }
 
 impl Seen {
-    fn node(&mut self, node: &NodeConfig) -> Result<(), String> {
+    fn node(&mut self, node: &NodeConfig, names: &Names) -> Result<(), String> {
         if !self.ids.insert(node.id) {
-            return Err(format!("another node before this one has id = {} too", node.id));
+            return Err(format!(
+                "an earlier node already has id = {}: give each node its own id",
+                node.id
+            ));
         }
         let one = [
             ("replica", Some(node.replica)),
             ("coordinator", node.coordinator),
-            ("member", node.member),
+            (names.written("failure-detector"), node.member),
         ];
         let one = one.into_iter().filter_map(|(role, actor)| Some((role, actor?)));
         let gateways = node.gateway.iter().map(|actor| ("gateway", actor));
-        let doors = node.door.iter().map(|actor| ("door", actor));
+        let doors = node.door.iter().map(|actor| (names.written("listener"), actor));
         for (role, actor) in one.chain(gateways).chain(doors) {
             if let Some((other, owner)) = self.actors.insert(actor, (role, node.id)) {
                 return Err(format!(
-                    "{role} = {actor} is the {other} of node {owner} already; every actor of a \
-                     cluster needs an Id of its own"
+                    "{role} = {actor} is already the {other} of node {owner}; every actor in a \
+                     cluster needs its own id"
                 ));
             }
         }
         if node.udp.port() == 0 || node.udp.ip().is_unspecified() {
             return Err(format!(
-                "udp = \"{}\" is no address that other nodes can send to; give the node's own \
+                "udp = \"{}\" is not an address that other nodes can send to; give the node's own \
                  address and a port",
                 node.udp
             ));
@@ -156,13 +171,15 @@ impl Seen {
             let taken = self.addresses.insert((kind, address), node.id);
             if let Some(owner) = taken.filter(|_| address.port() != 0) {
                 let instead = instead(address, node.udp);
-                return Err(format!("{kind} = \"{address}\" is node {owner}'s already: {instead}"));
+                return Err(format!(
+                    "{kind} = \"{address}\" is already used by node {owner}: {instead}"
+                ));
             }
         }
         if node.joins && node.coordinator.is_some() {
             return Err(format!(
-                "node {} joins its chain later, so it cannot have a coordinator: those who decide a \
-                 chain's views are the same from the first one on",
+                "node {} has `joins = true`, so it cannot have a coordinator: the coordinators \
+                 are fixed when the cluster is created",
                 node.id
             ));
         }
@@ -178,15 +195,15 @@ fn instead(address: SocketAddr, udp: SocketAddr) -> String {
     if is_everywhere && !udp.ip().is_loopback() {
         let own = SocketAddr::new(udp.ip(), address.port());
         return format!(
-            "clients and other machines look for each node where this file says. Write its own address, as in \
-             \"{own}\""
+            "clients and other machines connect to each node at the address in this file. Write \
+             its own address, as in \"{own}\""
         );
     }
     "give one of them another port".to_string()
 }
 
 /// Checks what the nodes are together.
-fn chains(nodes: &[Spanned<NodeConfig>]) -> Result<(), Mistake> {
+fn chains(nodes: &[Spanned<NodeConfig>], names: &Names) -> Result<(), Mistake> {
     let chains = nodes.iter().map(|node| node.get_ref().chain).max().unwrap_or(0);
     for node in nodes {
         let NodeConfig { id, chain, gateway, door, .. } = node.get_ref();
@@ -194,11 +211,11 @@ fn chains(nodes: &[Spanned<NodeConfig>]) -> Result<(), Mistake> {
             let what = format!("node {id} has chain = 0; chains are numbered from 1");
             return Err((node.span(), what));
         }
-        for (role, actors) in [("gateway", gateway), ("door", door)] {
+        for (role, actors) in [("gateway", gateway), (names.written("listener"), door)] {
             let count = actors.iter().count();
             if count != chains as usize {
                 let what = format!(
-                    "node {id} needs a {role} for each of the {chains} chains, and has {count}"
+                    "node {id} needs one {role} id for each chain ({chains}), but has {count}"
                 );
                 return Err((node.span(), what));
             }
@@ -209,16 +226,16 @@ fn chains(nodes: &[Spanned<NodeConfig>]) -> Result<(), Mistake> {
         let Some(first) = of_chain().find(|node| !node.get_ref().joins) else {
             let last = nodes.last().map_or(0..0, Spanned::span);
             let what = format!(
-                "chain {chain} has no node that is in it from the beginning, and the chains are \
-                 numbered up to {chains}"
+                "chain {chain} has no initial member (a node without `joins = true`); every chain \
+                 from 1 to {chains} needs one"
             );
             return Err((last, what));
         };
         let coordinators = of_chain().filter(|node| node.get_ref().coordinator.is_some()).count();
         if coordinators > 0 && coordinators.is_multiple_of(2) {
             let what = format!(
-                "chain {chain} has {coordinators} coordinators, who stand still when as few die as \
-                 {} would; give an odd number of nodes one",
+                "chain {chain} has {coordinators} coordinators, which tolerate no more failures \
+                 than {} would; use an odd number",
                 coordinators - 1
             );
             return Err((first.span(), what));

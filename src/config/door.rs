@@ -1,5 +1,6 @@
-//! What the cluster file says of the nodes' front doors: the table `[door]`.
+//! The limits of a node's client listener: the table `[clients]`, whose older name is `[door]`.
 
+use super::names::Names;
 use super::units;
 use crate::resp::Limits;
 use serde::{Deserialize, Serialize};
@@ -16,7 +17,7 @@ pub struct DoorConfig {
     pub connections: u32,
     /// How many MiB of commands, and of replies, may wait for one connection. The longest command
     /// and the longest reply are that long, or 64 MiB if that is less.
-    #[serde(deserialize_with = "units::mib")]
+    #[serde(alias = "buffer-mib", deserialize_with = "units::mib")]
     pub waiting_mib: u32,
     /// How many MiB all connections may hold together; beyond that those that hold the most are
     /// closed.
@@ -24,7 +25,7 @@ pub struct DoorConfig {
     pub memory_mib: u32,
     /// After how many seconds a command that was begun and does not go on ends its connection, and
     /// a client that has to become a user and has not.
-    #[serde(deserialize_with = "units::seconds")]
+    #[serde(alias = "input-timeout", deserialize_with = "units::seconds")]
     pub unfinished_after: u32,
     /// Whether it is meant that every client may do everything that reaches an address other than
     /// loopback. Asked only where the file has no `[[user]]`.
@@ -61,25 +62,25 @@ impl DoorConfig {
     }
 
     /// What is wrong with it, in a sentence.
-    pub(super) fn mistake(&self) -> Option<String> {
+    pub(super) fn mistake(&self, names: &Names) -> Option<String> {
         let DoorConfig { connections, waiting_mib, memory_mib, unfinished_after, .. } = *self;
         if !(1..=1_000_000).contains(&connections) {
             return Some(format!("connections = {connections} is not between 1 and 1000000"));
         }
         if !(2..=4096).contains(&waiting_mib) {
-            return Some(format!("waiting-mib = {waiting_mib} is not between 2 and 4096"));
+            let key = names.written("buffer-mib");
+            return Some(format!("{key} = {waiting_mib} is not between 2 and 4096"));
         }
         if memory_mib < 4 * waiting_mib.min(64) || memory_mib > 1 << 20 {
             return Some(format!(
-                "memory-mib = {memory_mib} is not between {} and 1048576: the longest command and the \
-                 longest reply have to fit while they are worked on, which takes four times their length",
+                "memory-mib = {memory_mib} is not between {} and 1048576: processing the longest \
+                 command or reply takes four times its length",
                 4 * waiting_mib.min(64)
             ));
         }
         if !(1..=86_400).contains(&unfinished_after) {
-            return Some(format!(
-                "unfinished-after = {unfinished_after} is not between 1 and 86400 seconds"
-            ));
+            let key = names.written("input-timeout");
+            return Some(format!("{key} = {unfinished_after} is not between 1 and 86400 seconds"));
         }
         None
     }
@@ -93,9 +94,9 @@ mod tests {
     fn the_defaults_are_the_doors() {
         let (ours, usual) = (DoorConfig::default().limits(), Limits::default());
         assert_eq!(format!("{ours:?}"), format!("{usual:?}"));
-        assert_eq!(DoorConfig::default().mistake(), None);
+        assert_eq!(DoorConfig::default().mistake(&Names::default()), None);
         let small = DoorConfig { waiting_mib: 2, memory_mib: 8, ..DoorConfig::default() };
-        assert_eq!(small.mistake(), None);
+        assert_eq!(small.mistake(&Names::default()), None);
         assert_eq!((small.limits().command_bytes, small.limits().reply_bytes), (2 << 20, 2 << 20));
     }
 }

@@ -20,8 +20,8 @@ pub fn write(path: &Path, text: &str) -> io::Result<()> {
 pub(super) fn write_as(path: &Path, text: &str, access: Access) -> io::Result<()> {
     if fs::metadata(path).is_ok_and(|old| old.is_file() && old.nlink() > 1) {
         return Err(io::Error::other(
-            "it has another hard link, under which nodes would go on reading the old text: make \
-             that a symbolic link, or a copy",
+            "it has another hard link, which would keep the old contents: replace that link with \
+             a symbolic link or a copy",
         ));
     }
     let mut output = Output::create(path, access)?;

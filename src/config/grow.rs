@@ -43,7 +43,7 @@ impl Cluster {
         }
         if self.coordinators(chain).is_empty() {
             return Err(format!(
-                "{} has no coordinators, so its members are fixed, and nobody can join it",
+                "{} has no coordinators, so its members are fixed and no node can join it",
                 self.name_of(chain)
             ));
         }
@@ -51,7 +51,7 @@ impl Cluster {
         let next = actor.checked_add(1).and_then(|next| next.checked_add(gap));
         let last = next.and_then(|next| next.checked_add(2 * chains + 1));
         let (Some(next), Some(_)) = (next, last) else {
-            return Err("there are no Ids left for the actors of another node".to_string());
+            return Err("there are no actor ids left for another node".to_string());
         };
         // Where each node's data is in a place of its own, the newcomer's is beside them.
         let beside = |id: u32| {
@@ -78,7 +78,7 @@ impl Cluster {
         // What an unfinished attempt has left there is not used.
         let mut ids = highest.saturating_add(1)..;
         let id = ids.find(|id| !node(*id).directory(base).exists());
-        id.map(node).ok_or_else(|| "there are no numbers left for another node".to_string())
+        id.map(node).ok_or_else(|| "there are no node ids left".to_string())
     }
 
     /// Whether this file knows a member of a chain, or has forgotten it.
@@ -153,10 +153,7 @@ impl Cluster {
             return Err(difference(&then.nodes, &same.nodes));
         }
         if let Some(node) = added.iter().find(|node| !node.joins) {
-            return Err(format!(
-                "node {} is new in it, and is not marked as one that joins (`joins = true`)",
-                node.id
-            ));
+            return Err(format!("node {} is new, but is not marked `joins = true`", node.id));
         }
         let owned = |nodes: Vec<&NodeConfig>| nodes.into_iter().cloned().collect();
         Ok(Changes { added: owned(added), forgotten: owned(forgotten) })
@@ -171,7 +168,9 @@ impl Cluster {
         Self::parse(text).and_then(|cluster| cluster.node(id).map(|_| ())).map_err(said)?;
         let mut file: toml_edit::DocumentMut = text.parse().map_err(said)?;
         let tables = file.get_mut("node").and_then(toml_edit::Item::as_array_of_tables_mut);
-        let tables = tables.ok_or("the cluster file has its nodes in no [[node]] tables")?;
+        let tables = tables.ok_or(
+            "the cluster file must list its nodes as [[node]] tables for this command to edit it",
+        )?;
         for table in tables.iter_mut().filter(|table| number(table) == Some(id.into())) {
             table.insert("store", toml_edit::value(identity));
         }
@@ -191,20 +190,23 @@ impl Cluster {
         let node = cluster.node(id).map_err(said)?;
         if !node.joins {
             return Err(format!(
-                "node {id} was in {} from the beginning, and its stores name it for ever: it cannot be \
-                 forgotten. Leave it in the file, stopped",
+                "node {id} is an initial member of {}, and the stores refer to it permanently, so \
+                 it cannot be forgotten. Stop it, and leave it in the file",
                 cluster.name_of(node.chain)
             ));
         }
         let mut file: toml_edit::DocumentMut = text.parse().map_err(said)?;
         let tables = file.get_mut("node").and_then(toml_edit::Item::as_array_of_tables_mut);
-        let tables = tables.ok_or("the cluster file has its nodes in no [[node]] tables")?;
+        let tables = tables.ok_or(
+            "the cluster file must list its nodes as [[node]] tables for this command to edit it",
+        )?;
         tables.retain(|table| number(table) != Some(id.into()));
         let highest = cluster.highest();
         let mut given_out = toml_edit::Table::new();
         given_out.insert("node", toml_edit::value(i64::from(highest.node)));
         given_out.insert("actor", toml_edit::value(i64::from(highest.actor)));
-        file.insert("given-out", toml_edit::Item::Table(given_out));
+        let name = if file.contains_key("highest-ids") { "highest-ids" } else { "given-out" };
+        file.insert(name, toml_edit::Item::Table(given_out));
         let text = file.to_string();
         Self::parse(&text).map_err(said)?;
         Ok(text)
@@ -236,14 +238,16 @@ fn difference(nodes: &[NodeConfig], newer: &[NodeConfig]) -> String {
         newer.iter().any(|it| there(it) == *it)
     };
     if differ.is_empty() {
-        "its cluster, protocol, mtu, min-copies, retain-bytes, sealed, timeouts, ring or order of nodes is another"
+        "one of `cluster`, `protocol`, `mtu`, `min-copies`, `retain-bytes`, `encrypted`, \
+         [timeouts], [ring] or the order of nodes has changed"
             .to_string()
     } else if differ.iter().all(has_moved) {
         format!(
-            "it has another address of node {ids}, which nodes take when they are started again"
+            "the address of node {ids} has changed, which takes effect when the nodes are \
+             restarted"
         )
     } else {
-        format!("it says something else of node {ids}")
+        format!("the entry of node {ids} has changed")
     }
 }
 
@@ -328,7 +332,7 @@ suspect = 900
         assert_eq!(twice.given_out, GivenOut { node: 9, actor: 15 });
 
         let refused = Cluster::forget(&text, 7).unwrap_err();
-        assert!(refused.contains("from the beginning"), "{refused}");
+        assert!(refused.contains("an initial member"), "{refused}");
         let refused = Cluster::forget(&text, 8).unwrap_err();
         assert!(refused.contains("has no node 8"), "{refused}");
     }
@@ -374,7 +378,7 @@ suspect = 900
         assert_eq!(cluster.changes(&name(&text, here)), Ok(newcomer.clone()));
         assert_eq!(name(ONE, here).changes(&name(&text, here)), Ok(newcomer));
         let refused = name(ONE, here).changes(&name(&text, there)).unwrap_err();
-        assert!(refused.contains("something else of node 7"), "{refused}");
+        assert!(refused.contains("the entry of node 7"), "{refused}");
     }
 
     #[test]
@@ -382,23 +386,23 @@ suspect = 900
         let (cluster, grown, text) = grown();
         let parse = |from: &str, to: &str| Cluster::parse(&text.replacen(from, to, 1)).unwrap();
         for (newer, what) in [
-            (parse("joins = true\n", ""), "node 8 is new in it, and is not marked"),
-            (parse("127.0.0.1:7001", "127.0.0.1:7009"), "another address of node 7"),
-            (parse("id = 7", "id = 6\njoins = false"), "something else of node 7"),
+            (parse("joins = true\n", ""), "node 8 is new, but is not marked"),
+            (parse("127.0.0.1:7001", "127.0.0.1:7009"), "the address of node 7"),
+            (parse("id = 7", "id = 6\njoins = false"), "the entry of node 7"),
             (parse("suspect = 900", "suspect = 800"), "timeouts"),
-            (parse("cluster = 42", "cluster = 43"), "its cluster, protocol"),
+            (parse("cluster = 42", "cluster = 43"), "`cluster`, `protocol`"),
             (parse("cluster = 42", "cluster = 42\nretain-bytes = 0"), "retain-bytes"),
         ] {
             let refused = cluster.changes(&newer).unwrap_err();
             assert!(refused.contains(what), "{refused}");
         }
-        assert!(grown.changes(&cluster).unwrap_err().contains("something else of node 8"));
+        assert!(grown.changes(&cluster).unwrap_err().contains("the entry of node 8"));
 
         let at = SocketAddr::from(([127, 0, 0, 1], 7003));
         let refused = cluster.newcomer(Some(2), at, at, Path::new(""), 0).unwrap_err();
         assert!(refused.contains("there is no chain 2"), "{refused}");
         let fixed = Cluster::parse(&ONE.replace("coordinator = 9\n", "")).unwrap();
         let refused = fixed.newcomer(None, at, at, Path::new(""), 0).unwrap_err();
-        assert!(refused.contains("nobody can join it"), "{refused}");
+        assert!(refused.contains("no node can join it"), "{refused}");
     }
 }

@@ -1,20 +1,38 @@
 //! What to write instead, for the mistakes in a cluster file that the TOML parser finds.
 
 use super::File;
+use super::names::{Alias, Names};
 
-/// The tables of the file; the first stands for the keys above all of them.
-const TABLES: [&str; 8] =
-    ["", "[timeouts]", "[ring]", "[door]", "[tls]", "[[user]]", "[[node]]", "[given-out]"];
+/// The tables of the file, by their plain names; the first stands for the keys above all of them.
+pub(super) const TABLES: [&str; 8] =
+    ["", "[timeouts]", "[ring]", "[clients]", "[tls]", "[[user]]", "[[node]]", "[highest-ids]"];
+
+/// The older names of tables.
+const OLDER_TABLES: [&str; 2] = ["[door]", "[given-out]"];
 
 /// The parser's message about the byte `at` of a text, with the remedy where one is known.
 pub(super) fn explain(text: &str, at: usize, message: &str) -> String {
     let start = text.get(..at).and_then(|before| before.rfind('\n')).map_or(0, |end| end + 1);
     let line = text[start..].lines().next().unwrap_or_default();
+    let names = Names::of(text);
+    if let Some(instead) = of_alias(message, &names) {
+        return instead;
+    }
     let hint = match text.parse::<toml::Table>() {
-        Ok(_) => of_meaning(line, message),
+        Ok(_) => of_meaning(line, message, &names),
         Err(_) => of_syntax(line, message),
     };
     hint.map_or_else(|| message.to_string(), |hint| format!("{message}; {hint}"))
+}
+
+/// In place of a message that knows a key by its older name only.
+fn of_alias(message: &str, names: &Names) -> Option<String> {
+    if message == "missing field `door`" {
+        return Some(format!("missing field `{}`", names.written("listener")));
+    }
+    let key = message.strip_prefix("duplicate field `")?.strip_suffix('`')?;
+    let Alias { plain, older, .. } = names.doubled(key)?;
+    Some(format!("`{plain}` and `{older}` are two names for the same setting: keep only one"))
 }
 
 /// For a line that is not TOML.
@@ -44,20 +62,20 @@ fn of_syntax(line: &str, message: &str) -> Option<String> {
         return None;
     }
     if ["true", "false", "yes", "no", "on", "off"].contains(&&*value.to_lowercase()) {
-        return Some("a switch is `true` or `false`, in lower case".to_string());
+        return Some("a boolean is `true` or `false`, in lower case".to_string());
     }
     // The message goes to logs.
     let value = if key == "password" { "…" } else { value };
     Some(format!(
-        "what is not a plain number goes in quotes, such as text, a duration (\"300 \
+        "anything but a plain number goes in quotes, such as text, a duration (\"300 \
          milliseconds\") or a size: {key} = \"{value}\""
     ))
 }
 
 /// For a line that is TOML, and not what a cluster file has there.
-fn of_meaning(line: &str, message: &str) -> Option<String> {
+fn of_meaning(line: &str, message: &str, names: &Names) -> Option<String> {
     if let Some(rest) = message.strip_prefix("unknown field `") {
-        return of_key(rest.split('`').next()?);
+        return of_key(rest.split('`').next()?, names);
     }
     if line.trim_start().starts_with('[') {
         return message.starts_with("invalid type").then(|| of_table(line)).flatten();
@@ -80,12 +98,12 @@ fn of_meaning(line: &str, message: &str) -> Option<String> {
 /// For the header of a table with the wrong number of brackets.
 fn of_table(header: &str) -> Option<String> {
     let name = |header: &str| header.trim().trim_matches(['[', ']']).to_string();
-    let right = TABLES.iter().find(|table| name(table) == name(header))?;
+    let right = TABLES.iter().chain(&OLDER_TABLES).find(|table| name(table) == name(header))?;
     (*right != header.trim()).then(|| format!("write {right}"))
 }
 
 /// Where a key belongs that is unknown where it stands, and how it is spelled.
-fn of_key(key: &str) -> Option<String> {
+fn of_key(key: &str, names: &Names) -> Option<String> {
     let spelled = key.to_lowercase().replace('_', "-");
     let has = |table: &&&str| {
         let tried = toml::from_str::<File>(&format!("{table}\n{spelled:?} = 0"));
@@ -93,7 +111,8 @@ fn of_key(key: &str) -> Option<String> {
     };
     let place = match *TABLES.iter().find(has)? {
         "" => "at the top of the file, above the first table".to_string(),
-        table => format!("under {table}"),
+        table if table.starts_with("[[") => format!("under {table}"),
+        table => format!("under [{}]", names.written(table.trim_matches(['[', ']']))),
     };
     Some(match spelled == key {
         true => format!("`{key}` belongs {place}"),

@@ -31,8 +31,8 @@ const HEAD: &str = "\
 pub enum KeysError {
     /// When there is no key file.
     #[error(
-        "there is no {}, and nodes seal what they send to each other with the key in it. If another machine \
-         of the cluster has the file, copy it from there. If none has, as after an update, make it, once: \
+        "{} is missing, and nodes need the key in it to encrypt their traffic. If another machine \
+         of the cluster has the file, copy it from there. Otherwise create it once, by running \
          `{} keygen --config` with the cluster file",
         path.display(),
         me()
@@ -42,7 +42,7 @@ pub enum KeysError {
         path: PathBuf,
     },
     /// When the key file cannot be read, made or written.
-    #[error("cannot {what} the cluster's key, {}: {source}", path.display())]
+    #[error("cannot {what} the cluster key file {}: {source}", path.display())]
     Failed {
         /// What was to be done.
         what: &'static str,
@@ -53,7 +53,7 @@ pub enum KeysError {
     },
     /// When others than its owner's group may read it.
     #[error(
-        "every user of this machine can read the cluster's key: `chmod 600 {}`",
+        "every user of this machine can read the cluster key: run `chmod 600 {}`",
         path.display()
     )]
     Open {
@@ -138,14 +138,14 @@ fn parse(text: &str) -> Result<Vec<Key>, (usize, &'static str)> {
         }
         let key = key(said).ok_or((line, "a key is 64 hexadecimal digits"))?;
         if keys.contains(&key) {
-            return Err((line, "this key was there already"));
+            return Err((line, "this key is listed twice"));
         }
         if keys.len() == KEYS {
-            return Err((line, "there may be two keys, and this is the third"));
+            return Err((line, "the file may hold at most two keys, and this is the third"));
         }
         keys.push(key);
     }
-    if keys.is_empty() { Err((1, "there is no key in it")) } else { Ok(keys) }
+    if keys.is_empty() { Err((1, "the file contains no key")) } else { Ok(keys) }
 }
 
 fn key(digits: &str) -> Option<Key> {
@@ -200,7 +200,7 @@ mod tests {
             (String::new(), 1, "no key"),
             (format!("# yes\n\n{one}0\n"), 3, "64 hexadecimal"),
             (format!("{}é\n", &one[..62]), 1, "64 hexadecimal"),
-            (format!("{one}\n{one}\n"), 2, "there already"),
+            (format!("{one}\n{one}\n"), 2, "listed twice"),
             (format!("{one}\n{other}\n{}\n", "ef".repeat(32)), 3, "two keys"),
         ] {
             let (found, said) = parse(&text).unwrap_err();

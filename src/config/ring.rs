@@ -24,7 +24,7 @@ pub struct RingConfig {
     pub on_quorum_loss: OnQuorumLoss,
     /// After how many seconds without a majority `on-quorum-loss = "reform"` gives the lost ones
     /// up.
-    #[serde(deserialize_with = "units::seconds")]
+    #[serde(alias = "force-remove-after", deserialize_with = "units::seconds")]
     pub reform_after: u32,
 }
 
@@ -36,6 +36,7 @@ pub enum OnQuorumLoss {
     #[default]
     Wait,
     /// They are given up, and with them what only they had.
+    #[serde(alias = "force-remove")]
     Reform,
 }
 
@@ -60,6 +61,7 @@ impl RingConfig {
 
     /// What the files of all nodes have to say alike, by name.
     pub(super) fn settings(&self) -> Settings {
+        // Nodes of different releases compare these words, so they keep the older name.
         let what = match self.gives_up_after() {
             None => "wait".to_string(),
             Some(after) => format!("reform after {} s", after.as_secs()),
@@ -84,7 +86,7 @@ impl RingConfig {
     pub(super) fn mistake(&self, protocol: Protocol) -> Option<String> {
         let RingConfig { tokens, replicas, recent, .. } = *self;
         if protocol != Protocol::Ring {
-            return Some("there is a table [ring], and protocol is not \"ring\"".to_string());
+            return Some("the file has a [ring] table, but protocol is not \"ring\"".to_string());
         }
         if !(1..=4096).contains(&tokens) {
             return Some(format!("tokens = {tokens} is not between 1 and 4096"));

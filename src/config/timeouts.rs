@@ -79,33 +79,36 @@ impl TimeoutsConfig {
         let (heartbeat, lease) = (millis(views.heartbeat.end), millis(views.lease));
         let (grant, suspect) = (millis(views.grant), millis(views.suspect.start));
         if self.heartbeat == Some(0) {
-            return Some("heartbeat = 0 would never stop sending".to_string());
+            return Some(
+                "heartbeat = 0 is not allowed: nodes would send heartbeats without pause"
+                    .to_string(),
+            );
         }
         if lease >= grant {
             return Some(format!(
-                "lease = {lease} is not less than grant = {grant}: a member would answer reads after \
-                 coordinators have stopped waiting for it, and could return old values"
+                "lease = {lease} is not less than grant = {grant}: a member could answer reads \
+                 after the coordinators consider its lease expired, and return stale values"
             ));
         }
         let (slow, fast) = (u128::from(coordinator::RATES.0), u128::from(coordinator::RATES.1));
         if lease * fast > grant * slow {
             let most = grant * slow / fast;
             return Some(format!(
-                "lease = {lease} is too close to grant = {grant}: the clocks of two machines may differ by \
-                 {slow} to {fast}, so a lease lasts {most} at the most, or a member could answer reads \
-                 after coordinators have stopped waiting for it"
+                "lease = {lease} is too close to grant = {grant}: clock rates may differ by \
+                 {slow} to {fast}, so lease can be at most {most}, or a member could return \
+                 stale values"
             ));
         }
         if heartbeat >= lease {
             return Some(format!(
-                "lease = {lease} is over before the next heartbeat ({heartbeat} ms at the latest), so \
-                 reads would stop again and again"
+                "lease = {lease} expires before the next heartbeat (up to {heartbeat} ms later), \
+                 so reads would stall repeatedly"
             ));
         }
         if heartbeat * 2 >= suspect {
             return Some(format!(
-                "suspect = {suspect} is not longer than two heartbeats ({heartbeat} ms each at the \
-                 latest), so one lost datagram would remove a member"
+                "suspect = {suspect} is not longer than two heartbeats (up to {heartbeat} ms \
+                 each), so one lost datagram would remove a member"
             ));
         }
         None
@@ -140,9 +143,9 @@ mod tests {
         for (timeouts, what) in [
             (TimeoutsConfig { lease: Some(300), ..none }, "is not less than grant = 300"),
             (TimeoutsConfig { grant: Some(250), ..none }, "is not less than grant = 250"),
-            (TimeoutsConfig { lease: Some(251), ..none }, "a lease lasts 250 at the most"),
-            (TimeoutsConfig { heartbeat: Some(0), ..none }, "never stop"),
-            (TimeoutsConfig { heartbeat: Some(220), ..none }, "over before the next heartbeat"),
+            (TimeoutsConfig { lease: Some(251), ..none }, "lease can be at most 250"),
+            (TimeoutsConfig { heartbeat: Some(0), ..none }, "without pause"),
+            (TimeoutsConfig { heartbeat: Some(220), ..none }, "expires before the next heartbeat"),
             (TimeoutsConfig { suspect: Some(100), ..none }, "one lost datagram"),
         ] {
             assert!(timeouts.mistake().is_some_and(|said| said.contains(what)), "{timeouts:?}");

@@ -20,7 +20,7 @@ pub struct TlsConfig {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_ca: Option<PathBuf>,
     /// Whether clients without TLS are served at the same port, too: while they change over.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, alias = "allow-plaintext", skip_serializing_if = "std::ops::Not::not")]
     pub also_plain: bool,
     /// For `chainring status` and its like: the authorities that sign the nodes' certificates.
     /// Where it is left out, the certificate itself has to be every node's.

@@ -95,7 +95,11 @@ impl Unit {
 
     fn fit<E: de::Error>(self, count: u128, written: impl fmt::Debug) -> Result<u32, E> {
         u32::try_from(count).map_err(|_| {
-            E::custom(format!("{written:?} is too much: the most is {} {}", u32::MAX, self.name()))
+            E::custom(format!(
+                "{written:?} is too large: the maximum is {} {}",
+                u32::MAX,
+                self.name()
+            ))
         })
     }
 
@@ -197,10 +201,10 @@ mod tests {
             (Unit::Millis, "'64MB'", "is not a duration"),
             (Unit::Millis, "''", "is not a duration"),
             (Unit::Millis, "true", "expected a whole number of milliseconds"),
-            (Unit::Millis, "'60 days'", "the most is 4294967295 milliseconds"),
+            (Unit::Millis, "'60 days'", "the maximum is 4294967295 milliseconds"),
             (Unit::Seconds, "'1500ms'", "has a fraction of seconds"),
             (Unit::Bytes, "'3s'", "is not a size: write a whole number of bytes"),
-            (Unit::Bytes, "'4GiB'", "is too much"),
+            (Unit::Bytes, "'4GiB'", "is too large"),
         ] {
             let said = read(unit, value).unwrap_err();
             assert!(said.contains(why), "{value}: {said}");

@@ -20,7 +20,7 @@ pub struct UserConfig {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password: Option<PasswordHash>,
     /// What the user may do: `read`, `write`, `admin`.
-    #[serde(default)]
+    #[serde(default, alias = "permissions")]
     pub may: Vec<May>,
     /// Patterns that keys have to match, one of them at least; every key, where it is left out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -36,7 +36,8 @@ impl UserConfig {
         let UserConfig { name, password, may, keys } = self;
         if keys.as_ref().is_some_and(Vec::is_empty) {
             return Err(format!(
-                "user {name} has keys = [], which no key matches: leave it out if every key is meant"
+                "user {name} has keys = [], which no key matches: remove the line to allow every \
+                 key"
             ));
         }
         let user = User::new(name, password.as_ref(), may, keys.as_deref().unwrap_or_default());
@@ -55,9 +56,9 @@ impl Cluster {
         let is_local = node.resp.ip().is_loopback();
         if self.users.is_empty() && !is_local && !self.door.without_passwords {
             return Err(format!(
-                "every program that reaches {} could read, write and remove everything: the cluster file has \
-                 no [[user]]. Make one (`{} passwd NAME`), or write `without-passwords = true` under \
-                 [door] if that is meant",
+                "anyone who can reach {} could read, write and delete all data, because the \
+                 cluster file has no [[user]]. Add one (`{} passwd NAME`), or allow this with \
+                 `without-passwords = true` under [clients] (older name: [door])",
                 node.resp,
                 me()
             ));
@@ -103,19 +104,22 @@ impl Cluster {
         let mut file: toml_edit::DocumentMut = text.parse().map_err(|error| said(&error))?;
         let table: toml_edit::DocumentMut = user.to_text().parse().map_err(|error| said(&error))?;
         let new = table.get("user").and_then(|item| item.as_array_of_tables()?.get(0));
-        let new = new.ok_or("the user has no table")?;
+        let new = new.ok_or("the user cannot be written as a TOML table")?;
         let users = file.entry("user").or_insert(toml_edit::array());
         let users = users.as_array_of_tables_mut();
-        let users = users.ok_or("the cluster file has its users in no [[user]] tables")?;
+        let users = users.ok_or(
+            "the cluster file must list its users as [[user]] tables for this command to edit it",
+        )?;
         let is_same = |table: &toml_edit::Table| {
             table.get("name").and_then(toml_edit::Item::as_str) == Some(&user.name)
         };
         let known = users.iter().position(is_same);
         match known.and_then(|at| users.get_mut(at)) {
             Some(known) => {
-                known.retain(|key, _| new.contains_key(key));
+                let may = if known.contains_key("permissions") { "permissions" } else { "may" };
+                known.retain(|key, _| key == may || new.contains_key(key));
                 for (key, value) in new {
-                    known.insert(key, value.clone());
+                    known.insert(if key == "may" { may } else { key }, value.clone());
                 }
             }
             // A clone would have the place that it has in its own text.
@@ -212,10 +216,10 @@ door = 4
         for (table, what) in [
             ("name = \"app\"", "user app has no password"),
             ("name = \"default\"\nkeys = []", "no key matches"),
-            ("name = \"a b\"", "no name of a user"),
-            ("name = \"app\"\npassword = \"secret\"", "is no hash"),
+            ("name = \"a b\"", "not a valid user name"),
+            ("name = \"app\"\npassword = \"secret\"", "is not a hash"),
             ("name = \"default\"\nmay = [\"pray\"]", "unknown variant `pray`"),
-            ("name = \"default\"\n[[user]]\nname = \"default\"", "called default, too"),
+            ("name = \"default\"\n[[user]]\nname = \"default\"", "user default is defined twice"),
         ] {
             let said =
                 Cluster::parse(&format!("{FILE}[[user]]\n{table}\n")).unwrap_err().to_string();

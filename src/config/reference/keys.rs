@@ -1,0 +1,291 @@
+//! What the reference says of each key.
+
+use super::Agree::{Must, No, Should};
+use super::Change::{FullStop, Live, Never, Restart, RestartFirst};
+use super::{Agree, Change, Key, Table, file};
+use crate::config::{Cluster, Tuning};
+
+/// Every table, in the order of the page.
+pub(super) fn all() -> Vec<Table> {
+    let defaults = Cluster::parse(&file("chain", "", "")).unwrap();
+    [top, timeouts, ring, clients, tls, user, node, highest_ids].map(|it| it(&defaults)).into()
+}
+
+/// A key that each node may set for itself, and that takes effect at its restart.
+fn key(name: &'static str, kind: &'static str, default: impl ToString) -> Key {
+    let default = default.to_string();
+    Key { name, kind, default, agree: No, change: Restart, other: "", meaning: "" }
+}
+
+impl Key {
+    fn rules(self, agree: Agree, change: Change) -> Self {
+        Key { agree, change, ..self }
+    }
+
+    fn tried_with(self, other: &'static str) -> Self {
+        Key { other, ..self }
+    }
+
+    fn means(self, meaning: &'static str) -> Self {
+        Key { meaning, ..self }
+    }
+}
+
+fn top(cluster: &Cluster) -> Table {
+    let about = "These keys stand above the first table.";
+    let keys = vec![
+        key("cluster", "integer", "required")
+            .rules(Must, Never)
+            .tried_with("2")
+            .means("Identifies the cluster. Datagrams and stores of other clusters are refused."),
+        key("protocol", "string", "required")
+            .rules(Must, Never)
+            .tried_with("'ring'")
+            .means("`\"chain\"` or `\"ring\"`."),
+        key("mtu", "size in bytes", cluster.mtu).rules(No, RestartFirst).tried_with("1300").means(
+            "The largest UDP payload that a node sends, from 256 to 65507. Nodes probe each \
+                 path, and send less where needed.",
+        ),
+        key("threads", "integer", cluster.loops).tried_with("2").means(
+            "Event-loop threads, from 1 to 64. The first runs the protocol; any others serve \
+                 client connections. More help only if the first is saturated and cores are idle.",
+        ),
+        key("min-copies", "integer", "2; 1 with under 3 initial members")
+            .rules(Should, RestartFirst)
+            .tried_with("2")
+            .means(
+                "Chains only. The fewest members that a chain shrinks to. When more fail, writes \
+                 wait.",
+            ),
+        key("retain-bytes", "size in bytes", cluster.retains())
+            .rules(No, RestartFirst)
+            .tried_with("0")
+            .means(
+                "Chains only. How much of the committed log is kept, so that a returning member \
+                 can catch up without a full resync. An entry counts as its key plus 64 bytes.",
+            ),
+        key("encrypted", "boolean", cluster.sealed)
+            .rules(Must, FullStop)
+            .tried_with("false")
+            .means(
+                "Encrypts and authenticates traffic between nodes with `cluster.key`. `false` is \
+                 allowed only if all nodes are on loopback addresses.",
+            ),
+    ];
+    Table { header: "", about, keys }
+}
+
+fn timeouts(cluster: &Cluster) -> Table {
+    let views = cluster.timeouts.views();
+    let about = "All but `deadline` apply to chains; a ring detects failures by gossip, within a few seconds. Unsafe\n\
+        combinations are refused.";
+    let keys = vec![
+        key(
+            "heartbeat",
+            "duration in ms",
+            ((views.heartbeat.start + views.heartbeat.end) / 2).as_millis(),
+        )
+        .rules(Should, RestartFirst)
+        .tried_with("40")
+        .means("How often a member sends a heartbeat, with 20 % jitter."),
+        key("lease", "duration in ms", views.lease.as_millis())
+            .rules(Must, FullStop)
+            .tried_with("200")
+            .means(
+                "How long a member may answer reads after a granted heartbeat. At most 5/6 of \
+                 `grant`, and longer than a heartbeat.",
+            ),
+        key("grant", "duration in ms", views.grant.as_millis())
+            .rules(Must, FullStop)
+            .tried_with("400")
+            .means("How long a coordinator considers a granted lease valid."),
+        key("suspect", "duration in ms", views.suspect.start.as_millis())
+            .rules(Should, RestartFirst)
+            .tried_with("400")
+            .means(
+                "How long a member may be silent before it is suspected; more than two \
+                 heartbeats. False suspicions lengthen it, up to eight times.",
+            ),
+        key("deadline", "duration in ms", Tuning::default().deadline(cluster).as_millis())
+            .tried_with("1000")
+            .means(
+                "How long an operation may take before it returns `TRYAGAIN` or `UNKNOWN`, from \
+                 100 to 600000. On a chain the default is at least twice `suspect` and twice \
+                 `grant`.",
+            ),
+    ];
+    Table { header: "[timeouts]", about, keys }
+}
+
+fn ring(cluster: &Cluster) -> Table {
+    let ring = cluster.ring;
+    let about = "Only for `protocol = \"ring\"`.";
+    let keys = vec![
+        key("tokens", "integer", ring.tokens)
+            .rules(Must, Never)
+            .tried_with("8")
+            .means("Tokens (virtual nodes) for each member, from 1 to 4096."),
+        key("replicas", "integer", ring.replicas)
+            .rules(Must, Never)
+            .tried_with("1")
+            .means("Copies of each key, from 1 to 9."),
+        key("recent", "integer", ring.recent).rules(Must, Never).tried_with("8").means(
+            "How many operations on a key are remembered to deduplicate retries, from 1 to \
+                 1024. A later retry returns `UNKNOWN`.",
+        ),
+        key("on-quorum-loss", "string", "`\"wait\"`")
+            .rules(Should, RestartFirst)
+            .tried_with("'wait'")
+            .means(
+                "What happens when a token range loses most of its replicas. `\"wait\"` waits \
+                 for one to return. `\"force-remove\"` (older: `\"reform\"`) removes them if a \
+                 majority of the coordinators is set to, which **can lose acknowledged writes**.",
+            ),
+        key("force-remove-after", "duration in s", ring.reform_after)
+            .rules(Should, RestartFirst)
+            .tried_with("60")
+            .means("How long `\"force-remove\"` waits first."),
+    ];
+    Table { header: "[ring]", about, keys }
+}
+
+fn clients(cluster: &Cluster) -> Table {
+    let door = cluster.door;
+    let about = "Limits of each node's client listener.";
+    let keys = vec![
+        key("connections", "integer", door.connections).tried_with("5").means(
+            "The most connections; fewer if the limit of open files is lower. At the limit a \
+                 new client displaces the oldest unauthenticated one, or is refused.",
+        ),
+        key("buffer-mib", "size in MiB", door.waiting_mib).tried_with("8").means(
+            "How much input, and how much unread output, one connection may have buffered \
+                 before it is closed, from 2 to 4096. One command or reply may be this long, up \
+                 to 64 MiB.",
+        ),
+        key("memory-mib", "size in MiB", door.memory_mib).tried_with("512").means(
+            "Memory for all connections together; beyond it the largest are closed. At least \
+                 four times the longest command.",
+        ),
+        key("input-timeout", "duration in s", door.unfinished_after).tried_with("5").means(
+            "Closes a connection that stalls in the middle of a command, or has not logged \
+                 in, after this long.",
+        ),
+        key("without-passwords", "boolean", door.without_passwords)
+            .rules(No, Live)
+            .tried_with("true")
+            .means("Lets a node without users listen on an address that is not loopback."),
+    ];
+    Table { header: "[clients]", about, keys }
+}
+
+fn tls(cluster: &Cluster) -> Table {
+    let tls = cluster.tls.as_ref().unwrap();
+    let about = "TLS for clients. Without this table, clients connect in plaintext. Paths are relative to the cluster\n\
+        file. A node reloads the certificates and the key when their contents change.";
+    let keys = vec![
+        key("certificate", "path", "required")
+            .tried_with("'d'")
+            .means("The node's certificate chain, as PEM."),
+        key("key", "path", "required")
+            .tried_with("'l'")
+            .means("Its private key, as PEM without a passphrase."),
+        key("client-ca", "path", "none")
+            .tried_with("'a'")
+            .means("Requires client certificates, signed by one of these CAs."),
+        key("allow-plaintext", "boolean", tls.also_plain)
+            .tried_with("true")
+            .means("Also serves clients without TLS on the same port, for a migration."),
+        key("ca", "path", "`certificate`")
+            .rules(No, Live)
+            .tried_with("'a'")
+            .means("The CAs that commands such as `chainring status` trust."),
+        key("name", "string", "the node's address")
+            .rules(No, Live)
+            .tried_with("'n'")
+            .means("The name that those commands expect in a node's certificate."),
+    ];
+    Table { header: "[tls]", about, keys }
+}
+
+fn user(_: &Cluster) -> Table {
+    let about = "One table for each user; `chainring passwd` writes them. Without users, every client may do\n\
+        everything. `chainring status` warns if the users differ between nodes.";
+    let keys = vec![
+        key("name", "string", "required")
+            .rules(Should, Live)
+            .means("The name for `AUTH`. `default` is the user of clients that give none."),
+        key("password", "string", "none")
+            .rules(Should, Live)
+            .means("An argon2id hash. Only `default` may have none, and then needs no login."),
+        key("permissions", "list of strings", "`[]`")
+            .rules(Should, Live)
+            .means("Any of `\"read\"`, `\"write\"` and `\"admin\"`."),
+        key("keys", "list of strings", "all keys")
+            .rules(Should, Live)
+            .means("Glob patterns. The user may access only keys that match one."),
+    ];
+    Table { header: "[[user]]", about, keys }
+}
+
+fn node(cluster: &Cluster) -> Table {
+    let node = &cluster.nodes[0];
+    let about = "One table for each node, in the initial order of its chain. `plan`, `cluster` and `join` write them.\n\
+        Running nodes pick up the tables that `join` adds and `forget` removes. Actor ids are unique in the\n\
+        cluster, and appear in traces.";
+    let keys = vec![
+        key("id", "integer", "required")
+            .rules(Must, Never)
+            .means("The number that `chainring node --id` takes."),
+        key("chain", "integer", node.chain)
+            .rules(Must, Never)
+            .means("The chain of the node's replica, from 1. Keys are sharded over the chains."),
+        key("udp", "IP address and port", "required")
+            .rules(Must, RestartFirst)
+            .means("The address for traffic between nodes. Host names are not resolved."),
+        key("resp", "IP address and port", "required")
+            .rules(Must, RestartFirst)
+            .means("The address for Redis clients."),
+        key("replica", "actor id", "required")
+            .rules(Must, Never)
+            .means("The actor that stores data."),
+        key("gateway", "actor id, or one for each chain", "required")
+            .rules(Must, Never)
+            .means("The actor that routes and retries clients' operations."),
+        key("listener", "actor id, or one for each chain", "required")
+            .rules(Must, Never)
+            .means("The client listener, as the gateway's caller."),
+        key("coordinator", "actor id", "none").rules(Must, Never).means(
+            "Makes the node one of those that decide membership. A chain or ring has an odd \
+                 number of them, or none and fixed members.",
+        ),
+        key("failure-detector", "actor id", "none")
+            .rules(Must, Never)
+            .means("Rings only. The actor that detects failures by gossip (SWIM)."),
+        key("joins", "boolean", node.joins)
+            .rules(Must, Never)
+            .means("Marks a node that was added after the cluster was created."),
+        key("store", "string", "none").rules(No, Never).means(
+            "The store identity that `chainring init` prints. The node refuses any other \
+                 store. It may be added at any time.",
+        ),
+        key("dir", "path", "`node-ID`")
+            .rules(No, RestartFirst)
+            .tried_with("'elsewhere'")
+            .means("The data directory, relative to the cluster file."),
+    ];
+    Table { header: "[[node]]", about, keys }
+}
+
+fn highest_ids(cluster: &Cluster) -> Table {
+    let about =
+        "`chainring forget` writes this table, so that ids are never reused. Do not edit it.";
+    let keys = vec![
+        key("node", "integer", cluster.given_out.node)
+            .rules(Must, Live)
+            .means("The highest node id ever assigned."),
+        key("actor", "integer", cluster.given_out.actor)
+            .rules(Must, Live)
+            .means("The highest actor id ever assigned."),
+    ];
+    Table { header: "[highest-ids]", about, keys }
+}
