@@ -32,18 +32,17 @@ static VERSIONS: LazyLock<String> = LazyLock::new(|| {
 
 /// What is said below the commands. It is not wrapped, so its lines are short.
 const MORE: &str = "\
-Begin with `chainring demo`; or with `chainring cluster chain`, and then
-`redis-cli -p 6380`.
+`chainring help COMMAND` explains a command. For a first try, run
+`chainring cluster chain`, and then `redis-cli -p 6380`.
 
 Environment:
-  CHAINRING_USER           The user that commands ask nodes as [default: default]
+  CHAINRING_USER           The user that commands log in as [default: default]
   CHAINRING_PASSWORD       That user's password
-  CHAINRING_PASSWORD_FILE  Or a file with it, which only its owner and group may read
-  CHAINRING_TLS_CERT       The certificate to show to nodes that have `client-ca`
-  CHAINRING_TLS_KEY        Its key
-  CHAINRING_TLS_CA         The authorities that sign the nodes' certificates
-  CHAINRING_LOG            How much is logged: error, warn, info, debug or trace
-                           [default: info]
+  CHAINRING_PASSWORD_FILE  A file with the password, not readable by other users
+  CHAINRING_TLS_CERT       Client certificate, for nodes that set `client-ca`
+  CHAINRING_TLS_KEY        Its private key
+  CHAINRING_TLS_CA         CA certificates to verify the nodes with
+  CHAINRING_LOG            error, warn, info, debug or trace [default: info]
   CHAINRING_LOG_FORMAT     text or json [default: text]";
 
 /// A replicated key-value store whose replica code is exhaustively model-checked, and then run
@@ -59,53 +58,79 @@ struct Cli {
 enum Command {
     /// Model-check the protocols exhaustively.
     Check(check::CheckArgs),
-    /// Verify what a check has found, without a search: by the file of `check --certificate`.
+    /// Verify a certificate from `check` without searching again.
     VerifyCertificate(check::VerifyArgs),
-    /// Open the models in a browser, and take their steps one by one.
+    /// Step through the models in a browser.
     Explore(explore::ExploreArgs),
-    /// Draw a run of a model, or of a traced cluster: the messages, and what came of them.
+    /// Draw a run of a model or a cluster as a sequence diagram.
     Draw(draw::DrawArgs),
-    /// Make real processes fail as a mutant does in its model, and see whether clients notice. A
-    /// mutant is a protocol that lacks a mechanism.
+    /// Run a counterexample on real nodes.
+    ///
+    /// A mutant is a protocol with an injected bug. This takes real processes through the steps at
+    /// which a mutant fails in its model, and reports whether clients see a wrong answer.
+    #[command(name = "reproduce", visible_alias = "enact")]
     Enact(enact::EnactArgs),
-    /// Start a cluster of processes on this machine, and serve Redis clients.
+    /// Start a cluster on this machine.
+    ///
+    /// Creates the cluster file and the stores if they do not exist, and runs each node as a child
+    /// process until Ctrl-C.
     Cluster(cluster::ClusterArgs),
-    /// Print the cluster file of a new cluster on several machines.
+    /// Print a cluster file for several machines.
     Plan(plan::PlanArgs),
-    /// Make the stores of a node, once in its life.
+    /// Create a node's stores, once before its first start.
     Init(node::StoresArgs),
     /// Run one node of a cluster.
     Node(NodeArgs),
-    /// Add a node to a cluster, which may be running, and make the node's stores.
+    /// Add a node to the cluster file and create its stores.
+    ///
+    /// The cluster may be running. The new node joins when you start it.
     Join(Connecting<join::JoinArgs>),
-    /// Make the key that nodes seal their links with, or exchange it while they serve.
+    /// Create or rotate the key that encrypts traffic between nodes.
+    ///
+    /// If a key exists, this adds a new one. Copy the key file to all machines, then finish the
+    /// rotation with --retire. The cluster keeps serving.
     Keygen(Connecting<keygen::KeygenArgs>),
-    /// Take a node out of a running ring. A chain's node is stopped instead.
+    /// Take a node out of a running ring.
+    ///
+    /// To take a node out of a chain, stop it instead.
     Leave(Connecting<join::LeaveArgs>),
-    /// Remove a node from the cluster file that is no member and does not run.
+    /// Delete a stopped former member from the cluster file.
     Forget(Connecting<forget::ForgetArgs>),
-    /// Give up nodes that will never come back, where a ring's ranges have lost their majority, or
-    /// a chain has too few copies left.
+    /// Remove nodes that are lost for good.
+    ///
+    /// Use this when a chain has fewer than `min-copies` live members, or a token range of a ring
+    /// has lost most of its replicas. On a ring, and with --from, it can lose acknowledged writes.
+    /// If a failed node still has its disk, restart it instead.
+    #[command(name = "force-remove", visible_alias = "reform")]
     Reform(Connecting<reform::ReformArgs>),
-    /// Make a user that clients come in as, or give one another password.
+    /// Add a user, or change a user's password.
+    ///
+    /// The password is read from the terminal or from standard input.
     Passwd(passwd::PasswdArgs),
-    /// Write all keys of a running cluster, or of another store, to a file; or those on the disk of
-    /// one node, where the cluster is lost.
+    /// Write all keys to a file.
+    ///
+    /// The keys come from a running cluster, a Redis-compatible server (--from), or the disk of a
+    /// stopped node (--store).
     Export(Connecting<export::ExportArgs>),
-    /// Write the keys of an exported file into a running cluster.
+    /// Load an exported file into a running cluster.
     Import(Connecting<import::ImportArgs>),
-    /// Say how a running cluster is, first in a word: its exit code is 0 if it is healthy, 1 if
-    /// degraded, 2 if down, 3 if that is not known.
+    /// Show a cluster's health.
+    ///
+    /// The first word of the output is the verdict. The exit code is 0 for HEALTHY, 1 for DEGRADED,
+    /// 2 for DOWN, and 3 if the state cannot be determined.
     Status(Connecting<status::StatusArgs>),
-    /// Execute again what nodes have recorded with --trace: every step must agree.
+    /// Re-execute the traces of nodes and check every step.
     Replay(node::ReplayArgs),
-    /// Measure a cluster on this machine, beside other stores: speed, latencies, cost.
+    /// Measure throughput and latency on this machine.
     Bench(bench::BenchArgs),
-    /// Check the chain, start a cluster, break it and mend it: what this is, in seconds.
+    /// Check a chain, run it, kill a node and watch it recover.
     Demo,
-    /// Kill, stop and cut off the nodes of a cluster for minutes, and judge every answer.
+    /// Inject faults into a cluster and check every answer.
+    ///
+    /// Kills, pauses and partitions the nodes of a local cluster under load, then checks that the
+    /// history is linearizable.
     Torture(torture::TortureArgs),
-    /// Print a script that completes this command line in a shell.
+    /// Print a shell completion script.
     Completions(shell::CompletionsArgs),
     /// Print the manual page, or write one for each command.
     Man(shell::ManArgs),
@@ -195,5 +220,16 @@ mod tests {
                 assert!(known.insert(arg.get_id()), "{}: two {}", command.get_name(), arg.get_id());
             }
         }
+    }
+
+    #[test]
+    fn the_help_lists_every_command_once() {
+        let help = arguments::parse::<Cli>(["chainring", "-h"].map(Into::into)).unwrap_err();
+        let help = help.to_string();
+        for command in Cli::command().get_subcommands() {
+            let name = command.get_name();
+            assert_eq!(help.matches(&format!("\n  {name} ")).count(), 1, "{name}: {help}");
+        }
+        assert!(help.lines().all(|line| line.len() <= 100), "{help}");
     }
 }

@@ -103,7 +103,7 @@ pub enum NodeError {
     /// When the front door cannot be had.
     #[error(
         "could not listen for Redis clients at {address}: {source}. {}",
-        chainring_runtime::transport::bind_advice(source).unwrap_or("Is something else there?")
+        chainring_runtime::transport::bind_advice(source).unwrap_or("Is another program using that port?")
     )]
     Resp {
         /// Where.
@@ -112,16 +112,16 @@ pub enum NodeError {
         source: io::Error,
     },
     /// When the threads for connections cannot be had.
-    #[error("could not start the node's loops: {0}. Ask for fewer `loops` in the cluster file")]
+    #[error("could not start the node's threads: {0}. Lower `threads` in the cluster file")]
     Loops(#[source] io::Error),
     /// When the file has no users and needs some, or the certificate cannot be used.
     #[error("{0}")]
     Door(String),
     /// When another node has seen more of this one's disk than there is.
     #[error(
-        "node {node} does not serve: its disk went back in time, and node {witness} has seen a newer one. An older copy \
-         lacks what other nodes rely on. Bring back the newest one; or leave the node stopped, and add a new one in its \
-         place (`{} join`)",
+        "node {node} refuses to serve: its disk was rolled back to an older copy, and node \
+         {witness} has seen a newer one. An older copy lacks data that other nodes rely on. \
+         Restore the newest one; or leave the node stopped, and add a replacement (`{} join`)",
         me()
     )]
     WentBack {
@@ -132,9 +132,9 @@ pub enum NodeError {
     },
     /// When another node has seen other stores under this one's number.
     #[error(
-        "node {node} does not serve: node {witness} knows it with other stores. New stores under the number of a node \
-         lack what other nodes rely on. Bring back the old ones; or leave the node stopped, and add a new one in its \
-         place (`{} join`)",
+        "node {node} refuses to serve: node {witness} knows it with other stores. Recreated \
+         stores lack data that other nodes rely on. Restore the original ones; or leave the node \
+         stopped, and add a replacement (`{} join`)",
         me()
     )]
     OtherStores {
@@ -144,7 +144,7 @@ pub enum NodeError {
         witness: u32,
     },
     /// When an actor ended while the node was starting, and does not say why.
-    #[error("an actor ended while the node was starting")]
+    #[error("an actor stopped while the node was starting")]
     EndedEarly,
     /// When the trace cannot be written.
     #[error("cannot write the trace {}: {source}", path.display())]

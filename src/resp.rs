@@ -197,7 +197,7 @@ pub trait Service: Clone + Send + Sync + 'static {
     /// Why it cannot be: a sentence.
     fn order(&self, order: Order) -> Result<(), String> {
         let _ = order;
-        Err("there is no node behind this door".to_string())
+        Err("this server is not attached to a cluster node".to_string())
     }
 }
 

@@ -94,7 +94,7 @@ impl Display for LinkStatus {
             }
             None => write!(
                 f,
-                "datagrams {verb} {address}, no node's address in this file, {what}: {remedy}"
+                "datagrams {verb} {address}, which is not in the cluster file, {what}: {remedy}"
             ),
         }
     }
@@ -116,7 +116,10 @@ pub struct DifferenceStatus {
 impl Display for DifferenceStatus {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let DifferenceStatus { node, setting, here, there } = self;
-        write!(f, "the file of node {node} says {setting} = {there}, and this node's says {here}")
+        write!(
+            f,
+            "the cluster file of node {node} has {setting} = {there}, but this node's has {here}"
+        )
     }
 }
 

@@ -73,7 +73,7 @@ fn a_chain_that_commits_nothing_is_down_and_a_paused_node_is_called_that() {
     cluster.process(2).signal(Signal::STOP);
     let mut client = TcpStream::connect(cluster.resp[0]).unwrap();
     client.write_all(b"SET k v\r\n").unwrap();
-    let words = ["DOWN: writes wait, and nothing has been committed", "node 3: ", "is paused"];
+    let words = ["DOWN: writes are stalled: nothing has been committed", "node 3: ", "is paused"];
     until_verdict(&cluster.file(), 2, &words);
     cluster.process(2).signal(Signal::CONT);
     until_verdict(&cluster.file(), 0, &["HEALTHY"]);
@@ -85,7 +85,7 @@ fn a_node_at_its_connection_limit_is_not_down() {
     cluster.restart_with(0, |text| text + "\n[door]\nconnections = 1\n");
     let mut only = cluster.connect(0);
     redis::cmd("PING").exec(&mut only).unwrap();
-    until_verdict(&cluster.file(), 3, &["connection limit", "`connections` under [door]"]);
+    until_verdict(&cluster.file(), 3, &["connection limit", "`connections` under [clients]"]);
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn what_has_the_port_or_the_stores_of_a_node_is_named() {
         };
         text.lines().map(other).collect::<Vec<_>>().join("\n")
     });
-    until_verdict(&cluster.file_of(0), 2, &["answers node 1 of cluster"]);
+    until_verdict(&cluster.file_of(0), 2, &["is used by node 1 of cluster"]);
 
     cluster.kill(0);
     assert!(cluster.words().contains("start node 1\n"));
@@ -149,7 +149,7 @@ fn a_peer_of_another_wire_version_is_called_that() {
         // The header of version 1, which is shorter than today's.
         old.send_to(b"CHRG\x01\x01\0\0\0\0\0\0\0\0\0\0\0\0", nodes[0].udp).unwrap();
         said = cluster.words();
-        said.contains("datagrams of node 3 are refused, because they are of another wire version")
+        said.contains("datagrams from node 3 are refused, because they have another wire version")
             && log().contains("another version")
     });
     assert!(!said.contains("all run") && !said.contains("another program"), "{said}");
@@ -188,7 +188,7 @@ fn a_change_of_the_file_that_a_node_does_not_apply_is_reported() {
     for (more, words) in [
         ("[tls]\ncertificate = \"a\"\nkey = \"b\"", "changed in [tls], which takes effect when"),
         ("[door]\nconnections = 99", "changed in [door], which takes effect when"),
-        ("[[user]]\npassword = \"$argon2id$unfinished", "has a mistake"),
+        ("[[user]]\npassword = \"$argon2id$unfinished", "has an error"),
     ] {
         fs::write(cluster.file(), format!("{text}\n{more}\n")).unwrap();
         eventually(words, || said().contains(words));

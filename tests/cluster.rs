@@ -189,7 +189,7 @@ fn a_truncated_store_refuses_to_start_and_says_what_to_do(protocol: Protocol) {
         let said = String::from_utf8_lossy(&out.stderr).into_owned();
         assert_eq!(out.status.code(), Some(1), "at {length} bytes: {said}");
         assert!(said.contains(&path.parent().unwrap().display().to_string()), "{said}");
-        assert!(said.contains("bring back the disk"), "{said}");
+        assert!(said.contains("restore the original disk"), "{said}");
         assert!(out.stdout.is_empty(), "it does not serve");
     }
 }
@@ -249,7 +249,7 @@ fn no_store_is_taken_for_another(protocol: Protocol) {
     let out = run(&["init", "--config", cluster.file().to_str().unwrap(), "--id", "3"]);
     assert!(String::from_utf8_lossy(&out.stderr).contains("its disk is lost"), "{out:?}");
     cluster.make_anew(2);
-    refuses("and the cluster file names");
+    refuses("but the cluster file names");
     std::fs::remove_dir_all(dir(3)).unwrap();
     std::fs::rename(&aside, dir(3)).unwrap();
 
@@ -260,7 +260,7 @@ fn no_store_is_taken_for_another(protocol: Protocol) {
     nodes.swap(0, 1);
     let other = format!("{head}[[node]]{}", nodes.join("[[node]]"));
     std::fs::write(cluster.file(), other).unwrap();
-    refuses(&format!("was made for another {}", protocol.name()));
+    refuses(&format!("was created for a different {}", protocol.name()));
     std::fs::write(cluster.file(), text).unwrap();
 
     cluster.restart_all();
@@ -348,7 +348,7 @@ fn mistakes_on_the_command_line_get_a_sentence() {
         (vec!["node", "--dir", nowhere, "--id", "1"], "nowhere/cluster.toml"),
         (vec!["node", "--config", leases, "--id", "1"], "lease = 400 is not less than grant = 300"),
         (vec!["leave", "1", "--config", fixed], "a chain has no `leave`"),
-        (vec!["join", "--config", fixed], "nobody can join it"),
+        (vec!["join", "--config", fixed], "no node can join it"),
         (
             vec!["cluster", "chain", "--nodes", "2", "--chains", "3", "--dir", nowhere],
             "give more nodes",
@@ -356,11 +356,14 @@ fn mistakes_on_the_command_line_get_a_sentence() {
         (vec!["cluster", "chain", "--coordinators", "5", "--dir", nowhere], "fewer coordinators"),
         (vec!["check", "ends-disks", "--certificate", nowhere], "`ends-disks` is about runs"),
         (vec!["check", "chain-one", "--certificate", "/no/such"], "there is no directory /no"),
-        (vec!["bench", "--preset", "generator", "--html", nowhere], "this preset has no page"),
+        (
+            vec!["bench", "--preset", "generator", "--html", nowhere],
+            "this preset writes no HTML page",
+        ),
         (vec!["verify-certificate", "/no/such"], "cannot read the certificate /no/such"),
         (vec!["verify-certificate", file], "is no certificate that can be read"),
         (vec!["replay", "/no/such"], "cannot read the trace /no/such"),
-        (vec!["replay", file], "is no trace that this version reads"),
+        (vec!["replay", file], "is not a trace that this version can read"),
     ] {
         let out = run(&args);
         let said = String::from_utf8_lossy(&out.stderr).into_owned();

@@ -115,12 +115,12 @@ fn what_a_minority_of_the_coordinators_says_gives_nobody_up() {
     eventually("the last one is alone", || cluster.report()["claimed"].as_u64() > Some(0));
     let words = cluster.words();
     assert!(words.contains("2 of 3 coordinators could not be asked"), "{words}");
-    assert!(words.contains("start these again"), "{words}");
+    assert!(words.contains("restart them"), "{words}");
     assert!(!words.contains("NO MAJORITY"), "{words}");
     let file = cluster.file();
     let out = run(&["reform", "--all", "--yes", "--config", file.to_str().expect("text")]);
     let said = String::from_utf8_lossy(&out.stderr).into_owned();
-    assert!(!out.status.success() && said.contains("nothing is given up"), "{said}");
+    assert!(!out.status.success() && said.contains("nothing was removed"), "{said}");
     assert!(
         said.contains("node 2: ") && said.contains("node 3: "),
         "whom it could not ask: {said}"
@@ -166,7 +166,7 @@ fn one_file_among_others_gives_nobody_up() {
     eventually("others are to take over", || roles(&cluster) == ["leaving", "leaving"]);
     eventually("one coordinator would give them up", || {
         let log = std::fs::read_to_string(cluster.log_file(0)).expect("it has a log");
-        log.contains("would give up those who are gone")
+        log.contains("votes to remove the failed nodes")
     });
     // It tells the others several times a second.
     let told = Instant::now();

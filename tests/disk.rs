@@ -75,7 +75,7 @@ fn a_node_whose_directory_is_removed_ends_and_acknowledges_nothing(protocol: Pro
     assert!(waited < Duration::from_secs(4), "a client waited for {waited:?}");
     let (code, log) = end(&cluster, &mut node);
     assert_eq!(code, Some(1), "{log}");
-    assert!(log.contains("not at its place any more"), "{log}");
+    assert!(log.contains("removed, moved or replaced"), "{log}");
     println!("its client waited {waited:?}, and it ended after {:?}", removed.elapsed());
 }
 
@@ -87,7 +87,7 @@ fn a_node_that_does_nothing_notices_it_as_well(protocol: Protocol) {
     let (code, log) = end(&cluster, &mut node);
     println!("noticed after {:?}", moved.elapsed());
     assert_eq!(code, Some(1), "{log}");
-    assert!(log.contains("not at its place any more"), "{log}");
+    assert!(log.contains("removed, moved or replaced"), "{log}");
 }
 
 /// A disk that fails: the system says EIO when a file is to be synced. A library that is loaded

@@ -76,7 +76,7 @@ fn what_stands_behind_a_refused_multi_is_not_carried_out_and_the_client_goes_on(
     let error = redis::cmd("MULTI").query::<()>(&mut client).unwrap_err().to_string();
     assert!(error.contains("transactions are not supported"), "{error}");
     let error = redis::cmd("GET").arg("m").query::<()>(&mut client).unwrap_err().to_string();
-    assert!(error.contains("stands behind a MULTI"), "{error}");
+    assert!(error.contains("follows MULTI"), "{error}");
     let _: () = redis::cmd("DISCARD").query(&mut client).unwrap();
     assert_eq!(client.get::<_, Option<String>>("m").unwrap(), None);
     let _: () = client.set("m", 2).unwrap();

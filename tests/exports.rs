@@ -49,7 +49,7 @@ fn a_cluster_gets_the_keys_of_another_by_a_file() {
     assert!(exported.status.success());
     let said = String::from_utf8_lossy(&exported.stderr);
     assert!(said.contains(&format!("{} keys are in {file}", content.len())), "{said}");
-    assert!(complaint(&run(&export)).contains("is there already"));
+    assert!(complaint(&run(&export)).contains("already exists"));
     chain.stop();
 
     let ring = Cluster::of(Protocol::Ring, 3);
@@ -62,14 +62,14 @@ fn a_cluster_gets_the_keys_of_another_by_a_file() {
     let whole = fs::read(file).unwrap();
     let cut = format!("{file}.cut");
     fs::write(&cut, &whole[..whole.len() - 10]).unwrap();
-    assert!(complaint(&import(&cut, &[])).contains("is not whole: behind key 503"));
+    assert!(complaint(&import(&cut, &[])).contains("is not whole: after key 503"));
     assert_eq!(read(&mut ring.connect(0)), Content::new());
 
     assert!(import(file, &[]).status.success());
     assert_eq!(read(&mut ring.connect(2)), content);
     // No value is written over by mistake.
     redis::cmd("SET").arg("key:7").arg("mine").exec(&mut ring.connect(0)).unwrap();
-    assert!(complaint(&import(file, &[])).contains("say --replace"));
+    assert!(complaint(&import(file, &[])).contains("pass --replace"));
     let mine: String = redis::cmd("GET").arg("key:7").query(&mut ring.connect(0)).unwrap();
     assert_eq!(mine, "mine");
     assert!(import(file, &["--replace"]).status.success());
@@ -88,7 +88,7 @@ fn a_key_that_does_not_fit_keeps_no_other_out() {
     let ring = Cluster::of(Protocol::Ring, 1); // whose keys are shorter
     let ring_file = ring.file();
     let said = complaint(&run(&["import", file, "--config", ring_file.to_str().unwrap()]));
-    assert!(said.contains("xxx: ") && said.contains("1 keys were refused"), "{said}");
+    assert!(said.contains("xxx: ") && said.contains("1 key was refused"), "{said}");
     let there: Vec<_> = read(&mut ring.connect(0)).into_keys().collect();
     assert_eq!(there, [b"a", b"z"]);
 }
@@ -150,7 +150,7 @@ fn the_last_disk_of_a_chain_has_every_acknowledged_write() {
     write(&mut connection, &content);
     assert!(complaint(&rescue(&left, &file)).contains("has it open"));
     let no_node = complaint(&rescue(chain.dir.path(), &file));
-    assert!(no_node.contains("Give the directory of a node"), "{no_node}");
+    assert!(no_node.contains("Give a node's data directory"), "{no_node}");
     assert!(!file.exists());
 
     answer(|| redis::cmd("DEL").arg("key:7").exec(&mut connection));

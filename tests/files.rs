@@ -185,7 +185,7 @@ fn a_password_is_taken_as_it_was_saved_or_the_cause_is_named() {
     };
     for (saved, expected) in [
         (utf16("sécret\n"), "HEALTHY"),
-        ("sécret \n".into(), "CHAINRING_PASSWORD_FILE begins or ends with a blank"),
+        ("sécret \n".into(), "CHAINRING_PASSWORD_FILE begins or ends with whitespace"),
         ("\"sécret\"".into(), "has quotes around it"),
         ("app\nsécret\n".into(), "has several lines"),
         (Vec::new(), "the file is empty"),

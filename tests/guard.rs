@@ -26,7 +26,7 @@ fn users_come_to_a_running_node_and_the_command_line_says_who_it_is() {
         command
     };
     let said = words(&output(&mut status()));
-    assert!(said.contains("whoever can connect may do everything"), "{said}");
+    assert!(said.contains("anyone who can connect has full access"), "{said}");
 
     user(&cluster.file(), "reader", &["--may", "read"]);
     eventually("clients of before are strangers", || before.get::<_, String>("k").is_err());
@@ -41,7 +41,7 @@ fn users_come_to_a_running_node_and_the_command_line_says_who_it_is() {
     assert_eq!(out.status.code(), Some(3), "not down: nothing is known");
     assert!(words(&out).contains("set CHAINRING_USER"));
     let said = words(&output(status().env("CHAINRING_PASSWORD", "wrong")));
-    assert!(said.contains("no such user and password"), "{said}");
+    assert!(said.contains("wrong user or password"), "{said}");
     let file = cluster.dir.path().join("password");
     fs::write(&file, PASSWORD).unwrap();
     let mut by_file = status();
@@ -89,7 +89,7 @@ fn administration_is_for_those_who_may() {
     let mut refused = leave("app");
     eventually("the node knows its users", || {
         refused = leave("app");
-        words(&refused).contains("needs `admin`")
+        words(&refused).contains("lacks the `admin` permission")
     });
     assert!(!refused.status.success());
     // The file is read a second after it was written, and the second user came later.
@@ -107,7 +107,7 @@ fn a_node_that_others_reach_lets_nobody_in_by_oversight() {
     fs::write(cluster.file(), &text).unwrap();
     let out = output(&mut cluster.command(0));
     assert!(!out.status.success());
-    assert!(words(&out).contains("`without-passwords = true` under [door]"), "{}", words(&out));
+    assert!(words(&out).contains("`without-passwords = true` under [clients]"), "{}", words(&out));
     let (head, nodes) = text.split_once("[[node]]").unwrap();
     fs::write(cluster.file(), format!("{head}[door]\nwithout-passwords = true\n[[node]]{nodes}"))
         .unwrap();
@@ -143,7 +143,7 @@ fn by_tls_come_whole_values_and_newer_certificates() {
     plain.write_all(b"PING\r\n").unwrap();
     let mut said = String::new();
     plain.read_to_string(&mut said).unwrap();
-    assert!(said.starts_with("-ERR this door speaks TLS only"), "{said}");
+    assert!(said.starts_with("-ERR this port accepts TLS only"), "{said}");
 
     let mut status = chainring();
     status.args(["status", "--wait", "healthy", "--config"]).arg(cluster.file());

@@ -31,9 +31,9 @@ fn a_lower_min_copies_is_said_on_both_sides() {
     let mut cluster = Cluster::start(3);
     cluster.restart_with(2, |text| text.replacen("\n[", "\nmin-copies = 1\n\n[", 1));
     for node in [0, 1] {
-        let words = ["the file of node 3 says min-copies = 1, and this node's says 2"];
+        let words = ["the cluster file of node 3 has min-copies = 1, but this node's has 2"];
         until_logged(&cluster, node, &words);
-        let words = format!("the file of node {} says min-copies = 2, and this", node + 1);
+        let words = format!("the cluster file of node {} has min-copies = 2, but this", node + 1);
         until_logged(&cluster, 2, &[&words]);
     }
     let words = cluster.words();
@@ -47,9 +47,9 @@ fn a_lower_min_copies_is_said_on_both_sides() {
     until_shown(&cluster, &[differ]);
     std::fs::remove_file(cluster.file_of(2)).unwrap();
     cluster.restart(2);
-    until_logged(&cluster, 0, &["the file of node 3 says the same of min-copies now"]);
+    until_logged(&cluster, 0, &["the cluster file of node 3 agrees on min-copies again"]);
     eventually("status is content", || !cluster.words().contains("DIFFER"));
-    assert_eq!(log(&cluster, 0).matches("node 3 says min-copies = 1").count(), 1);
+    assert_eq!(log(&cluster, 0).matches("node 3 has min-copies = 1").count(), 1);
 }
 
 /// Nodes that do not agree on leases refuse each other's datagrams, and yet say why.
@@ -58,15 +58,15 @@ fn another_lease_isolates_a_node_and_both_sides_say_so() {
     let mut cluster = Cluster::start(3);
     let (first, third) = (udp(&cluster, 0), udp(&cluster, 2));
     cluster.restart_with(2, |text| text.replace("lease = 1000", "lease = 900"));
-    let says = "the file of node 3 says lease = 900 ms, and this node's says 1000 ms";
+    let says = "the cluster file of node 3 has lease = 900 ms, but this node's has 1000 ms";
     until_logged(&cluster, 0, &[says]);
-    until_logged(&cluster, 2, &["the file of node 1 says lease = 1000 ms"]);
-    let refused = "carry another cluster's number, or that of other settings";
+    until_logged(&cluster, 2, &["the cluster file of node 1 has lease = 1000 ms"]);
+    let refused = "carry another cluster id, or incompatible settings";
     let of = format!("datagrams of node 3, from {third}");
     until_logged(&cluster, 0, &[&of, refused, "give all nodes the same file"]);
     let of = format!("datagrams of node 1, from {first}");
     until_logged(&cluster, 2, &[&of, refused]);
-    until_shown(&cluster, &["node 1 counts", "of node 3", refused]);
+    until_shown(&cluster, &["node 1 counted", "of node 3", refused]);
     until_shown(&cluster, &["DIFFER in lease: 1000 ms at node 1, node 2; 900 ms at node 3"]);
 }
 
@@ -83,15 +83,16 @@ fn a_wrong_address_is_named_where_it_stands_and_strangers_are_counted() {
         std::thread::sleep(Duration::from_millis(200));
     };
     let of = format!("datagrams of node 1, from {first}");
-    until_logged(&cluster, 2, &[&of, "do not come from their sender's address", "write the same"]);
-    until_logged(&cluster, 2, &["datagrams for node 1", "192.0.2.1:7001", "there is no way there"]);
-    let of_none = format!("datagrams from {from}, no node's address in this file, are of another");
+    until_logged(&cluster, 2, &[&of, "do not come from the sender's address", "write the same"]);
+    until_logged(&cluster, 2, &["datagrams for node 1", "192.0.2.1:7001", "there is no route"]);
+    let of_none =
+        format!("datagrams from {from}, which is not in the cluster file, come from another");
     eventually("node 1 names the stranger", || {
         noise();
         log(&cluster, 0).contains(&of_none)
     });
-    until_shown(&cluster, &["node 3 counts", "of node 1", "sender's address"]);
-    until_shown(&cluster, &["node 1 counts", &of_none]);
+    until_shown(&cluster, &["node 3 counted", "of node 1", "sender's address"]);
+    until_shown(&cluster, &["node 1 counted", &of_none]);
     for (node, what) in [(0, &of_none), (2, &of)] {
         assert_eq!(log(&cluster, node).matches(what).count(), 1, "once a peer and kind");
     }

@@ -109,7 +109,7 @@ fn writes_pass_a_narrow_path(protocol: Protocol) {
     eventually("packed writes pass", || pipeline.exec(&mut connections[1]).is_ok());
     eventually("the log says so", || {
         let log = std::fs::read_to_string(cluster.log_file(0)).expect("a file of ours");
-        log.lines().any(|line| line.contains("narrower than `mtu`") && line.contains("1232"))
+        log.lines().any(|line| line.contains("smaller than `mtu`") && line.contains("1232"))
     });
 }
 
@@ -162,7 +162,7 @@ fn a_chain_comes_to_rest_where_a_link_stays_cut() {
         eventually("status says why", || cluster.words().contains("not heard by node"));
         let log = |node| std::fs::read_to_string(cluster.log_file(node)).unwrap_or_default();
         eventually("a log says why", || {
-            (0..3).any(|node| log(node).contains("has to wait, because node"))
+            (0..3).any(|node| log(node).contains("cannot rejoin, because node"))
         });
         links.mend(one, other);
         links.mend(other, one);

@@ -56,7 +56,7 @@ fn node_1_dies_alone(cluster: &mut Cluster) -> bool {
     cluster.restart(2);
     eventually("node 2 is left out", || !members(&mut first).contains('2'));
     // If node 1 died earlier, the coordinators might let node 2 learn first.
-    eventually("node 3 is being taught, or was", || is_joined(&mut first));
+    eventually("node 3 has begun a state transfer, or was", || is_joined(&mut first));
     let is_told = first.set::<_, _, ()>("of", "one").is_ok();
     let is_alone = is_told && members(&mut first) == "1";
     cluster.kill(0);
@@ -97,7 +97,7 @@ fn a_chain_begins_anew_from_older_data_by_an_operators_word() {
     let (done, said) = reform(&["--from", "2"]);
     assert!(!done && said.contains("--accept-loss"), "{said}");
     let (done, said) = reform(&["--from", "3", "--accept-loss"]);
-    assert!(!done && said.contains("node 3 is being taught"), "{said}");
+    assert!(!done && said.contains("node 3 has begun a state transfer"), "{said}");
     eventually("no coordinator hears node 1, and giving up all is no way out", || {
         let (done, said) = reform(&["--all"]);
         assert!(!done, "{said}");
@@ -105,16 +105,16 @@ fn a_chain_begins_anew_from_older_data_by_an_operators_word() {
     });
 
     let (done, said) = reform(&["--from", "2", "--accept-loss"]);
-    assert!(done && said.contains("begun anew: chain 1 is at epoch"), "{said}");
-    assert!(said.contains("with what node 2 had at index"), "{said}");
+    assert!(done && said.contains("re-bootstrapped: chain 1 is at epoch"), "{said}");
+    assert!(said.contains("with the data that node 2 had at index"), "{said}");
     let mut connection = cluster.connect(1);
     eventually("the older data is there", || value(&mut connection).as_deref() == Some("two"));
     let size: usize = redis::cmd("DBSIZE").query(&mut connection).unwrap();
     assert_eq!(size, KEYS + 1);
     eventually("it goes on", || connection.set::<_, _, ()>("of", "the new history").is_ok());
     let log = std::fs::read_to_string(cluster.log_file(1)).unwrap();
-    assert!(log.contains("begun anew from older data by an operator's word"), "{log}");
-    assert!(log.contains("an operator wants the chain to begin anew"), "{log}");
+    assert!(log.contains("re-bootstrapped from older data by an operator"), "{log}");
+    assert!(log.contains("an operator is re-bootstrapping the chain"), "{log}");
 
     // The lost one was not lost, and returns: with its disk, and with what only it had
     // acknowledged.
@@ -129,5 +129,5 @@ fn a_chain_begins_anew_from_older_data_by_an_operators_word() {
     assert_eq!(cluster.status(1)["allowed"], json!(3), "what was allowed grows with the chain");
     assert_eq!(value(&mut first).as_deref(), Some("the new history"));
     let log = std::fs::read_to_string(cluster.log_file(0)).unwrap();
-    assert!(log.contains("began anew: it has no committed prefix"), "{log}");
+    assert!(log.contains("full resync: this node has no committed prefix"), "{log}");
 }

@@ -154,7 +154,7 @@ fn an_operator_gives_up_a_member_for_want_of_which_writes_wait() {
         (out.status.success(), String::from_utf8_lossy(&said).into_owned())
     };
     let (done, said) = reform(&["--all"]);
-    assert!(!done && said.contains("nobody has to be given up"), "{said}");
+    assert!(!done && said.contains("nothing to remove"), "{said}");
     let (done, said) = reform(&["3"]);
     assert!(!done && said.contains("node 3 answers"), "{said}");
 
@@ -170,13 +170,13 @@ fn an_operator_gives_up_a_member_for_want_of_which_writes_wait() {
     assert!(cluster.words().contains("3 copies, min-copies = 3"), "{}", cluster.words());
 
     let (done, said) = reform(&["--all"]);
-    assert!(done && said.contains("given up: node 3"), "{said}");
+    assert!(done && said.contains("removed: node 3"), "{said}");
     eventually("writes go on", || connection.set::<_, _, ()>("key", 3).is_ok());
     let words = cluster.words();
-    assert!(words.contains("2 copies, min-copies = 3: 2 by an operator's word"), "{words}");
+    assert!(words.contains("2 copies, min-copies = 3: lowered to 2"), "{words}");
     let log = || std::fs::read_to_string(cluster.log_file(0)).unwrap();
     eventually("the log says it", || {
-        log().contains("2 suffice by an operator's word") && log().contains("gives members up")
+        log().contains("min-copies lowered to 2") && log().contains("is force-removing members")
     });
 
     cluster.restart(2);
@@ -222,7 +222,7 @@ fn a_write_that_no_member_takes_changes_nothing() {
 fn one_copy_is_a_choice_that_is_said_aloud() {
     let mut cluster = Cluster::start(3);
     restart_with(&mut cluster, "min-copies = 1\n", None);
-    assert!(cluster.words().contains("what a single member acknowledges is on one disk"));
+    assert!(cluster.words().contains("the chain may shrink to one disk"));
     let log = || std::fs::read_to_string(cluster.log_file(1)).unwrap();
     eventually("the log says it", || log().contains("min-copies = 1"));
 }

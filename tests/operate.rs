@@ -35,7 +35,7 @@ fn status_says_first_how_a_chain_is_and_its_exit_code_does_too() {
     cluster.kill(2);
     let (word, code) = verdict(&cluster);
     assert!(word.starts_with("DEGRADED: 2 of 3 copies, 2 of 3 coordinators: the next"), "{word}");
-    assert!(word.contains("node 3 is not there: start it"), "{word}");
+    assert!(word.contains("node 3 is down: start it"), "{word}");
     assert_eq!(code, Some(1));
     let late = run(&[&wait[..], &["--timeout", "1"]].concat());
     assert_eq!(late.status.code(), Some(1), "{}", said(&late));
@@ -117,7 +117,7 @@ fn status_is_watched_as_long_as_it_is_read() {
     command.args(["status", "--watch", "--config"]).arg(cluster.file()).stdout(Stdio::piped());
     let mut watch = Process(command.spawn().unwrap());
     let mut lines = BufReader::new(watch.0.stdout.take().unwrap()).lines().map_while(Result::ok);
-    let is_verdict = |line: &String| line.contains(": 1 of 1 copies, 1 of 1 coordinators");
+    let is_verdict = |line: &String| line.contains(": 1 of 1 copy, 1 of 1 coordinator");
     assert_eq!(lines.by_ref().filter(is_verdict).take(2).count(), 2);
     // A node that is added to the file meanwhile is seen.
     assert!(run(&["join", "--config", cluster.file().to_str().unwrap()]).status.success());
@@ -136,7 +136,7 @@ fn hints_name_the_program_as_it_was_typed() {
     let link = cluster.dir.path().join("keyring");
     std::os::unix::fs::symlink(chainring().get_program(), &link).unwrap();
     let out = output(Command::new(&link).arg("status").arg("--config").arg(cluster.file()));
-    assert!(said(&out).contains(&format!("`{} passwd` makes a user", link.display())));
+    assert!(said(&out).contains(&format!("`{} passwd` adds a user", link.display())));
     assert!(!said(&out).contains("chainring passwd"));
 }
 
@@ -150,14 +150,14 @@ fn what_a_wrong_join_wrote_can_be_taken_back() {
     }
     cluster.add();
     let forget = |id: &str| run(&["forget", id, "--config", file]);
-    for (id, why) in [("1", "from the beginning"), ("9", "has no node 9")] {
+    for (id, why) in [("1", "an initial member"), ("9", "has no node 9")] {
         let out = forget(id);
         assert!(!out.status.success() && said(&out).contains(why), "{}", said(&out));
     }
     // One that runs is not forgotten, nor one that is a member and does not.
     cluster.restart(4);
     let out = forget("5");
-    assert!(!out.status.success() && said(&out).contains("node 5 runs"), "{}", said(&out));
+    assert!(!out.status.success() && said(&out).contains("node 5 is running"), "{}", said(&out));
     cluster.until_role(1, 4, "tail");
     cluster.kill(4);
     let mut out = forget("5");
@@ -206,7 +206,7 @@ fn another_cluster_at_a_nodes_address_is_left_alone() {
     for command in [&["import", keys, "--replace"][..], &["join", "--id", "1"]] {
         let out = run(&[command, &["--config", file]].concat());
         assert!(!out.status.success(), "{}", said(&out));
-        assert!(said(&out).contains("answers node 1 of cluster"), "{}", said(&out));
+        assert!(said(&out).contains("is used by node 1 of cluster"), "{}", said(&out));
     }
 }
 
@@ -216,8 +216,7 @@ fn a_chain_has_no_leave_and_says_what_there_is() {
     let out = run(&["leave", "2", "--config", cluster.file().to_str().unwrap()]);
     let said = said(&out);
     assert!(!out.status.success(), "{said}");
-    for what in ["a chain has no `leave`", "Stop node 2", "after 1200 ms", "also one of those who"]
-    {
+    for what in ["a chain has no `leave`", "stop node 2", "After 1200 ms", "also a coordinator"] {
         assert!(said.contains(what), "{said}");
     }
 }
@@ -235,7 +234,7 @@ fn who_leaves_a_ring_hears_what_that_waits_for() {
     // As small as it may be: it says so, rather than that it is leaving.
     let out = leave("3");
     assert!(!out.status.success(), "{}", said(&out));
-    assert!(said(&out).contains("it never shrinks below that: node 3 stays"), "{}", said(&out));
+    assert!(said(&out).contains("it cannot shrink: node 3 stays"), "{}", said(&out));
 }
 
 #[test]
@@ -256,7 +255,7 @@ fn a_cluster_keeps_its_file_and_says_who_goes_on_without_it() {
     eventually("it serves", || std::net::TcpStream::connect::<std::net::SocketAddr>(at).is_ok());
     let out = run(&["cluster", "chain", "--dir", dir.path().to_str().unwrap()]);
     assert!(!out.status.success(), "{}", said(&out));
-    assert!(said(&out).contains("node 1 cannot have UDP"), "{}", said(&out));
+    assert!(said(&out).contains("node 1 cannot bind UDP"), "{}", said(&out));
     drop(node);
     let (cluster, _, _) = start_cluster(Protocol::Chain, dir.path(), 3);
     assert_eq!(std::fs::read_to_string(&file).unwrap(), before);
@@ -287,7 +286,7 @@ fn a_member_brought_back_by_hand_is_named_when_the_cluster_ends() {
     cluster.signal(Signal::TERM);
     let mut rest = String::new();
     lines.read_to_string(&mut rest).unwrap();
-    assert!(rest.contains("node 3 goes on: it was started by itself"), "{rest}");
+    assert!(rest.contains("node 3 is still running: it was started separately"), "{rest}");
 }
 
 #[test]
@@ -296,8 +295,8 @@ fn a_mistake_on_the_command_line_leaves_nothing_behind() {
     let new = dir.path().join("z1");
     let new_text = new.to_str().unwrap();
     for (args, what) in [
-        (vec!["cluster", "chain", "--tokens", "5", "--dir", new_text], "are of a ring"),
-        (vec!["cluster", "ring", "--chains", "2", "--dir", new_text], "leave --chains out"),
+        (vec!["cluster", "chain", "--tokens", "5", "--dir", new_text], "apply only to a ring"),
+        (vec!["cluster", "ring", "--chains", "2", "--dir", new_text], "--chains does not apply"),
         (vec!["cluster", "chain", "--resp-port", "65535", "--dir", new_text], "leaves no ports"),
         (vec!["cluster", "chain", "--dir", "/etc/passwd"], "/etc/passwd is a file"),
     ] {
@@ -326,7 +325,7 @@ fn a_node_that_has_lost_its_coordinators_store_is_told_so_by_both() {
     ] {
         assert_eq!(out.status.code(), Some(1), "{}", said(&out));
         assert!(
-            said(&out).contains("the store of the node's coordinator is not in"),
+            said(&out).contains("the node's coordinator store is missing from"),
             "{}",
             said(&out)
         );
@@ -360,7 +359,7 @@ fn a_store_of_another_protocol_is_called_that() {
     std::fs::write(cluster.file(), format!("{before}[[node]]{nodes}")).unwrap();
     let out = output(&mut cluster.command(0));
     assert_eq!(out.status.code(), Some(1), "{}", said(&out));
-    assert!(said(&out).contains("is whole, and a chain's"), "{}", said(&out));
+    assert!(said(&out).contains("belongs to a chain"), "{}", said(&out));
     assert!(!said(&out).contains("damaged"), "{}", said(&out));
 }
 
@@ -440,12 +439,12 @@ fn a_log_says_once_who_is_missed_and_for_how_long() {
     assert!(run(&wait).status.success());
     cluster.kill(1);
     let log = |node: usize| std::fs::read_to_string(cluster.log_file(node)).unwrap();
-    let out = "a new view: node 2 is left out";
+    let out = "a new view: node 2 is removed";
     eventually("both have heard of the view", || {
         [0, 2].iter().all(|node| log(*node).contains(out))
     });
     let suspected = |log: String| {
-        let line = log.lines().find(|line| line.contains("node 2 is suspected: nothing was heard"));
+        let line = log.lines().find(|line| line.contains("node 2 is suspected: no message"));
         line?.split("silence_ms=").nth(1)?.trim().parse::<u64>().ok()
     };
     let silence = [0, 2].into_iter().find_map(|node| suspected(log(node)));
@@ -541,7 +540,7 @@ fn shells_and_man_know_the_command_line() {
     let dir = tempfile::tempdir().unwrap();
     let out = run(&["man", "--dir", dir.path().to_str().unwrap()]);
     assert!(out.status.success(), "{}", said(&out));
-    for page in ["chainring.1", "chainring-status.1"] {
+    for page in ["chainring.1", "chainring-status.1", "chainring-reform.1"] {
         let text = std::fs::read_to_string(dir.path().join(page)).expect(page);
         assert!(text.contains(".TH"), "{text}");
     }

@@ -54,7 +54,7 @@ fn what_would_be_ignored_is_refused() {
         ("bench --preset seed --seconds 1", 64, "--seconds has no effect with --preset=seed"),
         ("reform --all --accept-loss", 64, "--accept-loss has no effect without --from"),
         ("draw chain-one --path 0 --out run.png", 1, "cannot be .png"),
-        ("bench --json same --html ./same", 1, "two files would be written to same"),
+        ("bench --json same --html ./same", 1, "two outputs would be written to same"),
         ("torture chain --report nowhere/report.html", 1, "there is no directory nowhere"),
     ] {
         let out = output(chainring().args(line.split(' ')).current_dir(&dir));

@@ -155,7 +155,7 @@ fn a_run_with_a_kill_in_it_replays_and_a_forged_one_does_not(protocol: Protocol)
     std::fs::write(files[0], &bytes).unwrap();
     let out = replay(&files);
     let said = String::from_utf8_lossy(&out.stderr).into_owned();
-    assert!(!out.status.success() && said.contains("damaged behind byte"), "{said}");
+    assert!(!out.status.success() && said.contains("damaged after byte"), "{said}");
     std::fs::write(files[0], &whole).unwrap();
 
     // What is no trace is neither replayed nor written over.
@@ -167,6 +167,6 @@ fn a_run_with_a_kill_in_it_replays_and_a_forged_one_does_not(protocol: Protocol)
     command.args(["node", "--id", "1", "--config"]).arg(cluster.file());
     let out = output(command.arg("--trace").arg(&letter));
     let said = String::from_utf8_lossy(&out.stderr).into_owned();
-    assert!(!out.status.success() && said.contains("no trace"), "{said}");
+    assert!(!out.status.success() && said.contains("not a trace"), "{said}");
     assert!(std::fs::read_to_string(&letter).unwrap().starts_with("Dear all"));
 }

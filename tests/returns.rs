@@ -126,7 +126,7 @@ fn a_member_that_missed_more_than_is_retained_begins_anew() {
     assert_eq!(info(&mut connection, "returns_caught_up"), 0);
     assert_eq!(info(&mut connection, "returns_begun_anew"), 1);
     let log = std::fs::read_to_string(cluster.log_file(2)).expect("its log");
-    assert!(log.contains("began anew: the tail does not have all"), "{log}");
+    assert!(log.contains("full resync: the tail does not retain all"), "{log}");
     let retained = info(&mut cluster.connect(0), "retained_bytes");
     assert!(retained <= 4096, "{retained} bytes are retained");
 }

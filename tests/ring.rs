@@ -2,7 +2,9 @@
 
 mod deletes;
 
-use crate::harness::{Cluster, PATIENCE, Protocol, Setup, Stop, answer, eventually, output, run};
+use crate::harness::{
+    Cluster, PATIENCE, Protocol, Setup, Stop, answer, chainring, eventually, output, run,
+};
 use chainring::config::Cluster as File;
 use chainring::node::stores::ring_replica;
 use chainring_client::Connection;
@@ -150,8 +152,8 @@ fn ten_nodes_serve_every_key_through_any_node() {
         words = cluster.words();
         words.starts_with("HEALTHY: 10 of 10 nodes, 3 of 3 coordinators\n")
     });
-    assert!(words.contains(" (stable): 10 members, 3 replicas a key"), "{words}");
-    assert!(words.contains("decided by node 1; node 2; node 3"), "{words}");
+    assert!(words.contains(" (stable): 10 members, 3 replicas per key"), "{words}");
+    assert!(words.contains("coordinators: node 1; node 2; node 3"), "{words}");
 }
 
 #[test]
@@ -199,7 +201,7 @@ fn nobody_notices_that_one_node_is_killed_and_it_returns_from_its_disk() {
     };
     refuses(&cluster, "its disk is lost");
     cluster.make_anew(victim);
-    refuses(&cluster, "what the ring relies on it for: bring the old one back");
+    refuses(&cluster, "the ring relies on: restore the original one");
     std::fs::remove_dir_all(&dir).unwrap();
     std::fs::rename(&aside, &dir).unwrap();
 
@@ -424,10 +426,10 @@ fn a_node_joins_and_another_leaves_while_clients_go_on() {
     // Mistakes get a sentence.
     for (args, what) in [
         (vec!["leave", "9"], "has no node 9"),
-        (vec!["reform"], "chainring reform --all"),
+        (vec!["reform"], "chainring force-remove --all"),
         (vec!["reform", "7"], "every range has a majority"),
         (vec!["reform", "--all", "--yes"], "every range has a majority"),
-        (vec!["cluster", "ring", "--dir", "/tmp", "--chains", "2"], "leave --chains out"),
+        (vec!["cluster", "ring", "--dir", "/tmp", "--chains", "2"], "--chains does not apply"),
     ] {
         let config = ["--config", file];
         let args = if args[0] == "cluster" { args } else { [&args[..], &config].concat() };
@@ -559,7 +561,7 @@ fn a_range_that_lost_two_replicas_waits_for_one_of_them() {
     fails_in_time(&mut connection, &keys[0]);
     eventually("it is found out", || cluster.report()["without_majority"].as_u64() > Some(0));
     let words = cluster.words();
-    assert!(words.contains("ranges have NO MAJORITY"), "{words}");
+    assert!(words.contains("ranges with NO MAJORITY"), "{words}");
     fails_in_time(&mut connection, &keys[1]);
     // Others are to take over, and wait: nothing is given up.
     eventually("others are to take over", || role(&cluster.report(), other) == "leaving");
@@ -615,10 +617,16 @@ fn a_range_that_lost_two_replicas_is_reformed_where_an_operator_wants_that() {
             let what = if asked == "--all" { asked } else { upto };
             let unsure = run(&[&["reform", what], &file[..]].concat());
             assert!(!unsure.status.success(), "nobody has typed anything");
-            let out = run(&[&["reform", what, "--yes"], &file[..]].concat());
+            // Both names of the command work, and both words that confirm it.
+            let (name, word) =
+                if what == "--all" { ("force-remove", "remove") } else { ("reform", "give up") };
+            let typed = cluster.file().with_file_name("answer");
+            std::fs::write(&typed, word).unwrap();
+            let typed = std::fs::File::open(typed).unwrap();
+            let out = output(chainring().args([name, what]).args(file).stdin(typed));
             let said = String::from_utf8_lossy(&out.stdout).into_owned();
             assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
-            assert!(said.contains("is LOST") && said.contains("given up: node"), "{said}");
+            assert!(said.contains("are LOST") && said.contains("removed: node"), "{said}");
         }
         let others: Vec<_> = (0..10).filter(|node| ![one, other].contains(node)).collect();
         let report = until_members(&cluster, &others);

@@ -344,7 +344,7 @@ fn a_node_without_the_clusters_key_says_what_to_do_and_one_command_does_it() {
     assert!(!out.status.success() && said.contains("chainring keygen --config"), "{said}");
     let out = run(&["keygen", "--config", cluster.file().to_str().unwrap()]);
     let said = String::from_utf8_lossy(&out.stdout);
-    assert!(out.status.success() && said.contains("holds the cluster's key now"), "{said}");
+    assert!(out.status.success() && said.contains("with the cluster key"), "{said}");
     cluster.restart_all();
     eventually("they hear each other", || cluster.words().starts_with("HEALTHY"));
 }

@@ -147,7 +147,7 @@ fn a_log_says_how_much_of_it_is_lost() {
     let reader = BufReader::new(File::open(&fifo).expect("a pipe"));
     let (tell, told) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
-        let said = |line: &String| line.contains("lines of this log could not be written");
+        let said = |line: &String| line.contains("log lines could not be written");
         let _ = tell.send(reader.lines().map_while(Result::ok).find(said));
     });
     let mut line = None;

@@ -132,7 +132,7 @@ fn the_command_line_has_a_client_certificate_of_its_own() {
     refused(&cluster, "", "lacks `clientAuth`): give this program a client certificate");
     refused(&cluster, "--tls-cert old.crt --tls-key old.key", "old.crt (it has expired");
     refused(&cluster, "--tls-cert foreign.crt --tls-key foreign.key", "no authority in its");
-    refused(&cluster, "--tls-key app.key", "there is a key and no certificate");
+    refused(&cluster, "--tls-key app.key", "a TLS key was given without a certificate");
     eventually("the node says why", || log(&cluster).contains("client's certificate has expired"));
     let (code, said) = ask(&cluster, "export keys", &[]);
     assert!(code == 1 && said.contains("--tls-cert"), "{said}");
@@ -168,7 +168,11 @@ fn a_certificate_that_the_cluster_file_names_is_trusted_for_itself() {
     signed(&dir, "sibling", "ca", LONG, LEAF);
     cluster.restart(0);
     assert_eq!(ask(&cluster, HEALTHY, &[]).0, 0, "signed by an authority that is not named");
-    refused(&cluster, "--tls-ca sibling.crt", "unknown authority: name that authority by `ca`");
+    refused(
+        &cluster,
+        "--tls-ca sibling.crt",
+        "unknown authority: give the CA certificate with `ca`",
+    );
     let tls = Tls::new(&dir.join("node.crt"), None, Some("elsewhere.example")).unwrap();
     let connected = connect_by(&Way { login: None, tls: Some(tls) }, cluster.resp[0], PATIENCE);
     let refusal = redis::cmd("PING").exec(&mut connected.unwrap()).unwrap_err();
@@ -183,7 +187,7 @@ fn where_only_one_side_speaks_tls_or_a_certificate_is_of_no_use_that_is_said() {
     cluster.restart(0);
     refused(&cluster, "--tls-ca node.crt", "no effect: the cluster file has no [tls]");
     give_tls(&cluster, NODE);
-    refused(&cluster, "", "it speaks no TLS");
+    refused(&cluster, "", "it does not speak TLS");
     cluster.kill(0);
     cluster.restart(0);
     cluster.give_file(0, |text| text);
@@ -193,8 +197,8 @@ fn where_only_one_side_speaks_tls_or_a_certificate_is_of_no_use_that_is_said() {
     give_tls(&cluster, NODE);
     let new = "req -x509 -subj /CN=node -keyout node.key -out node.crt -newkey ec -pkeyopt";
     for (how, cause) in [
-        ("ec_paramgen_curve:P-521 -nodes", "such as P-521"),
-        ("ec_paramgen_curve:P-256 -passout pass:secret", "one with a passphrase"),
+        ("ec_paramgen_curve:P-521 -nodes", "P-521, for example"),
+        ("ec_paramgen_curve:P-256 -passout pass:secret", "it has a passphrase"),
     ] {
         openssl(&dir, &format!("{new} {how}"));
         let said = cluster.try_restart(0).unwrap_err();

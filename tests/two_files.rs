@@ -47,7 +47,7 @@ fn two_nodes_of_one_number(protocol: Protocol) {
             assert!(!matches!(read, Ok(None)), "an empty node answers that the key is absent");
         }
         let said = [status(&cluster.file()), status(&copy)];
-        let why = ["in another copy", "not heard by node"];
+        let why = ["missing from this copy", "not heard by node"];
         said.iter().any(|(code, words)| *code == Some(1) && why.iter().any(|it| words.contains(it)))
     });
     // Nodes 1 and 2 hear a majority of each range's replicas. Node 3 may not: of a range that both
@@ -78,7 +78,7 @@ fn a_node_starts_with_a_file_from_before_a_join_and_says_so() {
     eventually("node 3 has read it", || says("a node was added to the cluster file"));
     cluster.add();
     cluster.restart(3);
-    eventually("node 3 has stored a view of it", || says("a new view: node 4 comes in"));
+    eventually("node 3 has stored a view of it", || says("a new view: node 4 joins"));
     cluster.stop();
 
     cluster.give_file(2, |_| before);

@@ -293,7 +293,7 @@ fn a_node_is_added_to_a_running_cluster() {
     write(&file, &changed).unwrap();
     let refused = |node: usize| {
         let log = std::fs::read_to_string(cluster.log_file(node)).unwrap();
-        log.matches("only users may change, and nodes that join be added or forgotten").count()
+        log.matches("cluster file change ignored").count()
     };
     eventually("all refuse", || (0..4).all(|node| refused(node) == 1));
     write(&file, &text).unwrap();
@@ -318,7 +318,7 @@ fn a_chain_without_coordinators_waits_for_its_members() {
     std::fs::write(cluster.file(), text.join("\n")).unwrap();
     let out = output(&mut cluster.command(0));
     let said = String::from_utf8_lossy(&out.stderr).into_owned();
-    assert!(said.contains("was made for another chain"), "{said}");
+    assert!(said.contains("was created for a different chain"), "{said}");
     for node in 1..4 {
         std::fs::remove_dir_all(cluster.dir.path().join(format!("node-{node}"))).unwrap();
         let id = node.to_string();
@@ -351,5 +351,5 @@ fn a_chain_without_coordinators_waits_for_its_members() {
         eventually("it is done", || *done.lock().unwrap());
     });
     assert_eq!(get(&mut cluster.connect(1), "key"), 2);
-    assert!(cluster.words().contains("nobody decides about its members"));
+    assert!(cluster.words().contains("the members are fixed"));
 }

@@ -159,7 +159,7 @@ fn has_everything(cluster: &Cluster, node: usize, written: usize) {
 /// The whole disk of a node is an older one.
 fn an_older_copy_is_refused(protocol: Protocol, node: usize) {
     let said = Rollback::of(protocol, node).is_harmless().expect("it is refused");
-    assert!(said.contains("does not serve: its disk went back"), "{said}");
+    assert!(said.contains("refuses to serve: its disk was rolled back"), "{said}");
 }
 
 /// Of all disks and parts of disks, at rest and under load, with another node down or not. Some of
@@ -223,7 +223,7 @@ fn a_node_ends_when_it_learns_later_that_its_disk_went_back() {
     cluster.restart(1);
     eventually("node 1 has ended", || {
         let log = std::fs::read_to_string(cluster.log_file(0)).unwrap_or_default();
-        log.contains("node 1 does not serve: its disk went back in time")
+        log.contains("node 1 refuses to serve: its disk was rolled back")
     });
 }
 
@@ -262,7 +262,7 @@ fn a_member_that_lacks_a_committed_entry_ends_though_no_witness_knows() {
     for node in [0, 2] {
         let mut cluster = without_the_last_write(Protocol::Chain, node, Cluster::stop);
         // On a slow machine the pause for the copy gets the node removed, and it may catch up.
-        if others(node).iter().any(|other| has_logged(&cluster, *other, "is left out")) {
+        if others(node).iter().any(|other| has_logged(&cluster, *other, "is removed")) {
             continue;
         }
         for other in others(node) {
@@ -272,7 +272,7 @@ fn a_member_that_lacks_a_committed_entry_ends_though_no_witness_knows() {
         // One node alone removes no member.
         cluster.restart(first);
         let said = cluster.refused(node);
-        assert!(said.contains("does not serve: its disk went back in time"), "{said}");
+        assert!(said.contains("refuses to serve: its disk was rolled back"), "{said}");
         cluster.restart(second);
         assert_eq!(answer(|| cluster.connect(first).get::<_, String>("k")), "new");
     }
@@ -289,7 +289,7 @@ fn a_node_that_stops_tells_the_others_how_far_its_disk_is() {
     cluster.restart(1);
     cluster.restart(2);
     let said = cluster.refused(0);
-    assert!(said.contains("does not serve: its disk went back in time"), "{said}");
+    assert!(said.contains("refuses to serve: its disk was rolled back"), "{said}");
 }
 
 /// The older copy runs first, and a client keeps asking it while a node that knows better starts.
@@ -306,5 +306,5 @@ fn an_older_copy_answers_nothing_with_the_help_of_a_node_that_knows_better() {
             error.is_io_error() || error.is_connection_dropped()
         });
     });
-    eventually("it has said why", || has_logged(&cluster, 0, "its disk went back in time"));
+    eventually("it has said why", || has_logged(&cluster, 0, "its disk was rolled back"));
 }

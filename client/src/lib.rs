@@ -160,7 +160,7 @@ impl Connection {
     /// Sends commands, and reads so many answers.
     fn ask(&mut self, packed: &[u8], count: usize) -> RedisResult<Vec<Value>> {
         if !self.is_open {
-            return Err(RedisError::from((ErrorKind::Io, "the connection has failed before")));
+            return Err(RedisError::from((ErrorKind::Io, "the connection failed earlier")));
         }
         let mut asked = || {
             self.stream.write_all(packed)?; // which goes on after interruptions by itself
@@ -254,6 +254,6 @@ mod tests {
         assert!(!connection.check_connection(), "no process is there any more");
         assert!(!connection.is_open());
         let closed = redis::cmd("PING").exec(&mut connection).unwrap_err();
-        assert!(closed.to_string().contains("has failed before"), "{closed}");
+        assert!(closed.to_string().contains("failed earlier"), "{closed}");
     }
 }

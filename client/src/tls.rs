@@ -58,7 +58,7 @@ impl Tls {
                 let own = read_pem(key).and_then(|pem| PrivateKeyDer::from_pem_slice(&pem));
                 let own = own.map_err(|why| match why {
                     pem::Error::NoItemsFound => {
-                        wrong(key, &"it holds no private key as PEM, or one with a passphrase")
+                        wrong(key, &"it is not a PEM private key, or it has a passphrase")
                     }
                     why => wrong(key, &why),
                 })?;
@@ -68,7 +68,7 @@ impl Tls {
         };
         let name = name.map(|name| {
             let known = ServerName::try_from(name.to_string());
-            known.map_err(|_| format!("`{name}` is no name that a certificate can have"))
+            known.map_err(|_| format!("`{name}` is not a valid name for a certificate"))
         });
         Ok(Tls { config: Arc::new(config), name: name.transpose()? })
     }
@@ -93,12 +93,12 @@ fn unusable(error: &rustls::Error) -> String {
         rustls::Error::InconsistentKeys(_) => "the key does not belong to it",
         // rustls has no variants for these two.
         _ if error.to_string().contains("UnsupportedCertVersion") => {
-            "it is of X.509 version 1, and version 3 is needed: have it signed with an extension, \
+            "it is X.509 version 1, but version 3 is required: have it signed with an extension, \
              such as `extendedKeyUsage=clientAuth`"
         }
         _ if error.to_string().contains("failed to parse private key") => {
-            "its key is of a kind that is not supported, such as P-521: use P-256, P-384, Ed25519, \
-             or RSA of 2048 to 4096 bits"
+            "its key type is not supported (P-521, for example): use P-256, P-384, Ed25519, or \
+             RSA of 2048 to 4096 bits"
         }
         _ => return error.to_string(),
     };
@@ -122,7 +122,7 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     let read = read_pem(path)
         .and_then(|pem| CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>());
     match read.map_err(|why| why.to_string())? {
-        none if none.is_empty() => Err("it holds no certificate as PEM".to_string()),
+        none if none.is_empty() => Err("it contains no PEM certificate".to_string()),
         some => Ok(some),
     }
 }

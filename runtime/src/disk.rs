@@ -93,8 +93,8 @@ impl<D: Disk> Disks for Vec<D> {
 /// Nothing of that handler may be sent, and its actor must not go on.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
-    "the store at {} could not {doing}: {why}. The actor was stopped before it said anything that depends on this; put \
-     the disk right and start again",
+    "the store at {} could not {doing}: {why}. The actor was stopped before it sent anything that \
+     depends on this; fix the disk and start again",
     path.display()
 )]
 pub struct Failed {
@@ -147,8 +147,9 @@ impl<S: Clone + Send + 'static> Disk for MemoryDisk<S> {
 pub enum DiskError {
     /// When there is no store where one should be.
     #[error(
-        "there is no store at {}. If this actor is new, initialise its store first. If it has run before, its disk is \
-         lost: bring back the disk itself, for an empty store or an older copy has forgotten what others rely on",
+        "there is no store at {}. If this actor is new, initialise its store first. If it has run \
+         before, its disk is lost: restore the original disk, because an empty store or an older \
+         copy lacks data that other nodes rely on",
         path.display()
     )]
     Missing {
@@ -157,11 +158,11 @@ pub enum DiskError {
     },
 
     /// When a driver has more actors than disks.
-    #[error("it was given no disk: a driver needs one for each of its actors, in their order")]
+    #[error("it was given no disk: a driver needs one for each of its actors, in the same order")]
     NoDisk,
 
     /// When `init` finds a store already there.
-    #[error("there is a store at {} already. Start with it, or choose another place; it was left as it is", path.display())]
+    #[error("there is a store at {} already. Use it, or choose another directory; it was not changed", path.display())]
     Exists {
         /// Where the store is.
         path: PathBuf,
@@ -169,8 +170,8 @@ pub enum DiskError {
 
     /// When the file of a store in use was removed, moved or replaced.
     #[error(
-        "the store at {} is not at its place any more: it was removed, moved or replaced while it was in use. What was \
-         acknowledged until a moment ago is in that file alone: bring it back before you start again",
+        "the store at {} was removed, moved or replaced while it was in use. Only that file has \
+         the latest acknowledged writes: put it back before you start again",
         path.display()
     )]
     Gone {
@@ -180,8 +181,9 @@ pub enum DiskError {
 
     /// When a store is there and its bytes make no sense.
     #[error(
-        "the store at {} is damaged: {what}. Do not start with it, nor with an older copy, which has forgotten what \
-         others rely on: keep it for inspection, and bring back the disk as it was",
+        "the store at {} is damaged: {what}. Do not start with it, or with an older copy, which \
+         lacks data that other nodes rely on: keep it for inspection, and restore the original \
+         disk",
         path.display()
     )]
     Damaged {
@@ -201,7 +203,7 @@ pub enum DiskError {
     },
 
     /// When the disk or its quota is full.
-    #[error("there is no room left for the store at {}: {what}. Free some space, then start again", path.display())]
+    #[error("there is no space left for the store at {}: {what}. Free some space, then start again", path.display())]
     Full {
         /// Where the store is.
         path: PathBuf,
@@ -256,7 +258,7 @@ impl DiskError {
 
 /// An error if a path leads to another file than this one, or to none.
 pub(crate) fn is_at_its_place(file: &File, path: &Path) -> Result<(), DiskError> {
-    let look = |why| DiskError::io("look at", path, why);
+    let look = |why| DiskError::io("inspect", path, why);
     let ours = inode::of(file).map_err(look)?;
     match inode::at(path) {
         Ok(there) if there == ours => Ok(()),

@@ -169,7 +169,7 @@ impl<A: Actor> Default for Releases<A> {
 #[derive(Debug, Error)]
 pub enum DriverError {
     /// When the disk has nothing good to start from.
-    #[error("actor {id} does not start: {source}")]
+    #[error("actor {id} cannot start: {source}")]
     Load {
         /// Which actor.
         id: usize,
@@ -178,19 +178,25 @@ pub enum DriverError {
     },
 
     /// When a save did not become durable.
-    #[error("the actors ended, with nothing sent, because a save did not become durable: {0}")]
+    #[error(
+        "the actors stopped, without sending their pending messages, because a write to disk \
+         failed: {0}"
+    )]
     Commit(#[source] DiskError),
 
     /// When the disk finds that a store is no longer what its actor relies on.
-    #[error("the actors ended, as a store cannot be relied on any more: {0}")]
+    #[error("the actors stopped because a store is unreliable: {0}")]
     Store(#[source] DiskError),
 
     /// When a trace was asked for and could not be written.
-    #[error("the actors ended, with nothing sent, because their trace could not be written: {0}")]
+    #[error(
+        "the actors stopped, without sending their pending messages, because their trace could \
+         not be written: {0}"
+    )]
     Trace(#[source] io::Error),
 
     /// When an actor, or something that runs on its threads, panicked.
-    #[error("the actors ended because {place} panicked: {what}")]
+    #[error("the actors stopped because {place} panicked: {what}")]
     Panicked {
         /// What panicked.
         place: &'static str,
@@ -199,15 +205,15 @@ pub enum DriverError {
     },
 
     /// When a socket or an alarm cannot be waited for.
-    #[error("the actors end, as their socket or their alarm cannot be waited for: {0}")]
+    #[error("the actors stopped because waiting on their socket or timer failed: {0}")]
     Socket(#[source] io::Error),
 
     /// When the disk thread has ended, and has said why before.
-    #[error("the actors ended with their disk thread")]
+    #[error("the actors stopped because their disk thread ended")]
     Ended,
 
     /// When there are no more threads to be had.
-    #[error("the actors do not start, because they got no thread: {0}")]
+    #[error("cannot start a thread for the actors: {0}")]
     Thread(#[source] io::Error),
 }
 
@@ -508,6 +514,6 @@ fn message_of(panic: &(dyn Any + Send)) -> String {
     } else if let Some(text) = panic.downcast_ref::<String>() {
         text.clone()
     } else {
-        "something that is not a text".to_owned()
+        "a panic payload that is not a string".to_owned()
     }
 }

@@ -358,7 +358,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
         let bytes = KeyBytes::of(key);
         if !(1..=LONGEST_KEY).contains(&bytes.len()) {
             let why = format!(
-                "its {} bytes are not 1 to {LONGEST_KEY}; whoever lets keys in must refuse such a one",
+                "it has {} bytes, but keys must have 1 to {LONGEST_KEY}; the caller must refuse \
+                 such keys",
                 bytes.len()
             );
             self.fail(format!("take the key {key:?}"), why);

@@ -170,14 +170,14 @@ impl TraceFile {
         while let Some(frame) = frames.next()? {
             let header = matches!(codec::decode(&frame), Ok(Header::Header { .. }));
             if std::mem::take(&mut first) && !header {
-                return Err(io::Error::other("there is something in it that is no trace"));
+                return Err(io::Error::other("the file exists and is not a trace"));
             }
         }
         match frames.rest() {
             Rest::Nothing | Rest::TornEnd if !first || frames.length == 0 => {
                 file.set_len(frames.whole)?;
             }
-            _ => return Err(io::Error::other("there is something in it that is no trace")),
+            _ => return Err(io::Error::other("the file exists and is not a trace")),
         }
         let mut bytes = Vec::new();
         let about = Cow::Owned(about.to_string());

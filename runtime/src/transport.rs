@@ -169,7 +169,8 @@ pub enum TransportError {
 
     /// When links would go through a network without a seal.
     #[error(
-        "links through {address} have to be sealed, and there is no key: only those on a loopback device need none"
+        "traffic through {address} must be encrypted, but there is no key: only loopback \
+         addresses may be used without one"
     )]
     Unsealed {
         /// Which address.
@@ -177,11 +178,11 @@ pub enum TransportError {
     },
 
     /// When the system gives no random numbers.
-    #[error("cannot draw a random number: {0}")]
+    #[error("cannot generate a random number: {0}")]
     Random(io::Error),
 
     /// When there is no thread to be had.
-    #[error("got no thread to receive with: {0}")]
+    #[error("cannot start the receiving thread: {0}")]
     Thread(io::Error),
 }
 
@@ -328,8 +329,8 @@ fn granted(socket: &UdpSocket, asked: usize) -> usize {
         tracing::info!(
             granted,
             asked,
-            "the UDP receive buffer is smaller than was asked for, so peers send less at a time: \
-             for full throughput, raise the sysctl {sysctl} to {asked}"
+            "the UDP receive buffer is smaller than requested, so peers send less at a time: for \
+             full throughput, raise the sysctl {sysctl} to {asked}"
         );
     }
     buffer

@@ -120,7 +120,7 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
             return Err(damaged(format!("it should hold {length} bytes and holds {}", body.len())));
         }
         if crc32fast::hash(&bytes[16..]) != word(12) {
-            return Err(damaged("its checksum does not fit its bytes".into()));
+            return Err(damaged("its checksum does not match its contents".into()));
         }
         codec::decode(body).map_err(|e| damaged(format!("its value cannot be decoded ({e})")))
     }

@@ -452,7 +452,7 @@ fn an_actor_without_a_disk_is_a_refusal() {
     let actors = vec![(Id::from(ME), Probe), (Id::from(PEER), Probe)];
     let driver = Driver::of(actors, vec![MemoryDisk::new()], DriverConfig::default());
     let Err(error) = driver.spawn(()) else { panic!("it started") };
-    assert!(error.to_string().contains(&format!("actor {PEER} does not start")), "{error}");
+    assert!(error.to_string().contains(&format!("actor {PEER} cannot start")), "{error}");
 }
 
 /// Writes one line for each step.

@@ -216,7 +216,7 @@ fn a_look_is_refused_where_the_end_of_the_journal_is_lost() {
     assert!(refused.contains("commits are lost"), "{refused}");
     fs::remove_dir_all(killed.path().join("journal")).unwrap();
     let refused = look(killed.path(), NAMES[0]).unwrap_err().to_string();
-    assert!(refused.contains("Bring it back"), "{refused}");
+    assert!(refused.contains("Restore it"), "{refused}");
 }
 
 #[test]
@@ -444,7 +444,7 @@ fn a_node_that_had_no_log_gets_one() {
     // From then on no store is opened without it.
     for disk in &mut stores(dir.path()).unwrap() {
         let refused = disk.load().unwrap_err().to_string();
-        assert!(refused.contains("behind the journal of its node"), "{refused}");
+        assert!(refused.contains("are in its node's journal"), "{refused}");
         assert!(disk.commit(disk.store()).is_err());
     }
 }
@@ -483,7 +483,7 @@ fn an_older_copy_of_a_store_or_of_the_log_alone_is_refused() {
     put_back(old.path(), dir.path(), &["journal/odd"]);
     put_back(new.path(), dir.path(), &["journal/even", "journal/newest"]);
     let refused = refusal(dir.path());
-    assert!(refused.contains("turns"), "{refused}");
+    assert!(refused.contains("generations"), "{refused}");
     put_back(new.path(), dir.path(), &JOURNAL);
     assert_eq!(all_rows(dir.path()), now);
 
@@ -506,11 +506,11 @@ fn a_log_belongs_to_its_stores() {
     let kept = copy(dir.path());
     put_back(other.path(), dir.path(), &JOURNAL);
     let refused = refusal(dir.path());
-    assert!(refused.contains("another journal"), "{refused}");
+    assert!(refused.contains("a different journal"), "{refused}");
     put_back(kept.path(), dir.path(), &JOURNAL);
     put_back(other.path(), dir.path(), &["gateway/data.mdb", "gateway/newest"]);
     let refused = refusal(dir.path());
-    assert!(refused.contains("gateway") && refused.contains("another journal"), "{refused}");
+    assert!(refused.contains("gateway") && refused.contains("a different journal"), "{refused}");
 
     // A store that was made anew, or that never had a journal.
     fs::remove_dir_all(dir.path().join("gateway")).unwrap();
@@ -521,7 +521,7 @@ fn a_log_belongs_to_its_stores() {
     put_back(kept.path(), dir.path(), &["gateway/data.mdb", "gateway/newest"]);
     fs::remove_dir_all(dir.path().join("journal")).unwrap();
     let refused = refusal(dir.path());
-    assert!(refused.contains("Bring it back"), "{refused}");
+    assert!(refused.contains("Restore it"), "{refused}");
     assert!(!dir.path().join("journal").exists(), "looking made it");
 }
 
@@ -641,7 +641,7 @@ fn damage_before_the_end_is_said_with_its_place() {
     file.write_all_at(b"?", 3 * 4096 + 30).unwrap();
     let refused = refusal(killed.path());
     for says in
-        ["journal/odd", "byte 12288", "record 4 follows at byte 16384", "bring back the disk"]
+        ["journal/odd", "byte 12288", "record 4 follows at byte 16384", "restore the original disk"]
     {
         assert!(refused.contains(says), "{refused}");
     }

@@ -512,11 +512,11 @@ fn an_init_that_did_not_finish_left_no_store() {
 fn a_missing_store_is_not_a_new_one() {
     let dir = tempfile::tempdir().unwrap();
     let missing = refusal(&dir.path().join("nowhere"));
-    assert!(missing.contains("bring back the disk") && missing.contains("init"), "{missing}");
+    assert!(missing.contains("restore the original disk") && missing.contains("init"), "{missing}");
     assert!(!dir.path().join("nowhere").exists(), "looking made it");
     init(dir.path());
     fs::remove_file(dir.path().join("data.mdb")).unwrap();
-    assert!(refusal(dir.path()).contains("bring back the disk"));
+    assert!(refusal(dir.path()).contains("restore the original disk"));
     assert!(!dir.path().join("data.mdb").exists(), "looking made it");
 }
 
@@ -545,7 +545,10 @@ fn a_file_that_is_no_store_is_refused() {
     ] {
         fs::write(&data, &bytes).unwrap();
         let refused = refusal(dir.path());
-        assert!(refused.contains(says) && refused.contains("bring back the disk"), "{refused}");
+        assert!(
+            refused.contains(says) && refused.contains("restore the original disk"),
+            "{refused}"
+        );
         assert_eq!(fs::read(&data).unwrap(), bytes, "a refused file was changed");
     }
     for (at, says) in [(20, "format"), (40, "a page has"), (16, "does not begin")] {
@@ -686,7 +689,7 @@ fn a_store_that_was_taken_away_commits_nothing() {
             }
         }
         let gone = disk.tend().unwrap_err().to_string();
-        assert!(gone.contains("not at its place"), "{gone}");
+        assert!(gone.contains("removed, moved or replaced"), "{gone}");
         store.put(name(1), "b".into());
         let gone = disk.commit(store.clone()).unwrap_err();
         assert!(matches!(gone, DiskError::Gone { .. }), "{taken}: {gone}");

@@ -17,38 +17,36 @@ use tokio::signal::unix::{SignalKind, signal};
 /// Which cluster to start, and where.
 #[derive(Args, Debug)]
 pub struct ClusterArgs {
-    /// The protocol.
+    /// The replication protocol.
     protocol: ProtocolName,
-    /// How many nodes; an existing cluster's number cannot be changed. [default: 3]
+    /// Number of nodes. Fixed once the cluster exists. [default: 3]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100))]
     nodes: Option<u32>,
-    /// How many chains, which share the keys; an existing cluster's number cannot be changed.
-    /// [default: 1]
+    /// Number of chains to shard the keys over. Fixed once the cluster exists. [default: 1]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100))]
     chains: Option<u32>,
-    /// How many of each chain's nodes, or the ring's, are coordinators: they decide its views, and
-    /// a majority of them has to live. [default: 3, or 1 where there are fewer nodes]
+    /// Number of coordinators in each chain, or in the ring. They decide membership, and a majority
+    /// of them must be up. [default: 3, or 1 with fewer than 3 nodes]
     #[arg(long, value_parser = ["1", "3", "5"])]
     coordinators: Option<String>,
-    /// Of a ring: how many replicas a key has; an existing cluster's number cannot be changed.
-    /// [default: 3]
+    /// Ring only: copies of each key. Fixed once the cluster exists. [default: 3]
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=9))]
     replicas: Option<u8>,
-    /// Of a ring: how many tokens a node has, which are its points on the circle of keys; an
-    /// existing cluster's number cannot be changed. [default: 64]
+    /// Ring only: tokens (virtual nodes) for each node. Fixed once the cluster exists. [default:
+    /// 64]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=4096))]
     tokens: Option<u32>,
-    /// Where the cluster file and the nodes' data are.
+    /// Directory for the cluster file and the nodes' data.
     #[arg(long, default_value = USUAL_DIR)]
     dir: PathBuf,
-    /// The first node's port for Redis clients; the others' follow. 0 takes any that are free. An
-    /// existing cluster's ports stay as they are in its file. [default: 6380]
+    /// Redis port of the first node; the others use the following ports. 0 picks free ports. An
+    /// existing cluster keeps the ports in its file. [default: 6380]
     #[arg(long)]
     resp_port: Option<u16>,
-    /// Record every node's steps in `trace-N` in that directory, for `chainring replay`.
+    /// Record each node's steps in `trace-N` in the directory, for `chainring replay`.
     #[arg(long)]
     trace: bool,
-    /// Make the cluster file and the stores, and start nothing.
+    /// Create the cluster file and the stores, but start no nodes.
     #[arg(long)]
     pub only_init: bool,
 }
@@ -91,7 +89,7 @@ pub fn run(args: &ClusterArgs) -> Result<ExitCode, String> {
             let (id, resp) = (node.id, node.resp);
             tell::say(format_args!("  node {id} at {resp}: redis-cli -p {}", resp.port()));
         }
-        tell::say(format_args!("data in {}; Ctrl-C ends it", args.dir.display()));
+        tell::say(format_args!("data in {}; Ctrl-C stops the cluster", args.dir.display()));
         let mut look = tokio::time::interval(Duration::from_millis(100));
         loop {
             tokio::select! {
@@ -102,15 +100,18 @@ pub fn run(args: &ClusterArgs) -> Result<ExitCode, String> {
             }
             for (id, status) in processes.reap() {
                 tell::say(format_args!(
-                    "node {id} has ended ({status}); `{} node --config {} --id {id}` brings it back, and \
-                     has to be ended by itself then",
+                    "node {id} exited ({status}); restart it with `{} node --config {} --id \
+                     {id}`, and stop it separately afterwards",
                     crate::cli::me(),
                     args.dir.join(CLUSTER_FILE).display()
                 ));
             }
             if processes.is_empty() {
                 say_who_is_left(&cluster);
-                return Err(format!("no node is left; their logs are in {}", args.dir.display()));
+                return Err(format!(
+                    "all nodes have exited; their logs are in {}",
+                    args.dir.display()
+                ));
             }
         }
         processes.stop();
@@ -146,15 +147,15 @@ fn with_stores<'a>(cluster: &'a Cluster, dir: &Path) -> Result<Vec<&'a NodeConfi
         cluster.nodes.iter().partition(|node| stores::is_initialised(cluster, node, dir));
     if here.is_empty() {
         return Err(format!(
-            "no node of the cluster in {} has its data there: bring back the directory as it was, or make \
-             another cluster with another --dir",
+            "no node of the cluster in {} has its data there: restore the directory, or create a \
+             new cluster with another --dir",
             dir.display()
         ));
     }
     for node in lost {
         say!(
-            "node {} has lost its data, which was in {}: the others start without it. `{} join --config {}` adds \
-             another node in its place",
+            "node {} has lost its data, which was in {}: the others start without it. `{} join \
+             --config {}` adds a replacement",
             node.id,
             node.directory(dir).display(),
             crate::cli::me(),
@@ -172,7 +173,8 @@ fn say_who_is_left(cluster: &Cluster) {
         let said: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
         if said["cluster"] == cluster.cluster && said["node"] == node.id {
             tell::say(format_args!(
-                "node {} goes on: it was started by itself (`{} node`), and is ended where that was done",
+                "node {} is still running: it was started separately (`{} node`), so stop it \
+                 separately",
                 node.id,
                 crate::cli::me()
             ));

@@ -3,6 +3,7 @@
 pub mod arguments;
 pub mod failure;
 pub mod file;
+mod help;
 pub mod identity;
 pub mod keys;
 pub mod log;
@@ -10,6 +11,7 @@ pub mod login;
 pub mod output;
 pub mod pages;
 pub mod plan;
+pub mod plural;
 pub mod secret;
 pub mod way;
 
@@ -24,8 +26,8 @@ pub struct Where {
     /// The cluster file. [default: cluster.toml in --dir]
     #[arg(long, value_name = "FILE", conflicts_with = "dir")]
     config: Option<PathBuf>,
-    /// The directory that `chainring cluster` has made, with the cluster file in it. [default:
-    /// chainring-data; or the working directory, if only that has a cluster.toml]
+    /// The directory that contains cluster.toml. [default: chainring-data, or the working directory
+    /// if only that has a cluster.toml]
     #[arg(long)]
     dir: Option<PathBuf>,
 }

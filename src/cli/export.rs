@@ -5,6 +5,7 @@ mod other;
 mod rescue;
 
 use crate::cli::common::keys::{Pair, Writer};
+use crate::cli::common::plural::count;
 use crate::cli::common::{Where, identity, output, pages, way};
 use chainring::files::Access;
 use chainring::node::stores::Rescue;
@@ -21,26 +22,25 @@ use std::time::{Duration, Instant};
 /// What to export, and where to.
 #[derive(Args, Debug)]
 pub struct ExportArgs {
-    /// A file that is not there yet; `-` is standard output.
+    /// The file to create, which must not exist; `-` is standard output.
     file: PathBuf,
     #[command(flatten)]
     cluster: Where,
-    /// Export another store that speaks Redis' protocol, and of a Redis Cluster all shards: its
-    /// strings alone, without their expiry. A password is taken from REDISCLI_AUTH, as redis-cli
-    /// does.
+    /// Export from a Redis-compatible server instead (all shards of a Redis Cluster). Only strings
+    /// are exported, without expiry times. The password is read from REDISCLI_AUTH.
     #[arg(long, value_name = "HOST:PORT", conflicts_with_all = ["config", "dir"])]
     from: Option<String>,
-    /// With --from: export this database, and none of the others. [default: 0]
+    /// With --from: the database to export. [default: 0]
     #[arg(long, value_name = "NUMBER", requires = "from")]
     #[arg(conflicts_with_all = ["config", "dir", "store"])]
     db: Option<u32>,
-    /// Exit with 0 although something is left out: keys of other types or databases, expiry times,
-    /// or keys that the user may not read. What is left out is said either way.
+    /// Exit with 0 even if something is skipped: keys of other types or databases, expiry times, or
+    /// keys that the user may not read. Skipped data is reported either way.
     #[arg(long, conflicts_with = "store")]
     partial: bool,
-    /// Export what one node has on its disk, while the node does not run: for a cluster that will
-    /// never serve again, as one that has lost the majority of its coordinators. This is the
-    /// node's directory, such as chainring-data/node-3. No node, network or cluster file is needed.
+    /// Export from the data directory of a stopped node, such as chainring-data/node-3. Use this if
+    /// the cluster cannot be recovered, for example after losing most coordinators. It needs no
+    /// running node and no cluster file.
     #[arg(long, value_name = "DIRECTORY", conflicts_with_all = ["config", "dir", "from"])]
     store: Option<PathBuf>,
 }
@@ -71,7 +71,8 @@ pub fn run(args: &ExportArgs) -> Result<ExitCode, String> {
     if left_out.is_empty() || args.partial {
         return Ok(ExitCode::SUCCESS);
     }
-    Err("the export can be imported, but lacks what is listed above: --partial accepts that".into())
+    Err("the export can be imported, but lacks what is listed above: pass --partial to accept that"
+        .into())
 }
 
 /// An export under way.
@@ -101,8 +102,9 @@ impl Counted {
         self.count += 1;
     }
 
-    fn said(&self, what: &str) -> Option<String> {
-        (self.count > 0).then(|| format!("{} keys {what}, such as `{}`", self.count, self.first))
+    fn said(&self, one: &str, several: &str) -> Option<String> {
+        (self.count > 0)
+            .then(|| format!("{}, such as `{}`", count(self.count, one, several), self.first))
     }
 }
 
@@ -144,7 +146,8 @@ impl Export {
         let Some((masters, missing)) = shards else { return self.server(first, database) };
         show!("{address} is in a Redis Cluster of {} shards.\n", masters.len());
         if missing > 0 {
-            self.left_out.push(format!("{missing} slots of the cluster are at no server"));
+            self.left_out
+                .push(format!("{missing} slots of the cluster are not assigned to any server"));
         }
         masters.iter().try_for_each(|master| self.server(Server::connect(master)?, database))
     }
@@ -213,13 +216,20 @@ impl Export {
     fn finish(mut self, file: &Path) -> Result<Vec<String>, String> {
         let keys = self.to.keys();
         self.to.finish().map_err(|error| error.to_string())?.finish()?;
-        show!("{keys} keys are in {}.", file.display());
+        show!("{} in {}.", count(keys, "key is", "keys are"), file.display());
         if self.deleted > 0 {
             show!(" {} more were deleted meanwhile.", self.deleted);
         }
         show!("\n");
-        self.left_out.extend(self.other_types.said("hold no strings and are left out"));
-        self.left_out.extend(self.expiring.said("have lost their expiry and would stay for ever"));
+        self.left_out.extend(
+            self.other_types.said(
+                "key is not a string and is left out",
+                "keys are not strings and are left out",
+            ),
+        );
+        self.left_out.extend(
+            self.expiring.said("key loses its expiry time", "keys lose their expiry times"),
+        );
         Ok(self.left_out)
     }
 }

@@ -13,7 +13,7 @@ use std::process::ExitCode;
 /// Which node.
 #[derive(Args, Debug)]
 pub struct ForgetArgs {
-    /// The node's number.
+    /// The node's id.
     id: u32,
     #[command(flatten)]
     cluster: Where,
@@ -30,16 +30,14 @@ pub fn run(args: &ForgetArgs) -> Result<ExitCode, String> {
     is_no_member(&cluster, node)?;
     config::write(&file, &without)
         .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+    say!("node {id} was removed from {}; its ids will not be reused.", file.display());
     say!(
-        "node {id} is not in {} any more, and its numbers are never given out again.",
-        file.display()
-    );
-    say!(
-        "nodes that run with this file know it within a second; copy it to machines that have their own."
+        "Running nodes reload this file within a second. Copy it to machines that have their own \
+         copy."
     );
     let directory = node.directory(base);
     if directory.exists() {
-        say!("What is in {} is nobody's: remove it.", directory.display());
+        say!("The data in {} is unused: you can delete it.", directory.display());
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -50,7 +48,8 @@ fn is_no_member(cluster: &Cluster, node: &NodeConfig) -> Result<(), String> {
     let cause = status::probe::<Value>(cluster, node).err().map(|failure| failure.cause);
     if cause.is_none_or(|cause| cause == Cause::Silent) {
         return Err(format!(
-            "node {id} runs, at {}: stop it first, and wait until `{} status` shows it outside",
+            "node {id} is running at {}: stop it first, and wait until `{} status` shows that it \
+             is not a member",
             node.resp,
             me()
         ));
@@ -62,21 +61,19 @@ fn is_no_member(cluster: &Cluster, node: &NodeConfig) -> Result<(), String> {
     let Seen { asked, of, member, deciding } = seen;
     if member {
         return Err(format!(
-            "node {id} is a member of {}, or about to be one: it cannot be forgotten. `{} status` shows when \
-             it is outside",
+            "node {id} is a member of {}, or about to be one, so it cannot be forgotten. Wait \
+             until `{} status` shows that it is not a member",
             cluster.name_of(node.chain),
             me()
         ));
     }
     if deciding {
-        return Err(
-            "the coordinators decide about the members at this moment: try again".to_string()
-        );
+        return Err("the coordinators are deciding a membership change: try again".to_string());
     }
     if asked * 2 <= of {
         return Err(format!(
-            "{asked} of {of} coordinators answer, and a majority has to say that node {id} is no member: \
-             `{} status` says why the others do not",
+            "{asked} of {of} coordinators answer, but a majority must confirm that node {id} is \
+             not a member: `{} status` shows why the others do not answer",
             me()
         ));
     }

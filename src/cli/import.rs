@@ -4,6 +4,7 @@ mod backup;
 
 use crate::cli::common::keys::Pair;
 use crate::cli::common::pages::{PATIENCE, PAUSE, explain, page};
+use crate::cli::common::plural::count;
 use crate::cli::common::{Where, way};
 use backup::Backup;
 use chainring::config::Cluster;
@@ -18,12 +19,11 @@ use std::time::Instant;
 /// What to import, and where.
 #[derive(Args, Debug)]
 pub struct ImportArgs {
-    /// A file that `chainring export` has written, as it is or compressed by gzip; `-` is standard
-    /// input.
+    /// A file written by `chainring export`, plain or gzipped; `-` is standard input.
     file: PathBuf,
     #[command(flatten)]
     cluster: Where,
-    /// Write although the cluster has keys: those of the same names get the file's values.
+    /// Import even if the cluster is not empty, overwriting keys with the same names.
     #[arg(long)]
     replace: bool,
 }
@@ -41,17 +41,23 @@ pub fn run(args: &ImportArgs) -> Result<ExitCode, String> {
     let cluster = args.cluster.read()?;
     let mut connection = way::connect_to_any(&cluster, PATIENCE)?;
     if !args.replace && has_keys(&mut connection)? {
-        return Err("the cluster has keys. Those of the same names would get the file's values: \
-                    say --replace if that is meant"
-            .to_string());
+        return Err(
+            "the cluster has keys, and those with the same names would be overwritten: pass \
+             --replace to allow that"
+                .to_string(),
+        );
     }
     let mut import = Import { cluster, connection, writes: Vec::new(), bytes: 0, refused: 0 };
-    let count = backup.read(|pair| import.take(pair))?;
+    let keys = backup.read(|pair| import.take(pair))?;
     import.write()?;
     let refused = import.refused;
-    say!("{} keys of {} are in the cluster.", count - refused, backup.name);
+    let of = &backup.name;
+    say!(
+        "{} in the cluster.",
+        count(keys - refused, &format!("key of {of} is"), &format!("keys of {of} are"))
+    );
     if refused > 0 {
-        return Err(format!("{refused} keys were refused, and are not there"));
+        return Err(count(refused, "key was", "keys were") + " refused, and not imported");
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -101,8 +107,8 @@ impl Import {
             for (key, value) in &self.writes {
                 pipe.cmd("SET").arg(key).arg(value);
             }
-            let (packed, count) = (pipe.get_packed_pipeline(), self.writes.len());
-            let answers = self.connection.req_packed_commands(&packed, 0, count);
+            let (packed, writes) = (pipe.get_packed_pipeline(), self.writes.len());
+            let answers = self.connection.req_packed_commands(&packed, 0, writes);
             // The node has died or is cut off: another one gets the same writes.
             if answers.is_err()
                 && start.elapsed() < 2 * PATIENCE

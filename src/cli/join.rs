@@ -2,6 +2,7 @@
 //! of a ring.
 
 use crate::cli::common::file::{base_of, explain, lock, read_text};
+use crate::cli::common::plural::count;
 use crate::cli::common::{Where, arguments};
 use crate::cli::status::{self, NodeOfRing, RingReport};
 use chainring::config::{self, Cluster, NodeConfig, Protocol};
@@ -18,18 +19,18 @@ use std::time::{Duration, Instant};
 pub struct JoinArgs {
     #[command(flatten)]
     cluster: Where,
-    /// The chain that its replica joins. [default: the one with the fewest nodes]
+    /// The chain to join. [default: the one with the fewest nodes]
     #[arg(long)]
     chain: Option<u32>,
-    /// Where Redis clients will connect. [default: a free port of the --udp address]
+    /// Address for Redis clients. [default: a free port on the --udp address]
     #[arg(long, value_name = "ADDRESS:PORT")]
     resp: Option<SocketAddr>,
-    /// Where its actors will hear those of other nodes. [default: a free port on the loopback
-    /// address, where all nodes are there]
+    /// Address for traffic between nodes. [default: a free loopback port, if all nodes are on
+    /// loopback]
     #[arg(long, value_name = "ADDRESS:PORT")]
     udp: Option<SocketAddr>,
-    /// Of a ring: adds no node, but brings back this one, which has left, or takes back that it is
-    /// to leave.
+    /// Ring only: instead of adding a node, bring back this one after `leave`, or cancel its
+    /// pending `leave`.
     #[arg(long, conflicts_with_all = ["chain", "resp", "udp"])]
     id: Option<u32>,
 }
@@ -37,12 +38,12 @@ pub struct JoinArgs {
 /// Which node is to leave.
 #[derive(Args, Debug)]
 pub struct LeaveArgs {
-    /// The node's number.
+    /// The node's id.
     id: u32,
-    /// Wait until it is outside, and say meanwhile what it waits for.
+    /// Wait until the node has left, and print progress.
     #[arg(long)]
     wait: bool,
-    /// How many seconds --wait waits at most.
+    /// Maximum number of seconds for --wait.
     #[arg(long, requires = "wait", default_value_t = 600, value_parser = arguments::seconds)]
     timeout: u32,
     #[command(flatten)]
@@ -62,8 +63,9 @@ pub fn leave(args: &LeaveArgs) -> Result<ExitCode, String> {
     if let Some(place) = ring.nodes.iter().find(is_outside) {
         if place.unreachable.is_some() {
             return Err(format!(
-                "node {id} is not in the ring. It does not answer, so it was not told to stay outside: unless it has \
-                 left before, it joins when it is started. `{} forget {id}` removes it from the cluster file",
+                "node {id} is not in the ring. It does not answer, so it could not be told to \
+                 stay outside: unless it has left before, it will join when it starts. `{} \
+                 forget {id}` removes it from the cluster file",
                 crate::cli::me()
             ));
         }
@@ -82,7 +84,8 @@ pub fn leave(args: &LeaveArgs) -> Result<ExitCode, String> {
         let waits = waits_for(&look(args, &cluster)?, id);
         let Some(waits) = waits else {
             say!(
-                "node {id} is outside the ring. It serves clients still; stop it if it is not needed."
+                "node {id} is outside the ring. It still serves clients; stop it if it is not \
+                 needed."
             );
             return Ok(ExitCode::SUCCESS);
         };
@@ -99,10 +102,10 @@ pub fn leave(args: &LeaveArgs) -> Result<ExitCode, String> {
         std::thread::sleep(Duration::from_millis(500));
     }
     say!(
-        "`{} status` shows it outside when that is done; `leave {id} --wait` waits for it.",
+        "`{} status` shows it as outside when it has left; `leave {id} --wait` waits for that.",
         crate::cli::me()
     );
-    say!("It serves clients all the while, and afterwards; stop it then if it is not needed.");
+    say!("It keeps serving clients, also after it has left; stop it then if it is not needed.");
     Ok(ExitCode::SUCCESS)
 }
 
@@ -117,13 +120,14 @@ fn look(args: &LeaveArgs, cluster: &Cluster) -> Result<RingReport, String> {
 fn of_a_chain(cluster: &Cluster, id: u32, joins: bool, decides: bool) -> String {
     let silence = cluster.timeouts.views().suspect.start.as_millis();
     let mut why = format!(
-        "a chain has no `leave`: a member is there while its process is. Stop node {id} (SIGTERM, or Ctrl-C where it \
-         runs): after {silence} ms without it the coordinators decide a chain without it, and writes go on. Started \
-         again, it comes back by itself"
+        "a chain has no `leave`: stop node {id} instead (SIGTERM or Ctrl-C). After {silence} ms \
+         the coordinators remove it from the chain, and writes continue. It rejoins \
+         automatically if it is started again"
     );
     if decides {
         why += &format!(
-            ". Node {id} is also one of those who decide, for ever: while it is away, fewer of the others may fail"
+            ". Node {id} is also a coordinator, which cannot be changed: while it is down, the \
+             cluster tolerates fewer failures"
         );
     }
     if joins {
@@ -143,16 +147,18 @@ fn smallest(ring: &RingReport, id: u32) -> Option<String> {
     let why = match members.count() {
         1 => "no other node is in the ring".to_string(),
         members => format!(
-            "the ring has {members} members and keeps {} copies of a key, and it never shrinks below that",
+            "the ring has {members} members and keeps {} copies of each key, so it cannot shrink",
             ring.copies
         ),
     };
     let me = crate::cli::me();
     let is_told = |place: &NodeOfRing| place.node == Some(id) && place.wants_to_leave;
     if ring.nodes.iter().any(is_told) {
-        return Some(format!("{why}: node {id} goes when another one has joined (`{me} join`)"));
+        return Some(format!(
+            "{why}: node {id} will leave when another node has joined (`{me} join`)"
+        ));
     }
-    Some(format!("{why}: node {id} stays. Let another node join first (`{me} join`)"))
+    Some(format!("{why}: node {id} stays. Add another node first (`{me} join`)"))
 }
 
 /// What a node that leaves waits for; `None` when it has left.
@@ -164,25 +170,28 @@ fn waits_for(ring: &RingReport, id: u32) -> Option<String> {
         [] => String::new(),
         dead => {
             let dead: Vec<_> = dead.iter().map(u32::to_string).collect();
-            format!(", of which some may wait for node {}, which does not answer", dead.join(", "))
+            format!(", and some may be waiting for node {}, which does not answer", dead.join(", "))
         }
     };
     if !place.is_in_view() {
         return None;
     }
     Some(if place.is_leaving() {
-        format!("others have {} ranges still to fetch from it{dead}", ring.ranges_left)
+        format!(
+            "other nodes still have to fetch {} from it{dead}",
+            count(ring.ranges_left, "range", "ranges")
+        )
     } else if !ring.stable {
         format!(
-            "another change is under way, and goes first: {} ranges are still to be fetched{dead}",
-            ring.ranges_left
+            "another change has to finish first: {} still to be fetched{dead}",
+            count(ring.ranges_left, "range is", "ranges are")
         )
     } else if place.waits_for_newcomer {
         format!("another node has to join first (`{} join`)", crate::cli::me())
     } else if place.wants_to_leave {
-        format!("the coordinators know, and have not decided yet{dead}")
+        format!("the coordinators have the request, and have not decided yet{dead}")
     } else {
-        "no coordinator has heard of it yet".to_string()
+        "no coordinator has received the request yet".to_string()
     })
 }
 
@@ -190,7 +199,9 @@ fn waits_for(ring: &RingReport, id: u32) -> Option<String> {
 pub fn belong(cluster: &Cluster, id: u32, word: &str) -> Result<(), String> {
     let node = cluster.node(id).map_err(|error| error.to_string())?;
     status::order(cluster, node, &[word]).map_err(|why| {
-        format!("node {id} was not told: {why}. It sees to this itself, so it has to run")
+        format!(
+            "node {id} did not get the request: {why}. The node must be running to join or leave"
+        )
     })
 }
 
@@ -200,8 +211,8 @@ pub fn run(args: &JoinArgs) -> Result<ExitCode, String> {
     if let Some(id) = args.id {
         belong(&read_text(file)?.1, id, "JOIN")?;
         say!(
-            "node {id} is to be in the ring. If it has not left yet, it stays; if it has, it fetches what it is to \
-             hold, and `{} status` shows how far it is.",
+            "node {id} will be in the ring. If it has not left yet, it stays; otherwise it \
+             fetches its data again, and `{} status` shows the progress.",
             crate::cli::me()
         );
         return Ok(ExitCode::SUCCESS);
@@ -209,15 +220,11 @@ pub fn run(args: &JoinArgs) -> Result<ExitCode, String> {
     let (grown, node) = add(file, args.chain, args.udp, args.resp)?;
     say!("node {} is in {}, to join {}", node.id, file.display(), grown.name_of(node.chain));
     say!(
-        "nodes that run with this file know it within a second; copy it to machines that have their own."
+        "Running nodes reload this file within a second. Copy it to machines that have their own \
+         copy."
     );
     say!("Start it: {} node --config {} --id {}", crate::cli::me(), file.display(), node.id);
-    say!(
-        "If it was a mistake: {} forget {} --config {}",
-        crate::cli::me(),
-        node.id,
-        file.display()
-    );
+    say!("To undo this: {} forget {} --config {}", crate::cli::me(), node.id, file.display());
     Ok(ExitCode::SUCCESS)
 }
 
@@ -245,7 +252,7 @@ pub fn add(
     let (grown, text) = Cluster::append(&text, &node).map_err(wrong)?;
     config::write(file, &text).map_err(|error| {
         format!(
-            "cannot write {}: {error}. The stores of the new node in {} are nobody's: remove them",
+            "cannot write {}: {error}. The new node's stores in {} are unused: delete them",
             file.display(),
             node.directory(base).display()
         )
@@ -265,8 +272,8 @@ fn addresses(
         None if all_local => SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0),
         None => {
             return Err(
-                "the other nodes are not all on this machine's loopback address, so the new one \
-                        needs an address that they can send to: give --udp"
+                "not all nodes are on loopback addresses, so the new node needs an address that \
+                 the others can reach: give --udp"
                     .to_string(),
             );
         }

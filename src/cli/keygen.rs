@@ -14,11 +14,11 @@ use std::process::ExitCode;
 /// Which cluster's key, and what to do with it.
 #[derive(Args, Debug)]
 pub struct KeygenArgs {
-    /// Drop the old key, when every node has the new one.
+    /// Finish a key rotation: drop the old key once every node has the new one.
     #[arg(long)]
     retire: bool,
-    /// With --retire: also if a node does not say that it has the new key. That node hears no other
-    /// until it has the file.
+    /// With --retire: continue even if a node has not confirmed the new key. That node is cut off
+    /// until it gets the key file.
     #[arg(long, requires = "retire")]
     yes: bool,
     #[command(flatten)]
@@ -32,23 +32,24 @@ pub fn run(args: &KeygenArgs) -> Result<ExitCode, String> {
     let _lock = lock(&file)?;
     if !cluster.sealed {
         return Err(format!(
-            "{} says `sealed = false`, so the links of this cluster have no key. To seal them, take that line \
-             out, make a key, and start all nodes again",
+            "{} sets `encrypted = false` (or `sealed = false`), so this cluster has no key. To \
+             encrypt its traffic, remove that line, run `keygen` again, and restart all nodes",
             file.display()
         ));
     }
     let path = base.join(KEY_FILE);
     let made = if args.retire { Ok(None) } else { cluster.make_key(base) };
     if let Some(name) = made.map_err(|error| error.to_string())? {
-        say!("{} holds the cluster's key now, {name}.", path.display());
-        say!("Nodes seal what they send to each other with it, and do not start without it.");
+        say!("Created {} with the cluster key {name}.", path.display());
+        say!("Nodes encrypt their traffic with it, and do not start without it.");
     } else {
         let keys = cluster.keys(base).map_err(|error| error.to_string())?;
         if args.retire { retire(args, &cluster, &keys, &path)? } else { renew(&keys, &path)? }
     }
     if cluster.nodes.iter().any(|node| !node.udp.ip().is_loopback()) {
         say!(
-            "Copy the file to every machine of the cluster, readable for the user that runs the node alone."
+            "Copy the file to every machine of the cluster, readable only by the user that runs \
+             the node."
         );
     }
     Ok(ExitCode::SUCCESS)
@@ -58,18 +59,20 @@ pub fn run(args: &KeygenArgs) -> Result<ExitCode, String> {
 fn renew(keys: &[Key], path: &Path) -> Result<(), String> {
     let [old] = keys else {
         return Err(format!(
-            "{} holds two keys, so one is being exchanged already. When every machine has that file, drop the old \
-             key: `{} keygen --retire`",
+            "{} holds two keys, so a key rotation is already in progress. When every machine has \
+             that file, drop the old key: `{} keygen --retire`",
             path.display(),
             me()
         ));
     };
-    let new = Key::generate().map_err(|error| format!("got no random number: {error}"))?;
+    let new =
+        Key::generate().map_err(|error| format!("cannot generate a random number: {error}"))?;
     write(path, &[new.clone(), old.clone()])?;
     say!("{} holds a new key, {}, before the old one, {}.", path.display(), new.name(), old.name());
-    say!("Nodes that run know it within a second of having the file, and lose nothing meanwhile.");
+    say!("Running nodes pick up the file within a second, without interruption.");
     say!(
-        "`{0} status` says whose keys differ; then `{0} keygen --retire` drops the old one.",
+        "`{0} status` shows which nodes lack the new key; then `{0} keygen --retire` drops the \
+         old one.",
         me()
     );
     Ok(())
@@ -84,15 +87,15 @@ fn retire(args: &KeygenArgs, cluster: &Cluster, keys: &[Key], path: &Path) -> Re
         cluster.nodes.iter().filter_map(|node| lacks(cluster, node, &new.name())).collect();
     if !lack.is_empty() && !args.yes {
         return Err(format!(
-            "the old key stays, since not every node has the new one, {}: {}. Copy {} to their machines; or say \
-             --yes, and these nodes hear no other until they have it",
+            "the old key was kept, because not every node has the new one, {}: {}. Copy {} to \
+             their machines; or pass --yes, which cuts these nodes off until they have it",
             new.name(),
             lack.join("; "),
             path.display()
         ));
     }
     write(path, std::slice::from_ref(new))?;
-    say!("{} holds {} alone: {} opens nothing any more.", path.display(), new.name(), old.name());
+    say!("{} holds only {}; the old key {} is retired.", path.display(), new.name(), old.name());
     Ok(())
 }
 

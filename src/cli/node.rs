@@ -20,7 +20,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 pub struct InitArgs {
     #[command(flatten)]
     cluster: Where,
-    /// The node's number: its `id` in the cluster file.
+    /// The node's `id` in the cluster file.
     #[arg(long)]
     id: u32,
 }
@@ -30,7 +30,7 @@ pub struct InitArgs {
 pub struct StoresArgs {
     #[command(flatten)]
     node: InitArgs,
-    /// Write the store's identity into the cluster file, rather than say what to write.
+    /// Write the store's identity into the cluster file instead of printing it.
     #[arg(long)]
     write: bool,
 }
@@ -43,8 +43,8 @@ pub struct NodeArgs {
     /// Record every step of the node's actors in this file, for `chainring replay`.
     #[arg(long, value_name = "FILE")]
     trace: Option<PathBuf>,
-    /// Exit with this code, and not with 1, when the node's stores are refused: damaged, of another
-    /// cluster, or an older copy. A restart cures none of these.
+    /// Exit with this code instead of 1 if the node's stores are damaged, outdated or from another
+    /// cluster. A restart cannot fix these, so a service manager should not retry.
     #[arg(long, value_name = "CODE", value_parser = clap::value_parser!(u8).range(1..))]
     refused_exit_code: Option<u8>,
     /// End when the process that started this one does.
@@ -55,8 +55,8 @@ pub struct NodeArgs {
 /// What to replay.
 #[derive(Args, Debug)]
 pub struct ReplayArgs {
-    /// Traces of `chainring node --trace`; give those of all nodes to check what passed between
-    /// them.
+    /// Traces written by `chainring node --trace`. Give those of all nodes to also check the
+    /// messages between them.
     #[arg(required = true)]
     files: Vec<PathBuf>,
     /// Print JSON.
@@ -90,25 +90,31 @@ pub fn init(args: &StoresArgs) -> Result<ExitCode, String> {
         let text = Cluster::with_store(&text, *id, &identity.to_string())?;
         config::write(config, &text).map_err(|error| {
             format!(
-                "cannot write {}: {error}. Write it yourself, into the node's [[node]]: store = \
-                 \"{identity}\"",
+                "cannot write {}: {error}. Add this to the node's [[node]] table yourself: store \
+                 = \"{identity}\"",
                 config.display()
             )
         })?;
-        say!("{} names it; copy it to machines that have their own.", config.display());
+        say!(
+            "Recorded the store's identity in {}; copy it to machines that have their own copy.",
+            config.display()
+        );
         return Ok(ExitCode::SUCCESS);
     }
-    say!("add to its [[node]], in every copy of the cluster file, so that no other store is ever");
-    say!("taken for this one: store = \"{identity}\"");
+    say!(
+        "Add this to its [[node]] table in every copy of the cluster file, so that the node \
+         refuses"
+    );
+    say!("any other store: store = \"{identity}\"");
     Ok(ExitCode::SUCCESS)
 }
 
 /// What to do about a node whose stores the cluster file names, and which are not there.
 fn lost(config: &Path, node: &NodeConfig, base: &Path) -> String {
     format!(
-        "node {} had its stores in {}, as {} says, and they are not there: its disk is lost, and it must not start \
-         from nothing. Bring back the directory as it was, or leave the node stopped and add another in its place: \
-         `{} join --config {}`",
+        "the stores of node {} are missing from {}, although {} records them: its disk is lost, \
+         and it must not start empty. Restore the directory, or leave the node stopped and add a \
+         replacement: `{} join --config {}`",
         node.id,
         node.directory(base).display(),
         config.display(),
@@ -124,14 +130,17 @@ fn make_key(cluster: &Cluster, node: &NodeConfig, base: &Path) -> Result<(), Str
     let is_first = cluster.nodes.first().is_some_and(|first| first.id == node.id);
     let is_shared = cluster.nodes.iter().any(|node| !node.udp.ip().is_loopback());
     if is_first && let Some(name) = cluster.make_key(base).map_err(|error| error.to_string())? {
-        say!("made {}, with the key that nodes seal their links with, {name}", path.display());
+        say!(
+            "created {} with the key that nodes encrypt their traffic with, {name}",
+            path.display()
+        );
         if is_shared {
             say!("copy it to every other machine of the cluster, and nowhere else: `scp -p`");
         }
     } else if cluster.sealed && !path.exists() {
         say!(
-            "note: {} is not here yet, and node {} does not start without it. `init` makes it on the machine of the \
-             first node: copy it from there",
+            "note: {} is missing, and node {} does not start without it. `init` creates it on the \
+             first node's machine: copy it from there",
             path.display(),
             node.id
         );
@@ -152,7 +161,7 @@ pub fn run_with(
 ) -> Result<ExitCode, String> {
     if args.with_parent {
         parent::end_with_parent()
-            .map_err(|error| format!("cannot ask to end with the parent process: {error}"))?;
+            .map_err(|error| format!("cannot arrange to exit with the parent process: {error}"))?;
     }
     let config = &args.node.cluster.file();
     let (cluster, base) = read(config)?;
@@ -162,8 +171,8 @@ pub fn run_with(
             return Err(lost(config, node, &base));
         }
         return Err(format!(
-            "node {} has no stores in {}. If it is new, make them: `{} init --config {} --id {}`. If it \
-             has run before, its disk is lost, and it must not start from nothing",
+            "node {} has no stores in {}. If it is new, create them: `{} init --config {} --id \
+             {}`. If it has run before, its disk is lost, and it must not start empty",
             node.id,
             node.directory(&base).display(),
             crate::cli::me(),
@@ -191,7 +200,7 @@ pub fn run_with(
             running = Node::start(&cluster, node, &base, options) => running,
             // Nothing of a start has to be finished: a crash may cut it off at any moment.
             signal = signals.end() => {
-                tracing::info!(node = node.id, "{signal}: ended before it served");
+                tracing::info!(node = node.id, "{signal}: stopped during startup");
                 return Ok(ExitCode::SUCCESS);
             }
         };
@@ -243,8 +252,8 @@ impl Signals {
                 _ = self.interrupt.recv() => return "SIGINT",
                 // A terminal that closes, or a tool that has moved a log away, is no reason to end.
                 _ = self.hangup.recv() => tracing::info!(
-                    "SIGHUP: nothing to do, since the log goes to standard error, and the cluster file and \
-                     certificates are followed anyway"
+                    "SIGHUP: nothing to do, since the log goes to standard error, and the cluster \
+                     file and certificates are reloaded automatically"
                 ),
             }
         }

@@ -14,17 +14,18 @@ use std::process::ExitCode;
 /// Which user.
 #[derive(Args, Debug)]
 pub struct PasswdArgs {
-    /// What `AUTH` calls the user; `default` is the user of clients that give no name.
+    /// The user name for `AUTH`; `default` is the user of clients that give no name.
     name: String,
-    /// What the user may do, with commas between. [default: read,write; with --write, what a user
-    /// that is there may do already]
-    #[arg(long, value_delimiter = ',', value_name = "RIGHT")]
+    /// Comma-separated permissions. [default: read,write; with --write, an existing user's current
+    /// ones]
+    #[arg(long = "permissions", visible_alias = "may")]
+    #[arg(value_delimiter = ',', value_name = "LIST")]
     may: Option<Vec<Right>>,
-    /// A pattern that keys have to match; several times for several. [default: every key; with
-    /// --write, as it is for a user that is there]
+    /// Restrict the user to keys that match this pattern; may be repeated. [default: all keys; with
+    /// --write, an existing user's current patterns]
     #[arg(long = "keys", value_name = "PATTERN")]
     keys: Vec<String>,
-    /// Write the user into the cluster file, rather than print what to write.
+    /// Write the user into the cluster file instead of printing it.
     #[arg(long)]
     write: bool,
     #[command(flatten)]
@@ -38,7 +39,7 @@ enum Right {
     Read,
     /// Write and delete.
     Write,
-    /// What operators do.
+    /// Change membership, and list or close other clients' connections.
     Admin,
 }
 
@@ -56,7 +57,9 @@ impl From<Right> for May {
 pub fn run(args: &PasswdArgs) -> Result<ExitCode, String> {
     let password = password(&args.name)?;
     if let Some(odd) = secret::oddity(&password) {
-        tell::complain(format_args!("note: the password {odd}, and clients have to send it so"));
+        tell::complain(format_args!(
+            "note: the password {odd}, and clients must send it exactly that way"
+        ));
     }
     let mut user = UserConfig {
         name: args.name.clone(),
@@ -68,7 +71,9 @@ pub fn run(args: &PasswdArgs) -> Result<ExitCode, String> {
         change(&mut user, args);
         user.user()?;
         say!("{}", user.to_text().trim_end());
-        tell::complain("note: no file was changed. Put this into the cluster file, or say --write");
+        tell::complain(
+            "note: no file was changed. Put this into the cluster file, or pass --write",
+        );
         return Ok(ExitCode::SUCCESS);
     }
     let file = args.cluster.file();
@@ -83,7 +88,8 @@ pub fn run(args: &PasswdArgs) -> Result<ExitCode, String> {
         .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
     say!("user {} is in {}.", user.name, file.display());
     say!(
-        "nodes that run with this file know it within a second; copy it to machines that have their own."
+        "Running nodes reload this file within a second. Copy it to machines that have their own \
+         copy."
     );
     if let Some(note) = open_to_all(&file) {
         say!("{note}");
@@ -97,8 +103,9 @@ fn open_to_all(file: &Path) -> Option<String> {
     let mode = std::fs::metadata(file).ok()?.permissions().mode();
     (mode & 0o004 != 0).then(|| {
         format!(
-            "note: every user of this machine can read {0}, and try passwords on the hashes in it. To end that, give \
-             the file to the group of the user that runs the nodes (`chgrp`), and `chmod 640 {0}`",
+            "note: every user of this machine can read {0} and attack the password hashes in it. \
+             To prevent that, `chgrp` the file to the group of the user that runs the nodes, and \
+             `chmod 640 {0}`",
             file.display()
         )
     })
@@ -118,10 +125,10 @@ fn change(user: &mut UserConfig, args: &PasswdArgs) {
 fn password(name: &str) -> Result<String, String> {
     let failed = |error| format!("cannot read the password: {error}");
     if std::io::stdin().is_terminal() {
-        let ask = |what: &str| rpassword::prompt_password(format!("{what} of {name}: "));
+        let ask = |what: &str| rpassword::prompt_password(format!("{what} for {name}: "));
         let first = ask("Password").map_err(failed)?;
-        if ask("The same again, the password").map_err(failed)? != first {
-            return Err("these are two passwords: nothing was changed".to_string());
+        if ask("Repeat the password").map_err(failed)? != first {
+            return Err("the passwords do not match: nothing was changed".to_string());
         }
         return Ok(first);
     }

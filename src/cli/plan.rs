@@ -16,41 +16,39 @@ use std::process::ExitCode;
 /// Which machines, and what they run.
 #[derive(Args, Debug)]
 pub struct PlanArgs {
-    /// The protocol.
+    /// The replication protocol.
     protocol: ProtocolName,
-    /// A machine, as NAME=ADDRESS: what people call it, and the address that the others reach it
-    /// at. Once for each, in the order of the chain.
+    /// A machine's name and the IP address at which the others reach it. Repeat for each machine,
+    /// in chain order.
     #[arg(long = "host", value_name = "NAME=ADDRESS", value_parser = host, required = true)]
     hosts: Vec<Host>,
-    /// How many chains, which share the keys. [default: 1]
+    /// Number of chains to shard the keys over. [default: 1]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100))]
     chains: Option<u32>,
-    /// How many of each chain's nodes, or the ring's, are coordinators, which decide its views.
-    /// [default: 3, or 1 where there are fewer]
+    /// Number of coordinators, which decide membership, in each chain or in the ring. [default: 3,
+    /// or 1 with fewer than 3 nodes]
     #[arg(long, value_parser = ["1", "3", "5"])]
     coordinators: Option<String>,
-    /// Of a ring: how many replicas a key has. [default: 3]
+    /// Ring only: copies of each key. [default: 3]
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=9))]
     replicas: Option<u8>,
-    /// Of a ring: how many tokens a node has, which are its points on the circle of keys.
-    /// [default: 64]
+    /// Ring only: tokens (virtual nodes) for each node. [default: 64]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=4096))]
     tokens: Option<u32>,
-    /// The port of Redis clients (TCP), on every machine.
+    /// TCP port for Redis clients, on every machine.
     #[arg(long, default_value_t = 6379)]
     resp_port: u16,
-    /// The port where nodes hear each other (UDP), on every machine.
+    /// UDP port for traffic between nodes, on every machine.
     #[arg(long, default_value_t = 7000)]
     udp_port: u16,
-    /// The largest datagram, in bytes. Nodes send shorter ones where the network drops these.
+    /// Largest datagram, in bytes. Nodes send smaller ones if the network drops these.
     #[arg(long, default_value_t = 1400)]
     mtu: usize,
-    /// Where each node's data is on its machine, with `node-N` behind it. [default: beside the
-    /// cluster file]
+    /// Keep each node's data in DIR/node-N on its machine. [default: next to the cluster file]
     #[arg(long, value_name = "DIR")]
     data: Option<std::path::PathBuf>,
-    /// Let every client that reaches these addresses do everything. Without it, the nodes do not
-    /// start before the file has a user (`chainring passwd`).
+    /// Allow all clients full access without a password. Otherwise the nodes start only once the
+    /// file has a user (`chainring passwd`).
     #[arg(long)]
     without_passwords: bool,
 }
@@ -67,19 +65,18 @@ fn host(text: &str) -> Result<Host, String> {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
     if name.is_empty() || !name.chars().all(is_plain) {
         return Err(format!(
-            "`{name}` is no name of a machine: letters, digits, -, _ and . make one"
+            "`{name}` is not a valid machine name: use letters, digits, -, _ and ."
         ));
     }
     if address.parse::<SocketAddr>().is_ok() {
         return Err(format!(
-            "`{address}` has a port: all machines have those of --udp-port and --resp-port"
+            "`{address}` has a port: set the ports for all machines with --udp-port and \
+             --resp-port"
         ));
     }
-    let address: IpAddr = address.parse().map_err(|_| {
-        format!(
-            "`{address}` is no IP address, and no name is looked up: it may come to mean another machine"
-        )
-    })?;
+    let address: IpAddr = address
+        .parse()
+        .map_err(|_| format!("`{address}` is not an IP address; host names are not resolved"))?;
     if address.is_unspecified() {
         return Err(format!("the others cannot send to {address}: give the machine's own address"));
     }
@@ -97,7 +94,7 @@ pub fn run(args: &PlanArgs) -> Result<ExitCode, String> {
         tell::complain(format_args!("note: {note}"));
     }
     if let Some(why) = cluster.nodes.iter().find_map(|node| cluster.users_at(node).err()) {
-        tell::complain(format_args!("note: no node starts with this file yet: {why}"));
+        tell::complain(format_args!("note: nodes will not start with this file yet: {why}"));
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -105,10 +102,7 @@ pub fn run(args: &PlanArgs) -> Result<ExitCode, String> {
 fn plan(args: &PlanArgs) -> Result<Cluster, String> {
     for (place, host) in args.hosts.iter().enumerate() {
         if args.hosts[..place].iter().any(|other| other.name == host.name) {
-            return Err(format!(
-                "two machines are called {}: give each a name of its own",
-                host.name
-            ));
+            return Err(format!("two machines are called {}: give each its own name", host.name));
         }
     }
     let plan = Plan {
@@ -137,7 +131,8 @@ fn describe(args: &PlanArgs, text: &str) -> String {
     let me = Path::new(&me).file_name().map_or("chainring".into(), |name| name.to_string_lossy());
     let mut hosts = args.hosts.iter().enumerate();
     let mut said = format!(
-        "# The same file on every machine. Nodes hear each other at UDP {}, Redis clients come to TCP {}.\n",
+        "# Use the same file on every machine. Nodes talk to each other on UDP {}; Redis clients \
+         connect to TCP {}.\n",
         args.udp_port, args.resp_port
     );
     for (place, host) in args.hosts.iter().enumerate() {
@@ -151,7 +146,8 @@ fn describe(args: &PlanArgs, text: &str) -> String {
     if let [first, _, ..] = &args.hosts[..] {
         let name = &first.name;
         said += &format!(
-            "# `init` on {name} also makes {KEY_FILE}, the cluster's secret: copy it to the other machines, and nowhere else.\n"
+            "# `init` on {name} also creates {KEY_FILE}, the cluster's secret: copy it to the \
+             other machines, and nowhere else.\n"
         );
     }
     for (number, part) in text.split("[[node]]").enumerate() {
@@ -202,13 +198,13 @@ mod tests {
         assert_eq!(ring.ring.replicas, 2);
         for (wrong, why) in [
             ("chain --host a", "write NAME=ADDRESS"),
-            ("chain --host a=b", "`b` is no IP address"),
+            ("chain --host a=b", "`b` is not an IP address"),
             ("chain --host a=0.0.0.0", "cannot send to 0.0.0.0"),
             ("chain --host a=10.0.0.1:7000", "has a port"),
             ("chain --host a=10.0.0.1 --host a=10.0.0.2", "two machines are called a"),
-            ("chain --host =10.0.0.1", "no name of a machine"),
+            ("chain --host =10.0.0.1", "not a valid machine name"),
             ("chain", "--host"),
-            ("chain --host a=10.0.0.1 --coordinators 3", "needs 3 nodes at least"),
+            ("chain --host a=10.0.0.1 --coordinators 3", "needs at least 3 nodes"),
         ] {
             let said = planned(wrong).map(|(_, text)| text).expect_err(wrong);
             assert!(said.contains(why), "{wrong}: {said}");

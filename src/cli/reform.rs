@@ -17,21 +17,21 @@ use std::time::{Duration, Instant};
 /// What to give up.
 #[derive(Args, Debug)]
 pub struct ReformArgs {
-    /// Of a ring, the lost replicas of this range: where it ends, as `chainring status` says it, or
-    /// the first digits, four at least. Of a chain, the number of a node.
+    /// For a chain, the id of the node to remove. For a ring, the token range whose failed replicas
+    /// to remove, as `chainring status` prints it (at least its first four digits).
     #[arg(value_name = "RANGE|NODE")]
     range: Option<String>,
-    /// Every node that is gone, in all ranges, or of all chains.
+    /// Remove every failed node, in all ranges or chains.
     #[arg(long, conflicts_with = "range")]
     all: bool,
-    /// Of a chain whose only member is lost with its disk: begin it anew from the older data of
-    /// this node.
+    /// Chain only: re-bootstrap the chain from this node's older data, after its only member was
+    /// lost with its disk.
     #[arg(long, value_name = "NODE", conflicts_with_all = ["range", "all"], requires = "accept_loss")]
     from: Option<u32>,
-    /// With --from: accept that what was acknowledged after that node was left out may be gone.
+    /// With --from: accept losing writes that were acknowledged after that node left the chain.
     #[arg(long, requires = "from")]
     accept_loss: bool,
-    /// Do not ask whether this is meant.
+    /// Do not ask for confirmation.
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
@@ -53,7 +53,7 @@ pub fn run(args: &ReformArgs) -> Result<ExitCode, String> {
     match (cluster.protocol, args.from) {
         (Protocol::Ring, Some(_)) => {
             return Err(format!(
-                "--from is of chains; a ring gives up nodes: `{} reform --all`",
+                "--from applies only to chains; for a ring use `{} force-remove --all`",
                 me()
             ));
         }
@@ -65,29 +65,31 @@ pub fn run(args: &ReformArgs) -> Result<ExitCode, String> {
     }
     if !args.all && args.range.is_none() {
         return Err(format!(
-            "nothing is given up unless you say what: `{me} reform --all`, or a range that `{me} status` names",
+            "say what to remove: `{me} force-remove --all`, or a range that `{me} status` lists",
             me = me()
         ));
     }
     let before = look(&args.cluster, &cluster)?;
     if let Some(why) = before.cannot_judge() {
         return Err(format!(
-            "nothing is given up, since a majority of the coordinators has to be asked: {why}. {}",
+            "nothing was removed, because a majority of the coordinators must be reachable: \
+             {why}. {}",
             if_they_are_lost()
         ));
     }
     if before.without_majority == 0 {
         return Err(format!(
-            "every range has a majority, as far as a majority of the coordinators was told, so nobody has to be given \
-             up (they hold these to be gone: {})",
+            "nothing to remove: according to a majority of the coordinators, every range has a \
+             majority of its replicas (suspected: {})",
             list(&before.suspects())
         ));
     }
     let (nodes, replicas) = match &args.range {
         Some(range) if range.len() < FEWEST_DIGITS => {
             return Err(format!(
-                "`{range}` is no range: a ring gives up the lost replicas of a range, named by {FEWEST_DIGITS} of \
-                 its digits or more, or with --all every node that is gone; never a node by its number"
+                "`{range}` is not a range: on a ring, give at least {FEWEST_DIGITS} digits of a \
+                 range to remove its failed replicas, or --all to remove every failed node. Node \
+                 ids are not accepted"
             ));
         }
         Some(range) => who_is_gone(&before, range)?,
@@ -95,26 +97,27 @@ pub fn run(args: &ReformArgs) -> Result<ExitCode, String> {
     };
     let gone = list(&nodes);
     say!(
-        "{} of {} ranges have no majority; to be given up are: {gone}.",
+        "{} of {} ranges have no majority. To be removed: {gone}.",
         before.without_majority,
         before.ranges
     );
+    say!("If any of them can be restarted, do that instead: its disk has the acknowledged writes.");
     say!(
-        "If any of them can be started again, do that instead: its disk has what was acknowledged."
+        "This removes them permanently, from every range. Acknowledged writes that only they had \
+         are LOST,"
     );
     say!(
-        "A reform gives them up for good, in every range. A write that only they had is LOST, although it was"
-    );
-    say!(
-        "acknowledged, and clients that reach only them go on reading old values until they hear of it."
+        "and clients that reach only them can read stale values until those nodes learn of the \
+         removal."
     );
     for (node, why) in &before.unasked {
         say!("Node {node} could not be asked: {why}");
     }
     if !args.yes && !confirmed()? {
-        return Err("nothing was given up".to_string());
+        return Err("nothing was removed".to_string());
     }
     let epoch = before.epoch.to_string();
+    // Nodes of every release know the older name.
     let order: Vec<_> =
         ["REFORM", &epoch].into_iter().chain(replicas.iter().map(String::as_str)).collect();
     let start = Instant::now();
@@ -131,7 +134,7 @@ pub fn run(args: &ReformArgs) -> Result<ExitCode, String> {
         }
     }
     Err(format!(
-        "the coordinators have not decided within {} s: a majority of them has to live{}",
+        "the coordinators did not decide within {} s: a majority of them must be up{}",
         PATIENCE.as_secs(),
         refused.map(|why| format!(" (a node said: {why})")).unwrap_or_default()
     ))
@@ -147,19 +150,19 @@ fn given_up(now: &RingReport, replicas: &[String]) -> Result<ExitCode, String> {
     };
     if lost.is_empty() {
         return Err(format!(
-            "the ring has come to epoch {} with {} in it, and nobody was given up: look at it with \
-             `{} status`, and say again whom to give up",
+            "the ring moved to epoch {} with {} still in it, and nothing was removed: check `{} \
+             status`, and try again",
             now.epoch,
             names(&back),
             me()
         ));
     }
     say!(
-        "given up: {}. The ring is at epoch {} and fetches what is left;",
+        "removed: {}. The ring is at epoch {} and is re-replicating the remaining data;",
         names(&lost),
         now.epoch
     );
-    say!("`{} status` shows how far it is.", me());
+    say!("`{} status` shows the progress.", me());
     if !back.is_empty() {
         say!("{} came back in time, and stays.", names(&back));
     }
@@ -173,8 +176,8 @@ fn all_that_are_gone(ring: &RingReport) -> Result<(Vec<u32>, Vec<String>), Strin
         ring.nodes.iter().filter(|place| place.suspected && place.is_holder()).collect();
     if gone.is_empty() {
         return Err(
-            "a majority of the coordinators holds no node to be gone: wait until they do, or \
-                    name a range"
+            "no node is suspected by a majority of the coordinators: wait until one is, or name a \
+             range"
                 .to_string(),
         );
     }
@@ -194,14 +197,14 @@ fn who_is_gone(ring: &RingReport, range: &str) -> Result<(Vec<u32>, Vec<String>)
     };
     if matching.next().is_some() {
         return Err(format!(
-            "several ranges without a majority begin with `{range}`: say more digits"
+            "several ranges without a majority begin with `{range}`: give more digits"
         ));
     }
     // To name no node is to give up all that are gone.
     if found.gone.is_empty() {
         return Err(format!(
-            "the range that ends at `{}` has everyone who holds it, and waits for newcomers: `{} status` shows \
-             when others take their place",
+            "the range that ends at `{}` has all of its current replicas, and waits for joining \
+             nodes: `{} status` shows when others replace them",
             found.upto,
             me()
         ));
@@ -214,8 +217,8 @@ fn who_is_gone(ring: &RingReport, range: &str) -> Result<(Vec<u32>, Vec<String>)
 /// What is left to do where no majority of the coordinators will ever live again.
 fn if_they_are_lost() -> String {
     format!(
-        "If that majority is lost for good, take the keys to a new cluster from the disk of a node that you have \
-         stopped: `{} export FILE --store DIRECTORY`",
+        "If that majority is lost permanently, move the keys to a new cluster from the disk of a \
+         stopped node: `{} export FILE --store DIRECTORY`",
         me()
     )
 }
@@ -226,17 +229,18 @@ fn look(place: &Where, cluster: &Cluster) -> Result<RingReport, String> {
 }
 
 fn confirmed() -> Result<bool, String> {
-    say!("Type `give up` to go on:");
+    say!("Type `remove` to continue:");
     let _ = std::io::stdout().flush();
     let mut line = String::new();
     let read = std::io::stdin().lock().read_line(&mut line);
-    read.map_err(|error| format!("cannot read what you typed: {error}; say --yes in scripts"))?;
-    Ok(line.trim() == "give up")
+    read.map_err(|error| format!("cannot read the confirmation: {error}; pass --yes in scripts"))?;
+    // Scripts of earlier releases answer `give up`.
+    Ok(matches!(line.trim(), "remove" | "give up"))
 }
 
 fn list(nodes: &[u32]) -> String {
     if nodes.is_empty() {
-        return "nobody".to_string();
+        return "none".to_string();
     }
     let nodes: Vec<_> = nodes.iter().map(|node| format!("node {node}")).collect();
     nodes.join(", ")
@@ -275,8 +279,8 @@ mod tests {
         };
         let named = |range| who_is_gone(&ring, range).map(|(_, replicas)| replicas);
         assert_eq!(named("0A1"), Ok(vec!["3".to_string(), "4".to_string()]));
-        assert!(named("0a").is_err_and(|why| why.contains("say more digits")));
-        assert!(named("0b").is_err_and(|why| why.contains("waits for newcomers")));
+        assert!(named("0a").is_err_and(|why| why.contains("give more digits")));
+        assert!(named("0b").is_err_and(|why| why.contains("waits for joining nodes")));
         assert!(named("c").is_err_and(|why| why.contains("0a1, 0a2, 0b")));
     }
 }

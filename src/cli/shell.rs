@@ -18,7 +18,7 @@ pub struct CompletionsArgs {
 /// Where to.
 #[derive(Args, Debug)]
 pub struct ManArgs {
-    /// A directory for a page for each command; without it, the main page goes to standard output.
+    /// Write one page for each command into this directory, instead of printing the main page.
     #[arg(long)]
     dir: Option<PathBuf>,
 }
@@ -43,7 +43,7 @@ pub fn man<C: CommandFactory>(args: &ManArgs) -> Result<ExitCode, String> {
     command.build();
     write_pages(&command, dir)?;
     say!(
-        "the pages are in {}; `man -l {}/chainring.1` shows the first",
+        "the pages are in {}; `man -l {}/chainring.1` shows the main one",
         dir.display(),
         dir.display()
     );
@@ -54,6 +54,9 @@ pub fn man<C: CommandFactory>(args: &ManArgs) -> Result<ExitCode, String> {
 fn write_pages(command: &Command, dir: &Path) -> Result<(), String> {
     let man = Man::new(command.clone());
     output::write(&dir.join(man.get_filename()), page(&man)?)?;
+    for alias in command.get_visible_aliases() {
+        output::write(&dir.join(format!("chainring-{alias}.1")), page(&man)?)?;
+    }
     let mut shown = command.get_subcommands().filter(|below| !below.is_hide_set());
     shown.try_for_each(|below| write_pages(below, dir))
 }

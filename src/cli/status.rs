@@ -31,7 +31,7 @@ pub use ring::{NodeOfRing, RingReport};
 
 /// What is said of an actor in the view that the cluster file does not have.
 const NOT_HERE: &str =
-    "it is in another copy of the cluster file, and not in this one: give all machines the same";
+    "it is missing from this copy of the cluster file: give all machines the same file";
 
 /// Which cluster to ask, and how to say it.
 #[derive(Args, Debug)]
@@ -41,13 +41,14 @@ pub struct StatusArgs {
     /// Print JSON.
     #[arg(long)]
     json: bool,
-    /// Ask again until the cluster is in this state, and then print how it is; see --timeout.
+    /// Wait until the cluster reaches this state, then print its status; see --timeout.
     #[arg(long, value_name = "STATE")]
     wait: Option<Wanted>,
-    /// How many seconds --wait waits; what is so by then is printed, and its exit code returned.
+    /// Maximum number of seconds for --wait. After that, print the current status and return its
+    /// exit code.
     #[arg(long, requires = "wait", default_value_t = 60, value_parser = arguments::seconds)]
     timeout: u32,
-    /// Print it again every second, until Ctrl-C, or until its reader has gone.
+    /// Print the status every second until interrupted.
     #[arg(long, conflicts_with = "wait")]
     watch: bool,
 }
@@ -55,9 +56,9 @@ pub struct StatusArgs {
 /// What is waited for.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Wanted {
-    /// Nothing is missing.
+    /// The verdict is HEALTHY.
     Healthy,
-    /// Clients are served.
+    /// The verdict is HEALTHY or DEGRADED.
     Serving,
 }
 
@@ -92,7 +93,7 @@ pub fn run(args: &StatusArgs) -> Result<ExitCode, String> {
                 // A wrong password stays wrong; a certificate is renewed, and clients leave.
                 let goes_on =
                     cause != Cause::Password && (args.watch || args.wait.is_some() && !is_late);
-                let why = format!("chainring: no node lets this program in; {why}");
+                let why = format!("chainring: no node accepts this program's connection; {why}");
                 if !goes_on {
                     tell::complain(format_args!("{why}"));
                     return Ok(ExitCode::from(UNKNOWN));

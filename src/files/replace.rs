@@ -40,7 +40,7 @@ impl Replacement {
         let file = file.or_else(|_| tempfile::tempfile_in(directory)).map_err(|error| {
             let why = match error.kind() {
                 ErrorKind::NotFound => format!("there is no directory {}", directory.display()),
-                kind => format!("no file can be made in {}: {kind}", directory.display()),
+                kind => format!("cannot create a file in {}: {kind}", directory.display()),
             };
             io::Error::new(error.kind(), why)
         })?;

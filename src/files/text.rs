@@ -49,7 +49,7 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> io::Result<String> {
     let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
     let text = String::from_utf16(&units).ok();
     text.filter(|text| rest.is_empty() && !text.contains('\0')).ok_or_else(|| {
-        let why = "it begins as UTF-16, and does not go on so: save it as UTF-8";
+        let why = "it begins as UTF-16 but is not valid UTF-16: save it as UTF-8";
         io::Error::new(ErrorKind::InvalidData, why)
     })
 }

@@ -34,59 +34,59 @@ use turns::{Entrant, in_turn, progress};
 /// What is measured, and how.
 #[derive(Args, Debug)]
 pub struct BenchArgs {
-    /// Which protocols of Chainring.
+    /// The Chainring protocols to measure.
     #[arg(long, value_delimiter = ',', default_value = "chain")]
     protocol: Vec<ProtocolName>,
-    /// Which stores of others, beside them.
+    /// Other systems or variants to compare with.
     #[arg(long, value_delimiter = ',')]
     against: Vec<Other>,
-    /// Another build of this program. It runs each of our clusters once more, to be compared with.
+    /// Another build of this program to compare with. It runs each Chainring cluster too.
     #[arg(long, value_name = "PROGRAM", conflicts_with = "preset")]
     before: Option<PathBuf>,
-    /// How many clients. Each of these numbers is measured by itself.
+    /// Numbers of clients; each is measured separately.
     #[arg(long, value_delimiter = ',', default_value = "1,16,64,256")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
     clients: Vec<u32>,
-    /// How large values are, in bytes.
+    /// Value size in bytes.
     #[arg(long, default_value_t = 100)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     value: u32,
-    /// How many of a hundred operations are reads. Each of these numbers is measured by itself.
+    /// Percentages of reads; each is measured separately.
     #[arg(long, value_delimiter = ',', default_value = "0,50,95,100")]
     #[arg(value_parser = clap::value_parser!(u8).range(..=100))]
     reads: Vec<u8>,
-    /// How many keys there are.
+    /// Number of keys.
     #[arg(long, default_value_t = 10_000)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
     keys: u64,
-    /// How often each store is measured under each load, in turn with the others.
+    /// Number of rounds for each system and load. The systems alternate.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=1000))]
     rounds: u32,
-    /// How many nodes a cluster of Chainring has. Each of these numbers is a cluster.
+    /// Sizes of the Chainring clusters; each is measured separately.
     #[arg(long, value_delimiter = ',', default_value = "3")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=100))]
     nodes: Vec<u32>,
-    /// How many operations a client has under way.
+    /// Number of operations that each client keeps in flight.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pipeline: u32,
-    /// How many operations are due a second, from all clients together; without it, a client asks
-    /// again when it is answered.
+    /// Send this many operations per second in total (open loop). Without it, each client sends its
+    /// next operation when it gets a reply.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
     rate: Option<u32>,
-    /// How many seconds a round takes, after a warm-up of a quarter of that.
+    /// Length of a round in seconds, after a warm-up of a quarter of that.
     #[arg(long, default_value_t = 2.0, value_parser = seconds)]
     seconds: f64,
-    /// Measure something else, whose loads are given: --keys, --value and --rounds still count.
+    /// Run a predefined experiment. --keys, --value and --rounds still apply.
     #[arg(long, conflicts_with_all = ["protocol", "against", "clients", "reads", "nodes", "rate"])]
     preset: Option<Preset>,
-    /// Write everything that was measured to this file, too, as JSON.
+    /// Also write all measurements to this file, as JSON.
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
-    /// Write a page with charts to this file.
+    /// Write an HTML page with charts to this file.
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// Where to make the directory that the stores have their data in, and that is removed at the
-    /// end: what is synced there is what is measured. [default: the system's temporary directory]
+    /// Where to create the temporary data directory. This selects the disk that is measured.
+    /// [default: the system's temporary directory]
     #[arg(long)]
     dir: Option<PathBuf>,
 }
@@ -94,17 +94,18 @@ pub struct BenchArgs {
 /// What else can be measured.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Preset {
-    /// Chains of 2, 5 and 10 nodes with strong, apportioned and weak reads, while 0 to 50 of a
-    /// hundred operations are updates: 25 clients with 500 operations each.
+    /// Strong, apportioned and weak reads on chains of 2, 5 and 10 nodes, with 0 to 50 % updates
+    /// and 25 clients of 500 operations each (older name: seed).
+    #[value(name = "read-policies", alias = "seed")]
     Seed,
-    /// The load generator itself, beside redis-benchmark, against one Redis that keeps nothing.
+    /// The load generator compared with redis-benchmark, against one Redis without persistence.
     Generator,
 }
 
 /// A time that a round can take.
 fn seconds(text: &str) -> Result<f64, String> {
     let seconds = text.parse().ok().filter(|seconds| (0.1..=3600.0).contains(seconds));
-    seconds.ok_or("it is a number from 0.1 to 3600".to_string())
+    seconds.ok_or("write a number from 0.1 to 3600".to_string())
 }
 
 /// Starts the stores, measures them in turn, and prints what they have shown.
@@ -157,7 +158,7 @@ impl BenchArgs {
 }
 
 /// What is said of a page that is wanted of the load generator.
-const NO_PAGE: &str = "this preset has no page; leave --html out";
+const NO_PAGE: &str = "this preset writes no HTML page; remove --html";
 
 /// Refuses what a store cannot be asked, and what would fail when all is measured.
 fn check(args: &BenchArgs) -> Result<(), String> {
@@ -245,7 +246,7 @@ fn start(args: &BenchArgs, dir: &Path) -> Result<Vec<System>, String> {
 
 /// Looks at the stores while no operation is asked, for this long.
 fn idle(systems: &[System], time: Duration) -> Vec<Store> {
-    progress(format_args!("nothing is asked for {time:?}"));
+    progress(format_args!("measuring idle CPU for {time:?}"));
     let before: Vec<_> = systems.iter().map(System::usage).collect();
     let start = Instant::now();
     while start.elapsed() < time && !IS_INTERRUPTED.load(Ordering::Relaxed) {

@@ -27,7 +27,7 @@ pub fn run() -> Result<ExitCode, String> {
         say!("   {name}: {properties} properties hold in all {states} states ({seconds:.1} s)");
     }
 
-    say!("2. Starting that very code as three processes, over UDP, with LMDB on disk.");
+    say!("2. Starting the same code as three processes, over UDP, with LMDB on disk.");
     let dir = tempfile::tempdir().map_err(|error| format!("no temporary directory: {error}"))?;
     let cluster =
         Plan { nodes: Some(3), resp_port: Some(0), ..Plan::default() }.prepare(dir.path())?;
@@ -55,12 +55,12 @@ pub fn run() -> Result<ExitCode, String> {
         expect(found == KEYS, "a key is missing")?;
     }
 
-    say!("5. Killing node 2, the middle of the chain, with SIGKILL, and writing on at once.");
+    say!("5. Killing node 2, the middle of the chain, with SIGKILL, and writing again at once.");
     processes.kill(2)?;
     let start = Instant::now();
     write(&mut head, KEYS..KEYS + 1)?;
     say!(
-        "   the next write took {:.2} s: the coordinators have decided a chain without it",
+        "   the next write took {:.2} s: the coordinators removed the node from the chain",
         seconds(start)
     );
     for node in [0, 2] {
@@ -68,7 +68,7 @@ pub fn run() -> Result<ExitCode, String> {
         say!("   node {}: {found} of {}", node + 1, KEYS + 1);
         expect(found == KEYS + 1, "a key is missing")?;
     }
-    say!("6. Restarting node 2 from its disk: what was decided without it, it now learns.");
+    say!("6. Restarting node 2 from its disk: it catches up on the writes that it missed.");
     processes.start([2])?;
     for node in 0..3 {
         let found = count(&mut connect(node)?, KEYS + 1)?;

@@ -26,7 +26,7 @@ pub struct NodeArgs {
 pub fn run(args: &NodeArgs) -> Result<ExitCode, String> {
     if let Some(mutant) = &args.mutant {
         chainring::node::lack(mechanism(mutant)?);
-        tracing::warn!(mutant, "this node lacks a mechanism on purpose, and will go wrong");
+        tracing::warn!(mutant, "this node runs with an injected bug, and will misbehave");
     }
     node::run_with(&args.node, |cluster, id| {
         let lead = args.led.as_deref().map(|socket| leader(id, cluster, socket)).transpose()?;

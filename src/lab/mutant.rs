@@ -8,9 +8,9 @@ use std::path::Path;
 pub fn options(program: Option<&Path>, mutant: &str) -> Result<Vec<String>, String> {
     mechanism(mutant)?;
     if program.is_none() && !cfg!(feature = "mutants") {
-        let hint = "nodes of this build lack nothing. Make one whose nodes can: `cargo build \
-             --release --features mutants --target-dir target/mutants`, and add `--program \
-             target/mutants/release/chainring`";
+        let hint = "this build cannot run mutants. Build one that can with `cargo build --release \
+            --features mutants --target-dir target/mutants`, and add `--program \
+            target/mutants/release/chainring`";
         return Err(hint.into());
     }
     Ok(vec!["--mutant".to_string(), mutant.to_string()])

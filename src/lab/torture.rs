@@ -34,37 +34,36 @@ use watch::Watch;
 /// What to torture, and for how long.
 #[derive(Args, Debug)]
 pub struct TortureArgs {
-    /// The protocol.
+    /// The replication protocol.
     protocol: ProtocolName,
-    /// How many nodes.
+    /// Number of nodes.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=15))]
     nodes: u32,
-    /// How many clients, each with one command at a time.
+    /// Number of clients, each with one command in flight.
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u64).range(1..=64))]
     clients: u64,
-    /// For how many minutes; a fraction will do.
+    /// Duration in minutes; fractions are allowed.
     #[arg(long, default_value_t = 1.0, value_parser = minutes)]
     minutes: f64,
-    /// What clients do and what fails is drawn from this number. [default: another one each time]
+    /// Random seed for the clients' operations and the faults. [default: a new one each time]
     #[arg(long)]
     seed: Option<u64>,
-    /// Let the nodes run this build of the program. [default: this one]
+    /// The program to run the nodes with. [default: this program]
     #[arg(long, value_name = "FILE")]
     program: Option<PathBuf>,
-    /// Let the nodes lack a mechanism: the name of a mutant, as `chainring check --mutants` prints
-    /// it. Only a program that was built with `--features mutants` can do so.
+    /// Run the nodes with this injected bug; `chainring check --mutants --list` prints the names.
+    /// Needs a program built with `--features mutants`.
     #[arg(long, value_name = "NAME")]
     mutant: Option<String>,
-    /// Let all nodes write traces, and replay these when the nodes have stopped: a step that does
-    /// not agree, a timer that fired at the wrong time, or a wrong call of a front door fails the
-    /// run. The nodes have to run this program. A node whose disk is full then mostly fails at its
-    /// trace, before its stores notice: to try these, do runs without --replay, too.
+    /// Record traces on all nodes and replay them afterwards; any mismatch, mistimed timer or
+    /// invalid call fails the run. The nodes must run this program. With a full disk a node usually
+    /// fails on its trace before its stores, so also run without --replay.
     #[arg(long, conflicts_with_all = ["mutant", "program"])]
     replay: bool,
-    /// Draw the run in a page that any browser shows.
+    /// Write an HTML report of the run to this file.
     #[arg(long, value_name = "FILE.html")]
     report: Option<PathBuf>,
-    /// Write down what clients saw, in the form of Jepsen's `history.edn`.
+    /// Write the clients' history to this file, in the format of Jepsen's `history.edn`.
     #[arg(long, value_name = "FILE.edn")]
     history: Option<PathBuf>,
 }
@@ -101,7 +100,9 @@ struct Run {
 pub fn run(args: &TortureArgs) -> Result<ExitCode, String> {
     let seed = match args.seed {
         Some(seed) => seed,
-        None => u64::from(getrandom::u32().map_err(|error| format!("got no seed: {error}"))?),
+        None => {
+            u64::from(getrandom::u32().map_err(|error| format!("cannot generate a seed: {error}"))?)
+        }
     };
     // What cannot be written in the end is better known now.
     let [history, page] = output::both([args.history.as_deref(), args.report.as_deref()])?;

@@ -53,7 +53,8 @@ impl Links {
             let (all, stop) = (Arc::clone(&all), Arc::clone(&stop));
             thread::Builder::new().name("links".to_string()).spawn(move || pass_on(&all, &stop))
         };
-        let thread = thread.map_err(|error| format!("got no thread for the links: {error}"))?;
+        let thread =
+            thread.map_err(|error| format!("cannot start a thread for the links: {error}"))?;
         Ok(Links { all, stop, thread: Some(thread), seed })
     }
 

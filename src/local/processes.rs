@@ -90,7 +90,7 @@ impl Processes {
         let mut child = command.spawn().map_err(failed)?;
         let said = child.stdout.take();
         self.children.push((id, child));
-        let said = said.ok_or_else(|| format!("cannot hear what node {id} says"))?;
+        let said = said.ok_or_else(|| format!("cannot read the output of node {id}"))?;
         Ok(first_line(said))
     }
 
@@ -99,12 +99,13 @@ impl Processes {
         let log_path = self.log(id);
         match said.recv_timeout(START_TIME) {
             Ok(()) => Ok(()),
-            Err(RecvTimeoutError::Timeout) => {
-                Err(format!("node {id} does not serve; its log is {}", log_path.display()))
-            }
+            Err(RecvTimeoutError::Timeout) => Err(format!(
+                "node {id} did not start serving in time; its log is {}",
+                log_path.display()
+            )),
             Err(RecvTimeoutError::Disconnected) => {
                 let log = fs::read_to_string(&log_path).unwrap_or_default();
-                let last = log.lines().last().unwrap_or("it has said nothing");
+                let last = log.lines().last().unwrap_or("its log is empty");
                 Err(format!("node {id} did not start: {last}"))
             }
         }

@@ -215,8 +215,8 @@ impl<P: Observe> Watch<P> {
         let (old, new) = (members(before), members(now));
         let mut changes = Vec::new();
         for (ids, is, are) in [
-            (old.difference(&new), "is left out", "are left out"),
-            (new.difference(&old), "comes in", "come in"),
+            (old.difference(&new), "is removed", "are removed"),
+            (new.difference(&old), "joins", "join"),
         ] {
             let ids: Vec<_> = ids.copied().collect();
             let verb = if ids.len() == 1 { is } else { are };

@@ -40,8 +40,8 @@ pub(super) async fn follow(
                 // An editor may replace it in two steps: what is wrong twice is.
                 if std::mem::replace(&mut was_unread, true) {
                     let why = format!(
-                        "this node cannot read the cluster file any more, and goes on with what it \
-                         said before, also of users: {error}"
+                        "this node cannot read the cluster file, and keeps its previous settings \
+                         and users: {error}"
                     );
                     clients.access.set_unapplied(Unapplied::File, Some(why));
                     seen = None;
@@ -78,16 +78,16 @@ fn apply(
     let file = path.display();
     let newer = Cluster::parse(text).map_err(|error| {
         // For the log only: it may quote the file, which has the hashes of passwords.
-        tracing::warn!(%file, "the cluster file has changed, and has a mistake: {error}");
-        "the cluster file has a mistake, which this node's log names: it goes on with the old \
-         one, also with its users"
+        tracing::warn!(%file, "the cluster file has changed, and has an error: {error}");
+        "the cluster file has an error (see this node's log), so the node keeps its previous \
+         settings and users"
     })?;
     // Also where the rest of it is refused.
     clients.follow(&newer);
     let Changes { added, forgotten } = learn(newer, roster, book).map_err(|why| {
         format!(
-            "the cluster file has changed, and only users may change, and nodes that join be added \
-             or forgotten, while others run, so this node goes on with the old one: {why}"
+            "cluster file change ignored: only users and joining nodes can change without a \
+             restart, but {why}"
         )
     })?;
     for NodeConfig { id, .. } in added {

@@ -31,7 +31,7 @@ pub(super) async fn follow(cluster: Cluster, base: PathBuf, transport: Arc<OnceL
         if said != wrong
             && let Some(wrong) = &wrong
         {
-            tracing::warn!("this node goes on with the keys that it has: {wrong}");
+            tracing::warn!("this node keeps its current keys: {wrong}");
         }
         said = wrong;
     }
@@ -42,6 +42,6 @@ fn renew(transport: &Transport, keys: &[Key]) {
     if names != transport.keys() {
         transport.renew(keys);
         let keys = names.join(", ");
-        tracing::info!(keys, "the key file has changed: links go over to its first key");
+        tracing::info!(keys, "the key file has changed: switching to its first key");
     }
 }

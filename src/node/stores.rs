@@ -26,9 +26,8 @@ const _: () =
 pub enum StoresError {
     /// When a store is not the one that the cluster file names.
     #[error(
-        "the replica's store in {} has the identity {found}, and the cluster file names {named}. A \
-         store that was made anew does not hold what the {what} relies on it for: bring the old one \
-         back",
+        "the replica's store in {} has the identity {found}, but the cluster file names {named}. \
+         A recreated store lacks data that the {what} relies on: restore the original one",
         dir.display()
     )]
     OtherStore {
@@ -43,10 +42,10 @@ pub enum StoresError {
     },
     /// When a store was made for another chain, or another ring.
     #[error(
-        "the store in {} was made for another {what} than the cluster file describes: it has another \
-         first view, other coordinators, or a member from the beginning that is not in the file. The first \
-         members of a {what}, their order and its coordinators are fixed when its stores are made: restore \
-         the file, with all nodes that have joined since",
+        "the store in {} was created for a different {what} than the cluster file describes: the \
+         initial members or the coordinators differ. A {what}'s initial members, their order and \
+         its coordinators are fixed when its stores are created: restore the file, including all \
+         nodes that have joined since",
         dir.display()
     )]
     OtherView {
@@ -57,10 +56,10 @@ pub enum StoresError {
     },
     /// When some of a node's stores are there, and some are not.
     #[error(
-        "the store of the node's {lost} is not in {}, and others are. If this node has run before, that store is lost, \
-         and with it what it has promised: the node must not start without it. Bring the old one back, or leave the node \
-         stopped and add another one in its place (`{} join`). If the node has never run, its `init` was \
-         interrupted: remove {} and make its stores again",
+        "the node's {lost} store is missing from {}, but its other stores exist. If this node has \
+         run before, it must not start without that store: restore it, or leave the node stopped \
+         and add a replacement (`{} join`). If the node has never run, its `init` was \
+         interrupted: delete {} and run `init` again",
         dir.display(),
         me(),
         dir.display()
@@ -73,9 +72,9 @@ pub enum StoresError {
     },
     /// When a store holds what another protocol keeps.
     #[error(
-        "the store in {} is whole, and a {found}'s; the cluster file says that the cluster runs a {what}. A store never \
-         becomes one of another protocol: put `protocol = \"{found}\"` back into the file, or give this node the \
-         directory that is its own",
+        "the store in {} belongs to a {found}, but the cluster file says that the cluster is a \
+         {what}. A store cannot change its protocol: put `protocol = \"{found}\"` back into the \
+         file, or give this node its own directory",
         dir.display()
     )]
     OtherProtocol {
@@ -88,8 +87,8 @@ pub enum StoresError {
     },
     /// When a directory should be that of a node, and is not.
     #[error(
-        "there is no replica's store in {}. Give the directory of a node: it has `replica` and `journal` in it, and is \
-         called `node-1`, or the like, where the cluster file says nothing else",
+        "there is no replica store in {}. Give a node's data directory, which contains `replica` \
+         and `journal` and is called `node-ID` by default",
         dir.display()
     )]
     NoNode {

@@ -27,7 +27,7 @@ pub(super) fn of(
     let tls = tls.transpose().map_err(NodeError::Door)?;
     let is_open = tls.is_none() || cluster.tls.as_ref().is_some_and(|tls| tls.also_plain);
     if is_open && !users.is_empty() && !node.resp.ip().is_loopback() {
-        tracing::warn!(resp = %node.resp, "passwords pass the network as they are: see [tls]");
+        tracing::warn!(resp = %node.resp, "passwords cross the network in plaintext: see [tls]");
     }
     Ok(Terms { limits: limits(cluster, stores), guard: Guard::of(users), tls })
 }
@@ -42,8 +42,8 @@ fn limits(cluster: &Cluster, stores: usize) -> Limits {
         tracing::info!(
             connections,
             files,
-            "fewer connections than the cluster file allows, so that the stores can always open \
-             files; raise the limit of open files (ulimit -n) for more"
+            "accepting fewer connections than the cluster file allows, to keep file descriptors \
+             for the stores; raise the limit of open files (ulimit -n) for more"
         );
     }
     limits
@@ -89,8 +89,8 @@ impl Follower {
         let mut unapplied = Vec::new();
         if is_locked {
             unapplied.push(
-                "the cluster file has no [[user]] any more: every client is cut off, and none is \
-                 let in until the file has a user again, or this node is restarted"
+                "the cluster file has no [[user]] any more: all clients are disconnected, and \
+                 none can log in until the file has a user again, or this node is restarted"
                     .to_string(),
             );
         }
@@ -124,8 +124,8 @@ impl Follower {
         let limits = |cluster: &Cluster| DoorConfig { without_passwords: false, ..cluster.door };
         let changes = [
             ("[tls]", files(started) != files(newer)),
-            ("[door]", limits(started) != limits(newer)),
-            ("`loops`", started.loops != newer.loops),
+            ("[clients]", limits(started) != limits(newer)),
+            ("`threads`", started.loops != newer.loops),
         ];
         let changed: Vec<_> = changes.iter().filter(|(_, is)| *is).map(|(what, _)| *what).collect();
         (!changed.is_empty()).then(|| {
@@ -148,12 +148,12 @@ pub(super) async fn renew(tls: Tls, access: Arc<Access>) {
         let tls = tls.clone();
         let Ok(renewed) = tokio::task::spawn_blocking(move || tls.renew()).await else { continue };
         if renewed == Ok(true) {
-            tracing::info!("the TLS files have changed, and hold for new connections");
+            tracing::info!("reloaded the TLS files; they apply to new connections");
         }
         let wrong = renewed.err();
         // Certificate and key may be written one after the other: what is wrong twice is.
         if wrong.is_none() || wrong == wrong_before {
-            let said = |why| format!("this node goes on with what a TLS file held before: {why}");
+            let said = |why| format!("this node keeps its previous TLS files: {why}");
             access.set_unapplied(Unapplied::Certificate, wrong.as_ref().map(said));
         }
         wrong_before = wrong;

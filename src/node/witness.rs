@@ -105,7 +105,8 @@ fn when_there_is_room(
                 if !std::mem::replace(&mut is_said, true) {
                     tracing::warn!(
                         path = %path.display(),
-                        "this node's disk is full, and the node ends when a store has to grow: free some space ({what})"
+                        "this node's disk is full, and the node will stop when a store has to \
+                         grow: free some space ({what})"
                     );
                 }
                 wait();

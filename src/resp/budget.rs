@@ -237,7 +237,8 @@ impl Budget {
                 connection = number,
                 bytes,
                 limit,
-                "all connections together hold too much, and this one much of it: it is closed"
+                "closing a connection: clients exceed `memory-mib` together, and this one is \
+                 among the largest"
             );
         }
     }

@@ -388,7 +388,7 @@ impl<S: Service> Connection<S> {
         let slot = self.slots.get_mut(at);
         if slot.is_none() {
             // A slot leaves only when all of its pieces are answered.
-            tracing::error!("an answer to a command that has left");
+            tracing::error!("got a result for a command that is not pending");
         }
         slot
     }
@@ -444,7 +444,7 @@ impl<S: Service> Connection<S> {
                     self.admit();
                 }
                 Err(WireError::Http) => {
-                    tracing::warn!(peer = %self.seat.peer, "an HTTP request at the RESP port");
+                    tracing::warn!(peer = %self.seat.peer, "received an HTTP request on the Redis port");
                     self.closing = true;
                 }
                 Err(error) => {

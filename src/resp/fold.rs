@@ -44,15 +44,19 @@ impl Fold {
             Err(Outcome::Unknown) => UNKNOWN,
             Err(Outcome::Refused(refusal)) => refused(refusal),
             Err(outcome @ (Outcome::Value(_) | Outcome::Done | Outcome::Number(_))) => {
-                tracing::error!(?self, ?outcome, "an outcome that its operation cannot have");
-                Reply::error("ERR the cluster's answer makes no sense")
+                tracing::error!(
+                    ?self,
+                    ?outcome,
+                    "an operation returned an outcome that is impossible for it"
+                );
+                Reply::error("ERR unexpected reply from the cluster")
             }
         }
     }
 }
 
 const CONTENDED: &str =
-    "TRYAGAIN other clients kept writing this key in between; nothing was changed";
+    "TRYAGAIN other clients kept writing this key concurrently; nothing was changed";
 
 /// The reply where no replica could be asked.
 pub(super) const UNAVAILABLE: Reply =
@@ -66,8 +70,8 @@ pub(super) fn refused(refusal: Refusal) -> Reply {
         Refusal::Overflow => Reply::error("ERR increment or decrement would overflow"),
         Refusal::TooLarge => Reply::Error(
             format!(
-                "ERR a key is longer than the limit of {} bytes, or a value than {}; nothing was \
-                 stored",
+                "ERR a key is longer than the limit of {} bytes, or a value is longer than {}; \
+                 nothing was stored",
                 kv::MAX_KEY_BYTES,
                 kv::MAX_VALUE_BYTES
             )
@@ -81,5 +85,6 @@ pub(super) fn refused(refusal: Refusal) -> Reply {
 
 /// The reply where a write's deadline passed.
 const UNKNOWN: Reply = Reply::error(
-    "UNKNOWN the operation may or may not have happened: its outcome could not be known in time",
+    "UNKNOWN the operation may or may not have happened: its outcome was not known before the \
+     deadline",
 );

@@ -103,8 +103,8 @@ impl Group {
         }
         let name = printable(&words[0], 128);
         let text = format!(
-            "ERR '{name}' was not carried out: it stands behind a MULTI, and transactions are not \
-             supported; EXEC or DISCARD ends what is refused"
+            "ERR '{name}' was not executed: it follows MULTI, and transactions are not supported; \
+             send EXEC or DISCARD to continue"
         );
         Verdict::Reply(Reply::Error(text.into()))
     }
@@ -124,12 +124,12 @@ impl Group {
     }
 }
 
-const NO_TRANSACTIONS: &str = "ERR transactions are not supported: nothing is carried out up to \
-                               EXEC or DISCARD; SET with IFEQ writes one key on a condition";
-const ABORTED: &str = "EXECABORT Transaction discarded because of previous errors: transactions are \
-                       not supported, nothing was carried out";
+const NO_TRANSACTIONS: &str = "ERR transactions are not supported: commands are refused until \
+    EXEC or DISCARD; for a conditional write of one key, use SET with IFEQ";
+const ABORTED: &str = "EXECABORT Transaction discarded because of previous errors: transactions \
+    are not supported, nothing was executed";
 const NO_WATCH: &str = "ERR WATCH and UNWATCH are not supported, as there are no transactions; \
-                        SET with IFEQ writes one key on a condition";
+    for a conditional write of one key, use SET with IFEQ";
 const NOT_ONE_MODE: &str = "ERR wrong number of arguments for 'client|reply' command";
 
 #[cfg(test)]

@@ -101,7 +101,7 @@ const WRONG_PASS: Reply =
     Reply::error("WRONGPASS invalid username-password pair or user is disabled.");
 
 const BUSY: Reply =
-    Reply::error("TRYAGAIN other passwords are being looked at, or wrong ones came from there");
+    Reply::error("TRYAGAIN too many logins are waiting, or recent ones from this address failed");
 
 impl Default for Guard {
     /// Lets every client do everything.
@@ -318,10 +318,10 @@ impl Guard {
         if wrong.is_power_of_two() {
             match user.map(User::name) {
                 Some(user) => {
-                    tracing::warn!(%address, user, wrong, "wrong passwords, the last one for a user");
+                    tracing::warn!(%address, user, wrong, "failed logins; the last one had a wrong password");
                 }
                 None => {
-                    tracing::warn!(%address, wrong, "wrong passwords, the last one for a name that no user has");
+                    tracing::warn!(%address, wrong, "failed logins; the last one was for an unknown user");
                 }
             }
         }

@@ -64,11 +64,12 @@ const GROUPS: &[Group] = &[
     },
     Group {
         what: "deletes that return the value",
-        instead: "DEL removes whatever is there: a write between GET and DEL would be deleted unseen.",
+        instead: "GET followed by DEL is not atomic: DEL would also delete a value written \
+            between the two.",
         names: &["GETDEL"],
     },
     Group {
-        what: "other types than strings",
+        what: "data types other than strings",
         instead: "A value is a string of bytes.",
         names: &[
             "LPUSH",
@@ -197,7 +198,7 @@ const GROUPS: &[Group] = &[
     },
     Group {
         what: "operations that move or copy keys",
-        instead: "Each key is by itself; read one and write the other.",
+        instead: "No operation spans keys: read one key and write the other.",
         names: &[
             "RENAME",
             "RENAMENX",
@@ -211,18 +212,19 @@ const GROUPS: &[Group] = &[
         ],
     },
     Group {
-        what: "random keys and facts about keys",
-        instead: "A key has a value, and nothing else is known of it; SCAN lists keys.",
+        what: "random keys and key metadata",
+        instead: "Only the value of a key is stored. SCAN lists keys.",
         names: &["OBJECT", "RANDOMKEY", "TOUCH"],
     },
     Group {
-        what: "waits for replicas",
-        instead: "A write is answered when it is on the disks of all members, or of a majority in a ring.",
+        what: "commands that wait for replicas",
+        instead: "A write is acknowledged only when it is on the disks of all members of a chain, \
+            or of a majority of its replicas in a ring.",
         names: &["WAIT", "WAITAOF"],
     },
     Group {
         what: MESSAGES,
-        instead: "A node pushes nothing. `SUBSCRIBE` takes only the channels of a sentinel.",
+        instead: "Nodes never push messages. `SUBSCRIBE` accepts only Sentinel event channels.",
         names: &[
             "SSUBSCRIBE",
             "SUNSUBSCRIBE",
@@ -238,7 +240,7 @@ const GROUPS: &[Group] = &[
     },
     Group {
         what: "scripts and modules",
-        instead: "What an operation means is what the model says, and nothing is added to that at run time.",
+        instead: "Only the model-checked operations are available; none can be added at run time.",
         names: &[
             "EVAL",
             "EVALSHA",
@@ -252,9 +254,9 @@ const GROUPS: &[Group] = &[
         ],
     },
     Group {
-        what: "users that are made by commands",
-        instead: "Users are those of the cluster file, which nodes follow while they run; `chainring passwd` writes \
-                  one.",
+        what: "commands that manage users",
+        instead: "Users are defined in the cluster file, which running nodes reload. `chainring \
+            passwd` adds one.",
         names: &[
             "ACL|DELUSER",
             "ACL|DRYRUN",
@@ -267,9 +269,9 @@ const GROUPS: &[Group] = &[
         ],
     },
     Group {
-        what: "Redis' own means of replication, storage and diagnosis",
-        instead: "Nodes replicate, store and fail over by themselves: see `CHAINRING STATUS`, `INFO` and \
-                  `SENTINEL`. `CONFIG SET` knows the settings of a connection.",
+        what: "Redis' replication, persistence and debugging commands",
+        instead: "Nodes replicate, persist and fail over automatically: see `CHAINRING STATUS`, \
+            `INFO` and `SENTINEL`. `CONFIG SET` changes only per-connection settings.",
         names: &[
             "REPLICAOF",
             "SLAVEOF",

@@ -12,37 +12,36 @@ use std::fmt::Write;
 const EVERYWHERE: &[(&str, &str)] = &[
     (
         "writes and reads of a key",
-        "an error `TRYAGAIN …` if no node could do it in time, and `UNKNOWN …` if it may or may \
-         not have been done",
+        "a `TRYAGAIN …` error if no node could execute it before the deadline, and `UNKNOWN …` if \
+         it may or may not have happened",
     ),
     (
         "writes other than deletes",
-        "an error `OOM …` where a disk is nearly full, as Redis has it for memory",
+        "an `OOM …` error when a disk is nearly full, as Redis returns for memory",
     ),
     (
         "commands on several keys, FLUSHALL",
-        "one operation for each key: not atomic; an error that counts them where not all were \
-         carried out",
+        "one operation for each key, so not atomic; if only some succeed, the error counts them",
     ),
     (
         "pipelines",
-        "the order holds for each key, not across keys: after `SET data 1`, `SET flag 1` in one \
-         pipeline, another client may see the flag and not yet the data. Wait for the first reply \
-         where that matters",
+        "order is kept for each key, not across keys: after `SET data 1`, `SET flag 1` in one \
+         pipeline, another client may see the flag before the data. If that matters, wait for \
+         the first reply",
     ),
     (
         "`TRYAGAIN` in a pipeline",
-        "becomes `UNKNOWN in a pipeline: …` where another command may have changed something, so \
-         that no library sends all of it again",
+        "becomes `UNKNOWN in a pipeline: …` if another command may have changed something, so \
+         that client libraries do not resend the whole pipeline",
     ),
     (
-        "a node that hears no majority",
+        "a node that cannot reach a majority",
         "closes its connections; PING answers `MASTERDOWN`; SENTINEL, CLUSTER, ROLE and INFO do \
          not name it as a master",
     ),
     ("patterns", "up to 1,024 bytes long"),
     ("keys and values", "keys up to 510 bytes (of a ring 502), values up to 1 MiB"),
-    ("a command that is left out", "an error that says so"),
+    ("an unsupported command", "an error that says so"),
 ];
 
 /// What differs from Redis on purpose: a row for each thing, the commands in the order of the
@@ -120,6 +119,6 @@ mod tests {
         assert!(table.contains("| `SET key value [NX \\| XX \\| IFEQ comparison-value] [GET]` |"));
         assert!(table.contains("| `MSET key value [key value …]` |"));
         assert!(table.contains("| `CLIENT SETNAME connection-name` |"));
-        assert!(differences().contains("| CLIENT LIST | memory is that of what waits"));
+        assert!(differences().contains("| CLIENT LIST | memory figures count only"));
     }
 }

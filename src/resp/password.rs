@@ -42,7 +42,7 @@ impl PasswordHash {
     /// When the password is empty or too long, or the system has no random numbers: a sentence.
     pub fn of(password: &[u8]) -> Result<Self, String> {
         if password.is_empty() || password.len() > LONGEST {
-            return Err(format!("a password has 1 to {LONGEST} bytes"));
+            return Err(format!("a password must have 1 to {LONGEST} bytes"));
         }
         let hash = Argon2::default().hash_password(password);
         hash.map(|hash| PasswordHash(hash.to_string()))
@@ -80,7 +80,7 @@ pub(super) fn of_each_cost<'a>(
 /// password of user x".
 pub(super) fn check(hash: &PasswordHash) -> Result<(), String> {
     let unknown = |_| {
-        "is no hash: write what `chainring passwd` prints, never the password itself".to_string()
+        "is not a hash: write what `chainring passwd` prints, never the password itself".to_string()
     };
     let hash = phc::PasswordHash::new(&hash.0).map_err(unknown)?;
     if Algorithm::try_from(hash.algorithm.as_str()) != Ok(Algorithm::Argon2id)
@@ -88,14 +88,17 @@ pub(super) fn check(hash: &PasswordHash) -> Result<(), String> {
         || hash.hash.is_none()
         || hash.salt.is_none()
     {
-        return Err("is not hashed by argon2id, version 19: `chainring passwd` does it".to_string());
+        return Err(
+            "is not an argon2id hash of version 19: create one with `chainring passwd`".to_string()
+        );
     }
-    let params = Params::try_from(&hash).map_err(|error| format!("has a wrong hash: {error}"))?;
+    let params =
+        Params::try_from(&hash).map_err(|error| format!("has an invalid hash: {error}"))?;
     let (memory, passes) = (params.m_cost(), params.t_cost());
     if memory > MOST_MEMORY || passes > MOST_PASSES || memory * passes > MOST_WORK {
         return Err(format!(
-            "would take {memory} KiB and {passes} passes for each guess, which would hold up the node: \
-             `chainring passwd` takes less"
+            "would take {memory} KiB and {passes} passes for each login, which would stall the \
+             node: create a cheaper hash with `chainring passwd`"
         ));
     }
     Ok(())
@@ -176,9 +179,9 @@ mod tests {
     fn what_is_no_hash_or_would_hold_up_the_node_is_refused() {
         let end = "$c29tZXNhbHQ$MTIzNDU2Nzg5MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTI";
         for (text, why) in [
-            ("open sesame".to_string(), "is no hash"),
-            (format!("$argon2i$v=19$m=4096,t=3,p=1{end}"), "not hashed by argon2id"),
-            (format!("$argon2id$v=16$m=4096,t=3,p=1{end}"), "not hashed by argon2id"),
+            ("open sesame".to_string(), "is not a hash"),
+            (format!("$argon2i$v=19$m=4096,t=3,p=1{end}"), "not an argon2id hash"),
+            (format!("$argon2id$v=16$m=4096,t=3,p=1{end}"), "not an argon2id hash"),
             (format!("$argon2id$v=19$m=4194304,t=1,p=1{end}"), "4194304 KiB"),
             (format!("$argon2id$v=19$m=262144,t=64,p=1{end}"), "64 passes"),
         ] {

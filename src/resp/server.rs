@@ -132,7 +132,7 @@ impl<S: Service> Server<S> {
         drop(stop);
         let all = async { while connections.join_next().await.is_some() {} };
         if tokio::time::timeout(shared.limits.drain_time, all).await.is_err() {
-            tracing::warn!(left = shared.connected(), "connections cut at shutdown");
+            tracing::warn!(left = shared.connected(), "connections closed at shutdown");
         }
     }
 }

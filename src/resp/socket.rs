@@ -301,22 +301,22 @@ impl<S: Service> Conversation<'_, S> {
             Due::Stall => connection.stalled = true,
             Due::Introduction if self.veil.is_beginning() => return true,
             Due::Introduction => connection.close(format!(
-                "NOAUTH no user came in within {} s",
+                "NOAUTH the client did not log in within {} s",
                 limits.unfinished_time.as_secs_f32()
             )),
             Due::Turn => connection.let_go(),
             Due::Intake => connection.give_up_intake(),
             Due::Overrun => {
                 connection.close(format!(
-                    "ERR {} bytes of commands wait, and as many of replies that were not taken: read \
-                     replies while sending; nothing further is carried out",
+                    "ERR {} bytes of commands and as many of unread replies are buffered: read \
+                     replies while sending; no further commands are executed",
                     limits.waiting_bytes
                 ));
                 // What it still sends is dropped, so that it can come to read this.
                 self.deaf = true;
             }
             Due::Unfinished => connection.close(format!(
-                "ERR Protocol error: a command was begun and did not go on for {} s",
+                "ERR Protocol error: a command was incomplete and no more input arrived for {} s",
                 limits.unfinished_time.as_secs_f32()
             )),
             Due::Listing | Due::Cut => return true,
@@ -341,8 +341,8 @@ impl<S: Service> Conversation<'_, S> {
         let mut error = Vec::new();
         Reply::Error(
             format!(
-                "ERR all connections together held more than {} bytes, and this one the most, so it \
-                 is closed: what it was doing may or may not have happened",
+                "ERR connections used more than {} bytes in total, and this one used the most, so \
+                 it is closed: its pending commands may or may not have happened",
                 limits.memory_bytes
             )
             .into(),

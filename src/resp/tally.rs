@@ -317,8 +317,8 @@ mod tests {
 
     #[test]
     fn one_key_keeps_its_own_words() {
-        let unknown = "UNKNOWN the operation may or may not have happened: its outcome could not be \
-                       known in time";
+        let unknown = "UNKNOWN the operation may or may not have happened: its outcome was not \
+                       known before the deadline";
         let away = "TRYAGAIN no replica could answer before the deadline; nothing was changed";
         for fold in [&REMOVED, &ALL_WRITTEN] {
             assert_eq!(reply(fold, &[UNKNOWN]), unknown);

@@ -150,7 +150,7 @@ pub(super) enum Veil {
 
 /// The error for a client that does not speak TLS where it has to.
 pub(super) const TLS_ONLY: &str =
-    "ERR this door speaks TLS only: connect with TLS, as by `redis-cli --tls`";
+    "ERR this port accepts TLS only: connect with TLS, for example with `redis-cli --tls`";
 
 impl Veil {
     /// Before a connection.

@@ -98,7 +98,8 @@ impl User {
         let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_.@".contains(byte);
         if name.is_empty() || name.len() > LONGEST_NAME || !name.as_bytes().iter().all(is_plain) {
             return Err(format!(
-                "name = {name:?} is no name of a user: up to {LONGEST_NAME} letters, digits, -, _, . and @ make one"
+                "name = {name:?} is not a valid user name: use up to {LONGEST_NAME} letters, \
+                 digits, -, _, . and @"
             ));
         }
         if let Some(password) = password {
@@ -106,8 +107,8 @@ impl User {
                 .map_err(|why| format!("the password of user {name} {why}"))?;
         } else if name != DEFAULT {
             return Err(format!(
-                "user {name} has no password; only the user `{DEFAULT}` can be without one, which is who \
-                 every client is that says nothing else: `chainring passwd {name}` makes one"
+                "user {name} has no password, which is allowed only for `{DEFAULT}`, the user of \
+                 clients that do not log in: set one with `chainring passwd {name}`"
             ));
         }
         let compiled = keys.iter().map(|key| match Pattern::new(key.as_bytes()) {

@@ -14,7 +14,7 @@ pub(super) const NOT_AN_INTEGER: Reply =
     Reply::error("ERR value is not an integer or out of range");
 
 /// The error of what only a node can do, in a front door that has none.
-pub(super) const NO_NODE: Reply = Reply::error("ERR there is no node behind this door");
+pub(super) const NO_NODE: Reply = Reply::error("ERR this server is not attached to a cluster node");
 
 /// A number, spelled as Redis wants it.
 pub(super) fn number(text: &[u8]) -> Option<i64> {
@@ -31,8 +31,11 @@ pub(super) fn integer(words: &Words<'_>, at: usize) -> Result<i64, Reply> {
 pub(super) fn few<'a, 'b>(words: &'a Words<'b>) -> Result<&'a Words<'b>, Reply> {
     if words.len() > MOST_NAMES {
         return Err(Reply::Error(
-            format!("ERR {} names are more than {MOST_NAMES}: ask for fewer at once", words.len())
-                .into(),
+            format!(
+                "ERR {} names exceed the limit of {MOST_NAMES}: ask for fewer at once",
+                words.len()
+            )
+            .into(),
         ));
     }
     Ok(words)

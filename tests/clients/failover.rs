@@ -77,7 +77,7 @@ fn a_node_without_a_majority_sends_clients_away(protocol: Protocol) {
     }
     redis::cmd("PING").exec(&mut eventual).expect("it stays");
     let words = cluster.words();
-    assert!(words.contains("node 1: it hears no majority"), "{words}");
+    assert!(words.contains("node 1: it cannot reach a majority"), "{words}");
     eventually("the others serve", || cluster.connect(1).set::<_, _, ()>("more", 1).is_ok());
     assert!(said(&cluster, 1, "ROLE").contains("master"));
     let (file, keys) = (cluster.file(), cluster.dir.path().join("keys"));

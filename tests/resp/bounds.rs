@@ -99,7 +99,7 @@ async fn who_sends_beyond_all_bounds_and_does_not_read_is_told_so_and_closed() {
     assert!((2000..times).contains(&whole), "{whole}");
     assert!(replies.chunks(reply.len()).all(|chunk| chunk == reply));
     let error = String::from_utf8_lossy(error);
-    assert!(error.starts_with("-ERR 2097152 bytes of commands wait"), "{error}");
+    assert!(error.starts_with("-ERR 2097152 bytes of commands and as many"), "{error}");
 }
 
 /// `DBSIZE` waits for the replies before it, and was read before the client was closed.
@@ -118,7 +118,7 @@ async fn who_is_closed_has_a_reply_to_each_command_that_was_read() {
     let bytes = client.rest().await;
     let values = 16 * (MIB + "$1048576\r\n\r\n".len());
     let said = String::from_utf8_lossy(&bytes[values.min(bytes.len())..]);
-    assert!(said.starts_with(":1\r\n-ERR 2097152 bytes of commands wait"), "{said}");
+    assert!(said.starts_with(":1\r\n-ERR 2097152 bytes of commands and as many"), "{said}");
 }
 
 #[tokio::test]
@@ -130,7 +130,7 @@ async fn a_command_that_was_begun_has_to_go_on_and_an_idle_connection_may_stay()
     for begun in [&b"*2\r\n$4\r\nECHO\r\n$1000000\r\nabc"[..], b"*2\r\n", b"PIN"] {
         let mut client = door.connect().await;
         client.send(begun).await;
-        let error = b"-ERR Protocol error: a command was begun and did not go on for 0.3 s\r\n";
+        let error = b"-ERR Protocol error: a command was incomplete and no more input arrived for 0.3 s\r\n";
         assert_eq!(client.rest().await, error);
     }
     // It has waited for longer than that by now.
@@ -292,7 +292,9 @@ async fn many_names_are_refused_and_replies_are_left_out_on_demand() {
     for command in ["COMMAND DOCS", "COMMAND INFO", "CONFIG GET"] {
         let words: Vec<&str> = command.split(' ').chain(vec!["x"; 100_000]).collect();
         client.send(&frame(&words)).await;
-        client.expect(b"-ERR 100000 names are more than 256: ask for fewer at once\r\n").await;
+        client
+            .expect(b"-ERR 100000 names exceed the limit of 256: ask for fewer at once\r\n")
+            .await;
     }
     let commands = [
         &["CLIENT", "REPLY", "SKIP"][..],
@@ -317,14 +319,14 @@ async fn what_stands_behind_a_refused_multi_is_refused() {
         (
             &["MULTI", "SET m 1", "nonsense", "EXEC", "GET m"][..],
             &[
-                "-ERR transactions are not supported: nothing is carried out up to EXEC or DISCARD; \
-                 SET with IFEQ writes one key on a condition",
-                "-ERR 'SET' was not carried out: it stands behind a MULTI, and transactions are not \
-                 supported; EXEC or DISCARD ends what is refused",
-                "-ERR 'nonsense' was not carried out: it stands behind a MULTI, and transactions are \
-                 not supported; EXEC or DISCARD ends what is refused",
+                "-ERR transactions are not supported: commands are refused until EXEC or DISCARD; \
+                 for a conditional write of one key, use SET with IFEQ",
+                "-ERR 'SET' was not executed: it follows MULTI, and transactions are not \
+                 supported; send EXEC or DISCARD to continue",
+                "-ERR 'nonsense' was not executed: it follows MULTI, and transactions are not \
+                 supported; send EXEC or DISCARD to continue",
                 "-EXECABORT Transaction discarded because of previous errors: transactions are not \
-                 supported, nothing was carried out",
+                 supported, nothing was executed",
                 "$-1",
             ][..],
         ),

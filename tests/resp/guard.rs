@@ -102,8 +102,8 @@ async fn what_stands_around_a_refused_command() {
         .expect(b"$-1\r\n-NOPERM User reader has no permissions to run the 'set' command\r\n")
         .await;
     client.expect(b"$-1\r\n-ERR transactions are not supported").await;
-    let rest = client.until(b"nothing was carried out\r\n$-1\r\n").await;
-    let refused = String::from_utf8_lossy(&rest).matches("stands behind a MULTI").count();
+    let rest = client.until(b"nothing was executed\r\n$-1\r\n").await;
+    let refused = String::from_utf8_lossy(&rest).matches("follows MULTI").count();
     assert_eq!(refused, 2);
 }
 
@@ -124,7 +124,7 @@ async fn strangers_may_say_little_and_have_to_say_it_soon() {
         (b"*1\r\n$16385\r\n", b"-ERR Protocol error: unauthenticated bulk length\r\n"),
         (
             b"PING\r\n",
-            b"-NOAUTH Authentication required.\r\n-NOAUTH no user came in within 0.3 s\r\n",
+            b"-NOAUTH Authentication required.\r\n-NOAUTH the client did not log in within 0.3 s\r\n",
         ),
     ] {
         let mut client = door.connect().await;

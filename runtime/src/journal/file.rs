@@ -142,12 +142,8 @@ impl JournalFile {
             Err(why) => return Err(refused(why)),
         };
         let damaged = |what| DiskError::Damaged { path: path.to_path_buf(), what };
-        let header = header.ok_or_else(|| {
-            damaged(
-                "it does not begin as the file of a journal does, or its beginning is damaged"
-                    .into(),
-            )
-        })?;
+        let header = header
+            .ok_or_else(|| damaged("it is not a journal file, or its header is damaged".into()))?;
         if length < header.size as u64 {
             let what = format!("it was truncated: it had {} bytes, and has {length}", header.size);
             return Err(damaged(what));
@@ -255,7 +251,7 @@ impl JournalFile {
         for behind in (at..bytes.len()).step_by(BLOCK) {
             if let Some(Record { number, .. }) = self.record(bytes, behind) {
                 let what = format!(
-                    "what it has at byte {at} is no record, and record {number} follows at byte \
+                    "the record at byte {at} is invalid, but record {number} follows at byte \
                      {behind}"
                 );
                 return Err(DiskError::Damaged { path: self.path.clone(), what });

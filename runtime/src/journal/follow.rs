@@ -187,7 +187,7 @@ impl<K, V> Shared<K, V> {
         Err(state.error.take().unwrap_or_else(|| DiskError::Engine {
             what: "keep up with",
             path: self.dir.clone(),
-            source: "a store behind it has failed".into(),
+            source: "one of its stores has failed".into(),
         }))
     }
 
@@ -307,7 +307,7 @@ where
             }
         }
         let header = Header::draw(self.journal, turn + 2, record, size);
-        let header = header.map_err(|why| DiskError::io("draw a number for", file.path(), why))?;
+        let header = header.map_err(|why| DiskError::io("generate an id for", file.path(), why))?;
         file.begin(header)?;
         Ok(file)
     }

@@ -70,7 +70,7 @@ impl Turn {
         let (first, last) = (first.number, last.number);
         let damaged = |number| DiskError::Damaged {
             path: file.path().to_path_buf(),
-            what: format!("record {number} is whole and makes no sense"),
+            what: format!("record {number} has a valid checksum but cannot be decoded"),
         };
         let (mut names, mut parts) = (Vec::new(), Vec::new());
         for Record { number, content } in &records {
@@ -143,7 +143,7 @@ fn make(dir: &Path, identities: &[Identity], options: JournalOptions) -> Result<
         }
     }
     Newest::make(&unfinished, journal, 1)?;
-    fs::rename(&unfinished, dir).map_err(|why| DiskError::io("move to its place", &unfinished, why))
+    fs::rename(&unfinished, dir).map_err(|why| DiskError::io("rename", &unfinished, why))
 }
 
 /// Opens the journal of these stores, or makes it, and reads what they lack.
@@ -252,8 +252,8 @@ fn open(dir: &Path) -> Result<(JournalFile, JournalFile), DiskError> {
     let in_turn = one.turn % 2 == 1 && one.turn.abs_diff(other.turn) == 1;
     if one.journal != other.journal || !in_turn {
         let what = format!(
-            "its files are of turns {} and {}, or of two journals, and should be of two turns that follow \
-             each other: one of them is an older copy, or of elsewhere",
+            "its files are of generations {} and {}, or of different journals, but must be \
+             consecutive: one of them is an older copy, or from another node",
             one.turn, other.turn
         );
         return Err(DiskError::Damaged { path: dir.to_path_buf(), what });
@@ -264,15 +264,15 @@ fn open(dir: &Path) -> Result<(JournalFile, JournalFile), DiskError> {
 /// The error for a store whose journal is not there.
 fn without<K, V>(store: &LmdbDisk<K, V>, dir: &Path) -> DiskError {
     let what = format!(
-        "its newest writes are in a journal at {}, and there is none. Bring it back: without it, \
-         the store has forgotten what others rely on",
+        "its newest writes are in a journal at {}, which is missing. Restore it: without it, the \
+         store lacks data that other nodes rely on",
         dir.display()
     );
     DiskError::Foreign { path: store.path().to_path_buf(), what }
 }
 
 fn nothing_in(file: &JournalFile) -> DiskError {
-    let what = "it has no whole record, and at least one is needed".to_string();
+    let what = "it has no complete record, and at least one is needed".to_string();
     DiskError::Damaged { path: file.path().to_path_buf(), what }
 }
 
@@ -297,8 +297,8 @@ fn belong<K, V>(stores: &[LmdbDisk<K, V>], journal: u128, dir: &Path) -> Result<
         Some(store) => Err(DiskError::Foreign {
             path: store.path().to_path_buf(),
             what: format!(
-                "its newest writes are in another journal than the one at {}. Bring store and journal back \
-                 together, as they were",
+                "its newest writes are in a different journal from the one at {}. Restore the \
+                 store and its journal together",
                 dir.display()
             ),
         }),
@@ -312,8 +312,8 @@ fn check<K, V>(stores: &[LmdbDisk<K, V>], turns: &[Turn], dir: &Path) -> Result<
     let identities = stores.iter().map(LmdbDisk::identity);
     if !identities.eq(names.iter().map(|named| named.identity)) {
         let what =
-            "it is the journal of other stores than those of this node. Check which directory this \
-                    node was given"
+            "the journal belongs to other stores than this node's. Check which directory this \
+             node was given"
                 .to_string();
         return Err(DiskError::Foreign { path: dir.to_path_buf(), what });
     }
@@ -354,7 +354,7 @@ where
         let parts: Vec<_> = parts.collect();
         for (number, _, writes) in parts {
             if !store.replay(&turn.bytes[writes.clone()]) {
-                let what = format!("record {number} is whole and makes no sense");
+                let what = format!("record {number} has a valid checksum but cannot be decoded");
                 return Err(DiskError::Damaged { path: dir.to_path_buf(), what });
             }
             record = *number;

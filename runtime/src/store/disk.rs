@@ -207,7 +207,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         // four.
         let content = first.dump().map(|(key, row)| key.len() + row.len() + 64);
         let size = grain(options.map_size.max(4 * content.sum::<usize>()));
-        let id = Identity::draw().map_err(|why| DiskError::io("draw an identity for", dir, why))?;
+        let id =
+            Identity::draw().map_err(|why| DiskError::io("generate an identity for", dir, why))?;
         {
             let env = environment(&unfinished, Some(size))?;
             make(&env, &first, About { id, cluster, kind })
@@ -247,7 +248,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         if let Some(unfinished) = seen.unfinished {
             unfinished.finish(&path).map_err(|why| DiskError::io("write to", &path, why))?;
             let (path, commit) = (path.display(), seen.commit);
-            tracing::warn!(%path, commit, "a write of the store's meta page had failed: repaired");
+            tracing::warn!(%path, commit, "repaired the store's meta page after a failed write");
         }
         sync_names(dir)?;
         let newest = Newest::open(dir, seen.identity, seen.commit)?;
@@ -266,7 +267,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         }
         let tables =
             tables(&env).map_err(|why| engine_error("read", &path, why))?.ok_or_else(|| {
-                damaged(&path, "it is an LMDB file that holds no store of this program".to_string())
+                damaged(&path, "it is an LMDB file, but not a Chainring store".to_string())
             })?;
         let engine = Engine::new(env, tables, path.clone(), owner, seen.checksums.as_deref());
         let engine = engine.map_err(|why| refusal("read", &path, why))?;
@@ -309,8 +310,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
 
     /// An error for a store behind a journal.
     fn is_alone(&self) -> Result<(), DiskError> {
-        let what =
-            "it is behind the journal of its node, which has its newest writes. Open them together";
+        let what = "its newest writes are in its node's journal. Open them together";
         let refused = || DiskError::Foreign { path: self.path().into(), what: what.into() };
         self.recorded.map_or(Ok(()), |_| Err(refused()))
     }
@@ -463,7 +463,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         let now = env.info().map_size;
         let size = grain(now.saturating_add(now.min(most)));
         let size = reserve(path, grain(now + 1), size)?;
-        tracing::info!(path = %path.display(), from = now, to = size, "the store's map grows");
+        tracing::info!(path = %path.display(), from = now, to = size, "enlarging the store's memory map");
         self.engine
             .remap(size, &self.recent)
             .map_err(|why| refusal("enlarge the map of", path, why))
@@ -564,7 +564,7 @@ fn find(dir: &Path) -> Result<PathBuf, DiskError> {
     match path.try_exists() {
         Ok(true) => Ok(path),
         Ok(false) => Err(DiskError::Missing { path }),
-        Err(why) => Err(DiskError::io("look at", &path, why)),
+        Err(why) => Err(DiskError::io("inspect", &path, why)),
     }
 }
 
@@ -765,7 +765,7 @@ fn apply(
 /// Makes the file `most` bytes long, durably, and reserves room for them where the file system can.
 /// Where there is not so much, the file gets less, but `least` bytes. Returns its length.
 fn reserve(path: &Path, least: usize, most: usize) -> Result<usize, DiskError> {
-    let refused = |why| DiskError::io("reserve room for", path, why);
+    let refused = |why| DiskError::io("reserve space for", path, why);
     let file = OpenOptions::new().write(true).open(path).map_err(refused)?;
     let (before, mut size) = (length(path)?, most);
     while let Err(why) = lengthen(&file, before, size as u64) {
@@ -828,7 +828,7 @@ fn unreserved(path: &Path) -> u64 {
 }
 
 fn length(path: &Path) -> Result<u64, DiskError> {
-    let about = fs::metadata(path).map_err(|why| DiskError::io("look at", path, why))?;
+    let about = fs::metadata(path).map_err(|why| DiskError::io("inspect", path, why))?;
     Ok(about.len())
 }
 
@@ -840,9 +840,9 @@ fn move_to(made: &Path, path: &Path) -> Result<(), DiskError> {
         Err(rustix::io::Errno::EXIST) => Err(DiskError::Exists { path: path.to_path_buf() }),
         // Not every file system can; the lock on the directory's owner file is what remains.
         Err(rustix::io::Errno::INVAL | rustix::io::Errno::NOSYS) => {
-            fs::rename(made, path).map_err(|why| DiskError::io("move to its place", made, why))
+            fs::rename(made, path).map_err(|why| DiskError::io("rename", made, why))
         }
-        Err(why) => Err(DiskError::io("move to its place", made, why.into())),
+        Err(why) => Err(DiskError::io("rename", made, why.into())),
     }
 }
 

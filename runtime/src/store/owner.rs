@@ -29,7 +29,7 @@ impl Owner {
             }
             Err(TryLockError::WouldBlock) => Err(DiskError::Foreign {
                 path: path.to_path_buf(),
-                what: "another process has it open, and a store has one owner. Stop that one first"
+                what: "another process has it open, and only one may. Stop that process first"
                     .to_string(),
             }),
             Err(TryLockError::Error(why)) => Err(not_locked(path, why)),
@@ -66,7 +66,7 @@ pub(super) fn own(dir: &Path) -> Result<Owner, DiskError> {
             return Err(DiskError::Foreign {
                 path: dir.to_path_buf(),
                 what: format!(
-                    "{holder} has it open, and a store has one owner. Stop that one first"
+                    "{holder} has it open, and only one process may. Stop that process first"
                 ),
             });
         }

@@ -313,7 +313,7 @@ fn metas(file: &File) -> Result<[Meta; 2], Fault> {
 /// Checks a meta page by itself.
 fn meta(page: u64, bytes: &[u8], page_size: u32, length: u64) -> Result<Meta, Fault> {
     if u64_at(bytes, 0) != page || u16_at(bytes, 10) != META || u32_at(bytes, 12) != 0 {
-        return wrong(page, "is no meta page");
+        return wrong(page, "is not a meta page");
     }
     if u32_at(bytes, 16) != 0xBEEF_C0DE {
         return wrong(page, "does not begin as LMDB's meta pages do");

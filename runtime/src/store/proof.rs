@@ -190,7 +190,7 @@ impl Newest {
         let file = written.map_err(|why| DiskError::io("write", &unfinished, why))?;
         fs::rename(&unfinished, &path)
             .and_then(|()| File::open(dir)?.sync_all())
-            .map_err(|why| DiskError::io("move to its place", &unfinished, why))?;
+            .map_err(|why| DiskError::io("rename", &unfinished, why))?;
         Ok(Newest { file, path, identity, is_ahead: false, is_busy: false, is_mute: false })
     }
 
@@ -200,7 +200,7 @@ impl Newest {
         let path = dir.join(NEWEST);
         if !Newest::compare(dir, identity, commit)? {
             let file = path.display();
-            tracing::info!(%file, "no file says which commit was the store's newest; it is made");
+            tracing::info!(%file, "the store's `newest` file is missing; creating it");
             return Newest::make(dir, identity, commit);
         }
         let opened = File::options().read(true).write(true).open(&path).and_then(|file| {
@@ -222,8 +222,8 @@ impl Newest {
         let (path_of, file) = (|| dir.to_path_buf(), path.display());
         let Some(said) = number(&bytes, identity) else {
             let what = format!(
-                "{file} is not this store's, or is damaged. Where the store itself is the one to start with, \
-                 remove that file first"
+                "{file} belongs to another store, or is damaged. If this is the right store, \
+                 remove that file and start again"
             );
             return Err(DiskError::Damaged { path: path_of(), what });
         };
@@ -244,7 +244,7 @@ impl Newest {
             && !self.is_mute
         {
             // An older number is no lie. The store itself is written to, and says so if that fails.
-            tracing::warn!(path = %self.path.display(), "cannot note the newest commit: {why}");
+            tracing::warn!(path = %self.path.display(), "cannot record the newest commit: {why}");
             self.is_mute = true;
         }
     }

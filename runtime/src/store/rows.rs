@@ -86,7 +86,7 @@ pub(super) fn open<'a>(key: &[u8], value: &'a [u8]) -> Result<&'a [u8], String> 
     if u32::from_le_bytes(*found) == seal(key, Some(row)) {
         Ok(row)
     } else {
-        Err(format!("the row at {} does not fit its checksum", hex(key)))
+        Err(format!("the row at {} does not match its checksum", hex(key)))
     }
 }
 

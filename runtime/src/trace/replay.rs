@@ -62,7 +62,7 @@ impl Display for Replayed {
             "{received} messages received from traced actors: all had been sent; \
              {from_elsewhere} from elsewhere"
         )?;
-        write!(f, "{calls} calls of front doors: each was allowed")
+        write!(f, "{calls} calls from client listeners: each was allowed")
     }
 }
 
@@ -78,7 +78,7 @@ pub enum ReplayError {
         source: io::Error,
     },
     /// When a file is not a trace of this version.
-    #[error("{} is no trace that this version reads: {what}", path.display())]
+    #[error("{} is not a trace that this version can read: {what}", path.display())]
     NoTrace {
         /// Which file.
         path: PathBuf,
@@ -102,7 +102,7 @@ pub enum ReplayError {
         replayed: String,
     },
     /// When a timer fired that had not to, or did not when it had to, or the clock went back.
-    #[error("{}: step {step} of actor {actor} is not in time: {what}", path.display())]
+    #[error("{}: step {step} of actor {actor} has wrong timing: {what}", path.display())]
     Untimely {
         /// Which file.
         path: PathBuf,
@@ -114,7 +114,7 @@ pub enum ReplayError {
         what: String,
     },
     /// When a front door called as it may not.
-    #[error("{}: step {step}: node {node}'s front door called wrongly: {what}", path.display())]
+    #[error("{}: step {step}: node {node}'s client listener made an invalid call: {what}", path.display())]
     WrongCall {
         /// Which file.
         path: PathBuf,
@@ -181,7 +181,7 @@ pub fn about(path: &Path) -> Result<String, ReplayError> {
         Some(Ok(Header::Header { about, .. })) => Ok(about.into_owned()),
         _ => Err(ReplayError::NoTrace {
             path: path.to_path_buf(),
-            what: "it does not begin with a whole record".to_string(),
+            what: "it does not begin with a complete record".to_string(),
         }),
     }
 }
@@ -264,13 +264,13 @@ impl Seen {
             }
         }
         if self.replayed.starts == starts_before {
-            return Err(replay.no_trace("it does not begin with a whole record".to_string()));
+            return Err(replay.no_trace("it does not begin with a complete record".to_string()));
         }
         match frames.rest() {
             Rest::Nothing => {}
             Rest::TornEnd => self.replayed.torn += 1,
             Rest::Damage => {
-                return Err(replay.no_trace(format!("it is damaged behind byte {}", frames.whole)));
+                return Err(replay.no_trace(format!("it is damaged after byte {}", frames.whole)));
             }
         }
         self.replayed.files += 1;
@@ -349,7 +349,9 @@ impl<P: Traced> FileReplay<'_, P> {
     /// A process has started: its actors are made anew.
     fn begin(&mut self, format: u32, process: u32, about: &str) -> Result<(), ReplayError> {
         if format != FORMAT {
-            return Err(self.no_trace(format!("its format is {format}, and {FORMAT} is known")));
+            return Err(self.no_trace(format!(
+                "its format is {format}, and this program reads format {FORMAT}"
+            )));
         }
         let actors = P::actors(process, about).map_err(|why| self.no_trace(why))?;
         let actors = actors.into_iter().map(|(id, actor, client)| {

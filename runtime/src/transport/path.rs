@@ -239,8 +239,7 @@ impl Path {
         match state.search.news(now) {
             Some(passes) if passes < mtu => tracing::warn!(
                 %peer, passes, mtu,
-                "the path to this peer is narrower than `mtu`: longer datagrams are lost on it, so \
-                 shorter ones are sent"
+                "the path MTU to this peer is smaller than `mtu`: sending shorter datagrams"
             ),
             Some(_) => tracing::info!(%peer, mtu, "datagrams of `mtu` bytes reach this peer again"),
             None => {}

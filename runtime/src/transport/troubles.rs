@@ -90,19 +90,21 @@ impl Display for Trouble {
     /// After the number of datagrams.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Trouble::Foreign => "are of another program",
-            Trouble::OtherVersion => "have the layout of another version",
-            Trouble::OtherCluster => "carry another cluster's number, or that of other settings",
+            Trouble::Foreign => "come from another program",
+            Trouble::OtherVersion => "have the wire format of another version",
+            Trouble::OtherCluster => "carry another cluster id, or incompatible settings",
             Trouble::Damaged => "are damaged",
-            Trouble::OtherKey => "are not sealed with this node's key",
-            Trouble::Forged => "are not what was sealed",
-            Trouble::NoLink => "are sealed for an earlier start of this node, or forged",
-            Trouble::Undecodable => "have messages that this program does not know",
-            Trouble::WrongSource => "do not come from their sender's address in this node's file",
-            Trouble::Unreachable => "could not be sent: there is no way there",
-            Trouble::Forbidden => "could not be sent: the system forbids it",
+            Trouble::OtherKey => "are not encrypted with this node's key",
+            Trouble::Forged => "fail authentication",
+            Trouble::NoLink => "belong to a session from before this node restarted, or are forged",
+            Trouble::Undecodable => "contain messages that this version does not know",
+            Trouble::WrongSource => {
+                "do not come from the sender's address in this node's cluster file"
+            }
+            Trouble::Unreachable => "could not be sent: there is no route",
+            Trouble::Forbidden => "could not be sent: permission denied",
             Trouble::TooLong => "could not be sent: they are too long for the network",
-            Trouble::NotTaken => "could not be sent: the system did not take them",
+            Trouble::NotTaken => "could not be sent: the operating system refused them",
         })
     }
 }

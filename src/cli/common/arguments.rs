@@ -1,5 +1,6 @@
 //! Parses the command line: with `~` in paths, and without flags that would be ignored.
 
+use super::help;
 use chainring::files;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::error::ErrorKind;
@@ -16,7 +17,7 @@ const NEEDS: &[(&str, &[&str], &[&str])] = &[
     ("draw", &["rows"], &["simulate", "trace"]),
     ("draw", &["seed"], &["simulate"]),
     ("draw", &["from", "lasts"], &["trace"]),
-    ("reform", &["accept-loss"], &["from"]),
+    ("force-remove", &["accept-loss"], &["from"]),
 ];
 
 /// Of a command: flags, and those beside which they have no effect.
@@ -25,12 +26,13 @@ const IGNORED_BESIDE: &[(&str, &[&str], &[&str])] = &[
     ("check", &["trace"], &["json", "mutants"]),
     ("check", &["mutant"], &["list"]),
     ("cluster", &["trace"], &["only-init"]),
-    ("bench", &["seconds", "pipeline"], &["preset=seed"]),
+    ("bench", &["seconds", "pipeline"], &["preset=read-policies", "preset=seed"]),
 ];
 
 /// The arguments of a command line that begins with the program's name.
 pub fn parse<P: Parser>(words: impl IntoIterator<Item = OsString>) -> Result<P, clap::Error> {
-    let mut program = P::command().mut_subcommands(|command| command.mut_args(with_home));
+    let mut program =
+        help::grouped(P::command()).mut_subcommands(|command| command.mut_args(with_home));
     let matches = program.try_get_matches_from_mut(words)?;
     if let Some((name, given)) = matches.subcommand()
         && let Some(command) = program.find_subcommand_mut(name)

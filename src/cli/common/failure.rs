@@ -94,7 +94,7 @@ impl Failure {
         if let Some(mut why) = login::explain(error) {
             if cluster.users.is_empty() {
                 why += ". This cluster file has no [[user]]. A node whose last user was removed \
-                        lets nobody in until its file has a user again, or it is restarted";
+                    refuses all logins until its file has a user again, or it is restarted";
             }
             return Cause::Password.because(why);
         }
@@ -102,20 +102,21 @@ impl Failure {
             Some("ERR") if detail.contains("max number of clients") => {
                 Cause::Busy.because(format!(
                     "it has reached its connection limit at {at} (max number of clients): close \
-                     some clients, or raise `connections` under [door] and the limit of open files"
+                     some clients, or raise `connections` under [clients] and the limit of open \
+                     files"
                 ))
             }
             Some("ERR") if detail.contains("TLS only") => Cause::Tls.because(format!(
                 "it speaks only TLS at {at}, and this cluster file has no [tls]: use the file that \
                  the node was started with"
             )),
-            Some("TRYAGAIN") => Cause::Busy.because("it is busy checking passwords: ask again"),
+            Some("TRYAGAIN") => Cause::Busy.because("it is busy checking passwords: try again"),
             Some(code) => {
                 let said = format!("{code} {detail}");
                 let said = said.chars().take(LONGEST_QUOTE).flat_map(char::escape_debug);
                 Self::other_program(node, &format!("it says \"{}\"", String::from_iter(said)))
             }
-            None => Self::other_program(node, "its reply is not that of a node"),
+            None => Self::other_program(node, "its reply is not that of a Chainring node"),
         }
     }
 

@@ -73,7 +73,8 @@ pub fn explain(error: &ConfigError, file: &Path) -> String {
     match error {
         ConfigError::Read { source, .. } if source.kind() == std::io::ErrorKind::NotFound => {
             format!(
-                "{error}. Start a cluster (`{} cluster chain`), or say with --dir or --config where one is",
+                "{error}. Start a cluster (`{} cluster chain`), or point to an existing one with \
+                 --dir or --config",
                 crate::cli::me()
             )
         }

@@ -26,15 +26,16 @@ pub struct Connecting<T: Args> {
 
 #[derive(Args, Clone, Debug, Default, PartialEq)]
 struct Flags {
-    /// The certificate to show to nodes that have `client-ca`, as PEM. [default:
-    /// $CHAINRING_TLS_CERT, or the node's own]
+    /// Client certificate (PEM), for nodes that set `client-ca`. [default: $CHAINRING_TLS_CERT, or
+    /// the node's own]
     #[arg(long, value_name = "FILE", help_heading = "TLS")]
     tls_cert: Option<PathBuf>,
-    /// Its key, as PEM. [default: $CHAINRING_TLS_KEY, or the certificate's file]
+    /// Private key (PEM) of that certificate. [default: $CHAINRING_TLS_KEY, or the certificate's
+    /// file]
     #[arg(long, value_name = "FILE", help_heading = "TLS")]
     tls_key: Option<PathBuf>,
-    /// The authorities that sign the nodes' certificates, as PEM. [default: $CHAINRING_TLS_CA, or
-    /// `ca` of the cluster file]
+    /// CA certificates (PEM) to verify the nodes with. [default: $CHAINRING_TLS_CA, or `ca` in the
+    /// cluster file]
     #[arg(long, value_name = "FILE", help_heading = "TLS")]
     tls_ca: Option<PathBuf>,
 }
@@ -94,7 +95,9 @@ pub fn tls(cluster: &Cluster) -> Result<Option<Tls>, String> {
         (Some(certificate), key) => {
             showing(Some((certificate, key.as_ref().unwrap_or(certificate))))
         }
-        (None, Some(_)) => Err(format!("there is a key and no certificate: {GIVE_CERTIFICATE}")),
+        (None, Some(_)) => {
+            Err(format!("a TLS key was given without a certificate: {GIVE_CERTIFICATE}"))
+        }
         (None, None) if tls.client_ca.is_none() => showing(None),
         // A machine with a node has a certificate, which may do as a client's.
         (None, None) => {

@@ -98,9 +98,9 @@ pub fn read(
             Some(Command::End) => sum = Sum::default(),
             None => {
                 return Err(format!(
-                    "{name} is not whole: behind key {keys} it goes on with no key, and with no \
-                     end that `chainring export` writes. It was cut off or changed, or another \
-                     program wrote it: `redis-cli --pipe` takes commands as they are"
+                    "{name} is not whole: after key {keys} comes neither a key nor the end marker \
+                     of `chainring export`. It was truncated or modified, or another program \
+                     wrote it; for a plain list of commands use `redis-cli --pipe`"
                 ));
             }
         }
@@ -112,7 +112,7 @@ pub fn unreadable(name: &str, error: &io::Error) -> String {
     match error.kind() {
         // What the decompressor says.
         ErrorKind::UnexpectedEof | ErrorKind::InvalidInput if error.raw_os_error().is_none() => {
-            format!("{name} is not whole: its gzip data was cut off or changed ({error})")
+            format!("{name} is not whole: its gzip data was truncated or modified ({error})")
         }
         _ => format!("cannot read {name}: {error}"),
     }
@@ -219,7 +219,7 @@ mod tests {
     #[test]
     fn nothing_behind_the_end_is_passed_over() {
         let more = [written(&pairs()), b"SET late 1\r\n".to_vec()].concat();
-        assert!(read_back(&more).is_err_and(|why| why.contains("behind key 3")));
+        assert!(read_back(&more).is_err_and(|why| why.contains("after key 3")));
     }
 
     #[test]

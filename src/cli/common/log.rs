@@ -22,7 +22,7 @@ pub fn init(writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static) {
     let filter = match asked("CHAINRING_LOG").map(|asked| filter(&asked)) {
         Some(Ok(filter)) => filter,
         Some(Err(why)) => {
-            wrong.push(format!("CHAINRING_LOG: {why}. Logged is what is usual: {USUAL}"));
+            wrong.push(format!("CHAINRING_LOG: {why}. Using the default: {USUAL}"));
             EnvFilter::new(USUAL)
         }
         None => EnvFilter::new(USUAL),
@@ -57,7 +57,7 @@ fn filter(asked: &str) -> Result<EnvFilter, String> {
             None => (Some(part), None),
         };
         if let Some(level) = level.filter(|level| !is_level(level)) {
-            return Err(format!("`{level}` is no level; the levels are {}", LEVELS.join(", ")));
+            return Err(format!("`{level}` is not a level; the levels are {}", LEVELS.join(", ")));
         }
         let is_ours = |target: &str| target.starts_with("chainring") || target.starts_with('[');
         if let Some(target) = target.filter(|target| !is_ours(target)) {
@@ -96,7 +96,7 @@ mod tests {
         for (asked, what) in [
             ("inof", "`inof` is neither a level"),
             ("verbose", "`verbose` is neither a level"),
-            ("chainring=lots", "`lots` is no level"),
+            ("chainring=lots", "`lots` is not a level"),
             ("info,operations=debug", "`operations` is neither a level"),
             ("chainring[", "cannot be read"),
         ] {

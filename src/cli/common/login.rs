@@ -37,16 +37,16 @@ pub fn of(cluster: &Cluster) -> Result<Option<Login>, String> {
 }
 
 /// How a sentence begins that says why a node does not let this program in.
-const NOT_LET_IN: &str = "it does not let this program in";
+const NOT_LET_IN: &str = "it refuses the login";
 
 /// What a node's refusal of a user means; `None` for other errors.
 pub fn explain(error: &RedisError) -> Option<String> {
     match error.code()? {
         "NOAUTH" => Some(format!("{NOT_LET_IN}: set {USER}, and {PASSWORD} or {PASSWORD_FILE}")),
         "WRONGPASS" => Some(format!("{NOT_LET_IN}: {}", wrong_password())),
-        "NOPERM" => Some(format!(
-            "the user may not do this, and needs `admin` in the cluster file: see {USER}"
-        )),
+        "NOPERM" => {
+            Some(format!("the user lacks the `admin` permission in the cluster file: see {USER}"))
+        }
         _ => None,
     }
 }
@@ -71,7 +71,7 @@ fn password() -> Result<Option<(String, &'static str)>, String> {
 /// Which variables to look at where a node refuses the user or the password.
 fn wrong_password() -> String {
     let (password, from) = password().ok().flatten().unwrap_or((String::new(), PASSWORD));
-    let mut why = format!("it knows no such user and password, see {USER} and {from}");
+    let mut why = format!("wrong user or password, see {USER} and {from}");
     if let Some(odd) = secret::oddity(&password) {
         why += &format!(". The password in {from} {odd}");
     }

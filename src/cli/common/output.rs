@@ -115,7 +115,7 @@ fn explain(path: &Path, error: &io::Error) -> String {
     IS_CLOSED.fetch_or(error.kind() == ErrorKind::BrokenPipe && IS_TAKEN.load(Relaxed), Relaxed);
     match error.kind() {
         ErrorKind::AlreadyExists => {
-            format!("{name} is there already: remove it, or choose another name")
+            format!("{name} already exists: remove it, or choose another name")
         }
         _ => format!("cannot write {name}: {error}"),
     }
@@ -131,7 +131,10 @@ pub fn both(paths: [Option<&Path>; 2]) -> Result<[Option<File>; 2], String> {
         && (one.is_file() || !one.exists())
         && place(one).is_some_and(|one| Some(one) == place(other))
     {
-        return Err(format!("two files would be written to {}: give each a name", one.display()));
+        return Err(format!(
+            "two outputs would be written to {}: give them different names",
+            one.display()
+        ));
     }
     let [one, other] = paths.map(|path| path.map(File::create).transpose());
     Ok([one?, other?])

@@ -38,8 +38,8 @@ pub fn is_restricted(connection: &mut Connection) -> bool {
 pub fn explain(error: &RedisError) -> String {
     way::explain_data(error).unwrap_or_else(|| {
         format!(
-            "the store stopped answering: {error}. Begin again when it does; where a cluster never \
-             will, see `export --store`"
+            "the store stopped answering: {error}. Try again when it is back; if the cluster is \
+             lost, see `export --store`"
         )
     })
 }

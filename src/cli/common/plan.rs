@@ -60,7 +60,7 @@ pub struct Draft {
 /// Where Redis clients of a first node connect if nothing else is said.
 const RESP_PORT: u16 = 6380;
 
-const OF_A_RING: &str = "--replicas and --tokens are of a ring; leave them out";
+const OF_A_RING: &str = "--replicas and --tokens apply only to a ring; remove them";
 
 impl Plan {
     /// Reads the cluster that is in the directory, or makes one there.
@@ -94,7 +94,7 @@ impl Plan {
                 return Err(OF_A_RING.to_string());
             }
             Protocol::Ring if chains != 1 => {
-                return Err("a ring spreads its keys by itself; leave --chains out".to_string());
+                return Err("--chains does not apply to a ring; remove it".to_string());
             }
             _ => {
                 let usual = RingConfig::default();
@@ -104,7 +104,8 @@ impl Plan {
         };
         if nodes < chains {
             return Err(format!(
-                "{chains} chains need {chains} nodes at least, and --nodes is {nodes}; give more nodes"
+                "{chains} chains need at least {chains} nodes, but --nodes is {nodes}; give more \
+                 nodes"
             ));
         }
         let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
@@ -119,8 +120,8 @@ impl Plan {
             let deciding = self.coordinators.unwrap_or(if length < 3 { 1 } else { 3 });
             if deciding > length {
                 return Err(format!(
-                    "--coordinators {deciding} needs {deciding} nodes at least in a chain or a ring, and \
-                     {} has {length}; give more nodes, or fewer coordinators",
+                    "--coordinators {deciding} needs at least {deciding} nodes in each chain or \
+                     ring, but {} has {length}; give more nodes, or fewer coordinators",
                     match self.protocol {
                         Protocol::Chain => format!("chain {}", chain + 1),
                         Protocol::Ring => "the ring".to_string(),
@@ -188,14 +189,14 @@ impl Plan {
         for (option, what, there, wanted) in [
             ("nodes", "nodes", cluster.nodes.len() as u32, self.nodes),
             ("chains", "chains", chains, self.chains),
-            ("coordinators", "coordinators a chain", deciding, self.coordinators),
+            ("coordinators", "coordinators per chain", deciding, self.coordinators),
             (
                 "replicas",
-                "replicas a key",
+                "replicas per key",
                 cluster.ring.replicas.into(),
                 self.replicas.map(u32::from),
             ),
-            ("tokens", "tokens a node", cluster.ring.tokens, self.tokens),
+            ("tokens", "tokens per node", cluster.ring.tokens, self.tokens),
         ] {
             if let Some(wanted) = wanted.filter(|wanted| *wanted != there) {
                 return Err(format!(
@@ -237,7 +238,7 @@ impl Draft {
             are_free(&cluster, &file)?;
             if let Some(name) = make_key()? {
                 say!(
-                    "made {}: nodes seal what they send to each other with the key in it, {name}",
+                    "created {}: nodes encrypt their traffic with the key in it, {name}",
                     dir.join(KEY_FILE).display()
                 );
             }
@@ -245,12 +246,12 @@ impl Draft {
         }
         if file.exists() {
             return Err(format!(
-                "{} was made by another process just now; try again",
+                "{} was just created by another process; try again",
                 file.display()
             ));
         }
         std::fs::create_dir_all(dir)
-            .map_err(|error| format!("cannot make {}: {error}", dir.display()))?;
+            .map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
         make_key()?;
         // The file is written last, so that a directory with a file has all its stores.
         for number in 0..cluster.nodes.len() {
@@ -274,14 +275,16 @@ pub fn copies(cluster: &Cluster) -> Option<String> {
             [chain] => format!("chain {chain} has one node"),
             chains => format!("chains {} have one node each", chains.join(", ")),
         };
-        return Some(format!("{have}: what it acknowledges is on one disk until another joins"));
+        return Some(format!(
+            "{have}: acknowledged writes are on a single disk until another node joins"
+        ));
     }
     let nodes = cluster.nodes.iter().filter(|node| !node.joins).count();
     let wanted = usize::from(cluster.ring.replicas);
     (cluster.protocol == Protocol::Ring && nodes < wanted).then(|| {
         format!(
-            "with {nodes} node{} there {} of a key, not {wanted}, and {} of them have to live: it has {wanted} \
-             when more nodes join",
+            "with {nodes} node{} there {} of a key, not {wanted}, and {} must be up; there will \
+             be {wanted} when more nodes join",
             if nodes == 1 { "" } else { "s" },
             if nodes == 1 { "is 1 copy".to_string() } else { format!("are {nodes} copies") },
             nodes / 2 + 1
@@ -293,8 +296,9 @@ pub fn copies(cluster: &Cluster) -> Option<String> {
 fn are_free(cluster: &Cluster, file: &Path) -> Result<(), String> {
     let taken = |node: &NodeConfig, what: &str, address: SocketAddr, error: io::Error| {
         format!(
-            "node {} cannot have {what} {address}, which {} gives it ({error}). Perhaps it runs already; or else \
-             end what is there, or write another address into the file while none of its nodes runs",
+            "node {} cannot bind {what} {address}, its address in {} ({error}). Perhaps it runs \
+             already. Otherwise free the port, or change the address in the file while all nodes \
+             are stopped",
             node.id,
             file.display()
         )
@@ -339,6 +343,7 @@ fn choose_ports(cluster: &mut Cluster, resp_port: u16) -> Result<(), String> {
 
 /// A number that no other cluster has, small enough for TOML.
 fn fresh_number() -> Result<u64, String> {
-    let number = getrandom::u64().map_err(|error| format!("got no random number: {error}"))?;
+    let number =
+        getrandom::u64().map_err(|error| format!("cannot generate a random number: {error}"))?;
     Ok(number >> 1)
 }

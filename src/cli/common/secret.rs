@@ -62,7 +62,7 @@ pub fn oddity(password: &str) -> Option<&'static str> {
     if password.contains('\n') {
         Some("has several lines")
     } else if password.trim() != password {
-        Some("begins or ends with a blank")
+        Some("begins or ends with whitespace")
     } else if unquoted(password) != password {
         Some("has quotes around it")
     } else {

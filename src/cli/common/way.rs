@@ -74,12 +74,12 @@ fn reaches_keys(connection: &mut Connection) -> bool {
 pub fn said_by(cluster: &Cluster, node: &NodeConfig, said: &str) -> Result<Value, Failure> {
     let status: Value = serde_json::from_str(said).unwrap_or_default();
     if !(status["cluster"].is_u64() && status["node"].is_u64()) {
-        return Err(Failure::other_program(node, "its reply is no node's status"));
+        return Err(Failure::other_program(node, "its reply is not a node's status"));
     }
     if status["cluster"] != cluster.cluster || status["node"] != node.id {
         return Err(Cause::OtherNode.because(format!(
-            "at {} answers node {} of cluster {}, and not node {} of cluster {}: check that this is \
-             the right cluster file, and `resp` in it",
+            "the address {} is used by node {} of cluster {}, not by node {} of cluster {}: check \
+             that this is the right cluster file, and `resp` in it",
             node.resp, status["node"], status["cluster"], node.id, cluster.cluster
         )));
     }
@@ -90,7 +90,8 @@ pub fn said_by(cluster: &Cluster, node: &NodeConfig, said: &str) -> Result<Value
 pub fn explain_data(error: &RedisError) -> Option<String> {
     match (error.code()?, error.detail()) {
         ("NOPERM", Some(why)) => Some(format!(
-            "{why}. `export` needs `read`, and `import` `read` and `write`, for all keys concerned"
+            "{why}. `export` needs the `read` permission, and `import` needs `read` and `write`, \
+             for all keys involved"
         )),
         _ => login::explain(error),
     }

@@ -41,8 +41,8 @@ impl Server {
             Err(error) if error.code().is_some() => return Err(explain(address, &error)),
             Err(error) => {
                 return Err(format!(
-                    "what is at {address} does not answer in Redis' protocol: {error}. If it wants \
-                     TLS, which --from does not speak, go through a tunnel such as stunnel"
+                    "the server at {address} does not speak the Redis protocol: {error}. If it \
+                     requires TLS, which --from does not support, use a tunnel such as stunnel"
                 ));
             }
         };
@@ -110,7 +110,7 @@ impl Server {
         }
         if self.field("master_link_status").as_deref() == Some("down") {
             return Some(format!(
-                "{address} is a replica that has lost its master: it may be behind"
+                "{address} is a replica that has lost its master: its data may be stale"
             ));
         }
         self.field("cluster_enabled").filter(|it| it == "1")?;
@@ -147,8 +147,8 @@ fn connect(address: &str) -> Result<Connection, String> {
     // Not repeated in the message: a URL may hold a password.
     if address.contains(['/', '@']) {
         return Err(format!(
-            "--from takes HOST:PORT, and no URL: the password goes into {PASSWORD}, and the \
-             database after --db"
+            "--from takes HOST:PORT, not a URL: put the password in {PASSWORD}, and select the \
+             database with --db"
         ));
     }
     let found = address.trim().to_socket_addrs().map_err(|error| {
@@ -172,7 +172,7 @@ fn connect(address: &str) -> Result<Connection, String> {
 /// What an error of the store means, and what to do.
 pub fn explain(address: &str, error: &RedisError) -> String {
     match error.code() {
-        Some("NOAUTH") => format!("{address} wants a password: set {PASSWORD}"),
+        Some("NOAUTH") => format!("{address} requires a password: set {PASSWORD}"),
         Some("WRONGPASS") => {
             let password = secret::variable(PASSWORD).ok().flatten().unwrap_or_default();
             let odd = secret::oddity(&password).map(|odd| format!(", which {odd}"));
@@ -183,10 +183,10 @@ pub fn explain(address: &str, error: &RedisError) -> String {
             format!("{address} does not let its user `default` read all keys: {error}")
         }
         Some("MOVED" | "ASK") => {
-            format!("{address} has handed keys to another shard: begin again when no slots move")
+            format!("{address} has moved keys to another shard: try again when no slots are moving")
         }
         Some(_) => format!("{address} refuses: {error}"),
-        None => format!("{address} stopped answering: {error}. Begin again when it does"),
+        None => format!("{address} stopped answering: {error}. Try again when it is back"),
     }
 }
 

@@ -22,7 +22,8 @@ pub fn words(dir: &Path, rescue: &Rescue) -> String {
     said += &format!(".\n{}", worth(rescue));
     if let Some(History { unsure: unsure @ 1.., .. }) = history {
         said += &format!(
-            "\nWrites that were under way then are there, too ({unsure}): some may never have been acknowledged."
+            "\nWrites that were in flight are included ({unsure}): some may never have been \
+             acknowledged."
         );
     }
     if let Some((chain, chains)) = rescue.chain {
@@ -37,28 +38,31 @@ pub fn words(dir: &Path, rescue: &Rescue) -> String {
 fn worth(rescue: &Rescue) -> &'static str {
     match (rescue.protocol, rescue.is_member, rescue.is_whole) {
         (Protocol::Chain, true, _) => {
-            "It was a member in that view. So every acknowledged write is there, unless the chain went on without \
-             this node, which its disk cannot know: of several disks, take the one with the highest epoch."
+            "It was a member in that view. So every acknowledged write is included, unless the \
+             chain later continued without this node, which its disk cannot show. If you have \
+             several disks, use the one with the highest epoch."
         }
         (Protocol::Chain, false, true) => {
-            "It was NO member in that view: the chain had gone on without it, and what was acknowledged since then is \
-             not there. The disk of a member has more."
+            "It was NOT a member in that view: writes acknowledged after it left the chain are \
+             missing. The disk of a member has more."
         }
         (Protocol::Chain, false, false) => {
-            "It was NO member in that view, and was still learning what the members had: keys may be missing, and \
-             others may be old. The disk of a member has more."
+            "It was NOT a member in that view, and was in the middle of a state transfer: keys \
+             may be missing or stale. The disk of a member has more."
         }
         (Protocol::Ring, true, true) => {
-            "It was in the ring. Each key of its ranges has the value that this node had last: the other replicas may \
-             have acknowledged newer writes without it, and a write may be there that never was acknowledged."
+            "It was in the ring. Each key of its ranges has this node's last value: the other \
+             replicas may have acknowledged newer writes, and unacknowledged writes may be \
+             included."
         }
         (Protocol::Ring, true, false) => {
-            "It was in the ring, and was still fetching keys of its ranges: some may be missing. Each of the others has \
-             the value that this node had last, and the other replicas may have acknowledged newer writes."
+            "It was in the ring, and was still fetching keys of its ranges: some may be missing. \
+             The others have this node's last value, and the other replicas may have \
+             acknowledged newer writes."
         }
         (Protocol::Ring, false, _) => {
-            "It was NOT in the ring any more: its values are old, and deleted keys may be among them. The disk of a \
-             member has newer ones."
+            "It was NOT in the ring any more: its values are stale, and may include deleted keys. \
+             The disk of a member has newer ones."
         }
     }
 }
@@ -109,7 +113,7 @@ mod tests {
         for part in [
             "a node of cluster 81, data/node-3, up to entry 905 of its chain.\n",
             "epoch 4; it last wrote 2 hours ago.\nIt was a member",
-            "\nWrites that were under way then are there, too (3)",
+            "\nWrites that were in flight are included (3)",
         ] {
             assert!(said.contains(part), "{said}");
         }
@@ -119,7 +123,7 @@ mod tests {
             ..rescue(Protocol::Chain, false)
         };
         let said = words(dir, &left_out);
-        assert!(said.contains("NO member") && !said.contains("under way"), "{said}");
+        assert!(said.contains("NOT a member") && !said.contains("in flight"), "{said}");
         assert!(said.contains("chain 1 of 2"), "{said}");
         assert!(words(dir, &rescue(Protocol::Ring, false)).contains("NOT in the ring"));
     }

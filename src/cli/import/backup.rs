@@ -41,8 +41,8 @@ impl Backup {
         let kind = file.metadata().map_err(failed)?;
         if kind.is_dir() {
             return Err(format!(
-                "{name} is a directory, and not a file that `export` has written. Of a node's \
-                 directory, `export FILE --store {name}` makes one"
+                "{name} is a directory, not a file written by `export`. If it is a node's \
+                 directory, create one with `export FILE --store {name}`"
             ));
         }
         if kind.is_file() {
@@ -79,8 +79,8 @@ impl Read for Tee<'_> {
 
 fn no_copy(error: &io::Error) -> io::Error {
     io::Error::other(format!(
-        "it is checked before any key is written, and so copied to {}: {error}. Set TMPDIR to a \
-         directory with enough free space, or import from a file",
+        "piped input is copied to {} to be checked first, and that failed: {error}. Set TMPDIR to \
+         a directory with enough free space, or import from a file",
         std::env::temp_dir().display()
     ))
 }
@@ -116,7 +116,7 @@ fn other_format(head: &[u8]) -> Option<String> {
         format!("is packed by {format}: pipe the output of `{tool}` into `import -`")
     };
     Some(match head {
-        [] => "is empty, and even an export of no keys is not: did the export fail?".to_string(),
+        [] => "is empty, which a valid export never is: did the export fail?".to_string(),
         [0x1f, 0x8b, ..] => packed("gzip twice", "zcat"),
         [0x28, 0xb5, 0x2f, 0xfd, ..] => packed("zstd", "zstdcat"),
         [0xfd, b'7', b'z', b'X', b'Z', ..] => packed("xz", "xzcat"),
@@ -185,7 +185,7 @@ mod tests {
             (text.encode_utf16().flat_map(u16::to_le_bytes).collect(), "UTF-16"),
             (b"\x28\xb5\x2f\xfd".into(), "zstdcat"),
             (gzip(b"REDIS0010"), "RDB"),
-            (gzip(&export())[..20].into(), "cut off"),
+            (gzip(&export())[..20].into(), "truncated"),
         ] {
             let said = count(&bytes).unwrap_err();
             assert!(said.contains(what), "{said}");

@@ -13,7 +13,7 @@ pub(super) fn tell_service_manager(state: &str) {
         .and_then(|address| UnixDatagram::unbound()?.send_to_addr(message.as_bytes(), &address));
     if let Err(error) = sent {
         let socket = name.display();
-        tracing::warn!(%error, %socket, "the service manager was not told");
+        tracing::warn!(%error, %socket, "could not notify the service manager");
     }
 }
 

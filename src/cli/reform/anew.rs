@@ -6,6 +6,7 @@
 //! any coordinator of the majority that has to agree.
 
 use super::{AGAIN, PATIENCE, ReformArgs, confirmed};
+use crate::cli::common::plural::count;
 use crate::cli::me;
 use crate::cli::status::{self, Chain, NodeOfChain, Role};
 use chainring::config::Cluster;
@@ -34,13 +35,17 @@ pub(super) fn run(args: &ReformArgs, cluster: &Cluster, node: u32) -> Result<Exi
     let anew = judge(&look()?, node)?;
     let Anew { chain, epoch, lost, from, committed, keys } = &anew;
     say!(
-        "chain {chain}, epoch {epoch}: its only member, node {lost}, is to be given up with its data."
+        "chain {chain}, epoch {epoch}: its only member, node {lost}, will be removed with its \
+         data."
     );
     say!(
-        "The chain is to begin anew from node {from}: {keys} keys, committed up to index {committed}."
+        "The chain will be re-bootstrapped from node {from}: {}, committed up to index \
+         {committed}.",
+        count(keys, "key", "keys")
     );
     say!(
-        "What was acknowledged after node {from} was left out may be gone. If node {lost} can be started"
+        "Writes acknowledged after node {from} left the chain may be lost. If node {lost} can be \
+         started"
     );
     say!("again with its disk, do that instead: nothing is lost then.");
     if !args.yes && !confirmed()? {
@@ -54,15 +59,16 @@ pub(super) fn run(args: &ReformArgs, cluster: &Cluster, node: u32) -> Result<Exi
         let now = look()?;
         if now.allowed == Some(0) && now.members().any(|member| member.node == Some(node)) {
             say!(
-                "begun anew: chain {chain} is at epoch {} with what node {from} had at index {committed}. \
-                 Node {lost} was given up: if it comes back, it learns this data.",
+                "re-bootstrapped: chain {chain} is at epoch {} with the data that node {from} had \
+                 at index {committed}. Node {lost} was removed: if it comes back, this data \
+                 replaces its own.",
                 now.epoch
             );
             return Ok(ExitCode::SUCCESS);
         }
         if now.epoch != *epoch {
             return Err(format!(
-                "chain {chain} has come to epoch {}: look at it with `{} status` before you begin it anew",
+                "chain {chain} moved to epoch {}: check `{} status` before you try again",
                 now.epoch,
                 me()
             ));
@@ -70,8 +76,8 @@ pub(super) fn run(args: &ReformArgs, cluster: &Cluster, node: u32) -> Result<Exi
     }
     let refused = refused.map(|why| format!(" (node {from} said: {why})")).unwrap_or_default();
     Err(format!(
-        "the coordinators have not decided within {} s: a majority of them has to live, and to hear nothing of node \
-         {lost}{refused}",
+        "the coordinators did not decide within {} s: a majority of them must be up, and must not \
+         hear from node {lost}{refused}",
         PATIENCE.as_secs()
     ))
 }
@@ -81,8 +87,8 @@ fn judge(chain: &Chain, from: u32) -> Result<Anew, String> {
     let members: Vec<&NodeOfChain> = chain.members().collect();
     let [member] = members[..] else {
         return Err(format!(
-            "chain {} has {} members: give up those that are lost with `{} reform NODE`, all but one; the last \
-             one only is given up with its data",
+            "chain {} has {} members, and --from needs exactly one: first remove the other failed \
+             members with `{} force-remove NODE`",
             chain.chain,
             members.len(),
             me()
@@ -90,9 +96,7 @@ fn judge(chain: &Chain, from: u32) -> Result<Anew, String> {
     };
     let lost = member.node.ok_or("its only member is not in the cluster file")?;
     if member.unreachable.is_none() {
-        return Err(format!(
-            "node {lost} answers, so its data are not lost: nothing is begun anew"
-        ));
+        return Err(format!("node {lost} answers, so its data is not lost: nothing was changed"));
     }
     let place = |node: u32| chain.nodes.iter().find(|place| place.node == Some(node));
     let own = place(from).ok_or_else(|| format!("node {from} is not in chain {}", chain.chain))?;
@@ -102,8 +106,8 @@ fn judge(chain: &Chain, from: u32) -> Result<Anew, String> {
     };
     if own.role == Role::Learner || !replica.whole {
         return Err(format!(
-            "node {from} is being taught, or was, so its own data may be gone already, and node {lost}'s are not all there: \
-             begin from another node"
+            "node {from} has begun a state transfer from node {lost} and not finished it, so it \
+             has no complete data: choose another node"
         ));
     }
     let newer = chain.nodes.iter().filter(|place| place.role != Role::Learner);
@@ -114,7 +118,7 @@ fn judge(chain: &Chain, from: u32) -> Result<Anew, String> {
     if let Some(NodeOfChain { node: Some(other), .. }) =
         newer.max_by_key(|place| place.replica.as_ref().map_or(0, |replica| replica.committed))
     {
-        return Err(format!("node {other} has newer data than node {from}: begin from that one"));
+        return Err(format!("node {other} has newer data than node {from}: use that one"));
     }
     Ok(Anew {
         chain: chain.chain,
@@ -174,10 +178,10 @@ mod tests {
         assert_eq!((anew.lost, anew.from, anew.committed), (1, 3, 40));
         for (chain, from, why) in [
             (alone(Some(50), None), 3, "node 1 answers"),
-            (alone(None, None), 2, "is being taught"),
+            (alone(None, None), 2, "has begun a state transfer"),
             (alone(None, None), 4, "cannot be asked: gone"),
             (alone(None, Some(30)), 4, "node 3 has newer data"),
-            (alone(None, None), 5, "is being taught, or was"),
+            (alone(None, None), 5, "has begun a state transfer"),
             (alone(None, None), 9, "is not in chain 1"),
             (chain(vec![place(1, Role::Head, None), place(2, Role::Tail, None)]), 2, "2 members"),
         ] {

@@ -26,11 +26,10 @@ struct Lost {
 /// Tells the coordinators to go on without members that are gone, and waits for their decision.
 pub(super) fn run(args: &ReformArgs, cluster: &Cluster) -> Result<ExitCode, String> {
     let named = match &args.range {
-        Some(node) => Some(node.parse().map_err(|_| format!("`{node}` is no number of a node"))?),
+        Some(node) => Some(node.parse().map_err(|_| format!("`{node}` is not a node id"))?),
         None if args.all => None,
         None => {
-            return Err("nobody is given up unless you say whom: the number of a node, or `--all`"
-                .to_string());
+            return Err("say what to remove: a node id, or `--all`".to_string());
         }
     };
     let report = look(&args.cluster, cluster)?;
@@ -39,15 +38,16 @@ pub(super) fn run(args: &ReformArgs, cluster: &Cluster) -> Result<ExitCode, Stri
         None => all(&report)?,
     };
     for Lost { chain, nodes, left, .. } in &lost {
-        say!("chain {chain}: to be given up are: {}; left are: {}.", list(nodes), list(left));
+        say!("chain {chain}: to be removed: {}; remaining: {}.", list(nodes), list(left));
     }
+    say!("If any of them can be restarted, do that instead: it keeps more copies of the data.");
     say!(
-        "If any of them can be started again, do that instead: with its disk there are more copies."
+        "Otherwise the chain continues with the remaining members, and acknowledged writes are \
+         only on"
     );
-    say!("The chain then goes on with those that are left, and what it acknowledges is on their");
-    say!("disks only, until others have joined.");
+    say!("their disks until other nodes join.");
     if !args.yes && !confirmed()? {
-        return Err("nobody was given up".to_string());
+        return Err("nothing was removed".to_string());
     }
     for lost in &lost {
         give_up(&args.cluster, cluster, lost)?;
@@ -71,7 +71,7 @@ fn give_up(place: &Where, cluster: &Cluster, lost: &Lost) -> Result<(), String> 
         let Some(chain) = now.chains.iter().find(|chain| chain.chain == lost.chain) else { break };
         if !chain.members().any(|member| lost.actors.contains(&member.actor)) {
             say!(
-                "given up: {}. Chain {} is at epoch {}; `{} status` shows how it is.",
+                "removed: {}. Chain {} is at epoch {}; see `{} status`.",
                 list(&lost.nodes),
                 lost.chain,
                 chain.epoch,
@@ -81,8 +81,7 @@ fn give_up(place: &Where, cluster: &Cluster, lost: &Lost) -> Result<(), String> 
         }
         if chain.epoch != lost.epoch {
             return Err(format!(
-                "chain {} has come to epoch {} with {} in it: look at it with `{} status`, and say again whom \
-                 to give up",
+                "chain {} moved to epoch {} with {} still in it: check `{} status`, and try again",
                 lost.chain,
                 chain.epoch,
                 list(&lost.nodes),
@@ -90,9 +89,9 @@ fn give_up(place: &Where, cluster: &Cluster, lost: &Lost) -> Result<(), String> 
             ));
         }
     }
-    let refused = refused.map(|why| format!(" (one said: {why})")).unwrap_or_default();
+    let refused = refused.map(|why| format!(" (a node said: {why})")).unwrap_or_default();
     Err(format!(
-        "the coordinators have not decided within {} s: a majority of them has to live{refused}. {}",
+        "the coordinators did not decide within {} s: a majority of them must be up{refused}. {}",
         PATIENCE.as_secs(),
         if_they_are_lost()
     ))
@@ -110,11 +109,11 @@ fn one(report: &Report, node: u32) -> Result<Lost, String> {
             continue;
         };
         if member.unreachable.is_none() {
-            return Err(format!("node {node} answers, so it is not gone: stop it first"));
+            return Err(format!("node {node} answers, so it has not failed: stop it first"));
         }
         return lost(chain, |actor| actor == member.actor);
     }
-    Err(format!("node {node} is a member of no chain, as `{} status` shows", me()))
+    Err(format!("node {node} is not a member of any chain; see `{} status`", me()))
 }
 
 /// In each chain the members that do not answer, and that all coordinators which can be asked
@@ -129,8 +128,7 @@ fn all(report: &Report) -> Result<Vec<Lost>, String> {
     }
     if found.is_empty() {
         return Err(
-            "every member answers, or some coordinator hears it, so nobody has to be given up"
-                .to_string(),
+            "nothing to remove: every member answers, or is heard by a coordinator".to_string()
         );
     }
     Ok(found)
@@ -153,8 +151,9 @@ fn lost(chain: &Chain, is_lost: impl Fn(u32) -> bool) -> Result<Lost, String> {
     let (left, actors) = (nodes(false), actors.collect());
     if left.is_empty() {
         return Err(format!(
-            "no member of chain {} is left: start one of {} again, for nobody else has what was acknowledged (where \
-             the only one is lost with its disk: `{} reform --from NODE --accept-loss`)",
+            "no member of chain {} would be left: restart one of {}, because only they have the \
+             acknowledged writes (if the only member is lost with its disk: `{} force-remove \
+             --from NODE --accept-loss`)",
             chain.chain,
             list(&nodes(true)),
             me()
@@ -216,11 +215,14 @@ mod tests {
         let expected = Lost { chain: 1, epoch: 7, nodes: vec![2], actors: vec![12], left: vec![1] };
         let gone = report(nodes(true), decide(&[2]));
         assert_eq!(all(&gone), Ok(vec![expected]));
-        assert!(one(&gone, 2).is_ok() && one(&gone, 3).is_err_and(|why| why.contains("no chain")));
+        assert!(
+            one(&gone, 2).is_ok()
+                && one(&gone, 3).is_err_and(|why| why.contains("not a member of any chain"))
+        );
         assert!(one(&gone, 1).is_err_and(|why| why.contains("answers")));
         let heard = report(nodes(true), decide(&[]));
-        assert!(all(&heard).is_err_and(|why| why.contains("hears it")));
+        assert!(all(&heard).is_err_and(|why| why.contains("heard by a coordinator")));
         let nobody = report(nodes(false), decide(&[1, 2]));
-        assert!(all(&nobody).is_err_and(|why| why.contains("no member of chain 1 is left")));
+        assert!(all(&nobody).is_err_and(|why| why.contains("no member of chain 1 would be left")));
     }
 }

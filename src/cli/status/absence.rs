@@ -82,7 +82,7 @@ impl Absences {
     /// What a verdict says of these nodes where clients are served.
     pub fn notes(&self, absent: &BTreeSet<u32>) -> Vec<String> {
         let (stopped, unless, others) = self.sorted(absent);
-        let start = note(&stopped, "is not there: start it", "are not there: start them");
+        let start = note(&stopped, "is down: start it", "are down: start them");
         start.map(|start| start + unless).into_iter().chain(others).collect()
     }
 

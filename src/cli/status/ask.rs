@@ -29,8 +29,8 @@ pub fn probe<T: DeserializeOwned>(cluster: &Cluster, node: &NodeConfig) -> Probe
     let version: String = status["version"].to_string().chars().take(20).collect();
     serde_json::from_value(status).map_err(|error| {
         Cause::OtherVersion.because(format!(
-            "it runs version {version}, and its status is not understood ({error}): ask with the \
-             program of that version, and check `protocol` in the cluster file"
+            "it runs version {version}, and its status is not understood ({error}): use that \
+             version of this program, and check `protocol` in the cluster file"
         ))
     })
 }
@@ -80,7 +80,7 @@ where
     if answers.iter().all(Result::is_err) {
         let id = cluster.nodes[0].id; // a cluster file without nodes is refused
         let why = answers.into_iter().find_map(Result::err).unwrap_or_default();
-        return Err(none(format!("of node {id}: {why}")));
+        return Err(none(format!("node {id}: {why}")));
     }
     Ok(answers)
 }

@@ -109,8 +109,8 @@ impl Health {
         let said = groups.iter().map(|(wire, of)| format!("{wire} at {}", nodes(of)));
         (groups.len() > 1).then(|| {
             format!(
-                "the wire versions differ ({}), so these nodes do not hear each other: run the \
-                 same version on all",
+                "the wire versions differ ({}), so these nodes cannot communicate: run the same \
+                 version on all",
                 said.collect::<Vec<_>>().join("; ")
             )
         })
@@ -130,8 +130,8 @@ impl Health {
             _ => format!("others (fingerprint {users}) at {}", nodes(of)),
         });
         Some(format!(
-            "the users, their passwords or their rights differ: {}. Copy the newest cluster file \
-             to every machine",
+            "the users, their passwords or their permissions differ: {}. Copy the newest cluster \
+             file to every machine",
             said.collect::<Vec<_>>().join("; ")
         ))
     }

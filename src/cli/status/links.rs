@@ -91,17 +91,17 @@ impl Display for Links {
             let said = said.collect::<Vec<_>>().join("; ");
             writeln!(
                 f,
-                "  the files of the nodes DIFFER in {setting}: {said}: write the same into all"
+                "  the nodes' cluster files DIFFER in {setting}: {said}: use the same value in all"
             )?;
         }
         for (at, links) in &self.links {
             for link in links {
                 let LinkStatus { count, last_ms_ago, .. } = link;
                 let when = match last_ms_ago {
-                    ..LATELY_MS => "lately",
+                    ..LATELY_MS => "recently",
                     _ => "long ago",
                 };
-                writeln!(f, "  node {at} counts {count}, {when}: {link}")?;
+                writeln!(f, "  node {at} counted {count}, {when}: {link}")?;
             }
         }
         Ok(())

@@ -193,7 +193,7 @@ impl<R: Display + Serialize> Said<R> {
         lines.extend(self.warnings.iter().map(|warning| format!("warning: {warning}")));
         if self.open_to_all {
             lines.push(format!(
-                "no users: whoever can connect may do everything (`{} passwd` makes a user)",
+                "no users: anyone who can connect has full access (`{} passwd` adds a user)",
                 me()
             ));
         }

@@ -4,6 +4,7 @@ use super::Answer;
 use super::links::Links;
 use super::report::Coordinator;
 use super::words::{Row, unheard, write_rows};
+use crate::cli::common::plural::count;
 use chainring::config::{Cluster, NodeConfig};
 use chainring::status::{
     RingCoordinatorStatus, RingCopiesStatus, RingLostStatus, RingMember, RingNodeStatus,
@@ -204,14 +205,15 @@ impl RingReport {
         let claimed = match self.claimed {
             0 => String::new(),
             ranges => format!(
-                ": start these again if they have stopped, or ask where they can be reached. Those who answer hold {ranges} ranges to \
-                 have no majority, which may be their own isolation"
+                ": restart them if they are down, or run this command where they can be reached. \
+                 The reachable ones report {ranges} ranges without a majority, but may be \
+                 isolated themselves"
             ),
         };
         Some(format!(
-            "{} of {} coordinators could not be asked ({}){claimed}",
+            "{} of {} could not be asked ({}){claimed}",
             unasked.len(),
-            self.coordinators.len(),
+            count(self.coordinators.len(), "coordinator", "coordinators"),
             unasked.join("; ")
         ))
     }
@@ -352,8 +354,8 @@ impl Display for RingReport {
         if !self.stable {
             writeln!(
                 f,
-                "  stabilizing: {ranges_moving} ranges have newcomers, who have {ranges_left} still to \
-                 fetch"
+                "  stabilizing: {} moving, {ranges_left} still to fetch",
+                count(ranges_moving, "range", "ranges")
             )?;
         }
         if let Some(why) = self.cannot_judge() {
@@ -361,19 +363,15 @@ impl Display for RingReport {
         }
         write!(f, "{}", self.links)?;
         if self.copies_missing > 0 {
-            let s = if self.copies_missing == 1 { " is" } else { "s are" };
-            writeln!(
-                f,
-                "  {} of keys' copies{s} missing, and being copied from the other replicas",
-                self.copies_missing
-            )?;
+            let missing = count(self.copies_missing, "copy of a key is", "copies of keys are");
+            writeln!(f, "  {missing} missing, and being copied from the other replicas")?;
         }
         if self.without_majority > 0 {
             writeln!(
                 f,
-                "  {} ranges have NO MAJORITY: bring back one of those who are gone, or give them up \
-                 with `{} reform` ({})",
-                self.without_majority,
+                "  {} with NO MAJORITY: restart one of the failed nodes, or remove them with \
+                 `{} force-remove` ({})",
+                count(self.without_majority, "range", "ranges"),
                 crate::cli::me(),
                 self.names_of_lost()
             )?;
@@ -394,12 +392,12 @@ impl RingReport {
         let state = if self.stable { "stable" } else { "joint" };
         let s = |count: usize| if count == 1 { "" } else { "s" };
         write!(f, "ring, epoch {epoch} ({state}): {members} member{}, ", s(members))?;
-        write!(f, "{copies} replica{} a key, ", s(*copies))?;
+        write!(f, "{copies} replica{} per key, ", s(*copies))?;
         if *copies < usize::from(*replicas) {
             write!(f, "{replicas} when more nodes join, ")?;
         }
         let unheard = unheard(self.nodes.iter().all(|place| place.epoch.is_none()));
-        writeln!(f, "{ranges} ranges{unheard}")
+        writeln!(f, "{}{unheard}", count(ranges, "range", "ranges"))
     }
 }
 
@@ -431,12 +429,20 @@ impl NodeOfRing {
             None => said.extend(self.resp.map(|resp| format!("serves {resp}"))),
         }
         if self.tokens > 0 {
-            said.push(format!("{} tokens, {:.1} % of the circle", self.tokens, self.share));
+            said.push(format!(
+                "{}, {:.1} % of the ring",
+                count(self.tokens, "token", "tokens"),
+                self.share
+            ));
         }
         let bytes = self.bytes.filter(|bytes| *bytes > 0);
         said.extend(bytes.map(|bytes| format!("{} MiB on disk", bytes.div_ceil(1 << 20))));
         if self.ranges_left > 0 {
-            said.push(format!("{} of {} ranges to fetch", self.ranges_left, self.ranges));
+            said.push(format!(
+                "{} of {} to fetch",
+                self.ranges_left,
+                count(self.ranges, "range", "ranges")
+            ));
         }
         for (is_so, what) in [
             (self.suspected, "suspected"),
@@ -444,17 +450,17 @@ impl NodeOfRing {
             (self.wants_to_leave && !self.waits_for_newcomer, "wants to leave"),
             (
                 self.waits_for_newcomer,
-                "wants to leave, and waits: a ring keeps as many nodes as a key has replicas, so let another \
-                 one join",
+                "wants to leave, but the ring needs as many nodes as a key has replicas: add \
+                 another node first",
             ),
         ] {
             said.extend(is_so.then(|| what.to_string()));
         }
         let copies = self.copies.as_ref();
         let missing = copies.map(|copies| copies.behind).filter(|missing| *missing > 0);
-        said.extend(missing.map(|missing| format!("has missed writes of {missing} keys")));
+        said.extend(missing.map(|missing| format!("behind on {}", count(missing, "key", "keys"))));
         let hottest = self.hottest.filter(|operations| *operations >= HOT);
-        said.extend(hottest.map(|operations| format!("{operations} operations at one key")));
+        said.extend(hottest.map(|operations| format!("{operations} operations on one key")));
         let behind = self.epoch.filter(|known| *known != epoch);
         said.extend(behind.map(|known| format!("knows epoch {known}")));
         said.join(", ")
@@ -467,7 +473,7 @@ impl Display for Role {
             Role::Member => "member",
             Role::Joining => "joining",
             Role::Leaving => "leaving",
-            Role::GivenUp => "given up",
+            Role::GivenUp => "force-removed",
             Role::Outside => "outside",
         })
     }
@@ -543,19 +549,19 @@ mod tests {
         let report = RingReport::of(&cluster, &answers);
         assert_eq!(
             report.verdict(&Absences::default()).to_string(),
-            "DOWN: 3 of 4 nodes, 1 of 1 coordinators: 5 of 257 ranges have no majority of their \
-             copies, start node 3"
+            "DOWN: 3 of 4 nodes, 1 of 1 coordinator: 5 of 257 ranges have no majority of \
+             replicas, start node 3"
         );
         let said = report.to_string();
         let expected = "\
-ring, epoch 7 (joint): 2 members, 3 replicas a key, 257 ranges
-  stabilizing: 200 ranges have newcomers, who have 20 still to fetch
-  5 ranges have NO MAJORITY: bring back one of those who are gone, or give them up with `PROGRAM reform` (00aa, 00bb, 00cc, …)
-  member   node 1    serves 127.0.0.1:8001, 64 tokens, 33.3 % of the circle, 64 MiB on disk
-  member   node 2    serves 127.0.0.1:8002, 64 tokens, 33.3 % of the circle, 64 MiB on disk, wants to leave, knows epoch 6
-  leaving  node 3    unreachable: it does not answer, 64 tokens, 33.3 % of the circle, suspected
-  joining  node 4    serves 127.0.0.1:8004, 64 tokens, 33.3 % of the circle, 64 MiB on disk, 20 of 200 ranges to fetch, 40 operations at one key
-  decided by node 1 (suspects node 3)
+ring, epoch 7 (joint): 2 members, 3 replicas per key, 257 ranges
+  stabilizing: 200 ranges moving, 20 still to fetch
+  5 ranges with NO MAJORITY: restart one of the failed nodes, or remove them with `PROGRAM force-remove` (00aa, 00bb, 00cc, …)
+  member   node 1    serves 127.0.0.1:8001, 64 tokens, 33.3 % of the ring, 64 MiB on disk
+  member   node 2    serves 127.0.0.1:8002, 64 tokens, 33.3 % of the ring, 64 MiB on disk, wants to leave, knows epoch 6
+  leaving  node 3    unreachable: it does not answer, 64 tokens, 33.3 % of the ring, suspected
+  joining  node 4    serves 127.0.0.1:8004, 64 tokens, 33.3 % of the ring, 64 MiB on disk, 20 of 200 ranges to fetch, 40 operations on one key
+  coordinators: node 1 (suspects node 3)
 ";
         assert_eq!(said.trim_end(), expected.replace("PROGRAM", &crate::cli::me()).trim_end());
     }
@@ -619,9 +625,9 @@ ring, epoch 7 (joint): 2 members, 3 replicas a key, 257 ranges
         let said = report.to_string();
         for expected in [
             "DIFFER in on-quorum-loss: reform after 3 s at node 1; wait at node 2, node 3",
-            "1 of keys' copies is missing",
-            "has missed writes of 1 keys",
-            "wants to leave, and waits",
+            "1 copy of a key is missing",
+            "behind on 1 key",
+            "wants to leave, but",
         ] {
             assert!(said.contains(expected), "{expected}: {said}");
         }

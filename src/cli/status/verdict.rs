@@ -12,6 +12,7 @@ use super::links::Links;
 use super::report::{Chain, Coordinator, Report, Role};
 use super::ring::{self, NodeOfRing, RingReport};
 use super::words::{nodes, note};
+use crate::cli::common::plural::count;
 use chainring::config::Cluster;
 use chainring::status::nearly_full;
 use serde::Serialize;
@@ -103,7 +104,7 @@ fn worst(verdicts: Vec<(String, Verdict)>) -> Verdict {
     let mut why: Vec<_> =
         named.map(|(name, Verdict { why, .. })| format!("{name}: {why}")).collect();
     if state == State::Healthy {
-        why = vec![format!("{} chains with every copy and coordinator", verdicts.len())];
+        why = vec![format!("{} chains, each with all copies and coordinators", verdicts.len())];
     }
     Verdict { state, why: why.join("; ") }
 }
@@ -130,8 +131,8 @@ impl Report {
 /// Of a chain that commits nothing, and is like this otherwise.
 fn stalled(committed: u64, otherwise: &Verdict) -> Verdict {
     let why = format!(
-        "writes wait, and nothing has been committed after index {committed} for {} s: look at the \
-         members' disks, and at the links between them, which may drop long datagrams (`mtu`); {}",
+        "writes are stalled: nothing has been committed after index {committed} for {} s. Check \
+         the members' disks, and whether the network drops long datagrams (`mtu`); {}",
         SETTLES.as_secs(),
         otherwise.why
     );
@@ -143,18 +144,21 @@ impl Links {
     fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         if !self.differences.is_empty() {
-            notes.push("the files of the nodes differ".to_string());
+            notes.push("the nodes' cluster files differ".to_string());
         }
         let others = self.of_other_versions();
         if !others.is_empty() {
             notes.push(format!(
-                "datagrams of {} are refused, because they are of another wire version: run the \
+                "datagrams from {} are refused, because they have another wire version: run the \
                  same version on all nodes",
                 nodes(&others)
             ));
         }
         if !self.full.is_empty() {
-            notes.push(format!("clients cannot add while {}", nearly_full(&self.full)));
+            notes.push(format!(
+                "writes other than deletes are refused while {}",
+                nearly_full(&self.full)
+            ));
         }
         notes
     }
@@ -187,7 +191,12 @@ impl Chain {
             .filter(|place| place.replica.is_none())
             .filter_map(|place| place.node)
             .collect();
-        let counts = format!("{} of {} copies, {}", copies.live, copies.of, deciding.words());
+        let counts = format!(
+            "{} of {}, {}",
+            copies.live,
+            count(copies.of, "copy", "copies"),
+            deciding.words()
+        );
         if !(copies.is_enough() && deciding.is_enough()) {
             return down(&counts, copies, deciding, &absent.remedy(&gone));
         }
@@ -197,8 +206,8 @@ impl Chain {
             .collect();
         if deciding.of > 0 && without_lease.len() >= copies.live {
             let why = format!(
-                "{counts}, and no member has a lease to answer by: if that lasts, the nodes do not hear each other \
-                 (is UDP blocked between them?)"
+                "{counts}, and no member has a lease: if this lasts, the nodes cannot reach each \
+                 other (is UDP blocked between them?)"
             );
             return Verdict { state: State::Down, why };
         }
@@ -213,12 +222,12 @@ impl Chain {
             .collect();
         let mut notes = absent.notes(&gone);
         for (who, one, several) in [
-            (&learning, "is learning what it missed", "are learning what they missed"),
-            (&waiting, "waits to be let in", "wait to be let in"),
+            (&learning, "is catching up", "are catching up"),
+            (&waiting, "is waiting to join", "are waiting to join"),
             (
                 &without_lease,
-                "has no lease, and answers no reads of its own",
-                "have no lease, and answer no reads of their own",
+                "has no lease, and cannot answer reads itself",
+                "have no lease, and cannot answer reads themselves",
             ),
         ] {
             notes.extend(note(who, one, several));
@@ -235,9 +244,13 @@ impl Count {
     fn words(self) -> String {
         match self.of {
             0 => "no coordinators".to_string(),
-            of => format!("{} of {of} coordinators", self.live),
+            of => format!("{} of {}", self.live, coordinators(of)),
         }
     }
+}
+
+fn coordinators(number: usize) -> String {
+    count(number, "coordinator", "coordinators")
 }
 
 fn healthy(counts: String, copies: Count, deciding: Count) -> Verdict {
@@ -265,19 +278,16 @@ fn next_failure_stops(copies: Count, deciding: Count) -> bool {
 }
 
 fn down(counts: &str, copies: Count, deciding: Count, remedy: &str) -> Verdict {
-    let mut needs = Vec::new();
-    if !copies.is_enough() {
-        let s = if copies.needed == 1 { "copy" } else { "copies" };
-        needs.push(format!("{} {s}", copies.needed));
-    }
-    if !deciding.is_enough() {
-        needs.push(format!("{} coordinators", deciding.needed));
-    }
-    let mut why = format!("{counts}, and {} are needed", needs.join(" and "));
-    if needs.len() == 1 && (copies.needed == 1 && !copies.is_enough() || deciding.needed == 1) {
-        why = why.replace(" are needed", " is needed");
-    }
-    Verdict { state: State::Down, why: why + remedy }
+    let (needs, is_one) = match (copies.is_enough(), deciding.is_enough()) {
+        (false, true) => (count(copies.needed, "copy", "copies"), copies.needed == 1),
+        (true, _) => (coordinators(deciding.needed), deciding.needed == 1),
+        (false, false) => {
+            let copies = count(copies.needed, "copy", "copies");
+            (format!("{copies} and {}", coordinators(deciding.needed)), false)
+        }
+    };
+    let verb = if is_one { "is" } else { "are" };
+    Verdict { state: State::Down, why: format!("{counts}, and {needs} {verb} needed{remedy}") }
 }
 
 impl RingReport {
@@ -298,7 +308,7 @@ impl RingReport {
             "run, but their peers do not hear them: check UDP between them",
         );
         let (all, of) = (members().count(), members().count() - gone.len());
-        let counts = format!("{of} of {all} nodes, {}", deciding.words());
+        let counts = format!("{of} of {}, {}", count(all, "node", "nodes"), deciding.words());
         let replicas = usize::from(self.replicas).min(all);
         let majority = replicas / 2 + 1;
         // Of the keys that have lost most: those of which every node that is gone holds a copy.
@@ -307,10 +317,11 @@ impl RingReport {
         // Where a majority of the coordinators cannot be asked, the nodes that are gone say enough.
         if self.without_majority > 0 || of < majority || !self.judged && !copies.is_enough() {
             let what = match self.without_majority {
-                0 => "keys".to_string(),
-                ranges => format!("{ranges} of {} ranges", self.ranges),
+                0 => "some keys have".to_string(),
+                1 => format!("1 of {} has", count(self.ranges, "range", "ranges")),
+                ranges => format!("{ranges} of {} ranges have", self.ranges),
             };
-            let mut why = format!("{counts}: {what} have no majority of their copies");
+            let mut why = format!("{counts}: {what} no majority of replicas");
             why += &absent.remedy(&unasked);
             for note in cut_off.into_iter().chain(self.links.notes()) {
                 why += &format!("; {note}");
@@ -324,20 +335,19 @@ impl RingReport {
             .collect();
         let mut notes = absent.notes(&unasked);
         notes.extend(cut_off);
-        notes.extend(note(&waiting, "waits to be let in", "wait to be let in"));
+        notes.extend(note(&waiting, "is waiting to join", "are waiting to join"));
         if !self.stable {
-            notes.push(format!("{} ranges are still to be fetched", self.ranges_left));
+            notes.push(count(self.ranges_left, "range is", "ranges are") + " still to be fetched");
         }
         if self.copies_missing > 0 {
-            notes.push(format!("{} copies of keys are still to be copied", self.copies_missing));
+            notes.push(
+                count(self.copies_missing, "copy of a key is", "copies of keys are") + " missing",
+            );
         }
         notes.extend(self.links.notes());
         if !deciding.is_enough() {
             // Reads and writes go on: coordinators are needed only to change the ring's members.
-            notes.push(format!(
-                "it takes {} coordinators to replace a node that is gone",
-                deciding.needed
-            ));
+            notes.push(format!("replacing a failed node needs {}", coordinators(deciding.needed)));
         }
         if gone.is_empty() && notes.is_empty() && deciding.is_whole() {
             return healthy(counts, copies, Count { of: 0, ..deciding });

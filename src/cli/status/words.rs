@@ -1,6 +1,7 @@
 //! A report in words.
 
 use super::report::{Chain, Coordinator, NodeOfChain, Replica, Report, Role};
+use crate::cli::common::plural::count;
 use chainring::status::Learning;
 use std::collections::BTreeSet;
 use std::fmt::{self, Display, Formatter};
@@ -55,16 +56,17 @@ impl Chain {
     /// How many copies there are, of as many as are to be kept.
     fn write_copies(&self, f: &mut Formatter<'_>, members: usize) -> fmt::Result {
         let Some(least) = self.min_copies else { return Ok(()) };
-        write!(f, "  {members} copies, min-copies = {least}")?;
+        write!(f, "  {}, min-copies = {least}", count(members, "copy", "copies"))?;
         match self.allowed {
             Some(0) => f.write_str(
-                ": begun anew from older data by an operator's word, what was acknowledged before may be gone",
+                ": re-bootstrapped from older data by an operator, so earlier acknowledged writes \
+                 may be lost",
             )?,
-            _ if least == 1 => f.write_str(": what a single member acknowledges is on one disk")?,
+            _ if least == 1 => f.write_str(": the chain may shrink to one disk")?,
             Some(allowed) if members < least && members >= allowed as usize => {
-                write!(f, ": {allowed} by an operator's word")?;
+                write!(f, ": lowered to {allowed} by `force-remove`")?;
             }
-            _ if members < least => f.write_str(": writes wait until there are as many")?,
+            _ if members < least => f.write_str(": writes wait until there are enough members")?,
             _ => {}
         }
         writeln!(f)
@@ -76,7 +78,8 @@ impl Chain {
         if wrong >= 3 {
             writeln!(
                 f,
-                "  live members were suspected {wrong} times: `suspect` in [timeouts] is short for these machines"
+                "  live members were suspected {wrong} times: `suspect` in [timeouts] is too \
+                 short for these machines"
             )?;
         }
         Ok(())
@@ -107,10 +110,10 @@ pub(super) fn write_rows(
         writeln!(f, "  {role:width$}  {node:8}  {said}")?;
     }
     if coordinators.is_empty() {
-        return writeln!(f, "  nobody decides about its members: they are these for ever");
+        return writeln!(f, "  no coordinators: the members are fixed");
     }
     let coordinators: Vec<_> = coordinators.iter().map(Coordinator::to_string).collect();
-    writeln!(f, "  decided by {}", coordinators.join("; "))
+    writeln!(f, "  coordinators: {}", coordinators.join("; "))
 }
 
 impl NodeOfChain {
@@ -139,14 +142,14 @@ impl Replica {
             Some(0) | None => {}
             Some(lag) => said.push(format!("{lag} behind the head")),
         }
-        said.push(format!("{} keys", self.keys));
+        said.push(count(self.keys, "key", "keys"));
         said.extend(self.learned.map(|percent| format!("{percent} % of the tail's")));
         said.extend(self.learning.map(|learning| {
             let learning = match learning {
-                Learning::Emptying => "removes what it held before",
-                Learning::Copying => "copies the tail's rows",
-                Learning::CatchingUp => "catches up with the tail",
-                Learning::Resuming => "asks the tail for what it missed",
+                Learning::Emptying => "deleting its old data",
+                Learning::Copying => "copying the tail's data",
+                Learning::CatchingUp => "catching up with the tail",
+                Learning::Resuming => "asking the tail for missed writes",
             };
             learning.to_string()
         }));
@@ -156,7 +159,7 @@ impl Replica {
         if !self.unheard_by.is_empty() {
             let by: Vec<_> = self.unheard_by.iter().map(u32::to_string).collect();
             said.push(format!(
-                "not heard by node {} (look at the cluster file there, or at the link)",
+                "not heard by node {} (check that node's cluster file, and the network)",
                 by.join(", ")
             ));
         }
@@ -296,8 +299,8 @@ mod tests {
         let report = Report::of(&cluster(), &answers);
         assert_eq!(
             report.verdict(&cluster(), &Absences::default()).to_string(),
-            "DEGRADED: 2 of 5 copies, 1 of 1 coordinators: the next failure stops writes; node 2 is \
-             not there: start it; node 4 is learning what it missed; node 5 waits to be let in"
+            "DEGRADED: 2 of 5 copies, 1 of 1 coordinator: the next failure stops writes; node 2 is \
+             down: start it; node 4 is catching up; node 5 is waiting to join"
         );
         let said = report.to_string();
         let expected = "\
@@ -305,18 +308,18 @@ chain 1, epoch 7: 2 members
   2 copies, min-copies = 2
   head     node 3    serves 127.0.0.1:8003, has a lease, committed 40, 10 keys
   tail     node 1    serves 127.0.0.1:8001, has a lease, committed 40, 3 behind the head, 10 keys
-  learner  node 4    serves 127.0.0.1:8004, committed 40, 5 keys, 50 % of the tail's, copies the tail's rows
+  learner  node 4    serves 127.0.0.1:8004, committed 40, 5 keys, 50 % of the tail's, copying the tail's data
   removed  node 2    unreachable: it does not answer
-  outside  node 5    serves 127.0.0.1:8005, committed 40, 0 keys, wants to join, not heard by node 1 (look at the cluster file there, or at the link), knows epoch 1
-  decided by node 1 (suspects node 3) (deciding)
-  live members were suspected 4 times: `suspect` in [timeouts] is short for these machines
+  outside  node 5    serves 127.0.0.1:8005, committed 40, 0 keys, wants to join, not heard by node 1 (check that node's cluster file, and the network), knows epoch 1
+  coordinators: node 1 (suspects node 3) (deciding)
+  live members were suspected 4 times: `suspect` in [timeouts] is too short for these machines
 ";
         assert_eq!(said.trim_end(), expected.trim_end());
 
         let stalled = Report { stalled: [(1, 40)].into(), ..report };
         let verdict = stalled.verdict(&cluster(), &Absences::default()).to_string();
         assert!(
-            verdict.starts_with("DOWN: writes wait, and nothing has been committed"),
+            verdict.starts_with("DOWN: writes are stalled: nothing has been committed"),
             "{verdict}"
         );
         assert!(!stalled.to_string().contains("`suspect`"), "{stalled}");
@@ -347,8 +350,8 @@ chain 1, epoch 7: 2 members
         let report = Report::of(&cluster(), &[Ok(first), gone(), gone(), gone(), gone()]);
         let said = report.to_string();
         for expected in [
-            "the files of the nodes DIFFER in min-copies: 1 at node 3; 2 at node 1: write",
-            "node 1 counts 9, long ago: datagrams of node 2, from 127.0.0.1:7002, are damaged: look",
+            "cluster files DIFFER in min-copies: 1 at node 3; 2 at node 1: use",
+            "node 1 counted 9, long ago: datagrams of node 2, from 127.0.0.1:7002, are damaged: look",
         ] {
             assert!(said.contains(expected), "{said}");
         }
@@ -361,8 +364,8 @@ chain 1, epoch 7: 2 members
         let gone = || Err("gone".to_string());
         let report = Report::of(&cluster(), &[Ok(first), gone(), gone(), gone(), gone()]);
         let why = report.verdict(&cluster(), &Absences::default()).why;
-        let expected = "; clients cannot add while the disks of nodes 2, 3 are nearly full: free some \
-                        space there (288 MiB are enough), or delete keys";
+        let expected = "; writes other than deletes are refused while the disks of nodes 2, 3 are \
+                        nearly full: free some space there (288 MiB are enough), or delete keys";
         assert!(why.ends_with(expected), "{why}");
     }
 
@@ -374,7 +377,7 @@ chain 1, epoch 7: 2 members
         use Role::{Head, Middle, Outside, Tail};
         assert_eq!(roles, [Head, Middle, Tail, Outside, Outside]);
         let said = report.to_string();
-        assert!(said.contains("decided by node 1 (unreachable)"), "{said}");
+        assert!(said.contains("coordinators: node 1 (unreachable)"), "{said}");
         assert!(
             said.contains("epoch 1: 3 members; none of its nodes answers, so it may"),
             "{said}"
@@ -425,7 +428,7 @@ chain 1, epoch 7: 2 members
         };
         assert_eq!(verdict(&[1, 2, 3], &[1, 2, 3]), "HEALTHY: 3 of 3 copies, 3 of 3 coordinators");
         let lost = "DEGRADED: 2 of 3 copies, 2 of 3 coordinators: the next failure stops writes";
-        let start = "; node 3 is not there: start it";
+        let start = "; node 3 is down: start it";
         assert_eq!(verdict(&[1, 2], &[1, 2]), format!("{lost}{start}"));
         assert_eq!(verdict(&[1, 2, 3], &[1, 2]), format!("{lost}{start}"));
         assert_eq!(

@@ -104,7 +104,8 @@ fn redis_benchmark(
     // "SET","123456.78",…
     let speed = text.lines().last().and_then(|line| line.split('"').nth(3)?.parse().ok());
     Ok(Driven {
-        per_second: speed.ok_or_else(|| format!("redis-benchmark said no speed: {text}"))?,
+        per_second: speed
+            .ok_or_else(|| format!("redis-benchmark reported no throughput: {text}"))?,
         cpu_us: cpu.as_secs_f64() * 1e6 / operations as f64,
     })
 }

@@ -89,10 +89,10 @@ impl fmt::Display for Machine {
              and synced in {sync_ms:.2} ms. "
         )?;
         match other_work {
-            None => write!(f, "The system does not say how much other work there was"),
+            None => write!(f, "The system does not report other load"),
             Some(cores) if *cores < BUSY => write!(f, "Other work took {cores:.2} cores"),
             Some(cores) => {
-                write!(f, "Other work took {cores:.2} cores: these figures are no results")
+                write!(f, "Other work took {cores:.2} cores, so these figures are unreliable")
             }
         }
     }
@@ -125,8 +125,8 @@ mod tests {
         machine.other_work = Some(0.24);
         assert!(machine.to_string().ends_with("Other work took 0.24 cores"), "{machine}");
         machine.other_work = Some(0.25);
-        assert!(machine.to_string().ends_with("0.25 cores: these figures are no results"));
+        assert!(machine.to_string().ends_with("0.25 cores, so these figures are unreliable"));
         machine.other_work = None;
-        assert!(machine.to_string().ends_with("does not say how much other work there was"));
+        assert!(machine.to_string().ends_with("does not report other load"));
     }
 }

@@ -183,21 +183,25 @@ impl Report {
     fn setting(&self) -> String {
         let Settings { keys, value, pipeline, rate, rounds, seconds } = self.settings;
         let loop_of = match rate {
-            None => "each asks again when it is answered".to_string(),
-            Some(rate) => format!("{rate} operations are due a second; latencies count from then"),
+            None => "each sends its next operation when it gets a reply".to_string(),
+            Some(rate) => format!(
+                "{rate} operations per second are scheduled; latency counts from the scheduled \
+                 time"
+            ),
         };
         let at_once = if pipeline == 1 { String::new() } else { format!(", {pipeline} at once") };
         format!(
-            "{} keys, values of {value} bytes; clients are spread over the nodes, and {loop_of}{at_once}. Medians \
-             of {rounds} rounds of {seconds} s, the stores in turn; ratios are of rounds side by side: median \
-             (least to most). CPU is of an operation, that of the nodes all together.",
+            "{} keys, values of {value} bytes; clients are spread over the nodes, and \
+             {loop_of}{at_once}. Medians of {rounds} rounds of {seconds} s, with the stores \
+             alternating; ratios compare adjacent rounds: median (min to max). CPU is per \
+             operation, summed over all nodes.",
             grouped(keys as usize)
         )
     }
 
     /// The report as a page of HTML.
     pub fn page(&self) -> Result<String, String> {
-        let mut page = Page::new("Chainring beside other stores");
+        let mut page = Page::new("Chainring compared with other stores");
         page.paragraph(&format!("{}.", self.machine));
         for store in &self.stores {
             page.paragraph(&store.to_string());

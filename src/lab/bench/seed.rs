@@ -112,7 +112,7 @@ impl Experiment {
 
     /// The experiment as a page of HTML, with a chart for each chain.
     pub fn page(&self) -> Result<String, String> {
-        let mut page = Page::new("Chains under more and more updates");
+        let mut page = Page::new("Read policies under a growing share of updates");
         page.paragraph(&format!("{}.", self.machine));
         page.paragraph(&self.setting());
         for chain in &self.chains {
@@ -149,7 +149,7 @@ impl Chain {
             (name.to_string(), points.collect())
         };
         Chart {
-            across: "updates, of a hundred operations",
+            across: "updates, in percent",
             up: "operations a second",
             cases: self.points.iter().map(|point| point.updates.to_string()).collect(),
             lines: READS.iter().enumerate().map(line).collect(),

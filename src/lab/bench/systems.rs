@@ -21,15 +21,18 @@ use std::time::{Duration, Instant};
 /// What a cluster of ours can be compared with.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, ValueEnum)]
 pub enum Other {
-    /// Three members, as they come.
+    /// Three members with default settings.
     Etcd,
     /// A primary and two replicas, each with a synced log; every write waits for all three.
     Redis,
-    /// Our own chain of three with `sealed = false`: what it costs to seal links.
+    /// A chain of three with `encrypted = false`, to show the cost of encryption (older name:
+    /// unsealed).
+    #[value(name = "unencrypted", alias = "unsealed")]
     Unsealed,
-    /// Our own chain of three whose nodes record every step: what a trace costs.
+    /// A chain of three that records every step, to show the cost of tracing.
     Traced,
-    /// Our own chain of three with `loops = 2`: what a thread for connections gives.
+    /// A chain of three with `threads = 2` (older name: two-loops).
+    #[value(name = "two-threads", alias = "two-loops")]
     TwoLoops,
 }
 

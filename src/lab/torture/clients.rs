@@ -66,7 +66,9 @@ impl Clients {
             let shared = Arc::clone(&shared);
             let thread = thread::Builder::new().name(format!("client-{number}"));
             let thread = thread.spawn(move || Client::new(number, &shared).run());
-            threads.push(thread.map_err(|error| format!("got no thread for a client: {error}"))?);
+            threads.push(
+                thread.map_err(|error| format!("cannot start a thread for a client: {error}"))?,
+            );
         }
         Ok(Clients { shared, threads })
     }

@@ -41,7 +41,7 @@ impl Kind {
         (Kind::Kill, "killed"),
         (Kind::Sleep, "asleep"),
         (Kind::Link, "links cut or bad"),
-        (Kind::Disk, "no room on a disk"),
+        (Kind::Disk, "full disk"),
         (Kind::Members, "joining or leaving"),
     ];
 }
@@ -179,7 +179,7 @@ impl Nemesis {
     fn put_to_sleep(&mut self, nodes: &mut Nodes, victims: Vec<u32>) {
         victims.iter().for_each(|victim| nodes.put_to_sleep(*victim));
         let time = self.between(100, 3000);
-        let what = format!("{} asleep", list(&victims));
+        let what = format!("{} paused", list(&victims));
         self.began(Kind::Sleep, victims.len(), what, time, Undo::Wake(victims));
     }
 
@@ -216,7 +216,7 @@ impl Nemesis {
     fn fill_disk(&mut self, nodes: &mut Nodes, victim: u32) {
         if nodes.fill_disk(victim) {
             let time = self.between(100, 3000);
-            let what = format!("{victim} has no room");
+            let what = format!("{victim} has a full disk");
             self.began(Kind::Disk, 1, what, time, Undo::MakeRoom(victim));
         }
     }

@@ -213,8 +213,8 @@ impl Nodes {
                 continue;
             }
             let log = std::fs::read_to_string(self.processes.log(id)).unwrap_or_default();
-            let last = log.lines().last().unwrap_or("it has said nothing");
-            complaints.push(format!("node {id} ended by itself ({status}): {last}"));
+            let last = log.lines().last().unwrap_or("its log is empty");
+            complaints.push(format!("node {id} exited unexpectedly ({status}): {last}"));
         }
         complaints
     }

@@ -52,7 +52,8 @@ pub fn page(command: &str, run: &Run, verdict: &Verdict) -> String {
     let _ = write!(page, "<h2>The run</h2><p>{}</p>", kinds.collect::<String>());
     page += &over_time(run);
     for (key, place) in verdict.wrong.iter().take(WRONG) {
-        let _ = write!(page, "<h2>Around the first answer about {key} that no order explains</h2>");
+        let _ =
+            write!(page, "<h2>Around the first answer about {key} that is not linearizable</h2>");
         page += &around(run, &run.seen[*place], "#dc2626");
     }
     let answered = run.seen.iter().filter(|seen| !seen.is_refused && seen.call.ended.is_some());
@@ -112,7 +113,7 @@ fn over_time(run: &Run) -> String {
     drawn += &acts;
     drawn += &views;
     drawn += &axis.line("operations a second", &answered, y, 130.0, "#1d4ed8");
-    drawn += &axis.line("slowest of 100, ms", &slowest, y + 160.0, 130.0, "#b45309");
+    drawn += &axis.line("p99 latency, ms", &slowest, y + 160.0, 130.0, "#b45309");
     y += 310.0;
     drawn += &axis.ticks(y);
     format!("<svg viewBox=\"0 0 {WIDTH} {}\">{drawn}</svg>", y + 20.0)
@@ -120,7 +121,7 @@ fn over_time(run: &Run) -> String {
 
 /// The acts as bars, one above the other where they overlap; and how many rows that takes.
 fn acts(run: &Run, axis: &Axis, top: f64) -> (f64, String) {
-    let (mut rows, mut drawn) = (Vec::<u64>::new(), text(0.0, top + 10.0, "name", "done to it"));
+    let (mut rows, mut drawn) = (Vec::<u64>::new(), text(0.0, top + 10.0, "name", "faults"));
     for act in &run.acts {
         let free = rows.iter().position(|until| *until <= act.began);
         let row = free.unwrap_or(rows.len());

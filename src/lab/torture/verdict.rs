@@ -84,10 +84,10 @@ impl Display for Verdict {
             writeln!(f, "30 s after the last fault the cluster had not healed: {how}")?;
         }
         for key in &self.given_up {
-            writeln!(f, "the history of {key} was too hard to judge")?;
+            writeln!(f, "the history of {key} was too hard to check")?;
         }
         for (key, call) in &self.wrong {
-            writeln!(f, "no order explains the history of {key}, from operation {call} on")?;
+            writeln!(f, "the history of {key} is not linearizable from operation {call} on")?;
         }
         match &self.healed {
             _ if !self.wrong.is_empty() => {

@@ -44,7 +44,8 @@ impl Watch {
             let resp = node.resp;
             let thread = thread::Builder::new().name(format!("watch-{}", node.id));
             let thread = thread.spawn(move || follow(resp, start, &seen, &stop));
-            let thread = thread.map_err(|error| format!("got no thread to watch with: {error}"))?;
+            let thread = thread
+                .map_err(|error| format!("cannot start a thread to watch the cluster: {error}"))?;
             watch.threads.push(thread);
         }
         Ok(watch)

@@ -39,16 +39,19 @@ impl Hearing {
                 Change::Suspected { node, silence: Some(silence) } => tracing::warn!(
                     node,
                     silence_ms = silence.as_millis() as u64,
-                    "node {node} is suspected: nothing was heard of it for {} ms",
+                    "node {node} is suspected: no message from it for {} ms",
                     silence.as_millis()
                 ),
                 Change::Suspected { node, silence: None } => tracing::warn!(
                     node,
-                    "node {node} is suspected: nothing was heard of it since this node started, or \
-                     another one says that it is gone"
+                    "node {node} is suspected: no message from it since this node started, or \
+                     another node reports it as failed"
                 ),
                 Change::Back { node } => {
-                    tracing::info!(node, "node {node} is heard again, and suspected no more");
+                    tracing::info!(
+                        node,
+                        "node {node} is heard again, and is not suspected any more"
+                    );
                 }
             }
         }

@@ -94,8 +94,7 @@ impl Notes {
                 status.went_on += 1;
                 tracing::info!(
                     node,
-                    "comes back with everything up to index {committed}: the tail has what came \
-                     since"
+                    "rejoining with all entries up to index {committed}: the tail has the rest"
                 );
             }
             (Some(CatchingUp), None) => {
@@ -110,8 +109,8 @@ impl Notes {
                 let from = self.from.take().unwrap_or_default();
                 tracing::info!(
                     node,
-                    "began anew: the tail does not have all that came after index {from}, or had \
-                     another entry there"
+                    "full resync: the tail does not retain all entries after index {from}, or has \
+                     a different entry there"
                 );
             }
             (None | Some(CatchingUp), Some(Emptying | Copying)) => {
@@ -119,7 +118,8 @@ impl Notes {
                 self.from = None;
                 tracing::info!(
                     node,
-                    "began anew: it has no committed prefix of the chain's history that it can show"
+                    "full resync: this node has no committed prefix of the chain's history to \
+                     resume from"
                 );
             }
             _ => {}
@@ -141,8 +141,8 @@ impl Notes {
                 *since = None;
                 let (replica, by) = (of.names([*replica]), of.names([*by]));
                 tracing::warn!(
-                    "{replica} has to wait, because {by} does not hear it: look at the cluster \
-                     file of {by}, or at the link between them"
+                    "{replica} cannot rejoin, because {by} does not hear it: check the cluster \
+                     file of {by}, and the network between them"
                 );
             }
         }
@@ -177,8 +177,8 @@ impl Observe for ChainProtocol {
     fn words(view: &View, nodes: &dyn Fn(&[Id]) -> String) -> String {
         let learner = view.learner().map(|learner| format!(", learner {}", nodes(&[learner])));
         let word = |copies| match copies {
-            0 => ", begun anew from older data by an operator's word".to_string(),
-            copies => format!(", {copies} suffice by an operator's word"),
+            0 => ", re-bootstrapped from older data by an operator".to_string(),
+            copies => format!(", min-copies lowered to {copies} by an operator"),
         };
         let allowed = view.allowed.map(word).unwrap_or_default();
         let (members, learner) = (nodes(&view.chain), learner.unwrap_or_default());

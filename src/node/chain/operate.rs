@@ -51,9 +51,9 @@ impl Operate for ChainProtocol {
 
     fn order(node: &Context<Self>, order: Order) -> Result<(), String> {
         match order {
-            Order::Belong(_) => Err("the members of a chain come and go with their processes: \
-                                     start or stop the node"
-                .to_string()),
+            Order::Belong(_) => {
+                Err("a chain has no JOIN or LEAVE: start or stop the node instead".to_string())
+            }
             Order::Reform(epoch, named) => reform::order(node, epoch, &named),
             Order::BeginAnew(epoch) => reform::begin_anew(node, epoch),
         }

@@ -25,8 +25,8 @@ const ROUND: Duration = Duration::from_millis(500);
 const SILENCE: Duration = Duration::from_secs(3);
 
 /// What a node says of itself while it is cut off.
-pub(super) const CUT_OFF: &str = "it hears no majority of the nodes, and sends its clients \
-                                  elsewhere. If the others run, look at the network (UDP)";
+pub(super) const CUT_OFF: &str = "it cannot reach a majority of the nodes, and sends its clients \
+    elsewhere. If the others are running, check the network (UDP)";
 
 impl<P: Operate> Context<P> {
     /// While the node is cut off: the nodes that it still hears, which are no better off.
@@ -52,7 +52,8 @@ pub(crate) async fn watch_contact<P: Operate>(node: Arc<Context<P>>) {
         if is_cut_off && !was_cut_off {
             tracing::warn!(
                 "no majority of the nodes has answered for {} s: this node closes its clients' \
-                 connections and sends them to other nodes. If the others run, look at the network",
+                 connections and sends them to other nodes. If the others are running, check the \
+                 network",
                 silence.as_secs_f32()
             );
         } else if was_cut_off && !is_cut_off {

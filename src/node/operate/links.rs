@@ -59,40 +59,39 @@ fn remedy(of: Trouble) -> &'static str {
             "another program sends to this port: stop it, or give the node another port"
         }
         Trouble::OtherVersion | Trouble::Undecodable => {
-            "its program is of another version: run the same version on all nodes"
+            "it runs another version: run the same version on all nodes"
         }
         Trouble::OtherCluster => {
-            "its cluster file has another `cluster`, other `lease` or `grant` in [timeouts], or other `tokens`, \
-             `replicas` or `recent` in [ring]: give all nodes the same file"
+            "its cluster file has a different `cluster`, `lease` or `grant` in [timeouts], or \
+             `tokens`, `replicas` or `recent` in [ring]: give all nodes the same file"
         }
         Trouble::Damaged => {
-            "the network damages them, or another program sends them: look at the machines between"
+            "the network corrupts them, or another program sends them: check the network path"
         }
         Trouble::OtherKey => {
-            "its `cluster.key` is another one, or its cluster file says `sealed = false`: give all nodes the same \
-             key file. If no node sends from there, they are forged"
+            "it has a different `cluster.key`, or its cluster file sets `encrypted = false`: give \
+             all nodes the same key file. If no node sends from that address, they are forged"
         }
         Trouble::Forged => {
-            "the network damages them, or a program between changes or forges them: look at the machines there"
+            "they are corrupted, modified or forged on the way: check the network path"
         }
         Trouble::NoLink => {
-            "a program sends old datagrams again, or does not know the cluster's key: look at what sends from that \
-             address"
+            "a program replays old datagrams, or lacks the cluster key: check what sends from \
+             that address"
         }
         Trouble::WrongSource => {
-            "its `udp` in this node's cluster file is not where it sends from: write the same addresses into all \
-             files, and start the nodes again whose file was wrong. Let no translation of addresses stand between"
+            "it does not send from the `udp` address that this node's cluster file has for it: \
+             write the same addresses into all files, and restart the nodes whose file was \
+             wrong. NAT between nodes is not supported"
         }
         Trouble::Unreachable => {
-            "this machine knows no way from its own `udp` address to that of the node: look at both in the \
-             cluster file, and at the network"
+            "this machine has no route from its own `udp` address to that node's: check both in \
+             the cluster file, and the network"
         }
-        Trouble::Forbidden => "a firewall of this machine forbids it: allow UDP to that address",
-        Trouble::TooLong => {
-            "the network takes less at once: make `mtu` smaller in the cluster file"
-        }
+        Trouble::Forbidden => "a firewall on this machine blocks them: allow UDP to that address",
+        Trouble::TooLong => "lower `mtu` in the cluster file",
         Trouble::NotTaken => {
-            "this machine has no room for them: look at its load and its network device"
+            "the send buffers are probably full: check this machine's load and its network device"
         }
     }
 }
@@ -190,13 +189,13 @@ impl Notes {
         let now = node.differences().into_iter().collect();
         for difference in self.differ(now) {
             let DifferenceStatus { node, setting, .. } = &difference;
-            tracing::warn!(node, setting, "{difference}: write the same into all files");
+            tracing::warn!(node, setting, "{difference}: use the same value in all files");
         }
         for member in self.lacking(node.strangers()) {
             tracing::warn!(
                 actor = usize::from(member),
-                "the cluster file of this node lacks a member, which joined by another copy of it: copy the newest \
-                 file to this machine. This node takes it while it runs, and does not hear that member before"
+                "a member is missing from this node's cluster file, and cannot be heard: copy the \
+                 newest file to this machine. The node reloads it without a restart"
             );
         }
     }
@@ -239,7 +238,7 @@ impl Notes {
                 tracing::info!(
                     node,
                     setting,
-                    "the file of node {node} says the same of {setting} now"
+                    "the cluster file of node {node} agrees on {setting} again"
                 );
             }
         }
@@ -264,7 +263,7 @@ mod tests {
         let found = differences(3, &here, &greeting(&there));
         assert_eq!(
             found.iter().map(ToString::to_string).collect::<Vec<_>>(),
-            ["the file of node 3 says min-copies = 1\\n[31m, and this node's says 2"]
+            ["the cluster file of node 3 has min-copies = 1\\n[31m, but this node's has 2"]
         );
         assert_eq!(differences(3, &here, b"no greeting"), []);
         let huge: Settings = (0..100).map(|n| (format!("{n:050}"), "x".into())).collect();

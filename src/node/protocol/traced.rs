@@ -31,7 +31,7 @@ impl<P: Protocol> Traced for Trace<P> {
     fn actors(node: u32, file: &str) -> Result<Vec<Made<P::Actor>>, String> {
         let cluster = Cluster::parse(file).map_err(|error| error.to_string())?;
         if cluster.protocol.name() != P::NAME {
-            return Err(format!("it is not of a {}, as the first one is", P::NAME));
+            return Err(format!("it is not from a {}, as the first trace is", P::NAME));
         }
         let node = cluster.node(node).map_err(|error| error.to_string())?;
         let tuning = Tuning::parse(file).map_err(|error| error.to_string())?;
@@ -50,14 +50,16 @@ impl<P: Protocol> Traced for Trace<P> {
         let start = sessions.incarnation();
         if (id.gateway, id.incarnation) != (gateway, start) {
             let gateway = usize::from(gateway);
-            return Err(format!("{id:?} is not of start {start} of gateway {gateway}"));
+            return Err(format!(
+                "{id:?} does not belong to incarnation {start} of gateway {gateway}"
+            ));
         }
         match sessions.newest(id.lane) {
-            Some((newest, true)) => {
-                Err(format!("{id:?} comes while #{newest} of that lane is under way"))
-            }
+            Some((newest, true)) => Err(format!(
+                "{id:?} arrived while #{newest} was in flight in the same request slot"
+            )),
             Some((newest, false)) if id.seq <= newest => {
-                Err(format!("{id:?} comes after #{newest} of that lane"))
+                Err(format!("{id:?} arrived after #{newest} in the same request slot"))
             }
             Some(_) | None => Ok(true),
         }

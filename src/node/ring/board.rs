@@ -72,8 +72,9 @@ impl Notes {
             epoch,
             ranges,
             ?gone,
-            "ranges have been without a majority for as long as `reform-after` says, so this coordinator would give \
-             up those who are gone; if a majority of the coordinators would, what only they had is lost"
+            "ranges have had no majority for `force-remove-after` seconds, so this coordinator \
+             votes to remove the failed nodes; if a majority of the coordinators agrees, writes \
+             that only those nodes had are lost"
         );
     }
 }
@@ -89,8 +90,11 @@ impl Observe for RingProtocol {
             return format!("stable: {old}");
         }
         let lost = view.lost.iter().copied().collect::<BTreeSet<_>>();
-        let given_up =
-            if lost.is_empty() { String::new() } else { format!(", given up: {}", named(lost)) };
+        let given_up = if lost.is_empty() {
+            String::new()
+        } else {
+            format!(", force-removed: {}", named(lost))
+        };
         format!("joint: from {old} to {new}{given_up}")
     }
 

@@ -41,7 +41,8 @@ impl Operate for RingProtocol {
         let report = match order {
             Order::BeginAnew(_) => {
                 return Err(format!(
-                    "a ring gives up nodes, not its data: `{} reform --all`",
+                    "a ring cannot be re-bootstrapped; remove failed nodes with `{} force-remove \
+                     --all`",
                     me()
                 ));
             }
@@ -58,8 +59,8 @@ impl Operate for RingProtocol {
             }
             Order::Reform(epoch, _) if epoch != view.epoch => {
                 return Err(format!(
-                    "the ring's view is of epoch {}, not {epoch}: look at it again before you give \
-                     anybody up",
+                    "the ring is at epoch {}, not {epoch}: check its status again before you \
+                     remove a node",
                     view.epoch
                 ));
             }
@@ -69,7 +70,7 @@ impl Operate for RingProtocol {
             Order::Reform(epoch, named) => {
                 let lost: BTreeSet<_> = named.iter().map(|id| Id::from(*id as usize)).collect();
                 if let Some(stranger) = lost.difference(&view.old.members()).next() {
-                    return Err(format!("{stranger} is the replica of no member of the ring"));
+                    return Err(format!("{stranger} is not the replica of a member of the ring"));
                 }
                 Report::Reform { epoch, lost }
             }
@@ -97,13 +98,12 @@ impl Operate for RingProtocol {
 fn cannot_spare(view: &View) -> String {
     let (members, replicas) = (view.old.members().len(), view.old.replicas);
     if members == 1 {
-        return "this is the only node of the ring, and has everything: a ring of none keeps nothing"
-            .to_string();
+        return "this is the only node of the ring, so it cannot leave".to_string();
     }
     format!(
-        "a ring of {members} nodes that keeps {replicas} copies of each key cannot lose one of them: let another \
-         node join first (`{me} join`, and start it), wait until `{me} status` shows it as a member, and say \
-         `leave` again",
+        "a ring of {members} nodes that keeps {replicas} copies of each key cannot shrink: add \
+         another node first (`{me} join`, and start it), wait until `{me} status` shows it as a \
+         member, and run `leave` again",
         me = me()
     )
 }

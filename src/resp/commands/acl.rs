@@ -13,8 +13,8 @@ pub(super) const ACL: Command = Command {
     flags: LOCAL,
     group: "server",
     since: "6.0.0",
-    summary: "The users.",
-    differs: Some(("ACL", "tells of the users of the cluster file, and changes none")),
+    summary: "Shows users and their permissions.",
+    differs: Some(("ACL", "read-only: users are defined in the cluster file")),
     subcommands: &[CAT, LIST, USERS, WHOAMI, HELP],
     run: HELP.run,
     ..Command::NEW
@@ -26,7 +26,7 @@ const CAT: Command = Command {
     flags: LOCAL,
     group: "server",
     since: "6.0.0",
-    summary: "The categories of commands, or the commands of one.",
+    summary: "Lists the command categories, or the commands in one category.",
     arguments: &[Argument::new("category", Kind::Text).optional()],
     run: cat,
     ..Command::NEW
@@ -38,7 +38,7 @@ const LIST: Command = Command {
     flags: ADMIN,
     group: "server",
     since: "6.0.0",
-    summary: "The users by their rules, without their passwords.",
+    summary: "Lists the users and their rules, without passwords.",
     run: |call| Ok(Does::Reply(texts(call.shared.guard.rules()))),
     ..Command::NEW
 };
@@ -49,7 +49,7 @@ const USERS: Command = Command {
     flags: ADMIN,
     group: "server",
     since: "6.0.0",
-    summary: "The names of the users.",
+    summary: "Lists the user names.",
     run: |call| Ok(Does::Reply(texts(call.shared.guard.names()))),
     ..Command::NEW
 };
@@ -60,7 +60,7 @@ const WHOAMI: Command = Command {
     flags: LOCAL,
     group: "server",
     since: "6.0.0",
-    summary: "The name of this connection's user.",
+    summary: "Returns the name of this connection's user.",
     run: |call| {
         let user = call.client.user();
         Ok(Does::Reply(user.map_or(Reply::Nil, |user| Reply::text(user.name()))))
@@ -138,7 +138,9 @@ mod tests {
                 "client|no-evict",
                 "chainring|join",
                 "chainring|leave",
+                "chainring|forceremove",
                 "chainring|reform",
+                "chainring|rebootstrap",
                 "chainring|beginanew",
             ]
         );

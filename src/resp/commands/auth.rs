@@ -19,10 +19,10 @@ pub(super) const AUTH: Command = Command {
     arity: -2,
     flags: OPEN,
     group: "connection",
-    summary: "Makes the client a user of the cluster file; `default` where no name is given.",
+    summary: "Logs in as a user of the cluster file; `default` if no name is given.",
     differs: Some((
         "AUTH, HELLO AUTH",
-        "users are those of the cluster file; after wrong passwords the next ones wait",
+        "users are defined in the cluster file; attempts are delayed after a wrong password",
     )),
     arguments: &[
         Argument::new("username", Kind::Text).optional(),

@@ -12,8 +12,8 @@ pub(super) const CHAINRING: Command = Command {
     arity: -2,
     flags: LOCAL,
     group: "server",
-    summary: "What only Chainring has.",
-    subcommands: &[STATUS, JOIN, LEAVE, REFORM, BEGINANEW, HELP],
+    summary: "Commands specific to Chainring.",
+    subcommands: &[STATUS, JOIN, LEAVE, FORCEREMOVE, REFORM, REBOOTSTRAP, BEGINANEW, HELP],
     run: HELP.run,
     ..Command::NEW
 };
@@ -23,8 +23,8 @@ const STATUS: Command = Command {
     arity: 2,
     flags: LOCAL,
     group: "server",
-    summary: "What this node's actors know of their chains or their ring, as JSON; `chainring \
-              status` asks all nodes.",
+    summary: "Returns this node's view of its chains or its ring, as JSON. `chainring status` \
+        asks all nodes.",
     run: status,
     ..Command::NEW
 };
@@ -34,7 +34,7 @@ const JOIN: Command = Command {
     arity: 2,
     flags: ADMIN,
     group: "server",
-    summary: "Brings this node into the ring, for good: it fetches what it is to hold.",
+    summary: "Adds this node to the ring. It fetches the data of its token ranges.",
     run: |call| order(call, Order::Belong(true)),
     ..Command::NEW
 };
@@ -44,18 +44,19 @@ const LEAVE: Command = Command {
     arity: 2,
     flags: ADMIN,
     group: "server",
-    summary: "Takes this node out of the ring, for good: others fetch what it holds.",
+    summary: "Removes this node from the ring. Other nodes fetch its data first.",
     run: |call| order(call, Order::Belong(false)),
     ..Command::NEW
 };
 
-const REFORM: Command = Command {
-    name: "REFORM",
+const FORCEREMOVE: Command = Command {
+    name: "FORCEREMOVE",
     arity: -3,
     flags: ADMIN,
     group: "server",
-    summary: "Gives up nodes that are gone, in the view of this epoch: those with these replicas, \
-              or all. What only they had is lost. `chainring reform` asks first.",
+    summary: "Removes failed nodes from the view of this epoch: those with these replica ids, or \
+              on a ring all. Writes that only they had are lost. `chainring force-remove` does \
+              this with checks.",
     arguments: &[
         Argument::new("epoch", Kind::Integer),
         Argument::new("replica", Kind::Integer).optional().many(),
@@ -64,18 +65,24 @@ const REFORM: Command = Command {
     ..Command::NEW
 };
 
-const BEGINANEW: Command = Command {
-    name: "BEGINANEW",
+const REFORM: Command =
+    Command { name: "REFORM", summary: "The older name of FORCEREMOVE.", ..FORCEREMOVE };
+
+const REBOOTSTRAP: Command = Command {
+    name: "REBOOTSTRAP",
     arity: 3,
     flags: ADMIN,
     group: "server",
-    summary: "Begins a chain anew from what this node holds, where its only member is lost in the \
-              view of this epoch. What only that member had is lost. `chainring reform --from` asks \
-              first.",
+    summary: "Restarts a chain from this node's data, after its only member in the view of this \
+              epoch was lost. Writes that only that member had are lost. `chainring force-remove \
+              --from` does this with checks.",
     arguments: &[Argument::new("epoch", Kind::Integer)],
     run: |call| order(call, Order::BeginAnew(epoch(call)?)),
     ..Command::NEW
 };
+
+const BEGINANEW: Command =
+    Command { name: "BEGINANEW", summary: "The older name of REBOOTSTRAP.", ..REBOOTSTRAP };
 
 fn status(call: &mut Call<'_>) -> Done {
     let status = call.service.status().ok_or(NO_NODE)?;
@@ -108,13 +115,15 @@ mod tests {
 
     #[test]
     fn without_a_node_nobody_takes_orders() {
-        let no_node = "ERR there is no node behind this door";
+        let no_node = "ERR this server is not attached to a cluster node";
         for line in [
             "CHAINRING STATUS",
             "CHAINRING JOIN",
             "CHAINRING LEAVE",
             "CHAINRING REFORM 1 2",
             "CHAINRING BEGINANEW 1",
+            "CHAINRING FORCEREMOVE 1 2",
+            "CHAINRING REBOOTSTRAP 1",
         ] {
             assert_eq!(said(line), no_node, "{line}");
         }

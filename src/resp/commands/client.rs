@@ -16,7 +16,7 @@ pub(super) const CLIENT: Command = Command {
     flags: LOCAL,
     group: "connection",
     since: "2.4.0",
-    summary: "About this connection, and others of this node.",
+    summary: "Inspects and manages the connections of this node.",
     subcommands: &[GETNAME, ID, INFO, KILL, LIST, NO_EVICT, NO_TOUCH, SETINFO, SETNAME, HELP],
     run: HELP.run,
     ..Command::NEW
@@ -28,7 +28,7 @@ const GETNAME: Command = Command {
     flags: LOCAL,
     group: "connection",
     since: "2.6.9",
-    summary: "The connection's name.",
+    summary: "Returns the connection's name.",
     run: name,
     ..Command::NEW
 };
@@ -39,7 +39,7 @@ const ID: Command = Command {
     flags: LOCAL,
     group: "connection",
     since: "5.0.0",
-    summary: "The connection's number.",
+    summary: "Returns the connection's id.",
     run: |call| Ok(Does::Reply(integer(call.client.number))),
     ..Command::NEW
 };
@@ -50,7 +50,7 @@ const INFO: Command = Command {
     flags: LOCAL,
     group: "connection",
     since: "6.2.0",
-    summary: "What is known of the connection.",
+    summary: "Returns information about the connection.",
     run: info,
     ..Command::NEW
 };
@@ -61,8 +61,8 @@ const KILL: Command = Command {
     flags: ADMIN,
     group: "connection",
     since: "2.4.0",
-    summary: "Ends connections of this node: the one from an address, or all that fit (not this \
-              one, unless SKIPME no); how many.",
+    summary: "Closes connections of this node: the one from an address, or all that match the \
+        filters (except this one, unless SKIPME no). Returns how many were closed.",
     arguments: &[Argument::new(
         "filter",
         Kind::OneOf(&[
@@ -90,9 +90,9 @@ const LIST: Command = Command {
     flags: ADMIN,
     group: "connection",
     since: "2.4.0",
-    summary: "What is known of the connections of this node: all, or those of a type, or with \
-              these numbers.",
-    differs: Some(("CLIENT LIST", "memory is that of what waits to be read or written")),
+    summary: "Lists the connections of this node: all of them, those of one type, or those with \
+        the given ids.",
+    differs: Some(("CLIENT LIST", "memory figures count only pending input and output")),
     arguments: &[
         CLIENT_TYPE.optional(),
         Argument::new("client-id", Kind::Integer).token("ID").optional().many(),
@@ -107,8 +107,8 @@ const NO_EVICT: Command = Command {
     flags: ADMIN,
     group: "connection",
     since: "7.0.0",
-    summary: "Sets a flag of the connection that shows in its line; where all connections hold \
-              too much, it is closed all the same.",
+    summary: "Sets a flag that CLIENT LIST shows. The connection can still be closed when clients \
+        use too much memory.",
     arguments: &[ON_OR_OFF],
     run: |call| {
         call.client.keep_memory(on_or_off(call)?);
@@ -123,7 +123,7 @@ const NO_TOUCH: Command = Command {
     flags: LOCAL,
     group: "connection",
     since: "7.2.0",
-    summary: "Sets a flag of the connection that shows in its line; no access is noted here.",
+    summary: "Sets a flag that CLIENT LIST shows. Chainring does not track key access times.",
     arguments: &[ON_OR_OFF],
     run: |call| {
         call.client.touch_nothing(on_or_off(call)?);
@@ -138,7 +138,7 @@ const SETINFO: Command = Command {
     flags: LOCAL,
     group: "connection",
     since: "7.2.0",
-    summary: "Notes the name or version of the client's library.",
+    summary: "Records the name or version of the client library.",
     arguments: &[Argument::new(
         "attr",
         Kind::OneOf(&[

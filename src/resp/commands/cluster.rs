@@ -35,7 +35,7 @@ pub(super) const CLUSTER: Command = Command {
     flags: LOCAL,
     group: "cluster",
     since: "3.0.0",
-    summary: "How client libraries of cluster mode find a node that lives.",
+    summary: "Lets client libraries in cluster mode find a live node.",
     differs: Some((
         "CLUSTER",
         "one node has all slots, the others are its replicas, and every node serves every key; no \
@@ -52,7 +52,8 @@ const INFO: Command = Command {
     flags: LOCAL,
     group: "cluster",
     since: "3.0.0",
-    summary: "How many nodes are there; the state is `fail` at a node that hears no majority.",
+    summary: "Returns the cluster's state and size. The state is `fail` on a node that cannot \
+        reach a majority.",
     run: |call| Ok(Does::Reply(Reply::Verbatim(Nodes::of(call).info()))),
     ..Command::NEW
 };
@@ -63,7 +64,7 @@ const KEYSLOT: Command = Command {
     flags: LOCAL,
     group: "cluster",
     since: "3.0.0",
-    summary: "The slot that a key has in Redis; nothing depends on it here.",
+    summary: "Returns the hash slot that Redis would use for a key. Chainring does not use slots.",
     arguments: &[Argument::new("key", Kind::Text)],
     run: |call| match &call.words[2] {
         key if key.len() > MAX_KEY_BYTES => Err(refused(Refusal::TooLarge)),
@@ -78,7 +79,7 @@ const MYID: Command = Command {
     flags: LOCAL,
     group: "cluster",
     since: "3.0.0",
-    summary: "This node, by 40 digits.",
+    summary: "Returns this node's 40-digit id.",
     run: |call| Ok(Does::Reply(Reply::text(&id(Nodes::of(call).own)))),
     ..Command::NEW
 };
@@ -89,8 +90,7 @@ const SHARDS: Command = Command {
     flags: LOCAL,
     group: "cluster",
     since: "7.0.0",
-    summary: "The nodes that are there, as the fields of one shard: a master with all slots, and \
-              its replicas.",
+    summary: "Returns the live nodes as one shard: a master with all slots, and its replicas.",
     run: |call| Ok(Does::Reply(Nodes::of(call).shards())),
     ..Command::NEW
 };
@@ -101,7 +101,7 @@ const SLOTS: Command = Command {
     flags: LOCAL,
     group: "cluster",
     since: "3.0.0",
-    summary: "The same, as those that have the slots from 0 to 16383: the master is the first.",
+    summary: "Returns the live nodes as the owners of slots 0 to 16383, the master first.",
     run: |call| Ok(Does::Reply(Nodes::of(call).slots())),
     ..Command::NEW
 };
@@ -111,8 +111,7 @@ pub(super) const READONLY: Command = Command {
     flags: LOCAL,
     group: "cluster",
     since: "3.0.0",
-    summary: "`OK`. Libraries say it to replicas from which they read; here every node takes reads \
-              and writes.",
+    summary: "Returns `OK` and has no effect: every node accepts reads and writes.",
     run: |_| Ok(Does::Reply(Reply::OK)),
     ..Command::NEW
 };

@@ -30,7 +30,7 @@ const COUNT: Command = Command {
     flags: LOCAL,
     group: "server",
     since: "2.8.13",
-    summary: "How many commands there are.",
+    summary: "Returns the number of commands.",
     run: count,
     ..Command::NEW
 };
@@ -41,7 +41,7 @@ const DOCS: Command = Command {
     flags: LOCAL,
     group: "server",
     since: "7.0.0",
-    summary: "Describes commands to people.",
+    summary: "Returns the documentation of commands.",
     arguments: &[Argument::new("command-name", Kind::Text).optional().many()],
     run: |call| Ok(Does::Reply(docs(few(&call.words[2..])?))),
     ..Command::NEW
@@ -53,7 +53,7 @@ const INFO: Command = Command {
     flags: LOCAL,
     group: "server",
     since: "2.8.13",
-    summary: "Describes commands to programs.",
+    summary: "Returns the arity, flags and key positions of commands.",
     arguments: &[Argument::new("command-name", Kind::Text).optional().many()],
     run: |call| Ok(Does::Reply(info(few(&call.words[2..])?))),
     ..Command::NEW
@@ -65,7 +65,7 @@ const GETKEYS: Command = Command {
     flags: LOCAL,
     group: "server",
     since: "2.8.13",
-    summary: "Which arguments of a command are keys.",
+    summary: "Returns the arguments of a command that are keys.",
     arguments: &[
         Argument::new("command", Kind::Text),
         Argument::new("arg", Kind::Text).optional().many(),
@@ -80,8 +80,8 @@ const LIST: Command = Command {
     flags: LOCAL,
     group: "server",
     since: "7.0.0",
-    summary: "The commands' names: all, or those of a category, or that match. There are no \
-              modules.",
+    summary: "Lists command names: all of them, those in a category, or those that match a \
+        pattern. There are no modules.",
     arguments: &[Argument::new(
         "filterby",
         Kind::OneOf(&[

@@ -15,7 +15,7 @@ pub(super) const CONFIG: Command = Command {
     group: "server",
     since: "2.0.0",
     summary: "Settings.",
-    differs: Some(("CONFIG", "settings of this connection, and a few more to read")),
+    differs: Some(("CONFIG", "only per-connection settings, and a few read-only ones")),
     subcommands: &[GET, SET, HELP],
     run: HELP.run,
     ..Command::NEW
@@ -27,7 +27,7 @@ const GET: Command = Command {
     flags: LOCAL,
     group: "server",
     since: "2.0.0",
-    summary: "The settings that match.",
+    summary: "Returns the settings that match the patterns.",
     arguments: &[Argument::new("parameter", Kind::Pattern).many()],
     run: get,
     ..Command::NEW
@@ -39,8 +39,7 @@ const SET: Command = Command {
     flags: LOCAL,
     group: "server",
     since: "2.0.0",
-    summary: "Changes settings of this connection; there is one: read-policy (tail, any, \
-              eventual).",
+    summary: "Changes a setting of this connection. The only one is read-policy (tail, any, eventual).",
     arguments: &[Argument::new(
         "data",
         Kind::Block(&[Argument::new("parameter", Kind::Text), Argument::new("value", Kind::Text)]),

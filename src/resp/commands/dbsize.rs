@@ -9,9 +9,8 @@ pub(super) const DBSIZE: Command = Command {
     arity: 1,
     flags: READ,
     group: "server",
-    summary: "How many keys there are: of one chain, as of one moment since it was asked; of \
-              several chains the sum of such numbers; of a ring, as many as a whole scan would \
-              return.",
+    summary: "Returns the number of keys. With one chain the count is linearizable; with several \
+        it is the sum of their counts; on a ring it is the number that a full scan would return.",
     run: |_| {
         Does::alone(|service, _| async move {
             match service.size().await {

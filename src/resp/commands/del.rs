@@ -13,7 +13,7 @@ pub(super) const DEL: Command = Command {
     flags: Flags::new(&["write"], Rights::WRITE),
     keys: ALL_KEYS,
     group: "generic",
-    summary: "Removes keys, each by itself; how many there were.",
+    summary: "Deletes keys, one operation for each. Returns how many existed.",
     arguments: &[KEYS],
     run: |call| call.ask_each(&REMOVED, Op::Delete),
     ..Command::NEW

@@ -12,7 +12,7 @@ pub(super) const EXISTS: Command = Command {
     flags: READ,
     keys: ALL_KEYS,
     group: "generic",
-    summary: "How many of the keys are there.",
+    summary: "Returns how many of the keys exist.",
     arguments: &[KEYS],
     run: |call| call.ask_each(&FOUND, Op::Get),
     ..Command::NEW

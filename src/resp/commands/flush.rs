@@ -23,9 +23,9 @@ pub(super) const FLUSHALL: Command = Command {
     arity: -1,
     flags: FLUSH,
     group: "server",
-    summary: "Deletes every key that was there before, one by one: not atomic, and it takes as \
-              long as so many DELs. A key that is written meanwhile may stay. ASYNC and SYNC are \
-              the same. An error says how many were deleted when it had to stop.",
+    summary: "Deletes all existing keys one by one. It is not atomic and takes as long as one DEL \
+        for each key; a key written meanwhile may remain. ASYNC and SYNC are the same. If it \
+        stops early, the error says how many keys were deleted.",
     arguments: &[FLUSH_HOW],
     run: start,
     ..Command::NEW
@@ -117,8 +117,8 @@ impl Tally {
         }
         Reply::Error(
             format!(
-                "UNKNOWN the flush stopped before its end: {deleted} keys were deleted, {refused} were \
-                 not, and of {unknown} it is not known; flush again"
+                "UNKNOWN the flush stopped early: {deleted} keys were deleted, {refused} were \
+                 not, and the outcome for {unknown} is unknown; flush again"
             )
             .into(),
         )

@@ -11,7 +11,7 @@ pub(super) const GET: Command = Command {
     arity: 2,
     flags: READ,
     keys: ONE_KEY,
-    summary: "The value of a key.",
+    summary: "Returns the value of a key.",
     arguments: &[KEY],
     run: |call| call.ask(&VALUE, Op::Get),
     ..Command::NEW

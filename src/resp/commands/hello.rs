@@ -14,8 +14,8 @@ pub(super) const HELLO: Command = Command {
     flags: OPEN,
     group: "connection",
     since: "6.0.0",
-    summary: "Switches to RESP2 or RESP3 and tells about the server.",
-    differs: Some(("HELLO", "`server` is `chainring`, `version` is its own")),
+    summary: "Switches to RESP2 or RESP3 and returns information about the server.",
+    differs: Some(("HELLO", "`server` is `chainring`, and `version` is Chainring's version")),
     arguments: &[
         Argument::new("protover", Kind::Integer).optional(),
         Argument::new(

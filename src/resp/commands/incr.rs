@@ -12,7 +12,10 @@ pub(super) const INCR: Command = Command {
     flags: WRITE_FAST,
     keys: ONE_KEY,
     summary: "Adds 1 to a number; an absent key counts as 0.",
-    differs: Some(("INCR and its like", "no value of another type can be in the way")),
+    differs: Some((
+        "INCR, INCRBY, DECR, DECRBY",
+        "never a `WRONGTYPE` error, because all values are strings",
+    )),
     arguments: &[KEY],
     run: |call| call.ask(&NUMBER, Op::Increment(1)),
     ..Command::NEW

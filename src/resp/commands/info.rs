@@ -29,11 +29,14 @@ pub(super) const INFO: Command = Command {
     arity: -1,
     flags: LOCAL,
     group: "server",
-    summary: "What this node has to say about itself, in sections: Redis' (Server, Clients, \
-              Memory, Persistence, Stats, Replication, CPU, Cluster, Keyspace), Chainring and \
-              Transport. `all`, `everything` and `default` are all of them. Keyspace counts the \
-              whole cluster's keys, as of a moment ago.",
-    differs: Some(("INFO", "`role:master` at every node; no line for what is not measured")),
+    summary: "Returns statistics of this node in sections: those of Redis (Server, Clients, \
+        Memory, Persistence, Stats, Replication, CPU, Cluster, Keyspace), Chainring and \
+        Transport. `all`, `everything` and `default` select all sections. Keyspace has a recent \
+        count of the keys in the whole cluster.",
+    differs: Some((
+        "INFO",
+        "`role:master` on every node; fields that are not measured are omitted",
+    )),
     arguments: &[Argument::new("section", Kind::Text).optional().many()],
     run: info,
     ..Command::NEW

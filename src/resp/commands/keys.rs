@@ -15,8 +15,8 @@ pub(super) const KEYS: Command = Command {
     arity: 2,
     flags: READ_SLOW,
     group: "generic",
-    summary: "The keys that match, if they are not too many: a whole scan, and as good as one.",
-    differs: Some(("KEYS", "refused where too many keys match")),
+    summary: "Returns the keys that match a pattern, with the guarantees of a full SCAN.",
+    differs: Some(("KEYS", "refused if too many keys match")),
     arguments: &[PATTERN],
     run: |call| {
         let wanted = Wanted::of(call, Some(Pattern::new(&call.words[1])?));

@@ -11,7 +11,8 @@ pub(super) const MGET: Command = Command {
     arity: -2,
     flags: READ,
     keys: ALL_KEYS,
-    summary: "The values of keys, each read linearizably by itself, not together.",
+    summary: "Returns the values of several keys. Each read is linearizable, but together they \
+        are not a snapshot.",
     arguments: &[KEYS],
     run: |call| call.ask_each(&VALUES, Op::Get),
     ..Command::NEW

@@ -14,7 +14,7 @@ pub(super) const MSET: Command = Command {
     flags: WRITE,
     keys: (1, -1, 2),
     since: "1.0.1",
-    summary: "Writes several keys, each by itself: not atomic.",
+    summary: "Writes several keys, one operation for each. It is not atomic.",
     arguments: &[Argument::new("data", Kind::Block(&[KEY, VALUE])).many()],
     run: set_all,
     ..Command::NEW

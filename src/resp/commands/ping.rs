@@ -12,8 +12,8 @@ pub(super) const PING: Command = Command {
     arity: -1,
     flags: Flags::new(&["fast"], Rights::ENTER),
     group: "connection",
-    summary: "`PONG`, or the message. An error `MASTERDOWN` at a node that hears no majority, \
-              unless the connection has `read-policy eventual`.",
+    summary: "Returns `PONG`, or the message. A node that cannot reach a majority returns a \
+        `MASTERDOWN` error, unless the connection has `read-policy eventual`.",
     arguments: &[Argument::new("message", Kind::Text).optional()],
     run: ping,
     ..Command::NEW
@@ -24,13 +24,14 @@ pub(super) const ECHO: Command = Command {
     arity: 2,
     flags: LOCAL,
     group: "connection",
-    summary: "The message.",
+    summary: "Returns the message.",
     arguments: &[Argument::new("message", Kind::Text)],
     run: |call| Ok(Does::Reply(Reply::Text(call.words[1].to_vec()))),
     ..Command::NEW
 };
 
-const CUT_OFF: &str = "MASTERDOWN this node hears no majority of the cluster: use another node";
+const CUT_OFF: &str =
+    "MASTERDOWN this node cannot reach a majority of the cluster: use another node";
 
 fn ping(call: &mut Call<'_>) -> Done {
     if call.settings.reads != Reads::Eventual && call.service.is_cut_off() {

@@ -10,7 +10,7 @@ pub(super) const RESET: Command = Command {
     flags: OPEN,
     group: "connection",
     since: "6.2.0",
-    summary: "Forgets the connection's name and user, and goes back to RESP2.",
+    summary: "Clears the connection's name and user, and switches back to RESP2.",
     run: reset,
     ..Command::NEW
 };

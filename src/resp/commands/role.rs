@@ -9,8 +9,8 @@ pub(super) const ROLE: Command = Command {
     flags: LOCAL,
     group: "server",
     since: "2.8.12",
-    summary: "`master`, and no replicas: every node takes reads and writes of every key. A node \
-              that hears no majority is a `slave` without a master.",
+    summary: "Returns `master` with no replicas, because every node serves every key. A node that \
+        cannot reach a majority reports `slave` without a master.",
     run: role,
     ..Command::NEW
 };

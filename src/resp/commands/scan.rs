@@ -19,16 +19,15 @@ pub(super) const SCAN: Command = Command {
     flags: READ_SLOW,
     group: "generic",
     since: "2.8.0",
-    summary: "A page of keys. A scan returns each key that is there from before it began until it \
-              ends, what was acknowledged before through any node included, and none that is \
-              absent as long; a key that comes or goes meanwhile may be returned or not. One page \
-              of a chain is as of one moment; several pages, and those of several chains or of a \
-              ring, are not.",
+    summary: "Returns a page of keys. A full scan returns every key that exists for its whole \
+        duration, including keys acknowledged earlier through any node, and no key that is \
+        absent for its whole duration. A key created or deleted meanwhile may or may not appear. \
+        One page of a chain is a snapshot; several pages, and pages of a ring, are not.",
     differs: Some((
         "SCAN",
-        "cursors are random numbers; pages have up to COUNT keys that were looked at, in order of \
-         bytes (of a ring: of hashes); a cursor of another node, or of before a restart, is \
-         refused; a user with patterns is told of the keys that match them",
+        "cursors are random numbers, valid only on the node that issued them and until it \
+         restarts; a page examines up to COUNT keys, in byte order (on a ring: in hash order); a \
+         user with key patterns sees only matching keys",
     )),
     arguments: &[
         Argument::new("cursor", Kind::Integer),
@@ -78,7 +77,7 @@ impl Wanted {
 const SLICE: Duration = Duration::from_millis(2);
 
 const NO_CURSOR: Reply = Reply::error(
-    "ERR unknown cursor: it is not of this node or was forgotten; begin again with SCAN 0",
+    "ERR unknown cursor: it has expired or belongs to another node; start again with SCAN 0",
 );
 
 impl Page {

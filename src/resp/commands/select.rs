@@ -9,7 +9,7 @@ pub(super) const SELECT: Command = Command {
     arity: 2,
     flags: LOCAL,
     group: "connection",
-    summary: "Database 0, the only one.",
+    summary: "Selects database 0, the only one.",
     differs: Some(("SELECT", "database 0 only")),
     arguments: &[Argument::new("index", Kind::Integer)],
     run: select,

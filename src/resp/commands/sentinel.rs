@@ -28,8 +28,8 @@ pub(super) const SENTINEL: Command = Command {
     flags: LOCAL,
     group: "sentinel",
     since: "2.8.4",
-    summary: "How client libraries find a node that lives: each node is its own sentinel, and the \
-              master is the node that was asked, whatever name it is given.",
+    summary: "Lets client libraries find a live node. Each node is its own sentinel and reports \
+        itself as the master, for any master name.",
     differs: Some((
         "SENTINEL",
         "every node is a sentinel whose master is itself; nothing is published",
@@ -45,7 +45,7 @@ const CKQUORUM: Command = Command {
     flags: LOCAL,
     group: "sentinel",
     since: "2.8.4",
-    summary: "How many sentinels there are: as many as nodes.",
+    summary: "Reports the number of usable sentinels: each node counts as one.",
     arguments: &[MASTER_NAME],
     run: quorum,
     ..Command::NEW
@@ -57,8 +57,8 @@ const GET_MASTER: Command = Command {
     flags: LOCAL,
     group: "sentinel",
     since: "2.8.4",
-    summary: "The address of this node, as the cluster file has it; nil while it hears no \
-              majority.",
+    summary: "Returns this node's address from the cluster file, or nil while the node cannot \
+        reach a majority.",
     arguments: &[MASTER_NAME],
     run: address,
     ..Command::NEW
@@ -70,7 +70,7 @@ const MASTER: Command = Command {
     flags: LOCAL,
     group: "sentinel",
     since: "2.8.4",
-    summary: "This node, as the fields of a master.",
+    summary: "Describes this node as a master.",
     arguments: &[MASTER_NAME],
     run: |call| match call.service.is_cut_off() {
         true => Err(Reply::error("ERR No such master with that name")),
@@ -85,7 +85,7 @@ const MASTERS: Command = Command {
     flags: LOCAL,
     group: "sentinel",
     since: "2.8.4",
-    summary: "The same, in a list: by the names `mymaster` and `chainring`.",
+    summary: "Lists this node as a master, under the names `mymaster` and `chainring`.",
     run: masters,
     ..Command::NEW
 };
@@ -96,7 +96,7 @@ const MYID: Command = Command {
     flags: LOCAL,
     group: "sentinel",
     since: "6.2.0",
-    summary: "This start of this node, by 40 digits.",
+    summary: "Returns a 40-digit id that changes when this node restarts.",
     run: |call| Ok(Does::Reply(Reply::text(call.shared.memo.run()))),
     ..Command::NEW
 };
@@ -107,7 +107,7 @@ const REPLICAS: Command = Command {
     flags: LOCAL,
     group: "sentinel",
     since: "5.0.0",
-    summary: "None: every node is a master.",
+    summary: "Returns an empty list: every node is a master.",
     arguments: &[MASTER_NAME],
     run: |_| Ok(Does::Reply(Reply::Array(Vec::new()))),
     ..Command::NEW
@@ -119,7 +119,7 @@ const SENTINELS: Command = Command {
     flags: LOCAL,
     group: "sentinel",
     since: "2.8.4",
-    summary: "The other nodes of the cluster file.",
+    summary: "Lists the other nodes of the cluster file.",
     arguments: &[MASTER_NAME],
     run: sentinels,
     ..Command::NEW
@@ -200,7 +200,7 @@ fn sentinels(call: &mut Call<'_>) -> Done {
 
 fn quorum(call: &mut Call<'_>) -> Done {
     if call.service.is_cut_off() {
-        return Err(Reply::error("NOQUORUM this node hears no majority of the cluster"));
+        return Err(Reply::error("NOQUORUM this node cannot reach a majority of the cluster"));
     }
     let usable = call.service.doors().others.len() + 1;
     let quorum = "Quorum and failover authorization can be reached";

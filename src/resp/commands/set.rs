@@ -21,8 +21,8 @@ pub(super) const SET: Command = Command {
     flags: WRITE,
     keys: ONE_KEY,
     summary: "Writes a value: always, only if the key is absent (NX) or present (XX), or only if \
-              it holds a given value (IFEQ, compare-and-swap). With GET the reply is the value \
-              before, atomically. Keys do not expire: EX, PX, EXAT, PXAT and KEEPTTL are refused.",
+        it holds a given value (IFEQ, compare-and-swap). With GET it atomically returns the \
+        previous value. Keys do not expire: EX, PX, EXAT, PXAT and KEEPTTL are refused.",
     differs: Some(("SET", "IFEQ; no EX, PX, EXAT, PXAT, KEEPTTL")),
     arguments: &[
         KEY,
@@ -47,7 +47,7 @@ pub(super) const SETNX: Command = Command {
     arity: 3,
     flags: WRITE_FAST,
     keys: ONE_KEY,
-    summary: "Writes a value if the key is absent; 1 if it did.",
+    summary: "Writes a value if the key is absent. Returns 1 if it was written.",
     arguments: &[KEY, VALUE],
     run: |call| call.ask(&CREATED, Op::Create(call.value(2))),
     ..Command::NEW
@@ -58,7 +58,7 @@ pub(super) const GETSET: Command = Command {
     arity: 3,
     flags: Flags::new(WRITE_FAST.words, Rights::READ.and(Rights::WRITE)),
     keys: ONE_KEY,
-    summary: "Writes a value; the reply is the value before, as in SET … GET.",
+    summary: "Writes a value and returns the previous one, like SET … GET.",
     arguments: &[KEY, VALUE],
     run: |call| exchange(call, Op::Put(call.value(2))),
     ..Command::NEW

@@ -12,7 +12,7 @@ pub(super) const STRLEN: Command = Command {
     flags: READ,
     keys: ONE_KEY,
     since: "2.2.0",
-    summary: "The length of a value; 0 for an absent key.",
+    summary: "Returns the length of a value, or 0 for an absent key.",
     arguments: &[KEY],
     run: |call| call.ask(&LENGTH, Op::Get),
     ..Command::NEW

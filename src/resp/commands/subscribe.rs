@@ -16,11 +16,11 @@ pub(super) const SUBSCRIBE: Command = Command {
     flags: LOCAL,
     group: "pubsub",
     since: "2.0.0",
-    summary: "For clients of sentinels: takes the channels of a sentinel's events, such as \
-              `+switch-master`, and no others. Nothing is published.",
+    summary: "Subscribes to Sentinel event channels, such as `+switch-master`; other channels are \
+        refused. Nothing is ever published.",
     differs: Some((
         "SUBSCRIBE, PSUBSCRIBE",
-        "only for a sentinel's events, of which none is published; other commands stay allowed",
+        "only Sentinel event channels, and nothing is published; other commands remain allowed",
     )),
     arguments: &[CHANNEL.many()],
     run: |call| subscribe(call, false),
@@ -29,7 +29,7 @@ pub(super) const SUBSCRIBE: Command = Command {
 
 pub(super) const PSUBSCRIBE: Command = Command {
     name: "PSUBSCRIBE",
-    summary: "The same, for patterns that match such a channel.",
+    summary: "Like SUBSCRIBE, for patterns that match a Sentinel event channel.",
     differs: None,
     arguments: &[PATTERN.many()],
     run: |call| subscribe(call, true),
@@ -39,7 +39,7 @@ pub(super) const PSUBSCRIBE: Command = Command {
 pub(super) const UNSUBSCRIBE: Command = Command {
     name: "UNSUBSCRIBE",
     arity: -1,
-    summary: "Ends the subscriptions to these channels, or to all.",
+    summary: "Unsubscribes from the given channels, or from all.",
     differs: None,
     arguments: &[CHANNEL.optional().many()],
     run: |call| unsubscribe(call, false),
@@ -48,7 +48,7 @@ pub(super) const UNSUBSCRIBE: Command = Command {
 
 pub(super) const PUNSUBSCRIBE: Command = Command {
     name: "PUNSUBSCRIBE",
-    summary: "The same, for patterns.",
+    summary: "Unsubscribes from the given patterns, or from all.",
     arguments: &[PATTERN.optional().many()],
     run: |call| unsubscribe(call, true),
     ..UNSUBSCRIBE
@@ -138,5 +138,5 @@ fn confirmation(call: &Call<'_>, name: Reply) -> Reply {
 }
 
 fn too_many() -> Reply {
-    Reply::Error(format!("ERR a connection can have {MOST} subscriptions at the most").into())
+    Reply::Error(format!("ERR a connection can have at most {MOST} subscriptions").into())
 }

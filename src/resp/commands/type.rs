@@ -13,7 +13,7 @@ pub(super) const TYPE: Command = Command {
     flags: READ,
     keys: ONE_KEY,
     group: "generic",
-    summary: "`string` for a key that is there, else `none`.",
+    summary: "Returns `string` if the key exists, otherwise `none`.",
     arguments: &[KEY],
     run: |call| call.ask(&KIND, Op::Get),
     ..Command::NEW

@@ -134,8 +134,8 @@ impl<S: Service> Connection<S> {
                 self.slots.front_mut()
         {
             *text = format!(
-                "UNKNOWN in a pipeline: other commands may have been carried out, so send only \
-                 this one again: {}",
+                "UNKNOWN in a pipeline: other commands may have been executed, so retry only this \
+                 one: {}",
                 &text[TRY_AGAIN.len()..]
             )
             .into();

@@ -45,8 +45,8 @@ impl Identity {
         let der = read_pem(key).and_then(|pem| PrivateKeyDer::from_pem_slice(pem.as_bytes()));
         let der = der.map_err(|error| match error {
             pem::Error::NoItemsFound => format!(
-                "cannot read the key {}: it holds no private key as PEM, or one with a passphrase, \
-                 which `openssl pkey` removes",
+                "cannot read the key {}: it is not a PEM private key, or it has a passphrase \
+                 (`openssl pkey` removes one)",
                 key.display()
             ),
             error => format!("cannot read the key {}: {error}", key.display()),
@@ -58,8 +58,8 @@ impl Identity {
         let validity = validity(&chain).map_err(|why| unusable(&why))?;
         let signer = provider().key_provider.load_private_key(der).map_err(|_| {
             unusable(
-                "the key is of a kind that is not supported, such as P-521: use P-256, P-384, \
-                 Ed25519, or RSA of 2048 to 4096 bits",
+                "the key type is not supported (P-521, for example): use P-256, P-384, Ed25519, \
+                 or RSA of 2048 to 4096 bits",
             )
         })?;
         let key = CertifiedKey::new(chain, signer);
@@ -86,9 +86,9 @@ fn validity(chain: &[CertificateDer<'_>]) -> Result<Validity, String> {
         all = Some(match all {
             None if parsed.version() != X509Version::V3 => {
                 return Err(
-                    "the certificate is of X.509 version 1, and version 3 is needed: have \
-                            it signed with an extension, such as `subjectAltName` (`-extfile` of \
-                            `openssl x509`)"
+                    "the certificate is X.509 version 1, but version 3 is required: have it \
+                     signed with an extension, such as `subjectAltName` (`-extfile` of `openssl \
+                     x509`)"
                         .to_string(),
                 );
             }
@@ -105,7 +105,7 @@ fn validity(chain: &[CertificateDer<'_>]) -> Result<Validity, String> {
 pub(super) fn verifier(client_ca: Option<&Path>) -> Result<Arc<dyn ClientCertVerifier>, String> {
     let Some(path) = client_ca else { return Ok(WebPkiClientVerifier::no_client_auth()) };
     let refused = |error: String| {
-        format!("the authorities of clients in {} cannot be used: {error}", path.display())
+        format!("the client CA certificates in {} cannot be used: {error}", path.display())
     };
     let mut roots = RootCertStore::empty();
     for root in certificates(path)? {

@@ -28,8 +28,8 @@ fn cause(error: &Error) -> Option<&'static str> {
     use AlertDescription::{BadCertificate, CertificateExpired, CertificateUnknown, UnknownCA};
     Some(match error {
         Error::NoCertificatesPresented => {
-            "`client-ca` asks for a certificate, and the client showed none: it has none, or one \
-             whose key is not supported, such as P-521"
+            "`client-ca` requires a certificate, but the client sent none: it has none, or one \
+             with an unsupported key, such as P-521"
         }
         Error::InvalidCertificate(why) => of_certificate(why),
         Error::AlertReceived(CertificateExpired) => {
@@ -59,16 +59,15 @@ fn of_certificate(why: &CertificateError) -> &'static str {
             "the client's certificate lacks `clientAuth` in its extended key usage"
         }
         _ if is("UnsupportedCertVersion") => {
-            "the client's certificate is of X.509 version 1, and version 3 is needed: have it \
+            "the client's certificate is X.509 version 1, but version 3 is required: have it \
              signed with an extension, such as `extendedKeyUsage=clientAuth`"
         }
         _ if is("CaUsedAsEndEntity") => {
-            "the client's certificate is marked as an authority: make it with \
+            "the client's certificate is marked as a CA: create it with \
              `basicConstraints=critical,CA:FALSE`"
         }
         _ if is("UnsupportedSignatureAlgorithm") => {
-            "the client's certificate is signed in a way that is not supported, such as by SHA-1 \
-             or a P-521 key"
+            "the client's certificate has an unsupported signature, such as SHA-1 or P-521"
         }
         _ => "the client's certificate is not valid",
     }

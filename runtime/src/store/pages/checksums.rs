@@ -75,7 +75,7 @@ impl<'a> Known<'a> {
     }
 
     fn has_changed<T>(&self) -> Result<T, Fault> {
-        wrong(self.page, "does not fit the checksum that it was written with")
+        wrong(self.page, "does not match its checksum")
     }
 }
 

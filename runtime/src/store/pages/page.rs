@@ -56,7 +56,7 @@ pub(super) fn bounds(number: u64, bytes: &[u8], kind: u16) -> Result<(usize, usi
     }
     if u16_at(bytes, 10) != kind {
         let what = if kind == LEAF { "leaf" } else { "branch" };
-        return wrong(number, format_args!("is no {what}, which it should be"));
+        return wrong(number, format_args!("is not the expected {what}"));
     }
     let (lower, upper) = (usize::from(u16_at(bytes, 12)), usize::from(u16_at(bytes, 14)));
     let in_order = PAGE_HEAD < lower && lower <= upper && upper < bytes.len();

@@ -216,10 +216,7 @@ impl Commit {
         if self.bookkeeping()? == self.bookkeeping {
             return Ok(());
         }
-        damaged(
-            "its meta pages, its tables or its list of free pages do not fit the checksum that \
-             they were written with",
-        )
+        damaged("its meta pages, its tables or its list of free pages do not match their checksum")
     }
 
     /// Verifies the header of a value that has pages of its own: LMDB frees as many as it says.

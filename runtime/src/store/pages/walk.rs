@@ -188,7 +188,7 @@ impl<'a> Walk<'a> {
         })?;
         match (rows, about) {
             (Some(rows), Some(about)) => Ok(Main { rows, about, record }),
-            _ => damaged("it is an LMDB file that holds no store of this program"),
+            _ => damaged("it is an LMDB file, but not a Chainring store"),
         }
     }
 

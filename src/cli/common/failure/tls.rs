@@ -46,12 +46,12 @@ fn without_tls(cluster: &Cluster, node: &NodeConfig) -> Failure {
     let cause = ping(node).err().map(|error| Failure::of_reply(cluster, node, &error));
     match cause {
         Some(Failure { cause: Cause::Tls, .. }) => {
-            Cause::Busy.because("it was at its connection limit a moment ago: ask again")
+            Cause::Busy.because("it was at its connection limit a moment ago: try again")
         }
         Some(failure) if failure.cause != Cause::Password => failure,
         _ => Cause::Tls.because(format!(
-            "it speaks no TLS at {}, and this cluster file has [tls]: a node takes that table when \
-             it is restarted",
+            "it does not speak TLS at {}, but this cluster file has [tls]: restart the node to \
+             apply that table",
             node.resp
         )),
     }
@@ -76,8 +76,8 @@ fn of_node(why: &CertificateError) -> String {
             format!("{why}: add that to its `subjectAltName`, or set `name` under [tls]")
         }
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            "its certificate is signed by an unknown authority: name that authority by `ca` under \
-             [tls], or by --tls-ca"
+            "its certificate is signed by an unknown authority: give the CA certificate with `ca` \
+             under [tls], or with --tls-ca"
                 .to_string()
         }
         _ if is("CaUsedAsEndEntity") => {

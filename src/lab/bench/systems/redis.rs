@@ -16,7 +16,7 @@ pub fn alone(dir: &Path) -> Result<System, String> {
     let servers = program.start(dir, vec![words.map(str::to_string).to_vec()])?;
     Ok(System {
         name: "redis".to_string(),
-        what: format!("Redis {}, one server that keeps nothing", program.version),
+        what: format!("Redis {}, one server without persistence", program.version),
         is_ours: false,
         speech: Speech::Resp { wait: None },
         doors: vec![address],

@@ -81,7 +81,7 @@ impl Servers {
         let ended = |child: &mut Child| matches!(child.try_wait(), Ok(Some(_)));
         let place = self.children.iter_mut().position(ended)?;
         let log = fs::read_to_string(&self.logs[place]).unwrap_or_default();
-        Some(format!("a server has ended: {}", log.lines().last().unwrap_or("its log is empty")))
+        Some(format!("a server has exited: {}", log.lines().last().unwrap_or("its log is empty")))
     }
 }
 

@@ -44,7 +44,8 @@ pub(super) async fn tell(node: &Context<ChainProtocol>) {
     if copies == 1 {
         tracing::warn!(
             chain,
-            "min-copies = 1: the chain goes on with a single member, and what it acknowledges then is on one disk"
+            "min-copies = 1: the chain may shrink to a single member, and acknowledged writes are \
+             then on one disk"
         );
     }
     let mut look = interval(LOOK);
@@ -69,7 +70,7 @@ impl Notes {
         let needs = view.chain.contains(&actor.config.id) && !view.coordinators.is_empty();
         if !needs || actor.status().lease {
             if self.said_leaseless.take().is_some() && needs {
-                tracing::info!("a majority of the chain's coordinators is heard again");
+                tracing::info!("a majority of the chain's coordinators is reachable again");
             }
             self.leaseless = None;
             return;
@@ -82,9 +83,10 @@ impl Notes {
         self.said_leaseless = Some(Instant::now());
         tracing::warn!(
             coordinators = coordinators(node, &view),
-            "no majority of the chain's coordinators has answered for {} s: strong reads are refused, and no view \
-             can change. Start those nodes again. A coordinator whose disk is lost cannot be replaced: where that is a \
-             majority, keep this node's data",
+            "no majority of the chain's coordinators has answered for {} s: linearizable reads \
+             are refused, and membership cannot change. Restart those nodes. A coordinator whose \
+             disk is lost cannot be replaced: if a majority is lost, keep this node's data for \
+             `export --store`",
             since.elapsed().as_secs()
         );
     }
@@ -102,14 +104,14 @@ impl Notes {
                     epoch,
                     members,
                     copies,
-                    "fewer copies than are to be kept, by an operator's word"
+                    "running with fewer copies than min-copies, after a force-remove"
                 );
             } else {
                 tracing::warn!(
                     epoch,
                     members,
                     copies,
-                    "fewer copies than are to be kept: writes wait for a member"
+                    "fewer copies than min-copies: writes wait for another member"
                 );
             }
         }
@@ -125,7 +127,7 @@ impl Notes {
         let waits = is_member && received > committed && committed == self.waiting.0;
         self.waiting = (committed, if waits { self.waiting.1.saturating_add(1) } else { 0 });
         if self.waiting.1 == STALLED {
-            tracing::warn!(committed, received, "writes wait, and the chain commits nothing");
+            tracing::warn!(committed, received, "writes are stalled: the chain commits nothing");
         }
         waits
     }
@@ -143,9 +145,9 @@ impl Notes {
             let suspect = node.with_roster(|cluster| cluster.timeouts.views().suspect.start);
             tracing::warn!(
                 wrong,
-                "this coordinator has suspected live members again and again, and waits {} times as long now: \
-                 `suspect = {}` in [timeouts] is too short for these machines, or a node's cluster file \
-                 lacks another node",
+                "this coordinator has repeatedly suspected live members, and now waits {} times \
+                 as long: `suspect = {}` in [timeouts] is too short for these machines, or a \
+                 node is missing from another node's cluster file",
                 1_u32 << doubt.min(16),
                 suspect.as_millis()
             );

@@ -184,8 +184,8 @@ impl Audit<'_> {
 fn dispute() -> String {
     format!(
         "its data differs from that of another member, and the chain cannot tell which is right, \
-         or cannot replace it. Compare what the nodes answer with `read-policy eventual`; then \
-         write the keys that differ again, or stop the wrong node and replace it (`{} join`)",
+         or cannot repair it. Compare the nodes' answers with `read-policy eventual`; then \
+         rewrite the keys that differ, or stop the wrong node and replace it (`{} join`)",
         me()
     )
 }
@@ -202,7 +202,8 @@ pub(super) fn health(node: &Context<ChainProtocol>, health: &mut NodeHealth) {
         let next = if replica.view().is_some_and(is_needed) {
             let (me, id) = (me(), node.node.id);
             format!(
-                "`min-copies` keeps it in the chain: `{me} reform {id}` lets it do a full resync"
+                "`min-copies` keeps it in the chain: `{me} force-remove {id}` lets it do a full \
+                 resync"
             )
         } else {
             "It does a full resync by itself".to_string()

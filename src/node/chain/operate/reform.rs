@@ -29,21 +29,24 @@ pub(super) fn order(
     }
     if epoch != view.epoch {
         return Err(format!(
-            "the chain's view is of epoch {}, not {epoch}: look at it again before you give anybody up",
+            "the chain is at epoch {}, not {epoch}: check its status again before you remove a \
+             node",
             view.epoch
         ));
     }
     let lost: BTreeSet<_> = named.iter().map(|id| Id::from(*id as usize)).collect();
     if let Some(stranger) = lost.iter().find(|id| !view.chain.contains(id)) {
-        return Err(format!("{stranger} is the replica of no member of the chain"));
+        return Err(format!("{stranger} is not the replica of a member of the chain"));
     }
     if lost.is_empty() || view.chain.iter().all(|member| lost.contains(member)) {
-        return Err("of a chain some members are given up, and not all: say whose".to_string());
+        return Err("name the replicas to remove: at least one member of the chain, and not all"
+            .to_string());
     }
     tracing::warn!(
         epoch,
         ?lost,
-        "an operator gives members up: the chain goes on with fewer copies than it is to keep"
+        "an operator is force-removing members: the chain continues with fewer copies than \
+         min-copies"
     );
     let report = Report::Reform { epoch, lost };
     for coordinator in &view.coordinators {
@@ -68,27 +71,29 @@ pub(super) fn begin_anew(node: &Context<ChainProtocol>, epoch: u64) -> Result<()
     }
     if epoch != view.epoch {
         return Err(format!(
-            "the newest view that this node knows is of epoch {}, not {epoch}: look at it again before you give anybody up",
+            "the newest epoch that this node knows is {}, not {epoch}: check the status again \
+             before you remove a node",
             view.epoch
         ));
     }
     if view.chain.contains(&replica) || view.chain.len() != 1 {
         return Err(
-            "a chain begins anew from a node that is no member, where the only member is lost"
+            "a chain can be re-bootstrapped only if it has a single member, and only from another \
+             node"
                 .to_string(),
         );
     }
     if view.learner() == Some(replica) {
-        return Err("this node is being taught, so that its own data may be gone, and the member's are not all here: \
-                    begin from another one"
+        return Err("this node is in the middle of a state transfer, so it has no complete data: \
+            choose another node"
             .to_string());
     }
     let committed = actor.status().committed;
     tracing::warn!(
         epoch,
         committed,
-        "an operator wants the chain to begin anew from this node's older data: what only the lost member acknowledged \
-         is gone"
+        "an operator is re-bootstrapping the chain from this node's older data: writes that only \
+         the lost member had are lost"
     );
     let report = Report::BeginAnew { epoch };
     door.send(replica, Msg::Views(coordinator::Msg::Report(report)));

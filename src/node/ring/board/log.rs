@@ -101,7 +101,7 @@ impl Notes {
             }
             (_, Some(Msg::Refuse(_))) => fail("operation", "a higher ballot was promised"),
             (_, Some(_)) => fail("operation", "another epoch"),
-            (_, None) => fail("operation", "no replica of this key, or still fetching"),
+            (_, None) => fail("operation", "not a replica of this key, or still fetching it"),
         }
     }
 
@@ -142,7 +142,8 @@ fn reason(outcome: &Outcome) -> Option<&'static str> {
     Some(match outcome {
         Outcome::Value(_) | Outcome::Done | Outcome::Number(_) => return None,
         Outcome::Unknown => {
-            "unknown: the deadline has passed, or too many others came since, and it may or may not have happened"
+            "unknown: the deadline passed, or too many later operations came first, so it may or \
+             may not have happened"
         }
         Outcome::Refused(Refusal::Absent) => "absent",
         Outcome::Refused(Refusal::Exists) => "exists",
