@@ -5,6 +5,7 @@
 //! leave all that they found in `target/tmp/interface/`: at a release, add the new lines to the
 //! list. Never remove one. (`.ci/api` does the same for the Rust API.)
 
+mod info_page;
 mod paths;
 
 use crate::harness::{Cluster, PATIENCE, Protocol, answer, run};
@@ -119,8 +120,22 @@ fn add_arguments(found: &mut Found, command: &str, help: &str) {
 fn released_commands_flags_and_variables_are_there() {
     let (mut found, main) = (Found::new("cli"), help(&["-h"]));
     add_arguments(&mut found, "chainring", &main);
-    for (command, _) in entries(&main, "Commands:").into_iter().filter(|(it, _)| *it != "help") {
-        add_arguments(&mut found, command, &help(&[command, "-h"]));
+    let groups = main.split("\n\n").skip(2).take_while(|it| !it.starts_with("Options:"));
+    for line in groups.flat_map(|group| group.lines().skip(1)) {
+        let alias = line.strip_suffix(']').and_then(|line| line.rsplit(' ').next());
+        for command in line.split_whitespace().next().into_iter().chain(alias) {
+            add_arguments(&mut found, command, &help(&[command, "-h"]));
+        }
+    }
+    // Older names of flags and values are not entries of the help: they have to be accepted.
+    for line in found.missing() {
+        if let [_, command, flag, "=", value] = line.split(' ').collect::<Vec<_>>()[..] {
+            let takes = |value| run(&[command, flag, value, "-h"]).status.success();
+            if takes(value) && !takes("no-such-value") {
+                found.add(format!("{command} {flag} = {value}"));
+                found.add(format!("{command} {flag} VALUE"));
+            }
+        }
     }
     for variable in main.split_whitespace().filter(|word| word.starts_with("CHAINRING_")) {
         found.add(format!("${variable}"));
