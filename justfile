@@ -29,14 +29,17 @@ doc:
 cluster *args:
     cargo run --release -- cluster chain {{args}}
 
+# rewrite generated files; `just regen help` lists them
+regen *args:
+    cargo xtask regen {{args}}
+
 # load two million keys into a running cluster, and look at its nodes' memory
 million:
-    cargo run --release -p chainring-examples --bin million
+    cargo xtask measure million
 
-# measure all that RESULTS.md says about speed, and write it there; the machine has to be idle
+# measure throughput and latency, into target/speed; the machine has to be idle
 bench *parts:
-    cargo build --release
-    cargo run --release -p chainring-examples --bin speed -- RESULTS.md target/speed {{parts}}
+    cargo xtask measure speed {{parts}}
 
 # everything that CI asks for
 ci:

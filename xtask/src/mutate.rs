@@ -1,11 +1,11 @@
 //! Mutates the protocols by machine, and says which mutations no check notices.
 //!
 //! ```sh
-//! cargo run --release -p chainring-proofs --example mutate -- build
-//! cargo run --release -p chainring-proofs --example mutate -- run --at chain/replica --seconds 600
-//! cargo run --release -p chainring-proofs --example mutate -- report --at chain/replica
-//! cargo run --release -p chainring-proofs --example mutate -- arms --at chain/replica
-//! cargo run --release -p chainring-proofs --example mutate -- changed
+//! cargo xtask mutate build
+//! cargo xtask mutate run --at chain/replica --seconds 600
+//! cargo xtask mutate report --at chain/replica
+//! cargo xtask mutate arms --at chain/replica
+//! cargo xtask mutate changed
 //! ```
 //!
 //! Named mechanisms have mutants, which [`chainring_proofs::mutants`] holds. What no mechanism
@@ -46,14 +46,11 @@ mod syntax;
 #[cfg(test)]
 mod tests;
 
+use crate::root;
 use std::path::Path;
-use std::process::ExitCode;
 use std::time::Duration;
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
-const USAGE: &str = "mutate changed | build | run [--at PART] [--seconds N] [--seeds N] \
+const USAGE: &str = "cargo xtask mutate changed | build | run [--at PART] [--seconds N] [--seeds N] \
                      [--states N | --in CHECK] | report [--at PART] | arms [--at PART] | one CHECK";
 
 /// The score is of the models of up to so many states.
@@ -61,22 +58,6 @@ const STATES: usize = 20_000;
 
 /// The score is of so many seeds of each system.
 const SEEDS: usize = 50;
-
-fn main() -> ExitCode {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    match command(&arguments) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(why) => {
-            eprintln!("{why}");
-            ExitCode::FAILURE
-        }
-    }
-}
-
-/// The workspace.
-fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace")
-}
 
 /// Mutates the files whose code is not that of the score, and writes their score.
 fn changed(root: &Path, folder: &Path) -> Result<(), String> {
@@ -94,7 +75,8 @@ fn changed(root: &Path, folder: &Path) -> Result<(), String> {
     Ok(())
 }
 
-fn command(arguments: &[String]) -> Result<(), String> {
+/// Runs the step that the first argument names.
+pub fn command(arguments: &[String]) -> Result<(), String> {
     let root = root();
     let folder = root.join("target/mutation");
     let option = |name: &str| {
@@ -116,10 +98,8 @@ fn command(arguments: &[String]) -> Result<(), String> {
         Some("changed") => changed(root, &folder),
         Some("report") => report::report(root, &folder, &at).map(|_| ()),
         Some("arms") => arms::arms(root, &folder, &at),
-        // What `run` starts for each check: the copy of this program does it.
         Some("one") => {
-            let seen = checks::one(arguments.get(1).ok_or(USAGE)?);
-            println!("{}", serde_json::to_string(&seen).expect("words and numbers"));
+            checks::print_one(arguments.get(1).ok_or(USAGE)?);
             Ok(())
         }
         _ => Err(USAGE.to_string()),

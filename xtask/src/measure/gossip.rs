@@ -1,8 +1,8 @@
 //! What the ring's failure detector costs and how quick it is, at 10, 100 and 1000 nodes.
 //!
 //! ```sh
-//! cargo run --release -p chainring-examples --bin gossip     # all three, some minutes
-//! cargo run --release -p chainring-examples --bin gossip -- 10 seed=7 loss=20 kills=3 seconds=60
+//! cargo xtask measure gossip     # all three, some minutes
+//! cargo xtask measure gossip 10 seed=7 loss=20 kills=3 seconds=60
 //! ```
 //!
 //! The actor is the one that is checked and that nodes run; time and the network are simulated,
@@ -40,10 +40,11 @@ const PATIENCE: Duration = Duration::from_secs(180);
 type Store = MapStore<Key, Row>;
 type State = Option<MemberState<Store>>;
 
-fn main() -> Anything<()> {
+/// Measures, and prints the figures.
+pub fn run(arguments: &[String]) -> Anything<()> {
     let (mut sizes, mut losses, mut seed, mut kills, mut seconds) =
         (Vec::new(), vec![0, 5, 20], 1, 9, None);
-    for argument in std::env::args().skip(1) {
+    for argument in arguments {
         match argument.split_once('=') {
             Some(("seed", value)) => seed = value.parse()?,
             Some(("loss", value)) => losses = vec![value.parse()?],

@@ -1,8 +1,7 @@
 //! Kills a node of a chain under writes, starts it again, and measures how long that takes.
 //!
 //! ```sh
-//! cargo build --release
-//! cargo run --release -p chainring-examples --bin restart -- 10000000 6
+//! cargo xtask measure restart 10000000 6
 //! ```
 //!
 //! A chain of three gets so many keys with values of 100 bytes. In each of so many rounds, eight
@@ -12,8 +11,9 @@
 //! from the start until it serves and until it has answered a read. Before the next round the chain
 //! is whole again.
 
+use crate::program;
 use chainring_client::Connection;
-use chainring_examples::{Anything, Cluster, PATIENCE, Stop, name, program};
+use chainring_examples::{Anything, Cluster, PATIENCE, Stop, name};
 use redis::{Commands, RedisResult};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -27,8 +27,9 @@ const LOADED: Duration = Duration::from_secs(10);
 /// What a node logs when it has read writes from its journal.
 const LACKED: &str = "the journal had writes that its stores lacked";
 
-fn main() -> Anything<()> {
-    let (keys, rounds) = (number(1, 1_000_000)?, number(2, 3)?);
+/// Measures, and prints the figures.
+pub fn run(arguments: &[String]) -> Anything<()> {
+    let (keys, rounds) = (number(arguments.first(), 1_000_000)?, number(arguments.get(1), 3)?);
     let mut cluster = Cluster::start(&program()?, NODES)?;
     cluster.fill(keys, VALUE_BYTES)?;
     println!("{:>4} {:>14} {:>10} {:>14}", "node", "journal, MiB", "serves, s", "first read, s");
@@ -48,9 +49,9 @@ fn main() -> Anything<()> {
     Ok(())
 }
 
-/// The argument at this place, or what is usual.
-fn number(place: usize, usual: u64) -> Result<u64, String> {
-    let Some(word) = std::env::args().nth(place) else { return Ok(usual) };
+/// This argument, or what is usual.
+fn number(word: Option<&String>, usual: u64) -> Result<u64, String> {
+    let Some(word) = word else { return Ok(usual) };
     let number = word.parse().ok().filter(|number| *number > 0);
     number.ok_or_else(|| format!("`{word}` is no number above 0; say how many keys and rounds"))
 }

@@ -49,8 +49,12 @@ pub fn all(states: usize, seeds: u64) -> Vec<Check> {
     models.into_iter().chain(others).map(|(states, name)| Check { name, states }).collect()
 }
 
-/// Does one of them, but for unit tests, in this process.
-pub fn one(name: &str) -> Seen {
+/// Does one of them, but for unit tests, in this process, and prints what came of it as JSON.
+pub fn print_one(name: &str) {
+    println!("{}", serde_json::to_string(&one(name)).expect("words and numbers"));
+}
+
+fn one(name: &str) -> Seen {
     if let Some(seeds) = name.strip_prefix("seeds of ") {
         let (name, first) = seeds.split_once(" from ").expect("a system and its first seed");
         let first: u64 = first.parse().expect("a seed");

@@ -7,7 +7,7 @@ use super::run::{Known, unmutated};
 use std::path::Path;
 
 /// The file that says why no model takes an arm.
-pub const ARMS: &str = "proofs/examples/mutate/arms.txt";
+pub const ARMS: &str = "xtask/src/mutate/arms.txt";
 
 /// Prints which checks take the arms of which the [place](Point::place) contains `at`.
 ///

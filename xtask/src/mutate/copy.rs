@@ -17,11 +17,12 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 const LEFT_OUT: [&str; 5] = ["mechanism.rs", "mutants.rs", "obsolete.rs", "prune.rs", "tests.rs"];
 
 /// What models, schedules and simulations are made of.
-const CHECKED: [&str; 4] = [
+const CHECKED: [&str; 5] = [
     "model/",
     "proofs/src/",
-    "proofs/examples/mutate/checks.rs",
-    "proofs/examples/mutate/switch.rs",
+    "xtask/src/mutate/checks.rs",
+    "xtask/src/mutate/switch.rs",
+    "xtask/src/mutate/worker.rs",
 ];
 
 /// What the mutated protocols ask.
@@ -30,7 +31,7 @@ const SWITCH: &str = include_str!("switch.rs");
 /// What was built, and of what.
 #[derive(Deserialize, Serialize)]
 pub struct Build {
-    /// This program, with mutated protocols.
+    /// The program that does one check (`worker.rs`), with mutated protocols.
     pub program: PathBuf,
     /// The unit tests of the protocols.
     pub tests: PathBuf,

@@ -1,7 +1,7 @@
 //! What a store of millions of rows costs: start-up, memory, reads and commits.
 //!
 //! ```text
-//! cargo run --release -p chainring-runtime --example million -- [rows] [directory]
+//! cargo xtask measure store [rows] [directory]
 //! ```
 //!
 //! Fills a new store with rows of 100 bytes (two million, unless told otherwise), opens it again in
@@ -15,9 +15,10 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use chainring_examples::Anything;
+use chainring_model::store::{OrderedKey, Store};
 use chainring_runtime::disk::Disk;
 use chainring_runtime::store::{Check, DATA, LmdbDisk, LmdbOptions};
-use chainring_store::{OrderedKey, Store};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Key(u64);
@@ -34,8 +35,9 @@ impl OrderedKey for Key {
 
 type Rows = LmdbDisk<Key, Vec<u8>>;
 
-fn main() -> Result<(), Box<dyn Error>> {
-    let mut args = std::env::args().skip(1);
+/// Measures, and prints the figures.
+pub fn run(arguments: &[String]) -> Anything<()> {
+    let mut args = arguments.iter();
     let rows: u64 = args.next().map_or(Ok(2_000_000), |rows| rows.parse())?;
     let base = args.next().map_or_else(std::env::temp_dir, PathBuf::from);
     let dir = tempfile::tempdir_in(base)?;

@@ -1,26 +1,23 @@
-//! Measures everything that RESULTS.md says about speed, and writes it there: `just bench`, on a
-//! machine that does nothing else.
+//! Runs `chainring bench` with the options behind each published figure. The machine has to be
+//! idle.
 //!
 //! ```sh
-//! cargo build --release
-//! cargo run --release -p chainring-examples --bin speed -- RESULTS.md target/speed
+//! cargo xtask measure speed [--out DIRECTORY] [--into FILE] [PART...]
 //! ```
 //!
-//! Each part of the section `## Speed of a cluster` is written anew as soon as its command has
-//! ended; all other text stays as it is. The directory gets the data and the page with charts of
-//! each. Names of parts may follow, such as `few many`: then only these are measured.
+//! The tables of each part are printed, and kept in the directory (`target/speed`) with their data
+//! and a page of charts. `--into` also puts them under the heading `### TITLE` of a Markdown file.
 
-use chainring_examples::{Anything, program};
+use crate::{program, root};
+use chainring_examples::Anything;
 use std::fs;
-use std::io::{Write, stderr};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use textwrap::{Options, WordSplitter};
 
-/// A part of the section: a name for its files, its title, and the options of `chainring bench`.
+/// A name for its files, its title, and the options of `chainring bench`.
 type Part = (&'static str, &'static str, &'static str);
 
-/// The parts of the section.
+/// What is measured.
 const PARTS: [Part; 8] = [
     (
         "stores",
@@ -44,21 +41,11 @@ const PARTS: [Part; 8] = [
     ("generator", "The load generator", "--preset generator"),
 ];
 
-/// A line of prose or of a list, broken at 100 columns. A row of a table stays as it is.
-fn wrapped(line: &str) -> String {
-    if line.starts_with('|') {
-        return line.to_string();
-    }
-    let indent = if line.starts_with("- ") { "  " } else { "" };
-    let options = Options::new(100).subsequent_indent(indent).break_words(false);
-    textwrap::fill(line, options.word_splitter(WordSplitter::NoHyphenation))
-}
-
-/// Runs one part; what it says in the section.
-fn measure((name, title, options): Part, dir: &Path) -> Anything<String> {
-    writeln!(stderr(), "{title}: chainring bench {options}")?;
+/// Runs one part, and returns its command and its tables.
+fn measure(program: &Path, (name, title, options): Part, dir: &Path) -> Anything<String> {
+    eprintln!("{title}: chainring bench {options}");
     let file = |ending: &str| dir.join(name).with_extension(ending);
-    let mut command = Command::new(program()?);
+    let mut command = Command::new(program);
     command.arg("bench").args(options.split(' ')).arg("--json").arg(file("json"));
     if name != "generator" {
         command.arg("--html").arg(file("html"));
@@ -68,9 +55,9 @@ fn measure((name, title, options): Part, dir: &Path) -> Anything<String> {
         return Err(format!("`chainring bench {options}` failed").into());
     }
     let said = String::from_utf8(out.stdout)?;
-    let said = said.trim_end().lines().map(wrapped).collect::<Vec<_>>().join("\n");
-    let command = wrapped(&format!("chainring bench {options}")).replace('\n', " \\\n    ");
-    Ok(format!("```sh\n{command}\n```\n\n{said}\n"))
+    let said = format!("```sh\nchainring bench {options}\n```\n\n{}\n", said.trim_end());
+    fs::write(file("md"), &said)?;
+    Ok(said)
 }
 
 /// The text with what stands under a title replaced.
@@ -95,41 +82,43 @@ fn chosen(names: &[String]) -> Result<Vec<Part>, String> {
     names.iter().map(find).collect()
 }
 
-fn main() -> Anything<()> {
-    let arguments: Vec<_> = std::env::args().skip(1).collect();
-    let [results, dir, names @ ..] = &arguments[..] else {
-        return Err("say which file has the section, and where data and charts go".into());
-    };
-    let parts = chosen(names)?;
-    let changed = |title: &str, part: &str| -> Anything<String> {
-        let text = with_part(&fs::read_to_string(results)?, title, part);
-        Ok(text.ok_or_else(|| format!("{results} has no heading `### {title}`; add it"))?)
+/// Measures, and prints the figures.
+pub fn run(mut arguments: &[String]) -> Anything<()> {
+    let (mut dir, mut page) = (root().join("target/speed"), None);
+    while let [option, value, rest @ ..] = arguments {
+        match option.as_str() {
+            "--out" => dir = PathBuf::from(value),
+            "--into" => page = Some(value),
+            _ => break,
+        }
+        arguments = rest;
+    }
+    let parts = chosen(arguments)?;
+    let changed = |page: &str, title: &str, part: &str| -> Anything<String> {
+        let text = fs::read_to_string(page).map_err(|why| format!("{page}: {why}"))?;
+        let text = with_part(&text, title, part);
+        Ok(text.ok_or_else(|| format!("{page} has no heading `### {title}`; add it"))?)
     };
     // What cannot be written in the end is better known now.
-    for (_, title, _) in &parts {
-        changed(title, "")?;
+    if let Some(page) = page {
+        parts.iter().try_for_each(|(_, title, _)| changed(page, title, "").map(drop))?;
     }
-    fs::create_dir_all(dir)?;
+    fs::create_dir_all(&dir)?;
+    let program = program()?;
     for part @ (_, title, _) in parts {
-        let said = measure(part, Path::new(dir))?;
-        fs::write(results, changed(title, &said)?)?;
+        let said = measure(&program, part, &dir)?;
+        println!("### {title}\n\n{said}");
+        if let Some(page) = page {
+            fs::write(page, changed(page, title, &said)?)?;
+        }
     }
-    writeln!(stderr(), "written to {results}; data and charts are in {dir}")?;
+    eprintln!("tables, data and charts are in {}", dir.display());
     Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn prose_is_wrapped_and_tables_are_not() {
-        let long = "x".repeat(96);
-        assert_eq!(wrapped(&format!("- {long} a b")), format!("- {long} a\n  b"));
-        assert_eq!(wrapped(&format!("{long} abcd")), format!("{long}\nabcd"));
-        let row = format!("| {long} | a |");
-        assert_eq!(wrapped(&row), row);
-    }
 
     #[test]
     fn a_part_is_replaced_and_nothing_else() {

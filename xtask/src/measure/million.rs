@@ -2,7 +2,7 @@
 //!
 //! ```sh
 //! cargo run --release -- cluster chain --dir /tmp/million &
-//! cargo run --release -p chainring-examples --bin million -- 2000000 6380 6381 6382
+//! cargo xtask measure million 2000000 6380 6381 6382
 //! ```
 //!
 //! The data belongs into LMDB's file map, which the system may drop and read again; a node's
@@ -10,7 +10,7 @@
 //! RssFile.
 
 use chainring_client::Connection;
-use chainring_examples::PATIENCE;
+use chainring_examples::{Anything, PATIENCE};
 use redis::{InfoDict, RedisResult, cmd, pipe};
 use std::fs;
 use std::net::Ipv4Addr;
@@ -24,8 +24,9 @@ fn connect(port: u16) -> RedisResult<Connection> {
     chainring_client::connect((Ipv4Addr::LOCALHOST, port).into(), PATIENCE)
 }
 
-fn main() -> RedisResult<()> {
-    let mut numbers = std::env::args().skip(1).filter_map(|word| word.parse::<u64>().ok());
+/// Measures, and prints the figures.
+pub fn run(arguments: &[String]) -> Anything<()> {
+    let mut numbers = arguments.iter().filter_map(|word| word.parse::<u64>().ok());
     let keys = numbers.next().unwrap_or(2_000_000);
     let mut ports: Vec<_> = numbers.filter_map(|port| u16::try_from(port).ok()).collect();
     if ports.is_empty() {

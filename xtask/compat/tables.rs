@@ -1,10 +1,5 @@
-//! Writes the tables of RESULTS.md from what a check has found.
-//!
-//! ```sh
-//! cargo run --release -- check --json > check.json
-//! cargo run --release -- check --mutants --json > mutants.json
-//! cargo run --release -p chainring-examples --bin tables -- RESULTS.md check.json mutants.json
-//! ```
+//! Writes the reports of `chainring check --json` into the tables of a Markdown file:
+//! `tables FILE REPORT...`. This repository has no such file; see `cargo xtask regen models`.
 //!
 //! Each model of the reports has its row replaced. One that has none gets it behind the model that
 //! stands before it in the report. The table of mutants is written anew. All other lines stay as

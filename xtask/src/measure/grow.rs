@@ -2,8 +2,7 @@
 //! long the longest pause between two acknowledged writes is.
 //!
 //! ```sh
-//! cargo build --release
-//! cargo run --release -p chainring-examples --bin grow -- 1000000
+//! cargo xtask measure grow 1000000
 //! ```
 //!
 //! A cluster of three nodes is filled with so many keys of 100 bytes. While eight clients go on
@@ -11,8 +10,9 @@
 //! for some seconds after it has become the tail. Afterwards every key is read at the new tail and
 //! at its predecessor, from what each has itself (`read-policy eventual`), and compared.
 
+use crate::program;
 use chainring_client::Connection;
-use chainring_examples::{Anything, Cluster, PATIENCE, Stop, name, program};
+use chainring_examples::{Anything, Cluster, PATIENCE, Stop, name};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -24,8 +24,9 @@ const BATCH: u64 = 1000;
 /// How long the clients go on before the node is added, and after it has become the tail.
 const LOADED: Duration = Duration::from_secs(3);
 
-fn main() -> Anything<()> {
-    let keys = std::env::args().nth(1).and_then(|word| word.parse().ok()).unwrap_or(100_000);
+/// Measures, and prints the figures.
+pub fn run(arguments: &[String]) -> Anything<()> {
+    let keys = arguments.first().and_then(|word| word.parse().ok()).unwrap_or(100_000);
     let mut cluster = Cluster::start(&program()?, 3)?;
     cluster.fill(keys, VALUE_BYTES)?;
     println!("{keys} keys of {VALUE_BYTES} bytes are stored");

@@ -7,7 +7,7 @@ use super::score::{self, Row, Score};
 use std::path::Path;
 
 /// The file that says why survivors are no holes.
-pub const REASONS: &str = "proofs/examples/mutate/reasons.txt";
+pub const REASONS: &str = "xtask/src/mutate/reasons.txt";
 
 /// Why a survivor is no hole.
 #[derive(Debug, PartialEq)]

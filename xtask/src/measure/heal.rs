@@ -1,9 +1,8 @@
 //! Kills nodes of a ring of ten under load, and waits until every key is on three live nodes again.
 //!
 //! ```sh
-//! cargo build --release
-//! cargo run --release -p chainring-examples --bin heal -- 100000 one
-//! cargo run --release -p chainring-examples --bin heal -- 100000 two
+//! cargo xtask measure heal 100000 one
+//! cargo xtask measure heal 100000 two
 //! ```
 //!
 //! The ring is filled with so many keys of 100 bytes. Clients read and write all of them through
@@ -14,10 +13,11 @@
 //! *stores* are read: each key has to be at its three replicas, in the newest view, with a value
 //! that was written.
 
+use crate::program;
 use chainring::config::Cluster as File;
 use chainring::node::stores::ring_replica;
 use chainring_client::Connection;
-use chainring_examples::{Anything, Cluster, Stop, name, program};
+use chainring_examples::{Anything, Cluster, Stop, name};
 use chainring_model::ring::{Key, Row, View};
 use chainring_model::store::Store;
 use stateright::actor::Id;
@@ -35,9 +35,10 @@ const LOADED: Duration = Duration::from_secs(3);
 /// How long healing may take.
 const PATIENCE: Duration = Duration::from_secs(600);
 
-fn main() -> Anything<()> {
-    let keys = std::env::args().nth(1).and_then(|word| word.parse().ok()).unwrap_or(100_000);
-    let (arguments, count): (&[&str], _) = match std::env::args().nth(2).as_deref() {
+/// Measures, and prints the figures.
+pub fn run(arguments: &[String]) -> Anything<()> {
+    let keys = arguments.first().and_then(|word| word.parse().ok()).unwrap_or(100_000);
+    let (arguments, count): (&[&str], _) = match arguments.get(1).map(String::as_str) {
         None | Some("one") => (&["ring"], 1),
         Some("two") => (&["ring", "--tokens", "1"], 2),
         Some(other) => return Err(format!("`{other}` nodes cannot be killed: one or two").into()),

@@ -2,8 +2,7 @@
 //! accepted.
 //!
 //! ```sh
-//! cargo build --release
-//! cargo run --release -p chainring-examples --bin failover -- 10 [redis-benchmark]
+//! cargo xtask measure failover 10 [redis-benchmark]
 //! ```
 //!
 //! Each round has a fresh cluster of three nodes with the default timeouts, which sixteen clients
@@ -15,8 +14,9 @@
 //! one and the tail of a chain of five together. Afterwards what was acknowledged last must be
 //! readable.
 
+use crate::program;
 use chainring_client::Connection;
-use chainring_examples::{Anything, Cluster, Stop, program};
+use chainring_examples::{Anything, Cluster, Stop};
 use redis::{Commands, RedisResult};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -30,9 +30,10 @@ const VALUE_BYTES: usize = 100;
 /// How long a cluster is loaded before one of its nodes is killed.
 const LOADED: Duration = Duration::from_secs(2);
 
-fn main() -> Anything<()> {
-    let rounds = std::env::args().nth(1).and_then(|word| word.parse().ok()).unwrap_or(10);
-    let benchmark = match std::env::args().nth(2).as_deref() {
+/// Measures, and prints the figures.
+pub fn run(arguments: &[String]) -> Anything<()> {
+    let rounds = arguments.first().and_then(|word| word.parse().ok()).unwrap_or(10);
+    let benchmark = match arguments.get(1).map(String::as_str) {
         None => false,
         Some("redis-benchmark") => true,
         Some(other) => return Err(format!("`{other}` is not a load: redis-benchmark is").into()),

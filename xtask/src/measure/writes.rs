@@ -1,14 +1,13 @@
 //! What a write, a read and a save cost an actor: nanoseconds of its own thread.
 //!
 //! ```text
-//! cargo run --release -p chainring-runtime --example writes -- [rounds] [keys]
+//! cargo xtask measure writes [rounds] [keys]
 //! ```
 //!
 //! Does to a store what a replica of a chain does for each write of a client: logs an entry, saves,
 //! applies it, and trims what it retains. A thread of its own commits the newest save, as under the
 //! driver. Then each call by itself. The best of five rounds counts, as machines are seldom idle.
 
-use std::error::Error;
 use std::hint::black_box;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,9 +15,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use chainring_examples::Anything;
+use chainring_model::store::{OrderedKey, Store};
 use chainring_runtime::disk::{Disk, DiskError};
 use chainring_runtime::store::{LmdbDisk, LmdbOptions, LmdbStore};
-use chainring_store::{OrderedKey, Store};
 use serde::{Deserialize, Serialize};
 
 /// The tables that matter of a replica's store.
@@ -109,8 +109,9 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn main() -> Result<(), Box<dyn Error>> {
-    let mut args = std::env::args().skip(1);
+/// Measures, and prints the figures.
+pub fn run(arguments: &[String]) -> Anything<()> {
+    let mut args = arguments.iter();
     let rounds: u32 = args.next().map_or(Ok(100_000), |rounds| rounds.parse())?;
     let keys: u64 = args.next().map_or(Ok(10_000), |keys| keys.parse())?;
     let dir = tempfile::tempdir()?;

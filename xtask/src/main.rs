@@ -1,0 +1,68 @@
+//! The chores of this repository: `cargo xtask`.
+
+mod measure;
+mod mutate;
+mod regen;
+
+use chainring_examples::Anything;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
+
+const USAGE: &str = "\
+cargo xtask regen [FILE]      rewrite generated files; `regen help` lists them
+cargo xtask mutate STEP       mutate the protocols, and see whether a check notices
+cargo xtask measure WHAT      measure clusters, stores or the failure detector";
+
+fn main() -> ExitCode {
+    let arguments: Vec<_> = std::env::args().skip(1).collect();
+    let done = match arguments.split_first().map(|(task, rest)| (task.as_str(), rest)) {
+        Some(("regen", rest)) => regen::command(rest),
+        Some(("mutate", rest)) => mutate::command(rest).map_err(Into::into),
+        Some(("measure", rest)) => measure::command(rest),
+        Some(("help" | "--help" | "-h", _)) => {
+            println!("{USAGE}");
+            Ok(())
+        }
+        Some((other, _)) => Err(format!("there is no task `{other}`\n\n{USAGE}").into()),
+        None => Err(USAGE.into()),
+    };
+    done.map_or_else(
+        |why| {
+            eprintln!("{why}");
+            ExitCode::FAILURE
+        },
+        |()| ExitCode::SUCCESS,
+    )
+}
+
+/// The workspace.
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the workspace")
+}
+
+/// A command of cargo, in the workspace.
+fn cargo(arguments: &[&str]) -> Command {
+    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or("cargo".into()));
+    cargo.current_dir(root()).args(arguments);
+    // What `cargo run` says of this package would make cargo run the build script of `ring` again.
+    let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    for name in names.filter(|it| it.starts_with("CARGO_PKG_") || it.starts_with("CARGO_MANIFEST_"))
+    {
+        cargo.env_remove(name);
+    }
+    cargo
+}
+
+/// Runs a command to its end, which has to be a success.
+fn run(command: &mut Command) -> Anything<()> {
+    let status = command.status().map_err(|why| format!("{command:?} does not start: {why}"))?;
+    if status.success() { Ok(()) } else { Err(format!("{command:?} failed: {status}").into()) }
+}
+
+/// The `chainring` beside this program. It is built first if cargo has started this program.
+fn program() -> Anything<PathBuf> {
+    if std::env::var_os("CARGO").is_some() {
+        run(&mut cargo(&["build", "--release", "--package", "chainring"]))?;
+    }
+    chainring_examples::program()
+}
