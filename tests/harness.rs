@@ -4,6 +4,7 @@
 pub mod browser;
 pub mod keys;
 
+use chainring::local::processes::{How, Processes};
 use chainring_client::Connection;
 use redis::RedisResult;
 use serde_json::Value;
@@ -82,21 +83,19 @@ pub struct Process(pub Child);
 impl Process {
     /// Sends a signal.
     pub fn signal(&self, signal: rustix::process::Signal) {
-        let pid = rustix::process::Pid::from_child(&self.0);
-        rustix::process::kill_process(pid, signal).expect("the process is there");
+        Node(&self.0).signal(signal);
     }
 
-    /// Kills it at once.
+    /// Kills it at once, if it still runs.
     pub fn kill(&mut self) {
-        self.0.kill().expect("the process is there");
-        self.0.wait().expect("the process has ended");
+        let _ = self.0.kill();
+        let _ = self.0.wait();
     }
 }
 
 impl Drop for Process {
     fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        self.kill();
         if std::thread::panicking() {
             DIRECTORIES.with_borrow_mut(|all| all.drain(..).for_each(|dir| show_logs(&dir)));
         }
@@ -137,13 +136,27 @@ pub struct Setup<'a> {
     pub before_start: Option<fn(&Path)>,
 }
 
-/// A cluster whose nodes are processes of their own.
+/// A cluster whose nodes are processes of their own. Nodes are counted from 0 here.
 pub struct Cluster {
     pub dir: TempDir,
     pub resp: Vec<SocketAddr>,
-    nodes: Vec<Option<Process>>,
-    trace: bool,
-    log: Option<&'static str>,
+    nodes: Processes,
+}
+
+/// The process of a node.
+pub struct Node<'a>(pub &'a Child);
+
+impl Node<'_> {
+    /// Sends a signal.
+    pub fn signal(&self, signal: rustix::process::Signal) {
+        let pid = rustix::process::Pid::from_child(self.0);
+        rustix::process::kill_process(pid, signal).expect("the process is there");
+    }
+}
+
+/// The number of a node in the cluster file.
+fn id(node: usize) -> u32 {
+    node as u32 + 1
 }
 
 impl Cluster {
@@ -173,23 +186,25 @@ impl Cluster {
     pub fn set_up(setup: Setup<'_>) -> Self {
         let _starting = starting();
         let Setup { protocol, options, on_quorum_loss, trace, log, before_start } = setup;
-        let dir = TempDir::new().expect("a temporary directory");
-        let mut cluster = Cluster { dir, resp: Vec::new(), nodes: Vec::new(), trace, log };
+        let mut dir = TempDir::new().expect("a temporary directory");
         let mut text = String::new();
         eventually("its ports are nobody else's", || {
             // A cluster file that is there is never written again, so every try has a place of its
             // own.
-            cluster.dir = TempDir::new().expect("a temporary directory");
+            dir = TempDir::new().expect("a temporary directory");
             let mut command = chainring();
             let name = protocol.name();
             command.args(["cluster", name, "--only-init", "--resp-port", "0", "--dir"]);
-            let out = command.arg(cluster.dir.path()).args(options).output();
+            let out = command.arg(dir.path()).args(options).output();
             let out = out.expect("the program starts");
             let complained = String::from_utf8_lossy(&out.stderr);
             assert!(out.status.success(), "{complained}{}", String::from_utf8_lossy(&out.stdout));
-            text = std::fs::read_to_string(cluster.file()).expect("it was just written");
+            text = std::fs::read_to_string(dir.path().join("cluster.toml")).expect("just written");
             are_new(&text)
         });
+        let (program, log) = (Some(chainring().get_program().into()), log.map(String::from));
+        let how = How { program, log, trace, own_files: true, ..How::default() };
+        let mut cluster = Cluster { nodes: Processes::new(dir.path(), how), resp: Vec::new(), dir };
         let usual = "on-quorum-loss = \"wait\"\nreform-after = 10\n";
         let text = on_quorum_loss.map_or(text.clone(), |other| text.replace(usual, other));
         let (head, nodes) = text.split_once("[[node]]").expect("there are nodes");
@@ -199,7 +214,6 @@ impl Cluster {
             change(&cluster.file());
         }
         cluster.resp = addresses(&text);
-        cluster.nodes = cluster.resp.iter().map(|_| None).collect();
         cluster.restart_all();
         cluster
     }
@@ -211,8 +225,7 @@ impl Cluster {
 
     /// The cluster file of a node: one of its own, if it was given one.
     pub fn file_of(&self, node: usize) -> PathBuf {
-        let own = self.dir.path().join(format!("cluster-{}.toml", node + 1));
-        if own.exists() { own } else { self.file() }
+        self.nodes.file_of(id(node))
     }
 
     /// Gives a node a cluster file of its own, for its next start: the others', changed.
@@ -224,7 +237,7 @@ impl Cluster {
 
     /// Where node `node` (from 0) writes its trace.
     pub fn trace_file(&self, node: usize) -> PathBuf {
-        self.dir.path().join(format!("trace-{node}"))
+        self.nodes.trace(id(node))
     }
 
     /// Where an actor of a node has its data.
@@ -234,32 +247,22 @@ impl Cluster {
 
     /// Kills a node with SIGKILL.
     pub fn kill(&mut self, node: usize) {
-        self.nodes[node].take().expect("the node runs").kill();
+        self.nodes.kill(id(node)).expect("the node runs");
     }
 
     /// The process of a node.
-    pub fn process(&self, node: usize) -> &Process {
-        self.nodes[node].as_ref().expect("the node runs")
+    pub fn process(&self, node: usize) -> Node<'_> {
+        Node(self.nodes.child(id(node)).expect("the node runs"))
     }
 
     /// The command that runs a node.
     pub fn command(&self, node: usize) -> Command {
-        let mut command = chainring();
-        command.arg("node").arg("--config").arg(self.file_of(node));
-        command.args(["--with-parent", "--id", &(node + 1).to_string()]);
-        if let Some(log) = self.log {
-            command.env("CHAINRING_LOG", log);
-        }
-        if self.trace {
-            command.arg("--trace").arg(self.trace_file(node));
-        }
-        command
+        self.nodes.command(id(node)).expect("the program is named")
     }
 
     /// Starts a node and waits until it serves.
     pub fn restart(&mut self, node: usize) {
-        let said = self.spawn(node);
-        self.serves(node, said);
+        self.try_restart(node).unwrap_or_else(|why| panic!("node {}: {why}", id(node)));
     }
 
     /// Starts a node, and waits until it serves or ends.
@@ -267,13 +270,24 @@ impl Cluster {
     /// # Errors
     /// The last that it said, if it ended.
     pub fn try_restart(&mut self, node: usize) -> Result<(), String> {
-        let said = self.spawn(node);
-        if first_line(said).contains("serves") {
-            return Ok(());
+        self.forget(node);
+        let serves = self.nodes.spawn(id(node)).expect("the program starts");
+        self.nodes.wait_for(id(node), &serves).map_err(|_| {
+            self.forget(node);
+            self.last_line(node)
+        })
+    }
+
+    /// Waits for the earlier process of a node, if it has one; it is killed if it still runs.
+    fn forget(&mut self, node: usize) {
+        if self.nodes.child(id(node)).is_some() {
+            self.kill(node);
         }
-        self.nodes[node] = None;
+    }
+
+    fn last_line(&self, node: usize) -> String {
         let log = std::fs::read_to_string(self.log_file(node)).expect("it has a log");
-        Err(log.lines().last().unwrap_or_default().to_string())
+        log.lines().last().unwrap_or_default().to_string()
     }
 
     /// Starts a node again with a file of its own: the others', changed.
@@ -289,10 +303,9 @@ impl Cluster {
         if let Err(said) = self.try_restart(node) {
             return said;
         }
-        let mut process = self.nodes[node].take().expect("it was just started");
-        eventually("it ends", || process.0.try_wait().expect("a child").is_some());
-        let log = std::fs::read_to_string(self.log_file(node)).expect("it has a log");
-        log.lines().last().unwrap_or_default().to_string()
+        eventually("it ends", || self.nodes.has_ended(id(node)));
+        self.forget(node);
+        self.last_line(node)
     }
 
     /// Makes a node's stores a second time: by a file that does not name the first ones.
@@ -308,44 +321,19 @@ impl Cluster {
 
     /// Starts all nodes, and waits until all serve.
     pub fn restart_all(&mut self) {
-        let said: Vec<_> = (0..self.nodes.len()).map(|node| self.spawn(node)).collect();
-        for (node, said) in said.into_iter().enumerate() {
-            self.serves(node, said);
-        }
-    }
-
-    /// Waits until a node says that it serves.
-    fn serves(&self, node: usize, said: ChildStdout) {
-        let line = first_line(said);
-        let log = || std::fs::read_to_string(self.log_file(node)).unwrap_or_default();
-        assert!(
-            line.contains("serves"),
-            "node {} said {line:?}, and in its log: {}",
-            node + 1,
-            log()
-        );
-    }
-
-    fn spawn(&mut self, node: usize) -> ChildStdout {
-        let mut command = self.command(node);
-        let log = File::options().create(true).append(true).open(self.log_file(node));
-        command.stdout(Stdio::piped()).stderr(log.expect("a log file"));
-        let mut process = Process(command.spawn().expect("the program starts"));
-        let said = process.0.stdout.take().expect("it is piped");
-        self.nodes[node] = Some(process);
-        said
+        self.nodes.kill_all();
+        self.nodes.start((0..self.resp.len()).map(id)).unwrap_or_else(|why| panic!("{why}"));
     }
 
     /// Where node `node` writes its log.
     pub fn log_file(&self, node: usize) -> PathBuf {
-        self.dir.path().join(format!("log-{}", node + 1))
+        self.nodes.log(id(node))
     }
 
     /// Takes a node that was added to the cluster file among these, without starting it.
     pub fn add(&mut self) {
         let text = std::fs::read_to_string(self.file()).expect("a file of ours");
         self.resp = addresses(&text);
-        self.nodes.resize_with(self.resp.len(), || None);
     }
 
     /// What `chainring status` says, in words.
@@ -396,18 +384,13 @@ impl Cluster {
 
     /// Asks every node to end, and expects success.
     pub fn stop(&mut self) {
-        for node in self.nodes.iter().flatten() {
-            node.signal(rustix::process::Signal::TERM);
-        }
-        for mut node in self.nodes.iter_mut().filter_map(Option::take) {
-            assert!(node.0.wait().expect("it ends").success());
-        }
+        assert!(self.nodes.stop(), "a node ended with a failure");
     }
 }
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        self.nodes.clear();
+        self.nodes.kill_all();
         if std::thread::panicking() {
             show_logs(self.dir.path());
         }
@@ -519,15 +502,37 @@ pub fn answer<T>(mut ask: impl FnMut() -> RedisResult<T>) -> T {
 /// Whether a program that some tests use is installed. Where `CHAINRING_ALL_TOOLS` is set, as in
 /// CI, it has to be.
 pub fn has_tool(name: &str, args: &[&str]) -> bool {
-    let there = Command::new(name).args(args).output().is_ok_and(|out| out.status.success());
-    assert!(
-        there || std::env::var_os("CHAINRING_ALL_TOOLS").is_none(),
-        "{name} is not installed, and CHAINRING_ALL_TOOLS asks for it"
-    );
-    if !there {
-        not_tested(&format!("{name} is not installed"));
+    let Some(why) = missing(name, args) else { return true };
+    let is_needed = std::env::var_os("CHAINRING_ALL_TOOLS").is_some();
+    assert!(!is_needed, "{why}, and CHAINRING_ALL_TOOLS asks for it");
+    not_tested(&why);
+    false
+}
+
+/// What is missing, if this command does not succeed.
+fn missing(name: &str, args: &[&str]) -> Option<String> {
+    let Ok(out) = Command::new(name).args(args).output() else {
+        return Some(format!("{name} is not installed"));
+    };
+    let complained = String::from_utf8_lossy(&out.stderr);
+    let last = complained.lines().last().unwrap_or_default();
+    (!out.status.success()).then(|| match last.split_once("No module named ") {
+        Some((_, module)) => {
+            format!("the Python package `{}` is not installed", module.trim_matches('\''))
+        }
+        None => format!("`{name} {}` fails: {last}", args.join(" ")),
+    })
+}
+
+#[test]
+fn a_missing_python_package_is_not_called_a_missing_python() {
+    assert_eq!(missing("no-such-tool", &[]).unwrap(), "no-such-tool is not installed");
+    if has_tool("python3", &["--version"]) {
+        for args in [["-c", "import absent"], ["-m", "absent"]] {
+            let why = missing("python3", &args).unwrap();
+            assert_eq!(why, "the Python package `absent` is not installed");
+        }
     }
-    there
 }
 
 /// Says that something is not tested, and why. The test passes, so what it prints would be hidden:
@@ -535,13 +540,4 @@ pub fn has_tool(name: &str, args: &[&str]) -> bool {
 pub fn not_tested(why: &str) {
     // A report that cannot be written is no reason to fail.
     let _ = writeln!(std::io::stderr(), "\nNOT TESTED: {why}");
-}
-
-fn first_line(said: ChildStdout) -> String {
-    let mut reader = BufReader::new(said);
-    let mut line = String::new();
-    reader.read_line(&mut line).expect("text");
-    // Reads on, so that the process never waits for a reader.
-    std::thread::spawn(move || for _ in reader.lines().map_while(Result::ok) {});
-    line
 }

@@ -1,14 +1,16 @@
-//! What the programs that measure clusters share: processes of the built program, in a temporary
-//! directory.
+//! A cluster of real processes in a temporary directory, for examples and measurements.
 
+use chainring::config;
+use chainring::local::processes::{CLUSTER_FILE, How, Processes};
 use chainring_client::Connection;
 use redis::RedisResult;
+use rustix::process::{Signal, kill_process};
 use std::error::Error;
 use std::fs::File;
-use std::io::{BufRead, BufReader};
+use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -44,7 +46,7 @@ impl Drop for Stop<'_> {
 pub struct Cluster {
     program: PathBuf,
     resp: Vec<SocketAddr>,
-    nodes: Vec<Child>,
+    nodes: Processes,
     // The last field, so that it is removed when it is not used any more.
     dir: tempfile::TempDir,
 }
@@ -73,15 +75,11 @@ impl Cluster {
             return Err("the cluster could not be made".into());
         }
         let program = program.to_path_buf();
-        let mut cluster = Cluster { program, resp: Vec::new(), nodes: Vec::new(), dir };
+        let how = How { program: Some(program.clone()), ..How::default() };
+        let processes = Processes::new(dir.path(), how);
+        let mut cluster = Cluster { program, resp: Vec::new(), nodes: processes, dir };
         cluster.read_addresses()?;
-        for node in 0..nodes {
-            cluster.nodes.push(cluster.spawn(node)?);
-        }
-        for id in 1..=nodes {
-            let log = cluster.log(&id.to_string());
-            serves(&mut cluster.nodes[id - 1], &log)?;
-        }
+        cluster.nodes.start((0..nodes).map(id))?;
         Ok(cluster)
     }
 
@@ -96,10 +94,7 @@ impl Cluster {
             return Err("no node could be added".into());
         }
         self.read_addresses()?;
-        self.nodes.push(self.spawn(self.nodes.len())?);
-        let log = self.log(&self.nodes.len().to_string());
-        let newcomer = self.nodes.last_mut().ok_or("there is no node")?;
-        serves(newcomer, &log)
+        Ok(self.nodes.start([id(self.resp.len() - 1)])?)
     }
 
     /// Where a node's front door is.
@@ -123,7 +118,7 @@ impl Cluster {
         /// How many keys a pipeline writes.
         const BATCH: u64 = 1000;
         let value = "0".repeat(value_bytes);
-        let count = self.nodes.len() as u64;
+        let count = self.resp.len() as u64;
         std::thread::scope(|scope| {
             let filling: Vec<_> = (0..count)
                 .map(|node| {
@@ -148,12 +143,13 @@ impl Cluster {
         })
     }
 
-    /// Kills a node with SIGKILL.
+    /// Sends SIGKILL to a node, and does not wait for its end.
     ///
     /// # Errors
     /// When it cannot be killed.
-    pub fn kill(&mut self, node: usize) -> std::io::Result<()> {
-        self.nodes[node].kill()
+    pub fn kill(&mut self, node: usize) -> io::Result<()> {
+        let process = self.nodes.pid(id(node)).ok_or(io::ErrorKind::NotFound)?;
+        Ok(kill_process(process, Signal::KILL)?)
     }
 
     /// Starts a node again that was killed, and waits until it serves. Returns what it has logged
@@ -162,11 +158,10 @@ impl Cluster {
     /// # Errors
     /// When it does not start.
     pub fn restart(&mut self, node: usize) -> Anything<String> {
-        self.nodes[node].wait()?;
-        let log = self.log(&(node + 1).to_string());
+        self.nodes.kill(id(node))?;
+        let log = self.nodes.log(id(node));
         File::create(&log)?;
-        self.nodes[node] = self.spawn(node)?;
-        serves(&mut self.nodes[node], &log)?;
+        self.nodes.start([id(node)])?;
         Ok(std::fs::read_to_string(log)?)
     }
 
@@ -184,65 +179,30 @@ impl Cluster {
     ///
     /// # Errors
     /// When one cannot be ended.
-    pub fn stop(&mut self) -> std::io::Result<()> {
-        for node in &mut self.nodes {
-            node.kill()?;
-            node.wait()?;
-        }
-        Ok(())
+    pub fn stop(&mut self) -> io::Result<()> {
+        let mut running: Vec<_> = (0..self.resp.len()).map(id).collect();
+        running.retain(|id| self.nodes.pid(*id).is_some());
+        running.into_iter().try_for_each(|id| self.nodes.kill(id)).map_err(io::Error::other)
     }
 
     /// The cluster file.
     pub fn file(&self) -> PathBuf {
-        self.dir.path().join("cluster.toml")
+        self.dir.path().join(CLUSTER_FILE)
     }
 
     fn read_addresses(&mut self) -> Anything<()> {
-        let text = std::fs::read_to_string(self.file())?;
-        let resp = text.lines().filter_map(|line| line.strip_prefix("resp = "));
-        self.resp = resp.map(|at| at.trim_matches('"').parse()).collect::<Result<_, _>>()?;
+        let nodes = config::Cluster::read(&self.file())?.nodes;
+        self.resp = nodes.iter().map(|node| node.resp).collect();
         Ok(())
     }
+}
 
-    /// Where a node logs.
-    fn log(&self, id: &str) -> PathBuf {
-        self.dir.path().join(format!("log-{id}"))
-    }
-
-    /// Starts the process of a node.
-    fn spawn(&self, node: usize) -> std::io::Result<Child> {
-        let id = (node + 1).to_string();
-        let mut command = Command::new(&self.program);
-        command.arg("node").arg("--config").arg(self.file()).args(["--id", &id]);
-        let log = File::options().create(true).append(true).open(self.log(&id))?;
-        command.arg("--with-parent").stdout(Stdio::piped()).stderr(log);
-        command.spawn()
-    }
+/// The number of a node in the cluster file, which counts from 1.
+fn id(node: usize) -> u32 {
+    node as u32 + 1
 }
 
 /// The key of this number.
 pub fn name(number: u64) -> String {
     format!("key:{number:012}")
-}
-
-/// Waits until a node says that it serves; where it does not, its log says why.
-fn serves(node: &mut Child, log: &Path) -> Anything<()> {
-    let said = node.stdout.take().ok_or("a node has no output")?;
-    let mut line = String::new();
-    BufReader::new(said).read_line(&mut line)?;
-    if !line.contains("serves") {
-        let log = std::fs::read_to_string(log).unwrap_or_default();
-        return Err(format!("a node said {line:?}, and in its log: {log}").into());
-    }
-    Ok(())
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for node in &mut self.nodes {
-            // One that has ended needs no signal.
-            let _ = node.kill();
-            let _ = node.wait();
-        }
-    }
 }

@@ -23,10 +23,12 @@ pub struct Processes {
 pub struct How {
     /// Whether each records its steps, in `trace-N`.
     pub trace: bool,
-    /// Whether each has a cluster file of its own, `cluster-N.toml`.
+    /// Whether a node for which there is a `cluster-N.toml` is started with that file.
     pub own_files: bool,
     /// Another build of this program, if they run that.
     pub program: Option<PathBuf>,
+    /// What they log, as `CHAINRING_LOG` says it, if not what this process is told.
+    pub log: Option<String>,
     /// Options beyond the usual.
     pub options: Vec<String>,
     /// Whether writing more than a limit allows is an error to them, as a full disk is, rather than
@@ -48,8 +50,8 @@ impl Processes {
 
     /// The cluster file that a node is started with.
     pub fn file_of(&self, id: u32) -> PathBuf {
-        let own = format!("cluster-{id}.toml");
-        self.dir.join(if self.how.own_files { &own } else { CLUSTER_FILE })
+        let own = self.dir.join(format!("cluster-{id}.toml"));
+        if self.how.own_files && own.exists() { own } else { self.dir.join(CLUSTER_FILE) }
     }
 
     /// Starts nodes, all at once, and waits until each serves: what one of them needs to start may
@@ -66,13 +68,9 @@ impl Processes {
         ids.into_iter().map(|id| Ok((id, self.spawn(id)?))).collect()
     }
 
-    /// Starts a node; what is returned tells when it serves. Its log goes to `log-ID`.
-    pub fn spawn(&mut self, id: u32) -> Result<Receiver<()>, String> {
-        let _ = bound(&self.log(id), &self.dir.join(format!("log-{id}.1")), LARGEST_LOG);
-        let failed = |error| format!("cannot start node {id}: {error}");
-        let log = File::options().create(true).append(true).open(self.log(id)).map_err(failed)?;
-        let program = self.how.program.clone().map_or_else(std::env::current_exe, Ok);
-        let program = program.map_err(failed)?;
+    /// The command that runs a node.
+    pub fn command(&self, id: u32) -> std::io::Result<Command> {
+        let program = self.how.program.clone().map_or_else(std::env::current_exe, Ok)?;
         let mut command = if self.how.survive_limits {
             // What a shell ignores, a program that takes its place ignores, too.
             let mut command = Command::new("sh");
@@ -86,6 +84,16 @@ impl Processes {
         if self.how.trace {
             command.arg("--trace").arg(self.trace(id));
         }
+        command.envs(self.how.log.iter().map(|log| ("CHAINRING_LOG", log)));
+        Ok(command)
+    }
+
+    /// Starts a node; what is returned tells when it serves. Its log goes to `log-ID`.
+    pub fn spawn(&mut self, id: u32) -> Result<Receiver<()>, String> {
+        let _ = bound(&self.log(id), &self.dir.join(format!("log-{id}.1")), LARGEST_LOG);
+        let failed = |error| format!("cannot start node {id}: {error}");
+        let log = File::options().create(true).append(true).open(self.log(id)).map_err(failed)?;
+        let mut command = self.command(id).map_err(failed)?;
         let command = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log);
         let mut child = command.spawn().map_err(failed)?;
         let said = child.stdout.take();
@@ -153,8 +161,18 @@ impl Processes {
 
     /// The process of a node, if it has not been seen to end.
     pub fn pid(&self, id: u32) -> Option<Pid> {
-        let (_, child) = self.children.iter().find(|(child, _)| *child == id)?;
-        Some(Pid::from_child(child))
+        self.child(id).map(Pid::from_child)
+    }
+
+    /// The same, as a child of this process.
+    pub fn child(&self, id: u32) -> Option<&Child> {
+        self.children.iter().find(|(child, _)| *child == id).map(|(_, child)| child)
+    }
+
+    /// Whether a node does not run. Unlike [`reap`](Self::reap), this forgets none.
+    pub fn has_ended(&mut self, id: u32) -> bool {
+        let mut children = self.children.iter_mut();
+        !children.any(|(of, child)| *of == id && matches!(child.try_wait(), Ok(None)))
     }
 
     /// Sends a signal to a node, if it runs.
@@ -178,25 +196,28 @@ impl Processes {
         ended
     }
 
-    /// Asks all nodes to end, and waits for them.
-    pub fn stop(&mut self) {
+    /// Asks all nodes to end, and waits for them. Returns whether all ended with success.
+    pub fn stop(&mut self) -> bool {
         for (id, _) in &self.children {
             self.signal(*id, Signal::TERM);
         }
-        for (_, child) in &mut self.children {
+        let ends = self.children.drain(..).map(|(_, mut child)| child.wait());
+        ends.filter(|end| !end.as_ref().is_ok_and(ExitStatus::success)).count() == 0
+    }
+
+    /// Kills all nodes with SIGKILL, and waits for them.
+    pub fn kill_all(&mut self) {
+        for (_, mut child) in self.children.drain(..) {
+            // One that has ended needs no signal.
+            let _ = child.kill();
             let _ = child.wait();
         }
-        self.children.clear();
     }
 }
 
 impl Drop for Processes {
     fn drop(&mut self) {
-        for (_, child) in &mut self.children {
-            // One that has ended needs no signal.
-            let _ = child.kill();
-            let _ = child.wait();
-        }
+        self.kill_all();
     }
 }
 
