@@ -47,9 +47,26 @@ where
     W: Watcher<ChainNode> + Watcher<RingNode>,
 {
     match protocol(paths)? {
-        config::Protocol::Chain => trace::replay::<Trace<ChainProtocol>>(paths, Some(watcher)),
-        config::Protocol::Ring => trace::replay::<Trace<RingProtocol>>(paths, Some(watcher)),
+        config::Protocol::Chain => watch_chain(paths, watcher),
+        config::Protocol::Ring => watch_ring(paths, watcher),
     }
+}
+
+// These two are not generic, so that a caller of `watch` does not compile the protocols again.
+#[inline(never)]
+fn watch_chain(
+    paths: &[PathBuf],
+    watcher: &mut dyn Watcher<ChainNode>,
+) -> Result<Replayed, ReplayError> {
+    trace::replay::<Trace<ChainProtocol>>(paths, Some(watcher))
+}
+
+#[inline(never)]
+fn watch_ring(
+    paths: &[PathBuf],
+    watcher: &mut dyn Watcher<RingNode>,
+) -> Result<Replayed, ReplayError> {
+    trace::replay::<Trace<RingProtocol>>(paths, Some(watcher))
 }
 
 /// When the first of these steps was taken, by the clock of the machine.
