@@ -1,4 +1,4 @@
-//! An actor of one's own: forty lines, checked in sixteen, run as three processes by nine.
+//! Defines an actor, model-checks it, and runs it as three processes.
 //!
 //! ```sh
 //! cargo run --release -p chainring-runtime --example counter
@@ -11,8 +11,8 @@
 //! messages and timers, with a crash; then again without the save, which must go wrong. Then it
 //! runs the same actor as three processes, and kills one.
 
-use chainring_runtime::driver::{Driver, Router, Routes};
-use chainring_runtime::transport::{AddressBook, Endpoint, TransportConfig};
+use chainring_runtime::spawn;
+use chainring_runtime::transport::TransportConfig;
 use chainring_runtime::whole::WholeDisk;
 use stateright::actor::{Actor, ActorModel, Id, Network, Out, model_timeout};
 use stateright::{Checker, Expectation, Model};
@@ -23,7 +23,6 @@ use std::io::{BufRead, BufReader, Write, stdin, stdout};
 use std::net::{SocketAddr, UdpSocket};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::sync::Arc;
 use std::time::Duration;
 
 /// How far each node counts.
@@ -31,8 +30,6 @@ const GOAL: u64 = 2;
 
 /// Hears sums. In a process it is a function, and no actor; in the model it is not there.
 const LISTENER: usize = 99;
-
-// The actor, in forty lines.
 
 /// A node that counts, and tells these others.
 #[derive(Clone)]
@@ -82,7 +79,7 @@ fn counter(id: usize, nodes: usize, saves: bool) -> Counter {
     Counter { others: (0..nodes).filter(|other| *other != id).map(Id::from).collect(), saves }
 }
 
-/// Checks it, in sixteen lines: two nodes, one crash, messages in any order, lost or doubled.
+/// Checks it: two nodes, one crash, messages in any order, lost or doubled.
 fn check(saves: bool) -> impl Checker<ActorModel<Counter>> {
     ActorModel::new((), ())
         .actors((0..2).map(|id| counter(id, 2, saves)))
@@ -100,21 +97,16 @@ fn check(saves: bool) -> impl Checker<ActorModel<Counter>> {
         .join()
 }
 
-/// Runs it, by nine lines: one node of three, in this process, which says its sums.
+/// Runs it: one node of three, in this process, which says its sums.
 fn run(id: usize, at: &[SocketAddr], file: &Path) -> Result<(), Box<dyn Error>> {
     let disk = WholeDisk::open(file)?; // `init` has made it: a missing file is a lost one
-    let driver = Driver::new(id.into(), counter(id, at.len(), true), disk);
-    let routes = Routes::new().inbox(id.into(), driver.inbox());
-    let say = |_, _, sum: u64| drop(writeln!(stdout(), "{sum}")); // heard or not
-    let routes = Arc::new(routes.listener(LISTENER.into(), say));
-    let book: AddressBook = at.iter().enumerate().map(|(id, at)| (id.into(), *at)).collect();
-    let endpoint = Endpoint::bind(at[id], TransportConfig::default())?;
-    let transport = endpoint.start(book, Arc::clone(&routes))?;
-    let node = driver.spawn(Router::new(routes, transport.post()))?;
+    let addresses = at.iter().enumerate().map(|(id, at)| (Id::from(id), *at));
+    let say = |_, sum: u64| drop(writeln!(stdout(), "{sum}")); // what it sends to `LISTENER`
+    let actor = counter(id, at.len(), true);
+    let node = spawn(id.into(), actor, disk, addresses, TransportConfig::default(), say)?;
     // Until the parent has gone; what was computed is committed then.
     stdin().read_line(&mut String::new())?;
-    node.stop();
-    Ok(node.join()?)
+    Ok(node.stop()?)
 }
 
 /// Starts a process with a node, on the file that it has.

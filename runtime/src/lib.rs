@@ -3,8 +3,9 @@
 //! It runs *any* stateright actor, and knows none: no protocol, no client, no configuration. Of
 //! what an actor keeps it knows the [`Store`](chainring_store::Store) trait.
 //!
-//! - [`driver`] runs *any* stateright actor: persist, then speak. Start there; `examples/` has a
-//!   small program that runs an actor of its own on it.
+//! - [`spawn()`] runs one actor over UDP with its storage on disk, in one call. Start there;
+//!   `examples/counter.rs` uses it. It is built from the modules below.
+//! - [`driver`] runs *any* stateright actor: persist, then speak.
 //! - [`transport`] carries messages over UDP, [`codec`] spells them.
 //! - [`trace`] records what actors do, and replays it.
 //! - [`disk`] is where storage becomes durable: [`store`] for actors whose storage is a
@@ -79,7 +80,10 @@ pub mod disk;
 pub mod driver;
 mod filesystem;
 pub mod journal;
+mod spawn;
 pub mod store;
 pub mod trace;
 pub mod transport;
 pub mod whole;
+
+pub use spawn::{SpawnError, Spawned, spawn};

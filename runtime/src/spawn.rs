@@ -1,0 +1,217 @@
+//! One call that runs one actor over UDP, with its storage on disk.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use stateright::actor::{Actor, Id};
+use thiserror::Error;
+
+use crate::disk::Disk;
+use crate::driver::{Driver, DriverError, Handle, Inbox, Outbox, Routes};
+use crate::transport::{AddressBook, Endpoint, Post, Transport, TransportConfig, TransportError};
+
+/// Why an actor did not start.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum SpawnError {
+    /// When the actor itself, whose number this is, is not among the addresses.
+    #[error("actor {0} has no address to listen at; add its own to the addresses")]
+    NoAddress(usize),
+    /// When its socket cannot be opened.
+    #[error(transparent)]
+    Transport(#[from] TransportError),
+    /// When its storage cannot be loaded, or its threads cannot start.
+    #[error(transparent)]
+    Driver(#[from] DriverError),
+}
+
+/// Runs `actor` as `id`, on threads of its own. What it saves is on `disk` before any message of
+/// the same step leaves.
+///
+/// - `addresses` says where each actor listens, this one included.
+/// - `config` needs [`keys`](TransportConfig::keys) unless this actor's address is a loopback one.
+/// - `listener` gets each message that the actor sends to an `Id` without an address, with that
+///   `Id`. This is how the actor talks to your program. It runs on the actor's thread, so it must
+///   not block.
+///
+/// For several actors in one process, or for traces, use a [`Driver`] and an [`Endpoint`].
+///
+/// # Errors
+/// When the actor has no address, its socket cannot be opened, or its storage cannot be loaded.
+pub fn spawn<A>(
+    id: Id,
+    actor: A,
+    disk: impl Disk<Storage = A::Storage>,
+    addresses: impl IntoIterator<Item = (Id, SocketAddr)>,
+    config: TransportConfig,
+    listener: impl FnMut(Id, A::Msg) + Send + 'static,
+) -> Result<Spawned<A::Msg>, SpawnError>
+where
+    A: Actor + Send + 'static,
+    A::Msg: Serialize + DeserializeOwned + Send + 'static,
+    A::State: Send + Sync,
+    A::Storage: Send,
+    A::Timer: Send,
+    A::Random: Send,
+{
+    let book: AddressBook = addresses.into_iter().collect();
+    let address = book.address(id).ok_or(SpawnError::NoAddress(id.into()))?;
+    let driver = Driver::new(id, actor, disk);
+    let routes = Arc::new(Routes::new().inbox(id, driver.inbox()));
+    let transport = Endpoint::bind(address, config)?.start(book.clone(), routes)?;
+    let actor = driver.spawn(ByAddress { book, post: transport.post(), listener })?;
+    Ok(Spawned { actor, transport })
+}
+
+/// An actor that [`spawn`] has started. Dropping this stops it without waiting.
+#[must_use = "the actor stops when this is dropped"]
+pub struct Spawned<Msg> {
+    actor: Handle<Msg>,
+    transport: Transport,
+}
+
+impl<Msg> Spawned<Msg> {
+    /// Where your program delivers messages to the actor, under an `Id` of its own.
+    pub fn inbox(&self) -> Inbox<Msg> {
+        self.actor.inbox()
+    }
+
+    /// The address that the actor listens at.
+    pub fn address(&self) -> SocketAddr {
+        self.transport.address()
+    }
+
+    /// Whether the actor has ended by itself, as it does when its disk fails. [`stop`](Self::stop)
+    /// then says why.
+    pub fn is_finished(&self) -> bool {
+        self.actor.is_finished()
+    }
+
+    /// Stops the actor, and waits until all that it has saved is on disk.
+    ///
+    /// # Errors
+    /// Why the actor ended, if it did so by itself.
+    pub fn stop(self) -> Result<(), DriverError> {
+        self.actor.stop();
+        self.actor.join()
+    }
+}
+
+/// Sends to the actors that have an address, and gives all other messages to the listener.
+struct ByAddress<Msg, L> {
+    book: AddressBook,
+    post: Post<Msg>,
+    listener: L,
+}
+
+impl<Msg: Serialize, L: FnMut(Id, Msg) + Send> Outbox<Msg> for ByAddress<Msg, L> {
+    fn send(&mut self, src: Id, dst: Id, msg: Msg) {
+        match self.book.address(dst) {
+            Some(_) => self.post.send(src, dst, msg),
+            None => (self.listener)(dst, msg),
+        }
+    }
+
+    fn flush(&mut self) {
+        self.post.flush();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::whole::WholeDisk;
+    use stateright::actor::Out;
+    use std::borrow::Cow;
+    use std::net::UdpSocket;
+    use std::path::Path;
+    use std::sync::mpsc::{Receiver, channel};
+    use std::time::{Duration, Instant};
+
+    const PROGRAM: usize = 9;
+
+    /// Keeps the largest number that it hears. Actor 0 passes it on to actor 1, and that one to the
+    /// program.
+    struct Largest;
+
+    impl Actor for Largest {
+        type Msg = u64;
+        type Timer = ();
+        type State = u64;
+        type Storage = u64;
+        type Random = ();
+
+        fn on_start(&self, _: Id, saved: &Option<u64>, _: &mut Out<Self>) -> u64 {
+            saved.unwrap_or(0)
+        }
+
+        fn on_msg(&self, id: Id, state: &mut Cow<u64>, _: Id, heard: u64, out: &mut Out<Self>) {
+            *state.to_mut() = heard.max(**state);
+            out.save(**state);
+            out.send(Id::from(if id == Id::from(0) { 1 } else { PROGRAM }), **state);
+        }
+    }
+
+    type Heard = Receiver<(Id, u64)>;
+
+    fn start(
+        id: usize,
+        file: &Path,
+        at: &[SocketAddr],
+    ) -> Result<(Spawned<u64>, Heard), SpawnError> {
+        let (tell, heard) = channel();
+        let addresses = at.iter().enumerate().map(|(id, at)| (Id::from(id), *at));
+        let (disk, config) = (WholeDisk::open(file).unwrap(), TransportConfig::default());
+        let listener = move |dst, number| tell.send((dst, number)).unwrap_or_default();
+        Ok((spawn(id.into(), Largest, disk, addresses, config, listener)?, heard))
+    }
+
+    /// Starts both actors on their files, tells the first one a number, and returns what the
+    /// program hears of the second one.
+    fn round(dir: &Path, number: u64) -> (Id, u64) {
+        let since = Instant::now();
+        let [(first, silent), (second, heard)] = loop {
+            assert!(since.elapsed() < Duration::from_secs(60), "the actors do not start");
+            let sockets = [0, 1].map(|_| UdpSocket::bind("127.0.0.1:0").unwrap());
+            let at = sockets.map(|socket| socket.local_addr().unwrap());
+            match [0, 1].map(|id| start(id, &dir.join(id.to_string()), &at)) {
+                [Ok(first), Ok(second)] => break [first, second],
+                // Another process has taken a port meanwhile.
+                started => started.into_iter().flatten().for_each(|it| it.0.stop().unwrap()),
+            }
+        };
+        let answer = loop {
+            assert!(since.elapsed() < Duration::from_secs(60) && !second.is_finished());
+            first.inbox().try_deliver(PROGRAM.into(), number); // again: a datagram may be lost
+            if let Ok(answer) = heard.recv_timeout(Duration::from_millis(100)) {
+                break answer;
+            }
+        };
+        [first, second].into_iter().for_each(|actor| actor.stop().unwrap());
+        assert_eq!(silent.try_iter().count(), 0, "what has an address is not for the listener");
+        answer
+    }
+
+    #[test]
+    fn actors_talk_over_udp_and_to_their_program_and_keep_what_they_saved() {
+        let dir = tempfile::tempdir().unwrap();
+        for name in ["0", "1"] {
+            WholeDisk::<u64>::init(dir.path().join(name)).unwrap();
+        }
+        assert_eq!(round(dir.path(), 7), (PROGRAM.into(), 7));
+        assert_eq!(round(dir.path(), 3), (PROGRAM.into(), 7));
+    }
+
+    #[test]
+    fn an_actor_needs_a_free_address_of_its_own() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("0");
+        WholeDisk::<u64>::init(&file).unwrap();
+        assert!(matches!(start(0, &file, &[]), Err(SpawnError::NoAddress(0))));
+        let taken = UdpSocket::bind("127.0.0.1:0").unwrap();
+        let at = [taken.local_addr().unwrap()];
+        assert!(matches!(start(0, &file, &at), Err(SpawnError::Transport(_))));
+    }
+}
