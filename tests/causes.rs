@@ -187,7 +187,7 @@ fn a_change_of_the_file_that_a_node_does_not_apply_is_reported() {
     let said = || outcome(&mut status(&cluster.file_of(0))).1;
     for (more, words) in [
         ("[tls]\ncertificate = \"a\"\nkey = \"b\"", "changed in [tls], which takes effect when"),
-        ("[door]\nconnections = 99", "changed in [door], which takes effect when"),
+        ("[door]\nconnections = 99", "changed in [clients] (older name: [door]), which"),
         ("[[user]]\npassword = \"$argon2id$unfinished", "has an error"),
     ] {
         fs::write(cluster.file(), format!("{text}\n{more}\n")).unwrap();

@@ -90,7 +90,7 @@ fn a_ring_of_two_says_how_many_copies_and_keys_it_has() {
     let file = cluster.file();
     let leave = |id: &str| run(&["leave", id, "--wait", "--config", file.to_str().unwrap()]);
     let words = cluster.words();
-    let copies = "2 members, 2 replicas a key, 3 when more nodes join, ";
+    let copies = "2 members, 2 replicas per key, 3 when more nodes join, ";
     assert!(words.contains(copies) && words.contains(" MiB on disk"), "{words}");
     let mut connection = cluster.connect(0);
     let info: String = redis::cmd("INFO").query(&mut connection).unwrap();
@@ -344,7 +344,7 @@ fn a_store_that_cannot_be_looked_at_is_not_called_lost() {
     std::os::unix::fs::symlink(&dir, &dir).unwrap();
     let out = output(&mut cluster.command(0));
     assert_eq!(out.status.code(), Some(1), "{}", said(&out));
-    assert!(said(&out).contains("could not look at"), "{}", said(&out));
+    assert!(said(&out).contains("could not inspect"), "{}", said(&out));
     assert!(!said(&out).contains("lost"), "{}", said(&out));
 }
 

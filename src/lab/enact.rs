@@ -28,12 +28,11 @@ use std::process::ExitCode;
 /// What to enact.
 #[derive(Args, Debug)]
 pub struct EnactArgs {
-    /// A file that `chainring check --mutant NAME --script FILE` has written; or the name of a
-    /// mutant, whose counterexample is searched for. `chainring check --mutants` prints all names.
+    /// A file written by `chainring check --mutant NAME --script FILE`, or the name of a mutant to
+    /// search a counterexample for. `chainring check --mutants --list` prints the names.
     #[arg(value_name = "FILE or MUTANT")]
     run: String,
-    /// The program whose nodes take the steps: a build with `--features mutants`. [default: this
-    /// program, which has to be one]
+    /// The program to run the nodes with, built with `--features mutants`. [default: this program]
     #[arg(long, value_name = "FILE")]
     program: Option<PathBuf>,
 }

@@ -124,8 +124,8 @@ impl Follower {
         let limits = |cluster: &Cluster| DoorConfig { without_passwords: false, ..cluster.door };
         let changes = [
             ("[tls]", files(started) != files(newer)),
-            ("[clients]", limits(started) != limits(newer)),
-            ("`threads`", started.loops != newer.loops),
+            ("[clients] (older name: [door])", limits(started) != limits(newer)),
+            ("`threads` (older name: `loops`)", started.loops != newer.loops),
         ];
         let changed: Vec<_> = changes.iter().filter(|(_, is)| *is).map(|(what, _)| *what).collect();
         (!changed.is_empty()).then(|| {
