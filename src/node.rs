@@ -61,6 +61,7 @@ use chainring_runtime::trace::TraceFile;
 use chainring_runtime::transport::{
     AddressBook, Endpoint, Key, Post, Transport, TransportConfig, TransportCounters, TransportError,
 };
+use futures_util::future::BoxFuture;
 use loops::Loops;
 use operate::{Access, AuditLink, Context, Operate, greeting, watch_contact, watch_disks};
 #[cfg(feature = "mutants")]
@@ -79,7 +80,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 use stores::{DisksOf, StoresError};
 use thiserror::Error;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
 /// How many messages may wait for a node's auditor. Each other member sends two a second.
@@ -237,14 +238,29 @@ impl Node {
         base: &Path,
         options: NodeOptions,
     ) -> Result<Self, NodeError> {
-        Ok(Node(match cluster.protocol {
-            config::Protocol::Chain => {
-                Kind::Chain(Running::start(cluster, tuning, node, base, options).await?)
-            }
-            config::Protocol::Ring => {
-                Kind::Ring(Running::start(cluster, tuning, node, base, options).await?)
-            }
-        }))
+        Self::start_boxed(cluster, tuning, node, base, options).await
+    }
+
+    /// An `async fn` is compiled in each crate that awaits it, with all the generic code that it
+    /// reaches: here both protocols. Behind a box, that code is compiled once, in this crate.
+    #[inline(never)]
+    fn start_boxed<'a>(
+        cluster: &'a Cluster,
+        tuning: &'a Tuning,
+        node: &'a NodeConfig,
+        base: &'a Path,
+        options: NodeOptions,
+    ) -> BoxFuture<'a, Result<Self, NodeError>> {
+        Box::pin(async move {
+            Ok(Node(match cluster.protocol {
+                config::Protocol::Chain => {
+                    Kind::Chain(Running::start(cluster, tuning, node, base, options).await?)
+                }
+                config::Protocol::Ring => {
+                    Kind::Ring(Running::start(cluster, tuning, node, base, options).await?)
+                }
+            }))
+        })
     }
 
     /// Where Redis clients connect.
@@ -274,9 +290,25 @@ impl Node {
     /// # Errors
     /// When an actor ended by itself: why.
     pub async fn serve(self, shutdown: impl Future<Output = ()>) -> Result<(), NodeError> {
+        let (stop, stopped) = oneshot::channel();
+        let mut serving = self.serve_boxed(stopped);
+        tokio::select! {
+            ended = &mut serving => return ended,
+            () = shutdown => drop(stop),
+        }
+        serving.await
+    }
+
+    /// Serves until the sender of `stopped` is dropped. Boxed as [`Self::start_boxed`] is.
+    #[inline(never)]
+    fn serve_boxed(
+        self,
+        stopped: oneshot::Receiver<()>,
+    ) -> BoxFuture<'static, Result<(), NodeError>> {
+        let shutdown = async { stopped.await.unwrap_or_default() };
         match self.0 {
-            Kind::Chain(running) => running.serve(shutdown).await,
-            Kind::Ring(running) => running.serve(shutdown).await,
+            Kind::Chain(running) => Box::pin(running.serve(shutdown)),
+            Kind::Ring(running) => Box::pin(running.serve(shutdown)),
         }
     }
 }
