@@ -174,7 +174,7 @@ fn deleting_a_lock_file_lets_no_second_node_in(protocol: Protocol) {
 fn while_a_disk_is_nearly_full_keys_are_read_and_deleted_through_every_node(protocol: Protocol) {
     let cluster = Cluster::of(protocol, 3);
     let limit = |current| {
-        let pid = Pid::from_child(&cluster.process(1).0);
+        let pid = Pid::from_child(cluster.process(1).0);
         let limit = Rlimit { current, ..getrlimit(Resource::Fsize) };
         prlimit(Some(pid), Resource::Fsize, limit).expect("a child");
     };

@@ -9,7 +9,7 @@
 //! line.
 //!
 //! A change that only adds variants at the *end* of an enum leaves all lines as they are and adds
-//! some. To write the file anew: `CHAINRING_GOLDEN=write cargo test --release --test golden`.
+//! some. To write the file anew: `cargo xtask regen golden`.
 
 use chainring_model::chain;
 use chainring_model::coordinator;
@@ -39,7 +39,7 @@ order.
   (What all nodes of a cluster must have alike in their files is in `wire_number` of the
   configuration, and no part of these bytes.)
 Then write the file anew, and read what `git diff` says of it:
-  CHAINRING_GOLDEN=write cargo test --release --test golden";
+  cargo xtask regen golden";
 
 /// The lines of the file: a sample's name, and its bytes.
 #[derive(Default)]

@@ -1,6 +1,7 @@
 //! The tables of docs/commands.md, written from the table of commands and from what is left out.
 //!
-//! A test holds the file to them; with `UPDATE=1` in its environment it writes them into the file.
+//! A test holds the file to them; `cargo xtask regen` writes them into the file, as the test does
+//! with `UPDATE=1` in its environment.
 
 use super::command::Command;
 use super::commands::COMMANDS;
@@ -109,7 +110,7 @@ mod tests {
         }
         assert!(
             file == whole,
-            "docs/commands.md is to be as follows; UPDATE=1 writes it:\n{whole}"
+            "docs/commands.md is to be as follows; `cargo xtask regen` writes it:\n{whole}"
         );
     }
 

@@ -1,4 +1,5 @@
-//! The arguments of commands, as clients are told of them: `COMMAND DOCS`, docs/commands.md, `HELP`.
+//! The arguments of commands, as clients are told of them: `COMMAND DOCS`, docs/commands.md,
+//! `HELP`.
 //!
 //! What is said here is not what is parsed: each command reads its words by itself.
 

@@ -11,6 +11,8 @@ use std::process::Command;
 const USAGE: &str = "\
 cargo xtask regen                        all in the first group
 cargo xtask regen commands               the tables of docs/commands.md
+cargo xtask regen configuration          the tables of docs/configuration.md
+cargo xtask regen picture                docs/stale-read.svg
 cargo xtask regen transcript             the replies in tests/resp/transcript.txt
 cargo xtask regen golden                 tests/golden/bytes.txt
 
@@ -20,7 +22,7 @@ cargo xtask regen mutation               proofs/data/mutation.tsv: `cargo xtask 
 cargo xtask regen redis-suite [SOURCE]   tests/redis-suite/README.md; clones Redis, and needs Tcl";
 
 /// The files that are written in moments, once the tests are built.
-const QUICK: [&str; 3] = ["commands", "transcript", "golden"];
+const QUICK: [&str; 5] = ["commands", "configuration", "picture", "transcript", "golden"];
 
 /// The heads of the tables that `commands_md` fills in.
 const COMMAND_TABLES: &str = "| where | what is different |\n\n\
@@ -47,6 +49,11 @@ fn regenerate(name: &str, arguments: &[String]) -> Anything<()> {
             print!("{}", commands_md(COMMAND_TABLES)?);
             Ok(())
         }
+        ("configuration", []) => run(test(&["--lib", "config::reference"]).env("UPDATE", "1")),
+        ("picture", []) => {
+            let draw = ["draw", "--mutant", "no lease wait", "--out", "docs/stale-read.svg"];
+            run(Command::new(program()?).current_dir(root()).args(draw))
+        }
         ("transcript", []) => run(test(&["--test", "program", "transcript"]).env("UPDATE", "1")),
         ("golden", []) => run(test(&["--test", "golden"]).env("CHAINRING_GOLDEN", "write")),
         ("models", _) => models::regenerate(arguments),
@@ -64,7 +71,7 @@ fn regenerate(name: &str, arguments: &[String]) -> Anything<()> {
 
 /// Runs tests that write the file which they otherwise compare with.
 fn test(which: &[&str]) -> Command {
-    cargo(&[&["test", "--release", "--workspace", "--quiet"], which].concat())
+    cargo(&[&["test", "--release", "--package", "chainring", "--quiet"], which].concat())
 }
 
 #[cfg(test)]
