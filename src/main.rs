@@ -1,7 +1,9 @@
 //! The program: parses the command line, and runs a command of `cli` or `lab`.
 
 #[macro_use]
+#[cfg_attr(not(feature = "lab"), allow(dead_code, reason = "only the lab uses some helpers"))]
 mod cli;
+#[cfg_attr(not(feature = "lab"), path = "no_lab.rs")]
 mod lab;
 
 use chainring::tell;

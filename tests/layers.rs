@@ -49,9 +49,14 @@ fn root() -> &'static Path {
 /// The crates that cargo would build for a package with edges of these kinds, or those next to it
 /// alone.
 fn tree(package: &str, edges: &str, depth: Option<&str>) -> BTreeSet<String> {
+    tree_with(package, edges, depth, &[])
+}
+
+/// The same, with further options of `cargo tree`.
+fn tree_with(package: &str, edges: &str, depth: Option<&str>, more: &[&str]) -> BTreeSet<String> {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.current_dir(root()).args(["tree", "--offline", "--prefix", "none", "--package", package]);
-    cargo.args(["--edges", edges]);
+    cargo.args(["--edges", edges]).args(more);
     if let Some(depth) = depth {
         cargo.args(["--depth", depth]);
     }
@@ -107,6 +112,16 @@ fn proofs_and_protocols_stand_below_the_process() {
         of(&["chainring-model", "chainring-store"])
     );
     assert_eq!(ours(&tree("chainring-client", "normal", None)), of(&[]));
+}
+
+#[test]
+fn a_node_without_the_lab_needs_neither_the_checker_nor_charts() {
+    let with = tree("chainring", "normal,build", None);
+    let without = tree_with("chainring", "normal,build", None, &["--no-default-features"]);
+    // tiny_http is not among these, because stateright always has it.
+    for name in ["chainring-proofs", "hdrhistogram", "plotters"] {
+        assert!(with.contains(name) && !without.contains(name), "{name}");
+    }
 }
 
 /// Of the standard library, what is the same at each run and touches nothing outside.
@@ -207,7 +222,7 @@ fn no_spelling_of_a_use_hides_what_it_names() {
 /// Fails unless the modules in `parent` are those of `layers`, which are listed lowest first, and
 /// each imports from lower layers only. `*` stands for all that are not listed.
 fn assert_layered(parent: &[&str], layers: &[&[&str]]) {
-    let (modules, arrows) = arrows(&root().join("src"), &["main", "compat"]);
+    let (modules, arrows) = arrows(&root().join("src"), &["main", "no_lab", "compat"]);
     let child = |path: &Module| {
         let is_inside = path.iter().zip(parent).all(|(name, wanted)| name == wanted);
         path.get(parent.len()).filter(|_| is_inside).cloned()
@@ -274,7 +289,7 @@ fn no_two_modules_know_each_other() {
         // `compat` only has earlier names of what the others define.
         ("proofs/src", &["compat"]),
         ("runtime/src", &["compat"]),
-        ("src", &["main", "compat"]),
+        ("src", &["main", "no_lab", "compat"]),
     ] {
         let (_, arrows) = arrows(&root().join(folder), without);
         found.extend(circles(&arrows).into_iter().map(|circle| format!("{folder}: {circle}")));
