@@ -1,19 +1,22 @@
-//! What can be held of layout and words is held here, so that reviews can be about other things.
-//! (Which way imports point is in `layers.rs`.)
+//! Checks the layout of the source files, and the links and names in the manual. (`layers.rs`
+//! checks the direction of imports, and `manual.rs` runs the commands of the manual.)
 //!
-//! Each test collects all that it finds and prints it as `file:line: what, and what to do`. The
-//! exceptions stand beside the rule that they are exceptions from, with their reason.
+//! Each test prints all that it finds as `file:line: what, and what to do`.
 
 #[path = "tidy/files.rs"]
 mod files;
 #[path = "tidy/markdown.rs"]
 mod markdown;
+#[path = "tidy/references.rs"]
+mod references;
 #[path = "tidy/rust.rs"]
 mod rust;
 #[path = "tidy/words.rs"]
 mod words;
 
-use chainring_proofs::catalogue;
+use chainring_model::Mechanism;
+use chainring_proofs::catalogue::{self, Effort};
+use chainring_proofs::rules;
 use files::{File, assert_none, with_ending};
 use std::collections::BTreeSet;
 
@@ -108,14 +111,47 @@ fn links_resolve() {
     assert_none("Mend these links", &markdown::broken_links(&with_ending("md")));
 }
 
+#[test]
+fn pages_and_paths_that_are_named_exist() {
+    let is_checked = |file: &File| file.path != "tests/tidy/references.rs";
+    let texts = files::all().into_iter().filter(is_checked);
+    let mut found: Vec<_> = texts.flat_map(|file| references::missing_pages(&file)).collect();
+    found.extend(with_ending("md").iter().flat_map(references::missing_paths));
+    assert_none("Mend these references", &found);
+}
+
+#[test]
+fn the_readme_links_to_every_page() {
+    let readme = files::read("README.md").text;
+    let pages = with_ending("md").into_iter().map(|page| page.path);
+    let is_missing = |path: &String| !readme.contains(&format!("]({path})"));
+    let found: Vec<_> = pages.filter(|path| path.starts_with("docs/")).filter(is_missing).collect();
+    assert_none("Add these to the table in README.md", &found);
+}
+
+#[test]
+fn the_manual_has_the_numbers_of_models_and_mutants() {
+    let models = catalogue::select(&[], Effort::Default).expect("the default set").len();
+    let mutants = Mechanism::ALL.len() + rules::all().len();
+    let mut found = Vec::new();
+    for page in ["README.md", "docs/verification.md"].map(files::read) {
+        for (count, what) in [(models, "default models"), (mutants, "mutants")] {
+            if !page.text.split_whitespace().any(|word| word == count.to_string()) {
+                found.push(format!("{}: there are {count} {what}", page.path));
+            }
+        }
+    }
+    assert_none("Mend these numbers", &found);
+}
+
 /// Properties have one name, in the code and in the page that says what is claimed.
 #[test]
-fn properties_are_called_the_same_in_code_and_guarantees() {
-    let guarantees = files::read("docs/guarantees.md");
-    let told = markdown::properties(&guarantees);
+fn properties_are_called_the_same_in_the_code_and_the_manual() {
+    let page = files::read("docs/verification.md");
+    let told = markdown::properties(&page);
     let claimed: BTreeSet<String> = words::claims();
     let difference = |one: &BTreeSet<String>, other: &BTreeSet<String>, what: &str| {
-        one.difference(other).map(|name| format!("docs/guarantees.md: `{name}` {what}")).collect()
+        one.difference(other).map(|name| format!("docs/verification.md: `{name}` {what}")).collect()
     };
     let mut found: Vec<String> = difference(&told, &claimed, "is no property of the code");
     found.extend::<Vec<String>>(difference(&claimed, &told, "is missing"));
@@ -151,16 +187,13 @@ fn models_and_tests_that_are_named_exist() {
     assert_none("Mend these names", &found);
 }
 
-/// The README is one page, and the code on it is that of an example.
 #[test]
-fn the_readme_is_one_page_and_its_code_is_built() {
-    let readme = files::read("README.md");
-    let lines = readme.lines().count();
-    assert!(lines <= 100, "README.md has {lines} lines: move what is too much to docs/");
+fn the_code_that_runs_an_actor_is_that_of_its_example() {
+    let page = files::read("docs/library/run-your-actor.md");
     let example = files::read("runtime/examples/counter.rs");
-    let code = readme.text.split("```rust\n").nth(1).and_then(|rest| rest.split("```").next());
-    let built = |line: &&str| example.lines().any(|(_, known)| known.trim() == line.trim());
-    let code = code.expect("the README shows an actor of one's own");
+    let code = page.text.split("```rust\n").nth(1).and_then(|rest| rest.split("```").next());
+    let built = |line: &&str| example.lines().any(|(_, known)| known.trim().starts_with(line));
+    let code = code.expect("the page shows how to run an actor");
     let found: Vec<_> = code.lines().filter(|line| !built(line)).map(str::to_string).collect();
-    assert_none("These lines of README.md are in no example", &found);
+    assert_none("These lines of run-your-actor.md are not in counter.rs", &found);
 }

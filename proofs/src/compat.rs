@@ -1,5 +1,5 @@
 //! Paths of an earlier release, so that programs written for it compile. New code uses the paths
-//! that these lead to; `docs/operating/upgrading.md` lists what has no alias.
+//! that these lead to; `docs/library/crates.md` lists what has no alias.
 //!
 //! Each module here is also at the root of the crate, or adds to the module of its name there.
 

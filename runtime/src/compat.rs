@@ -1,5 +1,5 @@
 //! Names of an earlier release, so that programs written for it compile.
-//! `docs/operating/upgrading.md` lists what has no alias.
+//! `docs/library/crates.md` lists what has no alias.
 
 use stateright::actor::Id;
 

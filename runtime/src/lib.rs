@@ -70,8 +70,8 @@
 //! ```
 //!
 //! In a node of several processes a [`Post`](transport::Post) takes the place of `()`. The page
-//! `docs/your-own-actor.md` goes on from here: what an actor's types must be, processes, faults,
-//! traces.
+//! `docs/library/run-your-actor.md` goes on from here: what an actor's types must be, processes,
+//! faults, traces.
 
 pub mod clock;
 pub mod codec;

@@ -10,7 +10,7 @@ use std::process::Command;
 pub const PASSWORD: &str = "open sesame";
 
 /// Makes a certificate for this machine that is its own authority, `NAME.crt` and `NAME.key`, by
-/// the command that docs/operations.md has.
+/// the command that docs/operating/security.md has.
 pub fn certificate(dir: &Path, name: &str) {
     let mut openssl = Command::new("openssl");
     openssl.args("req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2".split(' '));

@@ -5,8 +5,8 @@ use std::path::Path;
 
 /// The folders that hold what is ours; what a cluster or a build leaves beside them is not looked
 /// at.
-const FOLDERS: [&str; 9] =
-    ["client", "docs", "examples", "model", "proofs", "runtime", "src", "tests", "xtask"];
+pub const FOLDERS: [&str; 10] =
+    [".ci", "client", "docs", "examples", "model", "proofs", "runtime", "src", "tests", "xtask"];
 
 /// A text file.
 pub struct File {
@@ -43,7 +43,7 @@ pub fn read(path: &str) -> File {
     File { path: path.to_string(), text }
 }
 
-/// All Rust and Markdown files.
+/// All text files.
 pub fn all() -> Vec<File> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut paths = Vec::new();
@@ -51,7 +51,7 @@ pub fn all() -> Vec<File> {
         let name = entry.expect("an entry").file_name().to_string_lossy().into_owned();
         if FOLDERS.contains(&name.as_str()) {
             walk(&root.join(&name), &name, &mut paths);
-        } else if name.ends_with(".md") {
+        } else if name.ends_with(".md") || name.ends_with(".toml") || name == "justfile" {
             paths.push(name);
         }
     }
@@ -72,7 +72,7 @@ fn walk(folder: &Path, path: &str, paths: &mut Vec<String>) {
         let (place, path) = (entry.path(), format!("{path}/{name}"));
         if place.is_dir() {
             walk(&place, &path, paths);
-        } else if name.ends_with(".rs") || name.ends_with(".md") {
+        } else if fs::read_to_string(&place).is_ok() {
             paths.push(path);
         }
     }

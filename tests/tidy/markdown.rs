@@ -100,10 +100,10 @@ pub fn cells(line: &str) -> Vec<&str> {
     inner.split(" | ").map(str::trim).collect()
 }
 
-/// The properties that the guarantees name: the first column of the tables under "Properties",
+/// The properties that a page names: the first column of the tables under "Properties",
 /// where `;` stands between several. What is in italics says whose they are.
-pub fn properties(guarantees: &File) -> BTreeSet<String> {
-    let section = guarantees.text.split("\n## ").find(|part| part.starts_with("Properties"));
+pub fn properties(page: &File) -> BTreeSet<String> {
+    let section = page.text.split("\n## ").find(|part| part.starts_with("Properties"));
     let rows = section.unwrap_or_default().lines().filter(|line| line.starts_with("| "));
     let mut names = BTreeSet::new();
     for first in rows.filter_map(|row| cells(row).first().copied()).filter(|c| *c != "property") {

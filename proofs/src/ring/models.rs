@@ -17,7 +17,7 @@ fn swap(expected: &str, new: &str) -> Op {
     Op::CompareAndSwap { expected: expected.into(), new: Value::from(new) }
 }
 
-/// Every model of the ring. RESULTS.md says which of the deep ones have been explored to the end.
+/// Every model of the ring. `chainring check --list` marks those that are explored only in part.
 pub fn all() -> Vec<Named> {
     let families = [
         reads(),
