@@ -24,7 +24,7 @@ use tempfile::TempDir;
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Timeouts for machines that do other work too: no node is suspected that only waits for a turn.
-const PATIENT: &str =
+pub const PATIENT: &str =
     "[timeouts]\nheartbeat = 100\nlease = 1000\ngrant = 1200\nsuspect = 1200\ndeadline = 5000\n";
 
 /// The program under test.
@@ -454,7 +454,7 @@ fn starting() -> MutexGuard<'static, ()> {
 
 /// Whether no test of this process has had one of the ports in a cluster file. A port of a node
 /// that is down is free, but not for any other.
-fn are_new(text: &str) -> bool {
+pub fn are_new(text: &str) -> bool {
     static USED: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
     let lines = text.lines().filter(|line| line.starts_with("udp =") || line.starts_with("resp ="));
     let ports = lines.filter_map(|line| line.trim_matches('"').rsplit(':').next()?.parse().ok());

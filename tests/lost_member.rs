@@ -2,6 +2,7 @@
 //! operator's word.
 
 use crate::harness::{Cluster, eventually, role_of, run};
+use crate::manual;
 use redis::Commands;
 use serde_json::{Value, json};
 
@@ -83,12 +84,12 @@ fn a_chain_begins_anew_from_older_data_by_an_operators_word() {
         assert!(tries < 5, "node 3 has learned everything each time");
     }
     let file = cluster.file();
-    let reform = |arguments: &[&str]| {
-        let all = [&["reform", "--yes", "--config", file.to_str().unwrap()], arguments].concat();
-        let out = run(&all);
+    let on_cluster = |arguments: &[&str]| {
+        let out = run(&[arguments, &["--config", file.to_str().unwrap()]].concat());
         let said = [out.stdout, out.stderr].concat();
         (out.status.success(), String::from_utf8_lossy(&said).into_owned())
     };
+    let reform = |arguments: &[&str]| on_cluster(&[&["reform", "--yes"], arguments].concat());
     eventually("node 2 knows the view", || {
         let status = cluster.status(1);
         let second = status["nodes"].as_array().unwrap().iter().find(|it| it["node"] == 2).cloned();
@@ -104,7 +105,8 @@ fn a_chain_begins_anew_from_older_data_by_an_operators_word() {
         said.contains("--from NODE --accept-loss")
     });
 
-    let (done, said) = reform(&["--from", "2", "--accept-loss"]);
+    let (done, said) =
+        on_cluster(&manual::re_bootstrap().iter().map(String::as_str).collect::<Vec<_>>());
     assert!(done && said.contains("re-bootstrapped: chain 1 is at epoch"), "{said}");
     assert!(said.contains("with the data that node 2 had at index"), "{said}");
     let mut connection = cluster.connect(1);

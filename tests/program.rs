@@ -23,6 +23,7 @@ mod listings;
 mod loops;
 mod lossy;
 mod lost_member;
+mod manual;
 mod min_copies;
 mod operate;
 mod outage;
