@@ -209,7 +209,7 @@ fn new_stores_under_an_old_number_are_refused() {
     let file = cluster.file();
     assert!(run(&["init", "--config", file.to_str().unwrap(), "--id", "2"]).status.success());
     let said = cluster.refused(1);
-    assert!(said.contains("node 2 does not serve: node "), "{said}");
+    assert!(said.contains("node 2 refuses to serve: node "), "{said}");
     assert!(said.contains("knows it with other stores"), "{said}");
 }
 

@@ -112,8 +112,8 @@ pub fn init(args: &StoresArgs) -> Result<ExitCode, String> {
 /// What to do about a node whose stores the cluster file names, and which are not there.
 fn lost(config: &Path, node: &NodeConfig, base: &Path) -> String {
     format!(
-        "the stores of node {} are missing from {}, although {} records them: its disk is lost, \
-         and it must not start empty. Restore the directory, or leave the node stopped and add a \
+        "node {} has no stores in {}, although {} records that it had: its disk is lost, and it \
+         must not start empty. Restore the directory, or leave the node stopped and add a \
          replacement: `{} join --config {}`",
         node.id,
         node.directory(base).display(),

@@ -191,7 +191,7 @@ fn who_is_gone(ring: &RingReport, range: &str) -> Result<(Vec<u32>, Vec<String>)
     let mut matching = ring.lost_ranges.iter().filter(|lost| lost.upto.starts_with(&wanted));
     let Some(found) = matching.next() else {
         return Err(format!(
-            "no range without a majority ends at `{range}`; these are the first: {}",
+            "no range without a majority ends at `{range}`; such ranges include: {}",
             ring.names_of_lost()
         ));
     };

@@ -72,18 +72,22 @@ pub fn enact(args: &EnactArgs) -> Result<ExitCode, String> {
     let mutant = mutants::of(lacks);
     say!("{}, on real nodes:", picture.title);
     match take(&mutant, &picture, args, lacking) {
-        Ok(true) => say!("WRONG, as in the model: no order of the operations explains that\n"),
+        Ok(true) => say!("WRONG, as in the model: these operations are not linearizable\n"),
         Ok(false) => return Err("clients saw nothing wrong".to_string()),
         Err(Stop::Refused(why) | Stop::Failed(why)) => {
             return Err(format!("this run cannot be taken to a cluster: {why}"));
         }
     }
-    say!("The same of nodes that lack nothing:");
+    say!("The same steps on correct nodes:");
     match take(&mutant, &picture, args, Vec::new()) {
         Ok(false) => say!("RIGHT: clients saw nothing wrong"),
         Err(Stop::Refused(why)) => say!("RIGHT: they refuse that step. {why}"),
         Err(Stop::Failed(why)) => return Err(why),
-        Ok(true) => return Err("clients saw something wrong, although nothing is lacking".into()),
+        Ok(true) => {
+            return Err(
+                "clients saw something wrong, although the nodes have no injected bug".into()
+            );
+        }
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -95,7 +99,8 @@ fn take(
     args: &EnactArgs,
     options: Vec<String>,
 ) -> Result<bool, Stop> {
-    let directory = tempfile::tempdir().map_err(|error| format!("no directory: {error}"))?;
+    let directory = tempfile::tempdir()
+        .map_err(|error| format!("cannot create a temporary directory: {error}"))?;
     let program = args.program.clone();
     let mut stage = Stage::set(&mutant.entry.cast(), program, options, directory.path())?;
     stage.take(picture)?;

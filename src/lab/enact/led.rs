@@ -39,7 +39,8 @@ struct Led {
 
 /// What leads the actors of a node, at this socket.
 pub fn leader(node: u32, cluster: &Cluster, socket: &Path) -> Result<Leader, String> {
-    let failed = |error| format!("cannot be led at {}: {error}", socket.display());
+    let failed =
+        |error| format!("cannot connect to the control socket {}: {error}", socket.display());
     let stream = UnixStream::connect(socket).map_err(failed)?;
     writeln!(&stream, "{node}").map_err(failed)?;
     let names = names(cluster);
@@ -55,7 +56,9 @@ pub fn leader(node: u32, cluster: &Cluster, socket: &Path) -> Result<Leader, Str
                 }
             }
         });
-        let socket = stream.try_clone().unwrap_or_else(|error| panic!("no socket: {error}"));
+        let socket = stream
+            .try_clone()
+            .unwrap_or_else(|error| panic!("cannot use the control socket: {error}"));
         let (names, doors) = (names.clone(), doors.clone());
         let (is_ready, asked, is_owed) = (false, None, false);
         Box::new(Led { socket, commands, is_ready, asked, is_owed, names, doors })
