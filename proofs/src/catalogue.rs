@@ -15,7 +15,7 @@ use crate::claim::Claim;
 use crate::history::Recorder;
 use crate::{chain, coordinators, front, membership, ring, witness};
 use chainring_model::prune::Prune;
-use chainring_model::{Mechanism, Without};
+use chainring_model::{Mechanism, Rule, Without};
 use stateright::Model;
 use std::collections::BTreeSet;
 use std::hash::Hash;
@@ -89,7 +89,7 @@ impl Entry {
         self.endings_lacking(lacks.into(), options)
     }
 
-    fn endings_lacking(&self, lacks: Lack, options: &Options) -> liveness::Report {
+    pub(crate) fn endings_lacking(&self, lacks: Lack, options: &Options) -> liveness::Report {
         let mechanisms = lacks.mechanisms;
         let report = match &self.subject {
             Subject::Chain(setup) => {
@@ -212,7 +212,7 @@ pub fn select_endings(patterns: &[String], effort: Effort) -> Result<Vec<Entry>,
     let is_other = |pattern: &&String| all().iter().any(|entry| entry.name == **pattern);
     if let Some(other) = patterns.iter().find(is_other) {
         let names = endings().into_iter().map(|entry| entry.name).collect::<Vec<_>>().join(", ");
-        return Err(format!("`{other}` is not asked whether all ends. These models are: {names}"));
+        return Err(format!("`{other}` has no liveness properties. These models have: {names}"));
     }
     select_of(endings(), patterns, effort)
 }
@@ -247,9 +247,10 @@ fn select_of(all: Vec<Entry>, patterns: &[String], effort: Effort) -> Result<Vec
 
 /// Why a name is refused, with those that it may have been meant to be.
 pub fn unknown(name: &str) -> String {
-    if Mechanism::ALL.iter().any(|lacks| lacks.mutant() == name) {
+    let rules = Rule::ALL.iter().map(|rule| rule.mutant());
+    if Mechanism::ALL.iter().map(|lacks| lacks.mutant()).chain(rules).any(|it| it == name) {
         return format!(
-            "`{name}` is a mutant and no model: `chainring draw --mutant \"{name}\"` shows how it fails"
+            "`{name}` is a mutant and no model: `chainring check --mutant \"{name}\"` shows how it fails"
         );
     }
     let all = all();

@@ -118,6 +118,12 @@ pub trait Recorder<Msg>: Clone + Debug + Hash + PartialEq {
     fn heeds(_msg: &Msg) -> bool {
         true
     }
+
+    /// Of the history that a model starts with: operations that would have led to it, each with its
+    /// outcome unless it is still open. Pictures show them above the run.
+    fn earlier(&self) -> Vec<(Key, Op, Option<Outcome>)> {
+        Vec::new()
+    }
 }
 
 impl<Msg> Recorder<Msg> for () {
@@ -394,6 +400,16 @@ impl History {
 }
 
 impl Seen {
+    fn earlier(&self) -> Vec<(Key, Op, Option<Outcome>)> {
+        let (mut done, mut open) = (Vec::new(), Vec::new());
+        for (key, possible) in &self.keys {
+            let put = possible.settled().map(|value| Op::Put(value.clone()));
+            done.extend(put.map(|put| (key.clone(), put, Some(Outcome::Done))));
+            open.extend(possible.open_operations().map(|op| (key.clone(), op.clone(), None)));
+        }
+        [done, open].concat()
+    }
+
     fn begin_anew(&mut self) {
         self.begun_anew = true;
         self.acknowledged.clear();
@@ -519,6 +535,10 @@ impl Recorder<coordinator::MsgOf<View>> for Decisions {
 }
 
 impl Recorder<Msg> for History {
+    fn earlier(&self) -> Vec<(Key, Op, Option<Outcome>)> {
+        self.seen.earlier()
+    }
+
     fn sent(&self, Envelope { src, msg, .. }: Envelope<&Msg>) -> Option<Self> {
         match msg {
             Msg::Invoke(Invoke { id, key, op, .. }) => Some(self.call(src, *id, key, op)),
@@ -614,6 +634,10 @@ fn asks_anew(msg: &coordinator::MsgOf<View>) -> bool {
 
 /// On a ring, an operation that is refused leaves no trace: its client knows of no update.
 impl Recorder<ring::Msg> for History {
+    fn earlier(&self) -> Vec<(Key, Op, Option<Outcome>)> {
+        self.seen.earlier()
+    }
+
     fn sent(&self, Envelope { src, dst, msg }: Envelope<&ring::Msg>) -> Option<Self> {
         match msg {
             ring::Msg::Invoke(ring::msg::Invoke { id, key, op }) => {

@@ -4,27 +4,44 @@
 //! A run is told as [`Event`]s: what each actor did, why, and what it said then. A [`Picture`] is
 //! what there is to be seen of that. Time goes down, an actor is a column, and a message is an
 //! arrow from the event that sent it to the one that heard it. Views, leases and crashes are marks.
-//! Operations are bars beside the client that called them.
+//! Operations are bars beside the client that called them. A bar begins where the checker begins
+//! the operation, so the bars of a counterexample are the history that was judged.
 
+mod bars;
 mod depict;
 mod draw;
 mod events;
 mod label;
 
+pub(crate) use depict::{Call, Stage, spelled, told};
 pub use depict::{Depict, Said};
 pub use draw::WIDTH;
+pub(crate) use draw::kind;
 pub use events::{Cause, Event, Heard, Sent};
 pub use label::named;
 pub(crate) use label::short;
 
 use crate::claim::Claim;
-use chainring_model::kv::{Key, Op, OpId};
+use bars::Span;
+use chainring_model::kv::{Key, Op, Outcome};
 use stateright::actor::Id;
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
 /// Stands in a path where the steps begin that are taken again and again, for ever.
 pub const AGAIN: &str = "again";
+
+/// The name of the column that has the operations from before a run.
+pub const EARLIER: &str = "earlier";
+
+/// Which calls a picture shows.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Calls {
+    /// All, also those of which nothing has come yet.
+    All,
+    /// Those that something in the picture depends on.
+    Needed,
+}
 
 /// What there is to be seen of a run.
 #[derive(Clone, Debug, Default)]
@@ -59,6 +76,13 @@ impl Ending {
             Some(claim) => Ending::Falls(property.to_string(), claim.sentence().to_string()),
             None => Ending::Reached(property.to_string()),
         }
+    }
+
+    /// Of a run that violates these properties.
+    pub(crate) fn violated(properties: &[&str]) -> Self {
+        let claims = properties.iter().filter_map(|property| Claim::named(property));
+        let sentences: Vec<_> = claims.map(Claim::sentence).collect();
+        Ending::Falls(properties.join("; "), sentences.join(" "))
     }
 }
 
@@ -121,7 +145,7 @@ pub struct Operation {
     pub op: Op,
     /// The same in words.
     pub what: String,
-    /// In which row it begins.
+    /// In which row its bar begins.
     pub from: usize,
     /// In which row it ends, and its outcome.
     pub ended: Option<(usize, String)>,
@@ -188,36 +212,33 @@ impl Picture {
     }
 
     /// What there is to be seen of this, by actors that have these names by their ids.
-    pub fn of(names: &[String], mut events: Vec<Event>) -> Self {
+    pub fn of(names: &[String], events: Vec<Event>) -> Self {
+        Self::staged(names, events, &[], Calls::All)
+    }
+
+    /// The same of a simulated chain or ring, whose operations begin as those of a model do.
+    pub(crate) fn of_simulation(names: &[String], events: Vec<Event>) -> Self {
+        let stages = bars::of_simulation(&events);
+        Self::staged(names, events, &stages, Calls::All)
+    }
+
+    /// The same, where these stages, each with the index of its event, say where operations begin.
+    pub(crate) fn staged(
+        names: &[String],
+        mut events: Vec<Event>,
+        stages: &[(usize, Stage)],
+        calls: Calls,
+    ) -> Self {
         let sources = sources(&mut events);
-        let mut down = BTreeSet::new();
-        let mut is_shown: Vec<_> = events.iter().map(|event| event.is_shown).collect();
-        for (event, is_shown) in events.iter().zip(&mut is_shown) {
-            match event.cause {
-                Cause::Crashes(_) => drop(down.insert(event.id)),
-                // One that comes back is seen to.
-                Cause::Starts => *is_shown |= down.remove(&event.id),
-                // Every operation has its bar, also one whose first messages were lost.
-                Cause::Hears(ref heard) => *is_shown |= heard.begins.is_some(),
-                Cause::Fires(_)
-                | Cause::Loses(_)
-                | Cause::Syncs
-                | Cause::Performs
-                | Cause::Suffers(_) => {}
-            }
-        }
-        for index in (0..events.len()).rev() {
-            if is_shown[index] {
-                sources[index].iter().for_each(|source| is_shown[*source] = true);
-            }
-        }
-        let shown: Vec<_> = (0..events.len()).filter(|index| is_shown[*index]).collect();
-        let row_of = |event: usize| shown.binary_search(&event).ok();
+        let spans = bars::spans(&mut events, stages);
+        let mut shown = shown(&events, &sources, &spans, calls);
+        bars::delay_calls(&mut shown, &events, &sources, &spans);
+        let row_of: HashMap<usize, usize> = shown.iter().copied().zip(0..).collect();
         let columns = Columns::of(shown.iter().map(|index| &events[*index]));
         let name = |id: Id| name(names, id);
         let rows = shown.iter().map(|index| {
             let event = &events[*index];
-            let sent = || sources[*index].first().and_then(|source| row_of(*source));
+            let sent = || sources[*index].first().and_then(|source| row_of.get(source).copied());
             let kind = match &event.cause {
                 Cause::Hears(heard) => {
                     Kind::Heard { from: columns.place(heard.from), sent: sent() }
@@ -238,12 +259,67 @@ impl Picture {
                 marks: event.marks.iter().map(|mark| label::named(mark, names)).collect(),
             }
         });
-        Picture {
-            rows: rows.collect(),
-            operations: operations(&events, &columns, &shown),
-            actors: columns.0.iter().map(|id| name(*id)).collect(),
-            ..Picture::default()
+        let actors = columns.0.iter().map(|id| name(*id)).collect();
+        let mut picture = Picture { rows: rows.collect(), actors, ..Picture::default() };
+        for span in spans {
+            let client = columns.place(span.call.client);
+            picture.add(span, client, &row_of);
         }
+        picture.operations.sort_by_key(|operation| operation.from);
+        picture
+    }
+
+    /// Adds the bar of an operation, if it has begun. A call in the row before belongs to the bar.
+    /// Any other call is drawn as a message.
+    fn add(&mut self, span: Span, client: usize, row_of: &HashMap<usize, usize>) {
+        let row = |event: usize| row_of.get(&event).copied();
+        let (called, began) = (span.called.and_then(row), span.began.and_then(row));
+        let from = began.map(|began| called.filter(|called| called + 1 == began).unwrap_or(began));
+        let Call { id, key, op, what, .. } = span.call;
+        if let Some(called) = called.filter(|_| called != from) {
+            self.rows[called].label = format!("calls {what}");
+        }
+        if let Some(from) = from {
+            let ended = span.ended.and_then(|(event, outcome)| Some((row(event)?, outcome)));
+            self.operations.push(Operation { client, lane: id.lane, key, op, what, from, ended });
+        }
+    }
+
+    /// The same after these operations from before the run, in a first column [`EARLIER`].
+    pub(crate) fn after(mut self, earlier: &[(Key, Op, Option<Outcome>)]) -> Self {
+        if earlier.is_empty() {
+            return self;
+        }
+        let count = earlier.len();
+        self.actors.insert(0, EARLIER.to_string());
+        for row in &mut self.rows {
+            row.actor += 1;
+            if let Kind::Heard { from, sent } | Kind::Lost { from, sent } = &mut row.kind {
+                (*from, *sent) = (*from + 1, sent.map(|sent| sent + count));
+            }
+        }
+        for operation in &mut self.operations {
+            operation.client += 1;
+            operation.from += count;
+            operation.ended.iter_mut().for_each(|(row, _)| *row += count);
+        }
+        for (from, (key, op, outcome)) in earlier.iter().enumerate() {
+            let (key, op, what) = (key.clone(), op.clone(), spelled(key, op));
+            let row = Row {
+                at: None,
+                actor: 0,
+                kind: Kind::Own,
+                label: String::new(),
+                line: format!("before the run: {what}"),
+                is_step: false,
+                is_again: false,
+                marks: Vec::new(),
+            };
+            self.rows.insert(from, row);
+            let (lane, ended) = (from as u32, outcome.as_ref().map(|it| (from, told(it))));
+            self.operations.insert(from, Operation { client: 0, lane, key, op, what, from, ended });
+        }
+        self
     }
 
     /// The steps of the run, as a [schedule](crate::checker::schedule) has them.
@@ -255,6 +331,40 @@ impl Picture {
 /// What an actor is called.
 fn name(names: &[String], id: Id) -> String {
     names.get(usize::from(id)).cloned().unwrap_or_else(|| format!("x{}", usize::from(id)))
+}
+
+/// The indices of the events that a picture shows, in order.
+fn shown(events: &[Event], sources: &[Vec<usize>], spans: &[Span], calls: Calls) -> Vec<usize> {
+    let mut down = BTreeSet::new();
+    let mut is_shown: Vec<_> = events.iter().map(|event| event.is_shown).collect();
+    for (event, is_shown) in events.iter().zip(&mut is_shown) {
+        match event.cause {
+            Cause::Crashes(_) => drop(down.insert(event.id)),
+            // One that comes back is seen to.
+            Cause::Starts => *is_shown |= down.remove(&event.id),
+            Cause::Hears(_)
+            | Cause::Fires(_)
+            | Cause::Loses(_)
+            | Cause::Syncs
+            | Cause::Performs
+            | Cause::Suffers(_) => {}
+        }
+    }
+    for span in spans {
+        if let Some(called) = span.called {
+            let Event { is_step, marks, .. } = &events[called];
+            is_shown[called] =
+                calls == Calls::All || span.began.is_some() || *is_step || !marks.is_empty();
+        }
+    }
+    let ends = spans.iter().flat_map(|span| [span.began, span.ended.as_ref().map(|it| it.0)]);
+    ends.flatten().for_each(|index| is_shown[index] = true);
+    for index in (0..events.len()).rev() {
+        if is_shown[index] {
+            sources[index].iter().for_each(|source| is_shown[*source] = true);
+        }
+    }
+    (0..events.len()).filter(|index| is_shown[*index]).collect()
 }
 
 /// The events that each event needs: the one that sent the message that is heard, first. A message
@@ -320,28 +430,6 @@ impl Columns {
     fn place(&self, id: Id) -> usize {
         self.0.iter().position(|known| *known == id).unwrap_or(0) // all of them are here
     }
-}
-
-/// The operations that begin in what is shown.
-fn operations(events: &[Event], columns: &Columns, shown: &[usize]) -> Vec<Operation> {
-    let mut operations: Vec<(OpId, Operation)> = Vec::new();
-    for (row, event) in shown.iter().map(|index| &events[*index]).enumerate() {
-        if let Cause::Hears(Heard { from, begins: Some((id, key, op)), .. }) = &event.cause {
-            let (client, what) = (columns.place(*from), depict::spelled(key, op));
-            let (key, op) = (key.clone(), op.clone());
-            operations.push((
-                *id,
-                Operation { client, lane: id.lane, key, op, what, from: row, ended: None },
-            ));
-        }
-        for (id, outcome) in event.sends.iter().filter_map(|sent| sent.ends.as_ref()) {
-            let open = operations.iter_mut().rfind(|(open, _)| open == id);
-            if let Some((_, operation)) = open.filter(|(_, it)| it.ended.is_none()) {
-                operation.ended = Some((row, outcome.clone()));
-            }
-        }
-    }
-    operations.into_iter().map(|(_, operation)| operation).collect()
 }
 
 #[cfg(test)]

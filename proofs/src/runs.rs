@@ -3,39 +3,24 @@
 //! A check counts the steps of a run as it takes them, and takes several steps of actors together.
 //! A picture has each of them; so have schedules, and the pages of `chainring explore`.
 
+mod mutant;
+mod variant;
+
+pub use mutant::AnyMutant;
+pub use variant::{Inspection, Variant};
+
 use crate::catalogue::{Entry, Lack, Question};
-use crate::checker::explore::Sight;
+use crate::checker::explore::{Sight, Stepper};
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
 use crate::checker::schedule::{Followed, follow};
 use crate::checker::state::{CheckedState, Internable};
 use crate::history::Recorder;
-use crate::mutants;
-use crate::picture::{Ending, Picture};
+use crate::picture::Picture;
 use crate::rules::Breach;
 use chainring_model::Mechanism;
 use chainring_model::prune::Prune;
-
-/// What there is to be seen of a path.
-struct Draw<'a> {
-    path: &'a str,
-}
-
-impl Question for Draw<'_> {
-    type Answer = Result<Picture, String>;
-
-    fn ask<A, H>(
-        self,
-        model: impl Fn() -> Checked<A, H>,
-        _: impl Fn(&Checked<A, H>, &CheckedState<A, H>) -> bool,
-    ) -> Result<Picture, String>
-    where
-        A: Prune + Internable + Send + Sync,
-        H: Recorder<A::Msg> + Send + Sync + 'static,
-    {
-        model().picture(self.path)
-    }
-}
+use std::sync::Arc;
 
 /// What comes of following a schedule, until a property falls.
 struct Follow<'a> {
@@ -61,24 +46,22 @@ impl Question for Follow<'_> {
     }
 }
 
-/// What there is to be seen where a path ends.
-struct Look<'a> {
-    path: &'a str,
-}
+/// The model, with its types hidden.
+struct Erase;
 
-impl Question for Look<'_> {
-    type Answer = Option<Sight>;
+impl Question for Erase {
+    type Answer = Arc<dyn Stepper>;
 
     fn ask<A, H>(
         self,
         model: impl Fn() -> Checked<A, H>,
         _: impl Fn(&Checked<A, H>, &CheckedState<A, H>) -> bool,
-    ) -> Option<Sight>
+    ) -> Arc<dyn Stepper>
     where
         A: Prune + Internable + Send + Sync,
         H: Recorder<A::Msg> + Send + Sync + 'static,
     {
-        model().look(self.path)
+        Arc::new(model())
     }
 }
 
@@ -133,14 +116,7 @@ impl Entry {
     /// check may go a little beyond the model's bounds (see [`reduce`](mod@crate::checker::reduce),
     /// "Eager sending"): steps that are not possible within them are tried without.
     pub fn retrace(&self, lacks: Option<Mechanism>, steps: &str, until: Option<&str>) -> Followed {
-        let followed = self.follow(lacks, steps, until);
-        match followed.stuck {
-            None => followed,
-            Some(_) => {
-                let question = Follow { schedule: steps, until, is_bounded: false };
-                self.ask_of(lacks, Pruning::Steps, question)
-            }
-        }
+        self.variant(lacks).retrace(steps, until)
     }
 
     /// What there is to be seen of a run that a check has printed, of the protocol as it is or
@@ -154,29 +130,19 @@ impl Entry {
         path: &str,
         shows: Option<&str>,
     ) -> Result<Picture, String> {
-        let mut about = vec![format!("{}: {}", self.about, self.configuration())];
-        let mut title = self.name.to_string();
-        if let Some(lacks) = lacks {
-            title += &format!(", {}", lacks.mutant());
-            about.push(mutants::introduced(lacks));
-        }
-        let ending = shows.map(Ending::of);
-        let pruning = self.reductions_of_path(lacks);
-        Ok(Picture { title, about, ending, ..self.ask_of(lacks, pruning, Draw { path })? })
+        self.variant(lacks).picture(path, shows)
     }
 
     /// The reductions with which a check, or a mutant's schedule, counts the steps of a run.
     pub fn reductions_of_path(&self, lacks: Option<Mechanism>) -> Pruning {
-        let mutant = lacks.map(mutants::of).filter(|mutant| mutant.entry.name == self.name);
-        let is_followed = mutant.is_some_and(|mutant| mutant.schedule.is_some());
-        if is_followed { Pruning::Steps } else { self.reductions() }
+        self.variant(lacks).reductions_of_path()
     }
 
     /// What there is to be seen where a path ends, of the protocol as it is or without a mechanism.
     /// Every step of an actor is a step here: see [`Self::single_steps`]. Nothing if there is no
     /// such path.
     pub fn look(&self, lacks: Option<Mechanism>, path: &str) -> Option<Sight> {
-        self.ask_of(lacks, Pruning::Steps, Look { path })
+        self.variant(lacks).stepper().sight(path)
     }
 
     /// A path that a check has printed, as one of single steps.
@@ -184,10 +150,12 @@ impl Entry {
     /// # Errors
     /// When there is no such path; a sentence.
     pub fn single_steps(&self, lacks: Option<Mechanism>, path: &str) -> Result<String, String> {
-        let picture = self.picture(lacks, path, None)?;
-        let steps = picture.steps().collect::<Vec<_>>().join("\n");
-        let Followed { stuck, trace, .. } = self.follow(lacks, &steps, None);
-        stuck.map_or(Ok(trace.path), Err)
+        let variant = self.variant(lacks);
+        variant.single_steps(&variant.picture(path, None)?)
+    }
+
+    fn variant(&self, lacks: Option<Mechanism>) -> Variant {
+        Variant { entry: self.clone(), mutant: lacks.map(AnyMutant::from) }
     }
 }
 
@@ -197,17 +165,6 @@ impl Breach {
     /// # Errors
     /// When the mutant is not caught.
     pub fn picture(&self) -> Result<Picture, String> {
-        let Breach { rule, entry, falls, schedule } = self;
-        let report = self.hunt(None).report;
-        let trace = report.verdict(*falls).and_then(|verdict| verdict.trace.as_ref());
-        let trace = trace.ok_or_else(|| format!("`{}` is not caught", rule.mutant()))?;
-        let pruning = if schedule.is_some() { Pruning::Steps } else { entry.reductions() };
-        let about = vec![
-            format!("{}: {}", entry.about, entry.configuration()),
-            format!("Here the protocol breaks this rule. {}", rule.sentence()),
-        ];
-        let title = format!("{}, {}", entry.name, rule.mutant());
-        let drawn = entry.ask_of(Lack::from(*rule), pruning, Draw { path: &trace.path })?;
-        Ok(Picture { title, about, ending: Some(Ending::of(falls.name())), ..drawn })
+        Variant::from(AnyMutant::from(self.clone())).search(None, None)
     }
 }

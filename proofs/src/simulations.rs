@@ -134,7 +134,7 @@ impl Simulation {
         let without = lacks.map(|lacks| format!(", {}", lacks.mutant())).unwrap_or_default();
         let ending = fell.map(|(property, _)| Ending::of(property));
         let title = format!("{}, seed {seed}{without}", self.name());
-        let picture = Picture::of(&names, events);
+        let picture = Picture::of_simulation(&names, events);
         let about = match picture.rows.len().checked_sub(rows) {
             None | Some(0) => {
                 "What has changed something, and the messages that it came of.".to_string()

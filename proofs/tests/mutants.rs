@@ -1,48 +1,70 @@
 //! The controls: every mutant is caught by the property that names it.
 
+#[path = "mutants/bars.rs"]
+mod bars;
+
 use chainring_model::{Mechanism, Rule};
 use chainring_proofs::catalogue::{self, Effort, Entry, Steps};
 use chainring_proofs::checker::crash_points::Order;
 use chainring_proofs::checker::run::Options;
 use chainring_proofs::claim::Claim;
-use chainring_proofs::mutants::{self, Catch, Mutant};
+use chainring_proofs::mutants::{self, Catch};
+use chainring_proofs::picture::Ending;
 use chainring_proofs::rules::{self, Breach};
+use chainring_proofs::runs::{AnyMutant, Variant};
 use chainring_proofs::threads::side_by_side;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// What is wrong with the hunt for a mutant, or with the picture of what it has found: the steps
-/// that the picture shows have to be possible one by one, where no steps are taken together, and
-/// the same property has to fall.
-fn wrong(mutant: &Mutant) -> Option<String> {
-    let Catch { mutant: name, property, caught, length, stuck, report, .. } = mutant.hunt();
-    if !caught || length == 0 {
+/// What is wrong with the hunt for a mutant, or with the picture of what it has found.
+fn wrong(mutant: &AnyMutant) -> Option<String> {
+    let Catch { mutant: name, property, caught, stuck, report, .. } = mutant.hunt(None);
+    let trace = report.verdict(property).and_then(|verdict| verdict.trace.as_ref());
+    let Some(trace) = trace.filter(|_| caught) else {
         return Some(format!("{name} escaped `{property}`: {report}{}", stuck.unwrap_or_default()));
-    }
-    let path = &report.verdict(property)?.trace.as_ref()?.path;
-    let picture = match mutant.entry.picture(Some(mutant.lacks), path, None) {
-        Ok(picture) => picture,
-        Err(error) => return Some(format!("{name} has no picture: {error}")),
     };
+    // A run that never ends may begin at once.
+    if trace.steps.is_empty() && mutant.entry().steps != Steps::Fair {
+        return Some(format!("{name} violates `{property}` before its first step"));
+    }
+    let why = wrong_picture(mutant, &trace.path)?;
+    Some(format!("the picture of {name} ({}) is wrong: {why}", report.name))
+}
+
+/// The bars of a picture have to show the violation. Its steps have to be possible one by one,
+/// where no steps are taken together, and the same property has to be violated then.
+fn wrong_picture(mutant: &AnyMutant, path: &str) -> Option<String> {
+    let (variant, claim) = (Variant::from(mutant.clone()), mutant.violates());
+    let picture = match variant.picture(&variant.shortened(path, claim), None) {
+        Ok(picture) => picture,
+        Err(error) => return Some(error),
+    };
+    let is_violated = |claim: Claim| match &picture.ending {
+        Some(Ending::Falls(names, _)) => names.split("; ").any(|name| name == claim.name()),
+        Some(Ending::Reached(_)) | None => false,
+    };
+    let is_linearizable = !is_violated(Claim::Linearizable) && !is_violated(Claim::ListingsCurrent);
+    if let Some(why) = bars::mistake(&picture, claim, is_linearizable) {
+        return Some(why);
+    }
     let steps = picture.steps().collect::<Vec<_>>().join("\n");
     // What ends, or can, is asked of whole graphs: there it is enough that the steps are possible.
-    let is_of_state = matches!(mutant.entry.steps, Steps::Whole | Steps::CrashPoints(_));
-    let until = Some(property).filter(|_| is_of_state);
-    let followed = mutant.entry.retrace(Some(mutant.lacks), &steps, until);
+    let is_of_state = matches!(mutant.entry().steps, Steps::Whole | Steps::CrashPoints(_));
+    let until = Some(claim).filter(|_| is_of_state);
+    let followed = variant.retrace(&steps, until);
     if until.is_none() && followed.stuck.is_none() {
         return None;
     }
-    let why = followed.stuck.unwrap_or_else(|| format!("`{property}` does not fall"));
-    let said = format!("the picture of {name} ({}) is wrong: {why}\n{steps}", report.name);
-    followed.fell.is_none().then_some(said)
+    let why = followed.stuck.unwrap_or_else(|| format!("`{claim}` is not violated"));
+    followed.fell.is_none().then(|| format!("{why}\n{steps}"))
 }
 
 /// Each search has one thread, so that its length is the same every time; so there are two of them
 /// at a time.
 #[test]
 fn every_mutant_is_caught_by_the_property_that_names_it() {
-    let all = mutants::all();
+    let all = AnyMutant::all();
     let wrong: Vec<_> = side_by_side(&all, wrong).into_iter().flatten().collect();
     assert!(wrong.is_empty(), "{} of {}:\n\n{}", wrong.len(), all.len(), wrong.join("\n\n"));
 }
@@ -68,17 +90,14 @@ fn the_intact_protocol_passes_where_its_mutants_fail() {
     }
 }
 
-/// Each rule has one control. The protocol that keeps the rule passes there, as above.
+/// Each rule has one control, which is hunted above. The protocol that keeps the rule passes there,
+/// as above.
 #[test]
 fn every_broken_rule_is_caught_where_the_intact_protocol_passes() {
     let all = rules::all();
     let mut controlled: Vec<_> = all.iter().map(|breach| breach.rule).collect();
     controlled.sort();
     assert_eq!(controlled, Rule::ALL);
-    for catch in side_by_side(&all, |breach| breach.hunt(None)) {
-        let Catch { mutant, caught, report, stuck, .. } = catch;
-        assert!(caught, "{mutant} escaped: {report}{}", stuck.unwrap_or_default());
-    }
     for Breach { rule, entry, falls, schedule, .. } in all {
         match schedule {
             None => assert_eq!(entry.effort, Effort::Default, "no test explores {}", entry.name),

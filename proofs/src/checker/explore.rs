@@ -1,5 +1,13 @@
 //! Looking at one state of a model: how it was reached, what holds there, and what can come next.
 
+mod served;
+mod snapshot;
+mod stepper;
+
+pub(crate) use served::serve;
+pub use snapshot::{ActorView, Field};
+pub(crate) use stepper::{Stepper, shortest_violation, until_violated};
+
 use super::checked::Checked;
 use super::schedule::show;
 use super::state::Internable;

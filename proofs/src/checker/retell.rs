@@ -2,13 +2,13 @@
 
 use super::checked::{Action, ActionIn, Checked};
 use super::intern::Interned;
-use super::state::{CheckedState, EnvelopeOf, Internable};
+use super::state::{CheckedState, EnvelopeOf, Internable, opened};
 use super::told::{Told, listen};
 use crate::history::Recorder;
-use crate::picture::{AGAIN, Cause, Event, Heard, Picture, Sent};
+use crate::picture::{AGAIN, Calls, Cause, Ending, Event, Heard, Picture, Sent, Stage};
 use chainring_model::prune::Prune;
-use stateright::Model;
 use stateright::actor::Id;
+use stateright::{Expectation, Model};
 
 /// The states of a path, each with the action that was taken there.
 type Steps<A, H> = Vec<(CheckedState<A, H>, Option<ActionIn<A>>)>;
@@ -29,17 +29,28 @@ where
         let Some((stem, cycle)) = path.split_once(&format!("/{AGAIN}/")) else {
             return Ok(self.picture_of(&walk(path)?));
         };
-        let once = self.retell(&walk(stem)?).len();
-        let mut events = self.retell(&walk(&format!("{stem}/{cycle}"))?);
-        for event in events.iter_mut().skip(once) {
+        let once = self.retell(&walk(stem)?).events.len();
+        let mut teller = self.retell(&walk(&format!("{stem}/{cycle}"))?);
+        for event in teller.events.iter_mut().skip(once) {
             (event.is_again, event.is_shown) = (true, event.is_shown || event.is_step);
         }
-        Ok(Picture::of(&self.names(), events))
+        Ok(teller.picture(Calls::All))
     }
 
     /// What there is to be seen of a path of this model.
     pub(crate) fn picture_of(&self, steps: &Steps<A, H>) -> Picture {
-        Picture::of(&self.names(), self.retell(steps))
+        let mut violated = Vec::new();
+        for property in self.properties.iter().filter(|it| it.expectation == Expectation::Always) {
+            if steps.last().is_some_and(|(last, _)| !(property.condition)(self, last)) {
+                violated.push(property.name);
+            }
+        }
+        if violated.is_empty() {
+            return self.retell(steps).picture(Calls::All);
+        }
+        // A call of which nothing has come explains no violated invariant.
+        let ending = Some(Ending::violated(&violated));
+        Picture { ending, ..self.retell(steps).picture(Calls::Needed) }
     }
 
     /// The states of a path.
@@ -59,7 +70,7 @@ where
     }
 
     /// What the actors do on a path, each step with all that it stands for.
-    fn retell(&self, steps: &Steps<A, H>) -> Vec<Event> {
+    fn retell(&self, steps: &Steps<A, H>) -> Teller<'_, A, H> {
         let mut teller = Teller::new(self);
         for (state, told) in self.beginnings() {
             if steps.first().is_some_and(|(first, _)| *first == state) {
@@ -69,16 +80,20 @@ where
         }
         for (state, action) in steps {
             let Some(action) = action else { break };
-            let (_, told) = listen(|| self.next_state(state, action.clone()));
+            let (next, told) = listen(|| self.next_state(state, action.clone()));
             let first = teller.events.len();
             teller.take(told, false);
+            // With crash points, a history misses a message that leaves its receiver as it is.
+            if next.is_some_and(|next| next.system.history == state.system.history) {
+                teller.stages.retain(|(of, it)| *of < first || !matches!(it, Stage::Begins(_)));
+            }
             if let (Action::CrashAfter(_, count), Some(event)) =
                 (action, teller.events.get_mut(first))
             {
                 event.cause = Cause::Crashes(*count);
             }
         }
-        teller.events
+        teller
     }
 }
 
@@ -89,6 +104,8 @@ where
 {
     model: &'a Checked<A, H>,
     events: Vec<Event>,
+    /// What events do to operations, each with the index of its event.
+    stages: Vec<(usize, Stage)>,
     /// What each actor believes.
     states: Vec<Interned<A::State>>,
     /// What the actor of each number was called at first.
@@ -106,13 +123,28 @@ where
             Some(begun) => begun.actor_states.clone(),
             None => ids.clone().map(|id| Interned::new(model.down(Id::from(id)))).collect(),
         };
-        Teller { model, events: Vec::new(), states, called: ids.collect() }
+        Teller { model, events: Vec::new(), stages: Vec::new(), states, called: ids.collect() }
+    }
+
+    fn picture(self, calls: Calls) -> Picture {
+        let picture = Picture::staged(&self.model.names(), self.events, &self.stages, calls);
+        match self.model.begun {
+            Some(_) => picture,
+            None => picture.after(&self.model.inner.init_history.earlier()),
+        }
+    }
+
+    /// The last event does this to operations.
+    fn stage(&mut self, stages: Vec<Stage>) {
+        let last = self.events.len().saturating_sub(1);
+        self.stages.extend(stages.into_iter().map(|stage| (last, stage)));
     }
 
     /// What is told of one step of the model, or of its beginning.
     fn take(&mut self, told: Vec<Told<A>>, is_beginning: bool) {
         let (mut is_first, mut at_once, mut aside) = (!is_beginning, false, false);
         for told in told {
+            let mut stages = Vec::new();
             let (id, cause) = match told {
                 Told::AtOnce => {
                     at_once = true;
@@ -128,7 +160,10 @@ where
                     continue;
                 }
                 Told::Starts(id) => (id, Cause::Starts),
-                Told::Hears(envelope) => (envelope.dst, Cause::Hears(self.heard(&envelope))),
+                Told::Hears(envelope) => {
+                    stages = A::stages_of_message(opened(&envelope));
+                    (envelope.dst, Cause::Hears(self.heard(&envelope)))
+                }
                 Told::Fires(id, timer) => (id, Cause::Fires(format!("{timer:?}"))),
                 Told::Crashes(id) => {
                     self.states[usize::from(id)] = Interned::new(self.model.down(id));
@@ -156,6 +191,7 @@ where
             let is_heard = matches!(cause, Cause::Hears(_));
             let is_step = is_first || aside || !at_once && is_heard;
             self.add(cause, self.real(id), (is_shown, is_step), aside);
+            self.stage(stages);
             (is_first, at_once, aside) = (false, false, false);
         }
     }
@@ -184,6 +220,8 @@ where
             Told::Becomes(id, state) => {
                 let before = std::mem::replace(&mut self.states[usize::from(id)], state);
                 marks = A::marks(&before, &state);
+                let actor = &self.model.actors()[usize::from(id)];
+                self.stage(actor.stages_of_change(id, &before, &state));
             }
             Told::Sends(envelope) => sent = Some(self.sent(&envelope, false)),
             Told::Waits(envelope) => sent = Some(self.sent(&envelope, true)),

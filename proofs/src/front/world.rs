@@ -20,13 +20,13 @@ use crate::checker::model::Checked;
 use crate::checker::state::{CheckedState, System as SystemOf};
 use crate::history::Recorder;
 use crate::history::linearizable::{Command, Linearizations};
-use crate::picture::Depict;
+use crate::picture::{Call, Depict, Stage, spelled, told};
 use chainring_model::Without;
 use chainring_model::front::{Exchange, Next, Queues};
 use chainring_model::kv::{Key, Op, OpId, Outcome, Value};
 use chainring_model::prune::Prune;
 use chainring_model::release::Release;
-use stateright::actor::{Actor, ActorModelAction, Id, Out, model_timeout};
+use stateright::actor::{Actor, ActorModelAction, Envelope, Id, Out, model_timeout};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -319,13 +319,33 @@ impl Depict for ProofActor {
         }
     }
 
-    fn marks(before: &ActorState, after: &ActorState) -> Vec<String> {
-        let (ActorState::Connection(before), ActorState::Connection(after)) = (before, after)
+    fn stages_of_message(Envelope { msg, .. }: Envelope<&Msg>) -> Vec<Stage> {
+        match msg {
+            Msg::Ask { id, .. } => vec![Stage::Begins(OpId { seq: 0, ..*id })],
+            Msg::Tell { .. } => Vec::new(),
+        }
+    }
+
+    fn stages_of_change(&self, client: Id, _: &ActorState, after: &ActorState) -> Vec<Stage> {
+        let (ProofActor::Connection(connection), ActorState::Connection(after)) = (self, after)
         else {
             return Vec::new();
         };
-        let answers = new_answers(before, after);
-        answers.map(|(_, (key, outcome))| format!("answers {key:?}: {outcome:?}")).collect()
+        let mut stages = Vec::new();
+        for (place, (key, command)) in (0..).zip(&connection.commands) {
+            let (op, what) = match command {
+                Command::Operation(op) => (op.clone(), spelled(key, op)),
+                Command::Exchange(Exchange(op)) => {
+                    (op.clone(), format!("{} and get", spelled(key, op)))
+                }
+            };
+            let id = id_of(client, place);
+            stages.push(Stage::Called(Call { id, client, key: key.clone(), op, what }));
+            if let Some((_, outcome)) = after.answers.get(&place) {
+                stages.extend([Stage::Begins(id), Stage::Ends(id, told(outcome))]);
+            }
+        }
+        stages
     }
 }
 

@@ -137,6 +137,19 @@ impl Linearizations {
         self.open.len()
     }
 
+    /// The value that the key may have if no open operation has taken effect.
+    pub(super) fn settled(&self) -> Option<&Value> {
+        self.worlds.iter().find(|world| world.done.is_empty())?.value.as_ref()
+    }
+
+    /// The single operations that have begun and not ended.
+    pub(super) fn open_operations(&self) -> impl Iterator<Item = &Op> {
+        self.open.values().filter_map(|(command, _)| match command {
+            Command::Operation(op) => Some(op),
+            Command::Exchange(_) => None,
+        })
+    }
+
     /// Whether what clients saw is linearizable.
     pub fn is_possible(&self) -> bool {
         !self.worlds.is_empty()

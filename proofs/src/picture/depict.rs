@@ -4,13 +4,13 @@ use chainring_model::chain::msg::{Ack, Durable, Invoke, Reply, Request, Return, 
 use chainring_model::chain::{self, ChainActor, ChainState};
 use chainring_model::coordinator::msg::Install;
 use chainring_model::coordinator::{self, Coordinator, CoordinatorState, StateOf};
-use chainring_model::kv::{Key, Op, OpId, Outcome, Value};
+use chainring_model::kv::{Key, Op, OpId, Outcome, Refusal, Value};
 use chainring_model::mechanism::Mechanisms;
 use chainring_model::membership::{self, Member};
-use chainring_model::ring::msg::{Accept, Prepare, Promise, Rows, Vote};
+use chainring_model::ring::msg::{Accept, Prepare, Promise, Read, Rows, Vote};
 use chainring_model::ring::{self, RingActor, RingState};
 use chainring_model::store::Store;
-use stateright::actor::Actor;
+use stateright::actor::{Actor, Envelope, Id};
 
 /// An actor of which a picture can show more than what it hears.
 pub trait Depict: Actor {
@@ -37,6 +37,18 @@ pub trait Depict: Actor {
     fn is_client(&self) -> bool {
         false
     }
+
+    /// What the arrival of a message does to operations, where they do not begin with their calls.
+    #[doc(hidden)]
+    fn stages_of_message(_envelope: Envelope<&Self::Msg>) -> Vec<Stage> {
+        Vec::new()
+    }
+
+    /// What a change of its state does to operations.
+    #[doc(hidden)]
+    fn stages_of_change(&self, _: Id, _before: &Self::State, _after: &Self::State) -> Vec<Stage> {
+        Vec::new()
+    }
 }
 
 /// What a message says of an operation.
@@ -47,8 +59,40 @@ pub enum Said {
     Ends(OpId, String),
 }
 
+/// What an event does to an operation, beyond what [`Said`] tells.
+#[derive(Clone, Debug)]
+pub enum Stage {
+    /// When an operation that has just been called does not begin yet.
+    Waits(OpId),
+    /// When a client calls an operation without a message to a gateway. It does not begin yet.
+    Called(Call),
+    /// When an operation begins, if it has not.
+    Begins(OpId),
+    /// When an operation ends with this outcome, if it has not.
+    Ends(OpId, String),
+}
+
+/// What a client asks for.
+#[derive(Clone, Debug)]
+pub struct Call {
+    pub id: OpId,
+    pub client: Id,
+    pub key: Key,
+    pub op: Op,
+    /// The operation in words.
+    pub what: String,
+}
+
+impl Call {
+    /// A listing, which reads every key.
+    fn listing(client: Id, ticket: u64) -> Self {
+        let id = OpId { gateway: client, incarnation: 0, lane: (ticket >> 32) as u32, seq: ticket };
+        Call { id, client, key: "*".into(), op: Op::Get, what: "list keys".to_string() }
+    }
+}
+
 /// An operation in words.
-pub(super) fn spelled(key: &Key, op: &Op) -> String {
+pub(crate) fn spelled(key: &Key, op: &Op) -> String {
     let key = key.escape_ascii();
     match op {
         Op::Get => format!("get {key}"),
@@ -64,7 +108,7 @@ pub(super) fn spelled(key: &Key, op: &Op) -> String {
 }
 
 /// An outcome in words.
-fn told(outcome: &Outcome) -> String {
+pub(crate) fn told(outcome: &Outcome) -> String {
     match outcome {
         Outcome::Value(value) => value.escape_ascii().to_string(),
         Outcome::Done => "done".to_string(),
@@ -72,6 +116,30 @@ fn told(outcome: &Outcome) -> String {
         Outcome::Refused(refusal) => format!("{refusal:?}").to_lowercase(),
         Outcome::Unknown => "unknown".to_string(),
     }
+}
+
+/// Whether an outcome, in words, is the result of the operation. Otherwise its client gave up.
+pub(super) fn is_definite(outcome: &str) -> bool {
+    let refusals = [Refusal::Unavailable, Refusal::TooLarge].map(Outcome::Refused);
+    refusals.iter().chain([&Outcome::Unknown]).all(|other| told(other) != outcome)
+}
+
+/// A listing begins when the first replica hears of it.
+fn listing_begins(client: Id, ticket: u64) -> Vec<Stage> {
+    let call = Call::listing(client, ticket);
+    let begins = Stage::Begins(call.id);
+    vec![Stage::Called(call), begins]
+}
+
+/// A listing ends with these keys, or with their number alone.
+fn listing_ends(client: Id, ticket: u64, keys: &[String], total: u64) -> Vec<Stage> {
+    let outcome = match (keys, total) {
+        ([], 0) => "no keys".to_string(),
+        ([], 1) => "1 key".to_string(),
+        ([], total) => format!("{total} keys"),
+        (keys, _) => format!("keys: {}", keys.join(" ")),
+    };
+    vec![Stage::Ends(Call::listing(client, ticket).id, outcome)]
 }
 
 impl Said {
@@ -102,7 +170,7 @@ fn chain_view(view: &chain::View) -> String {
     format!("view {}: {}{}", view.epoch, ids(&view.chain), learner.unwrap_or_default())
 }
 
-fn ids<'a>(ids: impl IntoIterator<Item = &'a stateright::actor::Id>) -> String {
+fn ids<'a>(ids: impl IntoIterator<Item = &'a Id>) -> String {
     ids.into_iter().map(|id| format!("{id:?}")).collect::<Vec<_>>().join(" ")
 }
 
@@ -187,6 +255,21 @@ where
 
     fn is_client(&self) -> bool {
         matches!(self, ChainActor::Script(_))
+    }
+
+    fn stages_of_message(Envelope { src, dst, msg }: Envelope<&chain::Msg>) -> Vec<Stage> {
+        if let chain::Msg::Invoke(Invoke { id, .. }) = msg {
+            return vec![Stage::Waits(*id)];
+        }
+        if let chain::Msg::Request(Request { id, .. }) = msg {
+            return vec![Stage::Begins(*id)];
+        }
+        if let chain::Msg::Scan(scan) = msg {
+            return listing_begins(src, scan.ticket);
+        }
+        let chain::Msg::Scanned(page) = msg else { return Vec::new() };
+        let keys: Vec<_> = page.keys.iter().map(|key| key.escape_ascii().to_string()).collect();
+        listing_ends(dst, page.ticket, &keys, page.total)
     }
 }
 
@@ -274,6 +357,30 @@ where
 
     fn is_client(&self) -> bool {
         matches!(self, RingActor::Script(_))
+    }
+
+    fn stages_of_message(Envelope { src, msg, .. }: Envelope<&ring::Msg>) -> Vec<Stage> {
+        if let ring::Msg::Invoke(invoke) = msg {
+            return vec![Stage::Waits(invoke.id)];
+        }
+        if let ring::Msg::Read(Read { id, .. })
+        | ring::Msg::Prepare(Prepare { id, .. })
+        | ring::Msg::Accept(Accept { id, .. }) = msg
+        {
+            return vec![Stage::Begins(*id)];
+        }
+        let ring::Msg::Scan(scan) = msg else { return Vec::new() };
+        listing_begins(src, scan.ticket)
+    }
+
+    /// A client merges the pages of a listing. A key on which they disagree gets a question mark.
+    fn stages_of_change(&self, id: Id, _: &RingState<S>, after: &RingState<S>) -> Vec<Stage> {
+        let RingState::Script(after) = after else { return Vec::new() };
+        let Some((ticket, found)) = &after.found else { return Vec::new() };
+        let spell = |(key, is_agreed): &(Key, bool)| {
+            format!("{}{}", key.escape_ascii(), if *is_agreed { "" } else { "?" })
+        };
+        listing_ends(id, *ticket, &found.iter().map(spell).collect::<Vec<_>>(), 0)
     }
 }
 

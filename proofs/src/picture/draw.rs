@@ -1,11 +1,15 @@
 //! Pictures as SVG.
 
-use super::{Ending, Kind, Picture, Row};
+use super::depict::is_definite;
+use super::{EARLIER, Ending, Kind, Operation, Picture, Row};
 use svg::Document;
 use svg::node::element::{Circle, Group, Line, Rectangle, Style, Text, Title};
 
 /// How far it is from row to row.
 const ROW: f64 = 29.0;
+
+/// How high a line of text below the run is.
+const LINE: f64 = 17.0;
 
 /// How high the names of actors are.
 const HEAD: f64 = 34.0;
@@ -24,6 +28,12 @@ const COLUMN: std::ops::Range<f64> = 115.0..230.0;
 
 /// How much room there is behind the last column, whose texts have no other column to go on into.
 const EDGE: f64 = 24.0;
+
+/// How wide a bar is, with the gap to the next one of the same client.
+const BAR: f64 = 12.0;
+
+/// How many bars of one client stand side by side. Further ones are drawn over these.
+const ABREAST: usize = 4;
 
 /// How wide a picture is that has a page of its own, if its actors have room.
 pub const WIDTH: f64 = 1360.0;
@@ -76,7 +86,9 @@ impl Picture {
     pub fn to_svg(&self, width: f64) -> String {
         let place = Place::of(self, width);
         let (width, bottom) = (place.right + EDGE, Place::y(self.rows.len()));
-        let height = bottom + if self.ending.is_some() { ROW } else { 0.0 };
+        let (class, ending) = self.ending_lines(width - place.left);
+        let height = bottom + if ending.is_empty() { 0.0 } else { ROW - LINE };
+        let height = height + LINE * ending.len() as f64;
         let head = svg::node::element::Marker::new()
             .set("id", "head")
             .set("viewBox", "0 0 8 8")
@@ -116,21 +128,35 @@ impl Picture {
         if let Some(first) = self.rows.iter().position(|row| row.is_again) {
             let (from, until) = (Place::y(first) - ROW * 0.6, bottom - ROW * 0.4);
             let x = place.right - 6.0;
-            let again = Text::new("again and again").set("class", "fell");
+            let again = Text::new("repeats forever").set("class", "fell");
             let again = again.set("x", x - 4.0).set("y", from + 4.0).set("text-anchor", "end");
             drawn = drawn.add(line("again", (x, from), (x, until))).add(again);
         }
-        let ending = self.ending.as_ref().map(|ending| match ending {
-            Ending::Falls(name, sentence) => {
-                ("fell", format!("✗ This is not true any more: {sentence} ({name})"))
-            }
-            Ending::Reached(name) => ("reached", format!("✓ {name}")),
-        });
-        if let Some((class, text)) = ending {
-            let text = Text::new(text).set("class", class);
-            drawn = drawn.add(text.set("x", place.left).set("y", bottom + 8.0));
+        for (number, text) in ending.into_iter().enumerate() {
+            let text = Text::new(text).set("class", class).set("x", place.left);
+            drawn = drawn.add(text.set("y", bottom + 8.0 + LINE * number as f64));
         }
         drawn.to_string()
+    }
+
+    /// The class of what is said below the run, and its lines within this width.
+    fn ending_lines(&self, width: f64) -> (&'static str, Vec<String>) {
+        let (class, text) = match &self.ending {
+            None => return ("", Vec::new()),
+            Some(Ending::Falls(name, sentence)) => {
+                ("fell", format!("✗ This property is violated: {sentence} ({name})"))
+            }
+            Some(Ending::Reached(name)) => ("reached", format!("✓ {name}")),
+        };
+        let most = (width / 7.4) as usize; // bold letters are at most so wide, on average
+        let mut lines: Vec<String> = Vec::new();
+        for word in text.split_whitespace() {
+            match lines.last_mut().filter(|line| line.len() + word.len() < most) {
+                Some(line) => *line += &format!(" {word}"),
+                None => lines.push(word.to_string()),
+            }
+        }
+        (class, lines)
     }
 
     /// The names of the actors alone, as they stand in a drawing of this width, whose style they
@@ -175,25 +201,67 @@ impl Picture {
 
     /// The operations of clients.
     fn bars(&self, place: &Place, bottom: f64) -> Group {
-        let mut drawn = Group::new();
+        let last = |it: &Operation| it.ended.as_ref().map_or(usize::MAX, |(row, _)| *row);
+        // Each takes the first place beside its client's line that is free.
+        let mut placed: Vec<(&Operation, usize)> = Vec::new();
         for operation in &self.operations {
-            let (x, top) = (place.x(operation.client), Place::y(operation.from) - 8.0);
-            let (until, class) = match &operation.ended {
-                Some((row, _)) => (Place::y(*row) + 8.0, "bar"),
-                None => (bottom - ROW * 0.3, "bar open"),
+            let is_taken = |slot: &usize| {
+                let mut others = placed.iter().filter(|(_, taken)| taken == slot);
+                others.any(|(it, _)| it.client == operation.client && last(it) >= operation.from)
+            };
+            let slot = (0..ABREAST).find(|slot| !is_taken(slot)).unwrap_or(0);
+            placed.push((operation, slot));
+        }
+        let mut drawn = Group::new();
+        for (operation, slot) in &placed {
+            // A text stands to the right of all bars in its row.
+            let beside = |row: usize| {
+                let there = placed.iter().filter(|(it, _)| {
+                    it.client == operation.client && (it.from..=last(it)).contains(&row)
+                });
+                let slots = there.map(|(_, slot)| *slot).max().unwrap_or(0);
+                place.x(operation.client) + BAR * slots as f64 + 10.0
+            };
+            let text = |row: usize, y: f64, text: &str| {
+                let text = Text::new(fitted(text, place)).set("class", "said");
+                text.set("x", beside(row)).set("y", y)
+            };
+            let x = place.x(operation.client) + BAR * *slot as f64;
+            let (top, end) = (Place::y(operation.from) - 8.0, bottom - ROW * 0.3);
+            let (until, class, outcome) = match &operation.ended {
+                Some((row, outcome)) if is_definite(outcome) => {
+                    (Place::y(*row) + 8.0, "bar", outcome.as_str())
+                }
+                Some((row, outcome)) => (Place::y(*row) + 8.0, "bar open", outcome.as_str()),
+                None => (end, "bar open", "no answer"),
             };
             let bar = Rectangle::new().set("class", class).set("rx", 3);
             let bar = bar.set("x", x - 5.0).set("y", top).set("width", 10);
-            drawn = drawn.add(bar.set("height", (until - top).max(16.0)));
-            let text = |y: f64, text: &str| {
-                Text::new(text).set("class", "said").set("x", x + 10.0).set("y", y)
-            };
-            drawn = drawn.add(text(top + 12.0, &fitted(&operation.what, place)));
-            if let Some((row, outcome)) = &operation.ended {
+            let whole =
+                format!("{}: {} → {outcome}", self.actors[operation.client], operation.what);
+            let mut group = Group::new()
+                .set("class", "operation")
+                .add(Title::new(whole))
+                .add(bar.set("height", (until - top).max(16.0)));
+            // Where the client itself takes the step, the row's label stands in the first line.
+            let first = self.rows.get(operation.from);
+            let is_taken =
+                first.is_some_and(|it| it.actor == operation.client && !it.label.is_empty());
+            let y = top + if is_taken { 19.0 } else { 12.0 };
+            let (mut what, mut answer) = (operation.what.clone(), None);
+            match &operation.ended {
+                Some((row, _)) if is_taken && *row == operation.from => {
+                    what += &format!(" → {outcome}")
+                }
                 // Below what its gateway hears in that row, which may reach as far as this.
-                let y = (Place::y(*row) + 11.0).max(top + 26.0);
-                drawn = drawn.add(text(y, &fitted(&format!("→ {outcome}"), place)));
+                Some((row, _)) => answer = Some((*row, (Place::y(*row) + 11.0).max(y + 14.0))),
+                None => {}
             }
+            group = group.add(text(operation.from, y, &what));
+            if let Some((row, y)) = answer {
+                group = group.add(text(row, y, &format!("→ {outcome}")));
+            }
+            drawn = drawn.add(group);
         }
         drawn
     }
@@ -208,7 +276,10 @@ fn named(place: &Place, actor: usize, name: &str) -> [Text; 2] {
 }
 
 /// What an actor of Chainring is, by its name.
-fn kind(name: &str) -> &'static str {
+pub(crate) fn kind(name: &str) -> &'static str {
+    if name == EARLIER {
+        return "before this run";
+    }
     match name.split_at_checked(1) {
         Some((letter, number)) if number.chars().all(char::is_numeric) => match letter {
             "r" => "replica",
@@ -217,7 +288,7 @@ fn kind(name: &str) -> &'static str {
             "s" => "client",
             "c" => "coordinator",
             "m" => "failure detector",
-            "o" => "decides views",
+            "o" => "oracle",
             "x" => "operator",
             _ => "", // of another system
         },

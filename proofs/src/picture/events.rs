@@ -143,7 +143,7 @@ impl Cause {
             Cause::Loses(heard) => format!("lost: {}", heard.label(names)),
             Cause::Fires(timer) => label::timer(timer, names),
             Cause::Crashes(_) => "crashes".to_string(),
-            Cause::Syncs => "its disk has that".to_string(),
+            Cause::Syncs => "disk syncs".to_string(),
             Cause::Performs => "goes on".to_string(),
             Cause::Suffers(what) => what.clone(),
         }

@@ -39,7 +39,7 @@ pub(crate) fn timer(text: &str, names: &[String]) -> String {
         ("Heartbeat", "sends a heartbeat"),
         ("Lapse", "a lease ends"),
         ("Expire", "a grant ends, to"),
-        ("Suspect", "no word from"),
+        ("Suspect", "times out on"),
         ("Drive", "proposes"),
         ("Resend", "sends again"),
         ("Retry", "asks again"),

@@ -6,8 +6,8 @@ use crate::cli::common::plan::Plan;
 use chainring::config::{Cluster, PerChain, Protocol};
 use chainring::local::processes::{How, Processes};
 use chainring_proofs::chain::FIRST_EPOCH;
-use chainring_proofs::picture::{Kind, Operation, Picture};
-use std::collections::{BTreeMap, BTreeSet};
+use chainring_proofs::picture::{EARLIER, Kind, Operation, Picture};
+use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::net::SocketAddr;
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -101,17 +101,13 @@ impl Stage {
 
     /// Takes the steps of a run.
     pub fn take(&mut self, picture: &Picture) -> Result<(), Stop> {
-        let (mut called, mut steps) = (BTreeSet::new(), 0);
+        let is_of_run = |it: &&Operation| picture.actors[it.client] != EARLIER;
+        let mut steps = 0;
         for (number, row) in picture.rows.iter().enumerate() {
-            let sent = match row.kind {
-                Kind::Heard { sent, .. } | Kind::Lost { sent, .. } => sent,
-                Kind::Crashed | Kind::Started | Kind::Own => None,
-            };
-            let begins = |it: &&Operation| Some(it.from) == sent && !called.contains(&it.from);
-            if let Some(operation) = picture.operations.iter().find(begins) {
-                called.insert(operation.from);
+            let mut operations = picture.operations.iter().filter(is_of_run);
+            if let Some(operation) = operations.find(|it| it.from == number) {
                 // What has ended in the model has ended here, before this one begins.
-                let ended = picture.operations.iter();
+                let ended = picture.operations.iter().filter(is_of_run);
                 let ended =
                     ended.filter(|it| it.ended.as_ref().is_some_and(|(row, _)| *row < number));
                 self.clients.wait(ended.count());

@@ -121,14 +121,14 @@ impl Display for Lasso {
         if self.cycle.is_empty() {
             writeln!(f, "       and nothing happens any more")?;
         } else {
-            writeln!(f, "       and from here, again and again:")?;
+            writeln!(f, "       and these steps repeat forever:")?;
         }
         for (number, step) in self.cycle.iter().enumerate() {
             writeln!(f, "  {:>3}. {step}", self.stem.len() + number + 1)?;
         }
         match &self.astray {
-            None => write!(f, "       In simulation, too: {ROUNDS} rounds, back to the same state"),
-            Some(why) => write!(f, "       In simulation it is NOT so: {why}"),
+            None => write!(f, "       A simulation confirms the cycle, {ROUNDS} times over"),
+            Some(why) => write!(f, "       A simulation does NOT confirm the cycle: {why}"),
         }
     }
 }

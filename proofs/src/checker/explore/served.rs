@@ -1,0 +1,207 @@
+//! The one model that stateright's Explorer is given: any [`Stepper`] as a stateright [`Model`].
+//!
+//! The Explorer's checker replays the whole path to each state that it visits. So a state keeps its
+//! predecessor alive and remembers its live successors, and a replay only follows pointers. The
+//! newest states stay alive, too: each request replays every example that was found, many times.
+
+use super::stepper::{Position, Stepper};
+use crate::picture::{Ending, Picture};
+use stateright::{Expectation, Model, Path, Property};
+use std::collections::VecDeque;
+use std::fmt::{self, Debug, Formatter};
+use std::hash::{Hash, Hasher};
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+/// How wide a sequence diagram is, beside the Explorer's lists.
+const WIDTH: f64 = 880.0;
+
+/// How many of the newest states stay alive.
+const RECENT: usize = 4096;
+
+/// The Explorer shows the name of this type as that of the model.
+struct Chainring {
+    stepper: Arc<dyn Stepper>,
+    first: Vec<State>,
+    recent: Mutex<VecDeque<State>>,
+    /// How many states the search has generated, and how many it may.
+    generated: AtomicUsize,
+    max_states: usize,
+}
+
+#[derive(Clone)]
+struct State(Arc<Node>);
+
+struct Node {
+    position: Box<dyn Position>,
+    before: Option<State>,
+    /// Its place among the actions of the state before, or among the initial states.
+    place: usize,
+    /// The successors that are alive, by the places of their actions.
+    after: Mutex<Vec<(usize, Weak<Node>)>>,
+}
+
+/// The action at a place of a state.
+#[derive(Clone, PartialEq)]
+struct Action(State, usize);
+
+/// Runs stateright's Explorer until the process ends.
+pub(crate) fn serve(stepper: Arc<dyn Stepper>, addr: SocketAddr, max_states: usize) {
+    Chainring::new(stepper, max_states).checker().serve(addr);
+}
+
+impl Chainring {
+    fn new(stepper: Arc<dyn Stepper>, max_states: usize) -> Self {
+        let first = Arc::clone(&stepper).first().into_iter().enumerate();
+        let first: Vec<_> = first.map(|(place, it)| State::new(it, None, place)).collect();
+        // The initial states are counted before the server starts.
+        let max_states = max_states.max(first.len());
+        Chainring {
+            stepper,
+            first,
+            recent: Mutex::default(),
+            generated: AtomicUsize::new(0),
+            max_states,
+        }
+    }
+
+    /// The invariants that a state violates, and in a dead end what should have come before it.
+    fn violated(&self, state: &State) -> Option<Ending> {
+        let position = &state.0.position;
+        let is_end = || (0..position.actions()).all(|place| position.after(place).is_none());
+        let claims = self.stepper.claims().into_iter().enumerate();
+        let violated = claims.filter(|(place, (expectation, _))| match expectation {
+            Expectation::Always => !position.satisfies(*place),
+            Expectation::Eventually => !position.satisfies(*place) && is_end(),
+            Expectation::Sometimes => false,
+        });
+        let names: Vec<_> = violated.map(|(_, (_, name))| name).collect();
+        (!names.is_empty()).then(|| Ending::violated(&names))
+    }
+}
+
+impl State {
+    fn new(position: Box<dyn Position>, before: Option<State>, place: usize) -> Self {
+        State(Arc::new(Node { position, before, place, after: Mutex::default() }))
+    }
+
+    /// The places of the steps that lead here, as in `0/3/1`.
+    fn path(&self) -> String {
+        let back = std::iter::successors(Some(self), |state| state.0.before.as_ref());
+        let mut places: Vec<_> = back.map(|state| state.0.place.to_string()).collect();
+        places.reverse();
+        places.join("/")
+    }
+}
+
+/// A property's condition is a plain function, so each place has a function of its own.
+fn condition<const PLACE: usize>(_: &Chainring, state: &State) -> bool {
+    state.0.position.satisfies(PLACE)
+}
+
+macro_rules! conditions {
+    ($($place:literal)+) => { &[$(condition::<$place>),+] };
+}
+
+const CONDITIONS: &[fn(&Chainring, &State) -> bool] = conditions!(
+    0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20 21 22 23 24 25 26 27 28 29 30 31 32 33 34
+    35 36 37 38 39 40 41 42 43 44 45 46 47 48 49 50 51 52 53 54 55 56 57 58 59 60 61 62 63
+);
+
+impl Model for Chainring {
+    type State = State;
+    type Action = Action;
+
+    fn init_states(&self) -> Vec<State> {
+        self.first.clone()
+    }
+
+    fn actions(&self, state: &State, actions: &mut Vec<Action>) {
+        actions.extend((0..state.0.position.actions()).map(|place| Action(state.clone(), place)));
+    }
+
+    fn next_state(&self, last: &State, Action(_, place): Action) -> Option<State> {
+        let mut after = last.0.after.lock().unwrap_or_else(PoisonError::into_inner);
+        after.retain(|(_, node)| node.strong_count() > 0);
+        let known = after.iter().find(|(of, _)| *of == place).and_then(|(_, node)| node.upgrade());
+        known.map(State).or_else(|| {
+            let next = State::new(last.0.position.after(place)?, Some(last.clone()), place);
+            after.push((place, Arc::downgrade(&next.0)));
+            let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+            recent.truncate(RECENT);
+            recent.push_front(next.clone());
+            Some(next)
+        })
+    }
+
+    fn format_action(&self, action: &Action) -> String {
+        format!("{action:?}")
+    }
+
+    fn format_step(&self, last: &State, Action(_, place): Action) -> Option<String> {
+        let changes = last.0.position.after(place)?.snapshot().changes(&last.0.position.snapshot());
+        Some(format!("What this step has changed:\n{changes}"))
+    }
+
+    /// The sequence diagram, which also names the properties that are violated where it ends.
+    fn as_svg(&self, path: Path<State, Action>) -> Option<String> {
+        let picture = self.stepper.drawn(&path.last_state().path()).ok()?;
+        let picture = Picture { ending: self.violated(path.last_state()), ..picture };
+        (!picture.rows.is_empty()).then(|| picture.to_svg(WIDTH))
+    }
+
+    fn properties(&self) -> Vec<Property<Self>> {
+        let claims = self.stepper.claims();
+        assert!(claims.len() <= CONDITIONS.len(), "a model has more properties than CONDITIONS");
+        let property =
+            |((expectation, name), &condition)| Property { expectation, name, condition };
+        claims.into_iter().zip(CONDITIONS).map(property).collect()
+    }
+
+    /// Only the search asks this, once for each state that it generates. At its limit the search
+    /// waits forever: if it ended, the Explorer would say that every undecided property holds.
+    fn within_boundary(&self, _: &State) -> bool {
+        if self.generated.fetch_add(1, Ordering::Relaxed) >= self.max_states {
+            loop {
+                std::thread::park();
+            }
+        }
+        true
+    }
+}
+
+impl Drop for Node {
+    /// One predecessor after the other: a path may be longer than the stack is deep.
+    fn drop(&mut self) {
+        let mut before = self.before.take();
+        while let Some(mut node) = before.and_then(|state| Arc::into_inner(state.0)) {
+            before = node.before.take();
+        }
+    }
+}
+
+impl Hash for State {
+    fn hash<S: Hasher>(&self, hasher: &mut S) {
+        self.0.position.fingerprint().hash(hasher);
+    }
+}
+
+impl PartialEq for State {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+            || self.0.position.fingerprint() == other.0.position.fingerprint()
+    }
+}
+
+impl Debug for State {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.0.position.snapshot())
+    }
+}
+
+impl Debug for Action {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0.0.position.action(self.1))
+    }
+}

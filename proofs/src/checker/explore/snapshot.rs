@@ -1,0 +1,230 @@
+//! A state of a model as text: the fields of each actor, and what a step has changed.
+//!
+//! Fields are read from how Rust prints a state, so an actor implements nothing for this.
+
+use crate::picture::{kind, named};
+use std::fmt::{self, Display, Formatter};
+
+/// An actor in a state of a model.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ActorView {
+    /// What it is called, such as `r0`.
+    pub name: String,
+    /// What it is, such as `replica`.
+    pub role: &'static str,
+    /// Whether it has crashed and not recovered.
+    pub is_down: bool,
+    /// Its state and its timers, and its disk where that has something else than its memory.
+    pub fields: Vec<Field>,
+}
+
+/// A part of an actor's state, before and after the last step.
+#[derive(Clone, Debug, Eq, PartialEq)]
+#[non_exhaustive]
+pub struct Field {
+    /// Its name. An entry of a map is called `map[key]`.
+    pub name: String,
+    /// Its value before the step, if it existed.
+    pub before: Option<String>,
+    /// Its value after the step, if it exists.
+    pub after: Option<String>,
+}
+
+/// A state of a model, with each part as Rust prints it.
+pub(crate) struct Snapshot {
+    pub names: Vec<String>,
+    pub actors: Vec<Printed>,
+    /// The messages in flight, as schedules name them.
+    pub messages: Vec<String>,
+    /// What else tells this state from others, by name.
+    pub rest: Vec<(&'static str, String)>,
+}
+
+/// An actor, with each part as Rust prints it.
+pub(crate) struct Printed {
+    pub is_down: bool,
+    pub state: String,
+    pub timers: String,
+    /// What its disk has, where it is down or has saves that are not synced.
+    pub disk: Option<String>,
+}
+
+impl Field {
+    /// Whether the last step has changed it.
+    pub fn is_changed(&self) -> bool {
+        self.before != self.after
+    }
+}
+
+impl Snapshot {
+    /// The actors, compared with an earlier state.
+    pub fn since(&self, before: &Snapshot) -> Vec<ActorView> {
+        let view = |((name, after), before): ((&String, &Printed), &Printed)| {
+            let (before, now) = (before.fields(&self.names), after.fields(&self.names));
+            let (role, fields) = (kind(name), compare(before, now));
+            ActorView { name: name.clone(), role, is_down: after.is_down, fields }
+        };
+        self.names.iter().zip(&self.actors).zip(&before.actors).map(view).collect()
+    }
+
+    /// What differs from an earlier state, a line for each field and each new message.
+    pub fn changes(&self, before: &Snapshot) -> String {
+        let mut lines = Vec::new();
+        for ActorView { name, fields, .. } in self.since(before) {
+            for field in fields.into_iter().filter(Field::is_changed) {
+                let [old, new] = [field.before, field.after].map(|it| it.unwrap_or("none".into()));
+                lines.push(format!("{name} {}: {old} → {new}", field.name));
+            }
+        }
+        let sent = self.messages.iter().filter(|message| !before.messages.contains(message));
+        lines.extend(sent.map(|message| format!("sent {message}")));
+        lines.join("\n")
+    }
+}
+
+impl Display for Snapshot {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        for (name, actor) in self.names.iter().zip(&self.actors) {
+            writeln!(f, "{name} ({})", kind(name))?;
+            for (field, value) in actor.fields(&self.names) {
+                writeln!(f, "    {field}: {value}")?;
+            }
+        }
+        writeln!(f, "messages in flight")?;
+        self.messages.iter().try_for_each(|message| writeln!(f, "    {message}"))?;
+        let mut rest = self.rest.iter();
+        rest.try_for_each(|(name, value)| writeln!(f, "{name}: {}", named(value, &self.names)))
+    }
+}
+
+impl Printed {
+    fn fields(&self, names: &[String]) -> Vec<(String, String)> {
+        let mut fields = Vec::new();
+        let mut add = |name: &str, value: &str| match entries(value) {
+            Some(entries) => {
+                let entry = |(key, value)| (format!("{name}[{key}]"), String::from(value));
+                fields.extend(entries.into_iter().map(entry));
+            }
+            None => fields.push((name.to_string(), value.to_string())),
+        };
+        if self.is_down {
+            add("down", "true");
+        } else {
+            let parts = parts(unwrapped(&self.state));
+            let parts = parts.unwrap_or_else(|| vec![("state", &self.state)]);
+            parts.into_iter().for_each(|(name, value)| add(name, value));
+        }
+        self.disk.iter().for_each(|disk| add("disk", disk));
+        fields.push(("timers".to_string(), self.timers.clone()));
+        let tidy = |text: &str| abbreviated(&named(text, names));
+        let rename = |(name, value): &(String, String)| (tidy(name), tidy(value));
+        fields.iter().map(rename).collect()
+    }
+}
+
+/// A text in which each hash, such as a token of a ring, has its first digits only.
+fn abbreviated(text: &str) -> String {
+    let mut short = String::new();
+    for word in text.split_inclusive(|letter: char| !letter.is_ascii_digit()) {
+        let rest = word.trim_start_matches(|letter: char| letter.is_ascii_digit());
+        match word.len() - rest.len() {
+            ..16 => short += word,
+            _ => short.extend([&word[..5], "…", rest]),
+        }
+    }
+    short
+}
+
+/// The fields that exist after a step, and then those that it has removed.
+fn compare(mut before: Vec<(String, String)>, after: Vec<(String, String)>) -> Vec<Field> {
+    let mut fields = Vec::new();
+    for (name, value) in after {
+        let place = before.iter().position(|(old, _)| *old == name);
+        let before = place.map(|place| before.remove(place).1);
+        fields.push(Field { name, before, after: Some(value) });
+    }
+    let removed = |(name, value)| Field { name, before: Some(value), after: None };
+    fields.extend(before.into_iter().map(removed));
+    fields
+}
+
+/// A value without wrappers such as `Some(…)` or `Replica(…)`.
+fn unwrapped(mut text: &str) -> &str {
+    while let Some((name, inner)) = text.strip_suffix(')').and_then(|it| it.split_once('('))
+        && name.chars().all(char::is_alphanumeric)
+        && split(inner, ", ").len() == 1
+    {
+        text = inner;
+    }
+    text
+}
+
+/// The entries of a map that has any.
+fn entries(text: &str) -> Option<Vec<(&str, &str)>> {
+    Some(unwrapped(text)).filter(|text| text.starts_with('{')).and_then(parts)
+}
+
+/// The fields of a struct, or the entries of a map.
+fn parts(text: &str) -> Option<Vec<(&str, &str)>> {
+    let (_, inner) = text.strip_suffix('}')?.split_once('{')?;
+    let pair = |item| match split(item, ": ")[..] {
+        [name, value] => Some((name, value)),
+        _ => None,
+    };
+    split(inner.trim(), ", ").into_iter().map(pair).collect()
+}
+
+/// Splits at each separator that is outside of all brackets and quotes.
+fn split<'a>(text: &'a str, separator: &str) -> Vec<&'a str> {
+    let (mut items, mut start) = (Vec::new(), 0);
+    let (mut depth, mut is_quoted, mut is_escaped) = (0, false, false);
+    for (place, letter) in text.char_indices() {
+        match letter {
+            _ if is_escaped => is_escaped = false,
+            '\\' => is_escaped = true,
+            '"' => is_quoted = !is_quoted,
+            _ if is_quoted => {}
+            '(' | '[' | '{' => depth += 1,
+            ')' | ']' | '}' => depth -= 1,
+            _ if depth == 0 && text[place..].starts_with(separator) => {
+                items.push(&text[start..place]);
+                start = place + separator.len();
+            }
+            _ => {}
+        }
+    }
+    items.push(&text[start..]);
+    items
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(state: &str) -> Snapshot {
+        let (state, timers) = (state.to_string(), "{}".to_string());
+        let actors = vec![Printed { is_down: false, state, timers, disk: None }];
+        Snapshot { names: vec!["r0".to_string()], actors, messages: Vec::new(), rest: Vec::new() }
+    }
+
+    #[test]
+    fn a_step_changes_fields_and_entries_of_maps() {
+        let before = of(r#"Replica(State { store: {Log(1): "a, b: \"}"}, n: 1, at: Id(0) })"#);
+        let after = of(r#"Replica(State { store: {Data("x"): (1, "a")}, n: 2, at: Id(0) })"#);
+        let expected = [
+            r#"r0 store[Data("x")]: none → (1, "a")"#,
+            "r0 n: 1 → 2",
+            r#"r0 store[Log(1)]: "a, b: \"}" → none"#,
+        ];
+        assert_eq!(after.changes(&before), expected.join("\n"));
+        assert!(after.to_string().contains("    at: r0\n"), "{after}");
+    }
+
+    #[test]
+    fn a_state_without_fields_is_one_field() {
+        assert_eq!(of("Some(7)").changes(&of("None")), "r0 state: None → Some(7)");
+        let hash = of("(1313237544801244761, 7)").changes(&of("None"));
+        assert_eq!(hash, "r0 state: None → (13132…, 7)");
+    }
+}

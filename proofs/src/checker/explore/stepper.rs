@@ -1,0 +1,210 @@
+//! A model of any actors, as both explorers step through it.
+//!
+//! States and actions are behind `dyn`, so stateright's Explorer and its checker are compiled once,
+//! not once for each family of actors.
+
+use super::Sight;
+use super::snapshot::{Printed, Snapshot};
+use crate::checker::checked::{Action, ActionIn, Checked};
+use crate::checker::schedule::show;
+use crate::checker::state::{CheckedState, Internable};
+use crate::history::Recorder;
+use crate::picture::Picture;
+use chainring_model::prune::Prune;
+use stateright::actor::{ActorModelAction, Envelope, Id};
+use stateright::{Expectation, Model};
+use std::collections::{HashSet, VecDeque};
+use std::sync::{Arc, OnceLock};
+
+/// A model whose types are hidden.
+pub(crate) trait Stepper: Send + Sync {
+    /// Its initial states.
+    fn first(self: Arc<Self>) -> Vec<Box<dyn Position>>;
+
+    /// Its properties.
+    fn claims(&self) -> Vec<(Expectation, &'static str)>;
+
+    /// What there is to be seen where a path ends.
+    fn sight(&self, path: &str) -> Option<Sight>;
+
+    /// The picture of a path: see [`Checked::picture`].
+    fn drawn(&self, path: &str) -> Result<Picture, String>;
+}
+
+/// A state of such a model. Its actions go by their places.
+pub(crate) trait Position: Send + Sync {
+    /// How many actions it has, those that change nothing included.
+    fn actions(&self) -> usize;
+
+    /// An action as schedules name it.
+    fn action(&self, place: usize) -> String;
+
+    /// The state after an action, if the action changes anything.
+    fn after(&self, place: usize) -> Option<Box<dyn Position>>;
+
+    /// Whether the condition of the property at this place is true.
+    fn satisfies(&self, property: usize) -> bool;
+
+    /// What a search tells it from other states by.
+    fn fingerprint(&self) -> u64;
+
+    /// The names of the actors that may still crash.
+    fn mortal(&self) -> Vec<String>;
+
+    /// The state as text.
+    fn snapshot(&self) -> Snapshot;
+}
+
+/// The place of an invariant among the properties.
+fn place_of(stepper: &dyn Stepper, invariant: &str) -> Option<usize> {
+    stepper.claims().iter().position(|it| *it == (Expectation::Always, invariant))
+}
+
+/// A path up to its first state that violates an invariant, if it has one.
+pub(crate) fn until_violated(
+    stepper: Arc<dyn Stepper>,
+    path: &str,
+    invariant: &str,
+) -> Option<String> {
+    let property = place_of(&*stepper, invariant)?;
+    let places: Vec<_> = path.split('/').collect();
+    let mut state = stepper.first().into_iter().nth(places[0].parse().ok()?)?;
+    let mut taken = 1;
+    while state.satisfies(property) {
+        state = state.after(places.get(taken)?.parse().ok()?)?;
+        taken += 1;
+    }
+    Some(places[..taken].join("/"))
+}
+
+/// The path to the nearest state that violates an invariant, if a short search finds one.
+pub(crate) fn shortest_violation(stepper: Arc<dyn Stepper>, invariant: &str) -> Option<String> {
+    /// How many states are looked at.
+    const MOST: usize = 200_000;
+    let property = place_of(&*stepper, invariant)?;
+    let first = stepper.first().into_iter().enumerate();
+    let mut queue: VecDeque<_> = first.map(|(place, state)| (place.to_string(), state)).collect();
+    let mut seen = HashSet::new();
+    while let Some((path, state)) = queue.pop_front() {
+        if !state.satisfies(property) {
+            return Some(path);
+        }
+        for place in 0..state.actions() {
+            if let Some(next) = state.after(place)
+                && seen.len() < MOST
+                && seen.insert(next.fingerprint())
+            {
+                queue.push_back((format!("{path}/{place}"), next));
+            }
+        }
+    }
+    None
+}
+
+struct Typed<A: Prune + Internable, H: Recorder<A::Msg>> {
+    model: Arc<Checked<A, H>>,
+    state: CheckedState<A, H>,
+    actions: OnceLock<Vec<ActionIn<A>>>,
+}
+
+impl<A, H> Stepper for Checked<A, H>
+where
+    A: Prune + Internable + Send + Sync,
+    H: Recorder<A::Msg> + Send + Sync + 'static,
+{
+    fn first(self: Arc<Self>) -> Vec<Box<dyn Position>> {
+        self.init_states().into_iter().map(|state| Typed::boxed(&self, state)).collect()
+    }
+
+    fn claims(&self) -> Vec<(Expectation, &'static str)> {
+        self.properties.iter().map(|it| (it.expectation.clone(), it.name)).collect()
+    }
+
+    fn sight(&self, path: &str) -> Option<Sight> {
+        self.look(path)
+    }
+
+    fn drawn(&self, path: &str) -> Result<Picture, String> {
+        self.picture(path)
+    }
+}
+
+impl<A, H> Typed<A, H>
+where
+    A: Prune + Internable + Send + Sync,
+    H: Recorder<A::Msg> + Send + Sync + 'static,
+{
+    fn boxed(model: &Arc<Checked<A, H>>, state: CheckedState<A, H>) -> Box<dyn Position> {
+        Box::new(Typed { model: Arc::clone(model), state, actions: OnceLock::new() })
+    }
+
+    fn possible(&self) -> &[ActionIn<A>] {
+        self.actions.get_or_init(|| {
+            let mut actions = Vec::new();
+            self.model.actions(&self.state, &mut actions);
+            actions
+        })
+    }
+}
+
+impl<A, H> Position for Typed<A, H>
+where
+    A: Prune + Internable + Send + Sync,
+    H: Recorder<A::Msg> + Send + Sync + 'static,
+{
+    fn actions(&self) -> usize {
+        self.possible().len()
+    }
+
+    fn action(&self, place: usize) -> String {
+        show(&self.possible()[place], &self.model.names())
+    }
+
+    fn after(&self, place: usize) -> Option<Box<dyn Position>> {
+        let next = self.model.next_state(&self.state, self.possible().get(place)?.clone())?;
+        Some(Typed::boxed(&self.model, next))
+    }
+
+    fn satisfies(&self, property: usize) -> bool {
+        (self.model.properties[property].condition)(&self.model, &self.state)
+    }
+
+    fn fingerprint(&self) -> u64 {
+        self.state.fingerprint()
+    }
+
+    fn mortal(&self) -> Vec<String> {
+        let names = self.model.names();
+        let mortal = self.model.mortal.iter().filter(|id| self.state.system.disks.may_crash(**id));
+        mortal.map(|id| names[usize::from(*id)].clone()).collect()
+    }
+
+    fn snapshot(&self) -> Snapshot {
+        let (system, names) = (&self.state.system, self.model.names());
+        let mut actors = Vec::new();
+        for (index, state) in system.actor_states.iter().enumerate() {
+            let (id, is_down) = (Id::from(index), system.crashed[index]);
+            let differs = is_down || !system.disks.have_all_of(id) || self.state.is_mid_step(id);
+            let disk = system.actor_storages[index].filter(|_| differs);
+            actors.push(Printed {
+                is_down,
+                state: format!("{state:?}"),
+                timers: format!("{:?}", system.timers_set[index]),
+                disk: disk.map(|disk| format!("{disk:?}")),
+            });
+        }
+        let mut messages = Vec::new();
+        for &Envelope { src, dst, msg } in system.network.iter() {
+            let delivery: ActionIn<A> = Action::Step(ActorModelAction::Deliver { src, dst, msg });
+            messages.push(show(&delivery, &names));
+        }
+        let rest = vec![
+            ("crashes so far", self.state.crashes.to_string()),
+            ("unsynced saves", format!("{:?}", system.disks)),
+            ("commands not yet carried out", format!("{:?}", self.state.undone)),
+            ("order of timers", format!("{:?}", system.clock)),
+            ("history", format!("{:?}", system.history)),
+        ];
+        Snapshot { names, actors, messages, rest }
+    }
+}

@@ -1,0 +1,118 @@
+//! A mutant, whether it lacks a [`Mechanism`] or breaks a [`Rule`].
+
+use crate::catalogue::{Entry, Lack};
+use crate::checker::run::Watcher;
+use crate::mutants::{self, Catch, Mutant};
+use crate::rules::{self, Breach};
+use chainring_model::{Mechanism, Rule};
+
+/// A protocol with one deliberate bug, and the model and property that catch it.
+#[derive(Clone, Debug)]
+pub struct AnyMutant(Kind);
+
+#[derive(Clone, Debug)]
+enum Kind {
+    Mechanism(Mutant),
+    Rule(Breach),
+}
+
+impl AnyMutant {
+    /// Every mutant.
+    pub fn all() -> Vec<Self> {
+        let mechanisms = mutants::all().into_iter().map(Kind::Mechanism);
+        mechanisms.chain(rules::all().into_iter().map(Kind::Rule)).map(AnyMutant).collect()
+    }
+
+    /// The name of every mutant.
+    pub fn names() -> impl Iterator<Item = &'static str> {
+        let mechanisms = Mechanism::ALL.iter().map(|lacks| lacks.mutant());
+        mechanisms.chain(Rule::ALL.iter().map(|rule| rule.mutant()))
+    }
+
+    /// The mutant of this name.
+    pub fn named(name: &str) -> Option<Self> {
+        match Mechanism::ALL.iter().find(|lacks| lacks.mutant() == name) {
+            Some(lacks) => Some(AnyMutant::from(*lacks)),
+            None => rules::all().into_iter().find(|it| it.rule.mutant() == name).map(Self::from),
+        }
+    }
+
+    /// Its name, as `chainring check --mutants --list` prints it.
+    pub fn name(&self) -> &'static str {
+        match &self.0 {
+            Kind::Mechanism(mutant) => mutant.lacks.mutant(),
+            Kind::Rule(breach) => breach.rule.mutant(),
+        }
+    }
+
+    /// The rule that the real protocol keeps and this mutant breaks, in a sentence or two.
+    pub fn rule(&self) -> String {
+        let sentence = match &self.0 {
+            Kind::Mechanism(mutant) => mutant.lacks.sentence(),
+            Kind::Rule(breach) => breach.rule.sentence(),
+        };
+        let mut letters = sentence.strip_prefix("Ring: ").unwrap_or(sentence).chars();
+        letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).collect()
+    }
+
+    /// What a picture or page says about it.
+    pub fn caption(&self) -> String {
+        format!(
+            "The mutant “{}” is the protocol with one deliberate bug. It does not keep this rule: {}",
+            self.name(),
+            self.rule()
+        )
+    }
+
+    /// The model that catches it.
+    pub fn entry(&self) -> &Entry {
+        match &self.0 {
+            Kind::Mechanism(Mutant { entry, .. }) | Kind::Rule(Breach { entry, .. }) => entry,
+        }
+    }
+
+    /// The name of the property that it violates there.
+    pub fn violates(&self) -> &'static str {
+        match &self.0 {
+            Kind::Mechanism(Mutant { falls, .. }) | Kind::Rule(Breach { falls, .. }) => {
+                falls.name()
+            }
+        }
+    }
+
+    /// Looks for the shortest counterexample in that model, or follows the mutant's schedule.
+    pub fn hunt(&self, progress: Option<Watcher>) -> Catch {
+        match &self.0 {
+            Kind::Mechanism(mutant) => mutant.hunt_watched(progress),
+            Kind::Rule(breach) => breach.hunt(progress),
+        }
+    }
+
+    /// The run that shows it, where a search would take long.
+    pub(super) fn schedule(&self) -> Option<&'static str> {
+        match &self.0 {
+            Kind::Mechanism(Mutant { schedule, .. }) | Kind::Rule(Breach { schedule, .. }) => {
+                *schedule
+            }
+        }
+    }
+
+    pub(super) fn lack(&self) -> Lack {
+        match &self.0 {
+            Kind::Mechanism(mutant) => Some(mutant.lacks).into(),
+            Kind::Rule(breach) => breach.rule.into(),
+        }
+    }
+}
+
+impl From<Mechanism> for AnyMutant {
+    fn from(lacks: Mechanism) -> Self {
+        AnyMutant(Kind::Mechanism(mutants::of(lacks)))
+    }
+}
+
+impl From<Breach> for AnyMutant {
+    fn from(breach: Breach) -> Self {
+        AnyMutant(Kind::Rule(breach))
+    }
+}

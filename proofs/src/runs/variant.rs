@@ -1,0 +1,249 @@
+//! A model, of the real protocol or of a mutant: its runs, their pictures, and its states.
+
+use super::{AnyMutant, Erase, Follow};
+use crate::catalogue::{self, Entry, Lack, Steps};
+use crate::checker::explore::{
+    ActorView, Sight, Stepper, serve, shortest_violation, until_violated,
+};
+use crate::checker::liveness;
+use crate::checker::reduce::Pruning;
+use crate::checker::run::{Finding, Options, Search, Verdict, Watcher};
+use crate::checker::schedule::Followed;
+use crate::mutants::Catch;
+use crate::picture::{Ending, Picture};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A model, of the real protocol or of a mutant.
+#[derive(Clone, Debug)]
+pub struct Variant {
+    pub(super) entry: Entry,
+    pub(super) mutant: Option<AnyMutant>,
+}
+
+/// A state of a model, with the contents of its actors.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Inspection {
+    /// How it was reached, what holds there, and what can happen next.
+    pub sight: Sight,
+    /// Each actor, with what the last step has changed.
+    pub actors: Vec<ActorView>,
+    /// The messages in flight.
+    pub messages: Vec<String>,
+    /// For each initial state of the model, the actors that may crash in its runs.
+    pub starts: Vec<Vec<String>>,
+}
+
+impl Variant {
+    /// This model, of the real protocol or of a mutant.
+    pub fn new(mut entry: Entry, mutant: Option<AnyMutant>) -> Self {
+        // One mutant differs in the order in which a model carries out commands.
+        if let (Steps::CrashPoints(_), Some(steps @ Steps::CrashPoints(_))) =
+            (entry.steps, mutant.as_ref().map(|mutant| mutant.entry().steps))
+        {
+            entry.steps = steps;
+        }
+        Variant { entry, mutant }
+    }
+
+    /// The model.
+    pub fn entry(&self) -> &Entry {
+        &self.entry
+    }
+
+    /// The mutant, if it is one.
+    pub fn mutant(&self) -> Option<&AnyMutant> {
+        self.mutant.as_ref()
+    }
+
+    /// The names of the model and of the mutant.
+    pub fn title(&self) -> String {
+        match &self.mutant {
+            Some(mutant) => format!("{}, {}", self.entry.name, mutant.name()),
+            None => self.entry.name.to_string(),
+        }
+    }
+
+    /// The picture of a run, by the path that a check has printed. `shows` names the property that
+    /// the run violates or reaches; without it, the picture names a violated one by itself.
+    ///
+    /// # Errors
+    /// When there is no such run.
+    pub fn picture(&self, path: &str, shows: Option<&str>) -> Result<Picture, String> {
+        self.drawn(self.reductions_of_path(), path, shows)
+    }
+
+    /// Searches for a run that violates or reaches a property, for so long at most. Without a
+    /// property: for a violation, or else, of the real protocol, for the longest example.
+    ///
+    /// # Errors
+    /// When the model has no such property, or no such run is found.
+    pub fn search(&self, shows: Option<&str>, most: Option<Duration>) -> Result<Picture, String> {
+        let Variant { entry, mutant } = self;
+        let claims = entry.claims();
+        let known = |shows: &str| {
+            claims.iter().find(|claim| **claim == shows).copied().ok_or_else(|| {
+                let near = catalogue::nearest(shows, claims.iter().copied());
+                format!("`{}` has no property `{shows}`. Near to it are {near}", entry.name)
+            })
+        };
+        let until = shows.map(known).transpose()?;
+        // A mutant's run may be too long to be searched for.
+        let control = self.control().filter(|it| until.is_none_or(|to| to == it.violates()));
+        let (report, until, pruning) = match control {
+            Some(it) => (it.hunt(None).report, Some(it.violates()), self.reductions_of_path()),
+            None => {
+                let options =
+                    Options { search: Search::Breadth, until, most, ..Options::default() };
+                (entry.run_lacking(self.lack(), &options), until, entry.reductions())
+            }
+        };
+        let found = report.properties.iter().filter(|verdict| match until {
+            Some(until) => verdict.property == until,
+            None if mutant.is_some() => verdict.finding == Finding::Falls,
+            None => matches!(verdict.finding, Finding::Falls | Finding::Reached),
+        });
+        let found = found.filter_map(|verdict| Some((verdict, verdict.trace.as_ref()?)));
+        let best =
+            found.max_by_key(|(it, trace)| (it.finding == Finding::Falls, trace.steps.len()));
+        let (verdict, trace) = best.ok_or_else(|| match (report.exhaustive, mutant) {
+            (false, _) => format!("no such run of `{}` was found in time", entry.name),
+            (true, Some(mutant)) if shows.is_none() => {
+                format!("`{}` does not fail in the model `{}`", mutant.name(), entry.name)
+            }
+            (true, _) => format!("no run of `{}` shows that", entry.name),
+        })?;
+        let path = self.shortened_in(pruning, &trace.path, verdict.property);
+        self.drawn(pruning, &path, Some(verdict.property))
+    }
+
+    /// A path that a check has printed, without the steps after the one that violates an invariant.
+    pub fn shortened(&self, path: &str, property: &str) -> String {
+        self.shortened_in(self.reductions_of_path(), path, property)
+    }
+
+    /// Looks for a counterexample of the mutant, if this is one. In the mutant's own model that is
+    /// [`AnyMutant::hunt`]; in another model any violated property counts.
+    pub fn hunt(&self, progress: Option<Watcher>) -> Option<Catch> {
+        if let Some(control) = self.control() {
+            return Some(control.hunt(progress));
+        }
+        let mutant = self.mutant.as_ref()?;
+        let options = Options { progress, ..Options::default() };
+        let report = self.entry.run_lacking(self.lack(), &options);
+        let violated = report.properties.iter().find(|verdict| verdict.finding == Finding::Falls);
+        let steps = |verdict: &Verdict| Some(verdict.trace.as_ref()?.steps.len());
+        Some(Catch {
+            mutant: mutant.name(),
+            model: self.entry.name,
+            property: violated.map_or(mutant.violates(), |verdict| verdict.property),
+            caught: violated.is_some(),
+            stuck: None,
+            length: violated.and_then(steps).unwrap_or(0),
+            states: report.unique_states,
+            report,
+        })
+    }
+
+    /// Checks the liveness properties of the model.
+    pub fn liveness(&self, options: &Options) -> liveness::Report {
+        self.entry.endings_lacking(self.lack(), options)
+    }
+
+    /// The path of a picture's run in which every step of an actor is a step, as
+    /// [`inspect`](Self::inspect) and [`serve`](Self::serve) count them. A check may go a little
+    /// beyond the model's bounds (see [`Entry::retrace`]); the path of such a counterexample is
+    /// that of another one, which violates the same property within them.
+    ///
+    /// # Errors
+    /// When its steps are not possible one by one, and no such counterexample is found.
+    pub fn single_steps(&self, picture: &Picture) -> Result<String, String> {
+        let steps = picture.steps().collect::<Vec<_>>().join("\n");
+        let Followed { stuck, trace, .. } = self.entry.follow_lacking(self.lack(), &steps, None);
+        let Some(stuck) = stuck else { return Ok(trace.path) };
+        let Some(Ending::Falls(properties, _)) = &picture.ending else { return Err(stuck) };
+        let property = properties.split("; ").next().unwrap_or_default();
+        shortest_violation(self.stepper(), property).ok_or(stuck)
+    }
+
+    /// Takes the model through the steps that a picture shows: see [`Entry::retrace`].
+    pub fn retrace(&self, steps: &str, until: Option<&str>) -> Followed {
+        let followed = self.entry.follow_lacking(self.lack(), steps, until);
+        if followed.stuck.is_none() {
+            return followed;
+        }
+        let question = Follow { schedule: steps, until, is_bounded: false };
+        self.entry.ask_of(self.lack(), Pruning::Steps, question)
+    }
+
+    /// The state where a path of single steps ends; nothing if there is no such path.
+    pub fn inspect(&self, path: &str) -> Option<Inspection> {
+        let stepper = self.stepper();
+        let sight = stepper.sight(path)?;
+        let first = stepper.first();
+        let starts = first.iter().map(|state| state.mortal()).collect();
+        let mut places = path.split('/').map(|place| place.parse::<usize>().ok());
+        let (mut before, mut state) = (None, first.into_iter().nth(places.next()??)?);
+        for place in places {
+            let next = state.after(place?)?;
+            before = Some(std::mem::replace(&mut state, next));
+        }
+        let after = state.snapshot();
+        let actors = after.since(&before.unwrap_or(state).snapshot());
+        Some(Inspection { sight, actors, messages: after.messages, starts })
+    }
+
+    /// Serves stateright's Explorer for this model, until the process ends. Every step of an actor
+    /// is a step, and every message has its true sender. The Explorer's search pauses for good when
+    /// it has generated `max_states` states.
+    ///
+    /// # Panics
+    /// When the address cannot be bound: stateright does.
+    pub fn serve(&self, addr: SocketAddr, max_states: usize) {
+        serve(self.stepper(), addr, max_states);
+    }
+
+    /// The reductions with which a check, or a mutant's schedule, counts the steps of a run.
+    pub(super) fn reductions_of_path(&self) -> Pruning {
+        match self.control().and_then(AnyMutant::schedule) {
+            Some(_) => Pruning::Steps,
+            None => self.entry.reductions(),
+        }
+    }
+
+    pub(super) fn stepper(&self) -> Arc<dyn Stepper> {
+        self.entry.ask_of(self.lack(), Pruning::Steps, Erase)
+    }
+
+    fn drawn(&self, pruning: Pruning, path: &str, shows: Option<&str>) -> Result<Picture, String> {
+        let Variant { entry, mutant } = self;
+        let drawn = entry.ask_of(self.lack(), pruning, Erase).drawn(path)?;
+        let mut about = vec![format!("{}: {}", entry.about, entry.configuration())];
+        about.extend(mutant.iter().map(AnyMutant::caption));
+        let ending = shows.map(Ending::of).or_else(|| drawn.ending.clone());
+        Ok(Picture { title: self.title(), about, ending, ..drawn })
+    }
+
+    fn shortened_in(&self, pruning: Pruning, path: &str, property: &str) -> String {
+        let stepper = self.entry.ask_of(self.lack(), pruning, Erase);
+        until_violated(stepper, path, property).unwrap_or_else(|| path.to_string())
+    }
+
+    /// The mutant, if this is the model that catches it.
+    fn control(&self) -> Option<&AnyMutant> {
+        self.mutant.as_ref().filter(|mutant| mutant.entry().name == self.entry.name)
+    }
+
+    fn lack(&self) -> Lack {
+        self.mutant.as_ref().map_or(None.into(), AnyMutant::lack)
+    }
+}
+
+impl From<AnyMutant> for Variant {
+    /// The mutant in the model that catches it.
+    fn from(mutant: AnyMutant) -> Self {
+        Variant { entry: mutant.entry().clone(), mutant: Some(mutant) }
+    }
+}

@@ -1,0 +1,141 @@
+//! Judging the history that a picture shows, from the bars of its SVG alone.
+//!
+//! This shares no code with the checker's histories: it tries every order of the bars.
+
+use chainring_model::front::Exchange;
+use chainring_model::kv::{Op, Outcome, Value};
+use chainring_proofs::claim::Claim;
+use chainring_proofs::picture::{Picture, WIDTH};
+use std::collections::BTreeSet;
+
+/// A bar, as a reader sees it.
+#[derive(Clone, Debug)]
+struct Bar {
+    what: String,
+    outcome: String,
+    top: f64,
+    bottom: f64,
+    /// A dashed bar may take effect at any time after its top, or never.
+    is_dashed: bool,
+}
+
+/// Why the bars of a picture do not show that this property is violated, if they do not. Of a claim
+/// about the insides of actors, bars show nothing. `is_linearizable` is the checker's verdict on
+/// the same run, which the bars have to share.
+pub fn mistake(picture: &Picture, property: &str, is_linearizable: bool) -> Option<String> {
+    let svg = picture.to_svg(WIDTH);
+    let (bars, claim) = (bars(&svg), Claim::named(property));
+    let is_write = |bar: &Bar| !bar.what.starts_with("get ") && bar.what != "list keys";
+    let why = if has_order(&bars) != is_linearizable {
+        format!("the checker's history is linearizable: {is_linearizable}, unlike that of the bars")
+    } else if matches!(claim, Some(Claim::Linearizable | Claim::ListingsCurrent)) {
+        is_linearizable.then_some("some order explains the bars")?.into()
+    } else if claim == Some(Claim::Copies) {
+        let is_shown = bars.iter().any(|bar| is_write(bar) && !bar.is_dashed);
+        (!is_shown).then_some("no write is acknowledged")?.into()
+    } else if claim == Some(Claim::OperationsEnd) {
+        let is_shown = bars.iter().any(|bar| bar.outcome == "no answer") || svg.contains("calls ");
+        (!is_shown).then_some("no operation is left without an answer")?.into()
+    } else {
+        return None;
+    };
+    Some(format!("{why}: {bars:#?}"))
+}
+
+fn bars(svg: &str) -> Vec<Bar> {
+    let bar = |group: &str| {
+        let between = |from: &str, to: &str| {
+            let (_, rest) = group.split_once(from).expect("a bar has this");
+            rest.split_once(to).expect("it ends").0.trim()
+        };
+        let number = |from| between(from, "\"").parse::<f64>().expect("a number");
+        let (_, rest) = between("<title>", "</title>").split_once(": ").expect("a client");
+        let (what, outcome) = rest.split_once(" → ").expect("an outcome");
+        let [what, outcome] = [what, outcome].map(String::from);
+        let is_dashed = between("<rect class=\"", "\"") == "bar open";
+        let top = number(" y=\"");
+        Bar { what, outcome, top, bottom: top + number(" height=\""), is_dashed }
+    };
+    svg.split("<g class=\"operation\">").skip(1).map(bar).collect()
+}
+
+/// Whether the bars of each key have an order that explains their answers. A listing is a read of
+/// each key.
+fn has_order(bars: &[Bar]) -> bool {
+    let key = |bar: &Bar| command(&bar.what).map(|(key, ..)| key);
+    let listed = bars.iter().filter_map(|bar| bar.outcome.strip_prefix("keys: "));
+    let listed = listed.flat_map(|keys| keys.split(' ')).map(|key| key.replace('?', ""));
+    let keys: BTreeSet<_> = bars.iter().filter_map(key).chain(listed).collect();
+    keys.iter().all(|one| {
+        let of_key = bars.iter().filter(|bar| key(bar).is_none_or(|key| key == *one));
+        goes_on(one, None, &of_key.collect::<Vec<_>>())
+    })
+}
+
+/// Whether these bars have an order from this value on.
+fn goes_on(key: &str, value: Option<&Value>, left: &[&Bar]) -> bool {
+    let solid = || left.iter().filter(|bar| !bar.is_dashed);
+    let can_be_next = |(place, bar): (usize, &&Bar)| {
+        if solid().any(|other| other.bottom < bar.top) {
+            return false;
+        }
+        let (after, fits) = apply(bar, key, value);
+        let rest = [&left[..place], &left[place + 1..]].concat();
+        (fits || bar.is_dashed) && goes_on(key, after.as_ref(), &rest)
+    };
+    solid().next().is_none() || left.iter().enumerate().any(can_be_next)
+}
+
+/// The value after a bar, and whether its answer is the right one.
+fn apply(bar: &Bar, key: &str, value: Option<&Value>) -> (Option<Value>, bool) {
+    let Some((_, op, is_exchange)) = command(&bar.what) else {
+        let fits = match bar.outcome.strip_prefix("keys: ") {
+            Some(keys) if keys.split(' ').any(|it| it == format!("{key}?")) => true,
+            Some(keys) => keys.split(' ').any(|it| it == key) == value.is_some(),
+            None => (bar.outcome == "no keys") == value.is_none(),
+        };
+        return (value.cloned(), fits);
+    };
+    let (after, outcome) = if is_exchange { Exchange(op).apply(value) } else { op.apply(value) };
+    let answer = match outcome {
+        Outcome::Value(value) => value.escape_ascii().to_string(),
+        Outcome::Number(number) => number.to_string(),
+        Outcome::Refused(why) => format!("{why:?}").to_lowercase(),
+        other => format!("{other:?}").to_lowercase(),
+    };
+    (after, answer == bar.outcome)
+}
+
+/// The key of a bar, its operation, and whether it also reads. Nothing for a listing.
+fn command(what: &str) -> Option<(String, Op, bool)> {
+    let plain = what.strip_suffix(" and get");
+    let (key, op) = match plain.unwrap_or(what).split(' ').collect::<Vec<_>>()[..] {
+        ["list", "keys"] => return None,
+        ["get", key] => (key, Op::Get),
+        ["delete", key] => (key, Op::Delete),
+        ["put", key, "=", value] => (key, Op::Put(value.into())),
+        ["create", key, "=", value] => (key, Op::Create(value.into())),
+        ["update", key, "=", value] => (key, Op::Update(value.into())),
+        ["add", by, "to", key] => (key, Op::Increment(by.parse().expect("a number"))),
+        ["swap", key, old, "to", new] => (
+            key.trim_end_matches(':'),
+            Op::CompareAndSwap { expected: old.into(), new: new.into() },
+        ),
+        _ => panic!("a bar says `{what}`"),
+    };
+    Some((key.to_string(), op, plain.is_some()))
+}
+
+#[test]
+fn a_read_is_stale_only_below_the_end_of_the_write() {
+    let bar = |what: &str, outcome: &str, top, bottom| {
+        let [what, outcome] = [what, outcome].map(String::from);
+        Bar { is_dashed: outcome == "unknown", what, outcome, top, bottom }
+    };
+    for (read, stale) in [("get x", "absent"), ("list keys", "no keys")] {
+        let history =
+            |outcome, top| [bar("put x = a", outcome, 0.0, 5.0), bar(read, stale, top, 9.0)];
+        assert!(!has_order(&history("done", 6.0)));
+        assert!(has_order(&history("done", 4.0)) && has_order(&history("unknown", 6.0)));
+    }
+}
