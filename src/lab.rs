@@ -14,3 +14,4 @@ mod script;
 mod simulate;
 mod table;
 pub mod torture;
+mod variant;

@@ -339,10 +339,10 @@ fn mistakes_on_the_command_line_get_a_sentence() {
         (vec!["explore", "nonsense"], "there is no model `nonsense`"),
         (vec!["explore", "chain-one", "--mutant", "x"], "there is no mutant `x`"),
         (
-            vec!["check", "chain-one", "--mutant", "no lease wait"],
-            "draw --mutant \"no lease wait\"",
+            vec!["check", "--simulate", "chain", "--mutant", "a learner waits for its tail"],
+            "runs only in models",
         ),
-        (vec!["check", "chain-one", "--liveness"], "`chain-one` is not asked whether all ends"),
+        (vec!["check", "chain-one", "--liveness"], "`chain-one` has no liveness properties"),
         (vec!["node", "--config", file, "--id", "1"], "wrong in line 2"),
         (vec!["node", "--config", "/no/such", "--id", "1"], "cannot read the cluster file"),
         (vec!["node", "--dir", nowhere, "--id", "1"], "nowhere/cluster.toml"),

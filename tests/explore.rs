@@ -1,34 +1,57 @@
 //! The models in a browser, and pictures of runs.
 
+#[path = "explore/stateright.rs"]
+mod stateright;
+
 use crate::harness::browser::Browser;
 use crate::harness::{Process, chainring, run};
-use chainring_proofs::catalogue;
+use chainring_model::{Mechanism, Rule};
+use chainring_proofs::catalogue::{self, Effort};
 use chainring_proofs::claim::Claim;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
 use std::process::Stdio;
 use std::time::Duration;
 
 /// What there is to be said of a drawing in a browser.
 const DRAWING: &str = include_str!("explore/drawing.js");
 
-/// Serves the pages, and returns the address of the first one.
-fn explorer(args: &[&str]) -> (Process, String) {
-    let mut command = chainring();
-    command.arg("explore").args(args).args(["--addr", "127.0.0.1:0"]).stdout(Stdio::piped());
-    let mut explorer = Process(command.spawn().expect("the program starts"));
-    let mut said = String::new();
-    let out = explorer.0.stdout.take().expect("it is piped");
-    BufReader::new(out).read_line(&mut said).expect("it says where the page is");
-    (explorer, said.trim().to_string())
+/// A running `chainring explore`, and the addresses that it has printed.
+struct Explorer {
+    process: Process,
+    /// Its host and port.
+    addr: String,
+    /// The path of its first page.
+    page: String,
+    /// The whole address of stateright's Explorer.
+    stateright: String,
 }
 
-/// A page, or where it is instead.
-fn get(addr: &str, path: &str) -> String {
+impl Explorer {
+    fn start(args: &[&str]) -> Self {
+        let mut command = chainring();
+        command.arg("explore").args(args).args(["--addr", "127.0.0.1:0"]).stdout(Stdio::piped());
+        let mut process = Process(command.spawn().expect("the program starts"));
+        let mut lines = BufReader::new(process.0.stdout.take().expect("it is piped")).lines();
+        let mut line = || lines.next().and_then(Result::ok).expect("it prints its addresses");
+        let (first, second) = (line(), line());
+        let (addr, page) = first.trim_start_matches("http://").split_once('/').expect("a page");
+        let stateright = second.strip_prefix("stateright's Explorer: ").expect(&second).into();
+        Explorer { process, addr: addr.to_string(), page: format!("/{page}"), stateright }
+    }
+
+    /// A page, or where it is instead.
+    fn get(&self, path: &str) -> String {
+        request(&self.addr, &format!("GET {path}"))
+    }
+}
+
+fn request(addr: &str, request: &str) -> String {
     let mut stream = TcpStream::connect(addr).expect("the pages are served");
     stream.set_read_timeout(Some(Duration::from_secs(60))).expect("a time");
-    write!(stream, "GET {path} HTTP/1.0\r\n\r\n").expect("it listens");
+    write!(stream, "{request} HTTP/1.0\r\n\r\n").expect("it listens");
     let mut said = String::new();
     stream.read_to_string(&mut said).expect("it answers");
     said
@@ -36,11 +59,9 @@ fn get(addr: &str, path: &str) -> String {
 
 /// The run by which a mutant was caught, as a check prints it: the property, and the path.
 fn caught(model: &str, mutant: &str) -> (String, String) {
-    let out = run(&["check", model, "--mutants", "--json"]);
+    let out = run(&["check", model, "--mutant", mutant, "--json"]);
     let catches: Value = serde_json::from_slice(&out.stdout).expect("JSON");
-    let catches = catches.as_array().expect("a list");
-    let catch = catches.iter().find(|catch| catch["mutant"] == mutant);
-    let catch = catch.unwrap_or_else(|| panic!("{mutant} is not of {model}: {catches:?}"));
+    let catch = &catches[0];
     let properties = catch["report"]["properties"].as_array().expect("a list");
     let fallen = properties.iter().find(|it| it["property"] == catch["property"]);
     let text = |value: &Value| value.as_str().expect("text").to_string();
@@ -49,29 +70,64 @@ fn caught(model: &str, mutant: &str) -> (String, String) {
 
 #[test]
 fn a_mutant_without_a_model_is_explored_where_it_fails() {
-    let (_explorer, url) = explorer(&["--mutant", "no lease wait"]);
-    assert!(url.ends_with("/chain-lease/no-lease-wait/0"), "{url}");
+    let explorer = Explorer::start(&["--mutant", "no lease wait"]);
+    assert_eq!(explorer.page, "/chain-lease/no-lease-wait/0");
+    assert!(explorer.stateright.ends_with("/stateright/chain-lease/no-lease-wait/"));
+    assert!(explorer.get(&explorer.page).contains(Mechanism::LeaseWait.sentence()));
 }
 
-/// Of mutants that are searched for, and of one that follows a schedule.
+#[test]
+fn an_address_that_is_taken_gets_a_sentence() {
+    let taken = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let addr = taken.local_addr().expect("it has one").to_string();
+    let out = run(&["explore", "chain-one", "--addr", &addr]);
+    let said = String::from_utf8_lossy(&out.stderr);
+    assert!(!out.status.success() && said.contains("choose another --addr"), "{said}");
+}
+
+#[test]
+fn mutants_of_both_kinds_are_listed_and_run_by_name() {
+    let list = run(&["check", "--mutants", "--list", "--json"]).stdout;
+    let list: Vec<Value> = serde_json::from_slice(&list).expect("JSON");
+    assert_eq!(list.len(), Mechanism::ALL.len() + Rule::ALL.len());
+    let text = String::from_utf8(run(&["check", "--mutants", "--list"]).stdout).expect("text");
+    for name in [Mechanism::DirtyForwarded.mutant(), Rule::OlderHeadRefused.mutant()] {
+        let listed = list.iter().find(|it| it["mutant"] == name).expect("it is listed");
+        let rule = listed["rule"].as_str().expect("a sentence");
+        assert!(text.lines().any(|line| line.starts_with(name) && line.ends_with(rule)), "{text}");
+        let out = run(&["check", "--mutant", name]);
+        let said = String::from_utf8_lossy(&out.stdout);
+        for part in [rule, "caught: `linearizable` is violated", "\n    1. ", " --path "] {
+            assert!(out.status.success() && said.contains(part), "{part}: {said}");
+        }
+    }
+    let out = run(&["check", "chain-one", "--mutant", "no lease wait"]);
+    assert!(String::from_utf8_lossy(&out.stdout).contains("NOT CAUGHT"));
+    assert_eq!(out.status.code(), Some(1));
+}
+
+/// Of mutants that are searched for, of one that follows a schedule, of one that breaks a rule, of
+/// one that reorders commands, and of one whose check goes beyond the bounds of its model.
 #[test]
 fn where_a_path_that_a_check_prints_ends_the_same_property_falls() {
     for (model, mutant) in [
         ("chain-count", "no deduplication"),
         ("ring-write", "accept below the promise"),
         ("ring-purge", "purge without ballot floor"),
-        ("members-two", "a suspicion not refuted"),
+        ("chain-older-head", "a head that lacks a committed entry is followed"),
+        ("chain-torn", "send before save"),
+        ("members-stale", "a stale table accepted"),
     ] {
         let (property, path) = caught(model, mutant);
-        let (_explorer, url) = explorer(&[model, "--mutant", mutant, "--path", &path]);
-        let place = url.strip_prefix("http://").expect("an address");
-        let (addr, path) = place.split_once('/').expect("a page");
-        let page = get(addr, &format!("/{path}"));
-        let fell = format!("({property})</p>");
-        assert!(page.contains(&fell), "{mutant}: {url} does not say `{fell}`: {page}");
-        let (before, _) = path.rsplit_once('/').expect("there are steps");
-        let page = get(addr, &format!("/{before}"));
-        assert!(page.contains(&format!("href=\"/{path}\"")), "{mutant}: no link leads there");
+        let explorer = Explorer::start(&[model, "--mutant", mutant, "--path", &path]);
+        let (address, fell) = (&explorer.page, format!("({property})</p>"));
+        let page = explorer.get(address);
+        assert!(page.contains(&fell), "{address} does not say `{fell}`: {page}");
+        let (before, _) = address.rsplit_once('/').expect("there are steps");
+        let page = explorer.get(before);
+        assert!(page.contains(&format!("href=\"{address}\"")), "{mutant}: no link leads there");
+        let (_, steps) = explorer.stateright.split_once("#/steps").expect("it opens a state");
+        assert!(address.ends_with(steps), "{address} and {steps}");
     }
 }
 
@@ -83,10 +139,9 @@ fn a_run_that_never_ends_is_opened_at_the_end_of_its_cycle() {
     let said = String::from_utf8_lossy(&out.stdout);
     let hint = format!(" explore {model} --mutant \"{mutant}\" --path ");
     let (_, path) = said.lines().find_map(|line| line.split_once(&hint)).expect(&said);
-    let (_explorer, url) = explorer(&[model, "--mutant", mutant, "--path", path]);
-    let (addr, path) = url.trim_start_matches("http://").split_once('/').expect("a page");
-    let page = get(addr, &format!("/{path}"));
-    assert!(page.contains("<svg") && page.contains("One step back"), "{url}: {page}");
+    let explorer = Explorer::start(&[model, "--mutant", mutant, "--path", path]);
+    let page = explorer.get(&explorer.page);
+    assert!(page.contains("<svg") && page.contains("One step back"), "{page}");
 }
 
 /// How many messages have arrived in a drawing, all of which is on the screen and can be read.
@@ -101,7 +156,8 @@ fn arrows(browser: &mut Browser) -> u64 {
 #[test]
 fn a_browser_shows_what_a_run_is_about_on_its_first_screen() {
     let Some(mut browser) = Browser::start() else { return };
-    let (_explorer, index) = explorer(&[]);
+    let explorer = Explorer::start(&[]);
+    let index = format!("http://{}/", explorer.addr);
     let order = Claim::Linearizable.sentence();
 
     browser.open(&index);
@@ -115,11 +171,12 @@ fn a_browser_shows_what_a_run_is_about_on_its_first_screen() {
         browser.click(step);
         seen.push(arrows(&mut browser));
     }
-    assert_eq!(seen, [0, 1, 2, 1], "each step is a message");
+    // Two clients have called. With the first step, the call of one becomes its bar.
+    assert_eq!(seen, [2, 2, 3, 2], "each step is a message");
 
     browser.open(&index);
     browser.click("why a ring needs majorities");
-    assert!(browser.sees(&format!("This is not true here: {order}")));
+    assert!(browser.sees(&format!("This property is violated: {order}")));
     assert!(arrows(&mut browser) > 0);
 
     // A run that is longer than the screen is seen from its end, and yet it says whose columns
@@ -135,6 +192,43 @@ fn a_browser_shows_what_a_run_is_about_on_its_first_screen() {
     let complaints = browser.close();
     let is_known = matches!(&complaints[..], [only] if only.contains("/nonsense"));
     assert!(is_known, "{complaints:#?}");
+}
+
+#[test]
+fn a_browser_filters_the_index_and_shows_what_a_step_changes() {
+    let Some(mut browser) = Browser::start() else { return };
+    let explorer = Explorer::start(&[]);
+    browser.open(&format!("http://{}/", explorer.addr));
+    assert!(browser.sees("Chain replication"), "the models come first, in groups");
+    let filter = |browser: &mut Browser, words: &str| {
+        let rows = "(words) => {
+            const filter = document.querySelector('input');
+            filter.value = words;
+            filter.dispatchEvent(new Event('input'));
+            const rows = [...document.querySelectorAll('tr')].filter((row) => row.offsetParent);
+            return rows.map((row) => row.querySelector('a').textContent);
+        }";
+        let rows = browser.look(rows, &json!([words]));
+        serde_json::from_value::<BTreeSet<String>>(rows).expect("names")
+    };
+    let all = catalogue::all().into_iter().chain(catalogue::endings());
+    let partial = all.filter(|it| it.effort == Effort::Partial).map(|it| it.name.to_string());
+    assert!(filter(&mut browser, "explored only part").is_superset(&partial.collect()));
+    assert!(!filter(&mut browser, "explored only part").contains("chain-reads"));
+    assert!(filter(&mut browser, "zzz").is_empty() && browser.sees("No model or mutant"));
+    assert!(filter(&mut browser, "Chain-Reads").contains("dirty key answered locally"));
+
+    browser.click("chain-reads");
+    browser.click("g0 > r0: Request");
+    let changes = "() => [...document.querySelectorAll('article')]
+        .map((it) => [it.querySelector('h3').textContent, it.querySelector('ins')?.textContent])";
+    let actors = browser.look(changes, &json!([]));
+    let actors: Vec<(String, Option<String>)> = serde_json::from_value(actors).expect("pairs");
+    assert_eq!(actors.len(), catalogue::find("chain-reads").expect("a model").cast().len());
+    let changed: Vec<_> = actors.iter().filter(|(_, change)| change.is_some()).collect();
+    assert!(matches!(changed[..], [(name, _)] if name == "r0 replica"), "{actors:?}");
+    assert!(browser.sees("store[Log(1)]") && browser.sees("Legend"));
+    assert_eq!(browser.close(), Vec::<String>::new());
 }
 
 #[test]

@@ -5,6 +5,8 @@ mod certificate;
 mod endings;
 mod from;
 mod lines;
+mod mutants;
+mod screen;
 
 pub use certificate::{VerifyArgs, verify};
 
@@ -13,61 +15,61 @@ use crate::lab::draw;
 use crate::lab::mutant::mechanism;
 use crate::lab::script;
 use crate::lab::simulate::{SimulateArgs, simulate};
+use crate::lab::table::count;
+use crate::lab::variant;
 use certificate::Certificates;
-use chainring_model::Mechanism;
 use chainring_proofs::catalogue::{self, Effort, Entry};
-use chainring_proofs::checker::run::{Options, Report, Watcher, grouped};
-use chainring_proofs::mutants::{self, Catch};
+use chainring_proofs::checker::run::{Options, Report, grouped};
 use chainring_proofs::record::{self, Record};
-use chainring_proofs::rules;
+use chainring_proofs::runs::Variant;
 use clap::Args;
 use from::FromArgs;
 use lines::{Colours, Numbered};
-use std::io::IsTerminal;
+use screen::Screen;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::time::Duration;
 
 /// What to check, and how to print it.
 #[derive(Args, Debug)]
 pub struct CheckArgs {
-    /// Models by name, or by the first part of names: `chain` means all whose names begin with
-    /// `chain-`, and `chain-reads*` all that begin with that. A model that is only explored in part
-    /// has to be named whole. [default: all but these and those that --deep adds]
+    /// Models by name or by prefix: `chain` means all whose names begin with `chain-`, and
+    /// `chain-reads*` all that begin with `chain-reads`. A model that is explored only in part
+    /// needs its full name. [default: all but those and the ones that --deep adds]
     models: Vec<String>,
-    /// List the models, with the states and seconds of their last run on record, and stop.
-    #[arg(long, conflicts_with_all = ["mutants", "simulate"])]
+    /// List the models with their recorded states and seconds, and stop. With --mutants, list the
+    /// mutants.
+    #[arg(long, conflicts_with = "simulate")]
     list: bool,
-    /// Print how large the models of chains, rings and coordinators are at the most, and stop.
+    /// Print the largest sizes among the models of chains, rings and coordinators, and stop.
     #[arg(long, conflicts_with_all = ["list", "mutants", "simulate", "certificate", "json"])]
     #[arg(conflicts_with_all = ["files", "mutant", "verbose"])]
     bounds: bool,
-    /// Print every property of every model, and what models are made of.
+    /// Print each model's configuration and every property.
     #[arg(short, long)]
     verbose: bool,
-    /// Run also the models that take minutes each.
+    /// Also run the models that take minutes each.
     #[arg(long, conflicts_with = "simulate")]
     deep: bool,
-    /// Run every mutant instead (of the models that are named, if any): protocols that lack one
-    /// mechanism, each of which must fail.
+    /// Run every mutant instead, or those that the named models catch. A mutant is the protocol
+    /// with one deliberate bug; the exit code is 0 if all are caught.
     #[arg(long)]
     mutants: bool,
-    /// Ask of the models whose names begin with `ends-` whether all ends: operations, transfers,
-    /// suspicions, view changes. A run on which something never does is printed as a way to a
-    /// cycle, and simulated: whether it really goes round.
+    /// Check liveness, on the `ends-*` models: that operations, transfers, suspicions and view
+    /// changes finish. A counterexample is a path to a cycle, which is confirmed by simulation.
     #[arg(long, conflicts_with = "simulate")]
     liveness: bool,
-    /// With --liveness, --simulate, --from or --script: ask it of the protocol without a mechanism.
-    /// This is the name of a mutant, as --mutants prints it.
+    /// Run this mutant, in the named models or else in its own, and print its counterexample; the
+    /// exit code is 0 if it is caught. With --liveness, --simulate or --from, check the mutant in
+    /// place of the real protocol. `--mutants --list` prints the names.
     #[arg(long, value_name = "MUTANT", conflicts_with = "mutants")]
     mutant: Option<String>,
-    /// Write the steps by which --mutant fails into this file, for `chainring enact`.
+    /// Write the counterexample of --mutant to this file, for `chainring enact`.
     #[arg(long, value_name = "FILE", requires = "mutant")]
     #[arg(conflicts_with_all = ["models", "list", "bounds", "verbose", "deep", "mutants"])]
     #[arg(conflicts_with_all = ["liveness", "certificate", "json", "simulate", "files"])]
     script: Option<PathBuf>,
-    /// Write down all states of each model that holds, to be verified without a search: see
-    /// `chainring verify-certificate`.
+    /// Write all states of each model that holds to this file, which `chainring verify-certificate`
+    /// verifies without a search.
     #[arg(
         long,
         value_name = "FILE",
@@ -85,27 +87,24 @@ pub struct CheckArgs {
 
 /// Runs the models; success only if every one was explored whole and every property stands.
 pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
-    let lacks = args.mutant.as_deref().map(mechanism).transpose()?;
+    let mutant = args.mutant.as_deref().map(variant::mutant).transpose()?;
+    let lacks = || args.mutant.as_deref().map(mechanism).transpose();
     if args.simulate.simulate.is_some() {
         if let Some(model) = args.models.first() {
             return Err(format!("`{model}` is not simulated: --simulate names the system itself"));
         }
-        return simulate(&args.simulate, lacks, args.mutants, args.json);
+        return simulate(&args.simulate, lacks()?, args.mutants, args.json);
     }
     if !args.from.files.is_empty() {
-        let screen = Screen::of(args);
+        let screen = Screen::new(args.json);
         let watch = || screen.watch(Numbered { number: 1, of: 1 }, "the moment", None);
-        return from::check(&args.from, lacks, watch, || screen.clear());
+        return from::check(&args.from, lacks()?, watch, || screen.clear());
     }
-    if let (Some(lacks), Some(file)) = (lacks, &args.script) {
-        return script::write(lacks, file).map(|()| ExitCode::SUCCESS);
+    if let (Some(mutant), Some(file)) = (&args.mutant, &args.script) {
+        return script::write(mechanism(mutant)?, file).map(|()| ExitCode::SUCCESS);
     }
-    if let (Some(lacks), false) = (lacks, args.liveness) {
-        let (me, mutant) = (crate::cli::me(), lacks.mutant());
-        return Err(format!(
-            "--mutant is for --liveness, --simulate, --from or --script. How this one fails in a \
-             model: {me} draw --mutant \"{mutant}\""
-        ));
+    if mutant.is_some() && args.certificate.is_some() {
+        return Err("--certificate is for the real protocol: leave out --mutant".to_string());
     }
     let effort = match (args.list || args.mutants, args.deep) {
         (true, _) => Effort::Partial,
@@ -119,21 +118,30 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
     };
     if args.bounds {
         say!(
-            "{}\nNo model has all sizes of its row at once: see --list -v.",
+            "{}\nNo single model has all the sizes of its row: see --list -v.",
             bounds::table(&entries)
         );
         return Ok(ExitCode::SUCCESS);
     }
     let record = |entry: &Entry| record::of(entry.name);
+    let named = (!args.models.is_empty() || args.liveness).then_some(&entries[..]);
+    let screen = Screen::new(args.json);
     if args.list {
-        list(args, &entries, record);
+        match mutant {
+            Some(mutant) => mutants::list(&[mutant], args.json),
+            None if args.mutants => mutants::list(&mutants::of(named)?, args.json),
+            None => list(args, &entries, record),
+        }
         return Ok(ExitCode::SUCCESS);
     }
     if args.mutants {
-        return check_mutants(args, &entries);
+        return Ok(mutants::check_all(&mutants::of(named)?, screen, args.json));
     }
     if args.liveness {
-        return check_endings(args, &entries, lacks);
+        return Ok(endings::check(&entries, mutant.as_ref(), screen, args.verbose, args.json));
+    }
+    if let Some(mutant) = &mutant {
+        return Ok(mutants::check_one(mutant, named, screen, args.json));
     }
     check_models(args, &entries, record)
 }
@@ -146,7 +154,7 @@ fn check_models(
 ) -> Result<ExitCode, String> {
     let certificates = args.certificate.as_deref().map(|file| Certificates::create(file, entries));
     let mut certificates = certificates.transpose()?;
-    let screen = Screen::of(args);
+    let screen = Screen::new(args.json);
     let width = entries.iter().map(|entry| entry.name.len()).max().unwrap_or(0);
     let mut reports = Vec::new();
     for (index, entry) in entries.iter().enumerate() {
@@ -176,19 +184,6 @@ fn check_models(
         written.iter().for_each(|written| say!("{written}"));
     }
     Ok(if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
-}
-
-/// Asks whether all ends.
-fn check_endings(
-    args: &CheckArgs,
-    entries: &[Entry],
-    lacks: Option<Mechanism>,
-) -> Result<ExitCode, String> {
-    let (screen, of) = (Screen::of(args), entries.len());
-    let (verbose, json, colours) = (args.verbose, args.json, screen.colours);
-    let print = endings::Print { lacks, verbose, json, colours };
-    let watch = |number, name| screen.watch(Numbered { number, of }, name, None);
-    Ok(endings::check(entries, print, watch, || screen.clear()))
 }
 
 /// The models, and what is on record of them.
@@ -225,12 +220,9 @@ fn list(args: &CheckArgs, entries: &[Entry], record: impl Fn(&Entry) -> Option<R
             say!("{:width$} {}", "", entry.configuration());
         }
     }
-    say!(
-        "States and seconds are of the last run on record. `deep` ones run with --deep, or by name;"
-    );
-    say!(
-        "what is explored `in part` is no claim, and never explored to the end. -v says what models are made of."
-    );
+    say!("States and seconds are from the last recorded run. -v adds each model's configuration.");
+    say!("`deep` models run with --deep or by name. Models that run `in part` are too large to");
+    say!("search fully, and nothing is claimed about them.");
 }
 
 /// A model that was checked.
@@ -250,7 +242,7 @@ fn summarize(reports: &[Report], failed: usize) {
     if failed > 0 {
         let names = reports.iter().filter(|report| !report.stands());
         let names: Vec<_> = names.map(|report| report.name.as_str()).collect();
-        say!("{failed} of {} models FAILED: {}", reports.len(), names.join(", "));
+        say!("{failed} of {} FAILED: {}", count(reports.len(), "model"), names.join(", "));
         return;
     }
     let states: usize = reports.iter().map(|report| report.unique_states).sum();
@@ -264,138 +256,21 @@ fn summarize(reports: &[Report], failed: usize) {
     let pairs = reports.iter().map(|report| (report.unique_states as f64).powi(2) / 2.0);
     let missed = pairs.sum::<f64>() / 2_f64.powi(64);
     say!(
-        "(States are told apart by 64 bits. The chance that one was missed so is below 10^{}.)",
+        "(States are compared by 64-bit hashes. The chance that a collision hid one is below 10^{}.)",
         missed.log10().ceil()
     );
 }
 
-/// Where progress is shown: on a line of its own at a terminal, or else now and then.
-#[derive(Clone, Copy)]
-pub struct Screen {
-    terminal: bool,
-    /// Whether what is printed is coloured.
-    pub colours: Colours,
-}
-
-impl Screen {
-    fn of(args: &CheckArgs) -> Self {
-        let plain = args.json || std::env::var_os("NO_COLOR").is_some_and(|it| !it.is_empty());
-        Screen {
-            terminal: std::io::stderr().is_terminal() && !args.json,
-            colours: Colours(std::io::stdout().is_terminal() && !plain),
-        }
-    }
-
-    /// Shows how far a model is.
-    fn watch(self, place: Numbered, name: &'static str, known: Option<Record>) -> Watcher {
-        if self.terminal {
-            let Numbered { number, of } = place;
-            show!("\r\x1b[K[{number}/{of}] {name}");
-        }
-        Watcher::new(move |progress| {
-            let said = lines::progress(place, name, known, progress);
-            if self.terminal {
-                show!("\r\x1b[K{said}");
-            } else if is_due(progress.elapsed) {
-                show!("{said}\n");
-            }
-        })
-    }
-
-    /// Removes the line.
-    fn clear(self) {
-        if self.terminal {
-            show!("\r\x1b[K");
-        }
-    }
-}
-
-/// Whether a log, of which no line is wiped, is written to at this moment.
-fn is_due(elapsed: Duration) -> bool {
-    elapsed.as_secs().is_multiple_of(10)
-}
-
-/// A mutant that is to be hunted, whether it lacks a mechanism or breaks a rule.
-struct Quarry {
-    name: &'static str,
-    property: &'static str,
-    model: &'static str,
-    hunt: Box<dyn Fn(Option<Watcher>) -> Catch>,
-}
-
-/// Every mutant.
-fn quarries() -> impl Iterator<Item = Quarry> {
-    let mechanisms = mutants::all().into_iter().map(|it| {
-        let (name, property, model) = (it.lacks.mutant(), it.falls.name(), it.entry.name);
-        Quarry { name, property, model, hunt: Box::new(move |watcher| it.hunt_watched(watcher)) }
-    });
-    let rules = rules::all().into_iter().map(|it| {
-        let (name, property, model) = (it.rule.mutant(), it.falls.name(), it.entry.name);
-        Quarry { name, property, model, hunt: Box::new(move |watcher| it.hunt(watcher)) }
-    });
-    mechanisms.chain(rules)
-}
-
-fn check_mutants(args: &CheckArgs, entries: &[Entry]) -> Result<ExitCode, String> {
-    let wanted = |mutant: &Quarry| {
-        args.models.is_empty() && !args.liveness
-            || entries.iter().any(|entry| entry.name == mutant.model)
-    };
-    let screen = Screen::of(args);
-    let all: Vec<_> = quarries().filter(wanted).collect();
-    if all.is_empty() {
-        return Err(
-            "no mutant fails in these models, so none was run: name no model to run all".into()
-        );
-    }
-    let widest = |of: fn(&Quarry) -> usize| all.iter().map(of).max().unwrap_or(0).max(8);
-    let names = widest(|mutant| mutant.name.len());
-    let properties = widest(|mutant| mutant.property.len()).max("property that fell".len());
-    let models = widest(|mutant| mutant.model.len());
-    let row = |columns: [&str; 5]| {
-        let [mutant, property, model, length, states] = columns;
-        say!("{mutant:names$} {property:properties$} {model:models$} {length:>6} {states:>11}");
-    };
-    if !args.json {
-        row(["mutant", "property that fell", "model", "length", "states"]);
-    }
-    let mut catches: Vec<Catch> = Vec::new();
-    for (index, mutant) in all.iter().enumerate() {
-        let place = Numbered { number: index + 1, of: all.len() };
-        let catch = (mutant.hunt)(Some(screen.watch(place, mutant.name, None)));
-        screen.clear();
-        if !args.json {
-            let Catch { mutant, model, property, length, states, .. } = catch;
-            let property = if catch.caught { property } else { "NOT CAUGHT" };
-            row([mutant, property, model, &length.to_string(), &grouped(states)]);
-            if let Some(stuck) = &catch.stuck {
-                say!("  {stuck}");
-            }
-        }
-        catches.push(catch);
-    }
-    let escaped = catches.iter().filter(|catch| !catch.caught).count();
-    if args.json {
-        print_json(&catches);
-    } else {
-        say!("\n{} of {} mutants caught", catches.len() - escaped, catches.len());
-        if let Some(Catch { mutant, .. }) = catches.first() {
-            say!("a counterexample as a picture, for instance of `{mutant}`:");
-            say!("  {} draw --mutant \"{mutant}\"", crate::cli::me());
-        }
-    }
-    Ok(if escaped == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
-}
-
-/// How a property falls, in the steps of actors.
+/// The counterexample of a property, in the steps of actors.
 fn print_trace(entry: &Entry, report: &Report, property: &str) {
     let Some(trace) = report.verdict(property).and_then(|verdict| verdict.trace.as_ref()) else {
         return;
     };
-    say!("\n  how `{property}` falls:");
-    match entry.picture(None, &trace.path, None) {
+    say!("\n  `{property}` is violated after these steps:");
+    let variant = Variant::new(entry.clone(), None);
+    match variant.picture(&trace.path, None) {
         Ok(picture) => draw::say_steps(&picture),
         Err(error) => say!("  {error}"),
     }
-    say!("  as a picture: {} draw {} --path {}", crate::cli::me(), report.name, trace.path);
+    variant::say_how_to_open(&variant, &trace.path);
 }

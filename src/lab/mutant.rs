@@ -1,7 +1,7 @@
 //! A mutant, as it is asked for.
 
-use chainring_model::{Mechanism, Rule};
-use chainring_proofs::catalogue;
+use crate::lab::variant;
+use chainring_model::Mechanism;
 use std::path::Path;
 
 /// The options of nodes that lack a mechanism, where the program can run such nodes.
@@ -20,19 +20,12 @@ pub fn options(program: Option<&Path>, mutant: &str) -> Result<Vec<String>, Stri
 pub fn mechanism(mutant: &str) -> Result<Mechanism, String> {
     let lacks = Mechanism::ALL.iter().find(|lacks| lacks.mutant() == mutant);
     lacks.copied().ok_or_else(|| {
-        let me = crate::cli::me();
-        let rules = Rule::ALL.iter().map(|rule| rule.mutant());
-        if rules.clone().any(|name| name == mutant) {
-            return format!(
-                "this command cannot run the mutant `{mutant}`. `{me} draw --mutant \"{mutant}\"`, \
-                 without other options, shows how it fails"
-            );
-        }
-        let names = Mechanism::ALL.iter().map(|lacks| lacks.mutant()).chain(rules);
-        format!(
-            "there is no mutant `{mutant}`. Near to it are {}; `{me} check --mutants` runs all {}",
-            catalogue::nearest(mutant, names),
-            Mechanism::ALL.len() + Rule::ALL.len()
-        )
+        variant::mutant(mutant).err().unwrap_or_else(|| {
+            format!(
+                "the mutant `{mutant}` runs only in models: `{} check --mutant \"{mutant}\"` shows \
+                 how it fails",
+                crate::cli::me()
+            )
+        })
     })
 }

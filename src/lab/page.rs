@@ -7,20 +7,13 @@ use std::fmt::Write as _;
 const STYLE: &str = "body{font:16px/1.5 sans-serif;max-width:62em;margin:2em auto;padding:0 1em;\
                      color:#222;background:#fff}figure{margin:1em 0}svg{max-width:100%;height:auto}\
                      body.wide{max-width:1360px;margin:.5em auto}.wide h1{font-size:1.2em;margin:0}\
-                     body:has(>.beside){display:flex;flex-direction:column;\
-                     height:calc(100vh - 1em)}\
-                     .beside{display:flex;gap:1em;flex:1 1 0;min-height:20em}\
-                     .beside figure{flex:1 1 0;min-width:0;overflow:auto;display:flex;\
-                     flex-direction:column-reverse;margin:0}.beside figure>div{margin-bottom:auto}\
-                     .names{position:sticky;top:0;height:0}\
-                     .beside svg{max-width:none}.beside section{flex:0 0 24em;overflow:auto}\
-                     .beside h2{font-size:1em;margin:.6em 0 .2em}ul{margin:0;padding-left:1.2em}\
-                     .fell{color:#b91c1c;font-weight:600}.reached{color:#0f766e}\
-                     table.words td{text-align:left}\
-                     .wide p{margin:.3em 0}.wide li{font:12px/1.6 monospace;overflow-wrap:anywhere}\
+                     .wide p{margin:.3em 0}.wide ol li{font:12px/1.6 monospace;overflow-wrap:anywhere}\
                      table{border-collapse:collapse;margin:1em 0}\
                      td,th{padding:.2em .7em;border-bottom:1px solid #ddd;text-align:right}\
                      td:nth-child(2),th:nth-child(2){text-align:left}";
+
+/// How to read the picture of a run.
+pub const LEGEND: &str = include_str!("legend.html");
 
 /// A page under construction.
 pub struct Page {
@@ -67,18 +60,6 @@ impl Page {
     /// Adds what is HTML already.
     pub fn raw(&mut self, html: &str) {
         self.html += html;
-    }
-
-    /// Adds a drawing that grows at its end, which is what is seen of it first, and text beside it.
-    /// Both fill what the page has left of the window. Names stay in sight, above the drawing.
-    pub fn beside(&mut self, names: &str, svg: &str, text: &str) {
-        let _ = writeln!(
-            self.html,
-            "<div class=\"beside\"><figure><div><div class=\"names\" aria-hidden=\"true\">{}</div>\
-             {}</div></figure><section>{text}</section></div>",
-            names.trim(),
-            svg.trim()
-        );
     }
 
     /// Adds a numbered list.

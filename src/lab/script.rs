@@ -11,6 +11,7 @@ use chainring::files;
 use chainring_model::Mechanism;
 use chainring_proofs::mutants;
 use chainring_proofs::picture::Picture;
+use chainring_proofs::runs::{AnyMutant, Variant};
 use std::path::Path;
 
 /// What the first line has before the name of the mutant.
@@ -21,9 +22,7 @@ const LONGEST: usize = 256 << 10;
 
 /// The run by which a check catches a mutant.
 pub fn counterexample(lacks: Mechanism) -> Result<Picture, String> {
-    let entry = mutants::of(lacks).entry;
-    let (path, falls) = super::draw::search(&entry, Some(lacks), None, None)?;
-    entry.picture(Some(lacks), &path, falls)
+    Variant::from(AnyMutant::from(lacks)).search(None, None)
 }
 
 /// Writes the counterexample of a mutant.
@@ -39,7 +38,9 @@ fn text(lacks: Mechanism, picture: &Picture) -> String {
     let mutant = mutants::of(lacks);
     let (name, falls, model) = (lacks.mutant(), mutant.falls.name(), mutant.entry.name);
     let steps: String = picture.steps().map(|step| format!("{step}\n")).collect();
-    format!("{FIRST}{name}\n// After these steps `{falls}` falls in the model {model}.\n{steps}")
+    format!(
+        "{FIRST}{name}\n// After these steps `{falls}` is violated in the model {model}.\n{steps}"
+    )
 }
 
 /// The mutant of a script, and the run that its model takes by the script's steps.
@@ -68,7 +69,7 @@ fn follow(text: &str) -> Result<(Mechanism, Picture), String> {
     }
     let sight = mutant.entry.look(Some(lacks), &followed.trace.path);
     let sight = sight.filter(|sight| sight.fallen.contains(&falls)).ok_or_else(|| {
-        format!("where these steps end in {model}, `{falls}` has not fallen: nothing can be shown")
+        format!("where these steps end in {model}, `{falls}` is not violated: nothing can be shown")
     })?;
     Ok((lacks, Picture { title: format!("{model}, {}", lacks.mutant()), ..sight.picture }))
 }
@@ -102,7 +103,7 @@ mod tests {
         for (wrong, said) in [
             (String::new(), "a script begins with `// mutant: NAME`"),
             (script.replace("locally", "localy"), "Near to it are `dirty key answered locally`"),
-            (shorter.clone(), "`linearizable` has not fallen"),
+            (shorter.clone(), "`linearizable` is not violated"),
             (format!("{shorter}\nr0: crash"), "`r0: crash`, is not possible"),
             (format!("{shorter}\nr9: crash"), "no actor `r9`"),
             (format!("{shorter}\ncrash"), "`crash` is no step"),

@@ -116,14 +116,7 @@ fn hunt(
     let options = Options { until_failure: true, ..options.clone() };
     let mut reports: Vec<Report> = Vec::new();
     if !json {
-        say!(
-            "{:48} {:>6} {:20} {:>7} {:>9}",
-            "mutant",
-            "seed",
-            "property that fell",
-            "steps",
-            "ms"
-        );
+        say!("{:48} {:>6} {:20} {:>7} {:>9}", "mutant", "seed", "violated property", "steps", "ms");
     }
     for lacks in simulation.mechanisms() {
         let report = simulation.run(args.seeds.clone(), Some(lacks), &options);

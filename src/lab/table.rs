@@ -1,5 +1,6 @@
 //! A table: Markdown whose columns stand below each other, so that it can be read as it is.
 
+use chainring_proofs::checker::run::grouped;
 use std::fmt;
 
 /// A table. Columns of numbers stand to the right.
@@ -42,6 +43,11 @@ impl fmt::Display for Table {
         }
         Ok(())
     }
+}
+
+/// A number with its noun: `1 model`, `1,200 states`.
+pub fn count(number: usize, noun: &str) -> String {
+    format!("{} {noun}{}", grouped(number), if number == 1 { "" } else { "s" })
 }
 
 #[cfg(test)]

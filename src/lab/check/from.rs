@@ -21,8 +21,8 @@ use std::time::Duration;
 /// From which moment on, and what may happen then.
 #[derive(Args, Debug)]
 pub struct FromArgs {
-    /// Explore what could still go wrong in a real run: the files of `chainring node --trace`, of
-    /// all nodes of a chain, on one machine.
+    /// Explore what could still go wrong in a real run: give the files of `chainring node --trace`
+    /// from all nodes of a chain that ran on one machine.
     #[arg(
         long = "from",
         value_name = "FILE",
@@ -42,7 +42,7 @@ pub struct FromArgs {
         default_value = "0"
     )]
     crashes: u8,
-    /// With --from: how often a member may be suspected, and left out.
+    /// With --from: how often a member may be suspected and removed from the view.
     #[arg(long, value_name = "N", requires = "files", conflicts_with = "models", default_value = "1", value_parser = clap::value_parser!(u64).range(0..=9))]
     suspicions: u64,
     /// With --from: for how long to explore, in seconds.
@@ -142,7 +142,7 @@ pub fn check(
     say!("{}: {states} states in {seconds:.1} s", report.configuration);
     let fallen = report.properties.iter().find(|verdict| !verdict.stands);
     if let (Some(verdict), Some(mut picture)) = (fallen, picture) {
-        say!("`{}` can still fall:", verdict.property);
+        say!("`{}` can still be violated:", verdict.property);
         draw::say_steps(&picture);
         picture.title = "What could still go wrong".to_string();
         picture.ending = Some(Ending::of(verdict.property));

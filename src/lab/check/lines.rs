@@ -93,7 +93,9 @@ pub fn matrix(reports: &[Report]) -> String {
         let reached = sometimes().filter(|verdict| verdict.finding == Finding::Reached).count();
         let _ = writeln!(text, "  {reached} of {}", sometimes().count());
     }
-    text.push_str("+ holds in every state, X falls, ? not judged, since the search stopped\n");
+    text.push_str(
+        "+ holds in every state, X is violated, ? not judged because the search stopped\n",
+    );
     for (letter, property) in letters.iter().zip(&properties) {
         let _ = writeln!(text, "  {letter}  {property}");
     }
@@ -159,7 +161,7 @@ mod tests {
         let expected = "           ab  reached
 chain-one  +   0 of 0
 ring-two    ?  0 of 1
-+ holds in every state, X falls, ? not judged, since the search stopped
++ holds in every state, X is violated, ? not judged because the search stopped
   a  linearizable
   b  held
 ";

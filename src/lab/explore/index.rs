@@ -1,0 +1,114 @@
+//! The first page: all models, and then all mutants, in groups.
+
+use super::address::{self, slug};
+use super::state::STYLE;
+use crate::lab::page::{Page, escaped};
+use chainring_proofs::catalogue::{self, Effort, Entry, Steps, Subject};
+use chainring_proofs::runs::{AnyMutant, Variant};
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+const INTRODUCTION: &str = "\
+<p>A model is a small system of the actors that a node runs. Open one and choose its steps: which \
+message arrives, which timer fires, who crashes. Each model also opens in stateright's Explorer.</p>\
+<p>Start with <a href=\"/chain-reads/whole/0\">a chain of three</a>, <a \
+href=\"/chain-lease/no-lease-wait/find/\">how a read becomes stale without one wait</a> or <a \
+href=\"/ring-write-read/quorum-of-one/find/\">why a ring needs majorities</a>.</p>\
+<p><input id=\"filter\" type=\"search\" aria-label=\"Filter\" placeholder=\"Filter, for example: \
+lease crash\" autofocus> <a href=\"#models\">Models</a> · <a href=\"#mutants\">Mutants</a></p>\
+<p id=\"none\" hidden>No model or mutant has all of these words.</p>";
+
+const MODELS: &str = "\
+<p><code>chainring check</code> searches every state of each unmarked model, with \
+<code>--liveness</code> in that group, and with <code>--deep</code> of those marked <mark \
+class=\"deep\">deep</mark>. A model marked <mark>explored only in part</mark> is too \
+large for that, and nothing is claimed about it.</p>";
+
+const MUTANTS: &str = "\
+<p>A mutant is the protocol with one deliberate bug, which a model must catch. Its link opens the \
+counterexample; finding that can take some seconds.</p>";
+
+/// The index.
+pub fn page() -> String {
+    let mut page = Page::wide("The models of Chainring");
+    let models = catalogue::all().into_iter().chain(catalogue::endings()).map(|entry| {
+        let mark = match entry.effort {
+            Effort::Default => "",
+            Effort::Deep => " <mark class=\"deep\">deep</mark>",
+            Effort::Partial => " <mark>explored only in part</mark>",
+        };
+        let about = escaped(entry.about) + mark;
+        let name = entry.name;
+        row(&Variant::new(entry, None), name, "0", &about)
+    });
+    let mutants = AnyMutant::all().into_iter().map(|mutant| {
+        let (name, model, property) = (mutant.name(), mutant.entry().name, mutant.violates());
+        let rule = escaped(&mutant.rule());
+        let about =
+            format!("Lacks this rule: {rule} <small>Violates “{property}” in {model}.</small>");
+        row(&Variant::from(mutant), name, "find/", &about)
+    });
+    page.raw(&format!(
+        "{STYLE}<div class=\"index\">{INTRODUCTION}{}{}</div><script>{}</script>",
+        part("Models", MODELS, models.collect()),
+        part("Mutants", MUTANTS, mutants.collect()),
+        include_str!("filter.js")
+    ));
+    page.finish()
+}
+
+/// The place and the title of a group.
+type Group = (usize, &'static str);
+
+fn group(entry: &Entry) -> Group {
+    if entry.steps == Steps::Fair {
+        return (11, "Liveness");
+    }
+    match (&entry.subject, entry.name.split('-').next()) {
+        (Subject::Chain(_), Some("sync")) => (1, "Chain: slow disks"),
+        (Subject::Chain(_), Some("copies")) => (2, "Chain: minimum copies"),
+        (Subject::Chain(_), Some("grow")) => (3, "Chain: a replica joins"),
+        (Subject::Chain(_), Some("return")) => (4, "Chain: a replica returns"),
+        (Subject::Chain(_), _) => (0, "Chain replication"),
+        (Subject::Ring(setup), _) if setup.plan.is_empty() && setup.coordinators == 0 => {
+            (5, "Quorum ring")
+        }
+        (Subject::Ring(_), _) => (6, "Ring: membership changes"),
+        (Subject::Coordinators(_), _) => (7, "Consensus on views"),
+        (Subject::Membership(_), _) => (8, "Failure detection"),
+        (Subject::Witnesses(_), _) => (9, "Disk rollback detection"),
+        (Subject::Front(_), _) => (10, "Client connections"),
+    }
+}
+
+/// A row of a table, with its group. `about` is HTML.
+fn row(variant: &Variant, name: &str, path: &str, about: &str) -> (Group, String) {
+    let (page, explorer) = (address::page(variant, path), address::stateright(variant, None));
+    let row = format!(
+        "<tr><td><a href=\"{page}\">{}</a> <td>{about} <td><a href=\"{explorer}\">stateright</a>",
+        escaped(name)
+    );
+    (group(variant.entry()), row)
+}
+
+/// A heading, links to the groups below it, and a table for each group.
+fn part(title: &str, text: &str, rows: Vec<(Group, String)>) -> String {
+    let (id, count) = (title.to_lowercase(), rows.len());
+    let mut groups = BTreeMap::<Group, String>::new();
+    for (group, row) in rows {
+        *groups.entry(group).or_default() += &row;
+    }
+    let (mut links, mut tables) = (String::new(), String::new());
+    for ((_, group), rows) in groups {
+        let anchor = format!("{id}-{}", slug(group));
+        let _ = write!(links, "<a href=\"#{anchor}\">{group}</a> ");
+        let _ = write!(
+            tables,
+            "<section id=\"{anchor}\"><h3>{group}</h3><table>{rows}</table></section>"
+        );
+    }
+    format!(
+        "<section id=\"{id}\"><h2>{title} <small>({count})</small></h2>{text}\
+         <p class=\"groups\">{links}</p>{tables}</section>"
+    )
+}
