@@ -1,5 +1,5 @@
-//! `chainring check --bounds`: how large the systems are that a check explores. The README has this
-//! table.
+//! `chainring check --bounds`: how large the systems are that a check explores.
+//! `docs/verification.md` has this table.
 
 use crate::lab::table::Table;
 use chainring_proofs::catalogue::{Entry, Subject};
@@ -58,9 +58,9 @@ mod tests {
     }
 
     #[test]
-    fn the_readme_has_the_bounds_of_the_default_set() {
+    fn the_manual_has_the_bounds_of_the_default_set() {
         let table = table(&catalogue::select(&[], Effort::Default).expect("all")).to_string();
-        let readme = include_str!("../../../README.md");
-        assert!(readme.contains(&table), "README.md is to have this table:\n{table}");
+        let page = include_str!("../../../docs/verification.md");
+        assert!(page.contains(&table), "docs/verification.md should have this table:\n{table}");
     }
 }
