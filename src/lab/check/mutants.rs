@@ -7,10 +7,11 @@ use crate::cli::me;
 use crate::lab::draw;
 use crate::lab::table::count;
 use crate::lab::variant::say_how_to_open;
-use chainring_proofs::catalogue::Entry;
+use chainring_proofs::catalogue::{Entry, Steps};
 use chainring_proofs::checker::run::grouped;
 use chainring_proofs::claim::Claim;
 use chainring_proofs::mutants::Catch;
+use chainring_proofs::picture::AGAIN;
 use chainring_proofs::runs::{AnyMutant, Variant};
 use std::process::ExitCode;
 
@@ -112,6 +113,11 @@ fn print(variant: &Variant, catch: &Catch) {
     match variant.picture(&path, None) {
         Ok(picture) => draw::say_steps(&picture),
         Err(error) => say!("  {error}"),
+    }
+    if *property == Claim::CanFinish.name() {
+        say!("       and from here no run finishes");
+    } else if variant.entry().steps == Steps::Fair && !path.contains(AGAIN) {
+        say!("       and nothing happens any more");
     }
     say_how_to_open(variant, &path);
 }

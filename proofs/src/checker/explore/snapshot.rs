@@ -46,8 +46,9 @@ pub(crate) struct Printed {
     pub is_down: bool,
     pub state: String,
     pub timers: String,
-    /// What its disk has, where it is down or has saves that are not synced.
     pub disk: Option<String>,
+    /// Whether its disk has all that it has saved, so that its state says what is there.
+    pub is_synced: bool,
 }
 
 impl Field {
@@ -61,7 +62,8 @@ impl Snapshot {
     /// The actors, compared with an earlier state.
     pub fn since(&self, before: &Snapshot) -> Vec<ActorView> {
         let view = |((name, after), before): ((&String, &Printed), &Printed)| {
-            let (before, now) = (before.fields(&self.names), after.fields(&self.names));
+            let with_disk = before.shows_disk() || after.shows_disk();
+            let [before, now] = [before, after].map(|it| it.fields(&self.names, with_disk));
             let (role, fields) = (kind(name), compare(before, now));
             ActorView { name: name.clone(), role, is_down: after.is_down, fields }
         };
@@ -87,7 +89,7 @@ impl Display for Snapshot {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         for (name, actor) in self.names.iter().zip(&self.actors) {
             writeln!(f, "{name} ({})", kind(name))?;
-            for (field, value) in actor.fields(&self.names) {
+            for (field, value) in actor.fields(&self.names, actor.shows_disk()) {
                 writeln!(f, "    {field}: {value}")?;
             }
         }
@@ -99,7 +101,11 @@ impl Display for Snapshot {
 }
 
 impl Printed {
-    fn fields(&self, names: &[String]) -> Vec<(String, String)> {
+    fn shows_disk(&self) -> bool {
+        self.is_down || !self.is_synced
+    }
+
+    fn fields(&self, names: &[String], with_disk: bool) -> Vec<(String, String)> {
         let mut fields = Vec::new();
         let mut add = |name: &str, value: &str| match entries(value) {
             Some(entries) => {
@@ -115,7 +121,7 @@ impl Printed {
             let parts = parts.unwrap_or_else(|| vec![("state", &self.state)]);
             parts.into_iter().for_each(|(name, value)| add(name, value));
         }
-        self.disk.iter().for_each(|disk| add("disk", disk));
+        self.disk.iter().filter(|_| with_disk).for_each(|disk| add("disk", disk));
         fields.push(("timers".to_string(), self.timers.clone()));
         let tidy = |text: &str| abbreviated(&named(text, names));
         let rename = |(name, value): &(String, String)| (tidy(name), tidy(value));
@@ -204,7 +210,8 @@ mod tests {
 
     fn of(state: &str) -> Snapshot {
         let (state, timers) = (state.to_string(), "{}".to_string());
-        let actors = vec![Printed { is_down: false, state, timers, disk: None }];
+        let disk = Some("{Started: 1}".to_string());
+        let actors = vec![Printed { is_down: false, state, timers, disk, is_synced: true }];
         Snapshot { names: vec!["r0".to_string()], actors, messages: Vec::new(), rest: Vec::new() }
     }
 
@@ -219,6 +226,15 @@ mod tests {
         ];
         assert_eq!(after.changes(&before), expected.join("\n"));
         assert!(after.to_string().contains("    at: r0\n"), "{after}");
+    }
+
+    #[test]
+    fn a_disk_that_falls_behind_is_shown_and_has_not_changed() {
+        let (before, mut after) = (of("State { n: 1 }"), of("State { n: 2 }"));
+        after.actors[0].is_synced = false;
+        assert_eq!(after.changes(&before), "r0 n: 1 → 2");
+        assert!(after.to_string().contains("disk[Started]: 1"), "{after}");
+        assert!(!before.to_string().contains("disk"), "{before}");
     }
 
     #[test]

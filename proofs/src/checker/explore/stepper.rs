@@ -184,13 +184,12 @@ where
         let mut actors = Vec::new();
         for (index, state) in system.actor_states.iter().enumerate() {
             let (id, is_down) = (Id::from(index), system.crashed[index]);
-            let differs = is_down || !system.disks.have_all_of(id) || self.state.is_mid_step(id);
-            let disk = system.actor_storages[index].filter(|_| differs);
             actors.push(Printed {
                 is_down,
                 state: format!("{state:?}"),
                 timers: format!("{:?}", system.timers_set[index]),
-                disk: disk.map(|disk| format!("{disk:?}")),
+                disk: system.actor_storages[index].map(|disk| format!("{disk:?}")),
+                is_synced: system.disks.have_all_of(id) && !self.state.is_mid_step(id),
             });
         }
         let mut messages = Vec::new();
