@@ -101,7 +101,7 @@ fn a_ring_of_two_says_how_many_copies_and_keys_it_has() {
     let out = leave("2");
     assert!(out.status.success(), "{}", said(&out));
     let words = cluster.words();
-    assert!(words.contains("1 member, 1 replica a key, 3 when more nodes join, "), "{words}");
+    assert!(words.contains("1 member, 1 replica per key, 3 when more nodes join, "), "{words}");
     let found: Vec<u32> = answer(|| connection.mget(&["one", "two"]));
     assert_eq!(found, [1, 2]);
     let out = leave("1");
