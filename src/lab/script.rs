@@ -30,7 +30,7 @@ pub fn write(lacks: Mechanism, file: &Path) -> Result<(), String> {
     let (picture, at) = (counterexample(lacks)?, file.display());
     output::write(file, text(lacks, &picture))?;
     say!("{}: {} steps, in {at}", picture.title, picture.steps().count());
-    say!("on real processes: {} enact {at}", crate::cli::me());
+    say!("on real processes: {} reproduce {at}", crate::cli::me());
     Ok(())
 }
 
@@ -49,7 +49,7 @@ pub fn read(file: &Path) -> Result<(Mechanism, Picture), String> {
     let text = files::read_text(file);
     let text = text.map_err(|error| format!("cannot read the script {at}: {error}"))?;
     match text.len() {
-        LONGEST.. => Err(format!("{at} is no script: a script has less than {LONGEST} bytes")),
+        LONGEST.. => Err(format!("{at} is not a script: a script has fewer than {LONGEST} bytes")),
         _ => follow(&text).map_err(|why| format!("{at}: {why}")),
     }
 }

@@ -19,15 +19,15 @@ use std::time::Instant;
 /// What to verify.
 #[derive(Args, Debug)]
 pub struct VerifyArgs {
-    /// What `chainring check --certificate FILE` has written.
+    /// A file written by `chainring check --certificate FILE`.
     file: PathBuf,
-    /// Look at some states only, as many of a hundred as this says (`1%`), drawn at random.
+    /// Verify only a random sample of the states, such as `1%`.
     #[arg(long, value_name = "SHARE", value_parser = in_a_million)]
     audit: Option<u64>,
-    /// Look at the states that an earlier audit has looked at, which has printed this number.
+    /// Repeat the sample of an earlier audit, which printed this seed.
     #[arg(long, value_name = "NUMBER", requires = "audit")]
     seed: Option<u64>,
-    /// Verify it of the protocol without a mechanism, the name of a mutant: to see it fail.
+    /// Verify the certificate against this mutant, to see verification fail.
     #[arg(long, value_name = "MUTANT")]
     mutant: Option<String>,
 }

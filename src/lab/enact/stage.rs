@@ -44,8 +44,8 @@ impl Stage {
         dir: &Path,
     ) -> Result<Self, Stop> {
         let socket = dir.join("lead");
-        let listener =
-            UnixListener::bind(&socket).map_err(|error| format!("no socket: {error}"))?;
+        let listener = UnixListener::bind(&socket)
+            .map_err(|error| format!("cannot use the control socket: {error}"))?;
         let arriving = arrivals(listener);
         options.extend(["--led".to_string(), socket.display().to_string()]);
         let cluster = cluster(cast, dir)?;
@@ -81,10 +81,9 @@ impl Stage {
         let spawned = nodes.iter().map(|id| Ok((*id, self.processes.spawn(*id)?)));
         let spawned = spawned.collect::<Result<Vec<_>, String>>()?;
         for _ in &nodes {
-            let (node, stream) = self
-                .arriving
-                .recv_timeout(PATIENCE)
-                .map_err(|_| "a node does not come to be led; its log says why".to_string())?;
+            let (node, stream) = self.arriving.recv_timeout(PATIENCE).map_err(|_| {
+                "a node did not connect to the control socket; its log says why".to_string()
+            })?;
             let heard = stream.try_clone().map_err(|error| error.to_string())?;
             self.leads.insert(node, (stream, BufReader::new(heard)));
         }
@@ -146,7 +145,8 @@ impl Stage {
     }
 
     fn say(&mut self, node: u32, line: &str) -> Result<(), Stop> {
-        let (told, _) = self.leads.get_mut(&node).ok_or("a node is not led")?;
+        let (told, _) =
+            self.leads.get_mut(&node).ok_or("a node is not connected to the control socket")?;
         writeln!(told, "{line}").map_err(|error| format!("node {node} is gone: {error}"))?;
         Ok(())
     }
@@ -159,7 +159,8 @@ impl Stage {
     }
 
     fn answer(&mut self, node: u32) -> Result<String, Stop> {
-        let (_, heard) = self.leads.get_mut(&node).ok_or("a node is not led")?;
+        let (_, heard) =
+            self.leads.get_mut(&node).ok_or("a node is not connected to the control socket")?;
         let mut answer = String::new();
         heard.read_line(&mut answer).map_err(|error| format!("node {node} is gone: {error}"))?;
         match answer.trim() {
@@ -259,7 +260,7 @@ fn cluster(cast: &[String], dir: &Path) -> Result<Cluster, String> {
         false => (Protocol::Ring, 'n'),
     };
     if count(letter) == 0 {
-        return Err("only runs of chains and of rings can be taken to a cluster".to_string());
+        return Err("only runs of chains and rings can be reproduced on a cluster".to_string());
     }
     let coordinators = Some(count('c').max(1));
     let nodes = Some(count(letter));
