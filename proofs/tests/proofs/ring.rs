@@ -15,9 +15,6 @@ use stateright::Property;
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 fn put(value: &str) -> Op {
     Op::Put(value.into())
 }

@@ -5,9 +5,6 @@ use chainring_proofs::claim::Claim;
 use chainring_proofs::simulations::{Options, Simulation};
 use std::collections::BTreeSet;
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 /// Twenty seeds stand, and in them happens what a simulation is for.
 fn passes_and_sees(simulation: Simulation, matters: &[&str]) {
     let report = simulation.run(0..20, None, &Options::default());

@@ -1,6 +1,5 @@
 //! The controls: every mutant is caught by the property that names it.
 
-#[path = "mutants/bars.rs"]
 mod bars;
 
 use chainring_model::{Mechanism, Rule};
@@ -13,9 +12,6 @@ use chainring_proofs::picture::Ending;
 use chainring_proofs::rules::{self, Breach};
 use chainring_proofs::runs::{AnyMutant, Variant};
 use chainring_proofs::threads::side_by_side;
-
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// What is wrong with the hunt for a mutant, or with the picture of what it has found.
 fn wrong(mutant: &AnyMutant) -> Option<String> {

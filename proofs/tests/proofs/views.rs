@@ -19,9 +19,6 @@ use stateright::actor::Id;
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 fn small() -> Setup {
     Setup::new(2, [Client::new([Op::Increment(1)])])
         .views(1, 1)

@@ -8,9 +8,6 @@ use chainring_proofs::checker::run::{Options, Report, Search, run};
 use chainring_proofs::membership::{MembershipModel, Setup};
 use chainring_proofs::witness;
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 fn small() -> Vec<Setup> {
     vec![
         Setup::new([1, 1]).crashes(1, [1]),

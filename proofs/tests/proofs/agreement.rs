@@ -11,9 +11,6 @@ use chainring_proofs::record;
 use chainring_proofs::threads::side_by_side;
 use std::collections::BTreeSet;
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 /// Verdict and exact count of unique states, which `data/models.tsv` pins. A changed number means
 /// that the protocol changed, or what is asked of it: look at the change and say so in the commit.
 #[test]

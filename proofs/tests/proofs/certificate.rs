@@ -5,9 +5,6 @@ use chainring_proofs::certificate::{Certificate, Sample, opening, read};
 use chainring_proofs::simulate::dice::Dice;
 use chainring_proofs::{catalogue, mutants};
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 /// All states, in the way of an audit.
 const ALL: Sample = Sample { in_a_million: 1_000_000, seed: 0 };
 

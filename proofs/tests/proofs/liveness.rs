@@ -8,9 +8,6 @@ use chainring_proofs::mutants;
 use std::io::Write;
 use std::process::{Command, Stdio};
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 /// Every model in which it is asked, but for those that take a minute: its name, its states, and
 /// the steps between them.
 const MODELS: &str = "\
