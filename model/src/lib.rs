@@ -26,6 +26,7 @@ pub mod prune;
 pub mod release;
 pub mod ring;
 pub mod session;
+pub mod shipped;
 pub mod witness;
 
 pub use chainring_store as store;

@@ -19,6 +19,7 @@ use chainring_model::chain::{
 use chainring_model::coordinator::{self, Coordinator};
 use chainring_model::kv::{self, Op, OpId};
 use chainring_model::session::Sessions;
+use chainring_model::shipped::ChainActors;
 use chainring_model::store::Store;
 use chainring_runtime::trace::digest_of;
 use stateright::actor::Id;
@@ -45,26 +46,18 @@ impl Protocol for ChainProtocol {
         let mut timeouts = cluster.timeouts.of_chain();
         timeouts.deadline = Some(of.deadline);
         let chain = of.chain;
-        let copies = cluster.copies(chain);
+        let actors = ChainActors::new(timeouts, cluster.copies(chain), cluster.retains(), has());
         match of.role {
             // A chain has no members: its file is refused if it names one.
-            Role::Replica | Role::Member => {
-                let replica = Replica::with(timeouts, has()).retaining(cluster.retains());
-                ChainActor::Replica(replica.copies(copies).alone_with_lease().probing())
-            }
+            Role::Replica | Role::Member => ChainActor::Replica(actors.replica()),
             Role::Coordinator => {
-                let followers = followers(cluster, chain);
-                let coordinator = Coordinator::with(followers, timeouts.views, has());
-                let coordinator = coordinator.beside(node.replica());
-                let usual = cluster.usual_copies(chain);
-                ChainActor::Coordinator(coordinator.copies(copies).usual(usual))
+                let (followers, usual) = (followers(cluster, chain), cluster.usual_copies(chain));
+                ChainActor::Coordinator(actors.coordinator(followers, Some(node.replica()), usual))
             }
             Role::Gateway => {
                 let nearest = (chain == node.chain).then(|| node.replica());
-                let door = of.door.unwrap_or(of.id);
-                let view = cluster.first_view(chain);
-                let gateway = Gateway::with(door, nearest, view, timeouts, has());
-                ChainActor::Gateway(gateway.copies(copies))
+                let client = of.door.unwrap_or(of.id);
+                ChainActor::Gateway(actors.gateway(client, nearest, cluster.first_view(chain)))
             }
         }
     }

@@ -22,6 +22,7 @@ use chainring_model::ring::{
     Timer, View,
 };
 use chainring_model::session::Sessions;
+use chainring_model::shipped::RingActors;
 use chainring_model::store::Store;
 use chainring_runtime::trace::digest_of;
 use stateright::actor::Id;
@@ -46,13 +47,10 @@ impl Protocol for RingProtocol {
     fn actor(of: &ActorConfig, cluster: &Cluster, node: &NodeConfig) -> Self::Actor {
         let mut timeouts = cluster.timeouts.of_ring();
         timeouts.deadline = Some(of.deadline);
-        let recent = cluster.ring.recent;
+        let actors = RingActors::new(timeouts, cluster.ring.recent, has());
         match of.role {
-            Role::Replica => {
-                let replica = Node::with(recent, timeouts, has());
-                // A node of a ring has one client, which writes keys again for it.
-                RingActor::Node(node.doors().fold(replica, Node::rewriting))
-            }
+            // A node of a ring has one client, which writes keys again for it.
+            Role::Replica => RingActor::Node(actors.node(node.doors().last())),
             Role::Member => {
                 let seeds = cluster.nodes.iter();
                 let seeds = seeds.filter_map(|node| Some((node.member()?, node.replica())));
@@ -64,13 +62,9 @@ impl Protocol for RingProtocol {
             Role::Coordinator => {
                 let followers = followers(cluster, of.chain);
                 let give_up = cluster.ring.gives_up_after();
-                let timeouts = coordinator::Timeouts { give_up, ..timeouts.views };
-                RingActor::Coordinator(Coordinator::with(followers, timeouts, has()))
+                RingActor::Coordinator(actors.coordinator(followers, give_up))
             }
-            Role::Gateway => {
-                let doors = of.door.into_iter().collect();
-                RingActor::Gateway(Gateway::with(doors, recent, None, timeouts, has()))
-            }
+            Role::Gateway => RingActor::Gateway(actors.gateway(of.door.into_iter().collect())),
         }
     }
 

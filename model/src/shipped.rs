@@ -1,0 +1,292 @@
+//! The actors as a node runs them.
+//!
+//! Nodes, models and simulations all get their actors from here, so none of them can leave a
+//! [`Feature`] out by accident. A model may shrink sizes and times. To switch a feature off it has
+//! to call `without`, and `switched_off` then names the feature.
+
+use crate::chain::{self, Replica};
+use crate::coordinator::{self, Coordinator};
+use crate::mechanism::Mechanisms;
+use crate::nested::Nested;
+use crate::ring::{self, Node};
+use crate::store::Store;
+use stateright::actor::Id;
+
+/// A part of a protocol that is on in a node, and that a model may switch off.
+#[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[non_exhaustive]
+pub enum Feature {
+    /// Gateways give up an operation that takes too long.
+    Deadlines,
+    /// A node that was removed or fell silent waits before it joins again.
+    RejoinDelay,
+    /// Chain: no write is acknowledged by fewer than two members.
+    MinCopies,
+    /// Chain: committed entries are retained for members that return.
+    Retention,
+    /// Chain: an only member takes writes only while it has a lease.
+    LeaseWhenAlone,
+    /// Chain: a member that starts asks the others how far they have committed.
+    Probes,
+    /// Chain: a replica reports a neighbour that it does not hear.
+    Complaints,
+    /// Chain: waits double after a retransmission, and after a false suspicion.
+    Backoff,
+    /// Ring: an `Accept` carries the next ballot, so the next write takes one round.
+    Riders,
+    /// Ring: tombstones are purged.
+    Sweeps,
+    /// Ring: replicas copy what they have missed.
+    Repairs,
+    /// Ring: a node asks for a write of a key that neither a repair nor a sweep can settle.
+    Rewrites,
+}
+
+impl Feature {
+    /// Those of a chain.
+    pub const OF_CHAIN: &[Feature] = &[
+        Feature::Deadlines,
+        Feature::RejoinDelay,
+        Feature::MinCopies,
+        Feature::Retention,
+        Feature::LeaseWhenAlone,
+        Feature::Probes,
+        Feature::Complaints,
+        Feature::Backoff,
+    ];
+
+    /// Those of a ring.
+    pub const OF_RING: &[Feature] = &[
+        Feature::Deadlines,
+        Feature::RejoinDelay,
+        Feature::Riders,
+        Feature::Sweeps,
+        Feature::Repairs,
+        Feature::Rewrites,
+    ];
+
+    /// What `chainring check --list` calls it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Feature::Deadlines => "deadlines",
+            Feature::RejoinDelay => "rejoin delay",
+            Feature::MinCopies => "min-copies",
+            Feature::Retention => "retention",
+            Feature::LeaseWhenAlone => "lease when alone",
+            Feature::Probes => "probes",
+            Feature::Complaints => "complaints",
+            Feature::Backoff => "backoff",
+            Feature::Riders => "one-round writes",
+            Feature::Sweeps => "purges",
+            Feature::Repairs => "repairs",
+            Feature::Rewrites => "rewrites",
+        }
+    }
+}
+
+/// Builds the actors of a chain.
+#[derive(Clone, Debug)]
+pub struct ChainActors<M> {
+    timeouts: chain::Timeouts,
+    copies: usize,
+    retain_bytes: usize,
+    lease_when_alone: bool,
+    probes: bool,
+    mechanisms: M,
+}
+
+impl<M: Mechanisms> ChainActors<M> {
+    /// With the settings of a cluster file: `min-copies` and `retain-bytes`.
+    pub fn new(
+        timeouts: chain::Timeouts,
+        copies: usize,
+        retain_bytes: usize,
+        mechanisms: M,
+    ) -> Self {
+        let (lease_when_alone, probes) = (true, true);
+        ChainActors { timeouts, copies, retain_bytes, lease_when_alone, probes, mechanisms }
+    }
+
+    /// The same, with a feature switched off.
+    pub fn without(mut self, feature: Feature) -> Self {
+        match feature {
+            Feature::Deadlines => self.timeouts.deadline = None,
+            Feature::RejoinDelay => self.timeouts.views.pause = 0,
+            Feature::MinCopies => self.copies = 1,
+            Feature::Retention => self.retain_bytes = 0,
+            Feature::LeaseWhenAlone => self.lease_when_alone = false,
+            Feature::Probes => self.probes = false,
+            Feature::Complaints => self.timeouts.unheard = None,
+            Feature::Backoff => {
+                (self.timeouts.resend_doublings, self.timeouts.views.doublings) = (0, 0);
+            }
+            Feature::Riders | Feature::Sweeps | Feature::Repairs | Feature::Rewrites => {}
+        }
+        self
+    }
+
+    /// The features that are off, by `without` or by a setting.
+    pub fn switched_off(&self) -> Vec<Feature> {
+        let chain::Timeouts { deadline, unheard, resend_doublings, views, .. } = &self.timeouts;
+        let is_off = |feature: &Feature| match feature {
+            Feature::Deadlines => deadline.is_none(),
+            Feature::RejoinDelay => views.pause == 0,
+            Feature::MinCopies => self.copies < 2,
+            Feature::Retention => self.retain_bytes == 0,
+            Feature::LeaseWhenAlone => !self.lease_when_alone,
+            Feature::Probes => !self.probes,
+            Feature::Complaints => unheard.is_none(),
+            Feature::Backoff => *resend_doublings == 0 || views.doublings == 0,
+            Feature::Riders | Feature::Sweeps | Feature::Repairs | Feature::Rewrites => false,
+        };
+        Feature::OF_CHAIN.iter().copied().filter(is_off).collect()
+    }
+
+    /// A replica.
+    pub fn replica<S: Store<chain::Key, chain::Row>>(&self) -> Replica<S, M> {
+        let replica = Replica::with(self.timeouts.clone(), self.mechanisms.clone());
+        let replica = replica.copies(self.copies).retaining(self.retain_bytes);
+        let replica = if self.lease_when_alone { replica.alone_with_lease() } else { replica };
+        if self.probes { replica.probing() } else { replica }
+    }
+
+    /// A gateway that begins in `view`, and reads from the `nearest` replica.
+    pub fn gateway<S: Store<chain::Key, chain::Row>>(
+        &self,
+        client: Id,
+        nearest: Option<Id>,
+        view: chain::View,
+    ) -> chain::Gateway<S, M> {
+        let (timeouts, mechanisms) = (self.timeouts.clone(), self.mechanisms.clone());
+        chain::Gateway::with(client, nearest, view, timeouts, mechanisms).copies(self.copies)
+    }
+
+    /// A coordinator on the node of `replica`. It tells views to these gateways, and takes the
+    /// other coordinators to keep `usual` copies.
+    pub fn coordinator<S: Store<chain::Key, chain::Row>>(
+        &self,
+        gateways: Vec<Id>,
+        replica: Option<Id>,
+        usual: usize,
+    ) -> Coordinator<chain::View, Nested<S>, M> {
+        let timeouts = self.timeouts.views.clone();
+        let coordinator = Coordinator::with(gateways, timeouts, self.mechanisms.clone());
+        replica.into_iter().fold(coordinator.copies(self.copies).usual(usual), Coordinator::beside)
+    }
+}
+
+/// Builds the actors of a ring.
+#[derive(Clone, Debug)]
+pub struct RingActors<M> {
+    timeouts: ring::Timeouts,
+    recent: usize,
+    attempts: Option<u32>,
+    rewrites: bool,
+    mechanisms: M,
+}
+
+impl<M: Mechanisms> RingActors<M> {
+    /// With registers that remember so many `recent` operations.
+    pub fn new(timeouts: ring::Timeouts, recent: usize, mechanisms: M) -> Self {
+        RingActors { timeouts, recent, attempts: None, rewrites: true, mechanisms }
+    }
+
+    /// The same, with gateways that make at most so many attempts of an operation.
+    pub fn attempts(self, attempts: u32) -> Self {
+        RingActors { attempts: Some(attempts), ..self }
+    }
+
+    /// The same, with a feature switched off.
+    pub fn without(mut self, feature: Feature) -> Self {
+        match feature {
+            Feature::Deadlines => self.timeouts.deadline = None,
+            Feature::RejoinDelay => self.timeouts.views.pause = 0,
+            Feature::Riders => self.timeouts.keep = None,
+            Feature::Sweeps => self.timeouts.sweep = None,
+            Feature::Repairs => self.timeouts.repair = None,
+            Feature::Rewrites => self.rewrites = false,
+            Feature::MinCopies
+            | Feature::Retention
+            | Feature::LeaseWhenAlone
+            | Feature::Probes
+            | Feature::Complaints
+            | Feature::Backoff => {}
+        }
+        self
+    }
+
+    /// The features that are off, by `without` or by a setting.
+    pub fn switched_off(&self) -> Vec<Feature> {
+        let is_off = |feature: &Feature| match feature {
+            Feature::Deadlines => self.timeouts.deadline.is_none(),
+            Feature::RejoinDelay => self.timeouts.views.pause == 0,
+            Feature::Riders => self.timeouts.keep.is_none(),
+            Feature::Sweeps => self.timeouts.sweep.is_none(),
+            Feature::Repairs => self.timeouts.repair.is_none(),
+            Feature::Rewrites => !self.rewrites,
+            Feature::MinCopies
+            | Feature::Retention
+            | Feature::LeaseWhenAlone
+            | Feature::Probes
+            | Feature::Complaints
+            | Feature::Backoff => false,
+        };
+        Feature::OF_RING.iter().copied().filter(is_off).collect()
+    }
+
+    /// A node. `client` is the one in its process, which writes keys again for it.
+    pub fn node<S: Store<ring::Key, ring::Row>>(&self, client: Option<Id>) -> Node<S, M> {
+        let node = Node::with(self.recent, self.timeouts.clone(), self.mechanisms.clone());
+        client.into_iter().filter(|_| self.rewrites).fold(node, Node::rewriting)
+    }
+
+    /// A gateway of these clients.
+    pub fn gateway<S: Store<ring::Key, ring::Row>>(&self, clients: Vec<Id>) -> ring::Gateway<S, M> {
+        let (timeouts, mechanisms) = (self.timeouts.clone(), self.mechanisms.clone());
+        ring::Gateway::with(clients, self.recent, self.attempts, timeouts, mechanisms)
+    }
+
+    /// A coordinator that tells views to these gateways, and gives lost nodes up after so long.
+    pub fn coordinator<S: Store<ring::Key, ring::Row>>(
+        &self,
+        gateways: Vec<Id>,
+        give_up: Option<std::time::Duration>,
+    ) -> Coordinator<ring::View, Nested<S>, M> {
+        let timeouts = coordinator::Timeouts { give_up, ..self.timeouts.views.clone() };
+        Coordinator::with(gateways, timeouts, self.mechanisms.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::mechanism::Intact;
+    use crate::store::MapStore;
+
+    /// The actors say all of their settings when they are printed.
+    #[test]
+    fn each_feature_of_a_chain_is_on_until_it_is_switched_off() {
+        type Disk = MapStore<chain::Key, chain::Row>;
+        let all = ChainActors::new(chain::Timeouts::default(), 2, 1000, Intact);
+        assert_eq!(all.switched_off(), []);
+        for feature in Feature::OF_CHAIN {
+            let less = all.clone().without(*feature);
+            assert_eq!(less.switched_off(), [*feature]);
+            let [before, after] = [&all, &less].map(|it| format!("{:?}", it.replica::<Disk>()));
+            assert_ne!(before, after, "{feature:?}");
+        }
+    }
+
+    #[test]
+    fn each_feature_of_a_ring_is_on_until_it_is_switched_off() {
+        type Disk = MapStore<ring::Key, ring::Row>;
+        let all = RingActors::new(ring::Timeouts::default(), ring::RECENT, Intact);
+        assert_eq!(all.switched_off(), []);
+        for feature in Feature::OF_RING {
+            let less = all.clone().without(*feature);
+            assert_eq!(less.switched_off(), [*feature]);
+            let node = |it: &RingActors<_>| format!("{:?}", it.node::<Disk>(Some(7.into())));
+            assert_ne!(node(&all), node(&less), "{feature:?}");
+        }
+    }
+}
