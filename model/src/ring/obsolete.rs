@@ -1,5 +1,6 @@
 //! Which messages can matter to an actor of a ring no more. The checker alone asks.
 
+use super::place::position;
 use super::{
     Ballot, Gateway, GatewayState, Key, Msg, Node, NodeState, Oracle, OracleState, Phase, Report,
     RingActor, RingState, Row, Script, ScriptState,
@@ -59,7 +60,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         let has = |mechanism| self.mechanisms.has(mechanism);
         let leaves_epochs = has(Mechanism::RingEpochCheck);
         let repairs = leaves_epochs && has(Mechanism::RepairNewer) && has(Mechanism::RepairFloor);
-        let is_done = |key: &kv::Key, ballot: Ballot| !self.may_copy(id, state, src, key, ballot);
+        let is_done = |key: &kv::Key, ballot: Ballot| is_stale_copy(id, state, src, key, ballot);
         match msg {
             Msg::Views(coordinator::Msg::Install(Install { view })) => view.epoch <= epoch,
             Msg::Held(held) => held.epoch < epoch && leaves_epochs,
@@ -107,6 +108,23 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             | Msg::Outbid(_) => false,
         }
     }
+}
+
+/// Whether a node has no use for a copy in this epoch, now and later. The repair decides the same
+/// with its own code, and the checker asserts that the two agree. A reduction that asked the repair
+/// would drop the very messages that show a bug in it.
+fn is_stale_copy<S: Store<Key, Row>>(
+    id: Id,
+    state: &NodeState<S>,
+    src: Id,
+    key: &kv::Key,
+    ballot: Ballot,
+) -> bool {
+    let at = position(key);
+    let replicas = state.view.replicas(at);
+    let accepted = state.register(at, key).accepted;
+    let newest = if accepted == Ballot::default() { state.floors.ballot } else { accepted };
+    !replicas.contains(&id) || !replicas.contains(&src) || ballot <= newest
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {

@@ -293,7 +293,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 
     /// Whether a register that this other replica has accepted is to be copied: it is newer than
     /// what is here, and, where nothing is here, not of before a purge.
-    pub(in crate::ring) fn may_copy(
+    fn may_copy(
         &self,
         id: Id,
         state: &NodeState<S>,
