@@ -125,6 +125,14 @@ mechanisms! {
     ListedAsVote = "a fetched copy counts as a vote in a listing",
     /// Ring: in a joint view, a listing believes what a majority of both replica sets has.
     ListedJointly = "a listing believes the old replicas alone",
+    /// A tail that does not know whether its log is committed lists no key that the log touches.
+    ListingWaitsInDoubt = "a tail in doubt answers a listing",
+    /// A coordinator's vote leaves when its disk has it.
+    VoteSynced = "a vote leaves before the sync",
+    /// Ring: a node's promise leaves when its disk has it.
+    PromiseSynced = "a promise leaves before the sync",
+    /// Ring: a purge never lowers the floor of ballots.
+    FloorRaised = "a purge lowers the floor of ballots",
 }
 
 mechanisms! {

@@ -6,15 +6,18 @@ mod question;
 use crate::checker::crash_points::Order;
 use crate::checker::entry;
 use crate::checker::graph;
+use crate::checker::intern::Interned;
 use crate::checker::liveness;
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
-use crate::checker::run::{Options, Report, run};
+use crate::checker::run::{Options, Report, Search, run};
 use crate::checker::state::{CheckedState, Internable};
 use crate::claim::Claim;
 use crate::history::Recorder;
+use crate::simulate::dice::Dice;
 use crate::{chain, coordinators, front, membership, ring, witness};
 use chainring_model::prune::Prune;
+use chainring_model::shipped::Feature;
 use chainring_model::{Mechanism, Rule, Without};
 use stateright::Model;
 use std::collections::BTreeSet;
@@ -42,6 +45,14 @@ pub enum Subject {
     Witnesses(witness::Setup),
     /// Front doors.
     Front(front::Setup),
+}
+
+impl Subject {
+    /// Whether it has no bounds, as the system of a walk.
+    fn is_unbounded(&self) -> bool {
+        matches!(self, Subject::Chain(setup) if setup.is_unbounded())
+            || matches!(self, Subject::Ring(setup) if setup.is_unbounded())
+    }
 }
 
 /// Whether its properties hold.
@@ -82,6 +93,38 @@ impl Entry {
         }
         let report = self.ask(lacks, Run { steps: self.steps, options });
         Report { name: self.name.to_string(), configuration: self.configuration(), ..report }
+    }
+
+    /// Explores this configuration with stateright's own checker, breadth first. That checker
+    /// keeps no graph, so it does not ask whether the system can always finish.
+    ///
+    /// # Errors
+    /// For a model of liveness, which has no other question.
+    pub fn run_in_stateright(&self, options: &Options) -> Result<Report, String> {
+        if self.steps == Steps::Fair {
+            return Err(format!(
+                "`{}` checks liveness, which stateright's checker cannot: leave out --engine",
+                self.name
+            ));
+        }
+        let options = &Options { search: Search::Breadth, ..options.clone() };
+        let report = self.ask(None, Run { steps: Steps::Whole, options });
+        Ok(Report { name: self.name.to_string(), configuration: self.configuration(), ..report })
+    }
+
+    /// The features of a node that are off in this model. Nothing for a model that is of one part
+    /// of a node, and not of a chain or a ring.
+    pub fn switched_off(&self) -> Option<Vec<&'static str>> {
+        let (coordinators, off) = match &self.subject {
+            Subject::Chain(setup) => (setup.coordinators, setup.switched_off()),
+            Subject::Ring(setup) => (setup.coordinators, setup.switched_off()),
+            Subject::Coordinators(_)
+            | Subject::Membership(_)
+            | Subject::Witnesses(_)
+            | Subject::Front(_) => return None,
+        };
+        let absent = (coordinators == 0).then_some("coordinators");
+        Some(absent.into_iter().chain(off.into_iter().map(Feature::name)).collect())
     }
 
     /// Asks of this configuration whether all ends, with or without a mechanism.
@@ -273,9 +316,25 @@ pub fn nearest<'a>(mistyped: &str, names: impl IntoIterator<Item = &'a str>) -> 
     named.join(", ")
 }
 
-/// The model of this name.
+/// The model of this name. The system of a [walk](crate::walk) is in no list, and is found all the
+/// same: `walk-ring-7` is that of seed 7.
 pub fn find(name: &str) -> Option<Entry> {
+    if let Some((protocol, seed)) = name.strip_prefix("walk-").and_then(|it| it.split_once('-')) {
+        let subject = drawn(protocol, seed.parse().ok()?)?;
+        let name = Interned::get(Interned::new(name.to_string()));
+        return Some(Entry::new(name, "the system of a random walk", subject).partial());
+    }
     all().into_iter().chain(endings()).find(|entry| entry.name == name)
+}
+
+/// The system that a seed draws for a walk through the protocol of this name.
+pub(crate) fn drawn(protocol: &str, seed: u64) -> Option<Subject> {
+    let dice = &mut Dice::new(seed);
+    match protocol {
+        "chain" => Some(Subject::Chain(chain::walk::draw(dice))),
+        "ring" => Some(Subject::Ring(ring::walk::draw(dice))),
+        _ => None,
+    }
 }
 
 /// Every model in which it is asked whether all ends.

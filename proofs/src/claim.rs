@@ -7,6 +7,10 @@
 use stateright::{Model, Property};
 use std::fmt::{self, Display, Formatter};
 
+/// The property that a message leaves only when its sender's disk has all that was saved before it,
+/// unless the proofs list it as an exception. It has no [`Claim`], because that enum is closed.
+pub(crate) const PERSIST_THEN_SEND: &str = "persist, then send";
+
 macro_rules! claims {
     ($($variant:ident = $name:literal, $sentence:literal;)+) => {
         /// Something that is claimed of every run of a protocol.

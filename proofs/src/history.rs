@@ -771,7 +771,10 @@ impl Debug for History {
 
 /// An operation, as short as it can be read.
 pub fn spell(key: &Key, op: &Op) -> String {
-    let text = |value: &Value| value.escape_ascii().to_string();
+    let text = |value: &Value| match value.len() {
+        ..=40 => value.escape_ascii().to_string(),
+        long => format!("{}… ({long} bytes)", value[..4].escape_ascii()),
+    };
     let key = key.escape_ascii();
     match op {
         Op::Get => format!("get {key}"),

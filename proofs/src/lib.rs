@@ -20,7 +20,8 @@
 //! - [`record`] has the number of states that each model was last found to have;
 //! - [`certificate`] writes all states of a model down, so that they are verified without a search;
 //! - [`simulate`] takes a random walk through systems that are too large to be explored, in virtual
-//!   time, and [`simulations`] lists those.
+//!   time, and [`simulations`] lists those;
+//! - [`walk`] takes random runs without time, with every feature of a node switched on.
 //!
 //! [`checker`], [`simulate`] and [`picture`] work with any stateright actor. The page
 //! `docs/library/check-your-actor.md` says what yours needs, and `examples/cache.rs` shows one.
@@ -41,6 +42,7 @@ pub mod runs;
 pub mod simulate;
 pub mod simulations;
 pub mod threads;
+pub mod walk;
 
 #[doc(no_inline)]
 pub use compat::{
@@ -70,6 +72,7 @@ pub mod checker {
     mod step;
     mod sync;
     pub(crate) mod told;
+    pub(crate) mod walk;
 
     pub use chainring_model::prune::Prune;
     pub use chainring_model::release::Release;
@@ -91,6 +94,7 @@ pub mod chain {
     pub(crate) mod simulate;
     #[cfg(test)]
     mod tests;
+    pub(crate) mod walk;
     pub mod world;
 
     pub use reached::Reached;
@@ -109,6 +113,7 @@ pub mod ring {
     mod reductions;
     mod setup;
     pub(crate) mod simulate;
+    pub(crate) mod walk;
     pub mod world;
 
     pub use crate::compat::ring::*;

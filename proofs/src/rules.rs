@@ -37,6 +37,10 @@ const CONTROLS: &[(Rule, &str, Claim, Option<&str>)] = &[
     (Rule::HeldAsVote, "ring-purge-copy", Claim::Linearizable, Some(schedules::HELD_AS_VOTE)),
     (Rule::ListedAsVote, "ring-list-moved", Claim::Linearizable, None),
     (Rule::ListedJointly, "ring-list-joint", Claim::Linearizable, Some(schedules::LISTED_JOINTLY)),
+    (Rule::ListingWaitsInDoubt, "sync-list", Claim::Linearizable, None),
+    (Rule::VoteSynced, "sync-votes", Claim::OneView, None),
+    (Rule::PromiseSynced, "ring-sync-rivals", Claim::OneLineage, None),
+    (Rule::FloorRaised, "ring-purge-twice", Claim::Linearizable, None),
 ];
 
 /// Every mutant that breaks a rule.

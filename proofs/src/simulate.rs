@@ -31,5 +31,6 @@ pub mod dice;
 pub mod engine;
 pub mod scene;
 pub mod weather;
+pub(crate) mod workload;
 
 pub use crate::compat::simulate::*;

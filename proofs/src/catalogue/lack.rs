@@ -1,30 +1,49 @@
 //! What the protocol of a model lacks, and how its actors are made to lack it.
 
+use crate::chain::world::ChainModel;
 use crate::checker::model::Checked;
+use crate::checker::reduce::Pruning;
 use crate::checker::state::Internable;
 use crate::history::Recorder;
-use crate::{chain, ring, witness};
-use chainring_model::chain::ChainActor;
+use crate::ring::RingModel;
+use crate::witness::world::Node;
+use crate::{chain, ring};
+use chainring_model::chain::{ChainActor, Msg as ChainMsg};
+use chainring_model::coordinator::Msg::Accepted;
 use chainring_model::prune::Prune;
-use chainring_model::ring::{RingActor, Script};
+use chainring_model::ring::{Msg as RingMsg, RingActor, Script};
 use chainring_model::{Mechanism, Rule, Without};
+use stateright::actor::Actor;
 
 /// What a protocol lacks: nothing, a mechanism, or a rule.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct Lack {
     pub mechanisms: Without,
     rule: Option<Rule>,
 }
 
+/// Makes a model of one protocol break a rule, if the rule is one of that protocol.
+type Break<A, H> = fn(Checked<A, H>, Rule) -> Checked<A, H>;
+
 impl Lack {
+    /// The model of a chain that lacks this.
+    pub fn chain(self, setup: &chain::Setup, pruning: Pruning) -> ChainModel {
+        self.apply(setup.model(self.mechanisms, pruning), break_in_chain)
+    }
+
+    /// The model of a ring that lacks this.
+    pub fn ring(self, setup: &ring::Setup, pruning: Pruning) -> RingModel {
+        self.apply(setup.model(self.mechanisms, pruning), break_in_ring)
+    }
+
     /// Makes the actors of a model break the rule, if there is one.
-    pub fn apply<A, H>(self, model: Checked<A, H>, break_in: fn(&mut A, Rule)) -> Checked<A, H>
+    pub fn apply<A, H>(self, model: Checked<A, H>, break_in: Break<A, H>) -> Checked<A, H>
     where
         A: Prune + Internable,
         H: Recorder<A::Msg>,
     {
         match self.rule {
-            Some(rule) => model.each_actor(|actor| break_in(actor, rule)),
+            Some(rule) => break_in(model, rule),
             None => model,
         }
     }
@@ -42,27 +61,40 @@ impl From<Rule> for Lack {
     }
 }
 
-/// Makes an actor of a chain break a rule, if the rule is one of its own.
-pub(super) fn break_in_chain(actor: &mut chain::world::ProofActor, rule: Rule) {
-    if let ChainActor::Replica(replica) = actor {
-        *replica = replica.clone().breaking(rule);
+/// Makes a chain break a rule.
+pub(super) fn break_in_chain(model: ChainModel, rule: Rule) -> ChainModel {
+    if rule == Rule::VoteSynced {
+        return model.sending_early(|_, it| matches!(it.msg, ChainMsg::Views(Accepted(_))));
     }
+    model.each_actor(|actor| {
+        if let ChainActor::Replica(replica) = actor {
+            *replica = replica.clone().breaking(rule);
+        }
+    })
 }
 
-/// Makes the witness of a node break a rule, if the rule is one of its own.
-pub(super) fn break_in_witness(node: &mut witness::world::Node, rule: Rule) {
-    node.witness = node.witness.clone().breaking(rule);
+/// Makes the witnesses break a rule.
+pub(super) fn break_in_witness<H: Recorder<<Node as Actor>::Msg>>(
+    model: Checked<Node, H>,
+    rule: Rule,
+) -> Checked<Node, H> {
+    model.each_actor(|node| node.witness = node.witness.clone().breaking(rule))
 }
 
-/// Makes an actor of a ring break a rule, if the rule is one of its own.
-pub(super) fn break_in_ring(actor: &mut ring::world::ProofActor, rule: Rule) {
-    if let RingActor::Node(node) = actor {
-        *node = node.clone().breaking(rule);
+/// Makes a ring break a rule.
+pub(super) fn break_in_ring(model: RingModel, rule: Rule) -> RingModel {
+    if rule == Rule::PromiseSynced {
+        return model.sending_early(|_, it| matches!(it.msg, RingMsg::Promise(_)));
     }
-    // Pages are merged by the client, which asks for this mechanism there and nowhere else.
-    if let RingActor::Script(Script { lists: Some(lists), .. }) = actor
-        && rule == Rule::ListedJointly
-    {
-        lists.mechanisms = Without(Some(Mechanism::QuorumJoint));
-    }
+    model.each_actor(|actor| {
+        if let RingActor::Node(node) = actor {
+            *node = node.clone().breaking(rule);
+        }
+        // Pages are merged by the client, which asks for this mechanism there and nowhere else.
+        if let RingActor::Script(Script { lists: Some(lists), .. }) = actor
+            && rule == Rule::ListedJointly
+        {
+            lists.mechanisms = Without(Some(Mechanism::QuorumJoint));
+        }
+    })
 }

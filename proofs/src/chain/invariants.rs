@@ -22,6 +22,7 @@
 //! | [`nothing_given_up`] | where most coordinators hear the only member, no word begins the chain anew | a vote waits |
 //! | [`epochs_advance`] | no actor goes back to an older view | |
 //! | [`durable`] | what a live actor believes is what it has saved | an actor has recovered and served |
+//! | persist, then send | only the messages that `persist_then_send.rs` lists leave before a sync | |
 //! | [`finish`] | a state in which nothing can happen has every script finished (no dead end) | |
 //!
 //! Where it is said of members, it is those of the newest decided view, whichever view each of them
@@ -51,6 +52,7 @@ mod linearizable;
 mod nothing_given_up;
 mod one_view;
 mod passable;
+mod persist_then_send;
 mod refused;
 mod retained;
 mod stable;
@@ -73,6 +75,7 @@ pub use linearizable::linearizable;
 pub use nothing_given_up::nothing_given_up;
 pub use one_view::one_view;
 pub use passable::passable;
+pub(super) use persist_then_send::may_leave_early;
 pub use refused::refused;
 pub use retained::retained;
 pub use stable::stable;

@@ -1,6 +1,6 @@
 //! The model of a chain: what checks a configuration.
 
-use super::invariants::{leases_end, nothing_given_up, of_chain};
+use super::invariants::{leases_end, may_leave_early, nothing_given_up, of_chain};
 use super::reductions::{Senders, equivalent_senders, is_in_order, is_unseen, measured};
 use super::setup::Setup;
 use super::world::{ChainModel, ProofStore, System, World, decided, finished, installed, members};
@@ -11,7 +11,7 @@ use crate::checker::reduce::Pruning;
 use crate::checker::run::{Options, Report, run};
 use crate::checker::state::Saves;
 use crate::claim::{Claim, without};
-use crate::history::History;
+use crate::history::{Decisions, History};
 use chainring_model::chain::Timer;
 use chainring_model::{Mechanism, Mechanisms, Without};
 use stateright::actor::{ActorModelAction, Id};
@@ -22,6 +22,9 @@ impl Setup {
         let mut model =
             Checked::new(self.history()).crashes(self.crashes, self.mortal()).pruning(pruning);
         model = model.processes(self.processes()).slow_disks(self.slow());
+        if self.is_slow_everywhere() {
+            model = model.slow_disks_everywhere();
+        }
         if self.lossy {
             model = model.lossy();
         }
@@ -61,6 +64,9 @@ impl Setup {
             model = model.scope(move |system, action| this.is_in_scope(system, action));
             model = model.witness(witness).measured(measured);
         }
+        if self.is_unbounded() {
+            model = model.unbounded();
+        }
         if !self.lossy {
             model = model.unseen(is_unseen).persistent_set(|system, actions| {
                 actions.retain(|action| action.step().is_none_or(|step| is_in_order(system, step)));
@@ -85,7 +91,8 @@ impl Setup {
         };
         let leases = (self.coordinators > 0).then(leases_end);
         let claimed = without(of_chain().into_iter().chain(leases).collect(), not_claimed);
-        self.despite_faults(claimed).into_iter().chain(reached).fold(model, Checked::property)
+        let model = self.despite_faults(claimed).into_iter().fold(model, Checked::property);
+        reached.fold(model.persisting_before_sending(may_leave_early), Checked::property)
     }
 
     /// Whether a run may end here: every script has done what it had to do, and a chain that
@@ -127,18 +134,23 @@ fn witness<Msg>(
         if let (Some(before), Some(after)) = (before, after)
             && before != after
         {
-            match (decided(before), decided(after), installed(before), installed(after)) {
-                (Some(before), Some(after), ..) => {
-                    decisions.regrow(before, after);
-                    decisions.decide(before, after);
-                }
-                (_, _, Some(before), Some(after)) => decisions.move_on(before, after),
-                _ => {} // a gateway's first other view than the one that it is configured with
-            }
+            note_views(&mut decisions, before, after);
         }
     }
     let coordinators = after.actor_storages.iter().flatten();
     let epochs = coordinators.filter_map(|store| Some(decided(store)?.epoch));
     decisions.forget(|| epochs.min().unwrap_or(0));
     (decisions != *after.history.decisions()).then(|| after.history.decided(decisions))
+}
+
+/// Notes what a change of one disk does to views.
+pub(super) fn note_views(decisions: &mut Decisions, before: &ProofStore, after: &ProofStore) {
+    match (decided(before), decided(after), installed(before), installed(after)) {
+        (Some(before), Some(after), ..) => {
+            decisions.regrow(before, after);
+            decisions.decide(before, after);
+        }
+        (_, _, Some(before), Some(after)) => decisions.move_on(before, after),
+        _ => {} // a gateway's first other view than the one that it is configured with
+    }
 }

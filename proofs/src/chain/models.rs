@@ -1,5 +1,8 @@
 //! The models of the chain, by name.
 
+mod disks;
+mod shipped;
+
 use super::reached::Reached;
 use super::setup::{Client, Fault, Mortal, Setup, Since, Stored};
 use crate::checker::crash_points::Order;
@@ -38,6 +41,8 @@ pub fn all() -> Vec<Named> {
         learned(),
         removed(),
         returns_lossy(),
+        disks::models(),
+        shipped::models(),
         large(),
     ];
     families.into_iter().flatten().collect()

@@ -1,5 +1,6 @@
 //! Configurations of a chain, as values.
 
+mod actors;
 mod display;
 mod faults;
 mod stores;
@@ -7,17 +8,12 @@ mod stores;
 pub(super) use faults::Fault;
 
 use super::reached::Reached;
-use super::world::{FIRST_EPOCH, ProofActor, ProofStore};
-use chainring_model::Without;
+use super::world::FIRST_EPOCH;
 use chainring_model::chain::msg::{Durable, Update};
-use chainring_model::chain::{
-    self, Entry, Gateway, Msg, Nested, Reads, Replica, Script, Term, Timeouts, View, retained_bytes,
-};
-use chainring_model::coordinator::{self, Ballot, Coordinator};
+use chainring_model::chain::{self, Entry, Msg, Reads, Term, View};
+use chainring_model::coordinator::{self, Ballot};
 use chainring_model::kv::{Key, Op, OpId};
-use chainring_model::store::Store;
-use stateright::actor::{Envelope, Id, model_timeout};
-use std::time::Duration;
+use stateright::actor::{Envelope, Id};
 
 /// What one client does, and which replica its gateway reads from (the tail where none is named).
 #[derive(Clone, Debug)]
@@ -50,7 +46,8 @@ pub struct Setup {
     pub retained: usize,
     /// The clients, each behind a gateway of its own.
     pub clients: Vec<Client>,
-    /// How many crashes, each with a recovery, in all.
+    /// How many crashes, each with a recovery, in all. With `u8::MAX` no bound applies to timers
+    /// either, and every disk is slow: such a system is for random walks.
     pub crashes: u8,
     /// Which actors may crash.
     pub mortal: Mortal,
@@ -93,7 +90,8 @@ pub struct Setup {
     /// Whether replicas hear at any later time, rather than at once, that their disks have
     /// something.
     pub hears_late: bool,
-    /// Whether the disks of coordinators take their time, as those of replicas do.
+    /// Whether the disks of coordinators take their time, as those of replicas do. Where no
+    /// coordinator crashes by itself, the disks of all actors do, for the whole run.
     pub slow_council: bool,
     /// How many entries a window holds; as many as in production if none is given.
     pub window: Option<usize>,
@@ -420,6 +418,20 @@ impl Setup {
         self.mortal().into_iter().filter(is_slow)
     }
 
+    /// Whether nothing bounds this system.
+    pub(crate) fn is_unbounded(&self) -> bool {
+        self.crashes == u8::MAX
+    }
+
+    /// Whether every disk is slow for the whole run.
+    pub(super) fn is_slow_everywhere(&self) -> bool {
+        let spares_council = matches!(
+            self.mortal,
+            Mortal::Replicas | Mortal::Replica(_) | Mortal::Gateways | Mortal::Whole
+        );
+        self.is_unbounded() || self.slow_council && spares_council
+    }
+
     /// Whether the coordinator at this place suspects members.
     pub(super) fn proposes(&self, place: usize) -> bool {
         if self.voted { place + 1 == self.coordinators } else { place < self.proposers }
@@ -555,86 +567,6 @@ impl Setup {
             .decided_by(coordinators);
         view.learner = self.taught.then(|| (Id::from(self.replicas), FIRST_EPOCH));
         view
-    }
-
-    /// The actors and their initialised stores.
-    pub fn actors(&self, mechanisms: Without) -> Vec<(ProofActor, Option<ProofStore>)> {
-        let timeouts = Timeouts {
-            resend: model_timeout(),
-            resend_doublings: 0,
-            unheard: self.complaints.then_some(0),
-            retry: model_timeout(),
-            deadline: self.deadlines.then_some(Duration::ZERO),
-            views: coordinator::Timeouts {
-                pause: 0,
-                doublings: 0,
-                ..coordinator::Timeouts::default()
-            },
-            ..Timeouts::default()
-        };
-        let clients = self.clients.len();
-        let gateway = |client: usize| Id::from(self.all_replicas() + client);
-        let script = |client: usize| Id::from(self.all_replicas() + clients + client);
-        let replicas = (0..self.all_replicas()).map(|place| {
-            let mut store = ProofStore::default();
-            self.fill(place, &mut store);
-            self.damage(place, &mut store);
-            let complains = !self.is_like_a_node() || place >= self.replicas;
-            let unheard = timeouts.unheard.filter(|_| complains);
-            let replica = Replica::with(Timeouts { unheard, ..timeouts.clone() }, mechanisms);
-            let mut replica = replica.copies(self.copies);
-            if self.anew || self.is_like_a_node() {
-                replica = replica.alone_with_lease();
-            }
-            if self.is_like_a_node() && self.joiners == 0 {
-                replica = replica.probing();
-            }
-            if let Some(window) = self.window {
-                replica = replica.window(window);
-            }
-            if let Some(parts) = self.parts {
-                replica = replica.parts(parts);
-            }
-            let replica = replica.retaining(self.retained * retained_bytes(&"x".into()));
-            (ProofActor::Replica(replica), Some(store))
-        });
-        let gateways = self.clients.iter().enumerate().map(|(number, client)| {
-            let mut store = ProofStore::default();
-            Gateway::init(&mut store);
-            let mut view = self.view();
-            if self.stale_gateways {
-                view.epoch -= 1;
-                view.chain.extend(view.learner.take().map(|(learner, _)| learner));
-                view.chain.reverse();
-            }
-            let nearest = client.nearest.map(Id::from);
-            let timeouts = timeouts.clone();
-            let gateway = Gateway::with(script(number), nearest, view, timeouts, mechanisms);
-            let copies = self.copies + usize::from(self.wary_gateways);
-            (ProofActor::Gateway(gateway.copies(copies)), Some(store))
-        });
-        let scripts = self.clients.iter().enumerate().map(|(number, client)| {
-            let (lanes, reads) = (client.lanes.clone(), client.reads);
-            let members = || (0..self.all_replicas()).map(Id::from).collect();
-            let lists = client.lists.map(|limit| (members(), limit));
-            let script = Script { gateway: gateway(number), reads, lanes, lists };
-            (ProofActor::Script(script), None)
-        });
-        let coordinators = (0..self.coordinators).map(|place| {
-            let mut store = Nested(ProofStore::default());
-            Coordinator::init(&mut store, self.known_to(place));
-            if self.voted && place == 1 {
-                store.put(coordinator::Key::Vote, self.vote());
-            }
-            let is_lost = self.voted && place == 0 || self.granted && place == 1;
-            let followers = (0..clients).map(gateway).collect();
-            let timeouts = timeouts.views.clone();
-            let coordinator = Coordinator::with(followers, timeouts, mechanisms);
-            let copies = if self.lax && place == 0 { 1 } else { self.copies };
-            let coordinator = coordinator.copies(copies).usual(self.copies);
-            (ProofActor::Coordinator(coordinator), (!is_lost).then_some(store.0))
-        });
-        replicas.chain(gateways).chain(scripts).chain(coordinators).collect()
     }
 
     /// The actors of each node, where nodes crash as a whole.

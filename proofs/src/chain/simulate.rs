@@ -14,6 +14,7 @@ use chainring_model::chain::{
 };
 use chainring_model::coordinator::Coordinator;
 use chainring_model::kv::{Key, Op, Outcome};
+use chainring_model::shipped::ChainActors;
 use chainring_model::{Mechanism, Mechanisms, Without};
 use stateright::actor::{Envelope, Id};
 use stateright::{Model, Property};
@@ -58,14 +59,16 @@ impl Simulated {
         let window = dice.pick(&[None, Some(3), Some(8)]);
         let parts = dice.pick(&[1, 3, 10]);
         let retained = dice.pick(&[0, 200, 1000, 100_000]);
+        // As a cluster file has it by default, or with `min-copies = 1` and no retention.
+        let copies = if retained > 0 { 2 } else { 1 };
+        let builder = ChainActors::new(timeouts, copies, retained, mechanisms);
         let gateway = |number: usize| Id::from(REPLICAS + number);
         let script = |number: usize| Id::from(REPLICAS + GATEWAYS + number);
         let mut cast: Vec<(ProofActor, Option<ProofStore>)> = Vec::new();
         for _ in 0..REPLICAS {
             let mut store = ProofStore::default();
             Replica::init(&mut store, view.clone());
-            let replica = Replica::with(timeouts.clone(), mechanisms).parts(parts);
-            let replica = replica.retaining(retained);
+            let replica = builder.replica().parts(parts);
             let replica = window.into_iter().fold(replica, Replica::window);
             cast.push((ProofActor::Replica(replica), Some(store)));
         }
@@ -73,8 +76,7 @@ impl Simulated {
             let mut store = ProofStore::default();
             Gateway::init(&mut store);
             let nearest = Some(Id::from(dice.below(REPLICAS as u64) as usize));
-            let (client, timeouts) = (script(number), timeouts.clone());
-            let gateway = Gateway::with(client, nearest, view.clone(), timeouts, mechanisms);
+            let gateway = builder.gateway(script(number), nearest, view.clone());
             cast.push((ProofActor::Gateway(gateway), Some(store)));
         }
         let mut value = 0;
@@ -83,12 +85,11 @@ impl Simulated {
             let (gateway, lanes) = (gateway(number), lanes(dice, &mut value));
             cast.push((ProofActor::Script(Script { gateway, reads, lanes, lists: None }), None));
         }
-        for _ in 0..COORDINATORS {
+        for number in 0..COORDINATORS {
             let mut store = Nested(ProofStore::default());
             Coordinator::init(&mut store, view.clone());
             let followers = (0..GATEWAYS).map(gateway).collect();
-            let timeouts = timeouts.views.clone();
-            let coordinator = Coordinator::with(followers, timeouts, mechanisms);
+            let coordinator = builder.coordinator(followers, Some(number.into()), copies);
             cast.push((ProofActor::Coordinator(coordinator), Some(store.0)));
         }
         let (actors, stores) = cast.into_iter().unzip();

@@ -13,7 +13,7 @@ use smallvec::SmallVec;
 use stateright::Property;
 use stateright::actor::{Actor, ActorModel, ActorModelAction, Envelope, Id, LossyNetwork, Network};
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, OnceLock};
 
 pub(super) use super::state::{Reception, Sent, Step};
 
@@ -35,7 +35,13 @@ where
     pub(super) processes: Vec<Vec<Id>>,
     pub(super) crashes: u8,
     pub(super) slow: Vec<Id>,
+    /// Whether slow disks sync save by save, also where no crash can tell.
+    pub(super) stays_slow: bool,
     pub(super) hears_late: bool,
+    /// Which messages may leave before a sync, whatever their actors say.
+    pub(super) may_leave_early: Option<Early<A>>,
+    /// Which ones a mutant lets leave so.
+    pub(super) leaves_early: Option<Early<A>>,
     pub(super) order: Option<Order>,
     pub(super) after_crash: DiskAfterCrash,
     pub(super) in_flight: Vec<Envelope<A::Msg>>,
@@ -69,6 +75,8 @@ pub(super) struct Known<A: Internable, H> {
     pub(super) lost_timers: Memo<(Id, usize), Time<A>>,
     pub(super) crashed: Memo<(Id, usize, bool), Interned<Vec<bool>>>,
     pub(super) disks: Memo<(usize, ChangeOf<A>), Interned<DisksOf<A>>>,
+    /// The messages that would leave before a sync and may not, if there are any.
+    pub(super) premature: OnceLock<Mutex<Vec<Sent<A>>>>,
 }
 
 impl<A: Internable, H> Default for Known<A, H> {
@@ -83,6 +91,7 @@ impl<A: Internable, H> Default for Known<A, H> {
             lost_timers: Memo::default(),
             crashed: Memo::default(),
             disks: Memo::default(),
+            premature: OnceLock::new(),
         }
     }
 }
@@ -139,6 +148,10 @@ type Reorder<A, H> = Arc<dyn Fn(&mut System<A, H>, &[usize]) + Send + Sync>;
 
 /// Of whose time an actor's timer is, where it is measured.
 pub(super) type Measured<A> = fn(Id, &<A as Actor>::Timer) -> Option<Id>;
+
+/// Of an actor and a message that it sends: whether the message leaves before the actor's disk has
+/// what was saved.
+pub(crate) type Early<A> = Arc<dyn Fn(&A, Envelope<&<A as Actor>::Msg>) -> bool + Send + Sync>;
 
 /// Which actions belong to a model.
 pub(super) type Scope<A, H> = Arc<
@@ -221,7 +234,10 @@ where
             processes: Vec::new(),
             crashes: 0,
             slow: Vec::new(),
+            stays_slow: false,
             hears_late: false,
+            may_leave_early: None,
+            leaves_early: None,
             order: None,
             after_crash: DiskAfterCrash::Kept,
             in_flight: Vec::new(),

@@ -215,6 +215,10 @@ where
         let crashed = ids().filter(|id| system.crashed[usize::from(*id)] && is_first(id));
         crashed.for_each(|id| step(ActorModelAction::Recover(id)));
         self.postpone(system, actions);
+        if self.stays_slow {
+            let behind = ids().filter(|id| !system.disks.have_all_of(*id));
+            return actions.extend(behind.map(Action::Sync));
+        }
         actions.extend(awaited.iter().copied().map(Action::Sync));
         let crashes = |action: &ActionIn<A>| match action {
             Action::Step(ActorModelAction::Crash(id)) => Some(*id),

@@ -73,15 +73,15 @@
 //!   it together with a later save, or the crash says how many such saves the disk had.
 //! - All messages of an actor wait for its disk: a crash before the sync is a crash before the
 //!   step, whose message may arrive again. So the disk has the save at once. (That all of them wait
-//!   is checked in *sync-council* for coordinators, and in *ring-sync* for nodes of a ring: the
-//!   disks of these take their time there.)
+//!   is the property *persist, then send*.)
 //! - An actor does not crash any more: a message that waits for its disk is a message that the
 //!   network delays. So the disk has everything at once. (A model has an initial state for each
 //!   choice of the actors that will crash.)
 //! - A step is a barrier: a crash during it is a crash before it.
 //!
-//! *Not visited:* the other moments at which a disk gets a save. *Test:* none compares this with
-//! disks that sync at any moment.
+//! *Not visited:* the other moments at which a disk gets a save. *Test:*
+//! `disks_that_sync_at_any_moment_show_nothing_more` (`reductions.rs`). The models `sync-all*` and
+//! `ring-sync-*` do without this reduction.
 //!
 //! # Obsolete messages
 //!
@@ -291,7 +291,12 @@ where
 
     /// Delivers what is local, until nothing of it changes anything.
     pub(super) fn deliver_local(&self, system: &mut System<A, H>, touched: &mut Touched) {
+        /// Far more than any step leads to. No time limit could end a step that never does.
+        const MOST: usize = 100_000;
+        let mut delivered = 0;
         while let Some((envelope, step)) = self.next_local(system, *touched) {
+            delivered += 1;
+            assert!(delivered < MOST, "local messages never end: {envelope:?} is one of them");
             if is_heard() && self.sent(&envelope).is_near {
                 tell::<A>(|| Told::AtOnce);
             }
@@ -329,7 +334,7 @@ where
             if !is_swift || system.crashed[usize::from(envelope.dst)] {
                 return None;
             }
-            let says = |sent: &Sent<A>| !system.network.contains(&self.under_way(sent));
+            let says = |sent: &Sent<A>| !self.is_sent(system, sent);
             (!stays || step.sent.iter().any(says)).then_some((*envelope, step))
         })
     }

@@ -61,7 +61,8 @@ where
             Effect::Send(envelope) => Some(self.sent(envelope)),
             Effect::Set(..) | Effect::Cancel(_) | Effect::Save(_) => None,
         });
-        let sent = sent.collect();
+        let sent: Vec<_> = sent.collect();
+        sent.iter().for_each(|sent| self.note_premature(sent));
         let timed = effects.iter().filter(|it| matches!(it, Effect::Set(..) | Effect::Cancel(_)));
         let over = fired.cloned().map(Effect::Cancel);
         let timing: Vec<_> = over.into_iter().chain(timed.cloned()).collect();
@@ -348,7 +349,7 @@ where
             Action::Step(step) => self.step(system, step),
             Action::Sync(id) => {
                 let mut touched = Touched(0);
-                self.sync(system, *id, &mut touched);
+                self.sync_next(system, *id, &mut touched);
                 Some(touched)
             }
             Action::CrashAfter(id, count) => {

@@ -5,14 +5,17 @@ use super::checked::{Checked, Sent, Step};
 use super::disks::{Change, ChangeOf};
 use super::intern::Interned;
 use super::reduce::Cause;
-use super::state::{EnvelopeOf, Internable, System};
+use super::state::{CheckedState, EnvelopeOf, Internable, System, opened};
 use super::step::Touched;
 use super::told::{Told, tell};
+use crate::claim::PERSIST_THEN_SEND;
 use crate::history::Recorder;
 use chainring_model::prune::Prune;
 use smallvec::SmallVec;
+use stateright::Property;
 use stateright::actor::{Envelope, Id};
 use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError};
 
 impl<A, H> Checked<A, H>
 where
@@ -23,6 +26,57 @@ where
     pub fn slow_disks(mut self, slow: impl IntoIterator<Item = Id>) -> Self {
         self.slow = slow.into_iter().collect();
         self
+    }
+
+    /// Lets the disks of all actors take their time for the whole run, whether their actors crash
+    /// or not, and sync one save at a time. This switches the reduction *slow disks* off.
+    pub(crate) fn slow_disks_everywhere(mut self) -> Self {
+        self.stays_slow = true;
+        self
+    }
+
+    /// Claims that these messages, and no others, leave before a sync. Most models give most actors
+    /// a disk that has everything at once, which is sound only if that claim holds.
+    pub(crate) fn persisting_before_sending(
+        mut self,
+        but: impl Fn(&A, Envelope<&A::Msg>) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        self.may_leave_early = Some(Arc::new(but));
+        let holds = |model: &Self, state: &CheckedState<A, H>| {
+            let Some(premature) = model.known.premature.get() else { return true };
+            let premature = premature.lock().unwrap_or_else(PoisonError::into_inner);
+            // A local message is in no state's network, so it counts as soon as it is known.
+            premature.iter().all(|sent| !sent.is_near && !model.is_sent(&state.system, sent))
+        };
+        self.property(Property::always(PERSIST_THEN_SEND, holds))
+    }
+
+    /// The mutant in which these messages do not wait for a sync.
+    pub(crate) fn sending_early(
+        mut self,
+        early: impl Fn(&A, Envelope<&A::Msg>) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        self.leaves_early = Some(Arc::new(early));
+        self
+    }
+
+    /// Whether a message leaves before its actor's disk has what was saved.
+    pub(crate) fn leaves_at_once(&self, envelope: Envelope<&A::Msg>) -> bool {
+        let actor = &self.inner.actors[usize::from(envelope.src)];
+        actor.leaves_at_once(envelope.src, envelope.dst, envelope.msg)
+            || self.leaves_early.as_ref().is_some_and(|early| early(actor, envelope))
+    }
+
+    /// Notes a message that would leave before a sync, and may not.
+    pub(super) fn note_premature(&self, sent: &Sent<A>) {
+        let envelope = opened(&sent.envelope);
+        let actor = &self.inner.actors[usize::from(envelope.src)];
+        if self.may_leave_early.as_ref().is_some_and(|may| !may(actor, envelope))
+            && self.leaves_at_once(envelope)
+        {
+            let premature = self.known.premature.get_or_init(Mutex::default);
+            premature.lock().unwrap_or_else(PoisonError::into_inner).push(*sent);
+        }
     }
 
     /// Lets actors hear what they say to themselves at any later time.
@@ -61,14 +115,13 @@ where
         id: Id,
         touched: &mut Touched,
     ) {
-        if !system.disks.may_crash(id) || !self.slow.contains(&id) {
+        if !(self.stays_slow || system.disks.may_crash(id) && self.slow.contains(&id)) {
             return self.take_whole(step, system, id, touched);
         }
         self.change(step, system, id, touched);
-        let actor = &self.inner.actors[usize::from(id)];
         let mut waiting = SmallVec::<[&Sent<A>; 4]>::new();
         for sent @ Sent { envelope, .. } in &step.sent {
-            if actor.leaves_at_once(id, envelope.dst, &envelope.msg) {
+            if self.leaves_at_once(opened(envelope)) {
                 self.send(system, sent, touched);
             } else {
                 tell::<A>(|| Told::Waits(*envelope));
@@ -100,15 +153,20 @@ where
 
     /// Whether a message is neither under way, nor waits for its actor's disk, and can matter.
     pub(super) fn is_news(&self, system: &System<A, H>, sent: &Sent<A>) -> bool {
-        let (envelope, one) = (&sent.envelope, self.under_way(sent));
-        let waits = || system.disks.waiting(envelope.src).any(|it| it == envelope);
-        let is_known = || system.network.contains(&one) || waits();
+        let one = self.under_way(sent);
         let is_useless = || {
             let reception = self.receive(system, &one);
             self.is_obsolete_for_good(system, &one, reception)
                 || self.is_spent(system, &one, reception)
         };
-        !is_known() && !is_useless()
+        !self.is_sent(system, sent) && !is_useless()
+    }
+
+    /// Whether a message is under way, or waits for its actor's disk.
+    pub(super) fn is_sent(&self, system: &System<A, H>, sent: &Sent<A>) -> bool {
+        let envelope = &sent.envelope;
+        system.network.contains(&self.under_way(sent))
+            || system.disks.waiting(envelope.src).any(|it| it == envelope)
     }
 
     /// A message leaves that changes nothing else, or waits for its actor's disk. Says whether it
@@ -123,8 +181,7 @@ where
             Cause::Heard(envelope) => Told::Hears(envelope),
             Cause::Fired(timer) => Told::Fires(id, timer.clone()),
         });
-        let actor = &self.inner.actors[usize::from(id)];
-        if system.disks.have_all_of(id) || actor.leaves_at_once(id, envelope.dst, &envelope.msg) {
+        if system.disks.have_all_of(id) || self.leaves_at_once(opened(envelope)) {
             tell::<A>(|| Told::Sends(*envelope));
             system.network.insert(self.under_way(sent));
             return true;
@@ -146,6 +203,16 @@ where
         awaited.for_each(|envelope| self.send(system, &self.sent(envelope), touched));
     }
 
+    /// What an [`Action::Sync`](super::checked::Action::Sync) does.
+    pub(super) fn sync_next(&self, system: &mut System<A, H>, id: Id, touched: &mut Touched) {
+        if self.stays_slow && system.disks.silent(id) > 0 {
+            tell::<A>(|| Told::Syncs(id));
+            self.keep(system, id, 1, touched);
+        } else {
+            self.sync(system, id, touched);
+        }
+    }
+
     /// An actor's disk has so many more of its saves.
     pub(super) fn keep(
         &self,
@@ -164,6 +231,9 @@ where
 
     /// No crash can come any more: from now on disks are at once.
     pub(super) fn sync_all(&self, system: &mut System<A, H>, touched: &mut Touched) {
+        if self.stays_slow {
+            return;
+        }
         for id in (0..system.actor_storages.len()).map(Id::from) {
             while !system.disks.have_all_of(id) {
                 tell::<A>(|| Told::AtOnce);
@@ -181,6 +251,9 @@ where
             return vec![BTreeSet::new()]; // a crash may be anywhere in a step
         }
         let of = |id: &Id| self.process(*id);
+        if self.stays_slow {
+            return vec![self.mortal.iter().flat_map(of).collect()];
+        }
         let is_slow = |id: &&Id| of(id).iter().any(|id| self.slow.contains(id));
         let (slow, others): (Vec<&Id>, Vec<_>) = self.mortal.iter().partition(is_slow);
         let others: BTreeSet<_> = others.into_iter().flat_map(of).collect();

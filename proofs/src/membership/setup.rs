@@ -136,6 +136,7 @@ impl Setup {
             | ActorModelAction::SelectRandom { .. } => true,
         });
         let model = of_members().into_iter().fold(model, Checked::property);
+        let model = model.persisting_before_sending(|_, _| false);
         self.reached.iter().map(|reached| reached.property()).fold(model, Checked::property)
     }
 }

@@ -9,6 +9,8 @@
 //! | at most once | no operation is twice in a content |
 //! | nothing given up | where a majority of the coordinators would not, no node is given up |
 //! | gone for good | where copies are repaired, no node holds what was accepted before a tombstone that was purged |
+//! | purged is chosen | in walks of one key, every ballot above a purged tombstone builds on the delete |
+//! | listed is chosen | in walks, every higher ballot builds on what a quorum would list alike |
 //! | unknown when it must be | no outcome is unknown where the registers remember enough to tell |
 //! | listings are current | a listing shows what was there when it began, and not what was deleted before |
 //! | refused for good | what was told to be unavailable is in no content |
@@ -16,6 +18,7 @@
 //! | epochs never go back | no actor goes back to an older view, also not by a crash |
 //! | incarnations grow | no start of a gateway has the number of an earlier one |
 //! | durable | what an actor acts on is what it has saved |
+//! | persist, then send | no message leaves before its sender's disk has what was saved |
 //! | no dead end | where nothing can happen any more, every script has finished or used its attempts up |
 //!
 //! That what is begun ends is asked elsewhere: see [`liveness`](crate::checker::liveness).
@@ -31,27 +34,31 @@ mod held;
 mod incarnations_grow;
 mod known;
 mod linearizable;
+mod listed_is_chosen;
 mod listings_current;
 mod nothing_given_up;
 mod one_lineage;
 mod one_value_per_ballot;
 mod one_view;
+mod purged_is_chosen;
 mod refused_for_good;
 
 pub use at_most_once::{at_most_once, is_at_most_once};
 pub use durable::{durable, is_durable};
 pub use epochs_advance::epochs_advance;
 pub use finish::finish;
-pub use gone_for_good::gone_for_good;
-pub use held::held;
+pub use gone_for_good::{gone_for_good, is_gone_for_good};
+pub use held::{held, is_held};
 pub use incarnations_grow::incarnations_grow;
 pub use known::known;
 pub use linearizable::linearizable;
+pub use listed_is_chosen::{LISTED_IS_CHOSEN, is_listed_chosen, listed_is_chosen};
 pub use listings_current::listings_current;
 pub use nothing_given_up::nothing_given_up;
 pub use one_lineage::{is_one_lineage, one_lineage};
 pub use one_value_per_ballot::{is_one_value_per_ballot, one_value_per_ballot};
 pub use one_view::{is_one_view, one_view};
+pub use purged_is_chosen::{PURGED_IS_CHOSEN, is_purged_chosen};
 pub use refused_for_good::{is_refused_for_good, refused_for_good};
 
 use super::world::{Held, PLENTY, Sight};
@@ -61,7 +68,7 @@ use chainring_model::kv::Key;
 use chainring_model::ring::msg::Accept;
 use chainring_model::ring::place::position;
 use chainring_model::ring::{Ballot, Content, Msg, Ring, View};
-use held::is_held;
+use purged_is_chosen::purged_is_chosen;
 use stateright::Property;
 use std::cell::{Cell, RefCell};
 use std::hash::{Hash, Hasher};
@@ -76,6 +83,16 @@ pub fn of_ring(recent: usize) -> Vec<Property<RingModel>> {
         3 => properties::<3>(),
         PLENTY => properties::<PLENTY>(),
         other => panic!("no model has a recent of {other}"),
+    }
+}
+
+/// What is claimed of a walk's ring that purges one key, and whose registers remember so much.
+pub(super) fn of_purges(recent: usize) -> Property<RingModel> {
+    match recent {
+        1 => purged_is_chosen::<1>(),
+        2 => purged_is_chosen::<2>(),
+        3 => purged_is_chosen::<3>(),
+        _ => purged_is_chosen::<PLENTY>(),
     }
 }
 

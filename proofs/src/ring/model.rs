@@ -13,7 +13,7 @@ use crate::checker::reduce::Pruning;
 use crate::checker::run::{Options, Report, run};
 use crate::checker::state::Saves;
 use crate::claim::{Claim, without};
-use crate::history::History;
+use crate::history::{Decisions, History};
 use chainring_model::ring::RingState;
 use chainring_model::{Mechanism, Without};
 use stateright::actor::Id;
@@ -32,7 +32,9 @@ impl Setup {
             .in_flight(self.in_flight())
             .local(|envelope| is_local(envelope.msg))
             .witness(witness);
-        if self.syncs {
+        if self.is_slow_everywhere() {
+            model = model.slow_disks_everywhere();
+        } else if self.syncs {
             model = model.slow_disks(self.mortal());
         }
         if self.lossy {
@@ -49,8 +51,10 @@ impl Setup {
         let (this, same) = (Arc::clone(&reductions), Arc::clone(&reductions));
         let reorder = move |system: &mut System, order: &[usize]| same.reorder(system, order);
         model = model.representative(move |system| this.representative(system), reorder);
-        let this = self.clone();
-        model = model.scope(move |system, action| this.is_in_scope(system, action));
+        if !self.is_unbounded() {
+            let this = self.clone();
+            model = model.scope(move |system, action| this.is_in_scope(system, action));
+        }
         model = model.persistent_set(move |system, actions| reductions.postpone(system, actions));
         for (actor, store) in actors.into_iter().zip(stores) {
             model = model.actor(actor, store);
@@ -61,8 +65,14 @@ impl Setup {
         {
             model = model.property(invariants::nothing_given_up());
         }
-        if self.repairs.is_some() {
+        if self.repairs.is_some() && self.purges_one_key_in_place() {
             model = model.property(invariants::gone_for_good());
+        }
+        if self.is_unbounded() && self.purges_one_key_in_place() {
+            model = model.property(invariants::of_purges(self.recent));
+        }
+        if self.is_unbounded() {
+            model = model.property(invariants::listed_is_chosen());
         }
         if self.tells() {
             model = model.property(invariants::known());
@@ -70,7 +80,16 @@ impl Setup {
         if self.clients.iter().any(|client| client.lists) {
             model = model.property(invariants::listings_current());
         }
-        claimed.into_iter().chain(reached).fold(model, Checked::property)
+        let model = claimed.into_iter().fold(model, Checked::property);
+        reached.fold(model.persisting_before_sending(|_, _| false), Checked::property)
+    }
+
+    /// Whether a floor of ballots can only be that of the planted key, and no node keeps a register
+    /// of it from an earlier view. Bounded models are made so.
+    pub(super) fn purges_one_key_in_place(&self) -> bool {
+        let mut ops = self.clients.iter().flat_map(|client| &client.ops);
+        !self.is_unbounded()
+            || self.deciders().is_empty() && ops.all(|(key, _)| **key == *self.key.as_bytes())
     }
 
     /// What does not hold of a ring like this.
@@ -147,11 +166,7 @@ fn witness(before: &System, _: Option<&Action>, after: &System) -> Option<Histor
         if let (Some(before), Some(after)) = (before, after)
             && before != after
         {
-            match (decided(before), decided(after), installed(before), installed(after)) {
-                (Some(before), Some(after), ..) => decisions.decide(before, after),
-                (_, _, Some(before), Some(after)) => decisions.move_on(before, after),
-                _ => {}
-            }
+            note_views(&mut decisions, before, after);
         }
     }
     let coordinators = after.actor_storages.iter().flatten();
@@ -165,11 +180,26 @@ fn witness(before: &System, _: Option<&Action>, after: &System) -> Option<Histor
 fn listed(before: &System, after: &System) -> Option<History> {
     let states = before.actor_states.iter().zip(&after.actor_states).enumerate();
     let mut changed = states.filter(|(_, (before, after))| before != after);
-    changed.find_map(|(id, states)| {
-        let (RingState::Script(before), RingState::Script(now)) = (&**states.0, &**states.1) else {
-            return None;
-        };
-        let (ticket, found) = now.found.as_ref().filter(|_| now.found != before.found)?;
-        Some(after.history.found(Id::from(id), *ticket, found))
-    })
+    changed.find_map(|(id, (before, now))| note_listing(&after.history, id.into(), before, now))
+}
+
+/// The history after a change of one actor's state, if a listing ends with it.
+pub(super) fn note_listing(
+    history: &History,
+    id: Id,
+    before: &RingState<ProofStore>,
+    now: &RingState<ProofStore>,
+) -> Option<History> {
+    let (RingState::Script(before), RingState::Script(now)) = (before, now) else { return None };
+    let (ticket, found) = now.found.as_ref().filter(|_| now.found != before.found)?;
+    Some(history.found(id, *ticket, found))
+}
+
+/// Notes what a change of one disk does to views.
+pub(super) fn note_views(decisions: &mut Decisions, before: &ProofStore, after: &ProofStore) {
+    match (decided(before), decided(after), installed(before), installed(after)) {
+        (Some(before), Some(after), ..) => decisions.decide(before, after),
+        (_, _, Some(before), Some(after)) => decisions.move_on(before, after),
+        _ => {}
+    }
 }

@@ -1,5 +1,8 @@
 //! The models of the ring, by name.
 
+mod disks;
+mod shipped;
+
 use super::reached::Reached;
 use super::setup::{Client, How, Mortal, Planted, Setup};
 use crate::checker::crash_points::Order;
@@ -44,6 +47,8 @@ pub fn all() -> Vec<Named> {
         pairs_told(),
         coordinated(),
         reforms(),
+        disks::models(),
+        shipped::models(),
     ];
     families.into_iter().flatten().collect()
 }
@@ -355,7 +360,8 @@ fn riders_beside() -> Vec<Named> {
                 PurgedByAll,
                 UnknownByVersion,
             ]),
-        ),
+        )
+        .deep(),
         entry(
             "ring-rider-repair",
             "a node copies writes without their riders",
@@ -477,7 +483,8 @@ fn faults_alone() -> Vec<Named> {
                 .crashes(1, Mortal::Nodes)
                 .syncs()
                 .reached([ReadFound, RecoveredAndServed]),
-        ),
+        )
+        .deep(),
         entry(
             "ring-lanes-behind",
             "two lanes of one gateway work on one key, of which nodes have promised a higher \
@@ -535,6 +542,17 @@ fn purges() -> Vec<Named> {
                 .attempts(2)
                 .sweeps()
                 .reached([Purged, PurgedByAll]),
+        ),
+        entry(
+            "ring-purge-twice",
+            "two tombstones are purged in either order, and a write from between them comes late",
+            Setup::new([Client::new(0, [Op::Get])])
+                .of_two()
+                .planted([0, 1], Planted::tombstone(3))
+                .behind(Planted::tombstone(1))
+                .late(0, 1, Planted::proposed(2, "1"))
+                .sweeps()
+                .reached([Purged]),
         ),
         entry(
             "ring-purge-write",

@@ -1,24 +1,19 @@
 //! Configurations of a ring, as values: nodes, gateways, scripts, and what decides views.
 
+mod actors;
 mod display;
 
 use super::reached::Reached;
-use super::world::{EPOCH, PLENTY, ProofActor, ProofStore};
+use super::world::{EPOCH, PLENTY};
 use crate::checker::schedule::OUTSIDE;
 use crate::history::History;
-use chainring_model::Without;
-use chainring_model::coordinator::{self, Coordinator};
+use chainring_model::coordinator;
 use chainring_model::kv::{Key as ClientKey, Op, OpId, Value};
 use chainring_model::ring::msg::{Accept, Belong, Copies};
 use chainring_model::ring::place::position;
-use chainring_model::ring::{
-    Ballot, Content, Copied, Floors, Gateway, Key, Lists, Msg, Nested, Node, Oracle, Register,
-    Report, Ring, RingActor, Row, Script, Timeouts, View,
-};
-use chainring_model::store::Store;
-use stateright::actor::{Envelope, Id, model_timeout};
+use chainring_model::ring::{Ballot, Content, Copied, Floors, Msg, Register, Report, Ring, View};
+use stateright::actor::{Envelope, Id};
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 /// A key that lies before `x` on the circle, with nothing between them.
 const KEY_BEFORE: &str = "x0";
@@ -77,11 +72,13 @@ pub struct Setup {
     /// The last round of ballots, where rounds are bounded. No gateway begins a ballot beyond it:
     /// what would make a gateway do so does not reach the gateway.
     pub rounds: Option<u64>,
-    /// How many crashes, each with a recovery, in all.
+    /// How many crashes, each with a recovery, in all. With `u8::MAX` no bound applies to timers
+    /// either, and every disk is slow: such a system is for random walks.
     pub crashes: u8,
     /// Which actors may crash.
     pub mortal: Mortal,
     /// Whether their disks take their time, so that a crash takes back what was saved last.
+    /// With [`Mortal::All`] or [`Mortal::Whole`] all disks do, for the whole run.
     pub syncs: bool,
     /// The key that it is all about. It decides between whose tokens that is.
     pub key: &'static str,
@@ -448,6 +445,16 @@ impl Setup {
         self
     }
 
+    /// Whether nothing bounds this system.
+    pub(crate) fn is_unbounded(&self) -> bool {
+        self.crashes == u8::MAX
+    }
+
+    /// Whether every disk is slow for the whole run.
+    pub(super) fn is_slow_everywhere(&self) -> bool {
+        self.is_unbounded() || self.syncs && matches!(self.mortal, Mortal::All | Mortal::Whole)
+    }
+
     fn gateways(&self) -> usize {
         self.clients.iter().map(|client| client.gateway + 1).max().unwrap_or(0)
     }
@@ -475,93 +482,6 @@ impl Setup {
             Some((old, new)) => View::joint(EPOCH + self.views, self.ring(old), self.ring(new)),
             None => self.view(),
         }
-    }
-
-    /// The actors and their initialised stores.
-    pub fn actors(&self, mechanisms: Without) -> Vec<(ProofActor, Option<ProofStore>)> {
-        let timeouts = Timeouts {
-            deadline: self.deadlines.then_some(Duration::ZERO),
-            keep: self.riders.then_some(Duration::ZERO),
-            sweep: self.sweeps.then(model_timeout),
-            repair: self.repairs.is_some().then(model_timeout),
-            views: coordinator::Timeouts { pause: 0, ..coordinator::Timeouts::default() },
-            ..Timeouts::default()
-        };
-        let view = self.view();
-        let gateway = |number: usize| Id::from(self.nodes + number);
-        let script = |number: usize| Id::from(self.nodes + self.gateways() + number);
-        let mut actors = Vec::new();
-        for number in 0..self.nodes {
-            let mut store = ProofStore::default();
-            Node::init(&mut store, view.clone());
-            for (_, planted) in self.planted.iter().filter(|(node, _)| *node == number) {
-                Node::plant(&mut store, &self.key.into(), self.register(*planted));
-            }
-            if self.parts && self.ring.contains(&number) {
-                let before = self.before.unwrap_or(Planted::value(1, "0")).register(1);
-                Node::plant(&mut store, &KEY_BEFORE.into(), before);
-            }
-            if self.floored == Some(number) {
-                let floors = Floors { version: self.recent as u64, ..Floors::default() };
-                store.put(Key::Floors, Row::Floors(floors));
-            }
-            for other in self.crowd() {
-                Node::plant(&mut store, &other, Planted::value(1, "0").register(1));
-            }
-            let repairs = self.repairs.as_ref().is_some_and(|nodes| nodes.contains(&number));
-            let repair = timeouts.repair.clone().filter(|_| repairs);
-            let timeouts = Timeouts { repair, ..timeouts.clone() };
-            let mut node = Node::with(self.recent, timeouts, mechanisms);
-            if let Some(spans) = self.fetching {
-                node = node.fetching(spans);
-            }
-            if self.parts {
-                node = node.parts(1);
-            }
-            actors.push((RingActor::Node(node), Some(store)));
-        }
-        for number in 0..self.gateways() {
-            let mut store = ProofStore::default();
-            Gateway::init(&mut store, view.clone());
-            let clients = self.clients.iter().enumerate();
-            let own = clients.filter(|(_, client)| client.gateway == number);
-            let gateway = Gateway::with(
-                own.map(|(number, _)| script(number)).collect(),
-                self.recent,
-                Some(self.attempts),
-                timeouts.clone(),
-                mechanisms,
-            );
-            actors.push((RingActor::Gateway(gateway), Some(store)));
-        }
-        for (number, client) in self.clients.iter().enumerate() {
-            let before = &self.clients[..number];
-            let lane = before.iter().filter(|other| other.gateway == client.gateway).count();
-            let script = Script {
-                gateway: gateway(client.gateway),
-                lane: lane as u32,
-                ops: client.ops.clone(),
-                lists: client.lists.then(|| Lists { view: self.listed_view(), mechanisms }),
-            };
-            actors.push((RingActor::Script(script), None));
-        }
-        if !self.plan.is_empty() {
-            let plan = self.plan.iter().map(|(old, new)| (self.ring(old), self.ring(new)));
-            let told = (0..self.nodes + self.gateways()).map(Id::from).collect();
-            let (plan, mechanisms) = (plan.collect(), mechanisms);
-            actors.push((RingActor::Oracle(Oracle { view, plan, told, mechanisms }), None));
-            return actors;
-        }
-        for number in 0..self.coordinators {
-            let mut store = Nested(ProofStore::default());
-            Coordinator::init(&mut store, view.clone());
-            let followers = (0..self.gateways()).map(gateway).collect();
-            let give_up = self.gives_up.contains(&number).then_some(Duration::ZERO);
-            let timeouts = coordinator::Timeouts { give_up, ..timeouts.views.clone() };
-            let coordinator = Coordinator::with(followers, timeouts, mechanisms);
-            actors.push((RingActor::Coordinator(coordinator), Some(store.0)));
-        }
-        actors
     }
 
     /// What is said from outside, and comes at any time: which nodes are gone, are to leave or to
@@ -643,10 +563,16 @@ impl Setup {
         range.map(Id::from).collect()
     }
 
+    /// The nodes that are replicas of the key at the beginning.
+    pub(super) fn replicas_of_key(&self) -> Vec<usize> {
+        let replicas = self.ring(&self.ring).replicas(position(self.key.as_bytes()));
+        replicas.into_iter().map(usize::from).collect()
+    }
+
     /// The registers that replicas of the key have at the beginning.
     fn held(&self) -> impl Iterator<Item = Planted> {
-        let replicas = self.ring(&self.ring).replicas(position(self.key.as_bytes()));
-        let held = self.planted.iter().filter(move |(node, _)| replicas.contains(&Id::from(*node)));
+        let replicas = self.replicas_of_key();
+        let held = self.planted.iter().filter(move |(node, _)| replicas.contains(node));
         held.map(|(_, planted)| *planted)
     }
 

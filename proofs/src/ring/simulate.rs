@@ -30,6 +30,7 @@ use chainring_model::ring::{
     self, Gateway, Msg, Nested, Node, RECENT, Report, Ring, RingActor, RingState, Row, Script,
     Timeouts, View,
 };
+use chainring_model::shipped::RingActors;
 use chainring_model::store::Store;
 use stateright::actor::{Envelope, Id};
 use stateright::{Model, Property};
@@ -110,11 +111,12 @@ impl Simulated {
         let watchers = coordinators.end..coordinators.end + WATCHERS;
         let ring = Ring::with((0..MEMBERS).map(Id::from), dice.within(1..5) as u32, REPLICAS);
         let view = View::stable(1, ring).decided_by(coordinators.clone().map(Id::from).collect());
+        let builder = RingActors::new(timeouts, recent, mechanisms);
         let mut cast: Vec<(ProofActor, Option<ProofStore>)> = Vec::new();
         for _ in nodes.clone() {
             let mut store = ProofStore::default();
             Node::init(&mut store, view.clone());
-            let node = Node::with(recent, timeouts.clone(), mechanisms);
+            let node = builder.node(Some(scripts.start.into()));
             cast.push((RingActor::Node(node), Some(store)));
         }
         let mut first = scripts.start;
@@ -123,9 +125,7 @@ impl Simulated {
             Gateway::init(&mut store, view.clone());
             let clients = (first..first + lanes).map(Id::from).collect();
             first += lanes;
-            let (timeouts, mechanisms) = (timeouts.clone(), mechanisms);
-            let gateway = Gateway::with(clients, recent, None, timeouts, mechanisms);
-            cast.push((RingActor::Gateway(gateway), Some(store)));
+            cast.push((RingActor::Gateway(builder.gateway(clients)), Some(store)));
         }
         let mut value = 0;
         for (gateway, lanes) in gateways.clone().map(Id::from).zip(lanes) {
@@ -138,8 +138,7 @@ impl Simulated {
             let mut store = Nested(ProofStore::default());
             Coordinator::init(&mut store, view.clone());
             let followers = gateways.clone().map(Id::from).collect();
-            let timeouts = timeouts.views.clone();
-            let coordinator = Coordinator::with(followers, timeouts, mechanisms);
+            let coordinator = builder.coordinator(followers, None);
             cast.push((RingActor::Coordinator(coordinator), Some(store.0)));
         }
         for gateway in watchers.clone().map(Id::from) {

@@ -97,7 +97,7 @@ impl AnyMutant {
         }
     }
 
-    pub(super) fn lack(&self) -> Lack {
+    pub(crate) fn lack(&self) -> Lack {
         match &self.0 {
             Kind::Mechanism(mutant) => Some(mutant.lacks).into(),
             Kind::Rule(breach) => breach.rule.into(),

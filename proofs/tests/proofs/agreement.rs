@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 /// Verdict and exact count of unique states, which `data/models.tsv` pins. A changed number means
 /// that the protocol changed, or what is asked of it: look at the change and say so in the commit.
 #[test]
+#[ignore = "takes minutes; .ci/run runs it"]
 fn every_model_holds_with_its_pinned_number_of_states() {
     let mut models = catalogue::all();
     models.retain(|entry| entry.effort == Effort::Default);
@@ -27,6 +28,29 @@ fn every_model_holds_with_its_pinned_number_of_states() {
     });
     let others: String = others.into_iter().flatten().collect();
     assert!(others.is_empty(), "other numbers of states (`cargo xtask regen models`):\n{others}");
+}
+
+/// Of each kind of system, and of each way to take steps.
+#[test]
+fn the_checker_of_stateright_finds_the_pinned_numbers_too() {
+    for name in [
+        "chain-reads",
+        "chain-lossy",
+        "chain-return-tail",
+        "sync-all",
+        "ring-read",
+        "ring-torn",
+        "ring-shipped-join",
+        "members-join",
+        "disks-new",
+        "front-order",
+    ] {
+        let entry = catalogue::find(name).expect("a model");
+        let report = entry.run_in_stateright(&Options::default()).expect("a model of states");
+        assert!(report.stands(), "{report}");
+        let pinned = record::of(name).map(|record| record.unique_states);
+        assert_eq!(Some(report.unique_states), pinned, "{name}");
+    }
 }
 
 /// Small systems with crashes, in which nothing has to be left out to visit all states.

@@ -101,6 +101,7 @@ fn find(name: &str) -> Entry {
 
 /// Every claim holds, and none of them because nothing is ever open, or nothing ever closed.
 #[test]
+#[ignore = "takes minutes; .ci/run runs it"]
 fn all_that_is_claimed_ends() {
     let mut table = String::new();
     for entry in catalogue::select_endings(&[], Effort::Default).expect("models") {
@@ -117,6 +118,7 @@ fn all_that_is_claimed_ends() {
 /// Without one mechanism something stalls, and the run that shows it is as long as it was.
 /// Simulated actors go the same way, and then round and round.
 #[test]
+#[ignore = "takes minutes; .ci/run runs it"]
 fn what_only_stalls_is_caught() {
     let of_mutant = |mutant: mutants::Mutant| (mutant.lacks, mutant.entry.name, mutant.falls);
     let own = mutants::all().into_iter().filter(|mutant| mutant.entry.steps == Steps::Fair);

@@ -1,4 +1,6 @@
 //! The checker's tests. They are one program, so that the checker is compiled for them once.
+//!
+//! The ignored ones repeat `chainring check` with all models or mutants. `.ci/run` runs them.
 
 mod agreement;
 mod catalogue;
@@ -6,9 +8,11 @@ mod certificate;
 mod liveness;
 mod membership;
 mod mutants;
+mod reductions;
 mod ring;
 mod simulate;
 mod views;
+mod walk;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

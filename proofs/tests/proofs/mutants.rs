@@ -59,6 +59,7 @@ fn wrong_picture(mutant: &AnyMutant, path: &str) -> Option<String> {
 /// Each search has one thread, so that its length is the same every time; so there are two of them
 /// at a time.
 #[test]
+#[ignore = "takes minutes; .ci/run runs it"]
 fn every_mutant_is_caught_by_the_property_that_names_it() {
     let all = AnyMutant::all();
     let wrong: Vec<_> = side_by_side(&all, wrong).into_iter().flatten().collect();

@@ -5,10 +5,11 @@
 //! code, and their callers ask for the mechanism.
 
 use super::{Held, Place, Replica, ReplicaState, Transfer};
-use crate::chain::msg::{Ack, Reply, Update};
+use crate::chain::msg::{Ack, Reply, Scanned, Update};
 use crate::chain::term::Progress;
 use crate::chain::{ChainActor, Entry, Key, Msg, Row, Term};
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::kv;
+use crate::mechanism::{Mechanism, Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -162,5 +163,23 @@ pub(super) fn send_operations<S: Store<Key, Row>, M: Mechanisms>(
         if let (Key::Log(index), Row::Entry(entry)) = row {
             out.send(learner, Msg::Update(Update { term, index, entry }));
         }
+    }
+}
+
+/// Lists its keys as a tail, although clients may know of entries that it has not committed.
+pub(super) fn before_listing<S: Store<Key, Row>, M: Mechanisms>(
+    replica: &Replica<S, M>,
+    id: Id,
+    state: &ReplicaState<S>,
+    client: Id,
+    ticket: u64,
+    keys: &[kv::Key],
+    out: &mut Out<ChainActor<S, M>>,
+) {
+    if replica.rules.lacks(Rule::ListingWaitsInDoubt)
+        && state.view.tail() == Some(id)
+        && state.is_in_doubt()
+    {
+        out.send(client, Msg::Scanned(Scanned { ticket, keys: keys.to_vec(), total: state.keys }));
     }
 }

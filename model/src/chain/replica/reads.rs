@@ -16,7 +16,7 @@
 //! acknowledged before the question has passed through this replica, and none is still in the
 //! window.
 
-use super::{Replica, ReplicaState};
+use super::{Replica, ReplicaState, mutants};
 use crate::chain::msg::{Redirect, Reply, Request, ScanFor, Scanned};
 use crate::chain::{ChainActor, Key, Msg, Reads, Row};
 use crate::kv::Op;
@@ -128,6 +128,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let (after_all, upto) = (after.as_ref().filter(|_| most > 0), keys.last());
         let is_dirty = state.window.is_dirty_within(after_all, upto.filter(|_| is_full))
             && self.mechanisms.has(Mechanism::StretchClean);
+        mutants::before_listing(self, id, state, client, ticket, &keys, out);
         match self.who_answers(id, state, is_dirty) {
             Answers::Here => {
                 let total = state.keys;

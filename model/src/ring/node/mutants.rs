@@ -2,8 +2,8 @@
 //! The intact protocol runs none of it.
 
 use super::{Node, NodeState, forget_promises};
-use crate::mechanism::{Mechanism, Mechanisms};
-use crate::ring::{Key, RingActor, Row};
+use crate::mechanism::{Mechanism, Mechanisms, Rule};
+use crate::ring::{Ballot, Key, RingActor, Row};
 use crate::store::Store;
 use stateright::actor::Out;
 
@@ -27,5 +27,12 @@ pub(super) fn before_fetching<S: Store<Key, Row>, M: Mechanisms>(
 ) {
     if node.mechanisms.lacks(Mechanism::FetchThenVote) {
         node.report(state, out);
+    }
+}
+
+/// Forgets its floor of ballots, so that the purge sets the floor instead of raising it.
+pub(super) fn before_purging<S, M>(node: &Node<S, M>, state: &mut NodeState<S>) {
+    if node.rules.lacks(Rule::FloorRaised) {
+        state.floors.ballot = Ballot::default();
     }
 }

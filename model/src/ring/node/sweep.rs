@@ -15,7 +15,7 @@
 //! as soon as most of this one is purged, so the answers set the pace. After its last tombstone the
 //! node rests.
 
-use super::{Node, NodeState, put};
+use super::{Node, NodeState, mutants, put};
 use crate::kv;
 use crate::mechanism::{Mechanism, Mechanisms, Rule};
 use crate::ring::msg::{Held, Sweep};
@@ -197,6 +197,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         register: &Register,
         out: &mut Out<RingActor<S, M>>,
     ) {
+        mutants::before_purging(self, state);
         if self.mechanisms.has(Mechanism::BallotFloor) {
             state.floors.ballot = state.floors.ballot.max(register.accepted);
         }

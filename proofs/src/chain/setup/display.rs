@@ -154,9 +154,14 @@ impl Setup {
             Mortal::Whole => "a whole node",
         };
         let (crashes, s) = (self.crashes, if self.crashes == 1 { "" } else { "es" });
+        if self.is_unbounded() {
+            return write!(f, ", any number of crashes of {who}, slow disks everywhere");
+        }
         let with = if self.disks_lost { "whose disk is lost" } else { "with recovery" };
         write!(f, ", {crashes} crash{s} of {who} {with}")?;
-        if self.slow_council {
+        if self.is_slow_everywhere() {
+            f.write_str(", slow disks everywhere")?;
+        } else if self.slow_council {
             f.write_str(", slow disks of coordinators")?;
         }
         Ok(())
@@ -168,6 +173,9 @@ impl Setup {
             return Ok(());
         }
         let (count, views) = (self.coordinators, self.views);
+        if self.is_unbounded() {
+            return write!(f, ", {count} coordinator{}, any number of view changes", plural(count));
+        }
         let times = if self.impatient { ", and again while a proposal waits" } else { "" };
         let who = match &self.suspects[..] {
             [] => "anyone".to_string(),

@@ -87,7 +87,9 @@ impl Setup {
             }
             None => {}
         }
-        claims.extend(self.is_like_a_node().then(only_older_copies_are_refused));
+        claims.extend(
+            (self.is_like_a_node() || self.is_unbounded()).then(only_older_copies_are_refused),
+        );
         claims
     }
 

@@ -15,7 +15,7 @@ pub fn held<const RECENT: usize>() -> Property<RingModel> {
 
 /// Every acknowledged write is in the content that any quorum of the newest stable view leads to,
 /// or was, as far as that content can tell.
-pub(super) fn is_held(system: &impl Sight, recent: usize) -> bool {
+pub fn is_held(system: &impl Sight, recent: usize) -> bool {
     let nodes = system.nodes();
     let Some(view) = newest_view(&nodes) else { return true };
     if !view.is_stable() || system.history().acknowledged().is_empty() {

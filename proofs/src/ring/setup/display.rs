@@ -31,6 +31,8 @@ impl Display for Setup {
         }
         if self.coordinators > 0 {
             let (count, views) = (self.coordinators, self.views);
+            let views =
+                if self.is_unbounded() { "any number of".into() } else { views.to_string() };
             write!(f, ", {count} coordinators, {views} view changes")?;
         }
         for gone in &self.gone {
@@ -77,8 +79,13 @@ impl Display for Setup {
                 Mortal::Whole => "a whole node",
             };
             let (crashes, s) = (self.crashes, if self.crashes == 1 { "" } else { "es" });
-            write!(f, ", {crashes} crash{s} of {who} with recovery")?;
-            if self.syncs {
+            match self.is_unbounded() {
+                true => write!(f, ", any number of crashes of {who}")?,
+                false => write!(f, ", {crashes} crash{s} of {who} with recovery")?,
+            }
+            if self.is_slow_everywhere() {
+                f.write_str(", slow disks everywhere")?;
+            } else if self.syncs {
                 f.write_str(", slow disks")?;
             }
         }

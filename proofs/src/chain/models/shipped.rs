@@ -1,0 +1,26 @@
+//! Chains as a node runs them. A search cannot have all features and three coordinators at once:
+//! the walks have that.
+
+use crate::chain::{Client, Reached, Setup};
+use crate::checker::entry::Entry;
+use chainring_model::kv::Op;
+
+pub(super) fn models() -> Vec<Entry<Setup>> {
+    use Reached::*;
+    let three = || {
+        let setup = Setup::new(3, [Client::new([Op::Put("a".into()), Op::Get])]);
+        setup.reached([ReadFound, HeadLost, MiddleLost, TailLost])
+    };
+    vec![
+        Entry::new(
+            "chain-default",
+            "the default cluster: three replicas, three coordinators, two copies, retention",
+            three().like_a_node().views(3, 1),
+        ),
+        Entry::new(
+            "chain-shipped",
+            "three replicas with every feature of a node, and one coordinator",
+            three().shipped(1, 1),
+        ),
+    ]
+}

@@ -1,0 +1,121 @@
+//! The actors of a configuration: those of a node, with smaller sizes and some features off.
+
+use super::Setup;
+use crate::chain::world::{ProofActor, ProofStore};
+use chainring_model::Without;
+use chainring_model::chain::{Gateway, Nested, Script, Timeouts, retained_bytes};
+use chainring_model::coordinator::{self, Coordinator};
+use chainring_model::shipped::{ChainActors, Feature};
+use chainring_model::store::Store;
+use stateright::actor::{Id, model_timeout};
+use std::time::Duration;
+
+impl Setup {
+    /// With every feature of a node, and so many coordinators and view changes.
+    pub(crate) fn shipped(self, coordinators: usize, views: u64) -> Self {
+        Setup { complaints: true, deadlines: true, ..self.like_a_node().views(coordinators, views) }
+    }
+
+    /// Whether all features are on that have a field. Those that have none are on then, too.
+    fn is_shipped(&self) -> bool {
+        self.is_unbounded() || self.is_like_a_node() && self.complaints && self.deadlines
+    }
+
+    /// Whether this switches a feature off. `min-copies` and retention are plain settings.
+    fn switches_off(&self, feature: Feature) -> bool {
+        let off = [
+            (Feature::Deadlines, !self.deadlines),
+            (Feature::Complaints, !self.complaints || self.is_like_a_node()),
+            (Feature::LeaseWhenAlone, !self.anew && !self.is_like_a_node()),
+            (Feature::Probes, !self.is_like_a_node() || self.joiners > 0),
+            (Feature::RejoinDelay, true),
+            (Feature::Backoff, true),
+        ];
+        !self.is_shipped() && off.contains(&(feature, true))
+    }
+
+    /// What builds the actors that keep so many copies. `spared` is on in them in any case.
+    fn builder(
+        &self,
+        mechanisms: Without,
+        copies: usize,
+        spared: Option<Feature>,
+    ) -> ChainActors<Without> {
+        let timeouts = Timeouts {
+            resend: model_timeout(),
+            resend_doublings: 1,
+            unheard: Some(0),
+            retry: model_timeout(),
+            deadline: Some(Duration::ZERO),
+            views: coordinator::Timeouts { pause: 1, doublings: 1, ..Default::default() },
+            ..Timeouts::default()
+        };
+        let retained = self.retained * retained_bytes(&"x".into());
+        let off = Feature::OF_CHAIN.iter().copied();
+        let off = off.filter(|feature| self.switches_off(*feature) && Some(*feature) != spared);
+        off.fold(ChainActors::new(timeouts, copies, retained, mechanisms), ChainActors::without)
+    }
+
+    /// The features of a node that are off here.
+    pub(crate) fn switched_off(&self) -> Vec<Feature> {
+        self.builder(Without(None), self.copies, None).switched_off()
+    }
+
+    /// The actors and their initialised stores.
+    pub fn actors(&self, mechanisms: Without) -> Vec<(ProofActor, Option<ProofStore>)> {
+        let clients = self.clients.len();
+        let gateway = |client: usize| Id::from(self.all_replicas() + client);
+        let script = |client: usize| Id::from(self.all_replicas() + clients + client);
+        let replicas = (0..self.all_replicas()).map(|place| {
+            let mut store = ProofStore::default();
+            self.fill(place, &mut store);
+            self.damage(place, &mut store);
+            let complains = self.complaints && place >= self.replicas;
+            let spared = complains.then_some(Feature::Complaints);
+            let mut replica = self.builder(mechanisms, self.copies, spared).replica();
+            if let Some(window) = self.window {
+                replica = replica.window(window);
+            }
+            if let Some(parts) = self.parts {
+                replica = replica.parts(parts);
+            }
+            (ProofActor::Replica(replica), Some(store))
+        });
+        let gateways = self.clients.iter().enumerate().map(|(number, client)| {
+            let mut store = ProofStore::default();
+            Gateway::init(&mut store);
+            let mut view = self.view();
+            if self.stale_gateways {
+                view.epoch -= 1;
+                view.chain.extend(view.learner.take().map(|(learner, _)| learner));
+                view.chain.reverse();
+            }
+            let copies = self.copies + usize::from(self.wary_gateways);
+            let builder = self.builder(mechanisms, copies, None);
+            let gateway = builder.gateway(script(number), client.nearest.map(Id::from), view);
+            (ProofActor::Gateway(gateway), Some(store))
+        });
+        let scripts = self.clients.iter().enumerate().map(|(number, client)| {
+            let (lanes, reads) = (client.lanes.clone(), client.reads);
+            let members = || (0..self.all_replicas()).map(Id::from).collect();
+            let lists = client.lists.map(|limit| (members(), limit));
+            let script = Script { gateway: gateway(number), reads, lanes, lists };
+            (ProofActor::Script(script), None)
+        });
+        let coordinators = (0..self.coordinators).map(|place| {
+            let mut store = Nested(ProofStore::default());
+            Coordinator::init(&mut store, self.known_to(place));
+            if self.voted && place == 1 {
+                store.put(coordinator::Key::Vote, self.vote());
+            }
+            let is_lost = self.voted && place == 0 || self.granted && place == 1;
+            let followers = (0..clients).map(gateway).collect();
+            let copies = if self.lax && place == 0 { 1 } else { self.copies };
+            let beside = (self.is_shipped() && place < self.all_replicas()).then(|| place.into());
+            let builder = self.builder(mechanisms, copies, None);
+            let coordinator = builder.coordinator(followers, beside, self.copies);
+            (ProofActor::Coordinator(coordinator), (!is_lost).then_some(store.0))
+        });
+        replicas.chain(gateways).chain(scripts).chain(coordinators).collect()
+    }
+}

@@ -1,0 +1,133 @@
+//! A chain to walk through: drawn from a seed, with every feature of a node.
+
+use super::invariants::{leases_end, of_chain};
+use super::model::note_views;
+use super::setup::{Client, Mortal, Setup, Stored};
+use super::world::{ChainModel, ProofActor, ProofStore, Sight, World};
+use crate::checker::walk::{Invariant, Live, Walked};
+use crate::claim::Claim;
+use crate::history::History;
+use crate::never_explored;
+use crate::simulate::dice::Dice;
+use crate::simulate::workload::Workload;
+use chainring_model::chain::{ChainState, Msg, Reads};
+use stateright::actor::{Envelope, Id};
+use stateright::{Expectation, Model};
+use std::rc::Rc;
+
+/// How many moves a run has at the most.
+const LENGTHS: [usize; 2] = [500, 2_000];
+
+/// Draws a system.
+pub fn draw(dice: &mut Dice) -> Setup {
+    let mut workload = Workload::draw(dice);
+    let (replicas, joiners) = dice.pick(&[(3, 0), (3, 0), (3, 1), (2, 1), (2, 0), (1, 1)]);
+    let clients: Vec<_> = (0..dice.within(2..4))
+        .map(|number| Client {
+            nearest: Some(dice.below((replicas + joiners) as u64) as usize),
+            reads: dice.pick(&[Reads::Any, Reads::Any, Reads::Tail]),
+            lanes: (0..if number == 0 { dice.pick(&[1, 2]) } else { 1 })
+                .map(|_| workload.ops(dice, 5))
+                .collect(),
+            lists: (dice.below(4) == 0).then_some(8),
+        })
+        .collect();
+    let coordinators = dice.pick(&[1, 3, 3]);
+    let setup = Setup::new(replicas, clients).shipped(coordinators, u64::from(u8::MAX));
+    let given_up = (dice.below(8) == 0).then(|| dice.below(replicas as u64) as usize);
+    Setup {
+        joiners,
+        // As a cluster file has it by default: a chain that begins with fewer than three keeps one.
+        copies: if replicas < 3 { dice.pick(&[1, 2]).min(replicas) } else { 2 },
+        retained: dice.pick(&[1, 3, 100]),
+        stored: dice.pick(&[Stored::Nothing, Stored::Value]),
+        parts: dice.pick(&[None, Some(1), Some(2)]),
+        window: dice.pick(&[None, Some(2)]),
+        proposers: coordinators,
+        given_up: given_up.into_iter().collect(),
+        reached: Vec::new(),
+        ..setup.slow_leases(0).crashes(u8::MAX, dice.pick(&[Mortal::Whole, Mortal::All]))
+    }
+}
+
+/// The model of such a system, to be walked through.
+pub fn walked(model: ChainModel) -> Walked<ProofActor> {
+    let world = Rc::new(Actors(model.actors().to_vec()));
+    let properties = of_chain::<Actors>().into_iter().chain([leases_end()]);
+    let safety = properties.filter(|property| property.expectation == Expectation::Always);
+    let invariants = safety.map(|property| -> Invariant<ProofActor> {
+        let world = Rc::clone(&world);
+        (property.name, Box::new(move |live| (property.condition)(&world, live)))
+    });
+    let none_stops = |live: &Live<ProofActor>| {
+        let mut actors = live.states.iter().zip(&live.down);
+        actors.all(|(state, is_down)| *is_down || !matches!(state, ChainState::Stopped))
+    };
+    let mut invariants: Vec<_> = invariants.collect();
+    invariants.push((Claim::OnlyOlderCopiesAreRefused.name(), Box::new(none_stops)));
+    let is_finished = |actor: &_, state: &_| {
+        let (ProofActor::Script(script), ChainState::Script(state)) = (actor, state) else {
+            return true;
+        };
+        script.is_finished(state)
+    };
+    let note_state = |_: &_, _, _: &_, _: &_| None;
+    Walked { model, invariants, note_views, note_state, is_finished, lengths: &LENGTHS }
+}
+
+/// What the properties of a chain need beside a state.
+struct Actors(Vec<ProofActor>);
+
+impl Model for Actors {
+    type State = Live<ProofActor>;
+    type Action = ();
+
+    never_explored!();
+}
+
+impl World for Actors {
+    type System = Live<ProofActor>;
+
+    fn system(state: &Self::State) -> &Self::System {
+        state
+    }
+
+    fn actors(&self) -> &[ProofActor] {
+        &self.0
+    }
+
+    /// Only properties that have to be reached ask.
+    fn crashes(_: &Self::State) -> u8 {
+        0
+    }
+
+    fn is_mid_step(_: &Self::State, _: Id) -> bool {
+        false
+    }
+}
+
+impl Sight for Live<ProofActor> {
+    fn history(&self) -> &History {
+        &self.history
+    }
+
+    fn states(&self) -> impl Iterator<Item = &ChainState<ProofStore>> {
+        self.states.iter()
+    }
+
+    fn stores(&self) -> impl Iterator<Item = Option<&ProofStore>> {
+        self.disks.iter().map(Option::as_ref)
+    }
+
+    fn newest_stores(&self) -> impl Iterator<Item = Option<&ProofStore>> {
+        Live::newest_stores(self)
+    }
+
+    fn messages(&self) -> impl Iterator<Item = Envelope<&Msg>> {
+        Live::messages(self)
+    }
+
+    fn is_anyone_down(&self) -> bool {
+        self.down.contains(&true)
+    }
+}

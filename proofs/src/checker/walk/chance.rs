@@ -1,0 +1,288 @@
+//! Chooses the next move of a walk.
+//!
+//! If all moves were equally likely, every message would arrive soon, and a run would be much like
+//! one in a healthy network. So moves have weights that span many orders of magnitude, and a light
+//! one waits until nearly all else has happened. Each run draws which moves are light:
+//!
+//! - some kinds of message on some links, and some timers and disks;
+//! - some kinds of message everywhere, once one of them has made its receiver save;
+//! - all messages from and to an actor that has stalled in the middle of a broadcast.
+//!
+//! The last two leave writes half done, which is where most bugs of a replicated store are. A timer
+//! gets lighter each time that it fires, so routine messages do not fill the run.
+
+use super::live::{Link, Live, Move, MoveOf};
+use super::{Walked, kind};
+use crate::checker::intern::Mix;
+use crate::checker::state::Internable;
+use crate::history::{History, Recorder};
+use crate::simulate::dice::Dice;
+use chainring_model::prune::Prune;
+use stateright::actor::Id;
+use std::collections::BTreeSet;
+use std::fmt::Debug;
+use std::hash::Hasher;
+
+/// The weight of a message that nothing holds up is 2 to this power. A *delay* is subtracted.
+const FULL: u64 = 48;
+
+/// The delay of the messages of an actor that has stalled.
+const STALLED: u64 = 36;
+
+/// How many messages are under way at the most. Beyond that, some are lost.
+const NETWORK: usize = 100;
+
+/// The timers that give up on an operation or on a member.
+const GIVING_UP: [&str; 2] = ["Deadline", "Suspect"];
+
+/// The timers that only repeat a question.
+const REPEATING: [&str; 7] = ["Resend", "Retry", "Follow", "Fetch", "Drive", "Learn", "Silence"];
+
+/// A kind of message or timer in a run.
+struct Kind {
+    name: String,
+    /// The delay of a timer of this kind.
+    delay: u64,
+    has_had_effect: bool,
+    has_caused_save: bool,
+    /// Whether it is slow everywhere once it has caused a save.
+    trickles: bool,
+    /// Whether its sender may stall when it has caused a save.
+    stalls: bool,
+}
+
+/// What is drawn for a run. Chances are in a million.
+struct Odds {
+    /// Of a hundred links, how many are slow.
+    slow: u64,
+    /// The delay of a slow link, at the most.
+    spread: u64,
+    /// That a kind trickles, and that it stalls its senders.
+    trickle: u64,
+    stall: u64,
+    /// The delay of any timer; what repeating adds; the delay of giving up.
+    timer: u64,
+    repeating: u64,
+    giving_up: u64,
+    /// What each firing adds to the delay of a timer, until a message makes its actor save.
+    tiring: u64,
+    /// Whether disks are as slow as links may be, or faster than all.
+    slow_disks: bool,
+    /// In each move: that other links are slow from then on, and that a process crashes.
+    redraw: u64,
+    crash: u64,
+    /// That a message which has arrived stays under way, and that one is lost.
+    duplicate: u64,
+    loss: u64,
+}
+
+/// The source of a run's moves.
+pub(super) struct Chance {
+    dice: Dice,
+    odds: Odds,
+    /// Decides which links are slow.
+    salt: u64,
+    /// The first one is for crashes.
+    kinds: Vec<Kind>,
+    /// The actors that have stalled, a bit each.
+    stalled: u64,
+    /// The timers that have fired, once for each time.
+    fired: Vec<Link>,
+    /// Of the move that was chosen last.
+    chosen: Link,
+}
+
+impl Odds {
+    fn draw(dice: &mut Dice) -> Self {
+        Odds {
+            slow: dice.pick(&[0, 10, 10, 25]),
+            spread: dice.pick(&[16, 20]),
+            trickle: dice.pick(&[0, 0, 350_000]),
+            stall: dice.pick(&[0, 500_000, 500_000]),
+            timer: dice.pick(&[2, 4, 8, 8]),
+            repeating: dice.pick(&[4, 12, 24]),
+            giving_up: dice.pick(&[8, 14, 20, 40, 40]),
+            tiring: dice.pick(&[6, 16, 16]),
+            slow_disks: dice.below(3) == 0,
+            redraw: dice.pick(&[0, 0, 10_000]),
+            crash: dice.pick(&[0, 0, 3_000, 15_000]),
+            duplicate: dice.pick(&[0, 50_000, 200_000]),
+            loss: dice.pick(&[0, 0, 50_000]),
+        }
+    }
+}
+
+impl Chance {
+    pub fn new(mut dice: Dice) -> Self {
+        let (odds, salt) = (Odds::draw(&mut dice), dice.below(u64::MAX));
+        let (kinds, fired, chosen) = (Vec::new(), Vec::new(), Link::default());
+        let mut chance = Chance { dice, odds, salt, kinds, stalled: 0, fired, chosen };
+        chance.place_of("crash".to_string());
+        chance
+    }
+
+    /// The kinds of the moves that have had an effect.
+    pub fn kinds(self) -> BTreeSet<String> {
+        self.kinds.into_iter().filter(|kind| kind.has_had_effect).map(|kind| kind.name).collect()
+    }
+
+    /// Chooses a move; nothing where none is possible.
+    pub fn next<A>(&mut self, walked: &Walked<A>, live: &mut Live<A>) -> Option<MoveOf<A>>
+    where
+        A: Prune + Internable,
+        History: Recorder<A::Msg>,
+    {
+        self.admit(live);
+        if self.dice.chance(self.odds.redraw) {
+            self.salt = self.dice.below(u64::MAX);
+        }
+        self.chosen = Link::default();
+        let mortal = &walked.model.mortal;
+        let down = mortal.iter().copied().find(|id| live.down[usize::from(*id)]);
+        if down.is_some() && self.dice.below(4) == 0 {
+            return down.map(Move::Recover);
+        }
+        if down.is_none() && self.dice.chance(self.odds.crash) {
+            return Some(Move::Crash(self.dice.pick(mortal)));
+        }
+        let messages = live.network.iter().map(|(envelope, link)| {
+            let is_outside = usize::from(envelope.src) >= live.states.len();
+            let delay = if is_outside { self.odds.timer + 3 } else { 0 };
+            link.filter(|_| walked.may_arrive(live, envelope))
+                .map_or(0, |it| self.weight(it, delay))
+        });
+        let timers = || {
+            let timers = live.timers.iter().enumerate();
+            timers.flat_map(|(id, timers)| timers.iter().map(move |timer| (Id::from(id), timer)))
+        };
+        let of_timers = timers().map(|(id, (timer, link))| {
+            let may_fire =
+                (walked.model.measured)(id, timer).is_none() || live.clock.may_fire(id, timer);
+            link.filter(|_| may_fire).map_or(0, |link| self.timer_weight(link))
+        });
+        let disks = (0..).zip(&live.unsynced).map(|(id, unsynced)| match () {
+            () if unsynced.is_empty() => 0,
+            () if self.odds.slow_disks => self.weight(Link { src: id, dst: id, kind: 0 }, 2),
+            () => 4 << FULL,
+        });
+        let weights: Vec<_> = messages.chain(of_timers).chain(disks).collect();
+        let Some(place) = self.pick(&weights) else { return down.map(Move::Recover) };
+        if let Some((envelope, link)) = live.network.get(place) {
+            self.chosen = (*link)?;
+            return Some(Move::Deliver(envelope.clone()));
+        }
+        let place = place - live.network.len();
+        let Some((id, (timer, link))) = timers().nth(place) else {
+            return Some(Move::Sync(Id::from(place - timers().count())));
+        };
+        self.chosen = (*link)?;
+        self.fired.push(self.chosen);
+        Some(Move::Fire(id, timer.clone()))
+    }
+
+    /// The chosen move has had an effect, or none. Most messages arrive once. An operator's and a
+    /// failure detector's mostly stay, and so does a `Scan`, which a script sends only once.
+    pub fn settle<A: Internable>(
+        &mut self,
+        live: &mut Live<A>,
+        chosen: &MoveOf<A>,
+        is_taken: bool,
+    ) {
+        let link = self.chosen;
+        let kind = &mut self.kinds[usize::from(link.kind)];
+        kind.has_had_effect |= is_taken && !matches!(chosen, Move::Sync(_));
+        let Move::Deliver(envelope) = chosen else { return };
+        self.stalled &= !(1 << link.src | 1 << link.dst);
+        if is_taken && live.is_ahead_of_disk(envelope.dst) {
+            kind.has_caused_save = true;
+            self.fired.retain(|timer| timer.src != link.dst);
+            if kind.stalls && self.dice.below(3) > 0 {
+                self.stalled |= 1 << link.src;
+            }
+        }
+        let stays = match () {
+            () if usize::from(envelope.src) >= live.states.len() => 800_000,
+            () if kind.name == "Scan" => 600_000,
+            () => self.odds.duplicate,
+        };
+        if !self.dice.chance(stays) {
+            live.network.retain(|(other, of)| *of != Some(link) || other != envelope);
+        }
+    }
+
+    /// Gives the new messages and timers their links, and loses some of the messages.
+    fn admit<A: Internable>(&mut self, live: &mut Live<A>) {
+        live.network.retain_mut(|(envelope, link)| {
+            link.is_some() || {
+                *link = Some(self.link(envelope.src, envelope.dst, &envelope.msg));
+                !self.dice.chance(self.odds.loss)
+            }
+        });
+        while live.network.len() > NETWORK {
+            live.network.remove(self.dice.below(NETWORK as u64) as usize);
+        }
+        for (id, timers) in live.timers.iter_mut().enumerate() {
+            for (timer, link) in timers.iter_mut().filter(|(_, link)| link.is_none()) {
+                *link = Some(self.link(id.into(), id.into(), timer));
+            }
+        }
+    }
+
+    /// Ids are below 64, and a protocol has fewer than 256 kinds.
+    fn link(&mut self, src: Id, dst: Id, value: &dyn Debug) -> Link {
+        let kind = self.place_of(kind(value)) as u8;
+        Link { src: usize::from(src) as u8, dst: usize::from(dst) as u8, kind }
+    }
+
+    /// The place of a kind, which is added if it is new.
+    fn place_of(&mut self, name: String) -> usize {
+        self.kinds.iter().position(|known| known.name == name).unwrap_or_else(|| {
+            let delay = match &name.as_str() {
+                name if GIVING_UP.contains(name) => self.odds.giving_up,
+                name if REPEATING.contains(name) => self.odds.timer + self.odds.repeating,
+                _ => self.odds.timer,
+            };
+            let [trickles, stalls] =
+                [self.odds.trickle, self.odds.stall].map(|odds| self.dice.chance(odds));
+            let (has_had_effect, has_caused_save) = (false, false);
+            self.kinds.push(Kind {
+                name,
+                delay,
+                has_had_effect,
+                has_caused_save,
+                trickles,
+                stalls,
+            });
+            self.kinds.len() - 1
+        })
+    }
+
+    /// The weight of a link, which has this `delay` in any case.
+    fn weight(&self, Link { src, dst, kind }: Link, delay: u64) -> u64 {
+        let mut mix = Mix::default();
+        mix.write_u64(self.salt ^ u64::from_le_bytes([src, dst, kind, 0, 0, 0, 0, 0]));
+        let (drawn, kind) = (mix.finish(), &self.kinds[usize::from(kind)]);
+        let more = match () {
+            () if (self.stalled >> src | self.stalled >> dst) & 1 == 1 => STALLED,
+            () if kind.trickles && kind.has_caused_save => self.odds.spread,
+            () if drawn % 100 < self.odds.slow => 1 + (drawn >> 32) % self.odds.spread,
+            () => 0,
+        };
+        1 << FULL.saturating_sub(delay + more)
+    }
+
+    fn timer_weight(&self, link: Link) -> u64 {
+        let fired = self.fired.iter().filter(|fired| **fired == link).count() as u64;
+        self.weight(link, self.kinds[usize::from(link.kind)].delay + self.odds.tiring * fired)
+    }
+
+    /// A place, each as likely as its weight; nothing if all are 0.
+    fn pick(&mut self, weights: &[u64]) -> Option<usize> {
+        let mut left = self.dice.below(weights.iter().sum());
+        weights.iter().position(|weight| {
+            let is_here = left < *weight;
+            left = left.wrapping_sub(*weight);
+            is_here
+        })
+    }
+}

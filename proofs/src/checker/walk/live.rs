@@ -1,0 +1,314 @@
+//! The actors of a model, interpreted in place.
+//!
+//! The moves are the actions of a model whose disks are slow everywhere. A search keeps every part
+//! of every state for as long as the process lives, which an hour of walking cannot afford. This
+//! keeps one state.
+
+use super::Walked;
+use crate::checker::clock::Clock;
+use crate::checker::state::Internable;
+use crate::history::{History, Recorder};
+use chainring_model::prune::Prune;
+use chainring_model::release::uncovered;
+use stateright::actor::{Actor, Command, Envelope, Id, Out, is_no_op, is_no_op_with_timer};
+use std::borrow::Cow;
+use std::collections::VecDeque;
+
+/// A kind of message between two actors, or a kind of timer of one.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+pub(super) struct Link {
+    pub src: u8,
+    pub dst: u8,
+    /// The number of the kind in this run.
+    pub kind: u8,
+}
+
+/// What happens next.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Move<Msg, Timer> {
+    /// A message arrives. It stays under way.
+    Deliver(Envelope<Msg>),
+    Fire(Id, Timer),
+    /// A disk gets the oldest save that it lacks.
+    Sync(Id),
+    /// The process of this actor crashes.
+    Crash(Id),
+    Recover(Id),
+}
+
+pub(super) type MoveOf<A> = Move<<A as Actor>::Msg, <A as Actor>::Timer>;
+
+/// A save that no disk has yet, and the messages that wait for it.
+type Unsynced<A> = (<A as Actor>::Storage, Vec<Envelope<<A as Actor>::Msg>>);
+
+/// A system of actors. All vectors but `network` and `local` are by id.
+pub(crate) struct Live<A: Internable> {
+    pub states: Vec<A::State>,
+    pub disks: Vec<Option<A::Storage>>,
+    pub down: Vec<bool>,
+    pub history: History,
+    /// The messages under way, each once. `chance` gives each its link.
+    pub(super) network: Vec<(Envelope<A::Msg>, Option<Link>)>,
+    pub(super) unsynced: Vec<VecDeque<Unsynced<A>>>,
+    /// The timers that are set, likewise.
+    pub(super) timers: Vec<Vec<(A::Timer, Option<Link>)>>,
+    pub(super) clock: Clock<A::Timer>,
+    /// Whether the last move has changed a disk, the history, or a measured timer.
+    pub(super) is_news: bool,
+    /// Whether it has changed a disk or the history.
+    pub(super) is_progress: bool,
+    /// The messages that arrive before the move ends.
+    local: Vec<Envelope<A::Msg>>,
+}
+
+impl<A: Internable> Live<A> {
+    /// The messages that are under way.
+    pub fn messages(&self) -> impl Iterator<Item = Envelope<&A::Msg>> {
+        self.network.iter().map(|(envelope, _)| borrowed(envelope))
+    }
+
+    /// What each actor has saved last, whether its disk has that or not.
+    pub fn newest_stores(&self) -> impl Iterator<Item = Option<&A::Storage>> {
+        (0..self.disks.len()).map(|index| self.newest_store(index))
+    }
+
+    /// Whether an actor has saved something that its disk lacks.
+    pub fn is_ahead_of_disk(&self, id: Id) -> bool {
+        !self.unsynced[usize::from(id)].is_empty()
+    }
+
+    fn newest_store(&self, index: usize) -> Option<&A::Storage> {
+        self.unsynced[index].back().map(|(saved, _)| saved).or(self.disks[index].as_ref())
+    }
+
+    fn record(&mut self, history: Option<History>) {
+        if let Some(history) = history {
+            (self.history, self.is_news, self.is_progress) = (history, true, true);
+        }
+    }
+}
+
+fn borrowed<Msg>(Envelope { src, dst, msg }: &Envelope<Msg>) -> Envelope<&Msg> {
+    Envelope { src: *src, dst: *dst, msg }
+}
+
+impl<A: Prune + Internable> Walked<A>
+where
+    History: Recorder<A::Msg>,
+{
+    /// The first state of the model.
+    pub(super) fn start(&self) -> Live<A> {
+        let model = &self.model;
+        let ids = || (0..model.actors().len()).map(Id::from);
+        let mut live = Live {
+            states: ids().map(|id| model.down(id)).collect(),
+            disks: model.stores().to_vec(),
+            down: ids().map(|_| true).collect(),
+            history: model.inner.init_history.clone(),
+            network: model.in_flight.iter().map(|envelope| (envelope.clone(), None)).collect(),
+            unsynced: ids().map(|_| VecDeque::new()).collect(),
+            timers: ids().map(|_| Vec::new()).collect(),
+            clock: Clock::default(),
+            is_news: true,
+            is_progress: true,
+            local: Vec::new(),
+        };
+        ids().rev().for_each(|id| self.start_actor(&mut live, id));
+        self.deliver_local(&mut live);
+        live
+    }
+
+    /// Takes a move, if it is possible and changes something. Whether a message is under way is
+    /// for the caller to know.
+    pub(super) fn take(&self, live: &mut Live<A>, next: &MoveOf<A>) -> bool {
+        (live.is_news, live.is_progress) = (false, false);
+        let is_taken = match next {
+            Move::Deliver(envelope) => self.may_arrive(live, envelope) && self.hear(live, envelope),
+            Move::Fire(id, timer) => self.fire(live, *id, timer),
+            Move::Sync(id) => self.sync(live, *id),
+            Move::Crash(id) => !live.down.contains(&true) && self.crash(live, *id),
+            Move::Recover(id) if live.down[usize::from(*id)] => {
+                self.model.process(*id).into_iter().for_each(|id| self.start_actor(live, id));
+                true
+            }
+            Move::Recover(_) => false,
+        };
+        self.deliver_local(live);
+        is_taken
+    }
+
+    /// Whether the receiver is up, and need not wait for its disk to handle a barrier.
+    pub(super) fn may_arrive(&self, live: &Live<A>, envelope: &Envelope<A::Msg>) -> bool {
+        let index = usize::from(envelope.dst);
+        let is_awaited = || live.unsynced[index].iter().any(|(_, waiting)| !waiting.is_empty());
+        !live.down[index] && !(is_awaited() && self.model.actors()[index].is_barrier(&envelope.msg))
+    }
+
+    fn hear(&self, live: &mut Live<A>, envelope: &Envelope<A::Msg>) -> bool {
+        let (id, index) = (envelope.dst, usize::from(envelope.dst));
+        let actor = &self.model.actors()[index];
+        let (mut state, mut out) = (Cow::Borrowed(&live.states[index]), Out::new());
+        actor.on_msg(id, &mut state, envelope.src, envelope.msg.clone(), &mut out);
+        if is_no_op(&state, &out) {
+            return false;
+        }
+        let state = changed(state);
+        live.record(live.history.received(borrowed(envelope)));
+        let is_barrier = actor.is_barrier(&envelope.msg);
+        while is_barrier && self.sync(live, id) {}
+        self.step(live, id, state, out, is_barrier);
+        true
+    }
+
+    fn fire(&self, live: &mut Live<A>, id: Id, timer: &A::Timer) -> bool {
+        let index = usize::from(id);
+        if live.timers[index].iter().all(|(set, _)| set != timer) || !live.clock.may_fire(id, timer)
+        {
+            return false;
+        }
+        let (mut state, mut out) = (Cow::Borrowed(&live.states[index]), Out::new());
+        self.model.actors()[index].on_timeout(id, &mut state, timer, &mut out);
+        if is_no_op_with_timer(&state, &out, timer) {
+            return false;
+        }
+        let state = changed(state);
+        self.cancel(live, id, timer);
+        self.step(live, id, state, out, false);
+        true
+    }
+
+    fn sync(&self, live: &mut Live<A>, id: Id) -> bool {
+        let Some((saved, waiting)) = live.unsynced[usize::from(id)].pop_front() else {
+            return false;
+        };
+        self.write(live, id, saved);
+        waiting.into_iter().for_each(|envelope| self.send(live, envelope));
+        true
+    }
+
+    fn crash(&self, live: &mut Live<A>, id: Id) -> bool {
+        for id in self.model.process(id) {
+            let index = usize::from(id);
+            (live.states[index], live.down[index]) = (self.model.down(id), true);
+            live.unsynced[index].clear();
+            live.timers[index].clear();
+            live.clock.crash(id);
+        }
+        true
+    }
+
+    fn start_actor(&self, live: &mut Live<A>, id: Id) {
+        let (index, mut out) = (usize::from(id), Out::new());
+        let actor = &self.model.actors()[index];
+        let state = actor.on_start(id, &live.disks[index], &mut out);
+        (live.down[index], live.is_news) = (false, true);
+        self.step(live, id, Some(state), out, actor.starts_durably());
+    }
+
+    /// Carries out what a handler has decided. A step that `is_durable` waits for no disk.
+    fn step(
+        &self,
+        live: &mut Live<A>,
+        id: Id,
+        state: Option<A::State>,
+        out: Out<A>,
+        is_durable: bool,
+    ) {
+        let index = usize::from(id);
+        if let Some(state) = state {
+            live.record((self.note_state)(&live.history, id, &live.states[index], &state));
+            live.states[index] = state;
+        }
+        let (mut saved, mut waiting) = (None, Vec::new());
+        for command in uncovered(&self.model.actors()[index], out) {
+            match command {
+                Command::Send(dst, msg) => {
+                    let envelope = Envelope { src: id, dst, msg };
+                    if self.model.leaves_at_once(borrowed(&envelope)) {
+                        self.send(live, envelope);
+                    } else {
+                        waiting.push(envelope);
+                    }
+                }
+                Command::SetTimer(timer, lasts) => {
+                    if let Some(whose) = (self.model.measured)(id, &timer) {
+                        live.clock.arm(id, &timer, whose, &lasts);
+                    }
+                    if live.timers[index].iter().all(|(set, _)| *set != timer) {
+                        live.timers[index].push((timer, None));
+                    }
+                }
+                Command::CancelTimer(timer) => self.cancel(live, id, &timer),
+                Command::Save(store) => saved = Some(store),
+                Command::ChooseRandom(..) => unreachable!("actors here choose nothing at random"),
+            }
+        }
+        match saved.filter(|saved| Some(saved) != live.newest_store(index)) {
+            Some(saved) if is_durable => self.write(live, id, saved),
+            Some(saved) => live.unsynced[index].push_back((saved, Vec::new())),
+            None => {}
+        }
+        match live.unsynced[index].back_mut() {
+            Some((_, earlier)) => earlier.extend(waiting),
+            None => waiting.into_iter().for_each(|envelope| self.send(live, envelope)),
+        }
+    }
+
+    fn cancel(&self, live: &mut Live<A>, id: Id, timer: &A::Timer) {
+        live.timers[usize::from(id)].retain(|(set, _)| set != timer);
+        if (self.model.measured)(id, timer).is_some() {
+            live.clock.end(id, timer);
+            live.is_news = true;
+        }
+    }
+
+    /// An actor's disk has this from now on.
+    fn write(&self, live: &mut Live<A>, id: Id, saved: A::Storage) {
+        let disk = &mut live.disks[usize::from(id)];
+        let mut decisions = live.history.decisions().clone();
+        if let Some(before) = disk {
+            (self.note_views)(&mut decisions, before, &saved);
+        }
+        (*disk, live.is_news, live.is_progress) = (Some(saved), true, true);
+        if decisions != *live.history.decisions() {
+            live.history = live.history.decided(decisions);
+        }
+    }
+
+    fn send(&self, live: &mut Live<A>, envelope: Envelope<A::Msg>) {
+        live.record(live.history.sent(borrowed(&envelope)));
+        if envelope.src == envelope.dst || (self.model.local)(borrowed(&envelope)) {
+            if !live.local.contains(&envelope) {
+                live.local.push(envelope);
+            }
+        } else if usize::from(envelope.dst) < live.states.len()
+            && live.network.iter().all(|(other, _)| *other != envelope)
+        {
+            live.network.push((envelope, None));
+        }
+    }
+
+    /// Delivers the messages that never leave their process, in the model's order.
+    fn deliver_local(&self, live: &mut Live<A>) {
+        loop {
+            let places = 0..live.local.len();
+            let order = |place: &usize| {
+                let envelope = &live.local[*place];
+                (envelope.src != envelope.dst, envelope)
+            };
+            let Some(first) = places.min_by_key(order) else { return };
+            let envelope = live.local.swap_remove(first);
+            if !live.down[usize::from(envelope.dst)] {
+                self.hear(live, &envelope);
+            }
+        }
+    }
+}
+
+/// The next state, if a handler has asked to change it.
+fn changed<State: Clone>(state: Cow<'_, State>) -> Option<State> {
+    match state {
+        Cow::Borrowed(_) => None,
+        Cow::Owned(state) => Some(state),
+    }
+}

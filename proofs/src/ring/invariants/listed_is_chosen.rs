@@ -1,0 +1,60 @@
+//! A listing believes a register on which a quorum of answers agree, so that must be chosen.
+
+use super::{contents, newest_view};
+use crate::ring::world::{ProofActor, RingModel, Sight, State};
+use chainring_model::ring::msg::Scan;
+use chainring_model::ring::place::position;
+use chainring_model::ring::{Listed, Msg, RingState};
+use stateright::Property;
+use stateright::actor::{Actor, Command, Id, Out};
+use std::borrow::Cow;
+
+/// The property's name.
+pub const LISTED_IS_CHOSEN: &str = "listed is chosen";
+
+/// Every higher ballot builds on what a quorum of nodes would list alike. This asks the nodes in
+/// every state, so it does not wait for a client that lists keys at the right moment.
+pub fn listed_is_chosen() -> Property<RingModel> {
+    Property::always(LISTED_IS_CHOSEN, |model: &RingModel, state: &State| {
+        let system = &state.system;
+        is_listed_chosen(model.actors(), system, |id| system.disks.newest(id).is_some())
+    })
+}
+
+/// The same of any system. A node that `is_ahead` of its disk would not answer yet.
+pub fn is_listed_chosen(
+    actors: &[ProofActor],
+    system: &impl Sight,
+    is_ahead: impl Fn(Id) -> bool,
+) -> bool {
+    let nodes = system.nodes();
+    let Some(view) = newest_view(&nodes) else { return true };
+    let mut listed: Vec<(Id, Listed)> = Vec::new();
+    for (id, (actor, state)) in actors.iter().zip(system.states()).enumerate() {
+        let id = Id::from(id);
+        if !matches!(state, RingState::Node(_)) || is_ahead(id) {
+            continue;
+        }
+        let scan = Msg::Scan(Scan { epoch: view.epoch, ticket: 0, after: None, limit: u32::MAX });
+        let mut out = Out::new();
+        actor.on_msg(id, &mut Cow::Borrowed(state), id, scan, &mut out);
+        for command in out {
+            if let Command::Send(_, Msg::Scanned(page)) = command {
+                listed.extend(page.rows.into_iter().map(|row| (id, row)));
+            }
+        }
+    }
+    listed.iter().all(|(id, row)| {
+        let agrees = |other| listed.iter().any(|(id, it)| (*id, it) == (other, row));
+        let Some(node) = nodes.iter().find(|node| node.id == *id) else { return true };
+        !view.is_quorum(position(&row.key), agrees) || {
+            let chosen = node.register(&row.key);
+            contents(system, &nodes, |key, ballot, content| {
+                *key != row.key
+                    || ballot <= chosen.accepted
+                    || *content == chosen.content
+                    || content.version > chosen.content.version
+            })
+        }
+    })
+}

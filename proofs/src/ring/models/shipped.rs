@@ -1,0 +1,32 @@
+//! Rings as a node runs them. A search has room for one client: the walks have more.
+
+use crate::checker::entry::Entry;
+use crate::ring::{Client, Planted, Reached, Setup};
+use chainring_model::kv::Op;
+
+pub(super) fn models() -> Vec<Entry<Setup>> {
+    use Reached::*;
+    let deletes = Setup::new([Client::new(0, [Op::Delete])]).attempts(1);
+    vec![
+        Entry::new(
+            "ring-shipped",
+            "three nodes with every feature of a node, in one view: a key is written and deleted",
+            Setup::new([Client::new(0, [Op::Put("a".into()), Op::Delete])])
+                .attempts(1)
+                .views(3, 0)
+                .shipped([2])
+                .reached([Repaired, Purged]),
+        ),
+        Entry::new(
+            "ring-shipped-join",
+            "two nodes with every feature of a node: a key is deleted while a third one joins",
+            deletes
+                .of_two()
+                .planted([0, 1], Planted::value(0, "1"))
+                .nodes(3)
+                .views(1, 2)
+                .shipped([1])
+                .reached([Fetched, Purged]),
+        ),
+    ]
+}

@@ -1,0 +1,124 @@
+//! The actors of a configuration: those of a node, with smaller sizes and some features off.
+
+use super::{KEY_BEFORE, Planted, Setup};
+use crate::ring::world::{ProofActor, ProofStore};
+use chainring_model::Without;
+use chainring_model::coordinator::{self, Coordinator};
+use chainring_model::ring::{
+    Floors, Gateway, Key, Lists, Nested, Node, Oracle, RingActor, Row, Script, Timeouts,
+};
+use chainring_model::shipped::{Feature, RingActors};
+use chainring_model::store::Store;
+use stateright::actor::{Id, model_timeout};
+use std::time::Duration;
+
+impl Setup {
+    /// With every feature of a node. These nodes compare their registers with the others'.
+    pub(crate) fn shipped(self, repairing: impl IntoIterator<Item = usize>) -> Self {
+        Setup { deadlines: true, ..self.riders().sweeps().repairs(repairing) }
+    }
+
+    /// What builds the actors. A feature that has no field is on where all others are.
+    fn builder(&self, mechanisms: Without) -> RingActors<Without> {
+        let timeouts = Timeouts {
+            deadline: Some(Duration::ZERO),
+            keep: Some(Duration::ZERO),
+            sweep: Some(model_timeout()),
+            repair: Some(model_timeout()),
+            views: coordinator::Timeouts { pause: 1, ..Default::default() },
+            ..Timeouts::default()
+        };
+        let is_shipped = self.deadlines && self.riders && self.sweeps && self.repairs.is_some();
+        let features = [
+            (Feature::Deadlines, self.deadlines),
+            (Feature::Riders, self.riders),
+            (Feature::Sweeps, self.sweeps),
+            (Feature::Repairs, self.repairs.is_some()),
+            (Feature::Rewrites, is_shipped),
+            (Feature::RejoinDelay, is_shipped),
+        ];
+        let all = RingActors::new(timeouts, self.recent, mechanisms).attempts(self.attempts);
+        let off = features.into_iter().filter(|(_, is_on)| !is_on);
+        off.fold(all, |builder, (feature, _)| builder.without(feature))
+    }
+
+    /// The features of a node that are off here.
+    pub(crate) fn switched_off(&self) -> Vec<Feature> {
+        self.builder(Without(None)).switched_off()
+    }
+
+    /// The actors and their initialised stores.
+    pub fn actors(&self, mechanisms: Without) -> Vec<(ProofActor, Option<ProofStore>)> {
+        let builder = self.builder(mechanisms);
+        let view = self.view();
+        let gateway = |number: usize| Id::from(self.nodes + number);
+        let script = |number: usize| Id::from(self.nodes + self.gateways() + number);
+        let mut actors = Vec::new();
+        for number in 0..self.nodes {
+            let mut store = ProofStore::default();
+            Node::init(&mut store, view.clone());
+            for (_, planted) in self.planted.iter().filter(|(node, _)| *node == number) {
+                Node::plant(&mut store, &self.key.into(), self.register(*planted));
+            }
+            if self.parts && self.ring.contains(&number) {
+                let before = self.before.unwrap_or(Planted::value(1, "0")).register(1);
+                Node::plant(&mut store, &KEY_BEFORE.into(), before);
+            }
+            if self.floored == Some(number) {
+                let floors = Floors { version: self.recent as u64, ..Floors::default() };
+                store.put(Key::Floors, Row::Floors(floors));
+            }
+            for other in self.crowd() {
+                Node::plant(&mut store, &other, Planted::value(1, "0").register(1));
+            }
+            let repairs = self.repairs.as_ref().is_some_and(|nodes| nodes.contains(&number));
+            let own = builder.clone();
+            let own = if repairs { own } else { own.without(Feature::Repairs) };
+            // A script ignores the request. What a node's client does about it is an ordinary
+            // compare-and-swap, which the scripts of a walk do at random.
+            let mut node = own.node(self.clients.first().map(|_| script(0)));
+            if let Some(spans) = self.fetching {
+                node = node.fetching(spans);
+            }
+            if self.parts {
+                node = node.parts(1);
+            }
+            actors.push((RingActor::Node(node), Some(store)));
+        }
+        for number in 0..self.gateways() {
+            let mut store = ProofStore::default();
+            Gateway::init(&mut store, view.clone());
+            let clients = self.clients.iter().enumerate();
+            let own = clients.filter(|(_, client)| client.gateway == number);
+            let gateway = builder.gateway(own.map(|(number, _)| script(number)).collect());
+            actors.push((RingActor::Gateway(gateway), Some(store)));
+        }
+        for (number, client) in self.clients.iter().enumerate() {
+            let before = &self.clients[..number];
+            let lane = before.iter().filter(|other| other.gateway == client.gateway).count();
+            let script = Script {
+                gateway: gateway(client.gateway),
+                lane: lane as u32,
+                ops: client.ops.clone(),
+                lists: client.lists.then(|| Lists { view: self.listed_view(), mechanisms }),
+            };
+            actors.push((RingActor::Script(script), None));
+        }
+        if !self.plan.is_empty() {
+            let plan = self.plan.iter().map(|(old, new)| (self.ring(old), self.ring(new)));
+            let told = (0..self.nodes + self.gateways()).map(Id::from).collect();
+            let (plan, mechanisms) = (plan.collect(), mechanisms);
+            actors.push((RingActor::Oracle(Oracle { view, plan, told, mechanisms }), None));
+            return actors;
+        }
+        for number in 0..self.coordinators {
+            let mut store = Nested(ProofStore::default());
+            Coordinator::init(&mut store, view.clone());
+            let followers = (0..self.gateways()).map(gateway).collect();
+            let give_up = self.gives_up.contains(&number).then_some(Duration::ZERO);
+            let coordinator = builder.coordinator(followers, give_up);
+            actors.push((RingActor::Coordinator(coordinator), Some(store.0)));
+        }
+        actors
+    }
+}

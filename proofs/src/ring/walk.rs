@@ -1,0 +1,145 @@
+//! A ring to walk through: drawn from a seed, with every feature of a node.
+
+use super::invariants::{
+    LISTED_IS_CHOSEN, PURGED_IS_CHOSEN, is_at_most_once, is_durable, is_gone_for_good, is_held,
+    is_listed_chosen, is_one_lineage, is_one_value_per_ballot, is_one_view, is_purged_chosen,
+    is_refused_for_good,
+};
+use super::model::{note_listing, note_views};
+use super::setup::{Client, Mortal, Planted, Setup};
+use super::world::{Held, PLENTY, ProofActor, ProofStore, RingModel, Sight};
+use crate::checker::intern::QuickMap;
+use crate::checker::walk::{Invariant, Live, Walked};
+use crate::claim::Claim;
+use crate::history::History;
+use crate::simulate::dice::Dice;
+use crate::simulate::workload::Workload;
+use chainring_model::ring::{Msg, RingState};
+use stateright::actor::{Envelope, Id};
+use std::cell::RefCell;
+use std::rc::Rc;
+
+/// How many moves a run has at the most.
+const LENGTHS: [usize; 4] = [250, 250, 250, 1_000];
+
+/// More attempts of an operation than a run has room for.
+const ATTEMPTS: u32 = 1_000;
+
+/// Draws a system.
+pub fn draw(dice: &mut Dice) -> Setup {
+    let mut workload = Workload::draw(dice);
+    let gateways = dice.pick(&[2, 3, 4]);
+    let clients: Vec<_> = (0..dice.pick(&[3, 3, 4]))
+        .map(|number| Client {
+            gateway: number % gateways,
+            ops: workload.ops(dice, 3),
+            lists: dice.below(4) == 0,
+        })
+        .collect();
+    let setup = Setup::new(clients).attempts(ATTEMPTS).recent(dice.pick(&[1, 2, 3, PLENTY]));
+    let setup = match dice.below(5) {
+        0 | 1 => setup,
+        2 | 3 => planned(setup, dice),
+        _ => coordinated(setup, dice),
+    };
+    let replicas = setup.replicas_of_key();
+    let holders = dice.pick(&[0, 2, 2, 3]);
+    let skipped = dice.below(3) as usize;
+    let holders = replicas.into_iter().cycle().skip(skipped).take(holders);
+    let nodes = 0..setup.nodes;
+    let setup = setup.planted(holders, Planted::value(0, "1")).shipped(nodes);
+    let mortal = dice.pick(&[Mortal::Whole, Mortal::All]);
+    Setup { reached: Vec::new(), ..setup.crashes(u8::MAX, mortal) }
+}
+
+/// An oracle replaces one node by another, once or twice. Its views are known beforehand, so
+/// clients can list keys in any of them.
+fn planned(setup: Setup, dice: &mut Dice) -> Setup {
+    let mut rings = vec![vec![0, 1, 2], vec![1, 2, 3]];
+    rings.extend(dice.pick(&[None, None, Some(vec![0, 2, 3]), Some(vec![2, 3, 4])]));
+    let steps = rings.windows(2).flat_map(|pair| [(&*pair[0], &*pair[1]), (&*pair[1], &*pair[1])]);
+    let plan: Vec<_> = steps.collect();
+    setup.plan(&plan).views(0, dice.below(plan.len() as u64 + 1))
+}
+
+/// Three coordinators decide views, while nodes join, leave, and are reported gone.
+fn coordinated(setup: Setup, dice: &mut Dice) -> Setup {
+    let (members, nodes) = dice.pick(&[(3, 4), (4, 4), (4, 5)]);
+    let setup = Setup { ring: (0..members).collect(), ..setup.nodes(nodes).views(3, 0) };
+    let mut any = || dice.below(nodes as u64) as usize;
+    let setup = setup.gone([any()]).gone([]);
+    if any() < 2 { setup.leaves(any()).stays() } else { setup }
+}
+
+/// The model of such a system, to be walked through.
+pub fn walked(setup: &Setup, model: RingModel) -> Walked<ProofActor> {
+    fn claim(claim: Claim, holds: impl Fn(&System) -> bool + 'static) -> Invariant<ProofActor> {
+        (claim.name(), Box::new(holds))
+    }
+    let recent = setup.recent;
+    let mut invariants = vec![
+        claim(Claim::Linearizable, |it| it.history.is_linearizable()),
+        claim(Claim::ListingsCurrent, |it| it.history.are_listings_current()),
+        claim(Claim::OneValuePerBallot, is_one_value_per_ballot),
+        claim(Claim::OneLineage, move |it| is_one_lineage(it, recent)),
+        claim(Claim::Held, move |it| is_held(it, recent)),
+        claim(Claim::AtMostOnce, is_at_most_once),
+        claim(Claim::RefusedForGood, is_refused_for_good),
+        claim(Claim::OneView, is_one_view),
+        claim(Claim::EpochsAdvance, |it| it.history.decisions().advance()),
+        claim(Claim::IncarnationsGrow, |it| it.history.starts_grow()),
+        claim(Claim::Durable, |it| is_durable(it, |id| it.is_ahead_of_disk(id))),
+    ];
+    let actors = model.actors().to_vec();
+    let is_listed = move |it: &System| is_listed_chosen(&actors, it, |id| it.is_ahead_of_disk(id));
+    invariants.push((LISTED_IS_CHOSEN, Box::new(is_listed)));
+    if setup.purges_one_key_in_place() {
+        invariants.push(claim(Claim::GoneForGood, is_gone_for_good));
+        invariants.push((PURGED_IS_CHOSEN, Box::new(move |it| is_purged_chosen(it, recent))));
+    }
+    let is_finished = |actor: &_, state: &_| {
+        let (ProofActor::Script(script), RingState::Script(state)) = (actor, state) else {
+            return true;
+        };
+        script.is_finished(state)
+    };
+    let note_state = note_listing;
+    Walked { model, invariants, note_views, note_state, is_finished, lengths: &LENGTHS }
+}
+
+type System = Live<ProofActor>;
+
+impl Sight for System {
+    fn history(&self) -> &History {
+        &self.history
+    }
+
+    fn states(&self) -> impl Iterator<Item = &RingState<ProofStore>> {
+        self.states.iter()
+    }
+
+    fn stores(&self) -> impl Iterator<Item = Option<&ProofStore>> {
+        self.disks.iter().map(Option::as_ref)
+    }
+
+    fn messages(&self) -> impl Iterator<Item = Envelope<&Msg>> {
+        Live::messages(self)
+    }
+
+    /// Remembers what each disk held last: a move changes one of them.
+    fn nodes(&self) -> Vec<Rc<Held>> {
+        thread_local! {
+            static KNOWN: RefCell<QuickMap<usize, (u64, Option<Rc<Held>>)>> = RefCell::default();
+        }
+        KNOWN.with_borrow_mut(|known| {
+            let nodes = self.disks.iter().enumerate().filter_map(|(id, disk)| {
+                let (disk, (digest, held)) = (disk.as_ref()?, known.entry(id).or_default());
+                if *digest != disk.digest() {
+                    (*digest, *held) = (disk.digest(), Held::of(Id::from(id), disk).map(Rc::new));
+                }
+                held.clone()
+            });
+            nodes.collect()
+        })
+    }
+}

@@ -1,0 +1,83 @@
+//! What the clients of a random walk do: a few operations on a few keys.
+
+use super::dice::Dice;
+use chainring_model::kv::{Key, Op, Value};
+
+/// The keys, of which a run uses the first one, two or three.
+pub(crate) const KEYS: [&str; 3] = ["x", "y", "z"];
+
+/// Lengths of long values. They are just above what a retained entry of a chain keeps, what a ring
+/// writes in one round, and what fills a part of a transfer.
+const LONG: [usize; 3] = [300, 5_000, 263_000];
+
+/// Draws the operations of one run. Each run leaves some kinds of operations out, so that those
+/// which mask each other are also seen apart.
+pub(crate) struct Workload {
+    keys: &'static [&'static str],
+    /// The kinds of operations, the likelier ones more than once.
+    kinds: Vec<Kind>,
+    /// How long half of the values are, where any are long.
+    long: Option<usize>,
+    /// The values that were drawn, after the one that key `x` may hold at the start.
+    values: Vec<Value>,
+}
+
+#[derive(Clone, Copy)]
+enum Kind {
+    Get,
+    Put,
+    Delete,
+    Increment,
+    Create,
+    Update,
+    Swap,
+    /// A swap of a value for itself: what a node's client does when it is asked for a rewrite.
+    Rewrite,
+}
+
+impl Workload {
+    pub fn draw(dice: &mut Dice) -> Self {
+        use Kind::*;
+        let keys = &KEYS[..dice.pick(&[1, 1, 1, 2, 3])];
+        let mut kinds = vec![Get, Get, Get, Delete, Delete, dice.pick(&[Put, Increment])];
+        let others = [Put, Increment, Create, Update, Swap, Rewrite];
+        kinds.extend(others.into_iter().filter(|_| dice.below(3) == 0));
+        let long = match dice.below(500) {
+            0..40 => Some(LONG[0]),
+            40..50 => Some(LONG[1]),
+            50 => Some(LONG[2]),
+            _ => None,
+        };
+        Workload { keys, kinds, long, values: vec!["1".into()] }
+    }
+
+    /// Up to so many operations of one client, and at least one.
+    pub fn ops(&mut self, dice: &mut Dice, most: u64) -> Vec<(Key, Op)> {
+        let count = dice.within(1..most + 1);
+        (0..count).map(|_| (dice.pick(self.keys).into(), self.op(dice))).collect()
+    }
+
+    fn op(&mut self, dice: &mut Dice) -> Op {
+        let expected = dice.pick(&self.values);
+        match dice.pick(&self.kinds) {
+            Kind::Get => Op::Get,
+            Kind::Put => Op::Put(self.value(dice)),
+            Kind::Delete => Op::Delete,
+            Kind::Increment => Op::Increment(1),
+            Kind::Create => Op::Create(self.value(dice)),
+            Kind::Update => Op::Update(self.value(dice)),
+            Kind::Swap => Op::CompareAndSwap { expected, new: self.value(dice) },
+            Kind::Rewrite => Op::CompareAndSwap { new: expected.clone(), expected },
+        }
+    }
+
+    /// A value that no other operation writes.
+    fn value(&mut self, dice: &mut Dice) -> Value {
+        let mut bytes = (100 * self.values.len()).to_string().into_bytes();
+        if let Some(long) = self.long.filter(|_| dice.below(2) == 0) {
+            bytes.resize(long, b'.');
+        }
+        self.values.push(bytes.into());
+        self.values[self.values.len() - 1].clone()
+    }
+}

@@ -1,0 +1,196 @@
+//! Random walks through the protocols as a node runs them: what `chainring check --walk` does.
+//!
+//! A seed draws a system (nodes, clients, faults) and one run of it. Every feature of a node is on,
+//! every disk is slow, and any process may crash any number of times. The model's safety properties
+//! are judged on the way. A walk finds bugs and proves nothing.
+//!
+//! The system of a seed is a model like any other, named `walk-ring-SEED` or `walk-chain-SEED`: see
+//! [`catalogue::find`](crate::catalogue::find).
+
+#[cfg(test)]
+mod agreement;
+#[cfg(test)]
+mod pairs;
+#[cfg(test)]
+mod release;
+
+use crate::catalogue::{Lack, Subject, drawn};
+use crate::checker::reduce::Pruning;
+use crate::checker::run::Trace;
+use crate::checker::walk::Run;
+use crate::runs::AnyMutant;
+use crate::simulate::dice::Dice;
+use crate::{chain, ring};
+use serde::Serialize;
+use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+/// Which protocol to walk through.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[non_exhaustive]
+pub enum Protocol {
+    /// Chain replication.
+    Chain,
+    /// The quorum ring.
+    Ring,
+}
+
+/// Walks through the systems of some seeds, until one of them fails.
+#[derive(Clone, Debug)]
+pub struct Walk {
+    protocol: Protocol,
+    seeds: Range<u64>,
+    lacks: Lack,
+    limit: Duration,
+    threads: usize,
+}
+
+/// What came of it.
+#[derive(Clone, Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct Report {
+    /// The seeds that were taken, one run each.
+    pub seeds: Range<u64>,
+    /// In how many runs all clients got to their end.
+    pub finished: u64,
+    /// The steps of all runs.
+    pub steps: u64,
+    /// How long it took.
+    pub seconds: f64,
+    /// The failure with the lowest seed.
+    pub failure: Option<Failure>,
+}
+
+/// A run that violates a property.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct Failure {
+    /// Its seed.
+    pub seed: u64,
+    /// The name of its model.
+    pub model: String,
+    /// The property, or `no panic`.
+    pub property: &'static str,
+    /// The run, shortened. It has no steps if an actor has panicked.
+    pub trace: Trace,
+    /// Whether the model finds the property violated where the trace ends. It may not if the violation
+    /// lies in a message that the model has dropped as obsolete.
+    pub is_confirmed: bool,
+}
+
+impl Protocol {
+    /// What the command line calls it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Protocol::Chain => "chain",
+            Protocol::Ring => "ring",
+        }
+    }
+
+    /// The one of this name.
+    pub fn named(name: &str) -> Option<Self> {
+        [Protocol::Chain, Protocol::Ring].into_iter().find(|protocol| protocol.name() == name)
+    }
+
+    /// The system of a seed.
+    pub(crate) fn subject(self, seed: u64) -> Subject {
+        drawn(self.name(), seed).expect("both protocols have walks")
+    }
+
+    /// The run of a seed.
+    pub(crate) fn run(self, seed: u64, lacks: Lack) -> Run {
+        // Other numbers than those that drew the system.
+        let dice = Dice::new(!seed);
+        match self.subject(seed) {
+            Subject::Chain(setup) => {
+                chain::walk::walked(lacks.chain(&setup, Pruning::Steps)).run(dice)
+            }
+            Subject::Ring(setup) => {
+                ring::walk::walked(&setup, lacks.ring(&setup, Pruning::Steps)).run(dice)
+            }
+            Subject::Coordinators(_)
+            | Subject::Membership(_)
+            | Subject::Witnesses(_)
+            | Subject::Front(_) => unreachable!("only chains and rings are drawn"),
+        }
+    }
+}
+
+impl Walk {
+    /// Through these seeds, on two threads, however long that takes.
+    pub fn new(protocol: Protocol, seeds: Range<u64>) -> Self {
+        Walk { protocol, seeds, lacks: None.into(), limit: Duration::MAX, threads: 2 }
+    }
+
+    /// The same, beginning no run after so long.
+    pub fn within(self, limit: Duration) -> Self {
+        Walk { limit, ..self }
+    }
+
+    /// The same, on so many threads.
+    pub fn threads(self, threads: usize) -> Self {
+        Walk { threads: threads.max(1), ..self }
+    }
+
+    /// The same, of a mutant.
+    pub fn of_mutant(self, mutant: &AnyMutant) -> Self {
+        Walk { lacks: mutant.lack(), ..self }
+    }
+
+    /// Walks, and calls `progress` about once a second.
+    pub fn run(&self, progress: &(dyn Fn(&Report) + Sync)) -> Report {
+        let start = Instant::now();
+        let seeds = self.seeds.start..self.seeds.start;
+        let report = Mutex::new(Report { seeds, ..Report::default() });
+        // No thread panics while it holds the lock, unless `progress` does.
+        let lock = || report.lock().unwrap_or_else(PoisonError::into_inner);
+        let next_seed = || {
+            let mut report = lock();
+            let (seed, elapsed) = (report.seeds.end, start.elapsed());
+            let before = std::mem::replace(&mut report.seconds, elapsed.as_secs_f64());
+            if elapsed.as_secs() > before as u64 {
+                progress(&report);
+            }
+            let is_late = elapsed >= self.limit && !report.seeds.is_empty();
+            let goes_on = report.failure.is_none() && seed < self.seeds.end && !is_late;
+            report.seeds.end += u64::from(goes_on);
+            goes_on.then_some(seed)
+        };
+        let work = || {
+            while let Some(seed) = next_seed() {
+                let (run, failure) = self.attempt(seed);
+                let mut report = lock();
+                report.finished += u64::from(run.is_finished);
+                report.steps += run.steps as u64;
+                let failures = report.failure.take().into_iter().chain(failure);
+                report.failure = failures.min_by_key(|failure| failure.seed);
+            }
+        };
+        std::thread::scope(|scope| (0..self.threads).for_each(|_| drop(scope.spawn(work))));
+        lock().clone()
+    }
+
+    /// Takes the run of a seed. A panic is a failure, too.
+    fn attempt(&self, seed: u64) -> (Run, Option<Failure>) {
+        let model = format!("walk-{}-{seed}", self.protocol.name());
+        match catch_unwind(AssertUnwindSafe(|| self.protocol.run(seed, self.lacks))) {
+            Ok(mut run) => {
+                let failure = run.violation.take().map(|(property, trace, is_confirmed)| Failure {
+                    seed,
+                    model,
+                    property,
+                    trace,
+                    is_confirmed,
+                });
+                (run, failure)
+            }
+            Err(_) => {
+                let trace = Trace { steps: Vec::new(), path: "0".to_string() };
+                let (property, is_confirmed) = ("no panic", true);
+                (Run::default(), Some(Failure { seed, model, property, trace, is_confirmed }))
+            }
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! Which pairs of features and situations meet in a default model, or in a walk.
+//!
+//! `cargo test --release --workspace --lib pairs -- --nocapture` prints the tables. A cell has the
+//! number of default models with both. Where there is none it has `w` if both came about in one run
+//! of the first seeds, and else it is empty.
+
+use super::Protocol;
+use crate::catalogue::{self, Effort, Subject};
+use crate::{chain, ring};
+use chainring_model::kv::{Key, Op};
+use chainring_model::shipped::Feature;
+use std::collections::BTreeSet;
+
+/// The seeds whose runs count.
+const SEEDS: u64 = 3_000;
+
+/// Something that a system has, and the kind of move that shows it at work, if there is one.
+type Topic = (&'static str, bool, Option<&'static str>);
+
+fn longest<'a>(ops: impl Iterator<Item = &'a (Key, Op)>) -> usize {
+    ops.map(|(_, op)| op.bytes()).max().unwrap_or(0)
+}
+
+fn keys<'a>(ops: impl Iterator<Item = &'a (Key, Op)>) -> usize {
+    ops.map(|(key, _)| key).collect::<BTreeSet<_>>().len()
+}
+
+/// All features of a protocol, so that a new one gets its row by itself.
+fn features(all: &[Feature], off: &[Feature], signs: &[(Feature, &'static str)]) -> Vec<Topic> {
+    let sign = |feature: &Feature| signs.iter().find(|(of, _)| of == feature).map(|(_, it)| *it);
+    all.iter().map(|feature| (feature.name(), !off.contains(feature), sign(feature))).collect()
+}
+
+fn of_chain(setup: &chain::Setup) -> Vec<Topic> {
+    let ops = || setup.clients.iter().flat_map(|client| client.lanes.iter().flatten());
+    let signs = [
+        (Feature::Deadlines, "Deadline"),
+        (Feature::Retention, "Resumed"),
+        (Feature::Probes, "Unsure"),
+        (Feature::Backoff, "Resend"),
+    ];
+    let mut topics = features(Feature::OF_CHAIN, &setup.switched_off(), &signs);
+    topics.extend([
+        ("three coordinators", setup.coordinators >= 3, Some("Accepted")),
+        ("three replicas", setup.replicas >= 3, None),
+        ("view change", setup.views > 0, Some("Install")),
+        ("crash", setup.crashes > 0, Some("crash")),
+        ("state transfer", setup.joiners > 0, Some("Rows")),
+        ("listing", setup.clients.iter().any(|client| client.lists.is_some()), Some("Scanned")),
+        ("several keys", keys(ops()) > 1, None),
+        ("value over 256 B", longest(ops()) > 256, None),
+        ("value over a part", longest(ops()) > 256 << 10, None),
+    ]);
+    topics
+}
+
+fn of_ring(setup: &ring::Setup) -> Vec<Topic> {
+    let ops = || setup.clients.iter().flat_map(|client| &client.ops);
+    let signs = [
+        (Feature::Deadlines, "Deadline"),
+        (Feature::Riders, "Outbid"),
+        (Feature::Sweeps, "Held"),
+        (Feature::Repairs, "Copies"),
+    ];
+    let moves = !setup.plan.is_empty() || setup.coordinators > 0;
+    let mut topics = features(Feature::OF_RING, &setup.switched_off(), &signs);
+    topics.extend([
+        ("three coordinators", setup.coordinators >= 3, Some("Drive")),
+        ("view change", moves, Some("Install")),
+        ("crash", setup.crashes > 0, Some("crash")),
+        ("state transfer", moves, Some("Rows")),
+        ("listing", setup.clients.iter().any(|client| client.lists), Some("Scanned")),
+        ("several keys", keys(ops()) > 1 || setup.parts, None),
+        ("value over 4 KiB", longest(ops()) > 4096, None),
+        ("value over a part", longest(ops()) > 256 << 10, None),
+    ]);
+    topics
+}
+
+fn topics(protocol: Protocol, subject: &Subject) -> Option<Vec<Topic>> {
+    match (protocol, subject) {
+        (Protocol::Chain, Subject::Chain(setup)) => Some(of_chain(setup)),
+        (Protocol::Ring, Subject::Ring(setup)) => Some(of_ring(setup)),
+        _ => None,
+    }
+}
+
+/// The table, and the pairs whose cells are empty.
+fn table(protocol: Protocol, seeds: u64) -> (String, Vec<[&'static str; 2]>) {
+    let models = catalogue::all().into_iter().filter(|entry| entry.effort == Effort::Default);
+    let models: Vec<_> = models.filter_map(|entry| topics(protocol, &entry.subject)).collect();
+    let names: Vec<_> = models[0].iter().map(|(name, ..)| *name).collect();
+    let pairs = || (0..names.len()).flat_map(|row| (0..row).map(move |column| (row, column)));
+    let searched = |(row, column): (usize, usize)| {
+        models.iter().filter(|it| it[row].1 && it[column].1).count()
+    };
+    let mut empty: BTreeSet<_> = pairs().filter(|pair| searched(*pair) == 0).collect();
+    for seed in 0..seeds {
+        let drawn = topics(protocol, &protocol.subject(seed)).expect("of this protocol");
+        if empty.iter().any(|(row, column)| drawn[*row].1 && drawn[*column].1) {
+            let kinds = protocol.run(seed, None.into()).kinds;
+            let happened = |(_, has, sign): Topic| has && sign.is_none_or(|it| kinds.contains(it));
+            empty.retain(|(row, column)| !(happened(drawn[*row]) && happened(drawn[*column])));
+        }
+    }
+    let mut text = format!("{:21}", protocol.name());
+    text.extend((1..names.len()).map(|number| format!("{number:3}")));
+    for (row, name) in names.iter().enumerate() {
+        text += &format!("\n{:2} {name:18}", row + 1);
+        text.extend((0..row).map(|column| match searched((row, column)) {
+            0 if empty.contains(&(row, column)) => "   ".to_string(),
+            0 => "  w".to_string(),
+            count => format!("{count:3}"),
+        }));
+    }
+    (text, empty.iter().map(|(row, column)| [names[*row], names[*column]]).collect())
+}
+
+#[test]
+fn every_pair_meets_in_a_model_or_in_a_walk() {
+    for protocol in [Protocol::Chain, Protocol::Ring] {
+        let (text, empty) = table(protocol, SEEDS);
+        println!("{text}\n");
+        assert!(empty.is_empty(), "these never meet: {empty:?}");
+        let (_, without_walks) = table(protocol, 0);
+        assert!(without_walks.contains(&["value over a part", "crash"]), "{without_walks:?}");
+    }
+}
+
+#[test]
+fn the_default_set_has_each_protocol_with_every_feature() {
+    for name in ["chain-shipped", "ring-shipped"] {
+        let entry = catalogue::find(name).expect("a model");
+        assert_eq!((entry.effort, entry.switched_off()), (Effort::Default, Some(Vec::new())));
+    }
+}

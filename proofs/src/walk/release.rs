@@ -1,0 +1,104 @@
+//! Mutates the release rule of every kind of message of every actor: it leaves before the sync.
+
+use super::Protocol;
+use crate::catalogue::{self, Effort, Lack, Steps, Subject};
+use crate::checker::model::Checked;
+use crate::checker::reduce::Pruning;
+use crate::checker::state::Internable;
+use crate::checker::walk::{Walked, kind};
+use crate::claim::PERSIST_THEN_SEND;
+use crate::history::{History, Recorder};
+use crate::simulate::dice::Dice;
+use crate::{chain, ring};
+use chainring_model::prune::Prune;
+use stateright::Model;
+use std::collections::{BTreeSet, HashSet};
+use std::sync::{Arc, Mutex};
+
+/// A kind of message, with the letter of the actors that send it.
+type Kind = (char, String);
+
+type Kinds = Arc<Mutex<BTreeSet<Kind>>>;
+
+/// The model, noting the kinds of the messages that wait for a disk. Scripts and oracles have none.
+fn noting<A: Prune + Internable>(model: Checked<A, History>, kinds: &Kinds) -> Checked<A, History>
+where
+    History: Recorder<A::Msg>,
+{
+    let kinds = Arc::clone(kinds);
+    model.sending_early(move |actor, envelope| {
+        if !"so".contains(actor.letter()) {
+            kinds.lock().unwrap().insert((actor.letter(), kind(envelope.msg)));
+        }
+        false
+    })
+}
+
+/// Whether the property is violated in the first few thousand states of a model.
+fn is_caught<A: Prune + Internable>(model: &Checked<A, History>) -> bool
+where
+    History: Recorder<A::Msg>,
+{
+    let property = model.property(PERSIST_THEN_SEND);
+    let (mut stack, mut seen) = (model.init_states(), HashSet::new());
+    while let Some(state) = stack.pop().filter(|_| seen.len() < 4_000) {
+        if !(property.condition)(model, &state) {
+            return true;
+        }
+        let next = model.next_states(&state).into_iter();
+        stack.extend(next.filter(|next| seen.insert(crate::checker::intern::fingerprint(next))));
+    }
+    false
+}
+
+/// Takes those kinds out of `left` whose mutants this model catches.
+fn catch<A: Prune + Internable>(model: impl Fn() -> Checked<A, History>, left: &mut BTreeSet<Kind>)
+where
+    History: Recorder<A::Msg>,
+{
+    let sent = Kinds::default();
+    assert!(left.is_empty() || !is_caught(&noting(model(), &sent)));
+    let sent = sent.lock().unwrap().clone();
+    left.retain(|early| {
+        let mutated = early.clone();
+        let mutant =
+            || model().sending_early(move |actor, it| (actor.letter(), kind(it.msg)) == mutated);
+        !(sent.contains(early) && is_caught(&mutant()))
+    });
+}
+
+/// The kinds of all messages that wait for a disk in some walks.
+fn waiting<A: Prune + Internable>(walked: impl Fn(u64, &Kinds) -> Walked<A>) -> BTreeSet<Kind>
+where
+    History: Recorder<A::Msg>,
+{
+    let kinds = Kinds::default();
+    for seed in 0..200 {
+        walked(seed, &kinds).run(Dice::new(seed));
+    }
+    kinds.lock().unwrap().clone()
+}
+
+#[test]
+fn every_message_that_leaves_too_early_is_caught_by_a_default_model() {
+    let intact = Lack::from(None);
+    let mut of_chain = waiting(|seed, kinds| {
+        let Subject::Chain(setup) = Protocol::Chain.subject(seed) else { panic!("a chain") };
+        chain::walk::walked(noting(intact.chain(&setup, Pruning::Steps), kinds))
+    });
+    let mut of_ring = waiting(|seed, kinds| {
+        let Subject::Ring(setup) = Protocol::Ring.subject(seed) else { panic!("a ring") };
+        ring::walk::walked(&setup, noting(intact.ring(&setup, Pruning::Steps), kinds))
+    });
+    println!("chain: {of_chain:?}\nring: {of_ring:?}");
+    assert!(of_chain.len() >= 20 && of_ring.len() >= 30, "{of_chain:?} {of_ring:?}");
+    let models = catalogue::all().into_iter();
+    for entry in models.filter(|it| it.effort == Effort::Default && it.steps == Steps::Whole) {
+        match &entry.subject {
+            Subject::Chain(setup) => catch(|| intact.chain(setup, Pruning::On), &mut of_chain),
+            Subject::Ring(setup) => catch(|| intact.ring(setup, Pruning::On), &mut of_ring),
+            _ => {}
+        }
+    }
+    assert!(of_chain.is_empty() && of_ring.is_empty(), "not caught: {of_chain:?} {of_ring:?}");
+}
