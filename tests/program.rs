@@ -6,6 +6,7 @@
 mod bench;
 mod causes;
 mod certificate;
+mod check;
 mod clients;
 mod cluster;
 mod copies;

@@ -7,6 +7,7 @@ mod from;
 mod lines;
 mod mutants;
 mod screen;
+mod walk;
 
 pub use certificate::{VerifyArgs, verify};
 
@@ -22,12 +23,13 @@ use chainring_proofs::catalogue::{self, Effort, Entry};
 use chainring_proofs::checker::run::{Options, Report, grouped};
 use chainring_proofs::record::{self, Record};
 use chainring_proofs::runs::Variant;
-use clap::Args;
+use clap::{Args, ValueEnum};
 use from::FromArgs;
 use lines::{Colours, Numbered};
 use screen::Screen;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use walk::WalkArgs;
 
 /// What to check, and how to print it.
 #[derive(Args, Debug)]
@@ -59,8 +61,8 @@ pub struct CheckArgs {
     #[arg(long, conflicts_with = "simulate")]
     liveness: bool,
     /// Run this mutant, in the named models or else in its own, and print its counterexample; the
-    /// exit code is 0 if it is caught. With --liveness, --simulate or --from, check the mutant in
-    /// place of the real protocol. `--mutants --list` prints the names.
+    /// exit code is 0 if it is caught. With --liveness, --walk, --simulate or --from, check the
+    /// mutant in place of the real protocol. `--mutants --list` prints the names.
     #[arg(long, value_name = "MUTANT", conflicts_with = "mutants")]
     mutant: Option<String>,
     /// Write the counterexample of --mutant to this file, for `chainring enact`.
@@ -76,6 +78,10 @@ pub struct CheckArgs {
         conflicts_with_all = ["list", "mutants", "liveness", "simulate"]
     )]
     certificate: Option<PathBuf>,
+    /// Which checker searches the models. [default: chainring]
+    #[arg(long, value_enum, conflicts_with_all = ["list", "bounds", "mutants", "mutant"])]
+    #[arg(conflicts_with_all = ["liveness", "certificate", "simulate", "files"])]
+    engine: Option<Engine>,
     /// Print JSON.
     #[arg(long)]
     json: bool,
@@ -83,12 +89,26 @@ pub struct CheckArgs {
     simulate: SimulateArgs,
     #[command(flatten)]
     from: FromArgs,
+    #[command(flatten)]
+    walk: WalkArgs,
+}
+
+/// A checker. Both visit the same states.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Engine {
+    /// Chainring's: depth first, with a few bytes a state.
+    Chainring,
+    /// stateright's own: breadth first. It does not check `can always finish`.
+    Stateright,
 }
 
 /// Runs the models; success only if every one was explored whole and every property stands.
 pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
     let mutant = args.mutant.as_deref().map(variant::mutant).transpose()?;
     let lacks = || args.mutant.as_deref().map(mechanism).transpose();
+    if let Some(protocol) = args.walk.walk {
+        return walk::walk(protocol, &args.walk, mutant.as_ref(), args.json);
+    }
     if args.simulate.simulate.is_some() {
         if let Some(model) = args.models.first() {
             return Err(format!("`{model}` is not simulated: --simulate names the system itself"));
@@ -160,8 +180,13 @@ fn check_models(
     for (index, entry) in entries.iter().enumerate() {
         let place = Numbered { number: index + 1, of: entries.len() };
         let progress = Some(screen.watch(place, entry.name, record(entry)));
-        let report = entry.run(None, &Options { progress, ..Options::default() });
+        let options = Options { progress, ..Options::default() };
+        let report = match args.engine {
+            Some(Engine::Stateright) => entry.run_in_stateright(&options),
+            Some(Engine::Chainring) | None => Ok(entry.run(None, &options)),
+        };
         screen.clear();
+        let report = report?;
         if !args.json {
             print(entry, &report, args.verbose, width, screen.colours);
         }
@@ -201,6 +226,7 @@ fn list(args: &CheckArgs, entries: &[Entry], record: impl Fn(&Entry) -> Option<R
                 "about": entry.about,
                 "configuration": entry.configuration(),
                 "effort": effort(entry),
+                "switched_off": entry.switched_off(),
                 "unique_states": known.map(|known| known.unique_states),
                 "seconds": known.map(|known| known.seconds),
             })
@@ -215,12 +241,18 @@ fn list(args: &CheckArgs, entries: &[Entry], record: impl Fn(&Entry) -> Option<R
         let states = known.map_or("-".to_string(), |known| grouped(known.unique_states));
         let seconds = known.map_or("-".to_string(), |known| format!("{:.1}", known.seconds));
         let (name, about, effort) = (entry.name, entry.about, effort(entry));
-        say!("{name:width$} {states:>11} {seconds:>8}  {effort:7}  {about}");
+        let off = match entry.switched_off() {
+            Some(off) if off.is_empty() => " [nothing off]".to_string(),
+            Some(off) => format!(" [off: {}]", off.join(", ")),
+            None => String::new(),
+        };
+        say!("{name:width$} {states:>11} {seconds:>8}  {effort:7}  {about}{off}");
         if args.verbose {
             say!("{:width$} {}", "", entry.configuration());
         }
     }
     say!("States and seconds are from the last recorded run. -v adds each model's configuration.");
+    say!("`off` names the features of a node that a model of a chain or ring switches off.");
     say!("`deep` models run with --deep or by name. Models that run `in part` are too large to");
     say!("search fully, and nothing is claimed about them.");
 }

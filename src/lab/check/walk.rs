@@ -1,0 +1,113 @@
+//! `chainring check --walk`.
+
+use crate::cli::common::output::print_json;
+use crate::lab::variant::say_how_to_open;
+use chainring::status::me;
+use chainring_proofs::catalogue;
+use chainring_proofs::checker::run::grouped;
+use chainring_proofs::runs::{AnyMutant, Variant};
+use chainring_proofs::walk::{Failure, Protocol, Report, Walk};
+use clap::Args;
+use std::io::IsTerminal;
+use std::process::ExitCode;
+use std::time::Duration;
+
+/// How many characters of a step are printed: a value may have a quarter of a million.
+const WIDEST: usize = 400;
+
+/// Which protocol to walk through, and for how long.
+#[derive(Args, Debug)]
+pub struct WalkArgs {
+    /// Take random runs of a larger system instead, without time and with every feature of a node:
+    /// `chain` or `ring`. It stops at the first failure, and prints a shortened run.
+    #[arg(long, value_name = "PROTOCOL", value_parser = protocol)]
+    #[arg(conflicts_with_all = ["models", "list", "bounds", "verbose", "deep", "mutants"])]
+    #[arg(conflicts_with_all = ["liveness", "script", "certificate", "simulate", "files", "engine"])]
+    pub walk: Option<Protocol>,
+    /// With --walk: for how long. [default: 1, unless --runs is given]
+    #[arg(long, value_name = "M", requires = "walk", value_parser = minutes)]
+    minutes: Option<Duration>,
+    /// With --walk: the seed of the first run. Each further run has the next seed.
+    #[arg(long, value_name = "S", requires = "walk", default_value_t = 0)]
+    seed: u64,
+    /// With --walk: how many runs at the most.
+    #[arg(long, value_name = "N", requires = "walk")]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+    runs: Option<u64>,
+}
+
+fn protocol(name: &str) -> Result<Protocol, String> {
+    Protocol::named(name).ok_or_else(|| "write `chain` or `ring`".to_string())
+}
+
+fn minutes(text: &str) -> Result<Duration, String> {
+    let seconds = text.parse::<f64>().ok().filter(|minutes| *minutes > 0.0).map(|it| it * 60.0);
+    let time = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    time.ok_or_else(|| "write a number of minutes above 0, such as 10 or 0.5".to_string())
+}
+
+/// Walks; success only if no run fails.
+pub fn walk(
+    protocol: Protocol,
+    args: &WalkArgs,
+    mutant: Option<&AnyMutant>,
+    json: bool,
+) -> Result<ExitCode, String> {
+    let end = match args.runs {
+        Some(runs) => args.seed.checked_add(runs),
+        None => (args.seed < u64::MAX).then_some(u64::MAX),
+    };
+    let end = end.ok_or_else(|| format!("seeds end below {}: give a smaller --seed", u64::MAX))?;
+    let usual = if args.runs.is_some() { Duration::MAX } else { Duration::from_secs(60) };
+    let threads = std::thread::available_parallelism().map_or(1, usize::from);
+    let walk = Walk::new(protocol, args.seed..end).within(args.minutes.unwrap_or(usual));
+    let walk = mutant.into_iter().fold(walk.threads(threads), Walk::of_mutant);
+    let is_terminal = std::io::stderr().is_terminal() && !json;
+    let report = walk.run(&|report| match is_terminal {
+        true => show!("\r\x1b[K{}", figures(report)),
+        false if (report.seconds as u64).is_multiple_of(60) => show!("{}\n", figures(report)),
+        false => {}
+    });
+    if is_terminal {
+        show!("\r\x1b[K");
+    }
+    match &report.failure {
+        _ if json => print_json(&report),
+        Some(failure) => {
+            print_failure(protocol, failure, mutant);
+            say!("{}: seed {} FAILED", figures(&report), failure.seed);
+        }
+        None => say!("{}: no property was violated", figures(&report)),
+    }
+    Ok(if report.failure.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+fn figures(Report { seeds, finished, steps, seconds, .. }: &Report) -> String {
+    let runs = seeds.end - seeds.start;
+    let s = if runs == 1 { "" } else { "s" };
+    let [runs, finished, steps] = [runs, *finished, *steps].map(grouped);
+    let first = seeds.start;
+    format!(
+        "{runs} run{s} from seed {first} ({finished} to their clients' end), {steps} steps, \
+         {seconds:.0} s"
+    )
+}
+
+fn print_failure(protocol: Protocol, failure: &Failure, mutant: Option<&AnyMutant>) {
+    let Failure { seed, model, property, trace, is_confirmed, .. } = failure;
+    let Some(entry) = catalogue::find(model) else { return };
+    say!("{model}: {}\n", entry.configuration());
+    say!("`{property}` is violated after these steps:");
+    for step in &trace.steps {
+        match step.char_indices().nth(WIDEST) {
+            Some((end, _)) => say!("  {} …", &step[..end]),
+            None => say!("  {step}"),
+        }
+    }
+    if !is_confirmed {
+        say!("The model does not show the violation: it may have dropped a message as obsolete.");
+    }
+    let flag = mutant.map_or(String::new(), |it| format!(" --mutant \"{}\"", it.name()));
+    say!("\n  again: {} check --walk {} --seed {seed} --runs 1{flag}", me(), protocol.name());
+    say_how_to_open(&Variant::new(entry, mutant.cloned()), &trace.path);
+}
