@@ -1,5 +1,6 @@
 //! What is called what.
 
+use chainring_proofs::catalogue;
 use chainring_proofs::claim::Claim;
 use std::collections::BTreeSet;
 
@@ -7,7 +8,9 @@ use std::collections::BTreeSet;
 pub const OTHER_NAMES: [&str; 2] =
     ["tls_certificate_expires_at", "tls_certificate_expires_in_seconds"];
 
-/// What the proofs claim.
+/// What the proofs claim. The models of walks have the properties that are no [`Claim`].
 pub fn claims() -> BTreeSet<String> {
-    Claim::ALL.iter().map(|claim| claim.name().to_string()).collect()
+    let walks = (0..20).filter_map(|seed| catalogue::find(&format!("walk-ring-{seed}")));
+    let claims = Claim::ALL.iter().map(|claim| claim.name());
+    claims.chain(walks.flat_map(|entry| entry.claims())).map(str::to_string).collect()
 }

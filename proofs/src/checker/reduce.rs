@@ -27,7 +27,8 @@
 //! counts as obsolete or spent only for reasons that do not rest on the missing mechanism. A model
 //! with [`crash_points`](super::crash_points) has the first two reductions only.
 //!
-//! Tests are in `proofs/tests/`, where no other folder is named. Two of them compare `On` with
+//! Tests are in `proofs/tests/proofs/`, where no other folder is named. `reductions.rs` compares
+//! the verdicts of `On` and `Off`, for mutants too. Two tests compare `On` with
 //! `Steps`: `whatever_is_pruned_the_same_is_reached` (`views.rs`) for chains, and
 //! `whatever_is_left_out_the_same_is_reached` (`ring.rs`) for rings. Both ways must reach the same
 //! states of actors, disks and histories. (*Spent messages* names an exception.)
