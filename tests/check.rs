@@ -38,6 +38,7 @@ fn the_commands_that_a_failed_walk_prints_repeat_it_and_draw_it() {
     let file = directory.path().join("walk.svg");
     let out = file.to_str().expect("a path of text");
     said(&["draw", model, "--mutant", MUTANT, "--path", path, "--out", out], 0);
+    assert!(said(&["draw", model, "--out", out], 1).contains("give the --path"));
     let property = text.split('`').nth(1).expect(&text);
     assert!(std::fs::read_to_string(file).expect("a picture").contains(property), "{property}");
 }
@@ -50,6 +51,7 @@ fn a_walk_that_makes_no_sense_is_refused() {
         (&["--walk", "ring", "--minutes", "1e300"], 64, "above 0"),
         (&["--walk", "ring", "chain-one"], 64, "cannot be used with"),
         (&["--minutes", "1"], 64, "--walk"),
+        (&["--simulate", "chain", "--seed", "7"], 64, "--walk"),
         (&["--walk", "ring", "--seed", "18446744073709551615"], 1, "a smaller --seed"),
     ] {
         let text = said(&[&["check"], args].concat(), code);

@@ -79,7 +79,7 @@
 //!
 //! A member sends one ping a period, and answers one on the average; both have a bounded size. An
 //! exchange has two or three messages, of bounded size. None of it depends on how many members
-//! there are, but for the width of their ids. `examples/src/bin/gossip.rs` measures that with this
+//! there are, but for the width of their ids. `xtask/src/measure/gossip.rs` measures that with this
 //! actor.
 //!
 //! # Chance

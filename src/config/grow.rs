@@ -223,6 +223,7 @@ impl Cluster {
         }
         // Numbers, addresses and short words: all have a TOML form.
         let table = toml::to_string(&Tables { node: [node] }).unwrap_or_default();
+        let table = super::names::Names::of(text).in_node(table);
         let text = format!("{}\n\n{table}", text.trim_end());
         Ok((Cluster::parse(&text)?, text))
     }

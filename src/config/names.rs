@@ -46,6 +46,15 @@ impl Names {
         alias.filter(is_used).map_or(plain, |alias| alias.older)
     }
 
+    /// A new `[[node]]` table, with the plain names that the file's other nodes use.
+    pub fn in_node(&self, table: String) -> String {
+        let nodes = self.tables("node");
+        let is_used = |alias: &&Alias| nodes.iter().any(|node| node.contains_key(alias.plain));
+        ALIASES.iter().filter(is_used).fold(table, |table, Alias { plain, older, .. }| {
+            table.replace(&format!("\n{older} = "), &format!("\n{plain} = "))
+        })
+    }
+
     /// The key of this older name that a table of the file has under both of its names.
     pub fn doubled(&self, older: &str) -> Option<&'static Alias> {
         ALIASES.iter().filter(|alias| alias.older == older).find(|alias| {
@@ -167,6 +176,7 @@ failure-detector = 4
         let at = |port| ([127, 0, 0, 1], port).into();
         let node = cluster.newcomer(None, at(7002), at(6381), "/no/such".as_ref(), 0).unwrap();
         let (_, text) = Cluster::append(PLAIN, &node).unwrap();
+        assert!(ALIASES.iter().all(|alias| !text.contains(alias.older)), "{text}");
         let text = Cluster::with_store(&text, 1, &"ab".repeat(16)).unwrap();
         let text = Cluster::forget(&text, node.id).unwrap();
         let user = UserConfig { may: vec![May::Admin], ..cluster.users[0].clone() };

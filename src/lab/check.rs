@@ -65,7 +65,7 @@ pub struct CheckArgs {
     /// mutant in place of the real protocol. `--mutants --list` prints the names.
     #[arg(long, value_name = "MUTANT", conflicts_with = "mutants")]
     mutant: Option<String>,
-    /// Write the counterexample of --mutant to this file, for `chainring enact`.
+    /// Write the counterexample of --mutant to this file, for `chainring reproduce`.
     #[arg(long, value_name = "FILE", requires = "mutant")]
     #[arg(conflicts_with_all = ["models", "list", "bounds", "verbose", "deep", "mutants"])]
     #[arg(conflicts_with_all = ["liveness", "certificate", "json", "simulate", "files"])]
@@ -147,10 +147,10 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
     let named = (!args.models.is_empty() || args.liveness).then_some(&entries[..]);
     let screen = Screen::new(args.json);
     if args.list {
-        match mutant {
-            Some(mutant) => mutants::list(&[mutant], args.json),
-            None if args.mutants => mutants::list(&mutants::of(named)?, args.json),
-            None => list(args, &entries, record),
+        if args.mutants {
+            mutants::list(&mutants::of(named)?, args.json);
+        } else {
+            list(args, &entries, record);
         }
         return Ok(ExitCode::SUCCESS);
     }

@@ -86,6 +86,9 @@ pub fn draw(args: &DrawArgs) -> Result<ExitCode, String> {
     let variant = variant.ok_or("name a model, or a mutant")?; // clap asks for it
     let picture = match &args.path {
         Some(path) => variant.picture(path, None)?,
+        None if variant.entry().name.starts_with("walk-") => {
+            return Err("a walk's system is too large to search: give the --path that `check --walk` printed".to_string());
+        }
         None => variant.search(args.shows.as_deref(), None)?,
     };
     write(&picture, &args.out)?;

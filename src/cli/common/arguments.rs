@@ -14,6 +14,7 @@ use std::path::Path;
 const NEEDS: &[(&str, &[&str], &[&str])] = &[
     ("check", &["seeds", "trace"], &["simulate"]),
     ("check", &["at", "crashes", "suspicions", "most", "out"], &["from"]),
+    ("check", &["minutes", "seed", "runs"], &["walk"]),
     ("draw", &["rows"], &["simulate", "trace"]),
     ("draw", &["seed"], &["simulate"]),
     ("draw", &["from", "lasts"], &["trace"]),

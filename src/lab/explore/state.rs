@@ -11,6 +11,7 @@ use chainring_proofs::runs::{Inspection, Variant};
 use std::fmt::Write as _;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
+use tokio::sync::Semaphore;
 
 /// How this page and the index look.
 pub const STYLE: &str = concat!("<style>", include_str!("style.css"), "</style>");
@@ -24,6 +25,10 @@ const BESIDE: f64 = 930.0;
 /// Searches for a run that shows the property of this slug, or else a violation; returns its path.
 pub fn find(variant: &Variant, property: &str) -> Result<String, String> {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+    /// Searches that run or wait. Each holds one of the server's threads.
+    static WAITING: Semaphore = Semaphore::const_new(4);
+    let busy = |_| "Other searches are running. Reload this page when they have ended.".to_string();
+    let _place = WAITING.try_acquire().map_err(busy)?;
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let entry = variant.entry();
     let claim = entry.claims().into_iter().find(|claim| slug(claim) == property);

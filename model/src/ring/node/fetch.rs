@@ -57,7 +57,7 @@ pub(super) const READ: usize = 32;
 
 /// How many spans are fetched at a time, unless told otherwise. After a restart, the first `SPANS`
 /// transfers of an old store count as begun. So to raise `SPANS`, raise `FORMAT` in
-/// `src/stores.rs`, too; it does not compile otherwise.
+/// `src/node/stores.rs`, too; it does not compile otherwise.
 pub const SPANS: usize = 4;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
