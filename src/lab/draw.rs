@@ -87,7 +87,8 @@ pub fn draw(args: &DrawArgs) -> Result<ExitCode, String> {
     let picture = match &args.path {
         Some(path) => variant.picture(path, None)?,
         None if variant.entry().name.starts_with("walk-") => {
-            return Err("a walk's system is too large to search: give the --path that `check --walk` printed".to_string());
+            let what = "give the --path that `check --walk` has printed";
+            return Err(format!("the system of a walk is too large to search: {what}"));
         }
         None => variant.search(args.shows.as_deref(), None)?,
     };

@@ -1,4 +1,4 @@
-//! Certificates of a model whose states can be counted. `proofs/tests/proofs/certificate.rs` has those of
+//! Certificates of a model whose states can be counted. `proofs/tests/proofs/` has those of
 //! the protocols: here they would all be compiled once more.
 
 use super::*;
