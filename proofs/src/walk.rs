@@ -75,8 +75,8 @@ pub struct Failure {
     pub property: &'static str,
     /// The run, shortened. It has no steps if an actor has panicked.
     pub trace: Trace,
-    /// Whether the model finds the property violated where the trace ends. It may not if the violation
-    /// lies in a message that the model has dropped as obsolete.
+    /// Whether the model finds the property violated where the trace ends. It may not if the
+    /// violation lies in a message that the model has dropped as obsolete.
     pub is_confirmed: bool,
 }
 

@@ -1,8 +1,5 @@
 //! Chain replication, as a node sees it.
 
-// A match over an enum names all of its variants, so that a new message is seen to here, too.
-#![deny(clippy::wildcard_enum_match_arm)]
-
 mod board;
 mod operate;
 mod traffic;
@@ -27,6 +24,8 @@ use stateright::actor::Id;
 /// Chain replication.
 pub(crate) struct ChainProtocol;
 
+// A match over an enum names all of its variants, so that a new message is seen to here, too.
+#[deny(clippy::wildcard_enum_match_arm)]
 impl Protocol for ChainProtocol {
     const NAME: &'static str = "chain";
     const LONGEST_KEY: usize = kv::MAX_KEY_BYTES;

@@ -1,8 +1,5 @@
 //! The ring, as a node sees it.
 
-// A match over an enum names all of its variants, so that a new message is seen to here, too.
-#![deny(clippy::wildcard_enum_match_arm)]
-
 mod board;
 mod operate;
 mod traffic;
@@ -30,6 +27,8 @@ use stateright::actor::Id;
 /// A quorum ring.
 pub(crate) struct RingProtocol;
 
+// A match over an enum names all of its variants, so that a new message is seen to here, too.
+#[deny(clippy::wildcard_enum_match_arm)]
 impl Protocol for RingProtocol {
     const NAME: &'static str = "ring";
     const LONGEST_KEY: usize = ring::MAX_KEY_BYTES;

@@ -109,19 +109,13 @@ where
         let (mut moves, mut run) = (Vec::new(), Run::default());
         let mut left = length;
         let mut quiet = 0;
-        while left > 0 {
+        while left > 0 && quiet <= QUIET {
             left -= 1;
             let Some(next) = chance.next(self, &mut live) else { break };
             let is_taken = self.take(&mut live, &next);
             chance.settle(&mut live, &next, is_taken);
             quiet = if live.is_progress { 0 } else { quiet + 1 };
-            if quiet > QUIET {
-                break;
-            }
-            if !is_taken {
-                continue;
-            }
-            moves.push(next);
+            moves.extend(is_taken.then_some(next));
             let violated = self.invariants.iter().find(|(_, holds)| live.is_news && !holds(&live));
             if let Some(invariant) = violated {
                 let (trace, end) = self.replay(&self.shorten(moves.clone(), invariant));

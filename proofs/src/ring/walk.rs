@@ -128,8 +128,9 @@ impl Sight for System {
 
     /// Remembers what each disk held last: a move changes one of them.
     fn nodes(&self) -> Vec<Rc<Held>> {
+        type Known = QuickMap<usize, (u64, Option<Rc<Held>>)>;
         thread_local! {
-            static KNOWN: RefCell<QuickMap<usize, (u64, Option<Rc<Held>>)>> = RefCell::default();
+            static KNOWN: RefCell<Known> = RefCell::default();
         }
         KNOWN.with_borrow_mut(|known| {
             let nodes = self.disks.iter().enumerate().filter_map(|(id, disk)| {

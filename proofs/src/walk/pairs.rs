@@ -12,7 +12,7 @@ use chainring_model::shipped::Feature;
 use std::collections::BTreeSet;
 
 /// The seeds whose runs count.
-const SEEDS: u64 = 3_000;
+const SEEDS: u64 = 100_000;
 
 /// Something that a system has, and the kind of move that shows it at work, if there is one.
 type Topic = (&'static str, bool, Option<&'static str>);

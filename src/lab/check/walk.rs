@@ -22,7 +22,8 @@ pub struct WalkArgs {
     /// `chain` or `ring`. It stops at the first failure, and prints a shortened run.
     #[arg(long, value_name = "PROTOCOL", value_parser = protocol)]
     #[arg(conflicts_with_all = ["models", "list", "bounds", "verbose", "deep", "mutants"])]
-    #[arg(conflicts_with_all = ["liveness", "script", "certificate", "simulate", "files", "engine"])]
+    #[arg(conflicts_with_all = ["liveness", "script", "certificate", "simulate", "files"])]
+    #[arg(conflicts_with = "engine")]
     pub walk: Option<Protocol>,
     /// With --walk: for how long. [default: 1, unless --runs is given]
     #[arg(long, value_name = "M", requires = "walk", value_parser = minutes)]

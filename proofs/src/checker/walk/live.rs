@@ -141,7 +141,8 @@ where
     pub(super) fn may_arrive(&self, live: &Live<A>, envelope: &Envelope<A::Msg>) -> bool {
         let index = usize::from(envelope.dst);
         let is_awaited = || live.unsynced[index].iter().any(|(_, waiting)| !waiting.is_empty());
-        !live.down[index] && !(is_awaited() && self.model.actors()[index].is_barrier(&envelope.msg))
+        let waits = || is_awaited() && self.model.actors()[index].is_barrier(&envelope.msg);
+        !live.down[index] && !waits()
     }
 
     fn hear(&self, live: &mut Live<A>, envelope: &Envelope<A::Msg>) -> bool {
