@@ -48,9 +48,14 @@ impl Processes {
         Processes { dir: dir.to_path_buf(), how, children: Vec::new() }
     }
 
+    /// Where to write a cluster file for one node alone; see [`How::own_files`].
+    pub fn own_file(&self, id: u32) -> PathBuf {
+        self.dir.join(format!("cluster-{id}.toml"))
+    }
+
     /// The cluster file that a node is started with.
     pub fn file_of(&self, id: u32) -> PathBuf {
-        let own = self.dir.join(format!("cluster-{id}.toml"));
+        let own = self.own_file(id);
         if self.how.own_files && own.exists() { own } else { self.dir.join(CLUSTER_FILE) }
     }
 

@@ -106,7 +106,7 @@ impl Nodes {
         self.links.lay(&self.cluster)?;
         for node in &self.cluster.nodes {
             let text = self.links.file_of(node.id, &self.cluster)?;
-            write(&self.processes.file_of(node.id), &text)?;
+            write(&self.processes.own_file(node.id), &text)?;
         }
         self.doors.set(&self.cluster);
         Ok(())
