@@ -71,7 +71,7 @@ fn a_model_goes_on_from_a_traced_run() {
     assert!(said(&intact).contains("nothing can go wrong from there on"), "{}", said(&intact));
     let mutant = go_on(&["--mutant", "no lease wait"]);
     assert!(!mutant.status.success(), "{}", said(&mutant));
-    assert!(said(&mutant).contains("`linearizable` can still fall"), "{}", said(&mutant));
+    assert!(said(&mutant).contains("`linearizable` can still be violated"), "{}", said(&mutant));
     assert!(std::fs::read_to_string(&out).unwrap().contains("put account = new"));
 }
 
