@@ -75,8 +75,8 @@ pub struct Failure {
     pub property: &'static str,
     /// The run, shortened. It has no steps if an actor has panicked.
     pub trace: Trace,
-    /// Whether the model finds the property violated where the trace ends. It may not if the
-    /// violation lies in a message that the model has dropped as obsolete.
+    /// Whether the model finds the property violated where the trace ends. If not, the walk and
+    /// the model disagree, which is a bug in one of them.
     pub is_confirmed: bool,
 }
 
@@ -105,10 +105,10 @@ impl Protocol {
         let dice = Dice::new(!seed);
         match self.subject(seed) {
             Subject::Chain(setup) => {
-                chain::walk::walked(lacks.chain(&setup, Pruning::Steps)).run(dice)
+                chain::walk::walked(lacks.chain(&setup, Pruning::Off)).run(dice)
             }
             Subject::Ring(setup) => {
-                ring::walk::walked(&setup, lacks.ring(&setup, Pruning::Steps)).run(dice)
+                ring::walk::walked(&setup, lacks.ring(&setup, Pruning::Off)).run(dice)
             }
             Subject::Coordinators(_)
             | Subject::Membership(_)

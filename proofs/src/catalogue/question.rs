@@ -83,7 +83,7 @@ impl Entry {
     /// The reductions that a check applies.
     pub(crate) fn reductions(&self) -> Pruning {
         match self.steps {
-            Steps::Whole if self.subject.is_unbounded() => Pruning::Steps,
+            Steps::Whole if self.subject.is_unbounded() => Pruning::Off,
             Steps::Whole | Steps::Graph => Pruning::On,
             Steps::Fair => Pruning::Senders,
             Steps::CrashPoints(_) => Pruning::Off,

@@ -65,7 +65,7 @@ impl Setup {
             model = model.witness(witness).measured(measured);
         }
         if self.is_unbounded() {
-            model = model.unbounded();
+            model = model.unbounded().pruning(Pruning::Off); // as a walk takes it
         }
         if !self.lossy {
             model = model.unseen(is_unseen).persistent_set(|system, actions| {

@@ -91,6 +91,10 @@
 //! receiver ignores it now. Under `Audit` messages are kept, and each message that was ever called
 //! obsolete is tried again in each later state.
 //!
+//! One class is not exact. A coordinator ignores a `Prepare` or `Accept` of a lower ballot, but
+//! answers it with the view once the epoch is decided. That answer is left out; the coordinator
+//! that decided has sent the same view to all.
+//!
 //! *Not visited:* states that differ in such messages only. *Tests:*
 //! `what_was_called_obsolete_stays_obsolete` and
 //! `pruned_and_unpruned_agree_on_verdicts_and_on_the_set_of_histories` (`agreement.rs`);

@@ -51,7 +51,9 @@ impl Setup {
         let (this, same) = (Arc::clone(&reductions), Arc::clone(&reductions));
         let reorder = move |system: &mut System, order: &[usize]| same.reorder(system, order);
         model = model.representative(move |system| this.representative(system), reorder);
-        if !self.is_unbounded() {
+        if self.is_unbounded() {
+            model = model.pruning(Pruning::Off); // as a walk takes it
+        } else {
             let this = self.clone();
             model = model.scope(move |system, action| this.is_in_scope(system, action));
         }

@@ -33,7 +33,8 @@ pub fn draw(dice: &mut Dice) -> Setup {
         .map(|number| Client {
             gateway: number % gateways,
             ops: workload.ops(dice, 3),
-            lists: dice.below(4) == 0,
+            // A script takes the first page for the whole listing.
+            lists: dice.below(4) == 0 && workload.fits_one_page(),
         })
         .collect();
     let setup = Setup::new(clients).attempts(ATTEMPTS).recent(dice.pick(&[1, 2, 3, PLENTY]));

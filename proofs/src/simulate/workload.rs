@@ -51,6 +51,11 @@ impl Workload {
         Workload { keys, kinds, long, values: vec!["1".into()] }
     }
 
+    /// Whether a listing of a ring has all keys on its first page, which ends after so many bytes.
+    pub fn fits_one_page(&self) -> bool {
+        self.keys.len() == 1 || self.long != Some(LONG[2])
+    }
+
     /// Up to so many operations of one client, and at least one.
     pub fn ops(&mut self, dice: &mut Dice, most: u64) -> Vec<(Key, Op)> {
         let count = dice.within(1..most + 1);

@@ -106,7 +106,7 @@ fn print_failure(protocol: Protocol, failure: &Failure, mutant: Option<&AnyMutan
         }
     }
     if !is_confirmed {
-        say!("The model does not show the violation: it may have dropped a message as obsolete.");
+        say!("The model does not show the violation at the end of these steps: that is a bug.");
     }
     let flag = mutant.map_or(String::new(), |it| format!(" --mutant \"{}\"", it.name()));
     say!("\n  again: {} check --walk {} --seed {seed} --runs 1{flag}", me(), protocol.name());
