@@ -9,7 +9,7 @@ use crate::{chain, ring};
 #[test]
 fn the_moves_of_a_walk_lead_to_the_same_state_in_its_model() {
     let intact = Lack::from(None);
-    for seed in 0..30 {
+    for seed in 0..40 {
         let Subject::Chain(setup) = Protocol::Chain.subject(seed) else { panic!("a chain") };
         let walked = chain::walk::walked(intact.chain(&setup, Pruning::Off));
         assert!(walked.agrees_with_model(Dice::new(seed)), "{seed}: {setup}");

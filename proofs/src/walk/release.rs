@@ -87,11 +87,11 @@ fn every_message_that_leaves_too_early_is_caught_by_a_default_model() {
     let intact = Lack::from(None);
     let mut of_chain = waiting(|seed, kinds| {
         let Subject::Chain(setup) = Protocol::Chain.subject(seed) else { panic!("a chain") };
-        chain::walk::walked(noting(intact.chain(&setup, Pruning::Steps), kinds))
+        chain::walk::walked(noting(intact.chain(&setup, Pruning::Off), kinds))
     });
     let mut of_ring = waiting(|seed, kinds| {
         let Subject::Ring(setup) = Protocol::Ring.subject(seed) else { panic!("a ring") };
-        ring::walk::walked(&setup, noting(intact.ring(&setup, Pruning::Steps), kinds))
+        ring::walk::walked(&setup, noting(intact.ring(&setup, Pruning::Off), kinds))
     });
     assert!(of_chain.len() >= 20 && of_ring.len() >= 28, "{of_chain:?} {of_ring:?}");
     // These ask or hint, and say nothing about their sender's disk. Most models never send them.
