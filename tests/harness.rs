@@ -231,8 +231,7 @@ impl Cluster {
     /// Gives a node a cluster file of its own, for its next start: the others', changed.
     pub fn give_file(&self, node: usize, change: impl FnOnce(String) -> String) {
         let text = std::fs::read_to_string(self.file()).expect("a file of ours");
-        let own = self.dir.path().join(format!("cluster-{}.toml", node + 1));
-        std::fs::write(own, change(text)).expect("a directory of ours");
+        std::fs::write(self.nodes.own_file(id(node)), change(text)).expect("a directory of ours");
     }
 
     /// Where node `node` (from 0) writes its trace.
