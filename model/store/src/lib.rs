@@ -86,6 +86,14 @@ pub trait Store<K, V>: Clone + Debug + PartialEq + Hash {
     fn keys(&self, from: Bound<&K>, to: Bound<&K>, limit: usize) -> Vec<K> {
         self.scan(from, to, limit).into_iter().map(|(key, _)| key).collect()
     }
+
+    /// The last `limit` rows whose keys lie between the bounds, in descending order of keys.
+    ///
+    /// The bounds are those of [`scan`](Self::scan): `from` is the lower one. The default reads
+    /// all rows between them, so a store that wraps another should pass the call on.
+    fn scan_back(&self, from: Bound<&K>, to: Bound<&K>, limit: usize) -> Vec<(K, V)> {
+        self.scan(from, to, usize::MAX).into_iter().rev().take(limit).collect()
+    }
 }
 
 /// A key whose bytes sort as the key does, so that a store of bytes can scan in order.
@@ -163,6 +171,11 @@ where
         let rows = self.rows.range((from, to)).take(limit);
         rows.map(|(key, row)| (key.clone(), row.clone())).collect()
     }
+
+    fn scan_back(&self, from: Bound<&K>, to: Bound<&K>, limit: usize) -> Vec<(K, V)> {
+        let rows = self.rows.range((from, to)).rev().take(limit);
+        rows.map(|(key, row)| (key.clone(), row.clone())).collect()
+    }
 }
 
 impl<K: Ord, V> Default for MapStore<K, V> {
@@ -236,5 +249,41 @@ mod tests {
         }
         assert_eq!(store.scan(Excluded(&1), Included(&3), 9), [(2, ()), (3, ())]);
         assert_eq!(store.scan(Unbounded, Unbounded, 1), [(1, ())]);
+    }
+
+    /// A store with the required methods alone.
+    #[derive(Clone, Debug, Default, Hash, PartialEq)]
+    struct Plain(MapStore<u8, ()>);
+
+    impl Store<u8, ()> for Plain {
+        fn get(&self, key: &u8) -> Option<()> {
+            self.0.get(key)
+        }
+
+        fn put(&mut self, key: u8, row: ()) {
+            self.0.put(key, row);
+        }
+
+        fn delete(&mut self, key: &u8) {
+            self.0.delete(key);
+        }
+
+        fn scan(&self, from: Bound<&u8>, to: Bound<&u8>, limit: usize) -> Vec<(u8, ())> {
+            self.0.scan(from, to, limit)
+        }
+    }
+
+    #[test]
+    fn scans_back_begin_at_the_upper_bound() {
+        fn check(mut store: impl Store<u8, ()>) {
+            for key in [3, 1, 2, 4] {
+                store.put(key, ());
+            }
+            assert_eq!(store.scan_back(Excluded(&1), Included(&3), 9), [(3, ()), (2, ())]);
+            assert_eq!(store.scan_back(Unbounded, Excluded(&4), 2), [(3, ()), (2, ())]);
+            assert_eq!(store.scan_back(Unbounded, Unbounded, 0), []);
+        }
+        check(MapStore::default());
+        check(Plain::default());
     }
 }
