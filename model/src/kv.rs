@@ -5,10 +5,21 @@
 //! what clients saw. Linearizability is local (Herlihy & Wing, "Linearizability: A Correctness
 //! Condition for Concurrent Objects", TOPLAS 1990, section 3.2), so the specification speaks of one
 //! key only, and histories are checked key by key.
+//!
+//! A chain also takes a [`Batch`] of commands on any keys, which a
+//! [`Machine`](crate::machine::Machine) gives a meaning.
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+mod batch;
+mod wire;
+
+pub use batch::{Batch, Effects, MAX_BATCH_BYTES, MAX_ROW_BYTES, MAX_WRITES};
+pub(crate) use {batch::is_storable, wire::RowKey};
+
+use batch::Payload;
+use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
 use std::fmt::{self, Debug, Formatter};
+use std::hash::{Hash, Hasher};
 use std::ops::Deref;
 use std::sync::Arc;
 
@@ -18,20 +29,41 @@ pub const MAX_KEY_BYTES: usize = 510;
 /// The longest value, in bytes: 1 MiB.
 pub const MAX_VALUE_BYTES: usize = 1 << 20;
 
-/// A key: up to [`MAX_KEY_BYTES`] bytes, ordered as bytes.
-#[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
-pub struct Key(Bytes);
+/// A key: up to [`MAX_KEY_BYTES`] bytes, ordered as bytes within its [`Table`].
+#[derive(Clone, Eq, Ord, PartialEq, PartialOrd)]
+pub struct Key {
+    table: Table,
+    bytes: Bytes,
+}
+
+/// Which rows a key is among. Operations know the first table only.
+#[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Table {
+    /// Clients' keys, each with its value.
+    Plain,
+    /// A machine's rows that each stand for one client's key.
+    Keys,
+    /// A machine's other rows, which are not counted as keys.
+    Parts,
+}
 
 /// A value: up to [`MAX_VALUE_BYTES`] bytes. Cloning it copies a pointer.
-#[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
-pub struct Value(Bytes);
+#[derive(Clone, Eq, Ord, PartialEq, PartialOrd)]
+pub struct Value(Content);
+
+#[derive(Clone, Eq, Ord, PartialEq, PartialOrd)]
+enum Content {
+    Bytes(Bytes),
+    Payload(Arc<Payload>),
+}
 
 /// Shared, immutable bytes that serialize as one byte string rather than as a sequence of numbers.
 #[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd)]
 struct Bytes(Arc<[u8]>);
 
 /// One operation on one key.
-#[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
+#[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum Op {
     /// Reads the value; refused as [`Refusal::Absent`] where there is none.
     Get,
@@ -55,7 +87,7 @@ pub enum Op {
 }
 
 /// What became of an operation, as its client is told.
-#[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
+#[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum Outcome {
     /// A [`Op::Get`] found this value.
     Value(Value),
@@ -139,8 +171,8 @@ impl Op {
     pub fn is_read(&self) -> bool {
         match self {
             Op::Get => true,
-            Op::Put(_)
-            | Op::Create(_)
+            Op::Put(_) => self.batch().is_some_and(|batch| batch.is_read),
+            Op::Create(_)
             | Op::Update(_)
             | Op::Delete
             | Op::CompareAndSwap { .. }
@@ -159,23 +191,67 @@ impl Op {
 
     /// How many bytes of values it carries.
     pub fn bytes(&self) -> usize {
-        self.values().into_iter().flatten().map(|value| value.len()).sum()
+        let plain = || self.values().into_iter().flatten().map(|value| value.len()).sum();
+        self.payload().map_or_else(plain, Payload::bytes)
     }
 
-    /// Refuses what no store takes: keys and values beyond the limits.
+    /// Refuses what no store takes: keys and values beyond the limits, and what is no operation on
+    /// a client's key.
     ///
     /// # Errors
     /// [`Refusal::TooLarge`].
     pub fn check(&self, key: &Key) -> Result<(), Refusal> {
         let is_long = |value: &Value| value.len() > MAX_VALUE_BYTES;
-        if key.len() > MAX_KEY_BYTES || self.values().into_iter().flatten().any(is_long) {
+        if key.len() > MAX_KEY_BYTES
+            || self.values().into_iter().flatten().any(is_long)
+            || !(key.is_plain() && self.is_plain())
+        {
             return Err(Refusal::TooLarge);
         }
         Ok(())
     }
 }
 
+impl Key {
+    /// The key of a row in a table. The bytes are not copied.
+    pub fn of(table: Table, bytes: Arc<[u8]>) -> Self {
+        Key { table, bytes: Bytes(bytes) }
+    }
+
+    /// Its table.
+    pub fn table(&self) -> Table {
+        self.table
+    }
+
+    /// Its bytes, which are not copied.
+    pub fn into_shared(self) -> Arc<[u8]> {
+        self.bytes.0
+    }
+
+    pub(crate) fn is_plain(&self) -> bool {
+        self.table == Table::Plain
+    }
+
+    /// Whether its row counts as a client's key.
+    pub(crate) fn is_counted(&self) -> bool {
+        self.table != Table::Parts
+    }
+}
+
 impl Value {
+    /// A value of these bytes, which are not copied.
+    pub fn of(bytes: Arc<[u8]>) -> Self {
+        Value(Content::Bytes(Bytes(bytes)))
+    }
+
+    /// Its bytes, which are not copied.
+    pub fn into_shared(self) -> Arc<[u8]> {
+        match self.0 {
+            Content::Bytes(bytes) => bytes.0,
+            Content::Payload(_) => Arc::default(),
+        }
+    }
+
     /// The decimal integer that this value spells, as Redis reads it: an optional minus sign and
     /// digits, no white space, no plus sign, no leading zeros.
     pub fn as_number(&self) -> Option<i64> {
@@ -198,22 +274,16 @@ impl Debug for OpId {
     }
 }
 
-macro_rules! byte_string {
-    ($name:ident) => {
-        impl Deref for $name {
-            type Target = [u8];
-            fn deref(&self) -> &[u8] {
-                &self.0.0
-            }
-        }
+macro_rules! from_bytes {
+    ($name:ident, $of:expr) => {
         impl From<&[u8]> for $name {
             fn from(bytes: &[u8]) -> Self {
-                $name(Bytes(bytes.into()))
+                $of(bytes.into())
             }
         }
         impl From<Vec<u8>> for $name {
             fn from(bytes: Vec<u8>) -> Self {
-                $name(Bytes(bytes.into()))
+                $of(bytes.into())
             }
         }
         impl From<&str> for $name {
@@ -221,52 +291,69 @@ macro_rules! byte_string {
                 text.as_bytes().into()
             }
         }
-        impl Debug for $name {
-            fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-                write!(f, "\"{}\"", self.escape_ascii())
-            }
-        }
     };
 }
-byte_string!(Key);
-byte_string!(Value);
+from_bytes!(Key, |bytes| Key::of(Table::Plain, bytes));
+from_bytes!(Value, Value::of);
 
-impl Serialize for Bytes {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_bytes(&self.0)
+impl Deref for Key {
+    type Target = [u8];
+    fn deref(&self) -> &[u8] {
+        &self.bytes.0
     }
 }
 
-impl<'de> Deserialize<'de> for Bytes {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Visitor;
-        impl<'de> de::Visitor<'de> for Visitor {
-            type Value = Bytes;
-            fn expecting(&self, f: &mut Formatter<'_>) -> fmt::Result {
-                f.write_str("a byte string")
-            }
-            fn visit_bytes<E: de::Error>(self, bytes: &[u8]) -> Result<Bytes, E> {
-                Ok(Bytes(bytes.into()))
-            }
-            fn visit_byte_buf<E: de::Error>(self, bytes: Vec<u8>) -> Result<Bytes, E> {
-                Ok(Bytes(bytes.into()))
-            }
-            fn visit_seq<A: de::SeqAccess<'de>>(self, mut seq: A) -> Result<Bytes, A::Error> {
-                // Formats without byte strings (JSON) spell them as numbers.
-                let mut bytes = Vec::new();
-                while let Some(byte) = seq.next_element()? {
-                    bytes.push(byte);
-                }
-                Ok(Bytes(bytes.into()))
-            }
+impl Deref for Value {
+    type Target = [u8];
+    fn deref(&self) -> &[u8] {
+        match &self.0 {
+            Content::Bytes(bytes) => &bytes.0,
+            Content::Payload(_) => &[],
         }
-        deserializer.deserialize_bytes(Visitor)
+    }
+}
+
+// Traces hold hashes of states, so plain keys and values hash as their bytes alone.
+impl Hash for Key {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.bytes.hash(hasher);
+        if !self.is_plain() {
+            self.table.hash(hasher);
+        }
+    }
+}
+
+impl Hash for Value {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        match &self.0 {
+            Content::Bytes(bytes) => bytes.hash(hasher),
+            Content::Payload(payload) => payload.hash(hasher),
+        }
+    }
+}
+
+impl Debug for Key {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        if !self.is_plain() {
+            write!(f, "{:?}:", self.table)?;
+        }
+        write!(f, "\"{}\"", self.escape_ascii())
+    }
+}
+
+impl Debug for Value {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self.payload() {
+            Some(payload) => payload.fmt(f),
+            None => write!(f, "\"{}\"", self.escape_ascii()),
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde::de;
 
     fn value(text: &str) -> Value {
         Value::from(text)
@@ -328,6 +415,6 @@ mod tests {
     #[test]
     fn bytes_are_read_from_a_format_that_spells_them_as_numbers() {
         let numbers = de::value::SeqDeserializer::<_, de::value::Error>::new(b"ab".iter().copied());
-        assert_eq!(Bytes::deserialize(numbers).map(Value), Ok(value("ab")));
+        assert_eq!(Bytes::deserialize(numbers).map(|bytes| Value::of(bytes.0)), Ok(value("ab")));
     }
 }

@@ -19,6 +19,7 @@ pub mod chain;
 pub mod coordinator;
 pub mod front;
 pub mod kv;
+pub mod machine;
 pub mod mechanism;
 pub mod membership;
 pub mod nested;

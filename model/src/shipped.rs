@@ -6,6 +6,7 @@
 
 use crate::chain::{self, Replica};
 use crate::coordinator::{self, Coordinator};
+use crate::machine::Machine;
 use crate::mechanism::Mechanisms;
 use crate::nested::Nested;
 use crate::ring::{self, Node};
@@ -92,6 +93,7 @@ pub struct ChainActors<M> {
     retain_bytes: usize,
     lease_when_alone: bool,
     probes: bool,
+    machine: Option<&'static dyn Machine>,
     mechanisms: M,
 }
 
@@ -104,7 +106,21 @@ impl<M: Mechanisms> ChainActors<M> {
         mechanisms: M,
     ) -> Self {
         let (lease_when_alone, probes) = (true, true);
-        ChainActors { timeouts, copies, retain_bytes, lease_when_alone, probes, mechanisms }
+        let machine = None;
+        ChainActors {
+            timeouts,
+            copies,
+            retain_bytes,
+            lease_when_alone,
+            probes,
+            machine,
+            mechanisms,
+        }
+    }
+
+    /// The same, with replicas that execute batches by this machine.
+    pub fn executing(self, machine: &'static dyn Machine) -> Self {
+        ChainActors { machine: Some(machine), ..self }
     }
 
     /// The same, with a feature switched off.
@@ -147,6 +163,7 @@ impl<M: Mechanisms> ChainActors<M> {
         let replica = Replica::with(self.timeouts.clone(), self.mechanisms.clone());
         let replica = replica.copies(self.copies).retaining(self.retain_bytes);
         let replica = if self.lease_when_alone { replica.alone_with_lease() } else { replica };
+        let replica = self.machine.into_iter().fold(replica, Replica::executing);
         if self.probes { replica.probing() } else { replica }
     }
 

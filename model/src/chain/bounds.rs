@@ -7,7 +7,7 @@ use super::{Key, Msg, Row};
 use crate::chain::msg::{Changes, Fetch, Redirect, Request, Rows, Scan, ScanFor, Update};
 use crate::coordinator;
 use crate::coordinator::msg::Install;
-use crate::kv::{self, Op, Value};
+use crate::kv::{self, Op, Refusal};
 
 /// No actor counts that far.
 const BEYOND: u64 = u64::MAX / 2;
@@ -15,8 +15,11 @@ const BEYOND: u64 = u64::MAX / 2;
 /// Whether an actor of a chain can have sent this.
 pub(super) fn is_believable(msg: &Msg) -> bool {
     match msg {
-        Msg::Request(Request { key, op, .. }) => op.check(key).is_ok(),
-        Msg::Update(Update { entry, .. }) => entry.op.check(&entry.key).is_ok(),
+        Msg::Request(Request { key, op, .. }) => check_request(key, op).is_ok(),
+        Msg::Update(Update { entry, .. }) => match entry.op.effects() {
+            Some(effects) => entry.key.is_empty() && effects.fits(),
+            None => entry.op.check(&entry.key).is_ok(),
+        },
         Msg::Scan(Scan { after, .. }) | Msg::ScanFor(ScanFor { after, .. }) => {
             after.iter().all(fits)
         }
@@ -45,13 +48,16 @@ pub(super) fn is_believable(msg: &Msg) -> bool {
     }
 }
 
-/// Whether a store takes this row of a client's.
-pub(super) fn is_storable(key: &kv::Key, value: &Value) -> bool {
-    Op::Put(value.clone()).check(key).is_ok()
+/// Refuses an operation or a batch that is beyond the limits.
+pub(super) fn check_request(key: &kv::Key, op: &Op) -> Result<(), Refusal> {
+    match op.batch() {
+        Some(batch) if *key == kv::Key::from("") && batch.fits() => Ok(()),
+        Some(_) | None => op.check(key),
+    }
 }
 
 fn fits(key: &kv::Key) -> bool {
-    Op::Get.check(key).is_ok()
+    kv::is_storable(key, None)
 }
 
 /// Whether rows of a transfer may have this key: a lane, or a client's key that a store takes.
@@ -79,10 +85,12 @@ fn is_part(Rows { after, rows, last, committed, .. }: &Rows) -> bool {
         && *committed < BEYOND
 }
 
-/// Whether this is a row that an entry touched, or the entry's own.
+/// Whether this is a row that an entry touched, the entry's own, or how far the tail is.
 fn is_change((key, row): &(Key, Row)) -> bool {
     match (key, row) {
         (Key::Log(_), Row::Touched { key, .. }) => fits(key),
+        (Key::Log(_), Row::Entry(entry)) => entry.op.written().is_some() && entry.keys().all(fits),
+        (Key::Committed, Row::Committed { index, .. }) => *index < BEYOND,
         (key, _) => is_transferable(key),
     }
 }

@@ -22,7 +22,7 @@
 
 mod mutants;
 
-use super::bounds::is_believable;
+use super::bounds::{check_request, is_believable};
 use super::{ChainActor, ChainState, Key, Msg, Reads, Row, Timeouts, Timer, View};
 use crate::chain::msg::{Invoke, Opened, Redirect, Reply, Request, Return};
 use crate::coordinator;
@@ -204,7 +204,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         if !state.takes(&id) {
             return;
         }
-        let refused = op.check(&key).err();
+        let refused = check_request(&key, &op).err();
         let pending = refused.is_none().then(|| (key.clone(), op.clone(), reads));
         let seq = id.seq;
         let target = self.target(state, &op, reads);

@@ -8,8 +8,9 @@ use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
 use std::fmt::{self, Debug, Formatter};
 
-/// One update, as it stands in logs and travels down the chain: an operation, not its result. Its
-/// outcome is a function of the entries before it, the same at every replica.
+/// One update, as it stands in logs and travels down the chain: an operation, or the
+/// [effects](Op::effects) of a batch. An operation's outcome is a function of the entries before
+/// it, the same at every replica.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Entry {
     /// Whose operation it is.
@@ -133,7 +134,8 @@ pub struct Redirect {
 }
 
 /// A replica to its successor, when it logs the entry, before that is durable; and again while
-/// nothing is acknowledged.
+/// nothing is acknowledged. Also a replica to its [listener](super::Replica::telling), when it has
+/// committed a batch.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Update {
     /// The head's term.
@@ -251,7 +253,9 @@ pub struct Changes {
     pub from: u64,
     /// For each entry, the rows that it touched, *as they are now*: never operations, for an
     /// operation needs the row that it is applied to, and the learner may not have that yet. With
-    /// them, from a tail that retains for members that return, goes the entry's own row.
+    /// them, from a tail that retains for members that return, goes the entry's own row. Of a
+    /// batch only the rows go that no later entry has replaced, so a change is no larger than its
+    /// entry; and a [`Row::Committed`] says up to where those later entries go.
     pub changes: Vec<Vec<(Key, Row)>>,
 }
 
@@ -323,5 +327,21 @@ impl Entry {
     /// How many bytes of key and values it carries.
     pub fn bytes(&self) -> usize {
         self.key.len() + self.op.bytes()
+    }
+
+    /// The keys of the rows that it touches.
+    pub fn keys(&self) -> impl Iterator<Item = &kv::Key> {
+        let writes = self.op.effects().into_iter().flat_map(|effects| &effects.writes);
+        let own = self.op.is_plain().then_some(&self.key);
+        writes.map(|(key, _)| key).chain(self.op.written().into_iter().flatten()).chain(own)
+    }
+
+    /// What is retained of it when it is committed: which rows it has touched.
+    pub(super) fn without_values(&self) -> Row {
+        let (id, key) = (self.id, self.key.clone());
+        if self.op.is_plain() {
+            return Row::Touched { id, key };
+        }
+        Row::Entry(Entry { id, key, op: Op::of_written(self.keys().cloned().collect()) })
     }
 }

@@ -9,9 +9,9 @@
 //!
 //! Six decisions to know before reading on:
 //!
-//! - **Entries are operations, and they apply when they commit, never before.** A replica's data is
-//!   the outcome of a prefix of one history, so no replica ever rolls data back, and an outcome is
-//!   the same everywhere.
+//! - **Entries apply when they commit, never before.** An entry is an operation, or the effects of
+//!   a batch. A replica's data is the outcome of a prefix of one history, so no replica ever rolls
+//!   data back, and an outcome is the same everywhere.
 //! - **Exactly once.** An operation's identity is `(gateway, incarnation, lane, seq)`. The head
 //!   admits it only if its `(incarnation, seq)` is greater than the newest of its lane in log *and*
 //!   operation table. What is committed is answered with its recorded outcome; what is in the log
@@ -43,15 +43,18 @@
 //! view changes; `teach` and `learn` say how a chain grows, at the tail and at the learner;
 //! `outage` says how it grows while a member is down; `rollback` and `resync` say what a member
 //! does whose disk went back, or whose rows differ; `rescue` says what one replica has where all
-//! others are lost. `mutants` has the wrong code of mutants: skip calls into it as you read.
+//! others are lost; `batches` says how a [`Machine`] is executed, and `overlay` which rows it sees.
+//! `mutants` has the wrong code of mutants: skip calls into it as you read.
 //!
 //! A replica's *successor* is the next member of the chain. A tail that has handed over to a
 //! learner has the learner as its successor, and is the learner's *predecessor*. The replica
 //! without a successor is the *last replica*: it commits, and replies.
 
+mod batches;
 mod learn;
 mod mutants;
 mod outage;
+mod overlay;
 mod reads;
 mod rescue;
 mod resync;
@@ -66,8 +69,9 @@ pub use reads::SCAN_KEYS;
 use super::bounds::is_believable;
 use super::term::Progress;
 use super::{ChainActor, ChainState, Entry, Key, Lease, Msg, Row, Timeouts, Timer, View, Window};
-use crate::chain::msg::{Redirect, Reply, Request, Scan, ScanFor};
+use crate::chain::msg::{Redirect, Reply, Request, Scan, ScanFor, Update};
 use crate::kv::{self, Op, OpId, Outcome};
+use crate::machine::Machine;
 use crate::mechanism::{Intact, Mechanism, Mechanisms, Rule, Rules, Without};
 use crate::store::Store;
 use serde::{Deserialize, Serialize};
@@ -89,6 +93,9 @@ const TRIM_ROWS: usize = 2;
 /// Up to how many bytes of values an entry keeps when it is committed and retained: to leave its
 /// row as it is costs nothing.
 const KEPT_BYTES: usize = 256;
+
+/// About how many bytes a store needs for a row, beside its key.
+const ROW_BYTES: usize = 64;
 
 /// Into how many stretches what is retained is divided.
 const STRETCHES: usize = 256;
@@ -115,6 +122,8 @@ pub struct Replica<S, M = Intact> {
     copies: usize,
     alone_with_lease: bool,
     pub(super) probes: bool,
+    machine: Option<&'static dyn Machine>,
+    listener: Option<Id>,
     pub(super) mechanisms: M,
     rules: Rules,
     store: PhantomData<S>,
@@ -176,7 +185,12 @@ pub struct Held {
 /// What an entry that is committed counts for where a bound says how many bytes are retained: its
 /// key, and about what a store needs for the rest.
 pub fn retained_bytes(key: &kv::Key) -> usize {
-    64 + key.len()
+    ROW_BYTES + key.len()
+}
+
+/// What an entry counts for that touches these keys. One that touches none takes room, too.
+fn weight<'a>(keys: impl Iterator<Item = &'a kv::Key>) -> usize {
+    keys.map(retained_bytes).sum::<usize>().max(ROW_BYTES)
 }
 
 /// How far a replica is in the extension of its chain.
@@ -237,6 +251,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             copies: 1,
             alone_with_lease: false,
             probes: false,
+            machine: None,
+            listener: None,
             mechanisms,
             rules: Rules::default(),
             store: PhantomData,
@@ -282,6 +298,19 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// do so. Most models leave it out, because the messages multiply their states.
     pub fn probing(mut self) -> Self {
         self.probes = true;
+        self
+    }
+
+    /// The same, executing batches by this machine. Without one it ignores them.
+    pub fn executing(mut self, machine: &'static dyn Machine) -> Self {
+        self.machine = Some(machine);
+        self
+    }
+
+    /// The same, sending each batch that it commits to an actor of its own process, as an
+    /// [`Update`]. That is how a node learns of [messages](kv::Effects::messages) and changed keys.
+    pub fn telling(mut self, listener: Id) -> Self {
+        self.listener = Some(listener);
         self
     }
 
@@ -404,20 +433,18 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         Request { id: op_id, key, op, .. }: Request,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        let entry = Entry { id: op_id, key, op };
         if state.view.head() != Some(id) {
             let view = state.view.clone();
-            return out.send(entry.id.gateway, Msg::Redirect(Redirect { view }));
+            return out.send(op_id.gateway, Msg::Redirect(Redirect { view }));
         }
         if !self.may_acknowledge(id, state) {
             return; // its gateway asks again
         }
-        match self.admission(state, &entry.id) {
+        match self.admission(state, &op_id) {
             Admission::Stale | Admission::Logged => return,
             Admission::Committed(outcome) => {
                 if self.mechanisms.has(Mechanism::RecordedOutcome) {
-                    let id = entry.id;
-                    out.send(id.gateway, Msg::Reply(Reply { id, outcome }));
+                    out.send(op_id.gateway, Msg::Reply(Reply { id: op_id, outcome }));
                 }
                 return;
             }
@@ -427,8 +454,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if self.is_full(&state.window) || awaits && !state.view.has_copies(self.copies) {
             return; // its gateway asks again
         }
+        let Some(op) = self.execute(state, op) else { return }; // as above
         let index = state.last() + 1;
-        self.take(id, state.to_mut(), index, entry, out);
+        self.take(id, state.to_mut(), index, Entry { id: op_id, key, op }, out);
     }
 
     pub(super) fn on_timeout(
@@ -484,20 +512,28 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Applies an entry. It is retained by a tail that teaches, and by any replica that retains for
     /// members that return: what they need no more goes meanwhile, except where a learner may need
     /// it.
-    fn commit(&self, id: Id, state: &mut ReplicaState<S>, index: u64, entry: &Entry) -> Outcome {
-        let outcome = state.apply(index, entry, self.lane(&entry.id));
+    fn commit(
+        &self,
+        id: Id,
+        state: &mut ReplicaState<S>,
+        (index, entry): (u64, Entry),
+        out: &mut Out<ChainActor<S, M>>,
+    ) -> Outcome {
+        let outcome = state.apply(index, &entry, self.lane(&entry.id));
         let returns = self.retain_bytes > 0;
         if returns || self.has_learner(id, state) && !state.has_handed_over(id) {
             if entry.op.bytes() > KEPT_BYTES && self.mechanisms.has(Mechanism::RowsNotOperations) {
-                let (id, key) = (entry.id, entry.key.clone());
-                state.store.put(Key::Log(index), Row::Touched { id, key });
+                state.store.put(Key::Log(index), entry.without_values());
             }
-            state.retain(index, &entry.key, self.retain_bytes);
+            state.retain(index, weight(entry.keys()), self.retain_bytes);
         } else {
             state.forget(index);
         }
         if returns && !self.has_learner(id, state) {
             state.trim(index, self.retain_bytes, TRIM_ROWS);
+        }
+        if let Some(listener) = self.listener.filter(|_| !entry.op.is_plain()) {
+            out.send(listener, Msg::Update(Update { term: state.progress.term, index, entry }));
         }
         outcome
     }
@@ -563,9 +599,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 }
 
 impl Held {
-    /// An entry is retained, of so many at the most.
-    fn add(&mut self, index: u64, key: &kv::Key, most: usize) {
-        let bytes = retained_bytes(key);
+    /// An entry of so many bytes is retained, of so many at the most.
+    fn add(&mut self, index: u64, bytes: usize, most: usize) {
         self.bytes += bytes;
         match self.stretches.back_mut() {
             Some((last, size)) if *last + 1 == index && *size < most / STRETCHES => {
@@ -603,7 +638,9 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
     pub fn is_whole(&self) -> bool {
         match &self.transfer {
             None | Some(Transfer::HandedOver) => true,
-            Some(Transfer::Learning { place, .. }) => *place == Place::Resuming,
+            Some(Transfer::Learning { place, .. }) => {
+                *place == Place::Resuming && self.committed >= self.whole_at()
+            }
         }
     }
 
@@ -638,11 +675,11 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
             let Some((last, _)) = page.last() else { break };
             from = Bound::Excluded(last.clone());
             for (key, row) in &page {
-                if let (Key::Log(index), Some((_, key))) = (key, row.touched()) {
+                if let (Key::Log(index), Some(_)) = (key, row.touched()) {
                     if self.held.bytes == 0 {
                         self.retained = *index;
                     }
-                    self.held.add(*index, key, most);
+                    self.held.add(*index, weight(row.keys()), most);
                 }
             }
         }
@@ -660,6 +697,16 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
 
     /// Applies an entry to data and operation table (at `lane`). `committed` moves with them.
     fn apply(&mut self, index: u64, entry: &Entry, lane: Key) -> Outcome {
+        let outcome = match entry.op.effects() {
+            Some(effects) => self.apply_effects(index, effects),
+            None => self.apply_operation(index, entry),
+        };
+        let OpId { incarnation, seq, .. } = entry.id;
+        self.store.put(lane, Row::Lane { incarnation, seq, outcome: outcome.clone() });
+        outcome
+    }
+
+    fn apply_operation(&mut self, index: u64, entry: &Entry) -> Outcome {
         let before = self.value(&entry.key);
         let (after, outcome) = entry.op.apply(before.as_ref());
         match (&before, after) {
@@ -678,18 +725,15 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
                 }
             }
         }
-        let OpId { incarnation, seq, .. } = entry.id;
-        let row = Row::Lane { incarnation, seq, outcome: outcome.clone() };
-        self.store.put(lane, row);
         outcome
     }
 
-    /// Everything up to `index` is committed, and that it touched this key is retained.
-    fn retain(&mut self, index: u64, key: &kv::Key, most: usize) {
+    /// Everything up to `index` is committed, and so many bytes of that entry are retained.
+    fn retain(&mut self, index: u64, bytes: usize, most: usize) {
         if self.held.bytes == 0 {
             self.retained = index;
         }
-        self.held.add(index, key, most);
+        self.held.add(index, bytes, most);
         self.has_committed(index);
     }
 

@@ -2,13 +2,20 @@
 
 use super::{Entry, Term, Transfer, View};
 use crate::coordinator;
-use crate::kv::{self, OpId, Outcome, Value};
+use crate::kv::{self, OpId, Outcome, Table, Value};
 use crate::store::OrderedKey;
 use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
+use std::cmp::Ordering;
+use std::ops::Bound::{self, Excluded, Included, Unbounded};
+use std::sync::Arc;
 
 /// The keys of a chain actor's store, a variant a table.
-#[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
+///
+/// They sort as the variants stand, but for the data and the tombstones of a machine's
+/// [tables](kv::Table), which come last.
+#[derive(Clone, Debug, Eq, Hash, PartialEq, Serialize, Deserialize)]
+#[serde(from = "WireKey", into = "WireKey")]
 pub enum Key {
     /// The newest view that the replica or gateway has installed; holds a [`Row::View`].
     View,
@@ -20,9 +27,10 @@ pub enum Key {
     Lane(Id, u32),
     /// An entry that is received and not yet known committed, which holds a [`Row::Entry`]; or one
     /// that is committed, and *retained* for a learner or for a member that returns, which holds
-    /// the same, or, where its values were long, a [`Row::Touched`].
+    /// the same, or, where its values were long, only its keys. No entry has the index 0: there a
+    /// [`Row::Committed`] says how far a learner has to commit until its rows are of one moment.
     Log(u64),
-    /// A client's key; holds a [`Row::Data`].
+    /// A client's key, or a row of a machine; holds a [`Row::Data`].
     Data(kv::Key),
     /// A coordinator's; holds a [`Row::Views`].
     Views(coordinator::Key),
@@ -33,6 +41,24 @@ pub enum Key {
     Tombstone(kv::Key),
     /// The newest term that the replica has entered; holds a [`Row::Term`].
     Term,
+}
+
+/// A [`Key`] as it is serialized.
+#[derive(Serialize, Deserialize)]
+#[serde(rename = "Key")]
+enum WireKey {
+    View,
+    Committed,
+    Started,
+    Lane(Id, u32),
+    Log(u64),
+    Data(kv::Key),
+    Views(coordinator::Key),
+    Transfer,
+    Tombstone(kv::Key),
+    Term,
+    MachineData(kv::RowKey),
+    MachineTombstone(kv::RowKey),
 }
 
 /// The rows of a chain actor's store.
@@ -94,10 +120,10 @@ impl Row {
             Row::Data { value, .. } => value.len(),
             Row::Entry(entry) => entry.bytes(),
             Row::Touched { key, .. } => key.len(),
+            Row::Lane { outcome, .. } => outcome.reply_bytes(),
             Row::View(_)
             | Row::Committed { .. }
             | Row::Incarnation(_)
-            | Row::Lane { .. }
             | Row::Views(_)
             | Row::Transfer(_)
             | Row::Tombstone { .. }
@@ -105,7 +131,15 @@ impl Row {
         }
     }
 
-    /// Of a row of the log: whose operation it is about, and which key that touches.
+    /// Of a row of the log: the keys of all rows that its entry touches.
+    pub fn keys(&self) -> impl Iterator<Item = &kv::Key> {
+        let entry = if let Row::Entry(entry) = self { Some(entry) } else { None };
+        let touched = if let Row::Touched { key, .. } = self { Some(key) } else { None };
+        entry.into_iter().flat_map(Entry::keys).chain(touched)
+    }
+
+    /// Of a row of the log: whose operation it is about, and which key that touches. A batch has
+    /// the empty key here: see [`keys`](Self::keys).
     pub fn touched(&self) -> Option<(OpId, &kv::Key)> {
         match self {
             Row::Entry(entry) => Some((entry.id, &entry.key)),
@@ -123,6 +157,101 @@ impl Row {
     }
 }
 
+impl Key {
+    /// The first key of each table that a learner copies, and the first key behind that table: the
+    /// operation table, clients' keys, and the rows of a machine.
+    pub(super) fn copied() -> [(Key, Key); 3] {
+        let machine = || kv::Key::of(Table::Keys, Arc::default());
+        [
+            (Key::Lane(Id::from(0), 0), Key::Log(0)),
+            (Key::Data("".into()), Key::Views(coordinator::Key::Decided)),
+            (Key::Data(machine()), Key::Tombstone(machine())),
+        ]
+    }
+
+    /// The bounds of the two tables of tombstones.
+    pub(super) fn tombstones() -> [(Bound<Key>, Bound<Key>); 2] {
+        let first = |table| Included(Key::Tombstone(kv::Key::of(table, Arc::default())));
+        [(first(Table::Plain), Excluded(Key::Term)), (first(Table::Keys), Unbounded)]
+    }
+
+    /// The first of its bytes.
+    fn table(&self) -> u8 {
+        match self {
+            Key::View => 0,
+            Key::Committed => 1,
+            Key::Started => 2,
+            Key::Lane(..) => 3,
+            Key::Log(_) => 4,
+            Key::Data(key) if key.is_plain() => 5,
+            Key::Views(_) => 6,
+            Key::Transfer => 7,
+            Key::Tombstone(key) if key.is_plain() => 8,
+            Key::Term => 9,
+            Key::Data(_) => 10,
+            Key::Tombstone(_) => 11,
+        }
+    }
+}
+
+impl Ord for Key {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.table().cmp(&other.table()).then_with(|| match (self, other) {
+            (Key::Lane(id, lane), Key::Lane(other, its)) => (id, lane).cmp(&(other, its)),
+            (Key::Log(index), Key::Log(other)) => index.cmp(other),
+            (Key::Data(key), Key::Data(other)) | (Key::Tombstone(key), Key::Tombstone(other)) => {
+                key.cmp(other)
+            }
+            (Key::Views(key), Key::Views(other)) => key.cmp(other),
+            _ => Ordering::Equal,
+        })
+    }
+}
+
+impl PartialOrd for Key {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl From<Key> for WireKey {
+    fn from(key: Key) -> Self {
+        match key {
+            Key::View => WireKey::View,
+            Key::Committed => WireKey::Committed,
+            Key::Started => WireKey::Started,
+            Key::Lane(id, lane) => WireKey::Lane(id, lane),
+            Key::Log(index) => WireKey::Log(index),
+            Key::Data(key) if key.is_plain() => WireKey::Data(key),
+            Key::Views(key) => WireKey::Views(key),
+            Key::Transfer => WireKey::Transfer,
+            Key::Tombstone(key) if key.is_plain() => WireKey::Tombstone(key),
+            Key::Term => WireKey::Term,
+            Key::Data(key) => WireKey::MachineData(key.into()),
+            Key::Tombstone(key) => WireKey::MachineTombstone(key.into()),
+        }
+    }
+}
+
+impl From<WireKey> for Key {
+    fn from(key: WireKey) -> Self {
+        match key {
+            WireKey::View => Key::View,
+            WireKey::Committed => Key::Committed,
+            WireKey::Started => Key::Started,
+            WireKey::Lane(id, lane) => Key::Lane(id, lane),
+            WireKey::Log(index) => Key::Log(index),
+            WireKey::Data(key) => Key::Data(key),
+            WireKey::Views(key) => Key::Views(key),
+            WireKey::Transfer => Key::Transfer,
+            WireKey::Tombstone(key) => Key::Tombstone(key),
+            WireKey::Term => Key::Term,
+            WireKey::MachineData(key) => Key::Data(key.into()),
+            WireKey::MachineTombstone(key) => Key::Tombstone(key.into()),
+        }
+    }
+}
+
 impl OrderedKey for Key {
     fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
@@ -133,21 +262,17 @@ impl OrderedKey for Key {
     /// A byte that names the table, then the parts, numbers in big-endian order.
     fn write_bytes(&self, bytes: &mut Vec<u8>) {
         let id_bytes = |id: &Id| (usize::from(*id) as u64).to_be_bytes();
-        let mut write = |parts: &[&[u8]]| {
-            parts.iter().for_each(|part| bytes.extend_from_slice(part));
-        };
+        bytes.push(self.table());
         match self {
-            Key::View => write(&[&[0]]),
-            Key::Committed => write(&[&[1]]),
-            Key::Started => write(&[&[2]]),
-            Key::Lane(id, lane) => write(&[&[3], &id_bytes(id), &lane.to_be_bytes()]),
-            Key::Log(index) => write(&[&[4], &index.to_be_bytes()]),
-            Key::Data(key) => write(&[&[5], &key[..]]),
-            Key::Views(coordinator::Key::Decided) => write(&[&[6, 0]]),
-            Key::Views(coordinator::Key::Vote) => write(&[&[6, 1]]),
-            Key::Transfer => write(&[&[7]]),
-            Key::Tombstone(key) => write(&[&[8], &key[..]]),
-            Key::Term => write(&[&[9]]),
+            Key::View | Key::Committed | Key::Started | Key::Transfer | Key::Term => {}
+            Key::Lane(id, lane) => bytes.extend(id_bytes(id).into_iter().chain(lane.to_be_bytes())),
+            Key::Log(index) => bytes.extend(index.to_be_bytes()),
+            Key::Data(key) | Key::Tombstone(key) => {
+                bytes.extend((!key.is_plain()).then_some(key.table() as u8));
+                bytes.extend_from_slice(key);
+            }
+            Key::Views(coordinator::Key::Decided) => bytes.push(0),
+            Key::Views(coordinator::Key::Vote) => bytes.push(1),
         }
     }
 
@@ -169,6 +294,10 @@ impl OrderedKey for Key {
             (7, []) => Key::Transfer,
             (8, key) => Key::Tombstone(key.into()),
             (9, []) => Key::Term,
+            (10, [1, key @ ..]) => Key::Data(kv::Key::of(Table::Keys, key.into())),
+            (10, [2, key @ ..]) => Key::Data(kv::Key::of(Table::Parts, key.into())),
+            (11, [1, key @ ..]) => Key::Tombstone(kv::Key::of(Table::Keys, key.into())),
+            (11, [2, key @ ..]) => Key::Tombstone(kv::Key::of(Table::Parts, key.into())),
             _ => return None,
         })
     }
@@ -181,6 +310,7 @@ mod tests {
     #[test]
     fn bytes_of_keys_sort_as_the_keys_do() {
         let id = |n: usize| Id::from(n);
+        let row = |table, key: &str| kv::Key::of(table, key.as_bytes().into());
         let mut keys = vec![
             Key::View,
             Key::Committed,
@@ -199,6 +329,11 @@ mod tests {
             Key::Transfer,
             Key::Tombstone("a".into()),
             Key::Term,
+            Key::Data(row(Table::Keys, "")),
+            Key::Data(row(Table::Keys, "b")),
+            Key::Data(row(Table::Parts, "a")),
+            Key::Tombstone(row(Table::Keys, "b")),
+            Key::Tombstone(row(Table::Parts, "a")),
         ];
         for key in &keys {
             assert_eq!(Key::from_bytes(&key.to_bytes()).as_ref(), Some(key));
@@ -207,6 +342,7 @@ mod tests {
         keys.reverse();
         keys.sort_by_key(Key::to_bytes);
         assert_eq!(keys, sorted);
+        assert!(keys.is_sorted_by(|one, next| one < next));
         for foreign in [&[][..], &[0, 0], &[3, 1], &[9, 0], &[10], &[4, 1, 2, 3]] {
             assert_eq!(Key::from_bytes(foreign), None);
         }

@@ -1,11 +1,13 @@
 //! The part of a replica's log that is not known to be committed.
 
 use super::Entry;
-use crate::kv::{Key, OpId};
+use crate::kv::{Effects, Key, OpId};
 use stateright::actor::Id;
 use std::collections::btree_map::Entry::Occupied;
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::ops::Bound::{self, Excluded, Included, Unbounded};
+use std::ops::RangeBounds;
 
 /// The entries above `committed`, by index, and what finds them by key and by lane. All of it is
 /// volatile: the entries are mirrors of the store's log.
@@ -14,7 +16,8 @@ pub struct Window {
     /// With their indexes, in ascending order. A key is *dirty* exactly if one of them touches it.
     entries: VecDeque<(u64, Entry)>,
     /// The [`mark`] of each entry's key, in the same order. A read goes through all of them, which
-    /// is quick, and a write has no map of keys to keep up to date.
+    /// is quick, and a write has no map of keys to keep up to date. (The writes of a batch are
+    /// sorted, and there are few batches here.)
     marks: VecDeque<u32>,
     /// The newest entry of each lane of each gateway, and its index.
     lanes: BTreeMap<(Id, u32), (OpId, u64)>,
@@ -111,23 +114,37 @@ impl Window {
         self.entries.len()
     }
 
+    /// The effects of the batches here, in order.
+    pub(super) fn effects(&self) -> impl DoubleEndedIterator<Item = (u64, &Effects)> {
+        self.entries.iter().filter_map(|(index, entry)| Some((*index, entry.op.effects()?)))
+    }
+
     /// Whether an entry here touches the key.
     pub fn is_dirty(&self, key: &Key) -> bool {
-        let mark = mark(key);
-        let mut marked = self.marks.iter().zip(&self.entries);
-        self.marks.contains(&mark)
-            && marked.any(|(it, (_, entry))| *it == mark && entry.key == *key)
+        let mut own = None;
+        self.marks.iter().zip(&self.entries).any(|(it, (_, entry))| match entry.op.effects() {
+            Some(effects) => effects.write(key).is_some(),
+            None => *it == *own.get_or_insert_with(|| mark(key)) && entry.key == *key,
+        })
     }
 
     /// Whether an entry of this gateway touches the key.
     pub(super) fn is_written_by(&self, gateway: Id, key: &Key) -> bool {
-        self.entries.iter().any(|(_, entry)| entry.id.gateway == gateway && entry.key == *key)
+        let mut own = self.entries.iter().filter(|(_, entry)| entry.id.gateway == gateway);
+        own.any(|(_, entry)| entry.keys().any(|touched| touched == key))
     }
 
     /// Whether an entry here touches a key behind `after`, up to `upto`; without them, any.
     pub fn is_dirty_within(&self, after: Option<&Key>, upto: Option<&Key>) -> bool {
-        let is_within = |key| after < Some(key) && upto.is_none_or(|upto| key <= upto);
-        self.entries.iter().any(|(_, entry)| is_within(&entry.key))
+        self.is_dirty_between(after.map_or(Unbounded, Excluded), upto.map_or(Unbounded, Included))
+    }
+
+    /// Whether an entry here touches a key between two bounds.
+    pub(super) fn is_dirty_between(&self, from: Bound<&Key>, to: Bound<&Key>) -> bool {
+        self.entries.iter().any(|(_, entry)| match entry.op.effects() {
+            Some(effects) => !effects.within(from, to).is_empty(),
+            None => (from, to).contains(&entry.key),
+        })
     }
 
     /// The newest operation here of the same lane as `id`.

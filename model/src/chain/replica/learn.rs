@@ -21,18 +21,20 @@
 //!   entries as the last replica, and then they are in its log again. Changes show what later
 //!   entries left, and an entry of the log would be applied to that once more. The learner is in
 //!   doubt, so the head tells it what of its log is committed.
+//! - **It knows when its rows are of one moment.** Until it has caught up with what the tail had
+//!   committed when that sent the newest rows, it may hold half of a batch. It keeps that index
+//!   durably, and is not [whole](ReplicaState::is_whole) before.
 //! - **It answers no reads**, has no lease, and is asked for none, until a view appends it.
 //!
 //! Both loops, of parts and of changes, are driven by the learner, with one message of each under
 //! way; a timer asks again. So a tail is not flooded, nothing is sent that finds no room, and
 //! losing any one message loses nothing.
 
-use super::{Held, Replica, ReplicaState, TRIM_ROWS, Transfer, mutants};
-use crate::chain::bounds::is_storable;
+use super::{Held, Replica, ReplicaState, TRIM_ROWS, Transfer, mutants, weight};
 use crate::chain::msg::{Caught, Changes, Fetch, Resume, Resumed, Rows};
 use crate::chain::term::Progress;
 use crate::chain::{ChainActor, Key, Msg, Row, Timer, Window};
-use crate::coordinator;
+use crate::kv::is_storable;
 use crate::mechanism::{Mechanism, Mechanisms};
 use crate::store::Store;
 use serde::{Deserialize, Serialize};
@@ -227,6 +229,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             state.has_committed(committed);
             (state.retained, state.held) = (committed + 1, Held::default());
         }
+        if self.machine.is_some() {
+            state.await_whole(committed);
+        }
         let end = rows.last().map(|(key, _)| key.clone());
         for (key, row) in rows {
             self.merge(state, key, row, false);
@@ -272,9 +277,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             for (key, row) in change {
                 if let Key::Log(at) = key {
                     own = Some(row).filter(|_| at == index && self.retain_bytes > 0);
-                    continue;
+                } else if let Row::Committed { index, .. } = row {
+                    state.await_whole(index);
+                } else {
+                    self.merge(state, key, row, buries);
                 }
-                self.merge(state, key, row, buries);
             }
             if index > state.committed {
                 mutants::before_retaining(self, state, index);
@@ -289,10 +296,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// Everything up to `index` is committed; the tail has sent its own row of that entry, or none.
     fn retain_change(&self, state: &mut ReplicaState<S>, index: u64, own: Option<Row>) {
-        match own.as_ref().and_then(Row::touched) {
-            Some((_, key)) => {
-                state.retain(index, key, self.retain_bytes);
-                own.into_iter().for_each(|row| state.store.put(Key::Log(index), row));
+        match own.filter(|row| row.touched().is_some()) {
+            Some(row) => {
+                state.retain(index, weight(row.keys()), self.retain_bytes);
+                state.store.put(Key::Log(index), row);
                 state.trim(index, self.retain_bytes, TRIM_ROWS);
             }
             None => state.forget(index),
@@ -304,7 +311,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     fn merge(&self, state: &mut ReplicaState<S>, key: Key, row: Row, buries: bool) {
         match (key, row) {
             (Key::Data(key), Row::Data { index, value }) => {
-                if !is_storable(&key, &value) {
+                if !is_storable(&key, Some(&value)) {
                     return; // no tail sends this, and no store takes it
                 }
                 let tombstone = Key::Tombstone(key.clone());
@@ -316,7 +323,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                 if buried.max(here) > Some(index) && self.mechanisms.has(Mechanism::RowsByAge) {
                     return;
                 }
-                if here.is_none() {
+                if here.is_none() && key.is_counted() {
                     state.keys += 1;
                 }
                 if buried.is_some() {
@@ -330,7 +337,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                     return;
                 }
                 if here.is_some() {
-                    state.keys -= 1;
+                    state.keys = state.keys.saturating_sub(key.is_counted().into());
                     state.store.delete(&Key::Data(key.clone()));
                 }
                 if buries {
@@ -379,6 +386,19 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         self.transfer = Some(transfer);
     }
 
+    /// Up to where it has to commit until its rows are of one moment.
+    pub(super) fn whole_at(&self) -> u64 {
+        let Some(Row::Committed { index, .. }) = self.store.get(&Key::Log(0)) else { return 0 };
+        index
+    }
+
+    /// It takes rows of a tail that had committed so far.
+    fn await_whole(&mut self, index: u64) {
+        if index > self.committed.max(self.whole_at()) {
+            self.store.put(Key::Log(0), Row::Committed { index, keys: 0 });
+        }
+    }
+
     /// Removes what it had received and did not know committed: others may be committed there.
     fn drop_log(&mut self) {
         let (own, last) = (Key::Log(self.committed), Key::Log(u64::MAX)); // a window is bounded
@@ -389,12 +409,13 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
 
     /// Removes some rows of those that it held; says whether there were any.
     fn empty(&mut self, limit: usize) -> bool {
-        let (first, end) = (Key::Lane(Id::from(0), 0), Key::Views(coordinator::Key::Decided));
-        let mut rows = self.page(Bound::Included(&first), Bound::Excluded(&end), limit);
-        if rows.is_empty() {
-            let (first, end) = (Key::Tombstone("".into()), Key::Term);
-            rows = self.page(Bound::Included(&first), Bound::Excluded(&end), limit);
-        }
+        let [(lanes, _), (_, plain), (machine, _)] = Key::copied();
+        let [tombstones, _] = Key::tombstones();
+        let held = (Bound::Included(lanes), Bound::Excluded(plain));
+        let tables = [held, tombstones, (Bound::Included(machine), Bound::Unbounded)];
+        let mut pages =
+            tables.iter().map(|(from, to)| self.page(from.as_ref(), to.as_ref(), limit));
+        let rows = pages.find(|rows| !rows.is_empty()).unwrap_or_default();
         for (key, _) in &rows {
             self.store.delete(key);
         }
@@ -411,12 +432,13 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
 
     /// Removes some tombstones, and says whether there were any. Those that are left do no harm.
     pub(super) fn drop_tombstones(&mut self, limit: usize) -> bool {
-        let first = Key::Tombstone("".into());
-        let rows = self.store.scan(Bound::Included(&first), Bound::Excluded(&Key::Term), limit);
-        for (key, _) in &rows {
+        let keys =
+            Key::tombstones().map(|(from, to)| self.store.keys(from.as_ref(), to.as_ref(), limit));
+        let keys = keys.concat();
+        for key in &keys {
             self.store.delete(key);
         }
-        !rows.is_empty()
+        !keys.is_empty()
     }
 }
 

@@ -29,7 +29,7 @@ use std::ops::Bound;
 pub const SCAN_KEYS: u32 = 1024;
 
 /// Which replica answers a read.
-enum Answers {
+pub(super) enum Answers {
     /// The replica that was asked.
     Here,
     /// The tail of its view.
@@ -45,15 +45,19 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         &self,
         id: Id,
         state: &ReplicaState<S>,
-        Request { id: op_id, key, reads, .. }: Request,
+        request: Request,
         out: &mut Out<ChainActor<S, M>>,
     ) {
         let learner =
             state.view.learner() == Some(id) && self.mechanisms.lacks(Mechanism::LearnerSilent);
         if !state.view.chain.contains(&id) && !learner {
             let view = state.view.clone();
-            return out.send(op_id.gateway, Msg::Redirect(Redirect { view }));
+            return out.send(request.id.gateway, Msg::Redirect(Redirect { view }));
         }
+        if let Some(batch) = request.op.batch() {
+            return self.on_reads(id, state, &request, batch, out);
+        }
+        let Request { id: op_id, key, reads, .. } = request;
         if reads == Reads::Eventual {
             let (_, outcome) = state.peek(&key, &Op::Get);
             return out.send(op_id.gateway, Msg::Reply(Reply { id: op_id, outcome }));
@@ -75,7 +79,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Which replica may say how keys stand of which some are dirty here, or none.
-    fn who_answers(&self, id: Id, state: &ReplicaState<S>, is_dirty: bool) -> Answers {
+    pub(super) fn who_answers(&self, id: Id, state: &ReplicaState<S>, is_dirty: bool) -> Answers {
         let learner =
             state.view.learner() == Some(id) && self.mechanisms.lacks(Mechanism::LearnerSilent);
         if !state.view.chain.contains(&id) && !learner {
@@ -114,12 +118,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         ScanFor { client, ticket, after, limit }: ScanFor,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        let first = Key::Data("".into());
+        let [_, (first, end), _] = Key::copied();
         let from = after.clone().map(Key::Data);
         let from = from.as_ref().map_or(Bound::Included(&first), Bound::Excluded);
         let most = limit.min(SCAN_KEYS) as usize;
-        // Other tables come after this one.
-        let keys = state.store.keys(from, Bound::Unbounded, most).into_iter();
+        let keys = state.store.keys(from, Bound::Excluded(&end), most).into_iter();
         let keys: Vec<_> =
             keys.map_while(|key| if let Key::Data(key) = key { Some(key) } else { None }).collect();
         // A page that is not full goes to the end, and a client that asks for none wants to know of

@@ -43,7 +43,7 @@ use super::{PART_BYTES, Replica, ReplicaState, Transfer, mutants};
 use crate::chain::msg::{Caught, Changes, Fetch, Resume, Resumed, Rows};
 use crate::chain::{ChainActor, Key, Msg, Report, Row, Timer};
 use crate::coordinator;
-use crate::kv::{self, OpId};
+use crate::kv::OpId;
 use crate::mechanism::{Mechanism, Mechanisms};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
@@ -236,11 +236,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let (first, to) = (Key::Log(from), Key::Log(state.committed));
         let log = state.page(Bound::Included(&first), Bound::Included(&to), self.part_rows);
         let mut bytes = 0;
-        log.iter().filter_map(|(_, row)| row.touched()).all(|(_, key)| {
-            let row = state.store.get(&Key::Data(key.clone()));
-            bytes += row.map_or(0, |row| row.bytes());
-            bytes <= LITTLE
-        })
+        let is_more = log.iter().map(|(_, row)| row.bytes()).sum::<usize>() > PART_BYTES
+            && log.last().is_some_and(|(last, _)| *last != to);
+        !is_more
+            && log.iter().flat_map(|(_, row)| row.keys()).all(|key| {
+                let row = state.store.get(&Key::Data(key.clone()));
+                bytes += row.map_or(0, |row| row.bytes());
+                bytes <= LITTLE
+            })
     }
 
     /// Sends what the retained entries from `from` on touched, as far as one message goes.
@@ -260,72 +263,84 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let mut bytes = 0;
         let mut changes = Vec::new();
         for (next, (index, row)) in (from..).zip(log) {
-            let Some((id, key)) = row.touched() else { break };
+            let Some((id, _)) = row.touched() else { break };
             if index != Key::Log(next) {
                 break; // there is a gap, and nothing that this replica says leads here
             }
-            let mut touched = self.touched(state, &id, key);
+            let is_batch = matches!(&row, Row::Entry(entry) if !entry.op.is_plain());
+            let mut touched = self.touched(state, &id, &row, is_batch.then_some(next));
             if self.retain_bytes > 0 {
-                touched.push((index, Row::Touched { id, key: key.clone() }));
+                let own = if let Row::Entry(entry) = &row { entry.without_values() } else { row };
+                touched.push((index, own));
             }
-            bytes += touched.iter().map(|(_, row)| row.bytes()).sum::<usize>();
+            bytes += touched.iter().map(|(key, row)| size(key, row)).sum::<usize>();
             changes.push(touched);
             if bytes > PART_BYTES {
                 break;
             }
         }
+        let is_all = from + changes.len() as u64 > state.committed;
+        if let Some(first) = changes.first_mut().filter(|_| self.machine.is_some() && !is_all) {
+            first.push((Key::Committed, Row::Committed { index: state.committed, keys: 0 }));
+        }
         out.send(learner, Msg::Changes(Changes { since, from, changes }));
     }
 
-    /// The rows that an operation on a key touched, as they are now; a tombstone for a key that is
-    /// not there.
-    fn touched(&self, state: &ReplicaState<S>, id: &OpId, key: &kv::Key) -> Vec<(Key, Row)> {
-        let data = Key::Data(key.clone());
-        let data = match state.store.get(&data) {
-            Some(row) => (data, row),
-            None => {
-                let index = state.committed;
-                (Key::Tombstone(key.clone()), Row::Tombstone { index })
-            }
-        };
+    /// The rows that an entry touched, as they are now; a tombstone for a key that is not there.
+    ///
+    /// Of the `batch` at an index, rows that a later entry has replaced are left to that entry.
+    /// Otherwise one small entry could have touched more than any message holds.
+    fn touched(
+        &self,
+        state: &ReplicaState<S>,
+        id: &OpId,
+        entry: &Row,
+        batch: Option<u64>,
+    ) -> Vec<(Key, Row)> {
+        let data = entry.keys().map(|key| match state.store.get(&Key::Data(key.clone())) {
+            Some(row) => (Key::Data(key.clone()), row),
+            None => (Key::Tombstone(key.clone()), Row::Tombstone { index: state.committed }),
+        });
         let lane = self.lane(id);
         let row = state.store.get(&lane);
         let row = row.filter(|_| self.mechanisms.has(Mechanism::LanesTransferred));
-        [Some(data), row.map(|row| (lane, row))].into_iter().flatten().collect()
+        let is_replaced = |row: &Row, at: u64| {
+            matches!(row, Row::Data { index, .. } if *index > at)
+                || matches!(row, Row::Lane { incarnation, seq, .. }
+                    if (*incarnation, *seq) > (id.incarnation, id.seq))
+        };
+        let rows = data.chain(row.map(|row| (lane, row)));
+        rows.filter(|(_, row)| !batch.is_some_and(|at| is_replaced(row, at))).collect()
     }
 
     /// The rows after a key, as many as a part has, and whether there are no others: the operation
     /// table, then the data.
     fn part(&self, state: &ReplicaState<S>, after: Option<&Key>) -> (Vec<(Key, Row)>, bool) {
-        let (first, log, data) = (Key::Lane(Id::from(0), 0), Key::Log(0), Key::Data("".into()));
-        let from = after.map_or(Bound::Included(&first), Bound::Excluded);
-        let with_lanes = self.mechanisms.has(Mechanism::LanesTransferred);
-        let mut rows = match after {
-            Some(Key::Data(_)) => Vec::new(),
-            _ if !with_lanes => Vec::new(),
-            _ => state.page(from, Bound::Excluded(&log), self.part_rows),
-        };
-        if let Some(room) = self.part_rows.checked_sub(rows.len()).filter(|room| *room > 0) {
-            let from = match after {
-                Some(Key::Data(_)) => from,
-                _ => Bound::Included(&data),
-            };
-            let end = Key::Views(coordinator::Key::Decided);
-            rows.extend(state.page(from, Bound::Excluded(&end), room));
-        }
-        let end = Key::Views(coordinator::Key::Decided);
-        let is_empty = |from, to| state.store.scan(from, Bound::Excluded(to), 1).is_empty();
-        let last = match rows.last() {
-            None => true,
-            Some((key @ Key::Data(_), _)) => is_empty(Bound::Excluded(key), &end),
-            Some((lane, _)) => {
-                let whole = self.mechanisms.has(Mechanism::TableWhole);
-                is_empty(Bound::Included(&data), &end)
-                    && (!whole || is_empty(Bound::Excluded(lane), &log))
+        let mut rows = Vec::new();
+        for (first, end) in Key::copied() {
+            let is_lanes = matches!(first, Key::Lane(..));
+            if after >= Some(&end) || is_lanes && self.mechanisms.lacks(Mechanism::LanesTransferred)
+            {
+                continue;
             }
-        };
-        (rows, last)
+            let from = after.filter(|after| **after >= first);
+            let from = from.map_or(Bound::Included(&first), Bound::Excluded);
+            let page = state.page(from, Bound::Excluded(&end), self.part_rows - rows.len());
+            let from = page.last().map_or(from, |(last, _)| Bound::Excluded(last));
+            let has_more = !state.store.keys(from, Bound::Excluded(&end), 1).is_empty();
+            rows.extend(page);
+            if has_more && (!is_lanes || self.mechanisms.has(Mechanism::TableWhole)) {
+                return (rows, false);
+            }
+        }
+        (rows, true)
     }
+}
+
+/// How many bytes a row of a change counts for.
+fn size(key: &Key, row: &Row) -> usize {
+    let (Key::Data(key) | Key::Tombstone(key)) = key else { return row.bytes() };
+    key.len() + row.bytes()
 }
 
 impl<S: Store<Key, Row>> ReplicaState<S> {

@@ -244,8 +244,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     ) {
         let (epoch, first) = (state.view.epoch, state.committed + 1);
         while let Some((index, entry)) = state.window.pop(upto) {
-            let outcome = self.commit(id, state, index, &entry);
             let op_id = entry.id;
+            let outcome = self.commit(id, state, (index, entry), out);
             if self.may_acknowledge(id, state) {
                 out.send(op_id.gateway, Msg::Reply(Reply { id: op_id, outcome }));
             }
@@ -282,8 +282,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         let state = state.to_mut();
         state.resent = 0;
-        while let Some((index, entry)) = state.window.pop(index) {
-            self.commit(id, state, index, &entry);
+        while let Some(entry) = state.window.pop(index) {
+            self.commit(id, state, entry, out);
         }
         state.save_committed(out);
         if let Some(predecessor) = self.predecessor(id, state) {

@@ -1,0 +1,103 @@
+//! Batches: executed once at the head, applied by every replica, and read at any member.
+//!
+//! - **The head executes** a batch against all that it has logged, committed or not. The entry
+//!   holds the writes and the replies. So it is valid only behind the entries on which it was
+//!   executed. `take` sees to that: two entries are the same only if their effects are, and a
+//!   replica that replaces an entry drops all later ones.
+//! - **No reply leaves before its entry is committed**, even if it writes nothing: it has read rows
+//!   that may never be committed.
+//! - **The others execute nothing.** They apply the writes when the entry commits, in one save.
+//! - **A read is dirty** if the window writes any row or range that it has read. A clean one is one
+//!   moment of the chain, as a clean key is in `reads`. The unit is a run, so that a client's later
+//!   read is never older than its earlier one.
+//!
+//! A log may also hold operations, which earlier releases have written, or clients without batches.
+//! They stay as they are, and apply when they commit. The head executes nothing behind one until
+//! then.
+
+use super::overlay::{Committed, Overlaid};
+use super::reads::Answers;
+use super::{Replica, ReplicaState};
+use crate::chain::msg::{Reply, Request};
+use crate::chain::{ChainActor, Key, Msg, Reads, Row};
+use crate::kv::{Batch, Effects, Op, Outcome, Value};
+use crate::machine::Rows;
+use crate::mechanism::Mechanisms;
+use crate::store::Store;
+use stateright::actor::{Id, Out};
+
+/// After how many bytes of replies a member executes no further run of a batch of reads.
+const READ_BYTES: usize = 1 << 20;
+
+/// What a row that was read counts for in that: short replies may take long, too.
+const ROW_BYTES: usize = 64;
+
+impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
+    /// What the head logs for a request: an operation as it is, and of a batch its effects. Nothing
+    /// where a batch cannot be executed at this moment.
+    pub(super) fn execute(&self, state: &ReplicaState<S>, op: Op) -> Option<Op> {
+        let Some(batch) = op.batch() else { return Some(op) };
+        let window = &state.window;
+        if window.iter().any(|(_, entry)| entry.op.is_plain()) {
+            return None;
+        }
+        let rows = Overlaid { state, window };
+        let effects = self.machine?.execute(batch, state.last() + 1, &rows);
+        if effects.fits() {
+            return Some(Op::of_effects(effects));
+        }
+        // No successor would take it. Without replies it says that nothing was executed.
+        let keys = rows.keys();
+        Some(Op::of_effects(Effects::new(Vec::new(), keys, Vec::new())))
+    }
+
+    /// A member answers the runs of a batch that it may answer, and leaves the others open: their
+    /// clients ask the tail. If it may answer none, it asks the tail itself.
+    pub(super) fn on_reads(
+        &self,
+        id: Id,
+        state: &ReplicaState<S>,
+        request: &Request,
+        batch: &Batch,
+        out: &mut Out<ChainActor<S, M>>,
+    ) {
+        let Some(machine) = self.machine else { return };
+        let who = |is_dirty| match request.reads {
+            Reads::Eventual => Answers::Here,
+            Reads::Tail | Reads::Any => self.who_answers(id, state, is_dirty),
+        };
+        let (Answers::Here, if_dirty) = (who(false), who(true)) else { return };
+        let mut room = READ_BYTES;
+        let answer = |run| {
+            if room == 0 {
+                return Some(Value::from(""));
+            }
+            let rows = Committed::of(state);
+            let reply = machine.read(run, room, &rows);
+            room = room.saturating_sub(reply.len() + rows.read.get() * ROW_BYTES);
+            (!rows.is_dirty.get() || matches!(if_dirty, Answers::Here)).then_some(reply)
+        };
+        let replies: Vec<_> = batch.runs.iter().map(answer).collect();
+        if replies.iter().flatten().any(|reply| !reply.is_empty()) || !replies.contains(&None) {
+            let (id, outcome) = (request.id, Outcome::of_runs(replies));
+            out.send(id.gateway, Msg::Reply(Reply { id, outcome }));
+        } else if let Answers::Tail(tail) = if_dirty {
+            out.send(tail, Msg::Request(request.clone()));
+        }
+    }
+}
+
+impl<S: Store<Key, Row>> ReplicaState<S> {
+    /// Applies the effects of the entry at `index`. No row is read for that.
+    pub(super) fn apply_effects(&mut self, index: u64, effects: &Effects) -> Outcome {
+        for (key, value) in &effects.writes {
+            let key = Key::Data(key.clone());
+            match value.clone() {
+                Some(value) => self.store.put(key, Row::Data { index, value }),
+                None => self.store.delete(&key),
+            }
+        }
+        self.keys = effects.keys;
+        effects.outcome()
+    }
+}

@@ -1,0 +1,218 @@
+//! Batches, and what executing them yields: see [`machine`](crate::machine).
+//!
+//! [`Op`] and [`Outcome`] are closed enums, which programs match on. So these travel as a [`Value`]
+//! that holds no bytes, in an [`Op::Put`] with the empty key or in an [`Outcome::Value`]. Only this
+//! module and `wire` know that. All other code asks [`Op::batch`], [`Op::effects`] and
+//! [`Outcome::replies`].
+
+use super::{Content, Key, MAX_KEY_BYTES, Op, Outcome, Value};
+use serde::{Deserialize, Serialize};
+use std::ops::Bound::{self, Unbounded};
+use std::ops::RangeBounds;
+use std::sync::Arc;
+
+/// The most bytes of a batch, and of its effects.
+pub const MAX_BATCH_BYTES: usize = 8 << 20;
+
+/// The most rows that one batch writes.
+pub const MAX_WRITES: usize = 100_000;
+
+/// The longest row that a machine writes, in bytes.
+pub const MAX_ROW_BYTES: usize = 2 << 20;
+
+/// Commands of several clients, as one request.
+#[derive(Clone, Debug, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
+#[non_exhaustive]
+pub struct Batch {
+    /// Whether any member may answer it. Then it changes nothing.
+    pub is_read: bool,
+    /// The commands of each client, in a form that only the machine knows.
+    pub runs: Vec<Value>,
+    /// What several runs may refer to, such as the text of a script.
+    pub shared: Vec<Value>,
+}
+
+/// What a batch does, on the log prefix on which it was executed.
+#[derive(Clone, Debug, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
+#[non_exhaustive]
+pub struct Effects {
+    /// The new value of each row, or none to delete it, in ascending order of keys.
+    #[serde(with = "super::wire::writes")]
+    pub writes: Vec<(Key, Option<Value>)>,
+    /// How many clients' keys there are afterwards.
+    pub keys: u64,
+    /// The reply to each run.
+    pub replies: Vec<Value>,
+    /// What every member tells its listener when this is committed.
+    pub messages: Vec<Value>,
+}
+
+/// What a [`Value`] holds in place of bytes.
+#[derive(Debug, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
+pub(super) enum Payload {
+    /// In a request.
+    Batch(Batch),
+    /// In an entry of the log.
+    Effects(Effects),
+    /// In an entry that is committed and retained: which rows it wrote.
+    Wrote(#[serde(with = "super::wire::keys")] Vec<Key>),
+    /// In a reply.
+    Replies(Vec<Option<Value>>),
+}
+
+impl Batch {
+    /// Runs that may write.
+    pub fn writing(runs: Vec<Value>, shared: Vec<Value>) -> Self {
+        Batch { is_read: false, runs, shared }
+    }
+
+    /// Runs that only read.
+    pub fn reading(runs: Vec<Value>) -> Self {
+        Batch { is_read: true, runs, shared: Vec::new() }
+    }
+
+    /// Whether a chain takes it.
+    pub(crate) fn fits(&self) -> bool {
+        self.bytes() <= MAX_BATCH_BYTES
+    }
+
+    fn bytes(&self) -> usize {
+        bytes(&self.runs) + bytes(&self.shared)
+    }
+}
+
+impl Effects {
+    /// Effects without messages.
+    pub fn new(writes: Vec<(Key, Option<Value>)>, keys: u64, replies: Vec<Value>) -> Self {
+        Effects { writes, keys, replies, messages: Vec::new() }
+    }
+
+    /// What it writes at a key, if it writes there.
+    pub fn write(&self, key: &Key) -> Option<Option<&Value>> {
+        let place = self.writes.binary_search_by(|(written, _)| written.cmp(key)).ok()?;
+        Some(self.writes[place].1.as_ref())
+    }
+
+    /// Its writes between two keys.
+    pub(crate) fn within(&self, from: Bound<&Key>, to: Bound<&Key>) -> &[(Key, Option<Value>)] {
+        let first = self.writes.partition_point(|(key, _)| !(from, Unbounded).contains(key));
+        let writes = &self.writes[first..];
+        &writes[..writes.partition_point(|(key, _)| (Unbounded, to).contains(key))]
+    }
+
+    /// The outcome of its batch.
+    pub fn outcome(&self) -> Outcome {
+        Outcome::of_runs(self.replies.iter().cloned().map(Some).collect())
+    }
+
+    /// Whether a log and a store take it.
+    pub(crate) fn fits(&self) -> bool {
+        self.writes.len() <= MAX_WRITES
+            && self.bytes() <= MAX_BATCH_BYTES
+            && self.writes.is_sorted_by(|(one, _), (next, _)| one < next)
+            && self.writes.iter().all(|(key, value)| is_storable(key, value.as_ref()))
+    }
+
+    fn bytes(&self) -> usize {
+        let write = |(key, value): &(Key, Option<Value>)| key.len() + bytes(value);
+        self.writes.iter().map(write).sum::<usize>() + bytes(&self.replies) + bytes(&self.messages)
+    }
+}
+
+/// Whether a store takes this row. A key outside the first table takes a byte for its table.
+pub(crate) fn is_storable(key: &Key, value: Option<&Value>) -> bool {
+    key.len() + usize::from(!key.is_plain()) <= MAX_KEY_BYTES
+        && value.is_none_or(|value| value.payload().is_none() && value.len() <= MAX_ROW_BYTES)
+}
+
+fn bytes<'a>(values: impl IntoIterator<Item = &'a Value>) -> usize {
+    values.into_iter().map(|value| value.len()).sum()
+}
+
+impl Payload {
+    pub(super) fn bytes(&self) -> usize {
+        match self {
+            Payload::Batch(batch) => batch.bytes(),
+            Payload::Effects(effects) => effects.bytes(),
+            Payload::Wrote(keys) => keys.iter().map(|key| key.len()).sum(),
+            Payload::Replies(replies) => bytes(replies.iter().flatten()),
+        }
+    }
+}
+
+impl Value {
+    pub(super) fn holding(payload: Payload) -> Self {
+        Value(Content::Payload(Arc::new(payload)))
+    }
+
+    pub(super) fn payload(&self) -> Option<&Payload> {
+        match &self.0 {
+            Content::Payload(payload) => Some(payload),
+            Content::Bytes(_) => None,
+        }
+    }
+}
+
+impl Op {
+    /// The request for a batch. Its key is the empty one.
+    pub fn of_batch(batch: Batch) -> Self {
+        Op::Put(Value::holding(Payload::Batch(batch)))
+    }
+
+    /// What the log holds of a batch.
+    pub fn of_effects(effects: Effects) -> Self {
+        Op::Put(Value::holding(Payload::Effects(effects)))
+    }
+
+    /// What the log retains of a batch that is committed.
+    pub(crate) fn of_written(keys: Vec<Key>) -> Self {
+        Op::Put(Value::holding(Payload::Wrote(keys)))
+    }
+
+    /// The batch that it asks for, if it is no operation on a key.
+    pub fn batch(&self) -> Option<&Batch> {
+        let Payload::Batch(batch) = self.payload()? else { return None };
+        Some(batch)
+    }
+
+    /// The effects of a batch, if it holds those.
+    pub fn effects(&self) -> Option<&Effects> {
+        let Payload::Effects(effects) = self.payload()? else { return None };
+        Some(effects)
+    }
+
+    /// The keys that a batch has written, if it holds those alone.
+    pub(crate) fn written(&self) -> Option<&[Key]> {
+        let Payload::Wrote(keys) = self.payload()? else { return None };
+        Some(keys)
+    }
+
+    /// Whether it is an operation on one key, and has nothing to do with batches.
+    pub fn is_plain(&self) -> bool {
+        self.values().into_iter().flatten().all(|value| value.payload().is_none())
+    }
+
+    pub(super) fn payload(&self) -> Option<&Payload> {
+        let Op::Put(value) = self else { return None };
+        value.payload()
+    }
+}
+
+impl Outcome {
+    /// The outcome of a batch: the reply to each run, or none where only the tail can answer it.
+    pub fn of_runs(replies: Vec<Option<Value>>) -> Self {
+        Outcome::Value(Value::holding(Payload::Replies(replies)))
+    }
+
+    /// What [`of_runs`](Self::of_runs) was given, if it is the outcome of a batch.
+    pub fn replies(&self) -> Option<&[Option<Value>]> {
+        let Outcome::Value(value) = self else { return None };
+        let Payload::Replies(replies) = value.payload()? else { return None };
+        Some(replies)
+    }
+
+    /// How many bytes of replies to a batch it carries.
+    pub(crate) fn reply_bytes(&self) -> usize {
+        bytes(self.replies().into_iter().flatten().flatten())
+    }
+}
