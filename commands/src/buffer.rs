@@ -1,0 +1,299 @@
+//! The writes and messages of an entry over the rows before it, with an undo log and budgets.
+
+use crate::error::{Error, Result};
+use crate::layout::ROW_KEY_BYTES;
+use crate::limits::{ENTRY_BYTES, ITEM_WORK, ROW_BYTES};
+use crate::rows::{Bytes, Order, Row, Rows, Table};
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Bound;
+
+/// What a write or a message takes in an entry besides its own bytes, at the most.
+const OVERHEAD: usize = 12;
+
+/// How many bytes that are read count as one unit of work.
+pub(crate) const BYTES_PER_WORK: usize = 512;
+
+/// The most rows that one scan asks for. Each may be large, and is paid for only afterwards.
+const PAGE_ROWS: usize = 64;
+
+/// A state to which [`Buffer::undo`] can return.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Mark {
+    undo: usize,
+    messages: usize,
+    bytes: usize,
+    added_keys: i64,
+}
+
+/// Writes by row key. `None` deletes the row.
+type Writes = BTreeMap<Bytes, Option<Bytes>>;
+
+pub(crate) struct Buffer<'a> {
+    rows: &'a dyn Rows,
+    /// The entry's index, or `None` in a read.
+    pub index: Option<u64>,
+    writes: [Writes; 3],
+    /// What `writes` held before each write of the item.
+    undo: Vec<(Table, Bytes, Option<Option<Bytes>>)>,
+    pub messages: Vec<Vec<u8>>,
+    /// The last row that was read from `Strings` and from `Keys`, since a write asks for it again.
+    recent: [Option<(Vec<u8>, Option<Row>)>; 2],
+    /// The size of the writes and messages.
+    pub bytes: usize,
+    pub work: usize,
+    byte_limit: usize,
+    work_limit: usize,
+    /// Whether a scan of this item has passed over rows that the entry deletes.
+    pub passed_deleted: bool,
+    stored_keys: Option<u64>,
+    added_keys: i64,
+    /// The number of object numbers that the entry has used.
+    pub objects: u32,
+    /// Set during a call of `rows`, so it stays set if that call panics.
+    pub in_store: bool,
+}
+
+impl<'a> Buffer<'a> {
+    pub fn new(rows: &'a dyn Rows, index: Option<u64>) -> Self {
+        Buffer {
+            rows,
+            index,
+            writes: Default::default(),
+            undo: Vec::new(),
+            messages: Vec::new(),
+            recent: [None, None],
+            bytes: 0,
+            work: 0,
+            byte_limit: 0,
+            work_limit: 0,
+            passed_deleted: false,
+            stored_keys: None,
+            added_keys: 0,
+            objects: 0,
+            in_store: false,
+        }
+    }
+
+    /// Gives the next item its budgets. Earlier items cannot be undone after this.
+    pub fn start_item(&mut self) {
+        self.undo.clear();
+        self.passed_deleted = false;
+        self.byte_limit = self.bytes + ENTRY_BYTES;
+        self.work_limit = self.work + ITEM_WORK;
+    }
+
+    /// Lifts the bound on work, for an item that ends its slice by itself.
+    pub fn lift_work_limit(&mut self) {
+        self.work_limit = usize::MAX;
+    }
+
+    pub fn spend(&mut self, work: usize) -> Result<()> {
+        self.work = self.work.saturating_add(work);
+        let is_spent = self.work > self.work_limit || self.bytes > self.byte_limit;
+        if is_spent { Err(Error::TooLarge) } else { Ok(()) }
+    }
+
+    fn ask<T>(&mut self, call: impl FnOnce(&dyn Rows) -> T) -> T {
+        assert!(!self.in_store, "the store has failed");
+        self.in_store = true;
+        let answer = call(self.rows);
+        self.in_store = false;
+        answer
+    }
+
+    pub fn get(&mut self, table: Table, key: &[u8]) -> Result<Option<Row>> {
+        let row = match self.writes[table as usize].get(key) {
+            Some(value) => value.clone().map(|value| Row { index: self.index.unwrap_or(0), value }),
+            None => self.stored(table, key),
+        };
+        self.spend(2 + row.as_ref().map_or(0, |row| row.value.len() / BYTES_PER_WORK))?;
+        Ok(row)
+    }
+
+    fn stored(&mut self, table: Table, key: &[u8]) -> Option<Row> {
+        if let Some(Some((known, row))) = self.recent.get(table as usize)
+            && known == key
+        {
+            return row.clone();
+        }
+        let row = self.ask(|rows| rows.get(table, key));
+        if let (Some(recent), Some(_)) = (self.recent.get_mut(table as usize), self.index) {
+            let recent = recent.get_or_insert_default();
+            key.clone_into(&mut recent.0);
+            recent.1.clone_from(&row);
+        }
+        row
+    }
+
+    /// Writes a row, or deletes it if `value` is `None`.
+    pub fn write(&mut self, table: Table, key: &[u8], value: Option<Bytes>) -> Result<()> {
+        self.index.ok_or(Error::NeedsWrite)?;
+        assert!(table == Table::Strings || key.len() <= ROW_KEY_BYTES, "a row key is too long");
+        let length = |value: &Option<Bytes>| value.as_ref().map_or(0, |value| value.len());
+        if length(&value) > ROW_BYTES {
+            return Err(Error::TooLarge);
+        }
+        let (key, exists) = (Bytes::from(key), value.is_some());
+        self.bytes += length(&value);
+        let before = self.writes[table as usize].insert(key.clone(), value);
+        match &before {
+            Some(before) => self.bytes -= length(before),
+            None => self.bytes += key.len() + OVERHEAD,
+        }
+        if table != Table::Parts {
+            let existed = match &before {
+                Some(before) => before.is_some(),
+                None => self.stored(table, &key).is_some(),
+            };
+            self.added_keys += i64::from(exists) - i64::from(existed);
+        }
+        self.undo.push((table, key, before));
+        self.spend(2)
+    }
+
+    pub fn publish(&mut self, message: Vec<u8>) -> Result<()> {
+        self.index.ok_or(Error::NeedsWrite)?;
+        self.bytes += message.len() + OVERHEAD;
+        self.messages.push(message);
+        self.spend(1)
+    }
+
+    /// The number of keys in all databases.
+    pub fn keys(&mut self) -> u64 {
+        let stored = self.stored_keys.unwrap_or_else(|| self.ask(|rows| rows.keys()));
+        self.stored_keys = Some(stored);
+        stored.saturating_add_signed(self.added_keys)
+    }
+
+    pub fn mark(&self) -> Mark {
+        let Buffer { bytes, added_keys, .. } = *self;
+        Mark { undo: self.undo.len(), messages: self.messages.len(), bytes, added_keys }
+    }
+
+    /// Drops the writes and messages since `mark`. The work stays spent.
+    pub fn undo(&mut self, mark: Mark) {
+        for (table, key, before) in self.undo.drain(mark.undo..).rev() {
+            match before {
+                Some(before) => self.writes[table as usize].insert(key, before),
+                None => self.writes[table as usize].remove(&key),
+            };
+        }
+        self.messages.truncate(mark.messages);
+        (self.bytes, self.added_keys) = (mark.bytes, mark.added_keys);
+    }
+
+    /// The writes in order, one for each row.
+    pub fn into_writes(self) -> Vec<(Table, Bytes, Option<Bytes>)> {
+        let mut all = Vec::with_capacity(self.writes.iter().map(BTreeMap::len).sum());
+        for (table, writes) in
+            [Table::Strings, Table::Keys, Table::Parts].into_iter().zip(self.writes)
+        {
+            all.extend(writes.into_iter().map(|(key, value)| (table, key, value)));
+        }
+        all
+    }
+}
+
+/// A walk over a range of rows, as the entry's writes leave them. It reads a page ahead, so it may
+/// miss a write to a row that it has not yet returned.
+pub(crate) struct Cursor {
+    table: Table,
+    /// The part of the range that has not been read.
+    from: Bound<Bytes>,
+    to: Bound<Bytes>,
+    order: Order,
+    page: VecDeque<(Bytes, Bytes)>,
+    page_rows: usize,
+    is_done: bool,
+}
+
+impl Cursor {
+    pub fn new(table: Table, from: Bound<Bytes>, to: Bound<Bytes>, order: Order) -> Cursor {
+        Cursor { table, from, to, order, page: VecDeque::new(), page_rows: 8, is_done: false }
+    }
+
+    /// All rows whose key starts with `prefix`, in ascending order.
+    pub fn prefixed(table: Table, prefix: &[u8]) -> Cursor {
+        Cursor::new(table, Bound::Included(prefix.into()), prefix_end(prefix), Order::Ascending)
+    }
+
+    /// Says how many rows the caller expects to take, which sizes the first page.
+    pub fn expecting(self, rows: usize) -> Cursor {
+        Cursor { page_rows: rows.clamp(1, PAGE_ROWS), ..self }
+    }
+
+    /// The next row's key and value.
+    pub fn next(&mut self, buffer: &mut Buffer) -> Result<Option<(Bytes, Bytes)>> {
+        while self.page.is_empty() && !self.is_done {
+            self.read_page(buffer)?;
+        }
+        Ok(self.page.pop_front())
+    }
+
+    fn read_page(&mut self, buffer: &mut Buffer) -> Result<()> {
+        let (from, to) = (self.from.as_ref().map(|it| &**it), self.to.as_ref().map(|it| &**it));
+        if is_empty(from, to) {
+            self.is_done = true;
+            return Ok(());
+        }
+        let (table, order, limit) = (self.table, self.order, self.page_rows);
+        let stored = buffer.ask(|rows| rows.scan(table, from, to, order, limit));
+        let written = buffer.writes[table as usize].range::<[u8], _>((from, to));
+        let written: Vec<_> = match order {
+            Order::Ascending => written.take(limit).collect(),
+            Order::Descending => written.rev().take(limit).collect(),
+        };
+        let precedes = |a: &Bytes, b: &Bytes| if order == Order::Ascending { a < b } else { a > b };
+        // Both sources are complete up to the nearer end of a full page.
+        let ends = [stored.get(limit - 1).map(|it| &it.0), written.get(limit - 1).map(|it| it.0)];
+        let end = ends.into_iter().flatten().reduce(|a, b| if precedes(a, b) { a } else { b });
+        let end = end.cloned();
+        let (mut stored, mut written) = (stored.into_iter().peekable(), written.iter().peekable());
+        let (mut work, mut bytes) = (2, 0);
+        loop {
+            let write =
+                written.next_if(|(key, _)| stored.peek().is_none_or(|it| !precedes(&it.0, key)));
+            let (key, value) = if let Some((key, value)) = write {
+                stored.next_if(|it| it.0 == **key);
+                (Bytes::clone(key), Option::clone(value))
+            } else if let Some((key, row)) = stored.next() {
+                (key, Some(row.value))
+            } else {
+                break;
+            };
+            if end.as_ref().is_some_and(|end| precedes(end, &key)) {
+                break;
+            }
+            work += 1;
+            buffer.passed_deleted |= value.is_none();
+            if let Some(value) = value {
+                bytes += key.len() + value.len();
+                self.page.push_back((key, value));
+            }
+        }
+        match (end, order) {
+            (None, _) => self.is_done = true,
+            (Some(end), Order::Ascending) => self.from = Bound::Excluded(end),
+            (Some(end), Order::Descending) => self.to = Bound::Excluded(end),
+        }
+        self.page_rows = if bytes > 1 << 20 { limit.div_ceil(2) } else { PAGE_ROWS.min(limit * 4) };
+        buffer.spend(work + bytes / BYTES_PER_WORK)
+    }
+}
+
+/// The upper bound of the keys that start with `prefix`.
+pub(crate) fn prefix_end(prefix: &[u8]) -> Bound<Bytes> {
+    match prefix.iter().rposition(|byte| *byte != 255) {
+        Some(last) => Bound::Excluded([&prefix[..last], &[prefix[last] + 1]].concat().into()),
+        None => Bound::Unbounded,
+    }
+}
+
+fn is_empty(from: Bound<&[u8]>, to: Bound<&[u8]>) -> bool {
+    use Bound::{Excluded, Included, Unbounded};
+    match (from, to) {
+        (Unbounded, _) | (_, Unbounded) => false,
+        (Included(from), Included(to)) => from > to,
+        (Included(from) | Excluded(from), Included(to) | Excluded(to)) => from >= to,
+    }
+}

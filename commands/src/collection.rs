@@ -1,0 +1,215 @@
+//! Collections: a main row, and element rows under the collection's object number.
+//!
+//! A type chooses the suffixes and values of its element rows, and keeps `len` up to date. Deleting,
+//! renaming and copying a collection need no code of the type.
+
+use crate::buffer::{Cursor, prefix_end};
+use crate::codec::Reader;
+use crate::context::Context;
+use crate::error::{Error, Result};
+use crate::layout::{ELEMENT_PREFIX, Kind, Object, Value, element_row, garbage_row};
+use crate::notify::Class;
+use crate::rows::{Bytes, Order, Table};
+use std::ops::Bound;
+
+/// The elements of a longer collection are deleted by later sweeps.
+const SMALL: u64 = 16;
+
+/// A copy of a collection's main row. Changes take effect with [`Context::save`].
+#[derive(Clone, Debug)]
+pub(crate) struct Collection {
+    pub key: Vec<u8>,
+    pub kind: Kind,
+    pub deadline: Option<i64>,
+    object: Object,
+    /// The number of elements, as the user counts them.
+    pub len: u64,
+    /// A few bytes that belong to the type. A new collection has none.
+    pub extra: Vec<u8>,
+}
+
+/// An element row.
+#[derive(Clone, Debug)]
+pub(crate) struct Element {
+    row_key: Bytes,
+    pub value: Bytes,
+}
+
+impl Element {
+    pub fn suffix(&self) -> &[u8] {
+        &self.row_key[ELEMENT_PREFIX..]
+    }
+}
+
+/// A walk over element rows. It reads a page ahead: the caller may change the rows that it has
+/// been given, but the walk may miss a change to a later one.
+pub(crate) struct Walk(Cursor);
+
+impl Walk {
+    /// Says how many rows the caller expects to take, so that no more are read.
+    pub fn expecting(self, rows: usize) -> Walk {
+        Walk(self.0.expecting(rows))
+    }
+
+    pub fn next(&mut self, context: &mut Context) -> Result<Option<Element>> {
+        Ok(self.0.next(&mut context.buffer)?.map(|(row_key, value)| Element { row_key, value }))
+    }
+
+    /// The first `limit` rows.
+    pub fn take(self, context: &mut Context, limit: usize) -> Result<Vec<Element>> {
+        let (mut walk, mut elements) = (self.expecting(limit), Vec::new());
+        while elements.len() < limit
+            && let Some(element) = walk.next(context)?
+        {
+            elements.push(element);
+        }
+        Ok(elements)
+    }
+}
+
+impl Collection {
+    pub fn decode(key: &[u8], value: &Value) -> Result<Collection> {
+        let mut reader = Reader(&value.body);
+        let (object, len) = reader.array().zip(reader.u64()).ok_or(Error::CORRUPT)?;
+        let Value { kind, deadline, .. } = *value;
+        Ok(Collection { key: key.to_vec(), kind, deadline, object, len, extra: reader.0.to_vec() })
+    }
+
+    pub fn value(&self) -> Value {
+        let body = [&self.object[..], &self.len.to_be_bytes(), &self.extra].concat();
+        Value { kind: self.kind, deadline: self.deadline, body: body.into() }
+    }
+
+    /// The element rows whose suffixes are in a range. `from` is the lower bound in either order.
+    pub fn walk(&self, from: Bound<&[u8]>, to: Bound<&[u8]>, order: Order) -> Walk {
+        self.walk_under(&[], from, to, order)
+    }
+
+    /// The element rows whose suffixes are `prefix` followed by bytes in a range.
+    pub fn walk_under(
+        &self,
+        prefix: &[u8],
+        from: Bound<&[u8]>,
+        to: Bound<&[u8]>,
+        order: Order,
+    ) -> Walk {
+        let start = element_row(&self.object, prefix);
+        let row = |rest: &[u8]| Bytes::from([&start, rest].concat());
+        let from = if from == Bound::Unbounded { Bound::Included(row(&[])) } else { from.map(row) };
+        let to = if to == Bound::Unbounded { prefix_end(&start) } else { to.map(row) };
+        Walk(Cursor::new(Table::Parts, from, to, order))
+    }
+
+    /// The element rows whose suffixes start with `prefix`.
+    pub fn walk_prefix(&self, prefix: &[u8], order: Order) -> Walk {
+        self.walk_under(prefix, Bound::Unbounded, Bound::Unbounded, order)
+    }
+}
+
+impl Context<'_> {
+    /// The collection at `key`, or `WRONGTYPE` for a key of another type.
+    pub fn collection(&mut self, key: &[u8], kind: Kind) -> Result<Option<Collection>> {
+        self.find_kind(key, kind)?.map(|value| Collection::decode(key, &value)).transpose()
+    }
+
+    /// The collection at `key`, or a new one if the key is absent.
+    pub fn collection_or_new(&mut self, key: &[u8], kind: Kind) -> Result<Collection> {
+        self.collection(key, kind)?.map_or_else(|| self.new_collection(key, kind), Ok)
+    }
+
+    /// An empty collection without a deadline. Saving it replaces whatever `key` holds.
+    pub fn new_collection(&mut self, key: &[u8], kind: Kind) -> Result<Collection> {
+        let index = self.buffer.index.ok_or(Error::NeedsWrite)?;
+        let mut object = [0; 12];
+        object[..8].copy_from_slice(&index.to_be_bytes());
+        object[8..].copy_from_slice(&self.buffer.objects.to_be_bytes());
+        self.buffer.objects += 1;
+        Ok(Collection {
+            key: key.to_vec(),
+            kind,
+            deadline: None,
+            object,
+            len: 0,
+            extra: Vec::new(),
+        })
+    }
+
+    /// Writes the main row, which every change of a collection must do, and which aborts `WATCH`.
+    /// If the collection is empty and no stream, this deletes the key instead, and notifies `del`
+    /// if it existed. The element rows of an empty collection that remain are deleted with it.
+    pub fn save(&mut self, collection: &Collection) -> Result<()> {
+        let key = &collection.key;
+        if collection.len > 0 || collection.kind == Kind::Stream {
+            self.store(key, &collection.value())
+        } else if self.delete(key)? {
+            self.notify(Class::Generic, "del", key)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Saves a collection and notifies `event`, in Redis's order: after `new`, and before `del`.
+    pub fn save_and_notify(&mut self, it: &Collection, class: Class, event: &str) -> Result<()> {
+        if it.len == 0 && it.kind != Kind::Stream {
+            self.notify(class, event, &it.key)?;
+            return self.save(it);
+        }
+        self.save(it)?;
+        self.notify(class, event, &it.key)
+    }
+
+    /// The value of an element row.
+    pub fn element(&mut self, of: &Collection, suffix: &[u8]) -> Result<Option<Bytes>> {
+        let row = self.buffer.get(Table::Parts, &element_row(&of.object, suffix))?;
+        Ok(row.map(|row| row.value))
+    }
+
+    /// Writes an element row. `suffix` has at most 496 bytes.
+    pub fn put_element(
+        &mut self,
+        of: &Collection,
+        suffix: &[u8],
+        value: impl Into<Bytes>,
+    ) -> Result<()> {
+        self.buffer.write(Table::Parts, &element_row(&of.object, suffix), Some(value.into()))
+    }
+
+    pub fn delete_element(&mut self, of: &Collection, suffix: &[u8]) -> Result<()> {
+        self.buffer.write(Table::Parts, &element_row(&of.object, suffix), None)
+    }
+
+    /// Deletes the element rows of a value that no key holds any more, or leaves them to sweeps.
+    pub fn drop_elements(&mut self, value: &Value) -> Result<()> {
+        if value.kind == Kind::String {
+            return Ok(());
+        }
+        let collection = Collection::decode(&[], value)?;
+        if collection.len <= SMALL {
+            let (mut walk, mut bytes) = (collection.walk_prefix(&[], Order::Ascending), 0);
+            // A type may have two rows for an element, and a short stream any number of rows.
+            for _ in 0..=2 * SMALL {
+                let Some(element) = walk.next(self)? else { return Ok(()) };
+                self.buffer.write(Table::Parts, &element.row_key, None)?;
+                bytes += element.value.len();
+                if bytes > 64 << 10 {
+                    break;
+                }
+            }
+        }
+        self.buffer.write(Table::Parts, &garbage_row(&collection.object), Some(Bytes::default()))
+    }
+
+    /// A value with the same content, whose elements are rows of its own.
+    pub fn duplicate(&mut self, value: &Value) -> Result<Value> {
+        if value.kind == Kind::String {
+            return Ok(value.clone());
+        }
+        let source = Collection::decode(&[], value)?;
+        let mut walk = source.walk_prefix(&[], Order::Ascending);
+        let copy = Collection { object: self.new_collection(&[], value.kind)?.object, ..source };
+        while let Some(element) = walk.next(self)? {
+            self.put_element(&copy, element.suffix(), element.value.clone())?;
+        }
+        Ok(copy.value())
+    }
+}

@@ -1,0 +1,254 @@
+//! What a command runs in. Other modules add methods for keys, collections and notifications.
+
+use crate::args::shown;
+use crate::buffer::Buffer;
+use crate::error::{Error, Result, Wait};
+use crate::glob::Pattern;
+use crate::limits::VALUE_BYTES;
+use crate::message::{Message, MessageKind};
+use crate::reply::Reply;
+use crate::run::Header;
+use crate::spec::Spec;
+use crate::table::lookup;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+
+pub(crate) struct Context<'a> {
+    pub buffer: Buffer<'a>,
+    pub header: &'a Header<'a>,
+    scripts: &'a [&'a [u8]],
+    /// The selected database.
+    pub db: u8,
+    /// Whether the caller of the running command speaks RESP3.
+    pub resp3: bool,
+    pub may_block: bool,
+    /// The reply to `PUBLISH`.
+    pub receivers: u32,
+    random: u64,
+    /// The keys that the item has deleted because they were due.
+    pub expired: Vec<(u8, Vec<u8>)>,
+    /// The flags of keyspace notifications, once they have been read.
+    pub notifications: Option<u16>,
+    /// The user's key patterns, once they have been compiled.
+    patterns: Option<Vec<Pattern>>,
+}
+
+/// What a script keeps between the commands that it calls.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Caller {
+    /// Follows `SELECT`.
+    pub db: u8,
+    pub resp3: bool,
+    /// Whether commands that write or publish are refused.
+    pub read_only: bool,
+    /// Whether commands with the flag `denyoom` pass a nearly full disk.
+    pub allow_oom: bool,
+}
+
+impl<'a> Context<'a> {
+    pub fn new(buffer: Buffer<'a>, header: &'a Header<'a>, scripts: &'a [&'a [u8]]) -> Self {
+        Context {
+            random: buffer.index.unwrap_or(0).wrapping_mul(0xd134_2543_de82_ef95),
+            buffer,
+            header,
+            scripts,
+            db: 0,
+            resp3: false,
+            may_block: false,
+            receivers: 0,
+            expired: Vec::new(),
+            notifications: None,
+            patterns: None,
+        }
+    }
+
+    pub fn start_run(&mut self, header: &'a Header<'a>) {
+        (self.header, self.resp3, self.patterns) = (header, header.resp3, None);
+        self.random = self.random.wrapping_add(header.seed.wrapping_mul(0xda94_2042_e4dd_58b5));
+    }
+
+    /// The time in ms since 1970, if the clocks can be trusted.
+    pub fn clock(&self) -> Option<i64> {
+        self.header.now
+    }
+
+    /// The time in ms since 1970, for a command that cannot do without it.
+    pub fn now(&self) -> Result<i64> {
+        self.clock()
+            .ok_or(Error::fixed("TRYAGAIN the nodes do not agree on the time; check their clocks"))
+    }
+
+    /// The next number of a deterministic sequence (SplitMix64).
+    pub fn random(&mut self) -> u64 {
+        self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.random ^ self.random >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
+        mixed ^ mixed >> 31
+    }
+
+    /// A random number below `bound`, or 0 if that is 0.
+    pub fn random_below(&mut self, bound: u64) -> u64 {
+        ((u128::from(self.random()) * u128::from(bound)) >> 64) as u64
+    }
+
+    /// Pays for work that reads no rows, before it is done. A unit is about 0.2 µs, or 512 bytes.
+    pub fn spend(&mut self, work: usize) -> Result<()> {
+        self.buffer.spend(work)
+    }
+
+    /// Ends a command that must run at the head, if it is being read.
+    pub fn require_head(&self) -> Result<()> {
+        self.buffer.index.map(drop).ok_or(Error::NeedsWrite)
+    }
+
+    /// The body of the script with this SHA-1, in hex digits of any case.
+    pub fn script(&self, sha: &[u8]) -> Option<&'a [u8]> {
+        let mut scripts = self.scripts.iter().filter_map(|script| script.split_at_checked(40));
+        scripts.find(|(name, _)| name.eq_ignore_ascii_case(sha)).map(|(_, body)| body)
+    }
+
+    pub fn publish(&mut self, kind: MessageKind, channel: &[u8], payload: &[u8]) -> Result<()> {
+        self.buffer.publish(Message { kind, channel, payload }.encode())
+    }
+
+    /// The result of a blocking command that found nothing. Where it may not block, as in a
+    /// transaction or a script, that is `on_timeout`.
+    pub fn block(&self, keys: &[&[u8]], timeout_ms: u64, on_timeout: Reply) -> Result {
+        self.block_as(keys, timeout_ms, on_timeout, Vec::new())
+    }
+
+    /// As [`block`](Self::block), with the command that is to be tried next time.
+    pub fn block_as(
+        &self,
+        keys: &[&[u8]],
+        timeout_ms: u64,
+        on_timeout: Reply,
+        words: Vec<Vec<u8>>,
+    ) -> Result {
+        if !self.may_block {
+            return Ok(on_timeout);
+        }
+        let keys = keys.iter().map(|key| key.to_vec()).collect();
+        Err(Error::Blocked(Box::new(Wait { keys, timeout_ms, on_timeout, words })))
+    }
+
+    /// Runs a client's command. An error reply is `Ok`.
+    pub fn command(&mut self, words: &[&[u8]]) -> Result {
+        let Some(spec) = lookup(words[0]) else { return Ok(unknown_command(words)) };
+        match spec.resolve(words) {
+            Ok(spec) => self.invoke(spec, words, false),
+            Err(text) => Ok(Reply::Error(text.into())),
+        }
+    }
+
+    /// Runs a script's command. An error reply is `Ok`; an `Err` must end the script and be its
+    /// result.
+    pub fn call(&mut self, caller: &mut Caller, words: &[&[u8]]) -> Result {
+        self.spend(2)?;
+        let spec = match self.admit(caller, words) {
+            Ok(spec) => spec,
+            Err(text) => return Ok(Reply::Error(text.into())),
+        };
+        let outer = (self.db, self.resp3, self.may_block, self.receivers);
+        (self.db, self.resp3, self.may_block, self.receivers) = (caller.db, caller.resp3, false, 0);
+        let result = self.invoke(spec, words, caller.allow_oom);
+        caller.db = self.db;
+        (self.db, self.resp3, self.may_block, self.receivers) = outer;
+        result
+    }
+
+    /// The command that a script calls, or the text of the error that refuses it.
+    fn admit(
+        &mut self,
+        caller: &Caller,
+        words: &[&[u8]],
+    ) -> std::result::Result<&'static Spec, String> {
+        const UNKNOWN: &str = "ERR Unknown Redis command called from script";
+        let spec = words.first().and_then(|name| lookup(name)).ok_or(UNKNOWN)?;
+        let spec = spec.resolve(words).map_err(|text| {
+            let is_arity = text.starts_with("ERR wrong number");
+            if is_arity {
+                "ERR Wrong number of args calling Redis command from script"
+            } else {
+                UNKNOWN
+            }
+        })?;
+        if spec.flags().any(|flag| flag == "noscript") {
+            return Err("ERR This Redis command is not allowed from script".into());
+        }
+        self.permit(spec, words).map_err(|why| format!("ERR ACL failure in script: {why}"))?;
+        if caller.read_only && spec.needs_write() {
+            return Err("ERR Write commands are not allowed from read-only scripts.".into());
+        }
+        Ok(spec)
+    }
+
+    /// Says why the user may not run a command, if that is so.
+    pub fn permit(&mut self, spec: &Spec, words: &[&[u8]]) -> std::result::Result<(), String> {
+        let rights = &self.header.rights;
+        if (spec.needs_read(words) && !rights.may_read) || (spec.needs_write() && !rights.may_write)
+        {
+            let (user, name) = (rights.user, spec.name());
+            return Err(format!("User {user} has no permissions to run the '{name}' command"));
+        }
+        match spec.keys(words).find(|place| !self.may_access(words[*place])) {
+            Some(_) => Err("No permissions to access a key".into()),
+            None => Ok(()),
+        }
+    }
+
+    /// Whether `key` matches one of the user's key patterns.
+    pub fn may_access(&mut self, key: &[u8]) -> bool {
+        let Some(patterns) = &self.header.rights.patterns else { return true };
+        let compile = || patterns.iter().filter_map(|it| Pattern::new(it).ok()).collect();
+        self.patterns.get_or_insert_with(compile).iter().any(|pattern| pattern.matches(key))
+    }
+
+    fn invoke(&mut self, spec: &Spec, words: &[&[u8]], allow_oom: bool) -> Result {
+        if let Some(why) = self.header.full.filter(|_| spec.denies_oom() && !allow_oom) {
+            return Ok(Reply::Error(format!("OOM command not allowed while {why}").into()));
+        }
+        let result =
+            self.undoing(|context| match words.iter().find(|word| word.len() > VALUE_BYTES) {
+                Some(word) => Err(Error::too_long("value", word.len(), VALUE_BYTES)),
+                None => (spec.handler)(context, words),
+            });
+        match result {
+            Err(Error::Reply(text)) => Ok(Reply::Error(text)),
+            other => other,
+        }
+    }
+
+    /// Runs `action`. If that fails or panics, its writes are dropped, but the keys that it found
+    /// due stay deleted.
+    pub fn undoing<T>(&mut self, action: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        let (mark, expired, db) = (self.buffer.mark(), self.expired.len(), self.db);
+        let resp3 = self.resp3;
+        let result = match catch_unwind(AssertUnwindSafe(|| action(self))) {
+            Err(panic) if self.buffer.in_store => resume_unwind(panic),
+            Err(_) => Err(Error::fixed("ERR internal error; the command changed nothing")),
+            Ok(result) => result,
+        };
+        assert!(!self.buffer.in_store, "the store has failed");
+        if let Err(Error::Reply(_) | Error::Blocked(_)) = result {
+            self.buffer.undo(mark);
+            for (db, key) in self.expired.split_off(expired) {
+                self.db = db;
+                self.find(&key)?;
+            }
+            (self.db, self.resp3) = (db, resp3);
+        }
+        result
+    }
+}
+
+fn unknown_command(words: &[&[u8]]) -> Reply {
+    let mut arguments = String::new();
+    for word in &words[1..] {
+        let Some(left @ 1..) = 128_usize.checked_sub(arguments.len()) else { break };
+        arguments += &format!("'{}' ", shown(&word[..word.len().min(left)]));
+    }
+    let name = shown(words[0]);
+    Reply::Error(
+        format!("ERR unknown command '{name}', with args beginning with: {arguments}").into(),
+    )
+}

@@ -1,0 +1,188 @@
+//! Executes runs item by item, within the bounds of an entry or of a read.
+
+use crate::answer::{
+    put_blocked, put_needs_write, put_page, put_reply, put_too_large, put_watched,
+};
+use crate::buffer::Buffer;
+use crate::context::Context;
+use crate::error::{Error, Result};
+use crate::limits::{ENTRY_BYTES, ENTRY_TARGET_BYTES, ENTRY_TARGET_WORK, READ_REPLY_BYTES};
+use crate::reply::Reply;
+use crate::rows::{Bytes, Rows, Table};
+use crate::run::{Header, Item, Run};
+use crate::{notify, slices, transaction};
+
+/// The effects of a batch.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Executed {
+    /// The writes in order, one for each row. `None` deletes the row.
+    pub writes: Vec<(Table, Bytes, Option<Bytes>)>,
+    /// What [`Rows::keys`] is after the writes.
+    pub keys: u64,
+    /// For each run, the answers to a prefix of its items. See [`Answers`](crate::Answers).
+    pub replies: Vec<Vec<u8>>,
+    /// Encoded [`Message`](crate::Message)s, to be delivered when the entry commits.
+    pub messages: Vec<Vec<u8>>,
+}
+
+/// Executes runs in order, as the log entry with this index, until the entry is full.
+///
+/// Each of `scripts` is 40 hex digits of a SHA-1 and then the script's body. The first item always
+/// gets an answer. A run that cannot be decoded gets none.
+pub fn execute(runs: &[&[u8]], scripts: &[&[u8]], index: u64, rows: &dyn Rows) -> Executed {
+    let runs: Vec<_> = runs.iter().map(|run| Run::decode(run)).collect();
+    let header = Header::default();
+    let mut context = Context::new(Buffer::new(rows, Some(index)), &header, scripts);
+    let mut replies = vec![Vec::new(); runs.len()];
+    // The bytes of the replies to earlier runs.
+    let mut replied = 0;
+    'entry: for (run, out) in runs.iter().zip(&mut replies) {
+        let Some(run) = run else { continue };
+        context.start_run(&run.header);
+        for item in &run.items {
+            let (start, before) = (out.len(), replied + out.len() + context.buffer.bytes);
+            if before >= ENTRY_TARGET_BYTES || context.buffer.work >= ENTRY_TARGET_WORK {
+                break 'entry;
+            }
+            context.buffer.start_item();
+            let mark = context.buffer.mark();
+            let outcome = answer(&mut context, run, item, out, start + ENTRY_BYTES);
+            let after = replied + out.len() + context.buffer.bytes;
+            if let (Ok(goes_on), true) = (&outcome, after <= ENTRY_BYTES) {
+                // A later write of this entry would not change the version of a watched key.
+                if matches!(item, Item::Watch { .. }) {
+                    break 'entry;
+                }
+                if *goes_on {
+                    continue;
+                }
+                break;
+            }
+            context.buffer.undo(mark);
+            context.notifications = None;
+            out.truncate(start);
+            let may_fit_alone = match outcome {
+                Ok(_) => after.saturating_sub(before) <= ENTRY_BYTES,
+                Err(_) => context.buffer.passed_deleted,
+            };
+            if before > 0 && may_fit_alone {
+                break 'entry;
+            }
+            put_too_large(out);
+            break;
+        }
+        replied += out.len();
+    }
+    let mut buffer = context.buffer;
+    let (keys, messages) = (buffer.keys(), std::mem::take(&mut buffer.messages));
+    Executed { writes: buffer.into_writes(), keys, replies, messages }
+}
+
+/// Executes a run that is expected only to read, and returns the answers to a prefix of its items.
+///
+/// The answers take at most `room` bytes. A caller that passes [`READ_REPLY_BYTES`] or more always
+/// gets an answer to the first item.
+pub fn read(run: &[u8], rows: &dyn Rows, room: usize) -> Vec<u8> {
+    let mut out = Vec::new();
+    let Some(run) = Run::decode(run) else { return out };
+    let mut context = Context::new(Buffer::new(rows, None), &run.header, &[]);
+    context.start_run(&run.header);
+    for item in &run.items {
+        let start = out.len();
+        if start >= room || context.buffer.work >= ENTRY_TARGET_WORK {
+            break;
+        }
+        context.buffer.start_item();
+        let outcome = answer(&mut context, &run, item, &mut out, start + READ_REPLY_BYTES);
+        if let Err(error) = &outcome {
+            out.truncate(start);
+            match error {
+                Error::NeedsWrite => put_needs_write(&mut out),
+                _ => put_too_large(&mut out),
+            }
+        }
+        if out.len() > room {
+            out.truncate(start);
+            break;
+        }
+        if outcome != Ok(true) {
+            break;
+        }
+    }
+    out
+}
+
+/// Appends the answer to an item, and says whether the run goes on. `out` may grow to `limit`
+/// bytes. The error is `TooLarge` or `NeedsWrite`, and the caller undoes the item.
+fn answer(
+    context: &mut Context,
+    run: &Run,
+    item: &Item,
+    out: &mut Vec<u8>,
+    limit: usize,
+) -> Result<bool> {
+    context.expired.clear();
+    let (start, resp3) = (out.len(), context.resp3);
+    let result = match item {
+        Item::Command { .. } => perform(context, run, item, out, limit),
+        _ => context.undoing(|context| perform(context, run, item, out, limit)),
+    };
+    let goes_on = result.is_ok() || matches!(result, Err(Error::Reply(_)));
+    match result {
+        Ok(()) => {}
+        Err(Error::Reply(text)) => {
+            out.truncate(start);
+            put_reply(out, |out| Reply::Error(text).encode(resp3, out, limit));
+        }
+        Err(Error::Blocked(wait)) => {
+            let mut on_timeout = Vec::new();
+            wait.on_timeout.encode(resp3, &mut on_timeout, limit);
+            put_blocked(out, wait.timeout_ms, &on_timeout, &wait.keys, &wait.words);
+        }
+        Err(error) => return Err(error),
+    }
+    if out.len() > limit { Err(Error::TooLarge) } else { Ok(goes_on) }
+}
+
+fn perform(
+    context: &mut Context,
+    run: &Run,
+    item: &Item,
+    out: &mut Vec<u8>,
+    limit: usize,
+) -> Result<()> {
+    let mut page = |(names, next): slices::Page| put_page(out, &names, next.as_deref());
+    let reply = match item {
+        Item::Command { db, words, may_block, receivers } => {
+            (context.db, context.may_block, context.receivers) = (*db, *may_block, *receivers);
+            context.command(&run.words[words.clone()])?
+        }
+        Item::Literal(reply) => {
+            put_reply(out, |out| out.extend_from_slice(reply));
+            return Ok(());
+        }
+        Item::Watch { db, keys } => {
+            context.db = *db;
+            // Deleting a due key changes the versions of the absent keys of its hash bucket.
+            keys.iter().try_for_each(|key| context.find(key).map(drop))?;
+            let versions = keys.iter().map(|key| transaction::version(context, key));
+            put_watched(out, &versions.collect::<Result<Vec<_>>>()?);
+            return Ok(());
+        }
+        Item::Exec { db, watched, steps } => {
+            context.db = *db;
+            return transaction::exec(context, watched, (steps, &run.words), out, limit);
+        }
+        Item::Flush { db, after } => return slices::flush(context, *db, *after).map(&mut page),
+        Item::List { db, after, count, kind } => {
+            context.db = *db;
+            return slices::list(context, *after, *count, *kind).map(&mut page);
+        }
+        Item::Sweep => slices::sweep(context)?,
+        Item::Notifications(None) => notify::get(context)?,
+        Item::Notifications(Some(letters)) => notify::set(context, letters)?,
+        Item::Keyspace => slices::keyspace(context)?,
+    };
+    put_reply(out, |out| reply.encode(context.resp3, out, limit));
+    Ok(())
+}

@@ -1,0 +1,61 @@
+//! The ways in which a command ends without its ordinary reply.
+
+use crate::reply::Reply;
+use std::borrow::Cow;
+
+pub(crate) type Result<T = Reply> = std::result::Result<T, Error>;
+
+/// Each of these undoes the command's writes and messages. Keys that it found due stay deleted.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Error {
+    /// An error reply. The text starts with a code such as `ERR`.
+    Reply(Cow<'static, str>),
+    /// The item exceeds a bound on bytes or work. All of it is undone, and no script may catch it.
+    TooLarge,
+    /// The item is being read, and wants to write.
+    NeedsWrite,
+    /// See [`Context::block`](crate::context::Context::block).
+    Blocked(Box<Wait>),
+}
+
+/// What a blocking command waits for.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Wait {
+    pub keys: Vec<Vec<u8>>,
+    pub timeout_ms: u64,
+    pub on_timeout: Reply,
+    /// The command to try next time. Empty if it is the same.
+    pub words: Vec<Vec<u8>>,
+}
+
+impl Error {
+    pub const SYNTAX: Error = Error::fixed("ERR syntax error");
+    pub const WRONG_TYPE: Error =
+        Error::fixed("WRONGTYPE Operation against a key holding the wrong kind of value");
+    pub const NOT_INTEGER: Error = Error::fixed("ERR value is not an integer or out of range");
+    pub const NOT_FLOAT: Error = Error::fixed("ERR value is not a valid float");
+    pub const NO_SUCH_KEY: Error = Error::fixed("ERR no such key");
+    pub const OVERFLOW: Error = Error::fixed("ERR increment or decrement would overflow");
+    /// A row does not have the layout that this release writes.
+    pub const CORRUPT: Error =
+        Error::fixed("ERR a stored row cannot be decoded; it is damaged or from a later release");
+
+    pub const fn fixed(text: &'static str) -> Error {
+        Error::Reply(Cow::Borrowed(text))
+    }
+
+    /// An error reply. `text` starts with a code such as `ERR`.
+    pub fn new(text: impl Into<Cow<'static, str>>) -> Error {
+        Error::Reply(text.into())
+    }
+
+    /// `name` is in lower case.
+    pub fn arity(name: &str) -> Error {
+        Error::new(format!("ERR wrong number of arguments for '{name}' command"))
+    }
+
+    /// `what` is "key" or "value".
+    pub fn too_long(what: &str, bytes: usize, limit: usize) -> Error {
+        Error::new(format!("ERR {what} of {bytes} bytes is longer than the limit of {limit} bytes"))
+    }
+}

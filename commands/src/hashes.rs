@@ -1,0 +1,5 @@
+//! Hash commands.
+
+use crate::spec::Spec;
+
+pub(crate) static COMMANDS: &[Spec] = &[];

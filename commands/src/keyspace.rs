@@ -1,0 +1,170 @@
+//! Keys of any type: finding, storing, deleting and expiring them.
+
+use crate::codec::Reader;
+use crate::context::Context;
+use crate::error::{Error, Result};
+use crate::layout::{COUNTS, Kind, MainRow, PLAIN_KEY_BYTES, Value};
+use crate::layout::{deadline_row, deleted_row, main_row};
+use crate::limits::{DATABASES, KEY_BYTES, VALUE_BYTES};
+use crate::notify::Class;
+use crate::rows::{Bytes, Table};
+
+/// A key as it is stored, whether it is due or not.
+pub(crate) struct Stored {
+    pub value: Value,
+    /// The index of the entry that changed it last.
+    pub index: u64,
+}
+
+/// All of these work in the selected database.
+impl Context<'_> {
+    /// What a key holds. A due key is deleted, and is absent.
+    pub fn find(&mut self, key: &[u8]) -> Result<Option<Value>> {
+        let Some(Stored { value, .. }) = self.stored(key)? else { return Ok(None) };
+        if !self.is_due(value.deadline) {
+            return Ok(Some(value));
+        }
+        if self.buffer.index.is_some() || !self.header.hides_due {
+            self.expire(key, &value)?;
+        }
+        Ok(None)
+    }
+
+    /// As [`find`](Self::find), with `WRONGTYPE` for a key of another type.
+    pub fn find_kind(&mut self, key: &[u8], kind: Kind) -> Result<Option<Value>> {
+        match self.find(key)? {
+            Some(value) if value.kind != kind => Err(Error::WRONG_TYPE),
+            found => Ok(found),
+        }
+    }
+
+    /// A string's value.
+    pub fn string(&mut self, key: &[u8]) -> Result<Option<Bytes>> {
+        Ok(self.find_kind(key, Kind::String)?.map(|value| value.body))
+    }
+
+    /// Makes `key` hold `value`, in place of whatever it holds.
+    pub fn store(&mut self, key: &[u8], value: &Value) -> Result<()> {
+        let old = self.find(key)?;
+        self.replace(key, old.as_ref(), value)
+    }
+
+    /// As [`store`](Self::store), for a caller that has just found `old` there.
+    pub fn replace(&mut self, key: &[u8], old: Option<&Value>, value: &Value) -> Result<()> {
+        if value.kind == Kind::String && value.body.len() > VALUE_BYTES {
+            return Err(Error::too_long("value", value.body.len(), VALUE_BYTES));
+        }
+        if let Some(old) = old.filter(|old| old.object() != value.object()) {
+            self.drop_elements(old)?;
+        }
+        self.write_key(key, old, Some(value))?;
+        if old.is_none() { self.notify(Class::New, "new", key) } else { Ok(()) }
+    }
+
+    /// Deletes a key of any type, and says whether it existed. It sends no notification.
+    pub fn delete(&mut self, key: &[u8]) -> Result<bool> {
+        let Some(old) = self.find(key)? else { return Ok(false) };
+        self.remove(key, &old).map(|()| true)
+    }
+
+    /// Deletes a key that holds `old`.
+    pub fn remove(&mut self, key: &[u8], old: &Value) -> Result<()> {
+        self.write_key(key, Some(old), None)?;
+        self.drop_elements(old)
+    }
+
+    /// Deletes a due key that holds `old`.
+    pub fn expire(&mut self, key: &[u8], old: &Value) -> Result<()> {
+        self.remove(key, old)?;
+        self.expired.push((self.db, key.to_vec()));
+        self.notify(Class::Expired, "expired", key)
+    }
+
+    pub fn is_due(&self, deadline: Option<i64>) -> bool {
+        deadline.zip(self.clock()).is_some_and(|(deadline, now)| now > deadline)
+    }
+
+    pub fn stored(&mut self, key: &[u8]) -> Result<Option<Stored>> {
+        if key.len() > KEY_BYTES {
+            return Err(Error::too_long("key", key.len(), KEY_BYTES));
+        }
+        if self.may_be_plain(key)
+            && let Some(row) = self.buffer.get(Table::Strings, key)?
+        {
+            return Ok(Some(Stored { value: Value::string(row.value, None), index: row.index }));
+        }
+        // Hashing a long key is work too.
+        self.spend(key.len() / 64)?;
+        let Some(row) = self.buffer.get(Table::Keys, &main_row(self.db, key))? else {
+            return Ok(None);
+        };
+        Ok(Some(Stored { value: MainRow::decode(&row.value)?.value(), index: row.index }))
+    }
+
+    fn may_be_plain(&self, key: &[u8]) -> bool {
+        self.db == 0 && key.len() <= PLAIN_KEY_BYTES
+    }
+
+    /// Changes a key's row from `old` to `new`, with the rows that index and count it. Elements
+    /// stay as they are.
+    pub fn write_key(
+        &mut self,
+        key: &[u8],
+        old: Option<&Value>,
+        new: Option<&Value>,
+    ) -> Result<()> {
+        let may_be_plain = self.may_be_plain(key);
+        let is_plain =
+            |it: &&Value| may_be_plain && it.kind == Kind::String && it.deadline.is_none();
+        if new.is_none() {
+            self.buffer.write(Table::Parts, &deleted_row(self.db, key), Some(Bytes::default()))?;
+        }
+        if old.iter().chain(&new).any(is_plain) {
+            let value = new.filter(is_plain).map(|new| new.body.clone());
+            self.buffer.write(Table::Strings, key, value)?;
+        }
+        let (old, new) = (old.filter(|it| !is_plain(it)), new.filter(|it| !is_plain(it)));
+        if old.is_none() && new.is_none() {
+            return Ok(());
+        }
+        let row = main_row(self.db, key);
+        self.buffer.write(Table::Keys, &row, new.map(|new| new.encode(key)))?;
+        let (before, after) = (old.and_then(|it| it.deadline), new.and_then(|it| it.deadline));
+        if before != after {
+            for (deadline, value) in [(before, None), (after, Some(Bytes::default()))] {
+                if let Some(deadline) = deadline {
+                    self.buffer.write(Table::Parts, &deadline_row(deadline, &row), value)?;
+                }
+            }
+        }
+        let change = |before: bool, after: bool| i64::from(after) - i64::from(before);
+        let keys = if self.db == 0 { 0 } else { change(old.is_some(), new.is_some()) };
+        self.add_to_counts(keys, change(before.is_some(), after.is_some()))
+    }
+
+    fn add_to_counts(&mut self, keys: i64, deadlines: i64) -> Result<()> {
+        if (keys, deadlines) == (0, 0) {
+            return Ok(());
+        }
+        let old = self.counts(self.db)?;
+        let new = [old.0.saturating_add_signed(keys), old.1.saturating_add_signed(deadlines)];
+        let value = (new != [0, 0]).then(|| new.map(u64::to_be_bytes).as_flattened().into());
+        self.buffer.write(Table::Parts, &[COUNTS, self.db], value)
+    }
+
+    /// The stored counts of a database: its keys (0 for database 0), and those with a deadline.
+    pub fn counts(&mut self, db: u8) -> Result<(u64, u64)> {
+        let Some(row) = self.buffer.get(Table::Parts, &[COUNTS, db])? else { return Ok((0, 0)) };
+        let mut reader = Reader(&row.value);
+        reader.u64().zip(reader.u64()).ok_or(Error::CORRUPT)
+    }
+
+    /// The number of keys in a database, including due ones.
+    pub fn size(&mut self, db: u8) -> Result<u64> {
+        if db != 0 {
+            return Ok(self.counts(db)?.0);
+        }
+        let all = self.buffer.keys();
+        (1..DATABASES).try_fold(all, |rest, db| Ok(rest.saturating_sub(self.counts(db)?.0)))
+    }
+}

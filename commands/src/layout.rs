@@ -1,0 +1,189 @@
+//! How keys are stored as rows. **This is a stored format**: later releases must read it.
+//!
+//! Numbers are big-endian. A *short name* is the name itself if it has at most 384 bytes, and
+//! otherwise its first 384 bytes and the BLAKE2s-256 hash of all of it.
+//!
+//! A string of database 0 without a deadline, whose key has at most 510 bytes, is a row of
+//! [`Table::Strings`](crate::Table::Strings). Every other key has a *main row* in
+//! [`Table::Keys`](crate::Table::Keys), under the database (1 byte) and the key's short name:
+//!
+//! | bytes | content |
+//! |---|---|
+//! | 1 | the [`Kind`] |
+//! | 1 | flags: 1 if there is a deadline, 2 if the name follows |
+//! | 8 | the deadline in ms since 1970, if there is one |
+//! | 4 + n | the length of the name and the name, if it is longer than 384 bytes |
+//! | rest | a string's value; or an object number (12), a length (8) and the type's own bytes |
+//!
+//! An object number is the index of the entry that made the collection (8) and a counter within
+//! that entry (4), so it is never used twice. [`Table::Parts`](crate::Table::Parts) has these rows:
+//!
+//! | row key | value |
+//! |---|---|
+//! | `c`, database | its rows in `Keys` (8; 0 for database 0), and its keys with a deadline (8) |
+//! | `d`, deadline (8), main row's key | empty; the keys in the order of their deadlines |
+//! | `e`, object number, suffix | an element; each type's module gives its suffixes and values |
+//! | `g`, object number | empty; a deleted collection whose elements remain to be deleted |
+//! | `n` | the flags of keyspace notifications (2); absent if there are none |
+//! | `w`, bucket (2) | empty; rewritten when a key of that hash bucket is deleted, for `WATCH` |
+
+use crate::codec::{Reader, put_bytes};
+use crate::error::{Error, Result};
+use crate::rows::Bytes;
+use blake2::{Blake2s256, Digest};
+use std::borrow::Cow;
+
+/// The longest key in `Table::Strings`.
+pub(crate) const PLAIN_KEY_BYTES: usize = 510;
+
+/// The longest name that is its own short name. Short names have at most 32 bytes more.
+pub(crate) const NAME_PREFIX: usize = 384;
+
+/// The longest row key in `Table::Keys` and `Table::Parts`.
+pub(crate) const ROW_KEY_BYTES: usize = 509;
+
+/// The bytes of an element's row key before its suffix, which may have 496.
+pub(crate) const ELEMENT_PREFIX: usize = 13;
+
+pub(crate) const COUNTS: u8 = b'c';
+pub(crate) const DEADLINE: u8 = b'd';
+pub(crate) const ELEMENT: u8 = b'e';
+pub(crate) const GARBAGE: u8 = b'g';
+pub(crate) const NOTIFICATIONS: u8 = b'n';
+const DELETED: u8 = b'w';
+
+const DELETE_BUCKETS: u64 = 1 << 14;
+const HAS_DEADLINE: u8 = 1;
+const HAS_NAME: u8 = 2;
+
+/// The number under which a collection's elements are stored.
+pub(crate) type Object = [u8; 12];
+
+/// The type of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    String = 0,
+    List = 1,
+    Hash = 2,
+    Set = 3,
+    SortedSet = 4,
+    Stream = 5,
+}
+
+impl Kind {
+    pub const ALL: [Kind; 6] =
+        [Kind::String, Kind::List, Kind::Hash, Kind::Set, Kind::SortedSet, Kind::Stream];
+
+    /// What `TYPE` replies.
+    pub fn name(self) -> &'static str {
+        ["string", "list", "hash", "set", "zset", "stream"][self as usize]
+    }
+}
+
+/// What a key holds.
+#[derive(Clone, Debug)]
+pub(crate) struct Value {
+    pub kind: Kind,
+    /// In ms since 1970, and never negative.
+    pub deadline: Option<i64>,
+    /// A string's value, or a collection's object number, length and own bytes.
+    pub body: Bytes,
+}
+
+impl Value {
+    pub fn string(body: impl Into<Bytes>, deadline: Option<i64>) -> Value {
+        Value { kind: Kind::String, deadline, body: body.into() }
+    }
+
+    /// A collection's object number.
+    pub fn object(&self) -> Option<Object> {
+        self.body.first_chunk().copied().filter(|_| self.kind != Kind::String)
+    }
+
+    /// The value of the main row of `key`.
+    pub fn encode(&self, key: &[u8]) -> Bytes {
+        let mut out = Vec::with_capacity(10 + self.body.len());
+        out.extend_from_slice(&[self.kind as u8, 0]);
+        if let Some(deadline) = self.deadline {
+            out[1] |= HAS_DEADLINE;
+            out.extend_from_slice(&deadline.to_be_bytes());
+        }
+        if is_long(key) {
+            out[1] |= HAS_NAME;
+            put_bytes(&mut out, key);
+        }
+        out.extend_from_slice(&self.body);
+        out.into()
+    }
+}
+
+/// A decoded main row.
+pub(crate) struct MainRow<'a> {
+    pub kind: Kind,
+    pub deadline: Option<i64>,
+    /// The key, if it is long.
+    name: Option<&'a [u8]>,
+    body: &'a [u8],
+}
+
+impl<'a> MainRow<'a> {
+    pub fn decode(row: &'a [u8]) -> Result<Self> {
+        let decode = || {
+            let mut reader = Reader(row);
+            let kind = *Kind::ALL.get(usize::from(reader.u8()?))?;
+            let flags = reader.u8().filter(|flags| flags & !(HAS_DEADLINE | HAS_NAME) == 0)?;
+            let deadline = if flags & HAS_DEADLINE != 0 { Some(reader.i64()?) } else { None };
+            let name = if flags & HAS_NAME != 0 { Some(reader.bytes()?) } else { None };
+            Some(MainRow { kind, deadline, name, body: reader.0 })
+        };
+        decode().ok_or(Error::CORRUPT)
+    }
+
+    /// The key whose main row is under `row_key`.
+    pub fn key(&self, row_key: &'a [u8]) -> &'a [u8] {
+        self.name.unwrap_or(&row_key[1..])
+    }
+
+    pub fn value(&self) -> Value {
+        Value { kind: self.kind, deadline: self.deadline, body: self.body.into() }
+    }
+}
+
+/// A collision-resistant hash of a name.
+pub(crate) fn digest(name: &[u8]) -> [u8; 32] {
+    Blake2s256::digest(name).into()
+}
+
+/// Whether a row under the short name of `name` must hold the whole name.
+pub(crate) fn is_long(name: &[u8]) -> bool {
+    name.len() > NAME_PREFIX
+}
+
+/// At most 416 bytes that stand for `name` in a row key. Short names sort as the names do, except
+/// among long names with the same first [`NAME_PREFIX`] bytes.
+pub(crate) fn short_name(name: &[u8]) -> Cow<'_, [u8]> {
+    if is_long(name) { [&name[..NAME_PREFIX], &digest(name)].concat().into() } else { name.into() }
+}
+
+/// The key of a key's row in [`Table::Keys`](crate::Table::Keys). Every change of a collection
+/// rewrites that row.
+pub fn main_row(db: u8, key: &[u8]) -> Vec<u8> {
+    [&[db], &*short_name(key)].concat()
+}
+
+pub(crate) fn deadline_row(deadline: i64, main_row: &[u8]) -> Vec<u8> {
+    [&[DEADLINE][..], &deadline.to_be_bytes(), main_row].concat()
+}
+
+pub(crate) fn element_row(object: &Object, suffix: &[u8]) -> Vec<u8> {
+    [&[ELEMENT][..], object, suffix].concat()
+}
+
+pub(crate) fn garbage_row(object: &Object) -> Vec<u8> {
+    [&[GARBAGE][..], object].concat()
+}
+
+pub(crate) fn deleted_row(db: u8, key: &[u8]) -> [u8; 3] {
+    let bucket = xxhash_rust::xxh3::xxh3_64_with_seed(key, db.into()) % DELETE_BUCKETS;
+    [DELETED, (bucket >> 8) as u8, bucket as u8]
+}

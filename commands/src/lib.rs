@@ -1,0 +1,63 @@
+//! Redis commands as a deterministic function from rows to writes and replies.
+//!
+//! A *run* is a sequence of items from one connection, written by [`RunWriter`]. The head of a
+//! chain passes runs to [`execute`] and replicates the writes that come back. Any member can pass a
+//! run to [`read`]. [`Answers`] decodes the reply to a run. Everything that is not in the rows,
+//! such as the time, travels in the run's [`Header`].
+//!
+//! ```
+//! use chainring_commands::{Answer, Answers, Header, MemoryRows, RunWriter, execute};
+//!
+//! let mut run = RunWriter::new(&Header::default());
+//! run.command(0, ["SET", "greeting", "hello"], false, 0);
+//! run.command(0, ["GET", "greeting"], false, 0);
+//!
+//! let mut rows = MemoryRows::default();
+//! let executed = execute(&[run.as_bytes()], &[], 1, &rows);
+//! rows.apply(1, &executed.writes);
+//! let answers: Vec<_> = Answers::new(&executed.replies[0]).collect();
+//! assert_eq!(answers, [Answer::Reply(b"+OK\r\n"), Answer::Reply(b"$5\r\nhello\r\n")]);
+//! ```
+#![allow(dead_code)]
+
+mod answer;
+mod args;
+mod buffer;
+mod codec;
+mod collection;
+mod context;
+mod entry;
+mod error;
+pub mod glob;
+mod keyspace;
+mod layout;
+pub mod limits;
+mod message;
+mod notify;
+mod reply;
+mod rows;
+mod run;
+mod slices;
+mod spec;
+mod table;
+#[cfg(test)]
+mod testing;
+mod transaction;
+
+// The families of commands. Each has a table `COMMANDS`.
+mod hashes;
+mod lists;
+mod scripts;
+mod sets;
+mod sorted_sets;
+mod streams;
+mod strings;
+
+pub use answer::{Answer, Answers, Blocked, Page};
+pub use entry::{Executed, execute, read};
+pub use layout::main_row;
+pub use message::{Message, MessageKind};
+pub use rows::{Bytes, MemoryRows, Order, Row, Rows, Table};
+pub use run::{Header, Rights, RunWriter, Version};
+pub use spec::Spec;
+pub use table::{all, lookup};

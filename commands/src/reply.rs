@@ -1,0 +1,135 @@
+//! Replies, and their encoding in RESP2 and RESP3.
+
+use crate::rows::Bytes;
+use std::borrow::Cow;
+
+/// A reply. In RESP2, the types of RESP3 are encoded as Redis encodes them.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Reply {
+    Simple(Cow<'static, str>),
+    /// The text starts with a code such as `ERR`.
+    Error(Cow<'static, str>),
+    Integer(i64),
+    Bulk(Bytes),
+    Nil,
+    NilArray,
+    Array(Vec<Reply>),
+    /// A flat array in RESP2.
+    Map(Vec<(Reply, Reply)>),
+    Set(Vec<Reply>),
+    Double(f64),
+    Boolean(bool),
+    BigNumber(String),
+    /// A format such as `txt`, and the text.
+    Verbatim([u8; 3], Bytes),
+}
+
+impl Reply {
+    pub const OK: Reply = Reply::Simple(Cow::Borrowed("OK"));
+
+    /// A bulk string from a slice, a vector or shared bytes.
+    pub fn bulk(bytes: impl Into<Bytes>) -> Reply {
+        Reply::Bulk(bytes.into())
+    }
+
+    pub fn text(text: impl AsRef<str>) -> Reply {
+        Reply::bulk(text.as_ref().as_bytes())
+    }
+
+    pub fn bulk_or_nil(bytes: Option<impl Into<Bytes>>) -> Reply {
+        bytes.map_or(Reply::Nil, Reply::bulk)
+    }
+
+    /// An integer from a length, a count or a `bool`.
+    pub fn count(count: impl TryInto<i64>) -> Reply {
+        Reply::Integer(count.try_into().unwrap_or(i64::MAX))
+    }
+
+    /// An array of bulk strings.
+    pub fn bulks(items: impl IntoIterator<Item = impl Into<Bytes>>) -> Reply {
+        Reply::Array(items.into_iter().map(Reply::bulk).collect())
+    }
+
+    /// Appends the encoding. It stops early once `out` is longer than `limit`, because a reply that
+    /// shares one value many times can be far larger than the memory that it takes.
+    pub fn encode(&self, resp3: bool, out: &mut Vec<u8>, limit: usize) {
+        if out.len() > limit {
+            return;
+        }
+        match self {
+            Reply::Simple(text) => put_line(out, b'+', text),
+            Reply::Error(text) => put_line(out, b'-', text),
+            Reply::Integer(number) => put_number(out, b':', *number),
+            Reply::Bulk(bytes) => put_bulk(out, bytes),
+            Reply::Nil | Reply::NilArray if resp3 => out.extend_from_slice(b"_\r\n"),
+            Reply::Nil => out.extend_from_slice(b"$-1\r\n"),
+            Reply::NilArray => out.extend_from_slice(b"*-1\r\n"),
+            Reply::Array(items) | Reply::Set(items) => {
+                let is_set = resp3 && matches!(self, Reply::Set(_));
+                put_number(out, if is_set { b'~' } else { b'*' }, items.len() as i64);
+                items.iter().for_each(|item| item.encode(resp3, out, limit));
+            }
+            Reply::Map(pairs) => {
+                let (tag, each) = if resp3 { (b'%', 1) } else { (b'*', 2) };
+                put_number(out, tag, pairs.len() as i64 * each);
+                for (key, value) in pairs {
+                    key.encode(resp3, out, limit);
+                    value.encode(resp3, out, limit);
+                }
+            }
+            Reply::Double(number) if resp3 => put_line(out, b',', &format_double(*number)),
+            Reply::Double(number) => put_bulk(out, format_double(*number).as_bytes()),
+            Reply::Boolean(truth) if resp3 => put_line(out, b'#', if *truth { "t" } else { "f" }),
+            Reply::Boolean(truth) => put_number(out, b':', (*truth).into()),
+            Reply::BigNumber(digits) if resp3 => put_line(out, b'(', digits),
+            Reply::BigNumber(digits) => put_bulk(out, digits.as_bytes()),
+            Reply::Verbatim(format, text) if resp3 => {
+                put_number(out, b'=', text.len() as i64 + 4);
+                out.extend_from_slice(&[&format[..], b":", text, b"\r\n"].concat());
+            }
+            Reply::Verbatim(_, text) => put_bulk(out, text),
+        }
+    }
+}
+
+/// Line breaks in `text` become spaces, so that a user's text cannot end the line.
+fn put_line(out: &mut Vec<u8>, tag: u8, text: &str) {
+    out.push(tag);
+    out.extend(text.bytes().map(|byte| if matches!(byte, b'\r' | b'\n') { b' ' } else { byte }));
+    out.extend_from_slice(b"\r\n");
+}
+
+pub(crate) fn put_number(out: &mut Vec<u8>, tag: u8, number: i64) {
+    out.push(tag);
+    out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
+    out.extend_from_slice(b"\r\n");
+}
+
+fn put_bulk(out: &mut Vec<u8>, bytes: &[u8]) {
+    out.reserve(bytes.len() + 16);
+    put_number(out, b'$', bytes.len() as i64);
+    out.extend_from_slice(bytes);
+    out.extend_from_slice(b"\r\n");
+}
+
+/// A score as Redis 7.2 prints it: the fewest digits that identify it, with an exponent only if it
+/// is very large or very small.
+pub(crate) fn format_double(number: f64) -> String {
+    if number.is_nan() {
+        return "nan".into();
+    }
+    if number.is_infinite() || number == 0.0 {
+        return number.to_string();
+    }
+    if number.fract() == 0.0 && number.abs() <= (i64::MAX / 2) as f64 {
+        return (number as i64).to_string();
+    }
+    let scientific = format!("{number:e}");
+    let (mantissa, exponent) = scientific.split_once('e').expect("the format has an exponent");
+    let exponent: i32 = exponent.parse().expect("an exponent is an integer");
+    let digits = mantissa.bytes().filter(u8::is_ascii_digit).count() as i32;
+    // The power of ten of the last digit.
+    let last = exponent - digits + 1;
+    let is_plain = if last >= 0 { last < 8 } else { last > -7 || exponent.abs() < 4 };
+    if is_plain { number.to_string() } else { format!("{mantissa}e{exponent:+}") }
+}

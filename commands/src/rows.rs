@@ -1,0 +1,103 @@
+//! The rows that commands run against.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+
+/// Shared bytes.
+pub type Bytes = Arc<[u8]>;
+
+/// An ordered map of rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Table {
+    /// The strings of database 0 that have no deadline and a key of at most 510 bytes. The row's
+    /// key is the key, and its value is the value.
+    Strings,
+    /// The main row of every other key. Row keys have at most 509 bytes.
+    Keys,
+    /// Elements, deadlines, counters, garbage and settings. Row keys have at most 509 bytes.
+    Parts,
+}
+
+/// The direction of a scan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Order {
+    /// From the lower bound up.
+    Ascending,
+    /// From the upper bound down.
+    Descending,
+}
+
+/// A stored row.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Row {
+    /// The index of the log entry that wrote the row.
+    pub index: u64,
+    /// The row's value.
+    pub value: Bytes,
+}
+
+/// The state before an entry. It must not change during a call of this crate.
+///
+/// A method that cannot read the store panics, and that panic reaches the caller of this crate.
+pub trait Rows {
+    /// The row with this key.
+    fn get(&self, table: Table, key: &[u8]) -> Option<Row>;
+
+    /// The first `limit` rows of a range, or all of them if there are fewer. `from` is the lower
+    /// bound in either order. This crate never asks for a range whose bounds are crossed.
+    fn scan(
+        &self,
+        table: Table,
+        from: Bound<&[u8]>,
+        to: Bound<&[u8]>,
+        order: Order,
+        limit: usize,
+    ) -> Vec<(Bytes, Row)>;
+
+    /// The number of rows in [`Table::Strings`] and [`Table::Keys`] together.
+    fn keys(&self) -> u64;
+}
+
+/// Rows in memory, for tests and examples.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MemoryRows([BTreeMap<Bytes, Row>; 3]);
+
+impl MemoryRows {
+    /// Applies the writes of the entry with this index.
+    pub fn apply(&mut self, index: u64, writes: &[(Table, Bytes, Option<Bytes>)]) {
+        for (table, key, value) in writes {
+            let rows = &mut self.0[*table as usize];
+            match value {
+                Some(value) => rows.insert(key.clone(), Row { index, value: value.clone() }),
+                None => rows.remove(key),
+            };
+        }
+    }
+}
+
+impl Rows for MemoryRows {
+    fn get(&self, table: Table, key: &[u8]) -> Option<Row> {
+        self.0[table as usize].get(key).cloned()
+    }
+
+    fn scan(
+        &self,
+        table: Table,
+        from: Bound<&[u8]>,
+        to: Bound<&[u8]>,
+        order: Order,
+        limit: usize,
+    ) -> Vec<(Bytes, Row)> {
+        let range = self.0[table as usize].range::<[u8], _>((from, to));
+        let range = range.map(|(key, row)| (key.clone(), row.clone()));
+        match order {
+            Order::Ascending => range.take(limit).collect(),
+            Order::Descending => range.rev().take(limit).collect(),
+        }
+    }
+
+    fn keys(&self) -> u64 {
+        (self.0[Table::Strings as usize].len() + self.0[Table::Keys as usize].len()) as u64
+    }
+}

@@ -1,0 +1,265 @@
+//! The encoding of a run: a header, then items.
+
+use crate::codec::{Reader, put_bytes, put_counted, put_list, put_optional};
+use crate::limits::DATABASES;
+use std::ops::Range;
+
+const COMMAND: u8 = 0;
+const WATCH: u8 = 1;
+const EXEC: u8 = 2;
+const LITERAL: u8 = 3;
+const SWEEP: u8 = 4;
+const FLUSH: u8 = 5;
+const LIST: u8 = 6;
+const NOTIFICATIONS: u8 = 7;
+const KEYSPACE: u8 = 8;
+
+/// Stands for the database in a flush of all of them.
+const ALL_DATABASES: u8 = 255;
+
+/// What the commands of a run cannot learn from the rows.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Header<'a> {
+    /// Milliseconds since 1970, or `None` if the clocks cannot be trusted. Then nothing expires,
+    /// and a relative deadline gets `TRYAGAIN`.
+    pub now: Option<i64>,
+    /// Whether replies are in RESP3.
+    pub resp3: bool,
+    /// Whether [`read`](crate::read) treats a due key as absent instead of asking for a write.
+    pub hides_due: bool,
+    /// Why commands with the flag `denyoom` are refused: "OOM command not allowed while {full}".
+    pub full: Option<&'a str>,
+    /// What scripts may do.
+    pub rights: Rights<'a>,
+    /// A number that differs from run to run. It seeds commands such as `SRANDMEMBER`.
+    pub seed: u64,
+}
+
+/// A user's rights. The default allows everything.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Rights<'a> {
+    /// The user's name, for error messages.
+    pub user: &'a str,
+    /// Whether the user may read.
+    pub may_read: bool,
+    /// Whether the user may write.
+    pub may_write: bool,
+    /// Glob patterns of which each key must match one, or `None` for all keys.
+    pub patterns: Option<Vec<&'a [u8]>>,
+}
+
+impl Default for Rights<'_> {
+    fn default() -> Self {
+        Rights { user: "default", may_read: true, may_write: true, patterns: None }
+    }
+}
+
+/// The state of a watched key. It differs after any change of the key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Version(pub(crate) u64);
+
+/// Writes a run. Each item gets one [`Answer`](crate::Answer).
+#[derive(Clone, Debug)]
+pub struct RunWriter(Vec<u8>);
+
+impl RunWriter {
+    /// Starts a run without items.
+    pub fn new(header: &Header) -> Self {
+        let mut out = Vec::with_capacity(256);
+        let Header { now, resp3, hides_due, full, rights, seed } = header;
+        let flags = [now.is_some(), *resp3, *hides_due, rights.may_read, rights.may_write];
+        out.push(flags.iter().rev().fold(0, |bits, flag| bits << 1 | u8::from(*flag)));
+        out.extend_from_slice(&now.unwrap_or(0).to_be_bytes());
+        out.extend_from_slice(&seed.to_be_bytes());
+        put_optional(&mut out, full.map(str::as_bytes));
+        put_bytes(&mut out, rights.user.as_bytes());
+        out.push(rights.patterns.is_some().into());
+        if let Some(patterns) = &rights.patterns {
+            put_list(&mut out, patterns);
+        }
+        RunWriter(out)
+    }
+
+    /// Adds a command, whose name is the first word. Without `may_block`, a blocking command that
+    /// finds nothing replies as if its time were up. `receivers` is the reply to `PUBLISH`.
+    pub fn command(
+        &mut self,
+        db: u8,
+        words: impl IntoIterator<Item = impl AsRef<[u8]>>,
+        may_block: bool,
+        receivers: u32,
+    ) {
+        self.0.extend_from_slice(&[COMMAND, db, may_block.into()]);
+        self.0.extend_from_slice(&receivers.to_be_bytes());
+        put_list(&mut self.0, words);
+    }
+
+    /// Asks for the versions of keys. The answer is `Watched`, or an error reply.
+    pub fn watch(&mut self, db: u8, keys: impl IntoIterator<Item = impl AsRef<[u8]>>) {
+        self.0.extend_from_slice(&[WATCH, db]);
+        put_list(&mut self.0, keys);
+    }
+
+    /// Adds a transaction. The next `steps` calls of [`command`](Self::command) and
+    /// [`literal`](Self::literal) are its steps, and get no answers of their own. The steps start
+    /// in `db` and follow `SELECT`; their own `db` and `may_block` are ignored.
+    pub fn exec(
+        &mut self,
+        db: u8,
+        watched: impl IntoIterator<Item = (u8, impl AsRef<[u8]>, Version)>,
+        steps: usize,
+    ) {
+        self.0.extend_from_slice(&[EXEC, db]);
+        put_counted(&mut self.0, |out| {
+            let mut count = 0;
+            for (db, key, version) in watched {
+                out.push(db);
+                put_bytes(out, key.as_ref());
+                out.extend_from_slice(&version.0.to_be_bytes());
+                count += 1;
+            }
+            count
+        });
+        self.0.extend_from_slice(&(steps as u32).to_be_bytes());
+    }
+
+    /// Adds an item or a step whose encoded reply is already known.
+    pub fn literal(&mut self, reply: &[u8]) {
+        self.0.push(LITERAL);
+        put_bytes(&mut self.0, reply);
+    }
+
+    /// Deletes a bounded slice of due keys and of the elements of deleted collections. The reply is
+    /// the integer 1 if more is left, and otherwise 0.
+    pub fn sweep(&mut self) {
+        self.0.push(SWEEP);
+    }
+
+    /// Deletes a bounded slice of the keys of one database, or of all. The answer is a `Page`
+    /// without names, whose position is the next `after`.
+    pub fn flush(&mut self, db: Option<u8>, after: Option<&[u8]>) {
+        self.0.extend_from_slice(&[FLUSH, db.unwrap_or(ALL_DATABASES)]);
+        put_optional(&mut self.0, after);
+    }
+
+    /// Asks for a `Page` of the names among the next `count` keys, or fewer if they are large. Due
+    /// keys are left out, and so are those whose type is not `kind`, a name that `TYPE` replies.
+    pub fn list(&mut self, db: u8, after: Option<&[u8]>, count: u32, kind: Option<&[u8]>) {
+        self.0.extend_from_slice(&[LIST, db]);
+        put_optional(&mut self.0, after);
+        self.0.extend_from_slice(&count.to_be_bytes());
+        put_optional(&mut self.0, kind);
+    }
+
+    /// Sets `notify-keyspace-events`, with the reply of `CONFIG SET`. With `None`, the reply is the
+    /// setting as a bulk string.
+    pub fn notifications(&mut self, flags: Option<&[u8]>) {
+        self.0.push(NOTIFICATIONS);
+        put_optional(&mut self.0, flags);
+    }
+
+    /// Asks for the lines of `INFO keyspace`, without a heading, as a bulk string.
+    pub fn keyspace(&mut self) {
+        self.0.push(KEYSPACE);
+    }
+
+    /// The run so far.
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.0
+    }
+
+    /// The finished run.
+    pub fn into_bytes(self) -> Vec<u8> {
+        self.0
+    }
+}
+
+/// A decoded item. Ranges are places in [`Run::words`].
+#[derive(Debug)]
+pub(crate) enum Item<'a> {
+    Command { db: u8, words: Range<usize>, may_block: bool, receivers: u32 },
+    Literal(&'a [u8]),
+    Watch { db: u8, keys: Vec<&'a [u8]> },
+    Exec { db: u8, watched: Vec<(u8, &'a [u8], Version)>, steps: Vec<Item<'a>> },
+    Sweep,
+    Flush { db: Option<u8>, after: Option<&'a [u8]> },
+    List { db: u8, after: Option<&'a [u8]>, count: u32, kind: Option<&'a [u8]> },
+    Notifications(Option<&'a [u8]>),
+    Keyspace,
+}
+
+/// A decoded run.
+#[derive(Debug)]
+pub(crate) struct Run<'a> {
+    pub header: Header<'a>,
+    pub items: Vec<Item<'a>>,
+    /// The words of all commands.
+    pub words: Vec<&'a [u8]>,
+}
+
+impl<'a> Run<'a> {
+    pub fn decode(bytes: &'a [u8]) -> Option<Self> {
+        let reader = &mut Reader(bytes);
+        let mut run = Run { header: header(reader)?, items: Vec::new(), words: Vec::new() };
+        while let Some(tag) = reader.u8() {
+            let item = run.item(tag, reader)?;
+            run.items.push(item);
+        }
+        Some(run)
+    }
+
+    fn item(&mut self, tag: u8, reader: &mut Reader<'a>) -> Option<Item<'a>> {
+        let db = |reader: &mut Reader| reader.u8().filter(|db| *db < DATABASES);
+        Some(match tag {
+            COMMAND => {
+                let (db, may_block, receivers) = (db(reader)?, reader.bool()?, reader.u32()?);
+                let start = self.words.len();
+                for _ in 0..reader.u32().filter(|count| *count > 0)? {
+                    self.words.push(reader.bytes()?);
+                }
+                Item::Command { db, words: start..self.words.len(), may_block, receivers }
+            }
+            LITERAL => Item::Literal(reader.bytes()?),
+            WATCH => Item::Watch { db: db(reader)?, keys: reader.list()? },
+            EXEC => {
+                let first = db(reader)?;
+                let watched = (0..reader.u32()?)
+                    .map(|_| Some((db(reader)?, reader.bytes()?, Version(reader.u64()?))))
+                    .collect::<Option<_>>()?;
+                let steps = (0..reader.u32()?).map(|_| {
+                    let tag = reader.u8().filter(|tag| [COMMAND, LITERAL].contains(tag))?;
+                    self.item(tag, reader)
+                });
+                Item::Exec { db: first, watched, steps: steps.collect::<Option<_>>()? }
+            }
+            SWEEP => Item::Sweep,
+            FLUSH => {
+                let db = reader.u8().filter(|db| *db < DATABASES || *db == ALL_DATABASES)?;
+                Item::Flush { db: (db != ALL_DATABASES).then_some(db), after: reader.optional()? }
+            }
+            LIST => Item::List {
+                db: db(reader)?,
+                after: reader.optional()?,
+                count: reader.u32()?,
+                kind: reader.optional()?,
+            },
+            NOTIFICATIONS => Item::Notifications(reader.optional()?),
+            KEYSPACE => Item::Keyspace,
+            _ => return None,
+        })
+    }
+}
+
+fn header<'a>(reader: &mut Reader<'a>) -> Option<Header<'a>> {
+    let flags = reader.u8().filter(|flags| *flags < 32)?;
+    let flag = |bit: u8| flags >> bit & 1 == 1;
+    let (now, seed) = (reader.i64()?, reader.u64()?);
+    let full = reader.optional()?.map(str::from_utf8).transpose().ok()?;
+    let user = str::from_utf8(reader.bytes()?).ok()?;
+    let patterns = if reader.bool()? { Some(reader.list()?) } else { None };
+    let rights = Rights { user, may_read: flag(3), may_write: flag(4), patterns };
+    let now = flag(0).then_some(now);
+    Some(Header { now, resp3: flag(1), hides_due: flag(2), full, rights, seed })
+}

@@ -1,0 +1,5 @@
+//! Scripting commands.
+
+use crate::spec::Spec;
+
+pub(crate) static COMMANDS: &[Spec] = &[];

@@ -1,0 +1,193 @@
+//! Work on all keys, a bounded slice at a time: listing, flushing and sweeping.
+
+use crate::args::is;
+use crate::buffer::{Cursor, prefix_end};
+use crate::context::Context;
+use crate::error::{Error, Result};
+use crate::layout::{DEADLINE, GARBAGE, Kind, MainRow, Object, Value, deadline_row, element_row};
+use crate::limits::{DATABASES, ENTRY_TARGET_BYTES};
+use crate::reply::Reply;
+use crate::rows::{Bytes, Order, Table};
+use std::ops::Bound;
+
+/// The work after which a slice ends.
+const SLICE_WORK: usize = 8_000;
+
+/// Where a slice ends, in the buffer's counts.
+struct Slice {
+    work: usize,
+    bytes: usize,
+}
+
+impl Slice {
+    fn start(context: &mut Context, work: usize) -> Slice {
+        let buffer = &mut context.buffer;
+        buffer.lift_work_limit();
+        Slice { work: buffer.work + work, bytes: buffer.bytes + ENTRY_TARGET_BYTES / 2 }
+    }
+
+    fn is_full(&self, context: &Context) -> bool {
+        context.buffer.work >= self.work || context.buffer.bytes >= self.bytes
+    }
+}
+
+/// A walk over the keys of one database or of all: first `Table::Strings`, then `Table::Keys`. A
+/// position in it is the table's number and a row key.
+pub(crate) struct KeyWalk {
+    strings: Option<Cursor>,
+    keys: Cursor,
+}
+
+/// A key that a [`KeyWalk`] found. It may be due.
+pub(crate) struct Found {
+    table: Table,
+    row_key: Bytes,
+    pub db: u8,
+    pub key: Vec<u8>,
+    pub value: Value,
+}
+
+impl Found {
+    fn position(&self) -> Vec<u8> {
+        [&[self.table as u8], &*self.row_key].concat()
+    }
+}
+
+impl KeyWalk {
+    pub fn new(db: Option<u8>, after: Option<&[u8]>) -> KeyWalk {
+        let prefix = db.as_slice();
+        let (mut strings, mut keys) = (Some(Bound::Unbounded), Bound::Included(prefix.into()));
+        match after {
+            Some([0, key @ ..]) => strings = Some(Bound::Excluded(key.into())),
+            Some([_, row @ ..]) if row >= prefix => {
+                (strings, keys) = (None, Bound::Excluded(row.into()));
+            }
+            _ if db.is_none() => keys = Bound::Unbounded,
+            _ => {}
+        }
+        let strings = (strings.filter(|_| db.is_none_or(|db| db == 0)))
+            .map(|from| Cursor::new(Table::Strings, from, Bound::Unbounded, Order::Ascending));
+        KeyWalk {
+            strings,
+            keys: Cursor::new(Table::Keys, keys, prefix_end(prefix), Order::Ascending),
+        }
+    }
+
+    pub fn next(&mut self, context: &mut Context) -> Result<Option<Found>> {
+        if let Some(strings) = &mut self.strings
+            && let Some((row_key, body)) = strings.next(&mut context.buffer)?
+        {
+            let (key, value) = (row_key.to_vec(), Value::string(body, None));
+            return Ok(Some(Found { table: Table::Strings, row_key, db: 0, key, value }));
+        }
+        let Some((row_key, row)) = self.keys.next(&mut context.buffer)? else { return Ok(None) };
+        let row = MainRow::decode(&row)?;
+        let (db, key, value) = (row_key[0], row.key(&row_key).to_vec(), row.value());
+        Ok(Some(Found { table: Table::Keys, row_key, db, key, value }))
+    }
+}
+
+/// Whether a key of this kind passes the `TYPE` option of `SCAN`.
+pub(crate) fn has_type(kind: Kind, wanted: Option<&[u8]>) -> bool {
+    wanted.is_none_or(|wanted| is(wanted, kind.name()))
+}
+
+/// The names of a page, and the position after it.
+pub(crate) type Page = (Vec<Vec<u8>>, Option<Vec<u8>>);
+
+pub(crate) fn list(
+    context: &mut Context,
+    after: Option<&[u8]>,
+    count: u32,
+    kind: Option<&[u8]>,
+) -> Result<Page> {
+    let slice = Slice::start(context, SLICE_WORK);
+    let mut walk = KeyWalk::new(Some(context.db), after);
+    let (mut names, mut seen, mut bytes) = (Vec::new(), 0, 0);
+    while let Some(found) = walk.next(context)? {
+        (seen, bytes) = (seen + 1, bytes + found.key.len());
+        let is_full = seen >= count || bytes >= ENTRY_TARGET_BYTES || slice.is_full(context);
+        let position = is_full.then(|| found.position());
+        if !context.is_due(found.value.deadline) && has_type(found.value.kind, kind) {
+            names.push(found.key);
+        }
+        if is_full {
+            return Ok((names, walk.next(context)?.and(position)));
+        }
+    }
+    Ok((names, None))
+}
+
+pub(crate) fn flush(context: &mut Context, db: Option<u8>, after: Option<&[u8]>) -> Result<Page> {
+    let slice = Slice::start(context, SLICE_WORK);
+    let mut walk = KeyWalk::new(db, after);
+    while let Some(found) = walk.next(context)? {
+        context.db = found.db;
+        context.remove(&found.key, &found.value)?;
+        if slice.is_full(context) {
+            return Ok((Vec::new(), Some(found.position())));
+        }
+    }
+    Ok((Vec::new(), None))
+}
+
+/// Due keys and garbage each get a slice, so that neither waits for the other to end.
+pub(crate) fn sweep(context: &mut Context) -> Result {
+    let more_due = delete_due_keys(context)?;
+    Ok(Reply::count(delete_garbage(context)? || more_due))
+}
+
+/// Says whether more keys may be due.
+fn delete_due_keys(context: &mut Context) -> Result<bool> {
+    let Some(now @ 0..) = context.clock() else { return Ok(false) };
+    let slice = Slice::start(context, SLICE_WORK);
+    let (from, to) = (Bytes::from([DEADLINE]), Bytes::from(deadline_row(now, &[])));
+    let mut due =
+        Cursor::new(Table::Parts, Bound::Included(from), Bound::Excluded(to), Order::Ascending);
+    while let Some((entry, _)) = due.next(&mut context.buffer)? {
+        if slice.is_full(context) {
+            return Ok(true);
+        }
+        let row_key = entry.get(9..).ok_or(Error::CORRUPT)?;
+        let row = context.buffer.get(Table::Keys, row_key)?.ok_or(Error::CORRUPT)?;
+        let row = MainRow::decode(&row.value)?;
+        if context.is_due(row.deadline) {
+            context.db = row_key[0];
+            context.expire(row.key(row_key), &row.value())?;
+        }
+    }
+    Ok(false)
+}
+
+/// Says whether more garbage may be left.
+fn delete_garbage(context: &mut Context) -> Result<bool> {
+    let slice = Slice::start(context, SLICE_WORK / 2);
+    let mut garbage = Cursor::prefixed(Table::Parts, &[GARBAGE]);
+    while let Some((marker, _)) = garbage.next(&mut context.buffer)? {
+        let object: Object = marker[1..].try_into().map_err(|_| Error::CORRUPT)?;
+        let mut elements = Cursor::prefixed(Table::Parts, &element_row(&object, &[]));
+        while let Some((row_key, _)) = elements.next(&mut context.buffer)? {
+            context.buffer.write(Table::Parts, &row_key, None)?;
+            if slice.is_full(context) {
+                return Ok(true);
+            }
+        }
+        context.buffer.write(Table::Parts, &marker, None)?;
+        if slice.is_full(context) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// The lines of `INFO keyspace`.
+pub(crate) fn keyspace(context: &mut Context) -> Result {
+    let mut lines = String::new();
+    for db in 0..DATABASES {
+        let (keys, expires) = (context.size(db)?, context.counts(db)?.1);
+        if keys > 0 {
+            lines += &format!("db{db}:keys={keys},expires={expires},avg_ttl=0\r\n");
+        }
+    }
+    Ok(Reply::text(lines))
+}

@@ -1,0 +1,5 @@
+//! Stream commands.
+
+use crate::spec::Spec;
+
+pub(crate) static COMMANDS: &[Spec] = &[];

@@ -1,0 +1,129 @@
+//! A store in memory that runs lines of words, for the tests of commands.
+
+use crate::{Answer, Answers, Header, MemoryRows, Message, Order, Rows, RunWriter, Table, execute};
+use std::ops::Bound::Unbounded;
+
+/// Each call is one entry, and is applied at once.
+pub(crate) struct Store {
+    pub rows: MemoryRows,
+    pub index: u64,
+    pub header: Header<'static>,
+    pub db: u8,
+    pub may_block: bool,
+    /// Each is 40 hex digits and a body.
+    pub scripts: Vec<Vec<u8>>,
+    /// What has been published, each as "channel payload".
+    pub messages: Vec<String>,
+}
+
+impl Store {
+    /// An empty store that speaks RESP2, at the time 1,000,000 ms.
+    pub fn new() -> Store {
+        Store {
+            rows: MemoryRows::default(),
+            index: 0,
+            header: Header { now: Some(1_000_000), ..Header::default() },
+            db: 0,
+            may_block: true,
+            scripts: Vec::new(),
+            messages: Vec::new(),
+        }
+    }
+
+    /// Executes the run that `write` writes, and returns the encoded answers.
+    pub fn execute(&mut self, write: impl FnOnce(&mut RunWriter)) -> Vec<u8> {
+        let mut run = RunWriter::new(&self.header);
+        write(&mut run);
+        self.index += 1;
+        let scripts: Vec<_> = self.scripts.iter().map(Vec::as_slice).collect();
+        let mut executed = execute(&[run.as_bytes()], &scripts, self.index, &self.rows);
+        self.rows.apply(self.index, &executed.writes);
+        assert_eq!(executed.keys, self.rows.keys());
+        for message in &executed.messages {
+            let Message { channel, payload, .. } = Message::decode(message).expect("a message");
+            self.messages.push(format!("{} {}", channel.escape_ascii(), payload.escape_ascii()));
+        }
+        executed.replies.remove(0)
+    }
+
+    /// Runs a command, and returns its answer as [`show`] prints it.
+    pub fn run_words(&mut self, words: &[impl AsRef<[u8]>]) -> String {
+        let (db, may_block) = (self.db, self.may_block);
+        show(&self.execute(|run| run.command(db, words, may_block, 0)))
+    }
+
+    /// Runs a line of words. Single quotes enclose a word that is empty or has spaces.
+    pub fn run(&mut self, line: &str) -> String {
+        self.run_words(&split(line))
+    }
+
+    /// Runs each line, and compares its answer.
+    #[track_caller]
+    pub fn check(&mut self, cases: &[(&str, &str)]) {
+        for (line, expected) in cases {
+            assert_eq!(self.run(line), *expected, "{line}");
+        }
+    }
+
+    pub fn advance(&mut self, ms: i64) {
+        self.header.now = self.header.now.map(|now| now + ms);
+    }
+
+    /// Turns on a message on `__keyevent@0__:EVENT` for every event but `new`.
+    pub fn notify_all(&mut self) {
+        self.execute(|run| run.notifications(Some(b"EA")));
+    }
+
+    /// Sweeps until nothing is left, and returns the number of element rows.
+    pub fn element_rows(&mut self) -> usize {
+        while show(&self.execute(RunWriter::sweep)) == "1" {}
+        let parts =
+            self.rows.scan(Table::Parts, Unbounded, Unbounded, Order::Ascending, usize::MAX);
+        parts.iter().filter(|(key, _)| key[0] == crate::layout::ELEMENT).count()
+    }
+}
+
+pub(crate) fn split(line: &str) -> Vec<&str> {
+    let parts = line.split('\'').enumerate();
+    let words =
+        |(at, part)| if at % 2 == 1 { vec![part] } else { str::split_whitespace(part).collect() };
+    parts.flat_map(words).collect()
+}
+
+/// Answers as text, with `; ` between them. Replies look like `OK`, `-ERR text`, `7`, `"bulk"`,
+/// `nil`, `nil-array`, `[1, "a"]`, `{"key": 1}`, `~[1]`, `,1.5` and `#t`.
+pub(crate) fn show(answers: &[u8]) -> String {
+    let words = |words: &[&[u8]]| words.join(&b' ').escape_ascii().to_string();
+    let shown = Answers::new(answers).map(|answer| match answer {
+        Answer::Reply(mut reply) => show_reply(&mut reply),
+        Answer::Blocked(it) => {
+            let next = it.words.map(|next| format!(" as {}", words(&next))).unwrap_or_default();
+            format!("blocked {} ms on {}{next}", it.timeout_ms, words(&it.keys))
+        }
+        other => format!("{other:?}"),
+    });
+    shown.collect::<Vec<_>>().join("; ")
+}
+
+fn show_reply(rest: &mut &[u8]) -> String {
+    let end = rest.windows(2).position(|pair| pair == b"\r\n").expect("a line");
+    let (tag, line) = (rest[0], String::from_utf8_lossy(&rest[1..end]).into_owned());
+    *rest = &rest[end + 2..];
+    let mut each = |show: fn(&mut &[u8]) -> String| {
+        (0..line.parse().expect("a count")).map(|_: u32| show(rest)).collect::<Vec<_>>().join(", ")
+    };
+    match (tag, line.as_str()) {
+        (b'_', _) | (b'$', "-1") => "nil".into(),
+        (b'*', "-1") => "nil-array".into(),
+        (b'+' | b':', _) => line,
+        (b'*', _) => format!("[{}]", each(show_reply)),
+        (b'~', _) => format!("~[{}]", each(show_reply)),
+        (b'%', _) => format!("{{{}}}", each(|rest| show_reply(rest) + ": " + &show_reply(rest))),
+        (b'$' | b'=', _) => {
+            let (bytes, after) = rest.split_at(line.parse().expect("a length"));
+            *rest = &after[2..];
+            format!("\"{}\"", bytes.escape_ascii())
+        }
+        _ => format!("{}{line}", char::from(tag)),
+    }
+}

@@ -1,0 +1,58 @@
+//! `WATCH` and `EXEC`.
+
+use crate::answer::put_reply;
+use crate::context::Context;
+use crate::error::{Error, Result};
+use crate::layout::deleted_row;
+use crate::reply::{Reply, put_number};
+use crate::rows::Table;
+use crate::run::{Item, Version};
+
+/// A present key's version is the index of its row. An absent key's is that of the last delete in
+/// its hash bucket, so that a key that is created and deleted again has another version.
+pub(crate) fn version(context: &mut Context, key: &[u8]) -> Result<Version> {
+    if let Some(stored) = context.stored(key)? {
+        if !context.is_due(stored.value.deadline) {
+            return Ok(Version(stored.index << 1 | 1));
+        }
+        context.expire(key, &stored.value)?;
+    }
+    let deleted = context.buffer.get(Table::Parts, &deleted_row(context.db, key))?;
+    Ok(Version(deleted.map_or(0, |row| row.index << 1)))
+}
+
+/// Runs the steps unless a watched key has changed, and appends the answer. `out` may grow to
+/// `limit` bytes.
+pub(crate) fn exec(
+    context: &mut Context,
+    watched: &[(u8, &[u8], Version)],
+    (steps, all_words): (&[Item], &[&[u8]]),
+    out: &mut Vec<u8>,
+    limit: usize,
+) -> Result<()> {
+    let (first_db, resp3) = (context.db, context.resp3);
+    for (db, key, expected) in watched {
+        context.db = *db;
+        if version(context, key)? != *expected {
+            put_reply(out, |out| Reply::NilArray.encode(resp3, out, limit));
+            return Ok(());
+        }
+    }
+    (context.db, context.may_block) = (first_db, false);
+    let mut replies = Vec::new();
+    put_number(&mut replies, b'*', steps.len() as i64);
+    for step in steps {
+        context.spend(1)?;
+        if let Item::Command { words, receivers, .. } = step {
+            context.receivers = *receivers;
+            context.command(&all_words[words.clone()])?.encode(resp3, &mut replies, limit);
+        } else if let Item::Literal(reply) = step {
+            replies.extend_from_slice(reply);
+        }
+        if replies.len() > limit {
+            return Err(Error::TooLarge);
+        }
+    }
+    put_reply(out, |out| out.extend_from_slice(&replies));
+    Ok(())
+}
