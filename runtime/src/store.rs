@@ -53,6 +53,12 @@
 //! The last batch is kept on purpose. A base has the tables that its commit wrote, and looks there
 //! before it asks LMDB, as what was written lately is asked for most. Scans ask LMDB alone.
 //!
+//! # What a scan costs
+//!
+//! A search in LMDB and in each table that has keys of its kind, and then its rows. A table sorts
+//! its keys when a scan first needs them (module `order`), and runs of deleted rows are passed once
+//! (module `gaps`).
+//!
 //! # When the map is full
 //!
 //! LMDB maps a fixed length of its file, and a batch that does not fit is refused with
@@ -134,10 +140,12 @@
 
 mod disk;
 mod engine;
+mod gaps;
 mod identity;
 mod keys;
 mod layers;
 mod lock;
+mod order;
 mod owner;
 mod pages;
 mod proof;
@@ -169,7 +177,7 @@ pub use identity::Identity;
 use keys::KeyBytes;
 use layers::{Layers, Origin};
 pub(crate) use proof::{Newest, Recorded};
-use rows::{Open, Row};
+use rows::{Open, Way, after};
 use table::{Span, Writer};
 
 /// LMDB takes keys of 1 to 511 bytes.
@@ -257,10 +265,10 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
     /// As reads do, when the disk fails.
     pub fn dump(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
         const PART: usize = 512;
-        let mut last = None;
+        let mut last: Option<Vec<u8>> = None;
         let parts = iter::from_fn(move || {
-            let from = last.as_deref().map_or(Unbounded, Excluded);
-            let part = self.rows(from, Unbounded, PART, Open::Rows, |key, row| {
+            let from = last.clone().map_or(Unbounded, Excluded);
+            let part = self.rows((from, Unbounded), Way::Up, PART, Open::Rows, |key, row| {
                 Ok((key.to_vec(), row.to_vec()))
             });
             last = Some(part.last()?.0.clone());
@@ -335,22 +343,40 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
         self.layers.position_at(stamp, self.position)
     }
 
-    /// The first `limit` rows between the bounds, as `decode` makes them from their bytes.
+    /// The first `limit` rows between the bounds in this order, as `decode` makes them from their
+    /// bytes.
     fn rows<T>(
         &self,
-        from: Bound<&[u8]>,
-        to: Bound<&[u8]>,
+        (from, to): (Bound<Vec<u8>>, Bound<Vec<u8>>),
+        way: Way,
         limit: usize,
         open: Open,
         decode: impl Fn(&[u8], &[u8]) -> Result<T, String>,
     ) -> Vec<T> {
-        if is_empty(from, to) {
-            return Vec::new();
+        let start = match from {
+            Included(key) => key,
+            Excluded(key) => after(&key),
+            Unbounded => Vec::new(),
+        };
+        let end = match to {
+            Included(key) => after(&key),
+            Excluded(key) => key,
+            Unbounded => vec![u8::MAX; LONGEST_KEY + 1],
+        };
+        let mut rows = Vec::new();
+        if limit > 0 && start < end {
+            let scanned = self.layers.scan((start..end, way), self.stamp(), open, |(key, row)| {
+                rows.push(decode(key, row)?);
+                Ok(rows.len() < limit)
+            });
+            scanned.unwrap_or_else(|why| self.fail("scan its rows".to_string(), why));
         }
-        let range = ((from, to), self.position.stamp);
-        let collected =
-            self.layers.range(range.0, range.1, open, |rows| collect(rows, limit, decode));
-        collected.unwrap_or_else(|why| self.fail("scan its rows".to_string(), why))
+        rows
+    }
+
+    fn bounds(&self, from: Bound<&K>, to: Bound<&K>) -> (Bound<Vec<u8>>, Bound<Vec<u8>>) {
+        let bytes = |key| self.key_bytes(key).to_vec();
+        (from.map(bytes), to.map(bytes))
     }
 
     /// The bytes of a key, which LMDB must be able to hold.
@@ -400,17 +426,15 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> Store<K, V> for LmdbStore<K
     }
 
     fn scan(&self, from: Bound<&K>, to: Bound<&K>, limit: usize) -> Vec<(K, V)> {
-        let from = from.map(|key| self.key_bytes(key));
-        let to = to.map(|key| self.key_bytes(key));
-        let (from, to) = (from.as_ref().map(|key| &**key), to.as_ref().map(|key| &**key));
-        self.rows(from, to, limit, Open::Rows, |key, row| Ok((decode_key(key)?, decode_row(row)?)))
+        self.rows(self.bounds(from, to), Way::Up, limit, Open::Rows, decode_both)
     }
 
     fn keys(&self, from: Bound<&K>, to: Bound<&K>, limit: usize) -> Vec<K> {
-        let from = from.map(|key| self.key_bytes(key));
-        let to = to.map(|key| self.key_bytes(key));
-        let (from, to) = (from.as_ref().map(|key| &**key), to.as_ref().map(|key| &**key));
-        self.rows(from, to, limit, Open::Keys, |key, _| decode_key(key))
+        self.rows(self.bounds(from, to), Way::Up, limit, Open::Keys, |key, _| decode_key(key))
+    }
+
+    fn scan_back(&self, from: Bound<&K>, to: Bound<&K>, limit: usize) -> Vec<(K, V)> {
+        self.rows(self.bounds(from, to), Way::Down, limit, Open::Rows, decode_both)
     }
 }
 
@@ -462,23 +486,11 @@ fn decode_row<V: DeserializeOwned>(row: &[u8]) -> Result<V, String> {
     codec::decode(row).map_err(|why| format!("its {} bytes are not a row: {why}", row.len()))
 }
 
-/// The first `limit` of these rows, decoded.
-fn collect<'a, T>(
-    rows: impl Iterator<Item = Result<Row<'a>, String>>,
-    limit: usize,
-    decode: impl Fn(&[u8], &[u8]) -> Result<T, String>,
-) -> Result<Vec<T>, String> {
-    let rows = rows.take(limit).map(|row| row.and_then(|(key, row)| decode(key, row)));
-    rows.collect()
-}
-
-/// Whether no key can lie between these bounds; ordered maps panic when asked for some such ranges.
-fn is_empty(from: Bound<&[u8]>, to: Bound<&[u8]>) -> bool {
-    match (from, to) {
-        (Unbounded, _) | (_, Unbounded) => false,
-        (Included(from), Included(to)) => from > to,
-        (Included(from) | Excluded(from), Included(to) | Excluded(to)) => from >= to,
-    }
+fn decode_both<K: OrderedKey, V: DeserializeOwned>(
+    key: &[u8],
+    row: &[u8],
+) -> Result<(K, V), String> {
+    Ok((decode_key(key)?, decode_row(row)?))
 }
 
 /// Bytes as a human may compare them.

@@ -62,7 +62,9 @@ fn refusal(dir: &Path) -> String {
 }
 
 fn everything<S: Store<Name, String>>(store: &S) -> Vec<(Name, String)> {
-    store.scan(Unbounded, Unbounded, usize::MAX)
+    let rows = store.scan(Unbounded, Unbounded, usize::MAX);
+    assert!(store.scan_back(Unbounded, Unbounded, usize::MAX).iter().eq(rows.iter().rev()));
+    rows
 }
 
 fn hash(store: &impl Hash) -> u64 {
@@ -123,6 +125,9 @@ fn behaves_as_the_map_does() {
                         let found = store.scan(from, to, limit);
                         assert_eq!(found, map.scan(from, to, limit), "step {step}");
                         assert_eq!(found, memory.scan(from, to, limit), "step {step}");
+                        let back = store.scan_back(from, to, limit);
+                        assert_eq!(back, map.scan_back(from, to, limit), "step {step}");
+                        assert_eq!(back, memory.scan_back(from, to, limit), "step {step}");
                         let keys: Vec<_> = found.into_iter().map(|(key, _)| key).collect();
                         assert_eq!(store.keys(from, to, limit), keys, "step {step}");
                         assert_eq!(memory.keys(from, to, limit), keys, "step {step}");
@@ -175,6 +180,44 @@ fn behaves_as_the_map_does() {
         }
         assert!(moved > 0, "the map never moved under a snapshot");
         assert_eq!(everything(&store), everything(&map));
+    }
+}
+
+/// Runs of rows are deleted and written again, over a tree of three levels, while older handles and
+/// forks scan too.
+#[test]
+fn short_scans_among_runs_of_deleted_rows_are_those_of_the_map() {
+    const KEYS: usize = 1500;
+    let name = |n: usize| Name(format!("{}{n:04}{}", n / 500, "k".repeat(n % 7 * 40)));
+    let mut rng = fastrand::Rng::with_seed(1);
+    let (_dir, mut disk) = fresh();
+    let mut all = vec![(disk.store(), Map::default()); 3];
+    for step in 0..6000 {
+        // Only the first of them is saved.
+        let at = rng.usize(..12).saturating_sub(9);
+        let (store, map) = &mut all[at];
+        let first = rng.usize(..KEYS);
+        let run = |most: usize| (first..KEYS).take(most).map(name);
+        match rng.usize(..100) {
+            0..20 => run(if step % 4 == 0 { 150 } else { 1 }).for_each(|key| {
+                store.put(key.clone(), format!("{step:100}"));
+                map.put(key, format!("{step:100}"));
+            }),
+            20..28 => run(rng.usize(..200)).for_each(|key| {
+                store.delete(&key);
+                map.delete(&key);
+            }),
+            28 if at == 0 => disk.commit(store.clone()).unwrap(),
+            29..33 => all[1 + step % 2] = all[at].clone(),
+            _ => {
+                let (low, high) = (name(first), name(first + 1 + rng.usize(..600)));
+                let mut bound = |key| [Unbounded, Included(key), Excluded(key)][rng.usize(..3)];
+                let (from, to, limit) = (bound(&low), bound(&high), 1 + step % 30);
+                assert_eq!(store.scan(from, to, limit), map.scan(from, to, limit), "{step}");
+                let back = store.scan_back(from, to, limit);
+                assert_eq!(back, map.scan_back(from, to, limit), "{step}");
+            }
+        }
     }
 }
 

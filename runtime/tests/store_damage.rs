@@ -303,6 +303,8 @@ fn reads_fail(disk: &TheDisk, expected: &Rows) -> Result<bool, String> {
         if is_right == Some(false) { Err(format!("{what} is wrong")) } else { Ok(()) }
     };
     judge(&"a scan", attempt(|| rows(disk) == *expected))?;
+    let back = || store.scan_back(Unbounded, Unbounded, usize::MAX).into_iter().rev();
+    judge(&"a scan back", attempt(|| back().eq(expected.clone())))?;
     let keys = || store.keys(Unbounded, Unbounded, usize::MAX).iter().eq(expected.keys());
     judge(&"a list of keys", attempt(keys))?;
     for n in 0..MOST_KEYS {

@@ -1,7 +1,8 @@
 //! LMDB as the rest of the store sees it: snapshots that outlive a move of the map.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::Bound;
+use std::ops::Bound::{Excluded, Included};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -10,10 +11,11 @@ use heed::types::Bytes;
 use heed::{Database, Env, MdbError, RoTxn, WithoutTls};
 
 use super::Position;
+use super::gaps::Reader;
 use super::identity::IDENTITY;
 use super::owner::Owner;
 use super::pages::{Commit, Fault};
-use super::rows::{Open, Row, layered, lock};
+use super::rows::{Open, Way, layered, lock};
 use super::table::{Opened, Span, under};
 use crate::disk::DiskError;
 
@@ -294,24 +296,23 @@ impl Base {
         commit.row(key).map(read).map_err(|fault| fault.to_string())
     }
 
-    /// What `read` makes of the rows between the bounds, under what is in `tables`, in ascending
-    /// order of keys.
-    pub(super) fn range<T>(
+    /// Lets `read` go through the rows of a range, under what is in `tables`.
+    pub(super) fn range(
         &self,
-        (from, to): (Bound<&[u8]>, Bound<&[u8]>),
+        (range, way): (Range<&[u8]>, Way),
         tables: &[Opened<'_>],
         open: Open,
-        read: impl FnOnce(&mut dyn Iterator<Item = Result<Row<'_>, String>>) -> Result<T, String>,
-    ) -> Result<T, String> {
+        read: Reader<'_>,
+    ) -> Result<(), String> {
         let view = lock(&self.slot.view);
         let View { undo, commit, .. } = view.as_ref().ok_or_else(closed)?;
-        let undo = undo.range::<[u8], _>((from, to));
+        let undo = way.of(undo.range::<[u8], _>((Included(range.start), Excluded(range.end))));
         let undo = undo.map(|(key, row)| (&**key, row.as_deref()));
-        let rows = commit.range((from, to), open).map(|row| match row {
+        let rows = commit.range(range.clone(), way, open).map(|row| match row {
             Ok((key, row)) => Ok((key, Some(row))),
             Err(fault) => Err(fault.to_string()),
         });
-        read(&mut under(tables, (from, to), layered(undo, rows)))
+        read(&mut under(tables, (range, way), layered(way, undo, rows)))
     }
 }
 

@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::iter;
-use std::ops::Bound;
+use std::ops::Bound::{Excluded, Included};
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::Position;
 use super::engine::{Base, Published};
-use super::rows::{Open, Row};
-use super::table::{FULL, Frame, Opened, Span, Table, under};
+use super::gaps::{Gaps, Reader};
+use super::rows::{Open, Row, Way};
+use super::table::{FULL, Frame, Kinds, Span, Table, under};
 
 /// How many tables may lie under the newest before small ones are joined.
 const MOST: usize = 8;
@@ -100,6 +102,7 @@ impl Layers {
     pub fn begin(&mut self, tip: Position) {
         let whole = self.top.ends_at(tip);
         let next = Table::after(tip, whole.then_some(&self.top));
+        next.inherit(&self.top);
         let table = std::mem::replace(&mut self.top, next);
         if table.start().stamp < tip.stamp && self.base().stamp < tip.stamp {
             self.below.push(Layer { table, upto: tip.stamp });
@@ -194,24 +197,28 @@ impl Layers {
         }
     }
 
-    /// What `read` makes of the rows between the bounds, in ascending order of keys.
-    pub fn range<T>(
+    /// Gives the rows of a range to `each`, until that returns `false`.
+    pub fn scan(
         &self,
-        (from, to): (Bound<&[u8]>, Bound<&[u8]>),
+        (range, way): (Range<Vec<u8>>, Way),
         tip: u64,
         open: Open,
-        read: impl FnOnce(&mut dyn Iterator<Item = Result<Row<'_>, String>>) -> Result<T, String>,
-    ) -> Result<T, String> {
-        let tables = self.tables(tip).filter(|(table, _)| table.may_touch(from, to));
-        let opened: Vec<Opened<'_>> = tables.map(|(table, upto)| table.open(upto)).collect();
-        match &self.origin {
-            Origin::Disk { base, .. } => base.range((from, to), &opened, open, read),
+        each: impl FnMut(Row<'_>) -> Result<bool, String>,
+    ) -> Result<(), String> {
+        let (mut known, mut none) = (self.top.gaps(tip), Gaps::default());
+        let gaps = known.as_mut().map_or(&mut none, |known| &mut known.gaps);
+        let kinds = Kinds::of(&(&range.start[..]..&range.end[..]));
+        let opened = self.tables(tip).filter_map(|(table, upto)| table.open(upto, kinds));
+        let opened: Vec<_> = opened.collect();
+        let seek = |range: Range<&[u8]>, read: Reader<'_>| match &self.origin {
+            Origin::Disk { base, .. } => base.range((range, way), &opened, open, read),
             Origin::Memory { rows, .. } => {
-                let rows = rows.range::<[u8], _>((from, to));
-                let rows = rows.map(|(key, row)| Ok((&**key, Some(&**row))));
-                read(&mut under(&opened, (from, to), rows))
+                let rows = rows.range::<[u8], _>((Included(range.start), Excluded(range.end)));
+                let rows = way.of(rows).map(|(key, row)| Ok((&**key, Some(&**row))));
+                read(&mut under(&opened, (range, way), rows))
             }
-        }
+        };
+        gaps.scan(range, way, seek, each)
     }
 }
 

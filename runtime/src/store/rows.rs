@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 use std::iter;
+use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::hex;
@@ -18,15 +19,50 @@ pub(super) enum Open {
     Keys,
 }
 
+/// In which order a scan reads keys. Its range includes its start and excludes its end either way.
+#[derive(Clone, Copy, Eq, PartialEq)]
+pub(super) enum Way {
+    Up,
+    Down,
+}
+
+impl Way {
+    /// The bound of a range at which a scan begins.
+    pub fn near<'a>(self, range: &Range<&'a [u8]>) -> &'a [u8] {
+        if self == Way::Up { range.start } else { range.end }
+    }
+
+    /// Whether a scan that comes to this key has left its range.
+    pub fn is_beyond(self, range: &Range<&[u8]>, key: &[u8]) -> bool {
+        if self == Way::Up { key >= range.end } else { key < range.start }
+    }
+
+    /// The bound at which a scan goes on that has passed this key.
+    pub fn behind(self, key: &[u8]) -> Vec<u8> {
+        if self == Way::Up { after(key) } else { key.to_vec() }
+    }
+
+    /// Ascending items, in this order.
+    pub fn of<I: DoubleEndedIterator>(self, mut items: I) -> impl Iterator<Item = I::Item> {
+        iter::from_fn(move || if self == Way::Up { items.next() } else { items.next_back() })
+    }
+}
+
+/// The least bytes that are greater than these.
+pub(super) fn after(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
+}
+
 /// A row as it was written; `None` for a delete.
 pub(super) type Written<'a> = (&'a [u8], Option<&'a [u8]>);
 
-/// `upper` over `lower`, both in ascending order of keys: a key in both is as `upper` has it.
+/// `upper` over `lower`, both in the order of a scan: a key in both is as `upper` has it.
 ///
-/// Deletes stay among what was written, for [`left`] to leave out at the end. A layer that looked
+/// Deletes stay among what was written, for the scan to leave out at the end. A layer that looked
 /// for its next row that is left could pass thousands of deletes, of keys that the layer above has
 /// written anew.
 pub(super) fn layered<'a>(
+    way: Way,
     upper: impl Iterator<Item = Written<'a>>,
     lower: impl Iterator<Item = Result<Written<'a>, String>>,
 ) -> impl Iterator<Item = Result<Written<'a>, String>> {
@@ -35,7 +71,8 @@ pub(super) fn layered<'a>(
         let order = match (upper.peek(), lower.peek()) {
             (None, _) | (_, Some(Err(_))) => return lower.next(),
             (Some(_), None) => Ordering::Less,
-            (Some((upper, _)), Some(Ok((lower, _)))) => upper.cmp(lower),
+            (Some((upper, _)), Some(Ok((lower, _)))) if way == Way::Up => upper.cmp(lower),
+            (Some((upper, _)), Some(Ok((lower, _)))) => lower.cmp(upper),
         };
         if order == Ordering::Greater {
             return lower.next();
@@ -44,16 +81,6 @@ pub(super) fn layered<'a>(
             lower.next();
         }
         upper.next().map(Ok)
-    })
-}
-
-/// What of this was not deleted.
-pub(super) fn left<'a>(
-    written: impl Iterator<Item = Result<Written<'a>, String>>,
-) -> impl Iterator<Item = Result<Row<'a>, String>> {
-    written.filter_map(|written| match written {
-        Ok((key, row)) => row.map(|row| Ok((key, row))),
-        Err(why) => Some(Err(why)),
     })
 }
 
@@ -110,8 +137,8 @@ mod tests {
         let layer = |row| keys.iter().map(move |key| (&key[..], row));
         let deleted = layer(None).inspect(|_| seen.set(seen.get() + 1));
         let base = layer(Some(&b"old"[..])).map(Ok);
-        let mut rows = left(layered(layer(Some(&b"new"[..])), layered(deleted, base)));
-        assert_eq!(rows.next(), Some(Ok((&keys[0][..], &b"new"[..]))));
+        let mut rows = layered(Way::Up, layer(Some(&b"new"[..])), layered(Way::Up, deleted, base));
+        assert_eq!(rows.next(), Some(Ok((&keys[0][..], Some(&b"new"[..])))));
         assert!(seen.get() < 5, "{} deletes were passed", seen.get());
         assert_eq!(rows.count(), 999);
     }

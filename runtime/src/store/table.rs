@@ -19,14 +19,18 @@
 //! Numbers are little endian.
 
 use std::hash::{BuildHasher, RandomState};
-use std::ops::Bound::{self, Excluded, Included, Unbounded};
-use std::sync::{Arc, LazyLock, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::ops::Range;
+use std::sync::{
+    Arc, LazyLock, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard,
+};
 
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::rows::{Row, Written, layered, left, lock};
+use super::gaps::Gaps;
+use super::order::{Order, beginning};
+use super::rows::{Way, Written, layered, lock};
 use super::{LONGEST_KEY, Position};
 
 /// How many bytes of writes a table takes before another one is begun.
@@ -53,7 +57,8 @@ pub(super) struct Table {
     /// Where the history was before the first of them.
     start: Position,
     writes: RwLock<Writes>,
-    order: Mutex<Order>,
+    index: Mutex<Index>,
+    gaps: Mutex<KnownGaps>,
 }
 
 #[derive(Default)]
@@ -70,8 +75,8 @@ struct Writes {
 
 /// With which bytes the keys of some writes begin, a bit each. An actor's tables begin with a byte
 /// of their own, so a scan of one of them need not look at writes of others.
-#[derive(Default)]
-struct Kinds([u128; 2]);
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(super) struct Kinds([u128; 2]);
 
 /// What is known of a write beside its frame.
 struct Mark {
@@ -90,12 +95,21 @@ struct Newest {
     at: u32,
 }
 
-/// The first write of each key, in ascending order of keys. Only scans need it, and they bring it
-/// up to date.
+/// The keys of those kinds that were ever scanned. Only scans need it, and they bring it up to
+/// date.
 #[derive(Default)]
-struct Order {
-    firsts: Arc<Vec<u32>>,
+struct Index {
+    order: Arc<Order>,
+    kinds: Kinds,
     /// How many writes were looked at.
+    seen: usize,
+}
+
+/// Where the store had no rows after the first writes of a table, with all that lies under it.
+#[derive(Default)]
+pub(super) struct KnownGaps {
+    pub gaps: Gaps,
+    /// After how many writes.
     seen: usize,
 }
 
@@ -122,7 +136,8 @@ impl Table {
             writes.marks.reserve(like.marks.len());
             writes.newest.reserve(like.newest.len(), |_| 0);
         }
-        Arc::new(Table { start, writes: RwLock::new(writes), order: Mutex::default() })
+        let (index, gaps) = Default::default();
+        Arc::new(Table { start, writes: RwLock::new(writes), index, gaps })
     }
 
     /// Where the history was before the first write.
@@ -194,19 +209,37 @@ impl Table {
         bytes.extend_from_slice(&writes.bytes[from..upto]);
     }
 
-    /// Whether it may have a key between these bounds.
-    pub fn may_touch(&self, from: Bound<&[u8]>, to: Bound<&[u8]>) -> bool {
-        self.read().kinds.have_between(from, to)
+    /// Opens it as it was at `upto`, to read keys of these kinds in order. `None` if it has none.
+    pub fn open(&self, upto: u64, kinds: Kinds) -> Option<Opened<'_>> {
+        let mut index = lock(&self.index);
+        let writes = self.read();
+        if !writes.kinds.meet(kinds) {
+            return None;
+        }
+        index.update(&writes, kinds);
+        Some(Opened { writes, order: Arc::clone(&index.order), count: self.count(upto) })
     }
 
-    /// Opens it as it was at `upto`, to read it in the order of keys.
-    pub fn open(&self, upto: u64) -> Opened<'_> {
-        let firsts = {
-            let mut order = lock(&self.order);
-            order.update(&self.read());
-            Arc::clone(&order.firsts)
-        };
-        Opened { writes: self.read(), firsts, count: self.count(upto) }
+    /// The gaps of the store at `upto`; `None` if a handle that is further has used them.
+    pub fn gaps(&self, upto: u64) -> Option<MutexGuard<'_, KnownGaps>> {
+        let (mut known, count) = (lock(&self.gaps), self.count(upto));
+        if count < known.seen {
+            return None;
+        }
+        if !known.gaps.is_empty() {
+            let writes = self.read();
+            let fresh = writes.marks[known.seen..count].iter().map(|mark| writes.frame(mark.at));
+            fresh.filter(|write| write.row.is_some()).for_each(|put| known.gaps.put(put.key));
+        }
+        known.seen = count;
+        Some(known)
+    }
+
+    /// Takes over the gaps of the table that it follows. It has no writes yet.
+    pub fn inherit(&self, before: &Table) {
+        if let Some(known) = before.gaps(self.start.stamp) {
+            lock(&self.gaps).gaps = known.gaps.inherit();
+        }
     }
 
     /// Opens it to read the writes after `from` and up to `upto`.
@@ -259,10 +292,6 @@ impl Writes {
         self.marks.get(write).map_or(self.end, |mark| mark.at as usize)
     }
 
-    fn key(&self, write: u32) -> &[u8] {
-        key_at(&self.bytes, self.marks[write as usize].at)
-    }
-
     fn frame(&self, at: u32) -> Frame<'_> {
         // Marks lead to whole frames.
         Frame::split(&self.bytes[at as usize..]).expect("a frame").0
@@ -301,25 +330,31 @@ impl Writes {
 }
 
 impl Kinds {
+    /// Those that keys in this range can have.
+    pub fn of(range: &Range<&[u8]>) -> Self {
+        let first = range.start.first().copied().unwrap_or_default();
+        let last = match *range.end {
+            // No key is less than one byte.
+            [end] if end > first => end - 1,
+            _ => range.end.first().copied().unwrap_or_default(),
+        };
+        let mut kinds = Kinds::default();
+        (first..=last).for_each(|kind| kinds.add(&[kind]));
+        kinds
+    }
+
     fn add(&mut self, key: &[u8]) {
         let kind = key.first().copied().unwrap_or_default();
         self.0[usize::from(kind >> 7)] |= 1 << (kind & 127);
     }
 
-    /// Whether a key with one of these bytes may lie between the bounds.
-    fn have_between(&self, from: Bound<&[u8]>, to: Bound<&[u8]>) -> bool {
-        let kind = |key: &[u8]| key.first().copied().unwrap_or_default();
-        let first = match from {
-            Included(from) | Excluded(from) => kind(from),
-            Unbounded => 0,
-        };
-        let last = match to {
-            // No key is less than one byte.
-            Excluded(&[end]) if end > first => end - 1,
-            Included(to) | Excluded(to) => kind(to),
-            Unbounded => u8::MAX,
-        };
-        (first..=last).any(|kind| self.0[usize::from(kind >> 7)] & 1 << (kind & 127) != 0)
+    fn has(self, key: &[u8]) -> bool {
+        let kind = key.first().copied().unwrap_or_default();
+        self.0[usize::from(kind >> 7)] & 1 << (kind & 127) != 0
+    }
+
+    fn meet(self, other: Kinds) -> bool {
+        self.0[0] & other.0[0] != 0 || self.0[1] & other.0[1] != 0
     }
 }
 
@@ -392,26 +427,22 @@ impl<'a> Frame<'a> {
     }
 }
 
-impl Order {
-    fn update(&mut self, writes: &Writes) {
-        let fresh = writes.marks.iter().enumerate().skip(self.seen);
-        let fresh = fresh.filter(|(_, mark)| mark.before == NONE).map(|(write, _)| write as u32);
-        let mut fresh: Vec<u32> = fresh.collect();
-        self.seen = writes.marks.len();
-        if fresh.is_empty() {
-            return;
+impl Index {
+    /// Adds the keys that were written since, and all those of `wanted` kinds that it lacks.
+    fn update(&mut self, writes: &Writes, wanted: Kinds) {
+        let new = Kinds([0, 1].map(|half| wanted.0[half] & !self.kinds.0[half]));
+        self.kinds = Kinds([0, 1].map(|half| wanted.0[half] | self.kinds.0[half]));
+        let key = |at| key_at(&writes.bytes, at);
+        let (old, fresh) = writes.marks.split_at(self.seen);
+        let old = if writes.kinds.meet(new) { old } else { &[] };
+        let mut firsts = Vec::new();
+        for (marks, kinds) in [(old, new), (fresh, self.kinds)] {
+            let marks = marks.iter().filter(|mark| mark.before == NONE && kinds.has(key(mark.at)));
+            firsts.extend(marks.map(|mark| mark.at));
         }
-        let key = |write: u32| writes.key(write);
-        fresh.sort_unstable_by(|&one, &other| key(one).cmp(key(other)));
-        // From the end, so that each of those that are there moves once.
-        let firsts = Arc::make_mut(&mut self.firsts);
-        let mut end = firsts.len();
-        firsts.resize(end + fresh.len(), 0);
-        for (behind, &write) in fresh.iter().enumerate().rev() {
-            let place = firsts[..end].partition_point(|&first| key(first) < key(write));
-            firsts.copy_within(place..end, place + behind + 1);
-            firsts[place + behind] = write;
-            end = place;
+        self.seen = writes.marks.len();
+        if !firsts.is_empty() {
+            Arc::make_mut(&mut self.order).add(firsts, key);
         }
     }
 }
@@ -419,33 +450,17 @@ impl Order {
 /// A table as it was at some stamp, open to be read in the order of keys.
 pub(super) struct Opened<'a> {
     writes: RwLockReadGuard<'a, Writes>,
-    firsts: Arc<Vec<u32>>,
+    order: Arc<Order>,
     /// How many of its writes count.
     count: usize,
 }
 
 impl Opened<'_> {
-    /// The newest write of each key between the bounds.
-    pub fn range(&self, from: Bound<&[u8]>, to: Bound<&[u8]>) -> impl Iterator<Item = Written<'_>> {
+    /// The newest write of each key in a range.
+    fn range<'a>(&'a self, range: Range<&'a [u8]>, way: Way) -> impl Iterator<Item = Written<'a>> {
         let writes = &*self.writes;
-        let key = |write: u32| writes.key(write);
-        let below = |bound| self.firsts.partition_point(|&first| key(first) < bound);
-        let upto = |bound| self.firsts.partition_point(|&first| key(first) <= bound);
-        let start = match from {
-            Unbounded => 0,
-            Included(from) => below(from),
-            Excluded(from) => upto(from),
-        };
-        let end = match to {
-            Unbounded => self.firsts.len(),
-            Included(to) => upto(to),
-            Excluded(to) => below(to),
-        };
-        let firsts = self.firsts.get(start..end).unwrap_or_default();
-        firsts.iter().filter_map(move |&first| {
-            let key = key(first);
-            Some((key, writes.newest(key, hash(key), self.count)?.row))
-        })
+        let keys = self.order.range(range, way, |at| key_at(&writes.bytes, at));
+        keys.filter_map(|key| Some((key, writes.newest(key, hash(key), self.count)?.row)))
     }
 }
 
@@ -519,40 +534,30 @@ impl Span {
 /// of keys.
 pub(super) fn changes<'a>(parts: &'a [Part<'a>]) -> Vec<Frame<'a>> {
     let mut writes: Vec<_> = parts.iter().rev().flat_map(Part::newest).collect();
-    // Keeps the order of equal keys: the newest first. A number tells most keys apart without a
-    // look at their bytes, which lie scattered in memory.
+    // Keeps the order of equal keys: the newest first.
     writes.sort_by_cached_key(|write| (beginning(write.key), write.key));
     writes.dedup_by(|later, first| later.key == first.key);
     writes
 }
 
-/// The first bytes of a key, as a number that sorts as they do.
-fn beginning(key: &[u8]) -> u128 {
-    let mut first = [0; 16];
-    let length = key.len().min(first.len());
-    first[..length].copy_from_slice(&key[..length]);
-    u128::from_be_bytes(first)
-}
-
-/// The rows between the bounds under what is written in these tables, the oldest of which comes
-/// first.
+/// What is written in a range of these tables, the oldest of which comes first, over the rows of
+/// that range.
 pub(super) fn under<'a>(
     tables: &'a [Opened<'a>],
-    (from, to): (Bound<&'a [u8]>, Bound<&'a [u8]>),
+    (range, way): (Range<&'a [u8]>, Way),
     rows: impl Iterator<Item = Result<Written<'a>, String>> + 'a,
-) -> impl Iterator<Item = Result<Row<'a>, String>> {
+) -> impl Iterator<Item = Result<Written<'a>, String>> {
     type Layers<'a> = Box<dyn Iterator<Item = Result<Written<'a>, String>> + 'a>;
-    let layers = tables.iter().fold(Box::new(rows) as Layers<'a>, |rows, table| {
-        Box::new(layered(table.range(from, to), rows))
-    });
-    left(layers)
+    tables.iter().fold(Box::new(rows) as Layers<'a>, |rows, table| {
+        let mut writes = table.range(range.clone(), way).peekable();
+        if writes.peek().is_none() { rows } else { Box::new(layered(way, writes, rows)) }
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use std::io::Write;
-    use std::ops::RangeBounds;
 
     #[test]
     fn a_table_in_the_room_of_another_has_its_own_writes_alone() {
@@ -581,18 +586,12 @@ mod tests {
         let bytes = [0, 1, 127, 128, 255];
         let mut keys: Vec<Vec<u8>> = bytes.iter().map(|byte| vec![*byte]).collect();
         keys.extend(bytes.iter().flat_map(|first| bytes.map(|second| vec![*first, second])));
-        let bounds = || keys.iter().flat_map(|key| [Included(&key[..]), Excluded(&key[..])]);
-        for key in &keys {
-            let mut kinds = Kinds::default();
-            kinds.add(key);
-            for range in bounds().flat_map(|from| bounds().map(move |to| (from, to))) {
-                let has = RangeBounds::<[u8]>::contains(&range, &key[..]);
-                assert!(!has || kinds.have_between(range.0, range.1), "{key:?} in {range:?}");
+        let bounds = || keys.iter().map(Vec::as_slice).chain([&[][..]]);
+        for range in bounds().flat_map(|start| bounds().map(move |end| start..end)) {
+            for key in keys.iter().filter(|key| range.contains(&&key[..])) {
+                assert!(Kinds::of(&range).has(key), "{key:?} in {range:?}");
             }
-            assert!(kinds.have_between(Unbounded, Unbounded));
         }
-        let mut kinds = Kinds::default();
-        kinds.add(&[9]);
-        assert!(!kinds.have_between(Included(&[8]), Excluded(&[9])), "that is the table before");
+        assert!(!Kinds::of(&(&[8][..]..&[9][..])).has(&[9]), "that is the table before");
     }
 }

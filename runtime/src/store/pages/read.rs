@@ -12,8 +12,7 @@
 
 use std::fs::File;
 use std::iter;
-use std::ops::Bound::{self, Excluded, Included, Unbounded};
-use std::ops::RangeBounds;
+use std::ops::Range;
 use std::sync::Arc;
 
 use xxhash_rust::xxh3::Xxh3Default;
@@ -26,7 +25,7 @@ use super::{
     ABOUT, BRANCH, DEEPEST, Fault, IN_PAGES, LEAF, META_END, Meta, OVERFLOW, PAGE_HEAD, ROWS, TREE,
     Tree, damaged, meta, metas, u16_at, u32_at, u64_at, wrong,
 };
-use crate::store::rows::{Open, Row, open};
+use crate::store::rows::{Open, Row, Way, open};
 
 /// So many bytes of the list of free pages are verified: its oldest part, which LMDB uses first.
 const FREE_LIST: usize = 1 << 20;
@@ -136,35 +135,37 @@ impl Commit {
         Ok(None)
     }
 
-    /// The rows between the bounds, in ascending order of keys, up to the first error.
+    /// The rows of a range, up to the first error.
     pub fn range<'a>(
         &'a self,
-        range: (Bound<&'a [u8]>, Bound<&'a [u8]>),
+        range: Range<&'a [u8]>,
+        way: Way,
         open: Open,
     ) -> impl Iterator<Item = Result<Row<'a>, Fault>> {
-        let from = match range.0 {
-            Included(key) | Excluded(key) => key,
-            Unbounded => &[],
-        };
-        let mut leaves = self.leaves_from(from);
-        let mut leaf: Option<(Nodes<'_>, usize)> = None;
+        let near = way.near(&range);
+        let mut leaves = Leaves::of(&self.map, &self.rows, self.checksums.as_deref(), near, way);
+        // The leaf in hand, and those of its nodes that are still to come.
+        let mut leaf: Option<(Nodes<'_>, Range<usize>)> = None;
         let mut next = move || loop {
-            let Some((nodes, at)) = leaf.as_mut().filter(|(nodes, at)| *at < nodes.count) else {
+            let found =
+                leaf.as_mut().and_then(|(nodes, left)| Some((*nodes, way.of(left).next()?)));
+            let Some((nodes, at)) = found else {
                 let Some(next) = leaves.next()? else { return Ok(None) };
                 let nodes = next.read(&self.map, LEAF)?;
-                let at = if leaf.is_none() { nodes.search(from)?.0 } else { 0 };
-                leaf = Some((nodes, at));
+                let left = match (&leaf, way) {
+                    (Some(_), _) => 0..nodes.count,
+                    (None, Way::Up) => nodes.search(near)?.0..nodes.count,
+                    (None, Way::Down) => 0..nodes.search(near)?.0,
+                };
+                leaf = Some((nodes, left));
                 continue;
             };
-            let node = nodes.node(*at)?;
-            *at += 1;
-            if !RangeBounds::<[u8]>::contains(&(Unbounded, range.1), node.key) {
+            let node = nodes.node(at)?;
+            if way.is_beyond(&range, node.key) {
                 return Ok(None);
             }
-            if range.0 != Excluded(node.key) {
-                let row = if open == Open::Rows { self.open_row(&node)? } else { &[] };
-                return Ok(Some((node.key, row)));
-            }
+            let row = if open == Open::Rows { self.open_row(&node)? } else { &[] };
+            return Ok(Some((node.key, row)));
         };
         let mut is_over = false;
         iter::from_fn(move || {
@@ -232,7 +233,7 @@ impl Commit {
 
     /// The leaves of the rows, from the one in which this key belongs.
     pub(super) fn leaves_from<'a>(&'a self, key: &'a [u8]) -> Leaves<'a> {
-        Leaves::of(&self.map, &self.rows, self.checksums.as_deref(), key)
+        Leaves::of(&self.map, &self.rows, self.checksums.as_deref(), key, Way::Up)
     }
 
     /// The leaf in which a key belongs. `passed` gets each branch, and the index of the child.
@@ -269,7 +270,8 @@ impl Commit {
         for page in [self.meta.main.root, self.about.root] {
             hash.update(&checksum(map.bytes(page, map.page_size)?).to_le_bytes());
         }
-        let (mut leaves, mut left) = (Leaves::of(map, &self.meta.free, None, &[]), FREE_LIST);
+        let (mut leaves, mut left) =
+            (Leaves::of(map, &self.meta.free, None, &[], Way::Up), FREE_LIST);
         while left > 0
             && let Some(leaf) = leaves.next()?
         {
@@ -293,6 +295,7 @@ impl Commit {
 pub(super) struct Leaves<'a> {
     map: &'a Map,
     depth: usize,
+    way: Way,
     /// Until the first leaf was found: the root, and a key that belongs in that leaf.
     start: Option<(Known<'a>, &'a [u8])>,
     /// The branches above the last leaf, each with the index of the child that was taken.
@@ -300,27 +303,31 @@ pub(super) struct Leaves<'a> {
 }
 
 impl<'a> Leaves<'a> {
-    fn of(map: &'a Map, tree: &Tree, top: Option<&'a Branch>, key: &'a [u8]) -> Self {
+    fn of(map: &'a Map, tree: &Tree, top: Option<&'a Branch>, key: &'a [u8], way: Way) -> Self {
         let start = Known::root(tree, top).map(|root| (root, key));
-        Leaves { map, depth: usize::from(tree.depth.min(DEEPEST)), start, path: Vec::new() }
+        Leaves { map, depth: usize::from(tree.depth.min(DEEPEST)), way, start, path: Vec::new() }
     }
 
     /// The next leaf, which has not been read.
     pub fn next(&mut self) -> Result<Option<Known<'a>>, Fault> {
         let (mut known, key) = match self.start.take() {
-            Some(start) => start,
+            Some((root, key)) => (root, Some(key).filter(|key| !key.is_empty())),
             None => loop {
                 let Some((known, branch, at)) = self.path.last_mut() else { return Ok(None) };
-                *at += 1;
+                *at = if self.way == Way::Up { *at + 1 } else { at.wrapping_sub(1) };
                 if *at < branch.count {
-                    break (known.child(branch, *at)?, &[][..]);
+                    break (known.child(branch, *at)?, None);
                 }
                 self.path.pop();
             },
         };
         while self.path.len() + 1 < self.depth {
             let branch = known.read(self.map, BRANCH)?;
-            let at = if key.is_empty() { 0 } else { branch.child_for(key)? };
+            let at = match (key, self.way) {
+                (Some(key), _) => branch.child_for(key)?,
+                (None, Way::Up) => 0,
+                (None, Way::Down) => branch.count - 1,
+            };
             self.path.push((known, branch, at));
             known = known.child(&branch, at)?;
         }

@@ -1,0 +1,206 @@
+//! Ranges of keys in which a store has no row, which scans jump over.
+//!
+//! A deleted row stays in the way of scans until its delete has left memory. The first row of a
+//! queue lies behind all those that were taken from it lately, and each scan would pass them again.
+//! So a scan that passes deletes notes the range as a *gap*, and a later put into a gap cuts it in
+//! two. Gaps say what a handle contains, and not where: a commit leaves them true.
+
+use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::ops::Range;
+
+use super::rows::{Row, Way, Written, after};
+
+/// A scan passes fewer deletes in a row than this without a note, or a look for one.
+const FEW: usize = 8;
+/// At this number all gaps are forgotten. Scans find those again that matter.
+const MOST: usize = 4096;
+
+/// Gaps by their starts. None is empty, and no two overlap.
+#[derive(Default)]
+pub(super) struct Gaps(BTreeMap<Vec<u8>, Gap>);
+
+struct Gap {
+    /// The first key behind it.
+    end: Vec<u8>,
+    /// Whether a scan has come to it since it was [inherited](Gaps::inherit).
+    is_used: bool,
+}
+
+/// The newest write of each key in a range, in the order of a scan.
+pub(super) type Writes<'i, 'a> = &'i mut dyn Iterator<Item = Result<Written<'a>, String>>;
+/// What is done with them.
+pub(super) type Reader<'r> = &'r mut dyn FnMut(Writes<'_, '_>) -> Result<(), String>;
+
+impl Gaps {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Those that scans have used, for the next table.
+    pub fn inherit(&self) -> Gaps {
+        let used = self.0.iter().filter(|(_, gap)| gap.is_used);
+        let unused = |gap: &Gap| Gap { end: gap.end.clone(), is_used: false };
+        Gaps(used.map(|(start, gap)| (start.clone(), unused(gap))).collect())
+    }
+
+    /// Notes that a key has got a row.
+    pub fn put(&mut self, key: &[u8]) {
+        let Some((start, gap)) = self.around(key) else { return };
+        let rest = Gap { end: std::mem::replace(&mut gap.end, key.to_vec()), ..*gap };
+        if start == key {
+            self.0.remove(key);
+        }
+        self.insert(after(key), rest);
+    }
+
+    /// Gives the rows of a range to `each`, until that returns `false`. `seek` reads the writes of
+    /// a range.
+    pub fn scan(
+        &mut self,
+        mut range: Range<Vec<u8>>,
+        way: Way,
+        seek: impl Fn(Range<&[u8]>, Reader<'_>) -> Result<(), String>,
+        mut each: impl FnMut(Row<'_>) -> Result<bool, String>,
+    ) -> Result<(), String> {
+        loop {
+            self.narrow(&mut range, way);
+            if range.is_empty() {
+                return Ok(());
+            }
+            let (left, mut stop) = (&range.start[..]..&range.end[..], None);
+            seek(left.clone(), &mut |writes| {
+                stop = self.pass(writes, way.near(&left), way, &mut each)?;
+                Ok(())
+            })?;
+            match (stop, way) {
+                (None, _) => return Ok(()),
+                (Some(stop), Way::Up) => range.start = stop,
+                (Some(stop), Way::Down) => range.end = stop,
+            }
+        }
+    }
+
+    /// Goes through writes from the bound `near` on. Returns where it has stopped, if that is in a
+    /// gap.
+    fn pass(
+        &mut self,
+        writes: Writes<'_, '_>,
+        near: &[u8],
+        way: Way,
+        each: &mut impl FnMut(Row<'_>) -> Result<bool, String>,
+    ) -> Result<Option<Vec<u8>>, String> {
+        // The last row, the last delete, and how many deletes have followed that row.
+        let (mut live, mut dead, mut deletes) = (None, near, 0);
+        let passed = |live: Option<&[u8]>, dead: &[u8]| {
+            let near = live.map_or_else(|| near.to_vec(), |key| way.behind(key));
+            match way {
+                Way::Up => near..way.behind(dead),
+                Way::Down => way.behind(dead)..near,
+            }
+        };
+        for write in writes {
+            let (key, row) = write?;
+            let Some(row) = row else {
+                (dead, deletes) = (key, deletes + 1);
+                if deletes >= FEW && self.around(key).is_some() {
+                    self.add(passed(live, dead));
+                    return Ok(Some(way.behind(key)));
+                }
+                continue;
+            };
+            if deletes >= FEW {
+                self.add(passed(live, dead));
+            }
+            (live, deletes) = (Some(key), 0);
+            if !each((key, row))? {
+                break;
+            }
+        }
+        if deletes >= FEW {
+            self.add(passed(live, dead));
+        }
+        Ok(None)
+    }
+
+    /// Takes the gap in which a scan would begin off its range.
+    fn narrow(&mut self, range: &mut Range<Vec<u8>>, way: Way) {
+        if way == Way::Up {
+            if let Some((_, gap)) = self.around(&range.start) {
+                gap.is_used = true;
+                range.start.clone_from(&gap.end);
+            }
+            return;
+        }
+        let mut below = self.0.range_mut::<[u8], _>((Unbounded, Excluded(&range.end[..])));
+        if let Some((start, gap)) = below.next_back().filter(|(_, gap)| gap.end >= range.end) {
+            gap.is_used = true;
+            range.end.clone_from(start);
+        }
+    }
+
+    /// The gap that a key lies in, with its start.
+    fn around(&mut self, key: &[u8]) -> Option<(&[u8], &mut Gap)> {
+        let (start, gap) = self.0.range_mut::<[u8], _>((Unbounded, Included(key))).next_back()?;
+        (key < &gap.end[..]).then_some((start, gap))
+    }
+
+    /// Adds a gap, and joins it with those that it touches.
+    fn add(&mut self, Range { mut start, mut end }: Range<Vec<u8>>) {
+        while let Some((other, gap)) =
+            self.0.range::<[u8], _>((Unbounded, Included(&end[..]))).next_back()
+            && gap.end >= start
+        {
+            let other = other.clone();
+            end = end.max(gap.end.clone());
+            self.0.remove(&other);
+            start = start.min(other);
+        }
+        self.insert(start, Gap { end, is_used: true });
+    }
+
+    fn insert(&mut self, start: Vec<u8>, gap: Gap) {
+        if self.0.len() >= MOST {
+            self.0.clear();
+        }
+        if start < gap.end {
+            self.0.insert(start, gap);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::cell::Cell;
+
+    /// A priority queue of which no delete ever leaves: the first row is taken, and now and then
+    /// one is put back among those that were taken.
+    #[test]
+    fn a_scan_does_not_pass_the_same_deletes_again() {
+        for way in [Way::Up, Way::Down] {
+            let key = |number: u16| number.to_be_bytes().to_vec();
+            let mut all: BTreeMap<_, _> = (0..3000).map(|number| (key(number), true)).collect();
+            let (mut gaps, mut rng) = (Gaps::default(), fastrand::Rng::with_seed(1));
+            for step in 0..3000 {
+                let (seen, mut first) = (Cell::new(0), None);
+                let seek = |range: Range<&[u8]>, read: Reader<'_>| {
+                    let writes = all.range::<[u8], _>((Included(range.start), Excluded(range.end)));
+                    let writes = way.of(writes).inspect(|_| seen.set(seen.get() + 1));
+                    read(&mut writes.map(|(key, is)| Ok((&key[..], is.then_some(&[][..])))))
+                };
+                let each = |(key, _): Row<'_>| Ok(first.replace(key.to_vec()).is_some());
+                gaps.scan(vec![]..vec![255], way, seek, each).unwrap();
+                let right = way.of(all.iter()).find(|(_, is)| **is).map(|(key, _)| key.clone());
+                assert_eq!(first, right);
+                assert!(seen.get() <= 4 * FEW, "step {step} has seen {} writes", seen.get());
+                all.insert(first.unwrap(), false);
+                if step % 3 == 0 {
+                    let back = key(rng.u16(..3000));
+                    gaps.put(&back);
+                    all.insert(back, true);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! The keys of a table in ascending order, for scans.
+//!
+//! A key is a number here: the place of a frame that has it. The numbers lie in short chunks, so a
+//! new key moves a few hundred bytes however many keys there are.
+
+use std::ops::Range;
+
+use super::rows::Way;
+
+/// How many keys a chunk has at first. It is cut in two when it has twice as many.
+const CHUNK: usize = 128;
+
+/// Distinct keys, in ascending order. No chunk is empty.
+#[derive(Clone, Default)]
+pub(super) struct Order {
+    chunks: Vec<Vec<u32>>,
+    len: usize,
+}
+
+impl Order {
+    /// Adds keys that it does not have.
+    pub fn add<'a>(&mut self, mut fresh: Vec<u32>, key: impl Fn(u32) -> &'a [u8]) {
+        self.len += fresh.len();
+        if fresh.len() > self.len / 16 {
+            fresh.sort_by_cached_key(|&at| (beginning(key(at)), key(at)));
+            // A stable sort finds the two runs, and merges them.
+            let mut all = self.chunks.concat();
+            all.append(&mut fresh);
+            all.sort_by_key(|&at| key(at));
+            self.chunks = all.chunks(CHUNK).map(<[u32]>::to_vec).collect();
+        }
+        for at in fresh {
+            let (chunk, place) = self.find(key(at), &key);
+            let keys = &mut self.chunks[chunk];
+            keys.insert(place, at);
+            if keys.len() >= 2 * CHUNK {
+                let upper = keys.split_off(CHUNK);
+                self.chunks.insert(chunk + 1, upper);
+            }
+        }
+    }
+
+    /// The keys in a range.
+    pub fn range<'a>(
+        &self,
+        range: Range<&'a [u8]>,
+        way: Way,
+        key: impl Fn(u32) -> &'a [u8],
+    ) -> impl Iterator<Item = &'a [u8]> {
+        let (mut chunk, mut place) = self.find(way.near(&range), &key);
+        let places = std::iter::from_fn(move || match way {
+            Way::Up => {
+                if place == self.chunks.get(chunk)?.len() {
+                    (chunk, place) = (chunk + 1, 0);
+                }
+                place += 1;
+                Some(self.chunks.get(chunk)?[place - 1])
+            }
+            Way::Down => {
+                if place == 0 {
+                    chunk = chunk.checked_sub(1)?;
+                    place = self.chunks[chunk].len();
+                }
+                place -= 1;
+                Some(self.chunks[chunk][place])
+            }
+        });
+        places.map(key).take_while(move |key| !way.is_beyond(&range, key))
+    }
+
+    /// The chunk in which a key belongs, and how many keys of that chunk are below it.
+    fn find<'a>(&self, wanted: &[u8], key: &impl Fn(u32) -> &'a [u8]) -> (usize, usize) {
+        let chunk = self.chunks.partition_point(|keys| key(keys[0]) < wanted).saturating_sub(1);
+        let keys = self.chunks.get(chunk).map_or(&[][..], Vec::as_slice);
+        (chunk, keys.partition_point(|&at| key(at) < wanted))
+    }
+}
+
+/// The first bytes of a key, as a number that sorts as they do. It tells most keys apart without a
+/// look at their bytes, which lie scattered in memory.
+pub(super) fn beginning(key: &[u8]) -> u128 {
+    let mut first = [0; 16];
+    let length = key.len().min(first.len());
+    first[..length].copy_from_slice(&key[..length]);
+    u128::from_be_bytes(first)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::cell::Cell;
+    use std::collections::BTreeSet;
+
+    #[test]
+    fn keys_come_in_order_and_a_new_one_costs_a_search() {
+        let mut rng = fastrand::Rng::with_seed(1);
+        let mut keys: Vec<[u8; 2]> = (0..20_000_u16).map(u16::to_be_bytes).collect();
+        rng.shuffle(&mut keys);
+        let looks = Cell::new(0);
+        let key = |at: u32| {
+            looks.set(looks.get() + 1);
+            &keys[at as usize][..]
+        };
+        let (mut order, mut all) = (Order::default(), BTreeSet::new());
+        while all.len() < 19_000 {
+            let count = if rng.u8(..250) == 0 { 500 } else { 1 };
+            let fresh: Vec<_> = (all.len() as u32..).take(count).collect();
+            all.extend(fresh.iter().map(|&at| key(at)));
+            looks.set(0);
+            order.add(fresh, key);
+            assert!(count > 1 || all.len() < 16 || looks.get() < 30, "{} looks", looks.get());
+            let [one, other] = [(); 2].map(|()| key(rng.u32(..20_000)));
+            let range = one.min(other)..one.max(other);
+            let (found, right) =
+                (|way| order.range(range.clone(), way, key), all.range(range.clone()));
+            assert!(found(Way::Up).take(300).eq(right.clone().copied().take(300)));
+            assert!(found(Way::Down).take(300).eq(right.rev().copied().take(300)));
+        }
+    }
+}
