@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use chainring_runtime::disk::{Disk, DiskError, Disks};
 use chainring_runtime::journal::{Journal, JournalOptions};
-use chainring_runtime::store::{Check, LmdbDisk, LmdbOptions, LmdbStore, whose};
+use chainring_runtime::store::{Check, FORMAT, LmdbDisk, LmdbOptions, LmdbStore, whose};
 use chainring_store::{OrderedKey, Store};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tempfile::TempDir;
@@ -447,6 +447,45 @@ fn a_node_that_had_no_log_gets_one() {
         assert!(refused.contains("are in its node's journal"), "{refused}");
         assert!(disk.commit(disk.store()).is_err());
     }
+}
+
+/// Makes every record of a store's identity in its file say the format `to`. Returns what they
+/// said.
+fn set_format(dir: &Path, name: &str, to: u32) -> Vec<u32> {
+    let path = dir.join(name).join("data.mdb");
+    let (mut bytes, mut said) = (fs::read(&path).unwrap(), Vec::new());
+    let (key, length) = (b"identity", 28 + name.len());
+    let places = (0..bytes.len()).filter(|at| bytes[*at..].starts_with(key));
+    for at in places.map(|at| at + key.len()).collect::<Vec<_>>() {
+        let (record, crc) = bytes[at..at + length + 4].split_at_mut(length);
+        said.push(u32::from_le_bytes(*record.first_chunk().unwrap()));
+        record[..4].copy_from_slice(&to.to_le_bytes());
+        crc.copy_from_slice(&crc32fast::hash(record).to_le_bytes());
+    }
+    fs::write(path, bytes).unwrap();
+    said
+}
+
+/// An older program must not find new kinds of rows in the journal of stores that it accepts.
+#[test]
+fn stores_of_an_older_format_are_marked_before_their_journal_takes_a_write() {
+    let dir = quick_dir();
+    init(dir.path());
+    let mut node = Node::start(dir.path(), 1);
+    node.run(5);
+    let (old, now) = (copy(dir.path()), node.rows());
+    NAMES.iter().for_each(|name| drop(set_format(old.path(), name, 3)));
+    assert_eq!(look(old.path(), NAMES[0]).unwrap(), now[0]);
+    assert!(!set_format(old.path(), NAMES[0], 3).contains(&FORMAT), "looking changed it");
+
+    let _journal = open(old.path()).unwrap();
+    let killed = copy(old.path());
+    assert_eq!(all_rows(copy(killed.path()).path()), now);
+    for name in NAMES {
+        assert!(set_format(killed.path(), name, FORMAT + 1).contains(&FORMAT), "{name}");
+    }
+    let refused = refusal(killed.path());
+    assert!(refused.contains("Use the program that made it"), "{refused}");
 }
 
 /// Puts files of one copy into another.

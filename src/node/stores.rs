@@ -19,7 +19,7 @@ use thiserror::Error;
 
 // A store of this format has begun to fetch at most four spans of a ring: see `ring::SPANS`.
 const _: () =
-    assert!(SPANS <= 4 || FORMAT > 3, "more spans at a time need a higher FORMAT of stores");
+    assert!(SPANS <= 4 || FORMAT > 4, "more spans at a time need a higher FORMAT of stores");
 
 /// Why a node's stores were not made, or not opened.
 #[derive(Debug, Error)]

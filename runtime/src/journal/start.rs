@@ -15,7 +15,7 @@ use super::follow::Other;
 use super::{JournalOptions, PART, Place};
 use crate::disk::DiskError;
 use crate::filesystem::{overwrite_in_place, sync_names};
-use crate::store::{Identity, LmdbDisk, LmdbStore, Newest, Recorded};
+use crate::store::{Identity, LmdbDisk, LmdbStore, Newest};
 
 /// The file of the turns 1, 3, 5, … and that of the turns 2, 4, 6, …
 const FILES: [&str; 2] = ["odd", "even"];
@@ -183,9 +183,7 @@ where
         let (left, record) = replay(store, at, &turns, dir)?;
         lacked += left.bytes_since(0);
         let (identity, published, at) = (store.identity(), store.published(), left.position());
-        if store.recorded().is_none() {
-            store.mark(Recorded { journal, record: 0 })?;
-        }
+        store.mark(journal)?;
         places.push(Place { identity, published, left: Some(left), at, record });
     }
     if lacked > 0 {

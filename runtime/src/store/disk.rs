@@ -37,9 +37,9 @@ pub const DATA: &str = "data.mdb";
 /// Where a store is made before it is one.
 const UNFINISHED: &str = "init.tmp";
 
-/// The version of what this module writes. Older stores are opened, and the first commit makes them
-/// this version. Newer ones are refused.
-pub const FORMAT: u32 = 3;
+/// The version of what this module writes. Older stores are opened, and become this version with
+/// their first commit, or when their journal is opened. Newer ones are refused.
+pub const FORMAT: u32 = 4;
 /// The version without a [`Record`] of each commit. (That of version 2 says nothing of a journal.)
 const UNPROVED: u32 = 1;
 
@@ -325,8 +325,13 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         self.advance(save, save.position, None)
     }
 
-    /// Says in the store which journal it is behind.
-    pub(crate) fn mark(&mut self, recorded: Recorded) -> Result<(), DiskError> {
+    /// Says in the store which journal it is behind, and that it is of this format, unless it says
+    /// both. The journal may take rows that an older program cannot read only after that.
+    pub(crate) fn mark(&mut self, journal: u128) -> Result<(), DiskError> {
+        if self.recorded.is_some() && self.outdated.is_none() {
+            return Ok(());
+        }
+        let recorded = self.recorded.unwrap_or(Recorded { journal, record: 0 });
         let store = self.store();
         self.advance(&store, store.position, Some(recorded))
     }

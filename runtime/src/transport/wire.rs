@@ -65,7 +65,7 @@ pub(super) const BITMAP: usize = 128;
 
 const MAGIC: [u8; 4] = *b"CHRG";
 /// The version of what nodes send each other. Nodes of different versions ignore each other.
-pub const VERSION: u8 = 4;
+pub const VERSION: u8 = 5;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Kind {
