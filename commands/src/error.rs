@@ -56,6 +56,9 @@ impl Error {
 
     /// `what` is "key" or "value".
     pub fn too_long(what: &str, bytes: usize, limit: usize) -> Error {
-        Error::new(format!("ERR {what} of {bytes} bytes is longer than the limit of {limit} bytes"))
+        Error::new(format!(
+            "ERR {what} of {bytes} bytes is longer than the limit of {limit} bytes; nothing was \
+             stored"
+        ))
     }
 }

@@ -11,6 +11,9 @@ pub(crate) type Handler = fn(&mut Context, &[&[u8]]) -> Result;
 /// Finds keys whose places depend on the words. It must accept any words that fit the arity.
 pub(crate) type KeyFinder = fn(&[&[u8]]) -> Vec<usize>;
 
+/// Says something about a command with these words.
+type Test = fn(&[&[u8]]) -> bool;
+
 const WRITE: u8 = 1;
 const READ_ONLY: u8 = 2;
 const DENY_OOM: u8 = 4;
@@ -28,7 +31,7 @@ pub struct Spec {
     pub(crate) handler: Handler,
     key_range: (i32, i32, i32),
     key_finder: Option<KeyFinder>,
-    reads_if: Option<fn(&[&[u8]]) -> bool>,
+    reads_if: Option<Test>,
     since: &'static str,
     syntax: &'static str,
     summary: &'static str,
@@ -108,7 +111,7 @@ impl Spec {
     }
 
     /// As [`also_reads`](Self::also_reads), for some words only.
-    pub(crate) const fn also_reads_if(self, test: fn(&[&[u8]]) -> bool) -> Spec {
+    pub(crate) const fn also_reads_if(self, test: Test) -> Spec {
         Spec { reads_if: Some(test), ..self }
     }
 

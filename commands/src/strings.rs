@@ -1,33 +1,366 @@
 //! String commands.
 
+mod lcs;
+
+use crate::args::{integer, is};
 use crate::context::Context;
-use crate::error::Result;
-use crate::layout::Value;
+use crate::decimal;
+use crate::error::{Error, Result};
+use crate::expiry::{Unit, clear_deadline, set_deadline};
+use crate::layout::{Kind, Value};
+use crate::limits::VALUE_BYTES;
 use crate::notify::Class;
 use crate::reply::Reply;
-use crate::spec::Spec;
+use crate::spec::{Handler, Spec};
+
+const READ: &str = "readonly fast";
+const GROW: &str = "write denyoom fast";
+
+const fn row(name: &'static str, arity: i32, flags: &'static str, handler: Handler) -> Spec {
+    Spec::new("string", name, arity, flags, handler)
+}
 
 pub(crate) static COMMANDS: &[Spec] = &[
-    Spec::new("string", "get", 2, "readonly fast", get).doc("1.0.0", "key", "Returns a string."),
-    Spec::new("string", "set", 3, "write denyoom", set).doc("1.0.0", "key value", "Sets a string."),
+    row("get", 2, READ, |context, words| Ok(Reply::bulk_or_nil(context.string(words[1])?)))
+        .doc("1.0.0", "key", "Returns the value of a key."),
+    row("set", -3, "write denyoom", set)
+        .also_reads_if(|words| words.len() > 3 && Options::parse(&words[3..]).is_ok_and(|it| it.get))
+        .doc(
+            "1.0.0",
+            "key value [NX|XX|IFEQ comparison-value] [GET] [EX seconds|PX milliseconds|\
+             EXAT unix-time-seconds|PXAT unix-time-milliseconds|KEEPTTL]",
+            "Writes a value: always, or only if the key is absent (NX), present (XX) or holds a \
+             given value (IFEQ). With GET it returns the previous value.",
+        )
+        .differing("It also has Valkey's option IFEQ."),
+    row("setnx", 3, GROW, setnx).doc("1.0.0", "key value", "Writes a value if the key is absent."),
+    row("setex", 4, "write denyoom", |context, words| setex(context, words, Unit::EX)).doc(
+        "2.0.0",
+        "key seconds value",
+        "Writes a value that expires after a number of seconds.",
+    ),
+    row("psetex", 4, "write denyoom", |context, words| setex(context, words, Unit::PX)).doc(
+        "2.6.0",
+        "key milliseconds value",
+        "Writes a value that expires after a number of milliseconds.",
+    ),
+    row("getset", 3, GROW, getset)
+        .also_reads()
+        .doc("1.0.0", "key value", "Writes a value and returns the previous one."),
+    row("getdel", 2, "write fast", getdel)
+        .also_reads()
+        .doc("6.2.0", "key", "Deletes a string and returns its value."),
+    row("getex", -2, "write fast", getex).also_reads().doc(
+        "6.2.0",
+        "key [EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds|PERSIST]",
+        "Returns the value of a key, and changes its deadline.",
+    ),
+    row("mget", -2, READ, mget)
+        .keys_at(1, -1, 1)
+        .doc("1.0.0", "key [key ...]", "Returns the values of several keys."),
+    row("mset", -3, "write denyoom", mset)
+        .keys_at(1, -1, 2)
+        .doc("1.0.1", "key value [key value ...]", "Writes several keys."),
+    row("msetnx", -3, "write denyoom", msetnx)
+        .keys_at(1, -1, 2)
+        .doc("1.0.1", "key value [key value ...]", "Writes several keys if all of them are absent."),
+    row("strlen", 2, READ, strlen).doc("2.2.0", "key", "Returns the length of a value."),
+    row("append", 3, GROW, append).doc("2.0.0", "key value", "Adds bytes to the end of a value."),
+    row("getrange", 4, "readonly", getrange)
+        .doc("2.4.0", "key start end", "Returns a part of a value."),
+    row("substr", 4, "readonly", getrange).doc("1.0.0", "key start end", "The same as GETRANGE."),
+    row("setrange", 4, "write denyoom", setrange).doc(
+        "2.2.0",
+        "key offset value",
+        "Overwrites a part of a value, and pads it with zero bytes if it is too short.",
+    ),
+    row("incr", 2, GROW, |context, words| add(context, words[1], 1))
+        .doc("1.0.0", "key", "Adds 1 to a number; an absent key counts as 0."),
+    row("decr", 2, GROW, |context, words| add(context, words[1], -1))
+        .doc("1.0.0", "key", "Subtracts 1 from a number; an absent key counts as 0."),
+    row("incrby", 3, GROW, |context, words| add(context, words[1], integer(words[2])?))
+        .doc("1.0.0", "key increment", "Adds to a number; an absent key counts as 0."),
+    row("decrby", 3, GROW, decrby)
+        .doc("1.0.0", "key decrement", "Subtracts from a number; an absent key counts as 0."),
+    row("incrbyfloat", 3, GROW, incrbyfloat)
+        .doc("2.6.0", "key increment", "Adds to a floating-point number; an absent key counts as 0."),
+    row("lcs", -3, "readonly", lcs::lcs)
+        .keys_at(1, 2, 1)
+        .doc(
+            "7.0.0",
+            "key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]",
+            "Returns the longest common subsequence of two values.",
+        )
+        .differing("The product of the two lengths must be below about 8 million."),
 ];
 
-fn get(context: &mut Context, words: &[&[u8]]) -> Result {
-    Ok(Reply::bulk_or_nil(context.string(words[1])?))
+#[derive(Clone, Copy, Default, PartialEq)]
+enum Condition<'a> {
+    #[default]
+    Always,
+    Absent,
+    Present,
+    Equal(&'a [u8]),
+}
+
+#[derive(Clone, Copy, Default, PartialEq)]
+enum Expiry<'a> {
+    #[default]
+    Unsaid,
+    Keep,
+    Persist,
+    At(Unit, &'a [u8]),
+}
+
+/// The options of `SET` and `GETEX` together. Each command refuses those of the other.
+#[derive(Default)]
+struct Options<'a> {
+    condition: Condition<'a>,
+    get: bool,
+    expiry: Expiry<'a>,
+}
+
+impl<'a> Options<'a> {
+    fn parse(words: &[&'a [u8]]) -> Result<Self> {
+        let (mut options, mut words) = (Options::default(), words.iter().copied());
+        while let Some(word) = words.next() {
+            let mut argument = || words.next().ok_or(Error::SYNTAX);
+            match word {
+                _ if is(word, "NX") => options.require(Condition::Absent)?,
+                _ if is(word, "XX") => options.require(Condition::Present)?,
+                _ if is(word, "IFEQ") => options.require(Condition::Equal(argument()?))?,
+                _ if is(word, "GET") => options.get = true,
+                _ if is(word, "KEEPTTL") => options.expire(Expiry::Keep)?,
+                _ if is(word, "PERSIST") => options.expire(Expiry::Persist)?,
+                _ => {
+                    let unit = Unit::named(word).ok_or(Error::SYNTAX)?;
+                    options.expire(Expiry::At(unit, argument()?))?;
+                }
+            }
+        }
+        Ok(options)
+    }
+
+    fn require(&mut self, condition: Condition<'a>) -> Result<()> {
+        let before = std::mem::replace(&mut self.condition, condition);
+        if before == Condition::Always || before == condition { Ok(()) } else { Err(Error::SYNTAX) }
+    }
+
+    /// An option may be repeated, and the last number counts.
+    fn expire(&mut self, expiry: Expiry<'a>) -> Result<()> {
+        match (std::mem::replace(&mut self.expiry, expiry), expiry) {
+            (Expiry::At(before, _), Expiry::At(unit, _)) if before == unit => Ok(()),
+            (before, _) if before == Expiry::Unsaid || before == expiry => Ok(()),
+            _ => Err(Error::SYNTAX),
+        }
+    }
 }
 
 fn set(context: &mut Context, words: &[&[u8]]) -> Result {
-    context.store(words[1], &Value::string(words[2], None))?;
-    context.notify(Class::String, "set", words[1])?;
+    let (key, Options { condition, get, expiry }) = (words[1], Options::parse(&words[3..])?);
+    let deadline = match expiry {
+        Expiry::At(unit, word) => Some(unit.deadline(context, word, 1, words[0])?),
+        Expiry::Persist => return Err(Error::SYNTAX),
+        Expiry::Unsaid | Expiry::Keep => None,
+    };
+    let needs_string = get || matches!(condition, Condition::Equal(_));
+    let old =
+        if needs_string { context.find_kind(key, Kind::String)? } else { context.find(key)? };
+    let holds = match condition {
+        Condition::Always => true,
+        Condition::Absent => old.is_none(),
+        Condition::Present => old.is_some(),
+        Condition::Equal(expected) => old.as_ref().is_some_and(|old| *old.body == *expected),
+    };
+    if holds && expiry == Expiry::Keep {
+        update(context, key, old.as_ref(), words[2], "set")?;
+    } else if holds {
+        write(context, key, old.as_ref(), words[2], deadline)?;
+    }
+    Ok(if get {
+        Reply::bulk_or_nil(old.map(|old| old.body))
+    } else if holds {
+        Reply::OK
+    } else {
+        Reply::Nil
+    })
+}
+
+/// Replaces `old` and its deadline.
+fn write(
+    context: &mut Context,
+    key: &[u8],
+    old: Option<&Value>,
+    new: &[u8],
+    deadline: Option<i64>,
+) -> Result<()> {
+    context.replace(key, old, &Value::string(new, deadline.map(|at| at.max(0))))?;
+    context.notify(Class::String, "set", key)?;
+    if deadline.is_some() { context.notify(Class::Generic, "expire", key) } else { Ok(()) }
+}
+
+/// Replaces `old`, and keeps its deadline.
+pub(crate) fn update(
+    context: &mut Context,
+    key: &[u8],
+    old: Option<&Value>,
+    new: &[u8],
+    event: &str,
+) -> Result<()> {
+    context.replace(key, old, &Value::string(new, old.and_then(|old| old.deadline)))?;
+    context.notify(Class::String, event, key)
+}
+
+/// The bytes of a string. An absent key has none.
+pub(crate) fn bytes(value: &Option<Value>) -> &[u8] {
+    value.as_ref().map_or(&[], |value| &value.body)
+}
+
+/// A copy of `old`, padded with zero bytes to at least `length`.
+pub(crate) fn padded(old: &[u8], length: u64) -> Result<Vec<u8>> {
+    if length > 512 << 20 {
+        return Err(Error::fixed("ERR string exceeds maximum allowed size (proto-max-bulk-len)"));
+    }
+    let length = old.len().max(length as usize);
+    if length > VALUE_BYTES {
+        return Err(Error::too_long("value", length, VALUE_BYTES));
+    }
+    let mut new = vec![0; length];
+    new[..old.len()].copy_from_slice(old);
+    Ok(new)
+}
+
+fn setnx(context: &mut Context, words: &[&[u8]]) -> Result {
+    let is_absent = context.find(words[1])?.is_none();
+    if is_absent {
+        write(context, words[1], None, words[2], None)?;
+    }
+    Ok(Reply::count(is_absent))
+}
+
+fn setex(context: &mut Context, words: &[&[u8]], unit: Unit) -> Result {
+    let deadline = unit.deadline(context, words[2], 1, words[0])?;
+    let old = context.find(words[1])?;
+    write(context, words[1], old.as_ref(), words[3], Some(deadline))?;
     Ok(Reply::OK)
 }
 
-#[cfg(test)]
-mod tests {
-    use crate::testing::Store;
+fn getset(context: &mut Context, words: &[&[u8]]) -> Result {
+    let old = context.find_kind(words[1], Kind::String)?;
+    write(context, words[1], old.as_ref(), words[2], None)?;
+    Ok(Reply::bulk_or_nil(old.map(|old| old.body)))
+}
 
-    #[test]
-    fn a_string_is_read_as_it_was_set() {
-        Store::new().check(&[("GET k", "nil"), ("SET k 'a b'", "OK"), ("GET k", "\"a b\"")]);
+fn getdel(context: &mut Context, words: &[&[u8]]) -> Result {
+    let Some(old) = context.find_kind(words[1], Kind::String)? else { return Ok(Reply::Nil) };
+    context.remove(words[1], &old)?;
+    context.notify(Class::Generic, "del", words[1])?;
+    Ok(Reply::Bulk(old.body))
+}
+
+fn getex(context: &mut Context, words: &[&[u8]]) -> Result {
+    let (key, Options { condition, get, expiry }) = (words[1], Options::parse(&words[2..])?);
+    if condition != Condition::Always || get || expiry == Expiry::Keep {
+        return Err(Error::SYNTAX);
     }
+    let Some(old) = context.find_kind(key, Kind::String)? else { return Ok(Reply::Nil) };
+    if let Expiry::At(unit, word) = expiry {
+        let deadline = unit.deadline(context, word, 1, words[0])?;
+        set_deadline(context, key, &old, deadline)?;
+    } else if expiry == Expiry::Persist {
+        clear_deadline(context, key, &old)?;
+    }
+    Ok(Reply::Bulk(old.body))
+}
+
+fn mget(context: &mut Context, words: &[&[u8]]) -> Result {
+    let values = words[1..].iter().map(|key| {
+        let value = context.find(key)?.filter(|value| value.kind == Kind::String);
+        Ok(Reply::bulk_or_nil(value.map(|value| value.body)))
+    });
+    values.collect::<Result<_>>().map(Reply::Array)
+}
+
+fn mset(context: &mut Context, words: &[&[u8]]) -> Result {
+    let (pairs, []) = words[1..].as_chunks() else { return Err(Error::arity("mset")) };
+    for [key, value] in pairs {
+        let old = context.find(key)?;
+        write(context, key, old.as_ref(), value, None)?;
+    }
+    Ok(Reply::OK)
+}
+
+fn msetnx(context: &mut Context, words: &[&[u8]]) -> Result {
+    let (pairs, []) = words[1..].as_chunks() else { return Err(Error::arity("msetnx")) };
+    for [key, _] in pairs {
+        if context.find(key)?.is_some() {
+            return Ok(Reply::Integer(0));
+        }
+    }
+    mset(context, words).map(|_| Reply::Integer(1))
+}
+
+fn strlen(context: &mut Context, words: &[&[u8]]) -> Result {
+    Ok(Reply::count(context.string(words[1])?.map_or(0, |value| value.len())))
+}
+
+fn append(context: &mut Context, words: &[&[u8]]) -> Result {
+    let old = context.find_kind(words[1], Kind::String)?;
+    let new = [bytes(&old), words[2]].concat();
+    update(context, words[1], old.as_ref(), &new, "append")?;
+    Ok(Reply::count(new.len()))
+}
+
+/// The first and the last place of a range in a string of this length, if it has any. A negative
+/// place counts from the end, and one before the start stands for the start.
+pub(crate) fn clamp(start: i64, end: i64, length: usize) -> Option<(usize, usize)> {
+    let length = length as i64;
+    let place = |at: i64| if at < 0 { (at + length).max(0) } else { at };
+    let (start, end) = (place(start), place(end).min(length - 1));
+    (start <= end).then_some((start as usize, end as usize))
+}
+
+fn getrange(context: &mut Context, words: &[&[u8]]) -> Result {
+    let (start, end) = (integer(words[2])?, integer(words[3])?);
+    let value = context.string(words[1])?.unwrap_or_default();
+    let range = clamp(start, end, value.len()).filter(|_| !(end < start && start < 0));
+    Ok(Reply::bulk(range.map_or(&[][..], |(start, end)| &value[start..=end])))
+}
+
+fn setrange(context: &mut Context, words: &[&[u8]]) -> Result {
+    let offset = u64::try_from(integer(words[2])?);
+    let (offset, part) =
+        (offset.map_err(|_| Error::fixed("ERR offset is out of range"))?, words[3]);
+    let old = context.find_kind(words[1], Kind::String)?;
+    if part.is_empty() {
+        return Ok(Reply::count(bytes(&old).len()));
+    }
+    let mut new = padded(bytes(&old), offset + part.len() as u64)?;
+    new[offset as usize..][..part.len()].copy_from_slice(part);
+    update(context, words[1], old.as_ref(), &new, "setrange")?;
+    Ok(Reply::count(new.len()))
+}
+
+fn add(context: &mut Context, key: &[u8], increment: i64) -> Result {
+    let old = context.find_kind(key, Kind::String)?;
+    let number = old.as_ref().map_or(Ok(0), |old| integer(&old.body))?;
+    let sum = number.checked_add(increment).ok_or(Error::OVERFLOW)?;
+    update(context, key, old.as_ref(), itoa::Buffer::new().format(sum).as_bytes(), "incrby")?;
+    Ok(Reply::Integer(sum))
+}
+
+fn decrby(context: &mut Context, words: &[&[u8]]) -> Result {
+    let increment = integer(words[2])?.checked_neg();
+    add(context, words[1], increment.ok_or(Error::fixed("ERR decrement would overflow"))?)
+}
+
+fn incrbyfloat(context: &mut Context, words: &[&[u8]]) -> Result {
+    let old = context.find_kind(words[1], Kind::String)?;
+    let number = decimal::parse(old.as_ref().map_or(b"0", |old| &old.body));
+    let (number, increment) = number.zip(decimal::parse(words[2])).ok_or(Error::NOT_FLOAT)?;
+    context.spend(number.work() + increment.work())?;
+    let sum = decimal::add(&number, &increment)
+        .ok_or(Error::fixed("ERR increment would produce NaN or Infinity"))?;
+    update(context, words[1], old.as_ref(), sum.as_bytes(), "incrbyfloat")?;
+    Ok(Reply::text(sum))
 }

@@ -1,7 +1,9 @@
 //! The table of all commands.
 
 use crate::spec::Spec;
-use crate::{hashes, lists, scripts, sets, sorted_sets, streams, strings};
+use crate::{
+    bits, expiry, hashes, keys, lists, scripts, server, sets, sorted_sets, streams, strings,
+};
 use std::sync::LazyLock;
 
 /// The size of the hash table, which is several times the number of commands.
@@ -11,6 +13,10 @@ const SLOTS: usize = 1024;
 pub fn all() -> impl Iterator<Item = &'static Spec> {
     let families = [
         strings::COMMANDS,
+        bits::COMMANDS,
+        keys::COMMANDS,
+        expiry::COMMANDS,
+        server::COMMANDS,
         lists::COMMANDS,
         hashes::COMMANDS,
         sets::COMMANDS,

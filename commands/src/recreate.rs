@@ -1,0 +1,247 @@
+//! Turns rows back into ordinary commands. Collections are read with ordinary commands too, so this
+//! module knows no type's rows.
+
+use crate::args::parse_integer;
+use crate::buffer::Buffer;
+use crate::context::Context;
+use crate::error::Error;
+use crate::layout::Kind;
+use crate::reply::{Reply, format_double};
+use crate::rows::{Bytes, Rows};
+use crate::run::Header;
+use crate::slices::{Found, KeyWalk};
+use std::io;
+
+/// The most elements that one command reads.
+const PAGE: usize = 256;
+
+/// A command takes no further element once it has this many bytes.
+const COMMAND_BYTES: usize = 256 << 10;
+
+/// A time after every delivery of a stream's entry.
+const LATE: i64 = 1 << 52;
+
+type Emit<'a> = &'a mut dyn FnMut(u8, &[u8], &[&[u8]]) -> io::Result<()>;
+
+/// Calls `emit` with a database, a key and the words of a command, for each command that recreates
+/// the keys of `rows` in an empty store or an empty Redis. A key's commands are consecutive, and
+/// the last is `PEXPIREAT` if it has a deadline. Keys that are due are included.
+///
+/// As in Redis's own rewriting of its log, a pending entry of a consumer group is left out if the
+/// stream's entry has been deleted.
+///
+/// # Errors
+/// The first error of `emit`, or `InvalidData` for a row that cannot be decoded.
+pub fn recreate(
+    rows: &dyn Rows,
+    mut emit: impl FnMut(u8, &[u8], &[&[u8]]) -> io::Result<()>,
+) -> io::Result<()> {
+    let header = Header::default();
+    let mut context = Context::new(Buffer::new(rows, None), &header, &[]);
+    context.buffer.lift_work_limit();
+    let mut walk = KeyWalk::new(None, None);
+    while let Some(found) = walk.next(&mut context).map_err(invalid)? {
+        Key { rows, found: &found, emit: &mut emit, page: PAGE }.recreate()?;
+    }
+    Ok(())
+}
+
+fn invalid(what: impl std::fmt::Debug) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("a stored key cannot be read: {what:?}"))
+}
+
+fn items(reply: &Reply) -> io::Result<&[Reply]> {
+    match reply {
+        Reply::Array(items) => Ok(items),
+        other => Err(invalid(other)),
+    }
+}
+
+fn tuple<const N: usize>(reply: &Reply) -> io::Result<&[Reply; N]> {
+    items(reply)?.try_into().map_err(|_| invalid(reply))
+}
+
+fn word(reply: &Reply) -> io::Result<Bytes> {
+    match reply {
+        Reply::Bulk(bytes) => Ok(bytes.clone()),
+        Reply::Integer(number) => Ok(number.to_string().as_bytes().into()),
+        Reply::Double(number) => Ok(format_double(*number).as_bytes().into()),
+        other => Err(invalid(other)),
+    }
+}
+
+fn words(reply: &Reply) -> io::Result<Vec<Bytes>> {
+    items(reply)?.iter().map(word).collect()
+}
+
+fn field<'a>(reply: &'a Reply, name: &str) -> io::Result<&'a Reply> {
+    let Reply::Map(pairs) = reply else { return Err(invalid(reply)) };
+    let found = pairs.iter().find(|(key, _)| *key == Reply::text(name));
+    found.map(|(_, value)| value).ok_or_else(|| invalid(reply))
+}
+
+/// The key that is being recreated.
+struct Key<'a> {
+    rows: &'a dyn Rows,
+    found: &'a Found,
+    emit: Emit<'a>,
+    /// How many elements to read at a time.
+    page: usize,
+}
+
+impl Key<'_> {
+    fn recreate(&mut self) -> io::Result<()> {
+        let Found { key, value, .. } = self.found;
+        match value.kind {
+            Kind::String => self.emit(&[b"SET", key, &value.body])?,
+            Kind::List => self.list()?,
+            Kind::Hash => self.scanned(b"HSCAN", b"HSET", 2)?,
+            Kind::Set => self.scanned(b"SSCAN", b"SADD", 1)?,
+            Kind::SortedSet => self.scanned(b"ZSCAN", b"ZADD", 2)?,
+            Kind::Stream => self.stream()?,
+        }
+        match value.deadline {
+            Some(at) => self.emit(&[b"PEXPIREAT", key, at.to_string().as_bytes()]),
+            None => Ok(()),
+        }
+    }
+
+    fn emit(&mut self, words: &[&[u8]]) -> io::Result<()> {
+        (self.emit)(self.found.db, &self.found.key, words)
+    }
+
+    /// The last moment at which the key is not due.
+    fn now(&self) -> i64 {
+        self.found.value.deadline.unwrap_or(LATE)
+    }
+
+    fn try_read(&self, words: &[&[u8]]) -> Result<Reply, Error> {
+        let header = Header { now: Some(self.now()), ..Header::default() };
+        let mut context = Context::new(Buffer::new(self.rows, None), &header, &[]);
+        context.db = self.found.db;
+        context.buffer.start_item();
+        context.command(words)
+    }
+
+    fn read(&self, words: &[&[u8]]) -> io::Result<Reply> {
+        self.try_read(words).map_err(invalid)
+    }
+
+    /// Reads with one more word, which is `base` plus a number of elements that fits the bounds.
+    fn read_page(&mut self, words: &[&[u8]], base: i64) -> io::Result<Reply> {
+        loop {
+            let last = (base + self.page as i64).to_string();
+            match self.try_read(&[words, &[last.as_bytes()]].concat()) {
+                Err(Error::TooLarge) if self.page > 1 => self.page /= 2,
+                result => return result.map_err(invalid),
+            }
+        }
+    }
+
+    /// Emits commands that add elements, each of which is `width` words.
+    fn add(&mut self, name: &[u8], elements: &[Bytes], width: usize) -> io::Result<()> {
+        let (mut command, mut bytes) = (vec![name, &self.found.key], 0);
+        let mut elements = elements.chunks(width).peekable();
+        while let Some(element) = elements.next() {
+            command.extend(element.iter().map(|word| &**word));
+            bytes += element.iter().map(|word| word.len()).sum::<usize>();
+            if bytes >= COMMAND_BYTES || elements.peek().is_none() {
+                self.emit(&command)?;
+                command.truncate(2);
+                bytes = 0;
+            }
+        }
+        Ok(())
+    }
+
+    fn list(&mut self) -> io::Result<()> {
+        let (key, mut start) = (&self.found.key, 0);
+        loop {
+            let page =
+                self.read_page(&[b"LRANGE", key, start.to_string().as_bytes()], start - 1)?;
+            let elements = words(&page)?;
+            if elements.is_empty() {
+                return Ok(());
+            }
+            start += elements.len() as i64;
+            self.add(b"RPUSH", &elements, 1)?;
+        }
+    }
+
+    fn scanned(&mut self, scan: &[u8], add: &[u8], width: usize) -> io::Result<()> {
+        let (key, mut cursor) = (&self.found.key, Bytes::from(*b"0"));
+        loop {
+            let page = self.read_page(&[scan, key, &cursor, b"COUNT"], 0)?;
+            let [next, elements] = tuple(&page)?;
+            let mut elements = words(elements)?;
+            if add == b"ZADD" {
+                elements.chunks_mut(2).for_each(<[_]>::reverse);
+            }
+            self.add(add, &elements, width)?;
+            cursor = word(next)?;
+            if *cursor == *b"0" {
+                return Ok(());
+            }
+        }
+    }
+
+    fn stream(&mut self) -> io::Result<()> {
+        let (key, mut start) = (&self.found.key, b"-".to_vec());
+        let info = self.read(&[b"XINFO", b"STREAM", key])?;
+        let get = |name| word(field(&info, name)?);
+        let length = parse_integer(&get("length")?).unwrap_or(0);
+        if length == 0 {
+            // Creating a group is the only way to make a stream without adding an entry.
+            self.emit(&[b"XGROUP", b"CREATE", key, b"", b"0", b"MKSTREAM"])?;
+            self.emit(&[b"XGROUP", b"DESTROY", key, b""])?;
+        }
+        let mut left = length;
+        while left > 0 {
+            let page = self.read_page(&[b"XRANGE", key, &start, b"+", b"COUNT"], 0)?;
+            items(&page)?.first().ok_or_else(|| invalid("a stream is shorter than it says"))?;
+            for entry in items(&page)? {
+                let [id, fields] = tuple(entry)?;
+                let (id, fields) = (word(id)?, words(fields)?);
+                let mut command = vec![&b"XADD"[..], key, &id];
+                command.extend(fields.iter().map(|word| &**word));
+                self.emit(&command)?;
+                (start, left) = ([b"(", &*id].concat(), left - 1);
+            }
+        }
+        let (last, added) = (get("last-generated-id")?, get("entries-added")?);
+        let deleted = get("max-deleted-entry-id")?;
+        self.emit(&[b"XSETID", key, &last, b"ENTRIESADDED", &added, b"MAXDELETEDID", &deleted])?;
+        items(&self.read(&[b"XINFO", b"GROUPS", key])?)?.iter().try_for_each(|it| self.group(it))
+    }
+
+    fn group(&mut self, info: &Reply) -> io::Result<()> {
+        let (key, name) = (&self.found.key, word(field(info, "name")?)?);
+        let last = word(field(info, "last-delivered-id")?)?;
+        let read = word(field(info, "entries-read")?).unwrap_or_else(|_| Bytes::from(*b"-1"));
+        self.emit(&[b"XGROUP", b"CREATE", key, &name, &last, b"ENTRIESREAD", &read])?;
+        for consumer in items(&self.read(&[b"XINFO", b"CONSUMERS", key, &name])?)? {
+            let consumer = word(field(consumer, "name")?)?;
+            self.emit(&[b"XGROUP", b"CREATECONSUMER", key, &name, &consumer])?;
+        }
+        let (mut start, mut left) = (b"-".to_vec(), field(info, "pending")?.clone());
+        while let Reply::Integer(count @ 1..) = &mut left {
+            let page = self.read_page(&[b"XPENDING", key, &name, &start, b"+"], 0)?;
+            items(&page)?
+                .first()
+                .ok_or_else(|| invalid("a group has fewer entries than it says"))?;
+            for pending in items(&page)? {
+                let [id, consumer, Reply::Integer(idle), deliveries] = tuple(pending)? else {
+                    return Err(invalid(pending));
+                };
+                let (id, consumer, deliveries) = (word(id)?, word(consumer)?, word(deliveries)?);
+                let time = (self.now() - idle).to_string();
+                let claim = [&b"XCLAIM"[..], key, &name, &consumer, b"0", &id];
+                let how =
+                    [b"TIME", time.as_bytes(), b"RETRYCOUNT", &deliveries, b"FORCE", b"JUSTID"];
+                self.emit(&[claim, how].concat())?;
+                (start, *count) = ([b"(", &*id].concat(), *count - 1);
+            }
+        }
+        Ok(())
+    }
+}

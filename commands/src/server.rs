@@ -1,0 +1,104 @@
+//! Commands without keys. A node answers most of them itself, except in transactions and scripts.
+
+use crate::args::{database, integer, integer_in, positive, timeout_ms};
+use crate::context::Context;
+use crate::error::{Error, Result};
+use crate::message::MessageKind;
+use crate::reply::Reply;
+use crate::spec::Spec;
+
+const PUBLISH: &str = "pubsub loading stale fast";
+
+pub(crate) static COMMANDS: &[Spec] = &[
+    Spec::new("connection", "ping", -1, "fast", ping).no_keys().doc(
+        "1.0.0",
+        "[message]",
+        "Returns PONG, or the message.",
+    ),
+    Spec::new("connection", "echo", 2, "loading stale fast", |_, words| Ok(Reply::bulk(words[1])))
+        .no_keys()
+        .doc("1.0.0", "message", "Returns the message."),
+    Spec::new("connection", "select", 2, "loading stale fast", select).no_keys().doc(
+        "1.0.0",
+        "index",
+        "Selects one of the databases 0 to 15.",
+    ),
+    Spec::new("server", "time", 1, "loading stale fast", time)
+        .no_keys()
+        .doc("2.6.0", "", "Returns the Unix time in seconds and microseconds.")
+        .differing("It is exact to a millisecond, and stands still in a transaction or a script."),
+    Spec::new("server", "dbsize", 1, "readonly fast", |it, _| it.size(it.db).map(Reply::count))
+        .no_keys()
+        .doc("1.0.0", "", "Returns the number of keys in the selected database."),
+    Spec::new("server", "flushdb", -1, "write", flush)
+        .no_keys()
+        .doc("1.0.0", "[ASYNC|SYNC]", "Deletes all keys of the selected database.")
+        .differing("It is not atomic, so transactions and scripts cannot use it."),
+    Spec::new("server", "flushall", -1, "write", flush)
+        .no_keys()
+        .doc("1.0.0", "[ASYNC|SYNC]", "Deletes all keys of all databases.")
+        .differing("It is not atomic, so transactions and scripts cannot use it."),
+    Spec::new("generic", "wait", 3, "", wait).no_keys().doc(
+        "3.0.0",
+        "numreplicas timeout",
+        "Returns at once, since a write is replicated before it is acknowledged.",
+    ),
+    Spec::new("generic", "waitaof", 4, "noscript", waitaof).no_keys().doc(
+        "7.2.0",
+        "numlocal numreplicas timeout",
+        "Returns at once, since a write is on disk before it is acknowledged.",
+    ),
+    Spec::new("pubsub", "publish", 3, PUBLISH, |it, words| publish(it, words, MessageKind::Plain))
+        .no_keys()
+        .doc("2.0.0", "channel message", "Sends a message to the subscribers of a channel.")
+        .differing("It returns the number of subscribers at its own node, and 0 in a script."),
+    Spec::new("pubsub", "spublish", 3, PUBLISH, |it, words| {
+        publish(it, words, MessageKind::Sharded)
+    })
+    .no_keys()
+    .doc("7.0.0", "shardchannel message", "Sends a message to a shard channel's subscribers.")
+    .differing("It returns the number of subscribers at its own node, and 0 in a script."),
+];
+
+fn ping(_: &mut Context, words: &[&[u8]]) -> Result {
+    match words {
+        [_] => Ok(Reply::Simple("PONG".into())),
+        [_, message] => Ok(Reply::bulk(*message)),
+        _ => Err(Error::arity("ping")),
+    }
+}
+
+fn select(context: &mut Context, words: &[&[u8]]) -> Result {
+    context.db = database(words[1])?;
+    Ok(Reply::OK)
+}
+
+fn time(context: &mut Context, _: &[&[u8]]) -> Result {
+    let now = context.now()?;
+    Ok(Reply::Array([now / 1000, now % 1000 * 1000].map(|it| Reply::text(it.to_string())).into()))
+}
+
+fn flush(_: &mut Context, _: &[&[u8]]) -> Result {
+    Err(Error::fixed(
+        "ERR FLUSHDB and FLUSHALL are not atomic, so a transaction or a script cannot use them; \
+         send the command by itself",
+    ))
+}
+
+fn wait(context: &mut Context, words: &[&[u8]]) -> Result {
+    integer(words[1])?;
+    timeout_ms(words[2])?;
+    Ok(Reply::count(context.receivers))
+}
+
+fn waitaof(context: &mut Context, words: &[&[u8]]) -> Result {
+    integer_in(words[1], 0, 1)?;
+    positive(words[2])?;
+    timeout_ms(words[3])?;
+    Ok(Reply::Array(vec![Reply::Integer(1), Reply::count(context.receivers)]))
+}
+
+fn publish(context: &mut Context, words: &[&[u8]], kind: MessageKind) -> Result {
+    context.publish(kind, words[1], words[2])?;
+    Ok(Reply::count(context.receivers))
+}
