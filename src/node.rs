@@ -64,6 +64,7 @@ use chainring_runtime::transport::{
 use futures_util::future::BoxFuture;
 use loops::Loops;
 use operate::{Access, AuditLink, Context, Operate, greeting, watch_contact, watch_disks};
+use operate::{Clocks, hear_clocks, watch_clocks};
 #[cfg(feature = "mutants")]
 pub use protocol::lack;
 use protocol::{ActorConfig, Protocol, Role, actors_with};
@@ -348,7 +349,8 @@ impl<P: Operate> Running<P> {
         let doors = doors(node, &board, &inboxes, &courier(Arc::clone(&post)), deadline);
         let routes = routes(node, &inboxes, &doors);
         let (auditor, heard) = mpsc::channel(AUDIT_QUEUE);
-        let routes = routes.beside(node.witness(), witness.listener(auditor));
+        let (listener, clocks) = hear_clocks(witness.listener(auditor));
+        let routes = routes.beside(node.witness(), listener);
         // Actors that are led must not lose a message.
         let routes = Arc::new(if is_led { routes } else { routes.filter(witness.filter()) });
 
@@ -387,7 +389,9 @@ impl<P: Operate> Running<P> {
             room,
             full: Mutex::default(),
             cut_off: Mutex::default(),
+            clocks: Clocks::default(),
         });
+        beside.spawn(watch_clocks(Arc::clone(&context), clocks));
         beside.spawn(links::tell(Arc::clone(&context)));
         beside.spawn(watch_disks(Arc::clone(&context)));
         // Actors that are led answer when they are told to.
@@ -409,6 +413,7 @@ impl<P: Operate> Running<P> {
             for door in &context.doors {
                 door.opened().await;
             }
+            context.clocks.compared().await;
         };
         tokio::select! {
             () = opened => {}

@@ -8,6 +8,7 @@ mod causes;
 mod certificate;
 mod check;
 mod clients;
+mod clocks;
 mod cluster;
 mod copies;
 mod disk;

@@ -5,6 +5,7 @@
 //! asking actors: [`Operate`] says how, protocol by protocol.
 
 mod access;
+mod clocks;
 mod contact;
 mod context;
 mod health;
@@ -12,6 +13,7 @@ mod links;
 mod room;
 
 pub(crate) use access::{Access, Unapplied};
+pub(crate) use clocks::{Clocks, hear_clocks, watch_clocks};
 pub(crate) use contact::watch_contact;
 pub(crate) use context::{Context, yes_or_no};
 pub(crate) use links::{Notes, greeting};

@@ -1,6 +1,6 @@
 //! A node, as its operators see it: its doors, and what it can say of itself.
 
-use super::{Access, Operate};
+use super::{Access, Clocks, Operate};
 use crate::config::{Cluster, NodeConfig};
 use crate::node::board::{ActorStatus, Board, Roster};
 use crate::node::protocol::Role;
@@ -32,6 +32,8 @@ pub(crate) struct Context<P: Operate> {
     pub full: Mutex<Vec<BTreeSet<u32>>>,
     /// See [`Context::minority`].
     pub cut_off: Mutex<Option<BTreeSet<u32>>>,
+    /// See [`Context::now`].
+    pub clocks: Clocks,
 }
 
 impl<P: Operate> Context<P> {

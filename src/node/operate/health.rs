@@ -17,6 +17,7 @@ impl<P: Operate> Context<P> {
         };
         self.access.report(&mut health);
         health.problems.extend(self.minority().is_some().then(|| CUT_OFF.to_string()));
+        self.clocks.report(&mut health);
         P::health(self, &mut health);
         health
     }

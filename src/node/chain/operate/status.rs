@@ -29,6 +29,7 @@ pub(super) fn lines(node: &Context<ChainProtocol>) -> Lines {
             line("committed", status.committed.to_string()),
             line("received", status.received.to_string()),
             line("keys", status.keys.to_string()),
+            line("cluster_time_ms", node.now().map(|now| now.to_string()).unwrap_or_default()),
             line("retained_from", status.retained.to_string()),
             line("retained_bytes", status.retained_bytes.to_string()),
             line("returns_caught_up", status.went_on.to_string()),
