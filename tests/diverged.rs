@@ -2,14 +2,15 @@
 
 use crate::harness::{Cluster, answer, eventually};
 use chainring_model::chain::{Key, Row};
+use chainring_model::kv;
 use chainring_model::store::Store;
 use chainring_runtime::disk::Disks;
 use chainring_runtime::journal::{Journal, JournalOptions};
 use chainring_runtime::store::{LmdbDisk, LmdbOptions, whose};
 use redis::Commands;
 
-/// A running chain in which `k` is 100, but 7 at the last node.
-fn diverged(nodes: usize) -> Cluster {
+/// A running chain in which `k` is 100, and whose last node has a wrong row at this key.
+fn diverged(nodes: usize, key: kv::Key) -> Cluster {
     let mut cluster = Cluster::start(nodes);
     answer(|| cluster.connect(0).set::<_, _, ()>("k", 100));
     cluster.stop();
@@ -22,7 +23,7 @@ fn diverged(nodes: usize) -> Cluster {
     let options = JournalOptions::default();
     let mut journal = Journal::open(&node.join("journal"), disks.collect(), options).unwrap();
     let mut store = journal.load(0).unwrap().unwrap();
-    store.put(Key::Data("k".into()), Row::Data { index: 1, value: "7".into() });
+    store.put(Key::Data(key), Row::Data { index: 1, value: "7".into() });
     journal.commit(&mut vec![(0, store)]).unwrap();
     drop(journal);
     cluster.restart_all();
@@ -31,7 +32,7 @@ fn diverged(nodes: usize) -> Cluster {
 
 #[test]
 fn a_member_that_differs_from_two_others_does_a_full_resync() {
-    let cluster = diverged(3);
+    let cluster = diverged(3, "k".into());
     eventually("status says that it does not serve", || {
         let words = cluster.words();
         let is_said = words.contains("node 3: its data differs from that of the other members");
@@ -49,7 +50,7 @@ fn a_member_that_differs_from_two_others_does_a_full_resync() {
 
 #[test]
 fn two_members_that_differ_are_reported_and_both_stay() {
-    let cluster = diverged(2);
+    let cluster = diverged(2, kv::Key::of(kv::Table::Parts, [0xfe].into()));
     let mut words = String::new();
     eventually("status says that they differ", || {
         words = cluster.words();

@@ -9,8 +9,7 @@ use crate::node::operate::{AuditLink, Context};
 use crate::node::protocol::Role;
 use crate::status::{NodeHealth, me};
 use chainring_model::chain::audit::{self, Auditor, AuditorState, Finding};
-use chainring_model::chain::{Msg, View};
-use chainring_model::kv;
+use chainring_model::chain::{Key, Msg, View};
 use chainring_runtime::codec;
 use chainring_runtime::driver::Outbox;
 use serde::{Deserialize, Serialize};
@@ -107,7 +106,7 @@ impl Audit<'_> {
     }
 
     /// Shows what the round has found, and returns the key after which the next one begins.
-    fn end_round(&mut self) -> Option<kv::Key> {
+    fn end_round(&mut self) -> Option<Key> {
         let (round, finding) = (self.round.take(), self.state.finding());
         let was_disputed = self.disputed > 0;
         self.disputed = match (&round, finding) {

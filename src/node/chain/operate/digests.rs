@@ -2,14 +2,17 @@
 //! [`audit`](chainring_model::chain::audit).
 
 use chainring_model::chain::{Key, Row};
-use chainring_model::kv;
-use chainring_model::store::Store;
+use chainring_model::coordinator;
+use chainring_model::kv::{self, Table};
+use chainring_model::store::{OrderedKey, Store};
 use serde::{Deserialize, Serialize};
-use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::ops::Bound::{Excluded, Included};
+use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// Over how many buckets the rows of a range are spread. A write hides its bucket for one round.
-pub(super) const BUCKETS: usize = 64;
+/// Over how many buckets the rows of a range are spread. A write hides its bucket for one round,
+/// and a batch has many writes. This many digests still fit into one datagram.
+pub(super) const BUCKETS: usize = 128;
 
 /// How many rows a range has at the most.
 const ROWS: usize = 4096;
@@ -23,16 +26,19 @@ const PAGE: usize = 16;
 /// By how many entries a member may be ahead of a question, and still answer it.
 const AHEAD: u64 = 16_384;
 
-/// A range of keys as of one commit index.
+/// How many rows those entries may have written together.
+const WRITTEN: usize = 1 << 17;
+
+/// A range of data rows as of one commit index. Its bounds are [`Key::Data`].
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(super) struct Range {
     /// Decides which key goes into which bucket.
     pub seed: u64,
     pub committed: u64,
     /// It begins after this key; with the first key where there is none.
-    pub after: Option<kv::Key>,
+    pub after: Option<Key>,
     /// It ends with this key; with the last key where there is none.
-    pub upto: Option<kv::Key>,
+    pub upto: Option<Key>,
 }
 
 impl Range {
@@ -41,7 +47,7 @@ impl Range {
         store: &impl Store<Key, Row>,
         seed: u64,
         committed: u64,
-        after: Option<kv::Key>,
+        after: Option<Key>,
     ) -> (Range, Vec<u64>) {
         let range = Range { seed, committed, after, upto: None };
         let mut digests = vec![Some(0); BUCKETS];
@@ -50,80 +56,102 @@ impl Range {
     }
 
     /// The digests of this range in a store that has committed as far, or further; none of a bucket
-    /// that has been written since. `None` if the store cannot tell which those are.
+    /// that has been written since. `None` if the store cannot tell which those are, or if that is
+    /// all of them.
     pub fn digests(
         &self,
         store: &impl Store<Key, Row>,
         committed: u64,
     ) -> Option<Vec<Option<u64>>> {
-        let fits = |key: &kv::Key| key.len() <= kv::MAX_KEY_BYTES;
+        let fits = |key: &Key| {
+            matches!(key, Key::Data(_)) && key.to_bytes().len() <= 1 + kv::MAX_KEY_BYTES
+        };
         let is_ordered = self.upto.is_none() || self.after < self.upto;
         let ahead = committed.checked_sub(self.committed)?;
         if ahead > AHEAD || !is_ordered || !self.after.iter().chain(&self.upto).all(fits) {
             return None;
         }
         let mut digests = vec![Some(0); BUCKETS];
+        let mut written = 0;
         for index in (self.committed..committed).map(|before| before + 1) {
-            let row = store.get(&Key::Log(index))?;
-            let (_, key) = row.touched()?;
-            if self.contains(key) {
-                digests[self.bucket(key).0] = None;
+            let entry = store.get(&Key::Log(index))?;
+            for key in entry.keys() {
+                written += 1;
+                if self.contains(&Key::Data(key.clone())) {
+                    digests[self.bucket(key).0] = None;
+                }
+            }
+            if written > WRITTEN || digests.iter().all(Option::is_none) {
+                return None;
             }
         }
-        if digests.iter().any(Option::is_some) {
-            // Where this stops early, the store has more rows here than the asker, and differs.
-            self.add_rows(store, &mut digests);
-        }
+        // Where this stops early, the store has more rows here than the asker, and differs.
+        self.add_rows(store, &mut digests);
         Some(digests)
     }
 
-    fn contains(&self, key: &kv::Key) -> bool {
+    fn contains(&self, key: &Key) -> bool {
         self.after.as_ref() < Some(key) && self.upto.as_ref().is_none_or(|upto| key <= upto)
     }
 
-    /// The bucket of a key, and the key's hash.
+    /// The bucket of a key, and the hash of the key and its table.
     fn bucket(&self, key: &kv::Key) -> (usize, u64) {
-        let hash = xxh3_64_with_seed(key, self.seed);
+        let hash = xxh3_64_with_seed(key, self.seed.wrapping_add(key.table() as u64));
         ((hash % BUCKETS as u64) as usize, hash)
     }
 
     /// Adds rows to the buckets that have a digest. Returns the last key if a bound has ended that.
-    fn add_rows(
-        &self,
-        store: &impl Store<Key, Row>,
-        digests: &mut [Option<u64>],
-    ) -> Option<kv::Key> {
+    fn add_rows(&self, store: &impl Store<Key, Row>, digests: &mut [Option<u64>]) -> Option<Key> {
         let (mut rows, mut bytes) = (0, 0);
-        let after = self.after.clone().map(Key::Data);
-        let mut from = after.map_or(Included(Key::Data("".into())), Excluded);
-        loop {
-            let mut last = None;
-            for row in store.scan(from.as_ref(), Unbounded, PAGE) {
-                // Other tables come after this one.
-                let (Key::Data(key), Row::Data { value, .. }) = row else { return None };
-                if !self.contains(&key) {
-                    return None;
+        let all = rows_after(store, self.after.clone());
+        for (place, row) in all.take_while(|(place, _)| self.contains(place)) {
+            let (Key::Data(key), Row::Data { value, .. }) = (&place, row) else { continue };
+            let (bucket, hash) = self.bucket(key);
+            if let Some(digest) = &mut digests[bucket] {
+                *digest = digest.wrapping_add(xxh3_64_with_seed(&value, hash));
+                (rows, bytes) = (rows + 1, bytes + key.len() + value.len());
+                if rows >= ROWS || bytes >= BYTES {
+                    return Some(place);
                 }
-                let (bucket, hash) = self.bucket(&key);
-                if let Some(digest) = &mut digests[bucket] {
-                    *digest = digest.wrapping_add(xxh3_64_with_seed(&value, hash));
-                    (rows, bytes) = (rows + 1, bytes + key.len() + value.len());
-                    if rows >= ROWS || bytes >= BYTES {
-                        return Some(key);
-                    }
-                }
-                last = Some(key);
             }
-            from = Excluded(Key::Data(last?));
         }
+        None
     }
+}
+
+/// The data rows after a key: clients' plain keys, and then the machine's tables. Other rows stand
+/// between the two, and behind them.
+fn rows_after(
+    store: &impl Store<Key, Row>,
+    after: Option<Key>,
+) -> impl Iterator<Item = (Key, Row)> {
+    let first = |table| kv::Key::of(table, Arc::default());
+    let spans = [
+        (Key::Data(first(Table::Plain)), Key::Views(coordinator::Key::Decided)),
+        (Key::Data(first(Table::Keys)), Key::Tombstone(first(Table::Keys))),
+    ];
+    let from = move |(start, end): (Key, Key)| match &after {
+        Some(after) if *after >= end => None,
+        Some(after) if *after >= start => Some((Excluded(after.clone()), end)),
+        _ => Some((Included(start), end)),
+    };
+    spans.into_iter().filter_map(from).flat_map(move |(mut from, end)| {
+        let pages = std::iter::from_fn(move || {
+            let page = store.scan(from.as_ref(), Excluded(&end), PAGE);
+            from = Excluded(page.last()?.0.clone());
+            Some(page)
+        });
+        pages.flatten()
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use chainring_model::chain::Entry;
     use chainring_model::kv::OpId;
     use chainring_model::store::MapStore;
+    use chainring_runtime::codec;
 
     fn put(store: &mut MapStore<Key, Row>, key: &str, value: Vec<u8>) {
         store.put(Key::Data(key.into()), Row::Data { index: 1, value: value.into() });
@@ -151,7 +179,7 @@ mod tests {
             let mut after = None;
             for end in ends {
                 let (range, own) = Range::next(&store, 1, 7, after);
-                assert_eq!(range.upto, end.map(Into::into));
+                assert_eq!(range.upto, end.map(|end| Key::Data(end.into())));
                 assert_eq!(compare(&own, &range.digests(&store, 7).unwrap()), (0, 0));
                 after = range.upto;
             }
@@ -183,9 +211,37 @@ mod tests {
     }
 
     #[test]
+    fn the_tables_of_the_machine_are_covered() {
+        let at = |table, key: &str| kv::Key::of(table, key.as_bytes().into());
+        let row = |value: &[u8]| Row::Data { index: 1, value: value.to_vec().into() };
+        let mut sound = store(3, 1);
+        sound.put(Key::Data(at(Table::Keys, "a")), row(&[0; BYTES]));
+        sound.put(Key::Data(at(Table::Parts, "a")), row(b"1"));
+        sound.put(Key::Tombstone(at(Table::Parts, "b")), Row::Tombstone { index: 1 });
+        let (first, _) = Range::next(&sound, 1, 7, None);
+        assert_eq!(first.upto, Some(Key::Data(at(Table::Keys, "a"))));
+        let (range, own) = Range::next(&sound, 1, 7, first.upto);
+        let range: Range = codec::decode(&codec::encode(&range).unwrap()).unwrap();
+        assert_eq!(range.upto, None);
+        assert_eq!(compare(&own, &range.digests(&sound, 7).unwrap()), (0, 0));
+
+        let mut other = sound;
+        other.put(Key::Data(at(Table::Parts, "a")), row(b"2"));
+        assert_eq!(compare(&own, &range.digests(&other, 7).unwrap()), (1, 0));
+        // A batch has written it, and a row before the range.
+        let id = OpId { gateway: 4.into(), incarnation: 1, lane: 0, seq: 1 };
+        let writes = [Table::Keys, Table::Parts].map(|table| (at(table, "a"), None));
+        let op = kv::Op::of_effects(kv::Effects::new(writes.into(), 0, Vec::new()));
+        other.put(Key::Log(8), Row::Entry(Entry { id, key: "".into(), op }));
+        assert_eq!(compare(&own, &range.digests(&other, 8).unwrap()), (0, 1));
+    }
+
+    #[test]
     fn a_range_that_no_member_asks_for_gets_no_answer() {
         let long = kv::Key::from(vec![b'k'; kv::MAX_KEY_BYTES + 1]);
-        for (after, upto) in [(Some(long), None), (Some("b".into()), Some("a".into()))] {
+        let data = |key: kv::Key| Some(Key::Data(key));
+        let backwards = (data("b".into()), data("a".into()));
+        for (after, upto) in [(data(long), None), (Some(Key::Term), None), backwards] {
             let range = Range { seed: 1, committed: 7, after, upto };
             assert_eq!(range.digests(&store(1, 1), 7), None);
         }
