@@ -186,3 +186,6 @@ fn perform(
     put_reply(out, |out| reply.encode(context.resp3, out, limit));
     Ok(())
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,296 @@
+//! What the comparison with Redis cannot see: bounds, slices, time, reads and failures.
+
+use super::*;
+use crate::limits::{KEY_BYTES, VALUE_BYTES};
+use crate::testing::{Store, show, split};
+use crate::{Answer, Answers, MemoryRows, Order, Row, RunWriter, Version};
+use std::ops::Bound;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+fn run_of(store: &Store, lines: &[&str]) -> Vec<u8> {
+    let mut run = RunWriter::new(&store.header);
+    lines.iter().for_each(|line| run.command(store.db, split(line), true, 0));
+    run.into_bytes()
+}
+
+fn reading(store: &Store, lines: &[&str]) -> String {
+    show(&read(&run_of(store, lines), &store.rows, READ_REPLY_BYTES))
+}
+
+fn fill(store: &mut Store, keys: std::ops::Range<usize>, options: &str) {
+    let lines: Vec<_> = keys.map(|number| format!("SET key:{number} v {options}")).collect();
+    for lines in lines.chunks(500) {
+        let db = store.db;
+        let answers =
+            store.execute(|run| lines.iter().for_each(|it| run.command(db, split(it), false, 0)));
+        assert_eq!(Answers::new(&answers).count(), lines.len());
+    }
+}
+
+/// Follows the positions of a listing or a flush. Returns the names and the number of pages.
+fn pages(
+    store: &mut Store,
+    write: impl Fn(&mut RunWriter, Option<&[u8]>),
+) -> (Vec<Vec<u8>>, usize) {
+    let (mut names, mut after, mut count) = (Vec::new(), None::<Vec<u8>>, 1);
+    loop {
+        let answers = store.execute(|run| write(run, after.as_deref()));
+        let Some(Answer::Page(page)) = Answers::new(&answers).next() else { panic!("no page") };
+        names.extend(page.names.iter().map(|name| name.to_vec()));
+        let Some(next) = page.next else { return (names, count) };
+        (after, count) = (Some(next.to_vec()), count + 1);
+    }
+}
+
+fn watch(store: &mut Store, key: &str) -> Version {
+    let answers = store.execute(|run| run.watch(0, [key]));
+    let Some(Answer::Watched(versions)) = Answers::new(&answers).next() else { panic!("refused") };
+    versions[0]
+}
+
+fn is_aborted(store: &mut Store, key: &str, version: Version) -> bool {
+    show(&store.execute(|run| run.exec(0, [(0, key, version)], 0))) == "nil-array"
+}
+
+#[test]
+fn a_read_stops_at_a_write_a_message_or_a_due_key() {
+    let mut store = Store::new();
+    store.check(&[("SET a 1", "OK"), ("SET due 1 PX 5", "OK")]);
+    assert_eq!(reading(&store, &["GET a", "SET a 2", "GET a"]), "\"1\"; NeedsWrite");
+    assert_eq!(reading(&store, &["PUBLISH c m"]), "NeedsWrite");
+    store.advance(5);
+    assert_eq!(reading(&store, &["PTTL due"]), "0");
+    store.advance(1);
+    assert_eq!(reading(&store, &["DBSIZE", "GET due"]), "2; NeedsWrite");
+    store.header.hides_due = true;
+    assert_eq!(reading(&store, &["GET due", "KEYS *"]), "nil; [\"a\"]");
+    let run = run_of(&store, &["GET a", "GET a"]);
+    assert_eq!(show(&read(&run, &store.rows, 20)), "\"1\"");
+}
+
+#[test]
+fn a_command_that_fails_still_deletes_the_due_key_that_it_saw() {
+    let mut store = Store::new();
+    store.run("SET k 1 PX 5");
+    store.notify_all();
+    store.advance(6);
+    store.check(&[("RENAME k other", "-ERR no such key"), ("DBSIZE", "0")]);
+    assert_eq!(store.messages, ["__keyevent@0__:expired k"]);
+}
+
+#[test]
+fn without_a_clock_nothing_expires() {
+    let mut store = Store::new();
+    store.run("SET k v PXAT 1");
+    store.header.now = None;
+    assert_eq!(show(&store.execute(RunWriter::sweep)), "0");
+    store.check(&[("GET k", "\"v\""), ("PEXPIREAT k 2", "1"), ("PEXPIRETIME k", "2")]);
+    for line in ["SET k v EX 5", "EXPIRE k 5", "TTL k"] {
+        assert!(store.run(line).starts_with("-TRYAGAIN"), "{line}");
+    }
+}
+
+#[test]
+fn sweeps_delete_due_keys_in_slices_and_spare_renewed_ones() {
+    let mut store = Store::new();
+    fill(&mut store, 0..2000, "PX 10");
+    store.check(&[("PEXPIRE key:1 100", "1"), ("PERSIST key:2", "1"), ("MOVE key:3 4", "1")]);
+    store.advance(11);
+    assert_eq!(show(&store.execute(RunWriter::sweep)), "1");
+    store.element_rows();
+    assert_eq!(
+        show(&store.execute(RunWriter::keyspace)),
+        r#""db0:keys=2,expires=1,avg_ttl=0\r\n""#
+    );
+    let mut run = RunWriter::new(&store.header);
+    run.sweep();
+    assert_eq!(show(&read(run.as_bytes(), &store.rows, READ_REPLY_BYTES)), "0");
+}
+
+#[test]
+fn listings_and_flushes_go_through_both_tables_of_one_database() {
+    let (mut store, long) = (Store::new(), "k".repeat(KEY_BYTES));
+    fill(&mut store, 0..1500, "");
+    fill(&mut store, 1500..2500, "EX 9");
+    store.run_words(&["SET", &long, "v"]);
+    store.run("SET due v PXAT 1");
+    store.db = 1;
+    fill(&mut store, 0..7, "");
+    let (mut names, count) = pages(&mut store, |run, after| run.list(0, after, 100, None));
+    assert_eq!((names.len(), count), (2501, 26));
+    names.sort();
+    names.dedup();
+    assert!(names.len() == 2501 && names.contains(&long.into_bytes()));
+    assert_eq!(pages(&mut store, |run, after| run.list(1, after, 1, Some(b"STRING"))).0.len(), 7);
+    assert_eq!(pages(&mut store, |run, after| run.list(1, after, 9, Some(b"list"))).0.len(), 0);
+    assert!(pages(&mut store, |run, after| run.flush(Some(0), after)).1 > 1);
+    assert_eq!((store.rows.keys(), store.run("DBSIZE")), (7, "7".into()));
+    store.db = 0;
+    fill(&mut store, 0..3, "");
+    pages(&mut store, |run, after| run.flush(None, after));
+    assert_eq!(store.rows.keys(), 0);
+}
+
+#[test]
+fn watch_sees_expiry_and_a_key_that_came_and_went() {
+    let mut store = Store::new();
+    store.run("SET k v PX 5");
+    let present = watch(&mut store, "k");
+    assert!(!is_aborted(&mut store, "k", present));
+    store.advance(6);
+    assert!(is_aborted(&mut store, "k", present));
+    store.run("SET k v PXAT 1");
+    let absent = watch(&mut store, "k");
+    store.run("DEL k");
+    assert!(!is_aborted(&mut store, "k", absent));
+    store.check(&[("SET k v", "OK"), ("DEL k", "1")]);
+    assert!(is_aborted(&mut store, "k", absent));
+}
+
+#[test]
+fn watch_ends_its_entry() {
+    let store = Store::new();
+    let mut first = RunWriter::new(&store.header);
+    first.command(0, ["SET", "k", "1"], false, 0);
+    first.watch(0, ["k"]);
+    let executed = execute(&[first.as_bytes(), &run_of(&store, &["SET k 2"])], &[], 1, &store.rows);
+    let answered: Vec<_> = executed.replies.iter().map(|it| Answers::new(it).count()).collect();
+    assert_eq!(answered, [2, 0]);
+}
+
+#[test]
+fn an_item_is_too_large_only_by_itself() {
+    let (store, value) = (Store::new(), "v".repeat(VALUE_BYTES - 100));
+    let mset =
+        |keys| (0..keys).fold("MSET".to_string(), |line, key| format!("{line} {key} {value}"));
+    let small = format!("SET small {}", &value[..100_000]);
+    let answers = |lines: &[&str]| {
+        let executed = execute(&[&run_of(&store, lines)], &[], 1, &store.rows);
+        (show(&executed.replies[0]), executed.writes.len(), executed.keys)
+    };
+    assert_eq!(answers(&[&mset(6), "GET 0"]), ("OK".into(), 6, 6));
+    assert_eq!(answers(&[&small, &mset(6)]), ("OK".into(), 1, 1));
+    assert_eq!(answers(&[&small, &mset(7), "GET 0"]), ("OK; TooLarge".into(), 1, 1));
+    assert_eq!(answers(&[&small, &small, "SETRANGE b 200000 x", "GET 0"]).0, "OK; OK; 200001");
+}
+
+#[test]
+fn long_keys_values_and_replies_are_refused() {
+    let (mut store, long) = (Store::new(), "v".repeat(VALUE_BYTES + 1));
+    let refused = "bytes is longer than the limit of 1048576 bytes; nothing was stored";
+    let refused = format!("-ERR value of 1048577 {refused}");
+    assert_eq!(store.run_words(&["MSET", "a", "1", "k", &long]), refused);
+    assert!(store.run_words(&["MSET", "a", "1", &long[..=KEY_BYTES], "v"]).starts_with("-ERR key"));
+    assert_eq!(store.run_words(&["SET", "k", &long[1..]]), "OK");
+    for line in ["APPEND k x", "SETRANGE k 1048576 x", "SETBIT k 8388608 1"] {
+        assert_eq!(store.run(line), refused);
+    }
+    store.check(&[("DBSIZE", "1"), ("LCS k k", "TooLarge"), ("MGET k k k k k k k", "TooLarge")]);
+    assert_eq!(reading(&store, &[&format!("MGET{}", " k".repeat(13))]), "TooLarge");
+}
+
+#[test]
+fn a_full_disk_refuses_only_growth() {
+    let mut store = Store::new();
+    store.run("SET k v");
+    store.header.full = Some("a disk is full");
+    store.check(&[("SET k w", "-OOM command not allowed while a disk is full"), ("DEL k", "1")]);
+}
+
+#[test]
+fn set_ifeq_compares_and_swaps() {
+    Store::new().check(&[
+        ("SET k new IFEQ old", "nil"),
+        ("SET k old", "OK"),
+        ("SET k new IFEQ other GET", "\"old\""),
+        ("SET k new IFEQ old EX 7", "OK"),
+        ("TTL k", "7"),
+        ("SET k v IFEQ new NX", "-ERR syntax error"),
+        ("GET k", "\"new\""),
+    ]);
+    let needs_read =
+        |line| crate::lookup(b"set").is_some_and(|it| it.needs_read(&split_bytes(line)));
+    assert!(needs_read("SET k v NX get") && !needs_read("SET k GET IFEQ GET"));
+}
+
+fn split_bytes(line: &str) -> Vec<&[u8]> {
+    split(line).into_iter().map(str::as_bytes).collect()
+}
+
+#[test]
+fn randomkey_reaches_every_key_that_the_user_may_see() {
+    let mut store = Store::new();
+    store.check(&[
+        ("MSET '' 1 a 1 ab 1 b 1", "OK"),
+        ("SET c 1 EX 9", "OK"),
+        ("SET d 1 PXAT 1", "OK"),
+    ]);
+    let drawn = |store: &mut Store| {
+        let names: std::collections::BTreeSet<_> =
+            (0..300).map(|_| store.run("RANDOMKEY")).collect();
+        names.into_iter().collect::<String>()
+    };
+    assert_eq!(drawn(&mut store), r#""""a""ab""b""c""#);
+    store.header.rights.patterns = Some(vec![b"a*"]);
+    assert_eq!(drawn(&mut store), r#""a""ab""#);
+}
+
+#[test]
+fn damaged_runs_never_panic() {
+    let store = Store::new();
+    let mut run = RunWriter::new(&store.header);
+    run.exec(0, [(1, "k", Version(0))], 2);
+    run.command(0, ["SET", "k", "v"], false, 0);
+    run.literal(b"+OK\r\n");
+    run.list(2, Some(b"\x01\x02k"), 3, Some(b"set"));
+    run.flush(None, Some(b""));
+    run.watch(0, ["k"]);
+    let run = run.into_bytes();
+    assert_eq!(execute(&[&run[..run.len() - 1]], &[], 1, &store.rows).replies, [b""]);
+    for (at, byte) in (0..run.len()).flat_map(|at| [0, 1, 2, 16, 255].map(|byte| (at, byte))) {
+        let mut damaged = run.clone();
+        damaged[at] = byte;
+        execute(&[&damaged, &run[..at]], &[], 1, &store.rows);
+        read(&damaged, &store.rows, 100);
+    }
+}
+
+struct Failing;
+
+impl Rows for Failing {
+    fn get(&self, _: Table, _: &[u8]) -> Option<Row> {
+        panic!("the disk has failed")
+    }
+
+    fn scan(
+        &self,
+        _: Table,
+        _: Bound<&[u8]>,
+        _: Bound<&[u8]>,
+        _: Order,
+        _: usize,
+    ) -> Vec<(Bytes, Row)> {
+        Vec::new()
+    }
+
+    fn keys(&self) -> u64 {
+        0
+    }
+}
+
+#[test]
+fn a_panic_of_a_command_is_its_error_and_one_of_the_store_is_not() {
+    let (rows, header) = (MemoryRows::default(), Header::default());
+    let mut context = Context::new(Buffer::new(&rows, Some(1)), &header, &[]);
+    context.buffer.start_item();
+    let result: Result = context.undoing(|context| {
+        context.command(&split_bytes("SET k v"))?;
+        panic!("a bug")
+    });
+    assert!(matches!(result, Err(Error::Reply(_))));
+    assert_eq!((context.buffer.keys(), context.buffer.into_writes()), (0, Vec::new()));
+
+    let run = run_of(&Store::new(), &["GET k"]);
+    let panic = catch_unwind(AssertUnwindSafe(|| execute(&[&run], &[], 1, &Failing)));
+    assert_eq!(panic.expect_err("it unwinds").downcast_ref(), Some(&"the disk has failed"));
+}
