@@ -5,6 +5,7 @@ use crate::config::{Cluster, NodeConfig};
 use crate::node::board::{ActorStatus, Board, Roster};
 use crate::node::protocol::Role;
 use crate::node::session::door::Door;
+use crate::node::shard;
 use crate::resp::Lines;
 use crate::tell;
 use chainring_runtime::journal::Room;
@@ -68,6 +69,14 @@ impl<P: Operate> Context<P> {
         let counters = self.transport.get().map(Transport::counters).unwrap_or_default();
         let transport = counters.named().map(|(name, count)| line(name, count.to_string()));
         vec![("Chainring".to_string(), chainring), ("Transport".to_string(), transport.collect())]
+    }
+
+    /// The number, from 0, of the door behind which a key lives.
+    pub fn place(&self, key: &[u8]) -> usize {
+        match self.doors.len() {
+            1 => 0,
+            chains => shard::place_bytes(key, chains),
+        }
     }
 
     /// The status of the gateway behind the door of this number, from 0.

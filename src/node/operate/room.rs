@@ -9,7 +9,6 @@
 use super::{Context, Operate, greeting};
 use crate::config::Settings;
 use crate::node::board::ActorStatus;
-use crate::node::shard;
 use crate::status::{ENOUGH_ROOM, nearly_full};
 use chainring_model::coordinator::View as _;
 use chainring_model::kv::Key;
@@ -64,7 +63,7 @@ impl<P: Operate> Context<P> {
     pub fn full(&self, key: &Key) -> Option<String> {
         let full = self.lock_full();
         // Mostly none is, and then no key has to be hashed.
-        let nodes = if full.is_empty() { None } else { full.get(shard::place(key, full.len())) };
+        let nodes = if full.is_empty() { None } else { full.get(self.place(key)) };
         nodes.filter(|nodes| !nodes.is_empty()).map(nearly_full)
     }
 
