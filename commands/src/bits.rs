@@ -288,15 +288,21 @@ fn bitfield(context: &mut Context, words: &[&[u8]], may_write: bool) -> Result {
     }
     let old = context.find_kind(words[1], Kind::String)?;
     let mut new = padded(bytes(&old), length.unwrap_or(0))?;
-    let (mut replies, mut is_changed) = (Vec::new(), new.len() != bytes(&old).len());
+    let (mut replies, mut is_changed) = (Vec::new(), false);
+    let is_grown = new.len() != bytes(&old).len();
     for field in &fields {
         let before = field.read(&new);
         let reply = field.apply(&mut new);
-        is_changed |= field.read(&new) != before;
+        let is_written = reply.is_some() && field.action != Action::Get;
+        is_changed |= is_written && (is_grown || field.read(&new) != before);
         replies.push(reply.map_or(Reply::Nil, |number| Reply::Integer(number as i64)));
     }
     if is_changed {
         update(context, words[1], old.as_ref(), &new, "setbit")?;
+    } else if is_grown {
+        // As in Redis, the value grows even if every write fails, and nobody is notified.
+        let deadline = old.as_ref().and_then(|old| old.deadline);
+        context.replace(words[1], old.as_ref(), &Value::string(new, deadline))?;
     }
     Ok(Reply::Array(replies))
 }
