@@ -8,6 +8,7 @@ use crate::limits::VALUE_BYTES;
 use crate::message::{Message, MessageKind};
 use crate::reply::Reply;
 use crate::run::Header;
+use crate::scripts::Stopwatch;
 use crate::spec::Spec;
 use crate::table::lookup;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -28,6 +29,8 @@ pub(crate) struct Context<'a> {
     pub expired: Vec<(u8, Vec<u8>)>,
     /// The flags of keyspace notifications, once they have been read.
     pub notifications: Option<u16>,
+    /// Runs from the entry's first script on.
+    pub stopwatch: Option<Stopwatch>,
     /// The user's key patterns, once they have been compiled.
     patterns: Option<Vec<Pattern>>,
 }
@@ -57,6 +60,7 @@ impl<'a> Context<'a> {
             receivers: 0,
             expired: Vec::new(),
             notifications: None,
+            stopwatch: None,
             patterns: None,
         }
     }

@@ -1,5 +1,195 @@
-//! Scripting commands.
+//! Scripting commands: Lua 5.1 with the libraries of Redis 7.2, in a sandbox.
+//!
+//! | module | job |
+//! |---|---|
+//! | `source` | checks a script's text and reads its flags |
+//! | `engine` | keeps Lua states and compiled scripts, and runs a script |
+//! | `meter` | the budgets |
+//! | `sandbox`, `library` | what scripts can call |
+//! | `api`, `convert` | the table `redis`, and replies as Lua values and back |
+//! | `native` | the frame for functions that are written in Rust |
 
-use crate::spec::Spec;
+mod api;
+mod convert;
+mod engine;
+mod library;
+mod meter;
+mod native;
+mod sandbox;
+mod source;
+#[cfg(test)]
+mod tests;
 
-pub(crate) static COMMANDS: &[Spec] = &[];
+pub(crate) use meter::Stopwatch;
+pub use source::SCRIPT_BYTES;
+
+use crate::args::integer;
+use crate::context::{Caller, Context};
+use crate::error::{Error, Result};
+use crate::limits::ENTRY_TARGET_WORK;
+use crate::reply::Reply;
+use crate::spec::{Handler, Spec, counted_keys};
+use crate::table::lookup;
+use api::{Action, Request};
+use engine::Job;
+use meter::{CPU_TIME, FULL, Stop};
+use source::Flags;
+
+/// How many steps of a script cost one unit of an entry's work.
+const STEPS_PER_WORK: usize = 32;
+
+/// The work of starting a script.
+const START_WORK: usize = 10;
+
+const FLAGS: &str = "noscript stale skip_monitor no_mandatory_keys";
+const READ_ONLY_FLAGS: &str = "readonly noscript stale skip_monitor no_mandatory_keys";
+
+const fn spec(name: &'static str, flags: &'static str, handler: Handler) -> Spec {
+    Spec::new("scripting", name, -3, flags, handler)
+        .no_keys()
+        .movable_keys(|words| counted_keys(words, 2).collect())
+        .differing(
+            "A script has budgets of steps and memory. One that exceeds them is undone. \
+             Scripts cannot load code.",
+        )
+}
+
+pub(crate) static COMMANDS: &[Spec] = &[
+    spec("eval", FLAGS, |context, words| by_body(context, words, false)).doc(
+        "2.6.0",
+        "script numkeys [key ...] [arg ...]",
+        "Runs a Lua script as one atomic command.",
+    ),
+    spec("eval_ro", READ_ONLY_FLAGS, |context, words| by_body(context, words, true)).doc(
+        "7.0.0",
+        "script numkeys [key ...] [arg ...]",
+        "Runs a Lua script that may not write.",
+    ),
+    spec("evalsha", FLAGS, |context, words| by_sha(context, words, false)).doc(
+        "2.6.0",
+        "sha1 numkeys [key ...] [arg ...]",
+        "Runs the cached Lua script with this SHA-1.",
+    ),
+    spec("evalsha_ro", READ_ONLY_FLAGS, |context, words| by_sha(context, words, true)).doc(
+        "7.0.0",
+        "sha1 numkeys [key ...] [arg ...]",
+        "Runs the cached Lua script with this SHA-1, which may not write.",
+    ),
+];
+
+/// The name of a script: the SHA-1 of its body, in lower-case hex digits.
+pub fn script_sha(body: &[u8]) -> [u8; 40] {
+    source::sha1_hex(body)
+}
+
+/// Compiles a script without running it, as `SCRIPT LOAD` does.
+///
+/// # Errors
+/// The encoded error reply, which is the same in RESP2 and RESP3.
+pub fn check_script(body: &[u8]) -> std::result::Result<(), Vec<u8>> {
+    engine::check(body).map_err(|text| {
+        let mut reply = Vec::new();
+        Reply::Error(text.into()).encode(false, &mut reply, usize::MAX);
+        reply
+    })
+}
+
+const NO_SCRIPT: Error = Error::fixed("NOSCRIPT No matching script. Please use EVAL.");
+
+fn by_body(context: &mut Context, words: &[&[u8]], read_only: bool) -> Result {
+    context.require_head()?;
+    let inputs = keys_and_arguments(words)?;
+    context.spend(words[1].len() / 128)?;
+    evaluate(context, script_sha(words[1]), words[1], inputs, read_only)
+}
+
+fn by_sha(context: &mut Context, words: &[&[u8]], read_only: bool) -> Result {
+    context.require_head()?;
+    let mut sha: [u8; 40] = words[1].try_into().map_err(|_| NO_SCRIPT)?;
+    sha.make_ascii_lowercase();
+    let inputs = keys_and_arguments(words)?;
+    let body = context.script(&sha).ok_or(NO_SCRIPT)?;
+    evaluate(context, sha, body, inputs, read_only)
+}
+
+/// `KEYS` and `ARGV`.
+type Inputs<'a> = (&'a [&'a [u8]], &'a [&'a [u8]]);
+
+fn keys_and_arguments<'a>(words: &'a [&'a [u8]]) -> Result<Inputs<'a>> {
+    let count = usize::try_from(integer(words[2])?)
+        .map_err(|_| Error::fixed("ERR Number of keys can't be negative"))?;
+    (words[3..].split_at_checked(count))
+        .ok_or(Error::fixed("ERR Number of keys can't be greater than number of args"))
+}
+
+fn evaluate(
+    context: &mut Context,
+    sha: [u8; 40],
+    body: &[u8],
+    inputs: Inputs,
+    read_only: bool,
+) -> Result {
+    context.spend(START_WORK)?;
+    let (flags, _) = source::shebang(body).map_err(Error::new)?;
+    let mut caller = caller(context, flags, read_only)?;
+    let job = Job { sha, body, inputs, seed: context.random() };
+    let mut stopwatch = context.stopwatch.unwrap_or_else(Stopwatch::start);
+    let result =
+        engine::run(&job, &mut stopwatch, &mut |request| serve(context, &mut caller, request));
+    if stopwatch.used() > CPU_TIME / 4 {
+        // End the entry, so that later scripts have their share of the time.
+        context.buffer.work = context.buffer.work.max(ENTRY_TARGET_WORK);
+    }
+    context.stopwatch = Some(stopwatch);
+    match result {
+        Ok((reply, steps)) => context.spend(steps / STEPS_PER_WORK).map(|()| reply),
+        Err(stop) => {
+            // The script's own error says more than that of the entry would.
+            let _ = context.spend(FULL.steps / STEPS_PER_WORK);
+            Err(error(stop))
+        }
+    }
+}
+
+/// What a script with these flags may do. One that has flags and may write is refused as a whole.
+fn caller(context: &Context, flags: Option<Flags>, read_only: bool) -> Result<Caller> {
+    let Flags { no_writes, allow_oom } = flags.unwrap_or_default();
+    if flags.is_some() && !no_writes {
+        if read_only {
+            let text = "ERR Can not execute a script with write flag using *_ro command.";
+            return Err(Error::fixed(text));
+        }
+        if let Some(why) = context.header.full.filter(|_| !allow_oom) {
+            return Err(Error::new(format!("OOM command not allowed while {why}")));
+        }
+    }
+    Ok(Caller { db: context.db, resp3: false, read_only: read_only || no_writes, allow_oom })
+}
+
+fn serve(context: &mut Context, caller: &mut Caller, request: &Request) -> Result {
+    let words: Vec<&[u8]> = request.words.iter().map(Vec::as_slice).collect();
+    match request.action {
+        Action::Call { resp3 } => {
+            caller.resp3 = resp3;
+            context.call(caller, &words)
+        }
+        Action::CheckRights => Ok(lookup(words[0]).map_or(Reply::Nil, |spec| {
+            Reply::Boolean(context.permit(spec.resolve(&words).unwrap_or(spec), &words).is_ok())
+        })),
+    }
+}
+
+fn error(stop: Stop) -> Error {
+    let why = match stop {
+        Stop::Panic(panic) => std::panic::resume_unwind(panic),
+        Stop::Entry(error) => return error,
+        Stop::Steps => format!("exceeded its limit of {} steps", FULL.steps),
+        Stop::Memory => format!("exceeded its limit of {} MiB of memory", FULL.memory >> 20),
+        Stop::CpuTime => format!("exceeded its limit of {} ms of CPU time", CPU_TIME.as_millis()),
+        Stop::Values => "passed too many values to a function, or nested calls too deeply".into(),
+        Stop::ObjectKey | Stop::Diverged => {
+            "depends on the order of a table whose keys are tables, functions or coroutines".into()
+        }
+    };
+    Error::new(format!("ERR the script {why}; it was stopped and changed nothing"))
+}

@@ -1,0 +1,183 @@
+//! The table `redis`.
+
+use super::convert::{self, Failure, error_table};
+use super::native::{Call, DECIMAL, Fail, Library, Outcome, before_nul, number, truncate};
+use super::source::sha1_hex;
+use crate::reply::{Reply, format_double};
+use mlua::{Function, Value};
+use std::rc::Rc;
+
+/// Steps for a command, besides the work that the entry counts.
+const COMMAND: usize = 40;
+
+const CONSTANTS: [(&str, i32); 10] = [
+    ("LOG_DEBUG", 0),
+    ("LOG_VERBOSE", 1),
+    ("LOG_NOTICE", 2),
+    ("LOG_WARNING", 3),
+    ("REPL_NONE", 0),
+    ("REPL_AOF", 1),
+    ("REPL_SLAVE", 2),
+    ("REPL_REPLICA", 2),
+    ("REPL_ALL", 3),
+    ("REDIS_VERSION_NUM", 0x07_02_00),
+];
+
+/// What a script asks of the entry that runs it.
+#[derive(PartialEq)]
+pub(super) struct Request {
+    pub action: Action,
+    /// There is at least one.
+    pub words: Vec<Vec<u8>>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Action {
+    Call {
+        resp3: bool,
+    },
+    /// The reply is a boolean, or nil for an unknown command.
+    CheckRights,
+}
+
+/// The running script's connection to its entry.
+#[derive(Default)]
+pub(super) struct Session {
+    /// Takes `request` and leaves `reply`, unless it ends the script.
+    pub bridge: Option<Function>,
+    pub request: Option<Request>,
+    pub reply: Option<Rc<Reply>>,
+    /// Follows `redis.setresp`.
+    pub resp3: bool,
+    /// The error that the script did not catch.
+    pub failure: Option<Failure>,
+}
+
+pub(super) fn open(redis: &Library) -> mlua::Result<()> {
+    redis.add("call", command)?;
+    redis.add("pcall", |call| match command(call) {
+        Err(Fail::Value(error)) => Ok(error),
+        other => other,
+    })?;
+    redis.add("acl_check_cmd", |call| match *ask(call, Action::CheckRights)? {
+        Reply::Boolean(may) => Ok(may),
+        _ => Err(raise(call, "Invalid command passed to redis.acl_check_cmd()")),
+    })?;
+    redis.add("error_reply", |call| {
+        reply_of(call, |text| {
+            let text = before_nul(text);
+            error_table(call, text.strip_prefix(b"-").unwrap_or(text))
+        })
+    })?;
+    redis.add("status_reply", |call| {
+        reply_of(call, |_| convert::wrapped(call, "ok", call.arg(1).clone()))
+    })?;
+    redis.add("sha1hex", sha1hex)?;
+    redis.add("setresp", set_resp)?;
+    redis.add("log", log)?;
+    redis.add("set_repl", set_replication)?;
+    redis.add("replicate_commands", |_| Ok(true))?;
+    // These two belong to Redis's debugger, and do nothing outside it.
+    redis.add("breakpoint", |_| Ok(false))?;
+    redis.add("debug", |_| Ok(()))?;
+    redis.table.raw_set("REDIS_VERSION", "7.2.0")?;
+    CONSTANTS.into_iter().try_for_each(|(name, value)| redis.table.raw_set(name, value))
+}
+
+/// An error that is a table with the field `err`.
+fn raise(call: &Call, text: &str) -> Fail {
+    error_table(call, format!("ERR {text}").as_bytes()).map_or_else(|fail| fail, Fail::Value)
+}
+
+fn command(call: &Call) -> Outcome<Value> {
+    let resp3 = call.state.session.borrow().resp3;
+    let reply = ask(call, Action::Call { resp3 })?;
+    let value = convert::to_value(call, &reply, resp3)?;
+    if matches!(*reply, Reply::Error(_)) { Err(Fail::Value(value)) } else { Ok(value) }
+}
+
+/// Sends the arguments to the entry.
+fn ask(call: &Call, action: Action) -> Outcome<Rc<Reply>> {
+    if call.args.is_empty() {
+        return Err(raise(call, "Please specify at least one argument for this redis lib call"));
+    }
+    call.spend(COMMAND)?;
+    let words = call.args.iter().map(|value| word(call, value)).collect::<Outcome<_>>()?;
+    let bridge = {
+        let mut session = call.state.session.borrow_mut();
+        session.request = Some(Request { action, words });
+        session.bridge.clone().ok_or(Fail::Stopped)?
+    };
+    bridge.call::<()>(())?;
+    call.state.session.borrow_mut().reply.take().ok_or(Fail::Stopped)
+}
+
+/// A number keeps all its digits, where Lua's own conversion keeps 14.
+fn word(call: &Call, value: &Value) -> Outcome<Vec<u8>> {
+    if let Some(number) = number(value) {
+        call.spend(if value.is_integer() { DECIMAL / 4 } else { DECIMAL })?;
+        return Ok(format_double(if number == 0.0 { 0.0 } else { number }).into_bytes());
+    }
+    let Value::String(text) = value else {
+        return Err(raise(call, "Lua redis lib command arguments must be strings or integers"));
+    };
+    let text = text.as_bytes();
+    // One copy for the request, and one that the command may store.
+    call.spend_bytes(2 * text.len())?;
+    Ok(text.to_vec())
+}
+
+/// Wrong arguments give an error reply, which is returned and not raised.
+fn reply_of(call: &Call, make: impl FnOnce(&[u8]) -> Outcome<Value>) -> Outcome<Value> {
+    match call.arg(1) {
+        Value::String(text) if call.args.len() == 1 => make(&text.as_bytes()),
+        _ => error_table(call, b"ERR wrong number or type of arguments"),
+    }
+}
+
+fn sha1hex(call: &Call) -> Outcome<Value> {
+    if call.args.len() != 1 {
+        return Err(raise(call, "wrong number of arguments"));
+    }
+    let text = call.to_string(call.arg(1))?.map(|text| text.as_bytes());
+    let bytes = text.as_deref().unwrap_or_default();
+    call.spend(20 + bytes.len() / 4)?;
+    call.text(sha1_hex(bytes))
+}
+
+/// The first argument as an integer, where anything but a number counts as 0.
+fn lenient_integer(call: &Call) -> Outcome<i64> {
+    Ok(call.to_number(call.arg(1))?.map_or(0, truncate))
+}
+
+fn set_resp(call: &Call) -> Outcome<()> {
+    if call.args.len() != 1 {
+        return Err(raise(call, "redis.setresp() requires one argument."));
+    }
+    let version @ (2 | 3) = lenient_integer(call)? else {
+        return Err(raise(call, "RESP version must be 2 or 3."));
+    };
+    call.state.session.borrow_mut().resp3 = version == 3;
+    Ok(())
+}
+
+/// Checks the arguments and drops the message.
+fn log(call: &Call) -> Outcome<()> {
+    if call.args.len() < 2 {
+        return Err(raise(call, "redis.log() requires two arguments or more."));
+    }
+    match call.to_number(call.arg(1))?.map(truncate) {
+        Some(0..=3) => Ok(()),
+        Some(_) => Err(raise(call, "Invalid debug level.")),
+        None => Err(raise(call, "First argument must be a number (log level).")),
+    }
+}
+
+/// Checks the argument. Every write is replicated and stored, whatever it says.
+fn set_replication(call: &Call) -> Outcome<()> {
+    if call.args.len() != 1 {
+        return Err(raise(call, "redis.set_repl() requires one argument."));
+    }
+    let text = "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.";
+    if (0..=3).contains(&lenient_integer(call)?) { Ok(()) } else { Err(raise(call, text)) }
+}

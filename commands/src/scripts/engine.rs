@@ -1,0 +1,217 @@
+//! Compiles and runs scripts.
+//!
+//! A new Lua state takes far longer to make than a small script takes to run, so each thread keeps
+//! one, with the scripts that it has compiled. But the memory that a script needs there depends on
+//! earlier scripts: Lua shares equal strings, and keeps its stacks at the size that they had.
+//!
+//! So a script first runs in the thread's state with a small budget. If that suffices, the full
+//! budget would have sufficed in a new state. If not, the script runs again in a new state, whose
+//! verdict depends on nothing else. The second attempt gets the recorded replies to the commands
+//! that the first one called, so that no command runs twice.
+//!
+//! The collector runs only between scripts. That also keeps it from freeing the name of a chunk
+//! that is being compiled (CVE-2025-49844).
+
+use super::api::{Request, Session};
+use super::meter::{Budget, FULL, HOOK_INTERVAL, SMALL, Stop, Stopwatch};
+use super::native::{Call, Outcome, SCRIPT, State, unwind};
+use super::sandbox::Sandbox;
+use super::{Inputs, convert, source};
+use crate::error::Result;
+use crate::reply::Reply;
+use mlua::chunk::ChunkMode;
+use mlua::{Function, HookTriggers, Lua, LuaOptions, MultiValue, RegistryKey, StdLib, Value};
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+/// How much garbage the thread's state may gather between two collections.
+const GARBAGE_BYTES: usize = 1 << 20;
+
+/// The thread's state is dropped when it keeps more than this, with the bodies of its scripts.
+const CACHE_BYTES: usize = 8 << 20;
+
+// All that a first attempt can take over from earlier scripts fits into the full budget.
+const _: () = assert!(CACHE_BYTES + GARBAGE_BYTES + SMALL.memory < FULL.memory / 2);
+
+thread_local! {
+    static KEPT: Cell<Option<Box<Engine>>> = const { Cell::new(None) };
+}
+
+/// A script and its inputs.
+pub(super) struct Job<'a> {
+    pub sha: [u8; 40],
+    pub body: &'a [u8],
+    pub inputs: Inputs<'a>,
+    /// For `math.random`.
+    pub seed: u64,
+}
+
+/// Answers a script's requests. An error ends the script.
+pub(super) type Server<'a> = dyn FnMut(&Request) -> Result + 'a;
+
+/// The reply, which may be the script's own error, and the steps that it took.
+type Verdict = std::result::Result<(Reply, usize), Stop>;
+
+pub(super) fn run(job: &Job, stopwatch: &mut Stopwatch, server: &mut Server) -> Verdict {
+    let mut journal = Vec::new();
+    let mut engine = KEPT.take().unwrap_or_else(Engine::new);
+    let verdict = engine.attempt(job, SMALL, stopwatch, &mut |request| {
+        let reply = Rc::new(server(&request).map_err(Stop::Entry)?);
+        journal.push((request, Rc::clone(&reply)));
+        Ok(reply)
+    });
+    if !matches!(verdict, Err(Stop::Panic(_))) {
+        KEPT.set(engine.tidied());
+    }
+    if !matches!(verdict, Err(Stop::Steps | Stop::Memory | Stop::Values)) {
+        return verdict;
+    }
+    let mut journal = journal.into_iter();
+    let verdict =
+        Engine::new().attempt(job, FULL, stopwatch, &mut |request| match journal.next() {
+            Some((recorded, reply)) if recorded == request => Ok(reply),
+            Some(_) => Err(Stop::Diverged),
+            None => server(&request).map(Rc::new).map_err(Stop::Entry),
+        })?;
+    if journal.next().is_some() { Err(Stop::Diverged) } else { Ok(verdict) }
+}
+
+/// Compiles a script in a state of its own. The error is the text of a reply.
+pub(super) fn check(body: &[u8]) -> std::result::Result<(), String> {
+    compile(&new_state(StdLib::NONE), body).map(drop)
+}
+
+fn new_state(libraries: StdLib) -> Lua {
+    let lua = Lua::new_with(libraries, LuaOptions::new()).expect("the libraries are safe ones");
+    lua.gc_stop();
+    lua
+}
+
+fn compile(lua: &Lua, body: &[u8]) -> std::result::Result<Function, String> {
+    let chunk = lua.load(source::code(body)?).set_name(SCRIPT).set_mode(ChunkMode::Text);
+    chunk.into_function().map_err(|error| {
+        let why = match error {
+            mlua::Error::SyntaxError { message, .. } => message,
+            other => other.to_string(),
+        };
+        format!("ERR Error compiling script (new function): {why}")
+    })
+}
+
+/// A Lua state with its sandbox.
+struct Engine {
+    sandbox: Sandbox,
+    /// Compiled scripts and their bodies. Two bodies can have one SHA-1.
+    scripts: BTreeMap<[u8; 40], (RegistryKey, Box<[u8]>)>,
+    body_bytes: usize,
+    /// The state's memory after the last collection.
+    live_bytes: usize,
+    state: Rc<State>,
+    lua: Lua,
+}
+
+type Bridge<'a> = dyn FnMut(Request) -> std::result::Result<Rc<Reply>, Stop> + 'a;
+
+impl Engine {
+    fn new() -> Box<Engine> {
+        let lua = new_state(StdLib::TABLE | StdLib::STRING | StdLib::MATH);
+        let state = Rc::new(State::new(&lua).expect("Lua has pcall"));
+        let sandbox = Sandbox::new(&lua, &state).expect("the sandbox does not depend on input");
+        let live_bytes = lua.used_memory();
+        Box::new(Engine {
+            sandbox,
+            scripts: BTreeMap::new(),
+            body_bytes: 0,
+            live_bytes,
+            state,
+            lua,
+        })
+    }
+
+    /// Collects garbage when it is due, and gives up a state that has grown too large.
+    fn tidied(mut self: Box<Self>) -> Option<Box<Self>> {
+        if self.lua.used_memory() > self.live_bytes + GARBAGE_BYTES {
+            self.lua.gc_collect().ok()?;
+            self.lua.gc_stop();
+            self.live_bytes = self.lua.used_memory();
+        }
+        (self.live_bytes + self.body_bytes <= CACHE_BYTES).then_some(self)
+    }
+
+    fn compiled(&mut self, job: &Job) -> mlua::Result<std::result::Result<Function, String>> {
+        if let Some((key, _)) = self.scripts.get(&job.sha).filter(|(_, body)| **body == *job.body) {
+            return self.lua.registry_value(key).map(Ok);
+        }
+        let compiled = compile(&self.lua, job.body);
+        if let Ok(function) = &compiled {
+            function.set_environment(self.sandbox.environment.clone())?;
+            self.scripts
+                .insert(job.sha, (self.lua.create_registry_value(function)?, job.body.into()));
+            self.body_bytes += job.body.len();
+        }
+        Ok(compiled)
+    }
+
+    fn attempt(
+        &mut self,
+        job: &Job,
+        budget: Budget,
+        stopwatch: &mut Stopwatch,
+        bridge: &mut Bridge,
+    ) -> Verdict {
+        let function = match self.compiled(job).map_err(|_| Stop::Values)? {
+            Ok(function) => function,
+            Err(text) => return Ok((Reply::Error(text.into()), job.body.len())),
+        };
+        let (lua, state) = (&self.lua, &*self.state);
+        state.meter.start(lua, budget, *stopwatch);
+        state.random.set(job.seed);
+        let call = Call { lua, state, args: MultiValue::new() };
+        // Only a scoped function can borrow the server. `redis.call` reaches it through Lua.
+        let reply = lua.scope(|scope| {
+            let bridge = scope.create_function_mut(|_, ()| {
+                let mut session = state.session.borrow_mut();
+                match session.request.take().map(&mut *bridge) {
+                    Some(Err(stop)) => drop(state.meter.stop(stop)),
+                    reply => session.reply = reply.and_then(|reply| reply.ok()),
+                }
+                Ok(())
+            })?;
+            state.session.replace(Session { bridge: Some(bridge), ..Session::default() });
+            Ok(self.execute(&call, job, function))
+        });
+        let reply = reply.unwrap_or_else(|error| Err(error.into()));
+        let reply = reply.map_err(|fail| call.stop_for(fail));
+        state.forget_script();
+        let stop;
+        (stop, *stopwatch) = state.meter.finish();
+        match (stop, reply) {
+            (None, Ok(reply)) => Ok((reply, budget.steps - state.meter.steps_left())),
+            (stop, _) => Err(stop.unwrap_or(Stop::Values)),
+        }
+    }
+
+    fn execute(&self, call: &Call, job: &Job, function: Function) -> Outcome<Reply> {
+        for (name, words) in [("KEYS", job.inputs.0), ("ARGV", job.inputs.1)] {
+            let list = call.new_table()?;
+            for (place, word) in (1..).zip(words) {
+                list.raw_seti(place, call.text(word)?)?;
+            }
+            self.sandbox.globals.raw_set(name, list)?;
+        }
+        // Setting the hook also restarts its count.
+        let state = Rc::clone(&self.state);
+        let triggers = HookTriggers::new().every_nth_instruction(HOOK_INTERVAL as u32);
+        self.lua.set_global_hook(triggers, move |_, _| {
+            state.meter.tick().map(|()| mlua::VmState::Continue).map_err(|_| unwind())
+        })?;
+        self.lua.set_memory_limit(self.state.meter.memory_limit())?;
+        let result = self.sandbox.xpcall.call::<(bool, Value)>((function, &self.sandbox.handler));
+        self.lua.set_memory_limit(0)?;
+        match result? {
+            (true, value) => convert::to_reply(call, &value),
+            (false, error) => convert::failure(call, &error, &job.sha),
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! The budgets of a script.
+//!
+//! A step is one instruction of Lua, and library functions pay in steps for what they do. The
+//! collector does not run during a script, so the budget of memory also bounds the copying that
+//! `..` does. Both budgets depend on the script's inputs alone.
+//!
+//! Lua does not report what a single instruction costs. Comparing two long strings, or filling a
+//! table with keys of one hash, is slow and counts as one step. A limit on the thread's CPU time
+//! ends such scripts. It is the only clock in this crate, and it lies well above the time that the
+//! other budgets take to spend.
+
+use crate::error::Error;
+use rustix::time::{ClockId, clock_gettime};
+use std::any::Any;
+use std::cell::{Cell, RefCell};
+use std::time::{Duration, Instant};
+
+/// What one attempt at a script may use.
+#[derive(Clone, Copy)]
+pub(super) struct Budget {
+    pub steps: usize,
+    /// Bytes beyond those that the Lua state held at the start.
+    pub memory: usize,
+}
+
+/// Instructions between two calls of the hook.
+pub(super) const HOOK_INTERVAL: usize = 16;
+
+/// The budget of a script.
+pub(super) const FULL: Budget = Budget { steps: 5_000_000, memory: 32 << 20 };
+
+/// The budget of an attempt in the thread's long-lived state. Its memory is less than Lua needs
+/// to grow its call stack to the limit, where the depth reached would depend on earlier scripts.
+pub(super) const SMALL: Budget = Budget { steps: 250_000, memory: 512 << 10 };
+
+/// The limit on the CPU time of one entry, from its first script on. Builds with debug assertions
+/// are often not optimized.
+pub(super) const CPU_TIME: Duration =
+    Duration::from_millis(if cfg!(debug_assertions) { 3000 } else { 200 });
+
+/// How often the CPU time is read, which takes a system call.
+const CPU_TIME_INTERVAL: Duration = Duration::from_millis(2);
+
+/// Steps of library functions between two checks of memory and time.
+const CHECK_INTERVAL: usize = 256;
+
+/// Why a script was ended. No script can catch these.
+pub(super) enum Stop {
+    Steps,
+    Memory,
+    CpuTime,
+    /// One of its commands, or its reply, passed a bound of the entry.
+    Entry(Error),
+    /// Its second attempt did not call the commands of its first.
+    Diverged,
+    /// It depended on the order of keys that Lua hashes by their address.
+    ObjectKey,
+    /// `mlua` ran out of handles for values, or out of stack.
+    Values,
+    Panic(Box<dyn Any + Send>),
+}
+
+/// The script has been ended. The meter knows why.
+pub(super) struct Stopped;
+
+/// Measures the CPU time of an entry's scripts.
+#[derive(Clone, Copy)]
+pub(crate) struct Stopwatch {
+    next_reading: Instant,
+    first_reading: Option<Duration>,
+    used: Duration,
+}
+
+impl Stopwatch {
+    pub fn start() -> Self {
+        let next_reading = Instant::now() + CPU_TIME_INTERVAL;
+        Stopwatch { next_reading, first_reading: None, used: Duration::ZERO }
+    }
+
+    pub fn used(&mut self) -> Duration {
+        let now = Instant::now();
+        if now >= self.next_reading {
+            self.next_reading = now + CPU_TIME_INTERVAL;
+            let total =
+                Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
+            self.used = total.saturating_sub(*self.first_reading.get_or_insert(total));
+        }
+        self.used
+    }
+}
+
+/// What is left of a budget.
+pub(super) struct Meter {
+    steps: Cell<usize>,
+    unchecked_steps: Cell<usize>,
+    memory_limit: Cell<usize>,
+    stopwatch: Cell<Stopwatch>,
+    stop: RefCell<Option<Stop>>,
+}
+
+impl Meter {
+    pub fn new() -> Self {
+        Meter {
+            steps: Cell::new(0),
+            unchecked_steps: Cell::new(0),
+            memory_limit: Cell::new(0),
+            stopwatch: Cell::new(Stopwatch::start()),
+            stop: RefCell::new(None),
+        }
+    }
+
+    pub fn start(&self, lua: &mlua::Lua, budget: Budget, stopwatch: Stopwatch) {
+        self.steps.set(budget.steps);
+        self.unchecked_steps.set(0);
+        self.memory_limit.set(lua.used_memory() + budget.memory);
+        self.stopwatch.set(stopwatch);
+    }
+
+    pub fn finish(&self) -> (Option<Stop>, Stopwatch) {
+        (self.stop.take(), self.stopwatch.get())
+    }
+
+    /// Ends the script. The first reason stands.
+    pub fn stop(&self, why: Stop) -> Stopped {
+        self.stop.borrow_mut().get_or_insert(why);
+        Stopped
+    }
+
+    pub fn is_stopped(&self) -> bool {
+        self.stop.borrow().is_some()
+    }
+
+    pub fn steps_left(&self) -> usize {
+        self.steps.get()
+    }
+
+    pub fn memory_limit(&self) -> usize {
+        self.memory_limit.get()
+    }
+
+    pub fn spend(&self, lua: &mlua::Lua, steps: usize) -> Result<(), Stopped> {
+        let left = self.steps.get().checked_sub(steps).ok_or_else(|| self.stop(Stop::Steps))?;
+        self.steps.set(left);
+        let unchecked = self.unchecked_steps.get() + steps;
+        if unchecked < CHECK_INTERVAL {
+            self.unchecked_steps.set(unchecked);
+            return Ok(());
+        }
+        self.unchecked_steps.set(0);
+        self.check_memory(lua, 0)?;
+        self.check_time()
+    }
+
+    /// Pays for the instructions since the last call of the hook.
+    pub fn tick(&self) -> Result<(), Stopped> {
+        let left = self.steps.get().checked_sub(HOOK_INTERVAL).filter(|_| !self.is_stopped());
+        self.steps.set(left.ok_or_else(|| self.stop(Stop::Steps))?);
+        self.check_time()
+    }
+
+    /// Ends the script unless it may allocate `bytes` more.
+    pub fn check_memory(&self, lua: &mlua::Lua, bytes: usize) -> Result<(), Stopped> {
+        if lua.used_memory().saturating_add(bytes) > self.memory_limit.get() {
+            return Err(self.stop(Stop::Memory));
+        }
+        Ok(())
+    }
+
+    fn check_time(&self) -> Result<(), Stopped> {
+        let mut stopwatch = self.stopwatch.get();
+        let has_run_out = stopwatch.used() > CPU_TIME;
+        self.stopwatch.set(stopwatch);
+        if has_run_out { Err(self.stop(Stop::CpuTime)) } else { Ok(()) }
+    }
+}

@@ -1,0 +1,132 @@
+//! Scripts that would run or grow without end.
+
+use super::{check, check_errors, eval};
+use crate::testing::{Store, show};
+
+const STEPS: &str = "limit of 5000000 steps";
+const MEMORY: &str = "limit of 32 MiB of memory";
+const EITHER: &str = "exceeded its limit";
+
+/// Expects the script to be stopped, and its earlier write to be undone.
+#[track_caller]
+fn stopped(script: &str, why: &str) {
+    let mut store = Store::new();
+    let reply = store.eval(&format!("redis.call('set', 'k', 'v') {script}"));
+    assert!(reply.contains(why), "{script}: {reply:.200}");
+    assert_eq!(reply.contains("CPU"), why.contains("CPU"), "{script}: {reply:.200}");
+    assert_eq!(store.run("GET k"), "nil", "{script}");
+}
+
+#[test]
+fn nothing_catches_a_spent_budget() {
+    for (body, why) in
+        [("while true do end", STEPS), ("local s = 'x' while true do s = s .. s end", MEMORY)]
+    {
+        for catcher in [
+            "f()",
+            "pcall(f)",
+            "xpcall(f, f)",
+            "xpcall(error, f)",
+            "coroutine.resume(coroutine.create(f))",
+            "pcall(coroutine.wrap(f))",
+            "pcall(table.sort, {1, 2}, f)",
+            "error(setmetatable({}, {__tostring = f, err = tostring(setmetatable({}, {__tostring = f}))}))",
+        ] {
+            stopped(&format!("local function f() {body} end {catcher} return 1"), why);
+        }
+    }
+}
+
+#[test]
+fn library_functions_pay_for_their_work() {
+    let long = "local s = string.rep('a', 1e6)";
+    let twice = "local t = {} for i = 1, 15 do t = {t, t, t, t} end";
+    for (script, why) in [
+        ("string.rep('x', 2^31 - 1)".into(), MEMORY),
+        (
+            format!(
+                "{long} table.concat({{s}}, s) local t = {{}} for i = 1, 99 do t[i] = s end table.concat(t)"
+            ),
+            MEMORY,
+        ),
+        (format!("{long} s:gsub('.', s)"), MEMORY),
+        (format!("{long} s:find('.-.-.-b')"), STEPS),
+        (format!("{long} for _ in s:gmatch('a*b') do end"), STEPS),
+        (format!("{long} while true do s:upper() end"), STEPS),
+        (format!("{long} while true do s:find('b', 1, true) end"), STEPS),
+        (format!("{long} while true do redis.sha1hex(s) end"), STEPS),
+        (format!("{long} while true do string.format('%q', s) end"), STEPS),
+        ("table.insert({}, -2^31, 1)".into(), STEPS),
+        ("local t = {} for i = 1, 1e5 do t[i] = i end table.sort(t)".into(), STEPS),
+        (format!("{twice} cjson.encode(t)"), EITHER),
+        (format!("{twice} cmsgpack.pack(t)"), EITHER),
+        (format!("{twice} return t"), STEPS),
+        ("while true do pcall(string.rep) end".into(), STEPS),
+    ] {
+        stopped(&script, why);
+    }
+    check(&[("return string.rep('', 2^31 - 1)", r#""""#)]);
+}
+
+#[test]
+fn the_bounds_of_an_entry_hold_for_a_script() {
+    let long = "local s = string.rep('a', 1e6)";
+    stopped(&format!("{long} for i = 1, 9 do pcall(redis.pcall, 'set', i, s) end"), "TooLarge");
+    stopped(&format!("{long} return {{s, s, s, s, s, s, s}}"), "TooLarge");
+}
+
+#[test]
+fn slow_instructions_meet_the_limit_on_time() {
+    let script = "local s = string.rep('\\0', 1e5) while s <= s do end";
+    stopped(script, "ms of CPU time");
+}
+
+#[test]
+fn a_transaction_of_endless_scripts_ends() {
+    let answers = Store::new().execute(|run| {
+        run.exec(0, None::<(u8, &str, _)>, 1000);
+        (0..1000).for_each(|_| run.command(0, ["EVAL", "while true do end", "0"], false, 0));
+    });
+    assert_eq!(show(&answers), "TooLarge");
+}
+
+#[test]
+fn deep_recursion_is_an_error() {
+    let nested = "local t = {} for i = 1, 1000 do t = {a = t} end";
+    check_errors(&[
+        ("local function f() f() end f()", "stack overflow"),
+        ("local function f() string.gsub('a', 'a', f) end f()", "stack overflow"),
+        ("local function f() table.sort({1, 2}, f) end f()", "stack overflow"),
+        ("local function f() coroutine.wrap(f)() end f()", "stack overflow"),
+        ("return tostring(setmetatable({}, {__tostring = tostring}))", "stack overflow"),
+        ("string.find(string.rep('a', 300), string.rep('a?', 300))", "pattern too complex"),
+        (&format!("{nested} cjson.encode(t)"), "excessive nesting"),
+        ("cjson.decode(string.rep('[', 1e5))", "too many nested"),
+        ("cmsgpack.unpack(string.rep('\\145', 1e5))", "Too many nested"),
+    ]);
+    assert!(eval("local t = {} t[1] = t return t").contains("[-ERR reached lua stack limit]"));
+    // The deepest calls through Rust, with the deepest work of a codec on top of them.
+    let script = format!(
+        "{nested} local function g(n) if n == 0 then cjson.encode(t) end \
+         coroutine.wrap(g)(n - 1) end local function f(n) if n == 0 then g(10) end \
+         string.gsub('a', 'a', function() f(n - 1) end) end f(23)"
+    );
+    check_errors(&[(&script, "excessive nesting")]);
+}
+
+#[test]
+fn unpack_fails_near_eight_thousand_values() {
+    check(&[
+        ("return select('#', unpack({}, 1, 7990))", "7990"),
+        ("return (pcall(unpack, {}, 1, 8000))", "nil"),
+        ("return {unpack({[2^31 - 1] = 7}, 2^31 - 1, 2^31 - 1)}", "[7]"),
+    ]);
+    for range in ["0, 2^31 - 1", "-2^31, 2^31 - 1", "-2, 2^31 - 1"] {
+        check_errors(&[(&format!("unpack({{1}}, {range})"), "too many results to unpack")]);
+    }
+    let call = |count: usize| {
+        let fill = format!("local t = {{}} for i = 1, {count} do t[i] = 'k' .. i end");
+        format!("{fill} return redis.pcall('get', unpack(t))")
+    };
+    check_errors(&[(&call(7900), "Wrong number of args"), (&call(7999), "too many values")]);
+}
