@@ -21,9 +21,14 @@
 //!
 //! In a large store nearly every write changes a page of its own. Clients can fill a file faster
 //! than such a store follows. If commits waited only for the next file, they would stand still for
-//! seconds. A large store follows in *parts*, and commits keep step with it: while it is more than
-//! four parts behind, each commit waits for its next part. Commits that are larger than a part
-//! still outrun the store, and then wait for the next file.
+//! seconds. A store follows in *slices*, and commits keep step with a large one: while the file in
+//! use is much fuller than the stores have got with the other, each commit waits for the next
+//! slice. Commits that are larger than a slice still outrun the store, and then wait for the next
+//! file.
+//!
+//! A file also counts as full after a number of writes, however short they are. That bounds the
+//! memory of their index, and the pages that a store copies at a time. The number is lower where a
+//! large store has little room.
 //!
 //! # What a start does
 //!
@@ -89,18 +94,18 @@ const PART: usize = 8;
 pub struct JournalOptions {
     /// The length of each of the two files at first.
     pub least: usize,
-    /// What they may grow to. Half of this, and then as much again, is what a start may have to
-    /// read; and three times this is about what actors hold in memory when their stores are slow to
-    /// follow: both files, and what the stores had followed with before.
+    /// What they may grow to. Twice this is what a start may have to read, and about what actors
+    /// hold in memory when their stores are slow to follow. A transaction of a store changes pages
+    /// of a quarter of this.
     pub most: usize,
     /// How long stores may lag behind.
     pub lag: Duration,
 }
 
 impl Default for JournalOptions {
-    /// From 1 MiB to 16 MiB; stores begin to follow after two seconds at the latest.
+    /// From 1 MiB to 32 MiB; stores begin to follow after four seconds at the latest.
     fn default() -> Self {
-        JournalOptions { least: 1 << 20, most: 16 << 20, lag: Duration::from_secs(2) }
+        JournalOptions { least: 1 << 20, most: 32 << 20, lag: Duration::from_secs(4) }
     }
 }
 
@@ -173,6 +178,8 @@ struct Place<K, V> {
     at: Position,
     /// The last record with a write of it.
     record: u64,
+    /// The stamp of its last save before the file in use.
+    turned: u64,
 }
 
 impl<K, V> Journal<K, V>
@@ -248,12 +255,12 @@ where
         for (place, save) in saves.iter() {
             let Place { published, at, .. } = &self.stores[*place];
             save.follows(published, *at)?;
-            self.shared.keep_step(*place, published, at.stamp)?;
         }
         saves.retain(|(place, save)| save.position() != self.stores[*place].at);
         if saves.is_empty() {
             return Ok(());
         }
+        self.shared.keep_step(self.file.share().max(self.share_of_writes()))?;
         let is_recorded = self.write(saves)?;
         // A record in a file that was removed meanwhile is none.
         self.file.is_at_its_place()?;
@@ -271,6 +278,12 @@ where
         if is_recorded { Ok(()) } else { self.shared.wait_for(handed) }
     }
 
+    /// Which share the file in use has of the writes that it may have.
+    fn share_of_writes(&self) -> f64 {
+        let writes = self.stores.iter().map(|place| place.at.stamp - place.turned);
+        writes.sum::<u64>() as f64 / self.shared.most_writes() as f64
+    }
+
     /// Writes what is new in these saves as one record, in the other file if it does not fit in
     /// this one. `false` if it is too long for either.
     fn write(&mut self, saves: &[(usize, LmdbStore<K, V>)]) -> Result<bool, DiskError> {
@@ -282,12 +295,13 @@ where
         self.record.shrink_to(USUAL);
         self.record.resize(HEAD, 0);
         let mut full = None;
-        if !self.file.fits(length) {
+        if !self.file.fits(length) || self.share_of_writes() >= 1.0 {
             if length > self.most {
                 return Ok(false);
             }
             let next = self.shared.next()?;
             full = Some(std::mem::replace(&mut self.file, next));
+            self.stores.iter_mut().for_each(|place| place.turned = place.at.stamp);
             let places = self.stores.iter();
             start::name(places.map(|place| (place.identity, place.record)), &mut self.record);
         }

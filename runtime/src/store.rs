@@ -28,7 +28,8 @@
 //! last committed stamp, the last write of each key, into one LMDB transaction, which LMDB syncs:
 //! data pages first, then the page that names their root, through a descriptor that writes through.
 //! Then it opens a read transaction at that commit and *publishes* it. (Only the committer writes,
-//! so that transaction is that commit and no later one.)
+//! so that transaction is that commit and no later one.) A store behind a journal may take several
+//! transactions for one commit (`disk/write.rs`).
 //!
 //! While a table is read, no handle can write to it. So the committer says first which tables it
 //! reads, and the next write begins another.
@@ -50,8 +51,9 @@
 //! for memory after the same writes. So memory is bounded by what is not committed, and the last
 //! batch; the data itself is in the page cache, not on the heap.
 //!
-//! The last batch is kept on purpose. A base has the tables that its commit wrote, and looks there
-//! before it asks LMDB, as what was written lately is asked for most. Scans ask LMDB alone.
+//! The end of the last batch is kept on purpose. A base has the last tables that its commit wrote,
+//! and looks there before it asks LMDB, as what was written lately is asked for most. It also keeps
+//! copies of rows that were read (module `cache`). Scans ask LMDB alone.
 //!
 //! # What a scan costs
 //!
@@ -138,6 +140,7 @@
 //! one from [`LmdbDisk::store`]. Drop snapshots soon: as long as one is there, everything that is
 //! written after it stays in memory, and the file grows.
 
+mod cache;
 mod disk;
 mod engine;
 mod gaps;
@@ -170,7 +173,7 @@ use crate::codec;
 use crate::disk::{DiskError, Failed};
 
 pub use crate::compat::StoreFailed;
-pub(crate) use disk::MOST_WRITES;
+pub(crate) use disk::AT_ONCE;
 pub use disk::{Check, DATA, FORMAT, LmdbDisk, LmdbOptions, LmdbStats, whose};
 pub(crate) use engine::Published;
 pub use identity::Identity;
@@ -279,15 +282,19 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
 
     /// Writes behind the last write of this handle.
     fn write<E>(&mut self, write: impl FnOnce(Writer<'_>) -> Result<Position, E>) -> Result<(), E> {
-        if self.layers.is_behind() {
-            Arc::make_mut(&mut self.layers).renew(self.position);
-        }
         self.position = loop {
-            if let Some(writer) = self.layers.top.writer(self.position) {
+            if self.layers.is_behind() {
+                Arc::make_mut(&mut self.layers).renew(self.position);
+            }
+            // The committer may have begun to read the table just now.
+            if let Some(writer) = self.layers.top.writer(self.position, || self.layers.is_behind())
+            {
                 break write(writer)?;
             }
-            // Another handle has written there, or it is full.
-            Arc::make_mut(&mut self.layers).begin(self.position);
+            if !self.layers.is_behind() {
+                // Another handle has written there, or it is full.
+                Arc::make_mut(&mut self.layers).begin(self.position);
+            }
         };
         Ok(())
     }

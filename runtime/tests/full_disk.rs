@@ -110,7 +110,7 @@ fn child_deletes_on_a_full_disk() {
             }
         }
         // More than the journal takes, so this returns when the store has it.
-        (0..200).for_each(|_| store.put(Key(999), "x".repeat(100_000)));
+        (0..400).for_each(|_| store.put(Key(999), "x".repeat(100_000)));
         journal.commit(&mut vec![(0, store)]).unwrap();
         journal.tend().unwrap();
     }

@@ -274,8 +274,8 @@ fn a_save_of_any_size_is_committed() {
     }
 }
 
-/// How many writes a large store follows with at a time.
-const PART: u32 = 16 << 10;
+/// After how many writes a file counts as full, at most.
+const WRITES: u32 = 128 << 10;
 
 /// Makes stores of which the first is large, where pages have 4 KiB.
 fn init_large(path: &Path) {
@@ -288,54 +288,54 @@ fn init_large(path: &Path) {
     }
 }
 
-/// No file becomes full here, and no time is up. So stores follow only where a commit asks for it.
+/// No file runs out of bytes here, and no time is up.
 #[test]
-#[cfg_attr(not(target_arch = "x86_64"), ignore = "it needs pages of 4 KiB")]
-fn commits_keep_step_with_a_large_store_and_not_with_a_small_one() {
+fn short_writes_do_not_pile_up_in_memory() {
     const BATCH: u32 = 1024;
-    const WRITES: u32 = 16 * PART;
     let dir = quick_dir();
     init_large(dir.path());
     let options = JournalOptions { least: 24 << 20, most: 24 << 20, ..SMALL };
     let mut journal = open_with(dir.path(), options).unwrap();
-    let mut stores = load(&mut journal);
-    let mut most_held = |place: usize| {
-        let (store, mut most) = (&mut stores[place], 0);
-        for first in (0..WRITES).step_by(BATCH as usize) {
-            (first..first + BATCH).for_each(|key| store.put(Key(20_000 + key), String::new()));
-            journal.commit(&mut vec![(place, store.clone())]).unwrap();
-            most = most.max(store.held());
-        }
-        most
-    };
-    // The small one first: when one store follows, all do.
-    assert_eq!(most_held(1), WRITES as usize);
-    // What the store lacks, and as much of the writes before that share a table with it.
-    let held = most_held(0);
-    assert!(held <= 9 * PART as usize, "{held}");
+    let mut store = load(&mut journal).remove(0);
+    for first in (0..4 * WRITES).step_by(BATCH as usize) {
+        (first..first + BATCH).for_each(|key| store.put(Key(20_000 + key), String::new()));
+        journal.commit(&mut vec![(0, store.clone())]).unwrap();
+        // Both files, and the writes before them that share a table with those.
+        assert!(store.held() <= (3 * (WRITES + BATCH)) as usize, "{}", store.held());
+    }
 }
 
-/// A large store follows in parts. The last one may end exactly where the save does: then the store
-/// has all of it, and says so.
+/// A store follows in slices, and its map may move between two of them. No handle sees a slice, and
+/// after the last one the store has all of the save, and says so.
 #[test]
-fn a_large_store_knows_that_it_has_followed() {
+fn a_store_follows_in_slices_that_no_handle_sees() {
     let dir = quick_dir();
-    let path = dir.path();
-    init_large(path);
+    init(dir.path());
     let options = JournalOptions { least: 1 << 20, most: 1 << 20, ..SMALL };
-    let mut journal = open_with(path, options).unwrap();
+    let mut journal = open_with(dir.path(), options).unwrap();
     let mut stores = load(&mut journal);
-    (0..PART).for_each(|key| stores[0].put(Key(key), String::new()));
-    journal.commit(&mut vec![(0, stores[0].clone())]).unwrap();
-    // Until what the first store has written is in a file that is needed no more.
-    for key in 0..600 {
-        stores[1].put(Key(key), String::new());
-        journal.commit(&mut vec![(1, stores[1].clone())]).unwrap();
+    let mut snapshots = Vec::new();
+    for round in 1..4 {
+        snapshots.push((stores[0].clone(), rows(&stores[0])));
+        // More than three slices, and more than the map has room for.
+        (0..3000).for_each(|key| stores[0].put(Key(key * round), format!("{round:300}")));
+        (0..3000).step_by(7).for_each(|key| stores[0].delete(&Key(key + round)));
+        let now = rows(&stores[0]);
+        journal.commit(&mut vec![(0, stores[0].clone())]).unwrap();
+        // Until what the first store has written is in a file that is needed no more.
+        for key in 0..600 {
+            stores[1].put(Key(key), String::new());
+            journal.commit(&mut vec![(1, stores[1].clone())]).unwrap();
+        }
+        assert!(rows(&stores[0]) == now, "round {round}");
+        for (snapshot, then) in &snapshots {
+            assert!(rows(snapshot) == *then, "round {round}");
+            assert!((0..9000).map(Key).all(|key| snapshot.get(&key).as_ref() == then.get(&key)));
+        }
     }
-    drop((journal, stores));
-    let found = load(&mut open_with(path, options).unwrap());
-    assert_eq!(found[0].get(&Key(PART - 1)), Some(String::new()));
-    assert_eq!(found[0].get(&Key(PART)).map(|row| row.len()), Some(1900));
+    let now = rows(&stores[0]);
+    drop((journal, stores, snapshots));
+    assert!(rows(&load(&mut open_with(dir.path(), options).unwrap())[0]) == now);
 }
 
 /// How long the files of the next test's child may become: a limit that stands for the disk.

@@ -62,6 +62,7 @@ const FILES: [&str; 7] = [
     "gateway/newest",
 ];
 const SMALL: LmdbOptions = LmdbOptions { map_size: 256 << 10, check: Check::Rows };
+/// Stores follow such a journal in slices of eight pages, so cuts come between slices too.
 const OPTIONS: JournalOptions =
     JournalOptions { least: 64 << 10, most: 128 << 10, lag: Duration::from_millis(200) };
 

@@ -195,6 +195,11 @@ impl JournalFile {
         self.end == BLOCK
     }
 
+    /// Which share of it is in use.
+    pub fn share(&self) -> f64 {
+        self.end as f64 / self.header.size as f64
+    }
+
     /// Whether a record of this length fits behind the last.
     pub fn fits(&self, length: usize) -> bool {
         length <= self.header.size - self.end

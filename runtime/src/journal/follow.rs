@@ -2,7 +2,7 @@
 
 use std::mem;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -13,14 +13,20 @@ use serde::de::DeserializeOwned;
 use super::file::{Header, JournalFile};
 use super::{JournalOptions, Room};
 use crate::disk::{Disk, DiskError};
-use crate::store::{LmdbDisk, LmdbStore, MOST_WRITES, Published, Recorded};
+use crate::store::{AT_ONCE, LmdbDisk, LmdbStore, Recorded};
 
 /// A file that is full this soon is too short.
-const SOON: Duration = Duration::from_secs(2);
+const SOON: Duration = Duration::from_secs(4);
 /// How often the stores are looked after.
 const TENDING: Duration = Duration::from_millis(500);
-/// How many writes a large store may lack before commits wait for it: four of its parts.
-const AHEAD: u64 = 4 * MOST_WRITES;
+/// After how many writes a file counts as full: where a large store has little room, and otherwise.
+const LEAST_WRITES: u64 = 16 << 10;
+const MOST_WRITES: u64 = 128 << 10;
+/// The room that a large store needs for each write of a file: a page for it and for one of the
+/// other file, the pages that these replace, and as much again.
+const ROOM_A_WRITE: u64 = 8 * 4096;
+/// By which share of a file commits may be ahead of a large store.
+const AHEAD: f64 = 0.25;
 
 /// A save that is durable, and that its store does not have yet.
 pub(super) struct Save<K, V> {
@@ -47,8 +53,10 @@ pub(super) struct Shared<K, V> {
     asked: Condvar,
     /// For the thread that commits: something was done, or nothing will be.
     answered: Condvar,
-    /// Of each store, whether it follows in parts.
-    is_large: Vec<AtomicBool>,
+    /// Whether a store is large.
+    is_large: AtomicBool,
+    /// After how many writes a file counts as full.
+    most_writes: AtomicU64,
 }
 
 struct State<K, V> {
@@ -65,6 +73,10 @@ struct State<K, V> {
     left: Option<JournalFile>,
     /// The file for the next turn, with nothing in it.
     next: Option<JournalFile>,
+    /// Which share of the file that was left the stores have.
+    progress: f64,
+    /// How many slices they have committed.
+    slices: u64,
     is_awaited: bool,
     ends: bool,
     has_failed: bool,
@@ -78,7 +90,7 @@ impl<K, V> Shared<K, V> {
             Other::Left(file) => (Some(file), None),
             Other::Next(file) => (None, Some(file)),
         };
-        let is_large = saves.iter().map(|_| AtomicBool::new(false)).collect();
+        let (is_large, most_writes) = (AtomicBool::new(false), AtomicU64::new(MOST_WRITES));
         let state = State {
             saves,
             since: Some(Instant::now()),
@@ -87,13 +99,15 @@ impl<K, V> Shared<K, V> {
             followed: 0,
             left,
             next,
+            progress: 0.0,
+            slices: 0,
             is_awaited: false,
             ends: false,
             has_failed: false,
             error: None,
         };
         let (asked, answered) = (Condvar::new(), Condvar::new());
-        Shared { dir, state: Mutex::new(state), asked, answered, is_large }
+        Shared { dir, state: Mutex::new(state), asked, answered, is_large, most_writes }
     }
 
     /// An error if the stores do not follow any more.
@@ -123,30 +137,35 @@ impl<K, V> Shared<K, V> {
 
     /// Waits until the stores have what had been handed over by then.
     pub fn wait_for(&self, handed: u64) -> Result<(), DiskError> {
+        self.lock().is_awaited = true;
+        self.asked.notify_one();
         self.wait(|state| (state.followed >= handed).then_some(()))
     }
 
-    /// Keeps step with the store at a place, for which so many writes were handed over. If it is
-    /// large and far behind, this waits for its next commit, but not until it has caught up.
-    pub fn keep_step(&self, place: usize, store: &Published, handed: u64) -> Result<(), DiskError> {
-        if !self.is_large[place].load(Ordering::Relaxed) {
-            return Ok(());
-        }
-        let has = store.stamp();
-        if handed > has + AHEAD {
-            return self.wait(|_| (store.stamp() > has).then_some(()));
-        }
-        // A store that is quick begins in time, so that no commit waits for it.
-        if handed > has + AHEAD / 2 && !mem::replace(&mut self.lock().is_awaited, true) {
-            self.asked.notify_one();
-        }
-        Ok(())
+    /// After how many writes a file counts as full.
+    pub fn most_writes(&self) -> u64 {
+        self.most_writes.load(Ordering::Relaxed)
     }
 
-    /// Says that a store has made a commit.
-    fn advanced(&self) {
-        // Under the lock, so that the other thread does not miss it between looking and waiting.
-        let _state = self.lock();
+    /// Keeps step with large stores, when this share of the file in use is full. If they are far
+    /// behind, this waits for their next slice, but not until they have caught up.
+    pub fn keep_step(&self, share: f64) -> Result<(), DiskError> {
+        if share <= AHEAD || !self.is_large.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let slices = self.lock().slices;
+        self.wait(|state| {
+            let is_in_step = share <= AHEAD + (1.0 - AHEAD) * state.progress;
+            (state.next.is_some() || is_in_step || state.slices > slices).then_some(())
+        })
+    }
+
+    /// Says that a store has committed a slice, and how far they are with a file that was left.
+    fn advanced(&self, progress: Option<f64>) {
+        let mut state = self.lock();
+        state.slices += 1;
+        state.progress = progress.unwrap_or(state.progress);
+        drop(state);
         self.answered.notify_all();
     }
 
@@ -157,7 +176,9 @@ impl<K, V> Shared<K, V> {
 
     /// Ends the turn of a file.
     pub fn leave(&self, file: JournalFile) {
-        self.lock().left = Some(file);
+        let mut state = self.lock();
+        (state.left, state.progress) = (Some(file), 0.0);
+        drop(state);
         self.asked.notify_one();
     }
 
@@ -174,8 +195,6 @@ impl<K, V> Shared<K, V> {
             if let Some(ready) = ready(&mut state) {
                 return Ok(ready);
             }
-            state.is_awaited = true;
-            self.asked.notify_one();
             state = self.answered.wait(state).unwrap_or_else(PoisonError::into_inner);
         }
     }
@@ -260,11 +279,21 @@ where
     }
 
     fn follow(&mut self, work: Work<K, V>) -> Result<(), DiskError> {
-        let (journal, advanced) = (self.journal, || self.shared.advanced());
         let is_all = work.saves.iter().any(Option::is_some) || work.left.is_some();
-        for (store, save) in self.stores.iter_mut().zip(work.saves) {
+        let lacked = |(store, save): (&LmdbDisk<K, V>, &Option<Save<K, V>>)| {
+            save.as_ref().map_or(0, |save| save.store.stamp() - store.published().stamp()) as f64
+        };
+        let lacked: Vec<_> = self.stores.iter().zip(&work.saves).map(lacked).collect();
+        let (all, mut done) = (lacked.iter().sum::<f64>().max(1.0), 0.0);
+        for ((store, save), lacked) in self.stores.iter_mut().zip(work.saves).zip(lacked) {
             if let Some(Save { store: save, record, at_once }) = save {
-                store.follow(&save, Recorded { journal, record }, at_once, advanced)?;
+                let recorded = Recorded { journal: self.journal, record };
+                let slice = if at_once { AT_ONCE } else { self.options.most / 4 };
+                store.advance(save, Some(recorded), slice, |share| {
+                    let progress = (done + share * lacked) / all;
+                    self.shared.advanced(work.left.is_some().then_some(progress));
+                })?;
+                done += lacked;
             }
             store.tend()?;
         }
@@ -274,6 +303,8 @@ where
         if is_all {
             let mut state = self.shared.lock();
             state.followed = work.handed;
+            // What came meanwhile waits for more, or slow stores would never get a full file.
+            state.since = state.since.map(|_| Instant::now());
             state.next = next.or(state.next.take());
             drop(state);
             self.shared.answered.notify_all();
@@ -282,13 +313,18 @@ where
     }
 
     /// Lets the stores have room ahead, and says how much there is for the largest: that is the one
-    /// that grows. Notes which stores are large.
+    /// that grows. Notes whether a store is large, and how many writes a file may have.
     pub fn look_ahead(&self) -> Result<(), DiskError> {
-        let mut largest = (0, 0);
-        for (store, is_large) in self.stores.iter().zip(&self.shared.is_large) {
-            is_large.store(store.is_large(), Ordering::Relaxed);
-            largest = largest.max(store.look_ahead()?);
+        let (mut largest, mut is_large, mut writes) = ((0, 0), false, MOST_WRITES);
+        for store in &self.stores {
+            let (map, room) = store.look_ahead()?;
+            largest = largest.max((map, room));
+            if store.is_large() {
+                (is_large, writes) = (true, writes.min(room / ROOM_A_WRITE));
+            }
         }
+        self.shared.is_large.store(is_large, Ordering::Relaxed);
+        self.shared.most_writes.store(writes.max(LEAST_WRITES), Ordering::Relaxed);
         self.room.0.store(largest.1, Ordering::Relaxed);
         Ok(())
     }
@@ -324,5 +360,36 @@ impl<K, V> Drop for FailsWhenDropped<'_, K, V> {
         (state.has_failed, state.error) = (true, self.error.take());
         drop(state);
         self.shared.answered.notify_all();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::thread;
+
+    #[test]
+    fn commits_keep_step_with_a_large_store_and_not_with_a_small_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let header = Header::draw(1, 1, 0, 64 << 10).unwrap();
+        let left = Other::Left(JournalFile::make(&dir.path().join("odd"), header).unwrap());
+        let shared = Shared::<(), ()>::new(dir.path().into(), Vec::new(), 0, left);
+        // Nothing follows here, so a commit that waited would wait for ever.
+        shared.keep_step(1.0).unwrap();
+        shared.is_large.store(true, Ordering::Relaxed);
+        shared.keep_step(AHEAD).unwrap();
+        shared.advanced(Some(0.5));
+        shared.keep_step(0.6).unwrap();
+        // One that is further ahead waits for a slice, and not until the store has caught up.
+        thread::scope(|scope| {
+            let commit = scope.spawn(|| shared.keep_step(0.7));
+            thread::sleep(Duration::from_millis(50));
+            let has_waited = !commit.is_finished();
+            while !commit.is_finished() {
+                shared.advanced(Some(0.5));
+                thread::yield_now();
+            }
+            assert!(has_waited);
+        });
     }
 }

@@ -184,7 +184,7 @@ where
         lacked += left.bytes_since(0);
         let (identity, published, at) = (store.identity(), store.published(), left.position());
         store.mark(journal)?;
-        places.push(Place { identity, published, left: Some(left), at, record });
+        places.push(Place { identity, published, left: Some(left), at, record, turned: at.stamp });
     }
     if lacked > 0 {
         let path = dir.display();

@@ -1,9 +1,11 @@
 //! Making, opening and committing to the store of one actor.
 
+mod write;
+
 use std::collections::VecDeque;
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
+use std::io;
 use std::marker::PhantomData;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -11,10 +13,7 @@ use std::sync::Arc;
 
 use chainring_store::OrderedKey;
 use heed::types::Bytes;
-use heed::{
-    CommitOrAbort, Database, Env, EnvFlags, EnvOpenOptions, MdbError, ReservedSpace, RwTxn,
-    WithoutTls,
-};
+use heed::{CommitOrAbort, Database, Env, EnvFlags, EnvOpenOptions, WithoutTls};
 use rustix::io::{Errno, retry_on_intr};
 use rustix::process::{Resource, getrlimit};
 use serde::Serialize;
@@ -27,10 +26,12 @@ use super::owner::own;
 use super::pages::{self, ABOUT, Fault, Found, Look, RECORD, ROWS, Scrub, Unfinished};
 use super::proof::{Newest, Record, Recorded, Sum};
 use super::rows::{open, seal};
-use super::table::{Frame, Span, changes};
+use super::table::Frame;
 use super::{LmdbStore, Position, decode_key, decode_row};
 use crate::disk::{Disk, DiskError};
 use crate::filesystem::{self, Kind, overwrite_in_place, sync_names};
+pub(crate) use write::AT_ONCE;
+use write::apply;
 
 /// The name that LMDB gives its file in a directory.
 pub const DATA: &str = "data.mdb";
@@ -51,10 +52,8 @@ const AHEAD: u64 = 256 << 20;
 const GRAIN: usize = 64 << 10;
 /// LMDB's number of the commit that makes a store.
 const FIRST_COMMIT: u64 = 1;
-/// A commit that follows a journal takes no more writes than this, where the rows take more pages
-/// than that.
-pub(crate) const MOST_WRITES: u64 = 16 << 10;
-const MOST_PAGES: u64 = 8 << 10;
+/// A store is large when its rows take more leaf pages than this.
+const LARGE: u64 = 8 << 10;
 /// Space for the holes of a file is reserved in pieces of this length.
 const PIECE: u64 = 16 << 20;
 /// How many commits can be looked at at the same time.
@@ -315,14 +314,13 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         self.recorded.map_or(Ok(()), |_| Err(refused()))
     }
 
-    fn try_commit(&mut self, save: &LmdbStore<K, V>) -> Result<(), DiskError> {
+    fn try_commit(&mut self, save: LmdbStore<K, V>) -> Result<(), DiskError> {
         let committed = self.published.newest().at;
         save.follows(&self.published, committed)?;
         if save.position == committed {
             return Ok(());
         }
-        self.published.read(save.position.stamp);
-        self.advance(save, save.position, None)
+        self.advance(save, None, AT_ONCE, drop)
     }
 
     /// Says in the store which journal it is behind, and that it is of this format, unless it says
@@ -332,113 +330,25 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             return Ok(());
         }
         let recorded = self.recorded.unwrap_or(Recorded { journal, record: 0 });
-        let store = self.store();
-        self.advance(&store, store.position, Some(recorded))
+        self.advance(self.store(), Some(recorded), AT_ONCE, drop)
     }
 
-    /// Whether it has so many pages that it [follows](Self::follow) its journal in parts.
+    /// Whether it has so many pages that most writes change one of their own.
     pub(crate) fn is_large(&self) -> bool {
-        self.engine.newest().leaves() > MOST_PAGES
-    }
-
-    /// Commits a save that its journal has up to this record. Calls `advanced` after each commit.
-    ///
-    /// Where a commit of all of it could take much memory, because it changes many pages, there are
-    /// several, each of which is a part of the history: after a crash the journal has the rest.
-    /// With `at_once` there is one, for a save that is in no journal.
-    pub(crate) fn follow(
-        &mut self,
-        save: &LmdbStore<K, V>,
-        recorded: Recorded,
-        at_once: bool,
-        advanced: impl Fn(),
-    ) -> Result<(), DiskError> {
-        save.follows(&self.published, self.published.newest().at)?;
-        self.published.read(save.position.stamp);
-        let in_parts = !at_once && self.is_large();
-        loop {
-            let next = self.published.stamp() + MOST_WRITES;
-            // What ends with the save is all of it, and not a part.
-            let is_part = |at: &Position| *at != save.position && in_parts;
-            let part = save.position_at(next).filter(is_part);
-            let (at, recorded) = match part {
-                Some(part) => (part, self.recorded),
-                None => (save.position, Some(recorded)),
-            };
-            self.advance(save, at, recorded)?;
-            advanced();
-            if at == save.position {
-                return Ok(());
-            }
-        }
-    }
-
-    /// Commits what a save had written when it was there.
-    fn advance(
-        &mut self,
-        save: &LmdbStore<K, V>,
-        at: Position,
-        recorded: Option<Recorded>,
-    ) -> Result<(), DiskError> {
-        let writes = save.since(self.published.newest().at.stamp, at.stamp);
-        let (commit, sum) = loop {
-            match self.write(&writes, recorded) {
-                Ok(written) => break written,
-                Err(EngineError::Lmdb(heed::Error::Mdb(MdbError::MapFull))) => {
-                    self.grow(LARGEST_STEP)?;
-                }
-                Err(why) => return Err(refusal("write to", &self.engine.path, why)),
-            }
-        };
-        (self.sum, self.recorded, self.outdated) = (sum, recorded, None);
-        // A commit to a file that was removed meanwhile is none.
-        self.engine.is_at_its_place()?;
-        self.newest.note(commit);
-        self.engine.committed().map_err(|fault| unusable(&self.engine.path, fault))?;
-        let base = self.engine.snapshot(at, writes.clone());
-        self.published.publish(base.map_err(|why| engine_error("read", &self.engine.path, why))?);
-        self.recent.push_back(Batch { stamp: at.stamp, writes });
-        let oldest = self.engine.live().into_iter().min().unwrap_or(at.stamp);
-        while self.recent.front().is_some_and(|batch| batch.stamp <= oldest) {
-            self.recent.pop_front();
-        }
-        Ok(())
-    }
-
-    /// Writes these in one synced transaction, or none of them. Returns its number, and all rows
-    /// that it leaves.
-    fn write(
-        &self,
-        writes: &[Span],
-        recorded: Option<Recorded>,
-    ) -> Result<(u64, Sum), EngineError> {
-        let Engine { env, tables: Tables { rows, about, main }, .. } = &*self.engine;
-        let parts: Vec<_> = writes.iter().map(Span::open).collect();
-        let changes = changes(&parts);
-        let keys = changes.iter().map(|write| (write.key, write.row.is_none()));
-        self.engine.newest().verify_for(keys)?;
-        let mut txn = env.write_txn()?;
-        let mut sum = self.sum;
-        for write in changes {
-            apply(&mut txn, *rows, &write, &mut sum)?;
-        }
-        if let Some((cluster, kind)) = &self.outdated {
-            let says = About { id: self.identity, cluster: *cluster, kind };
-            about.put(&mut txn, IDENTITY, &says.to_bytes())?;
-        }
-        let map_size = env.info().map_size as u64;
-        let record = Record { commit: txn.id() as u64, map_size, sum, recorded };
-        main.put(&mut txn, RECORD, &record.to_bytes(self.identity.0))?;
-        txn.commit()?;
-        Ok((record.commit, sum))
+        self.engine.newest().leaves() > LARGE
     }
 
     /// Makes the map larger before it is full, by half of what the disk has left at most. So
     /// deletes, and what actors note of them, find room when others have filled the disk. Returns
     /// the length of the map, and how many more bytes the store can take.
     pub(crate) fn look_ahead(&self) -> Result<(u64, u64), DiskError> {
+        self.keep_free(0)
+    }
+
+    /// The same for a commit to come, which takes so many bytes.
+    fn keep_free(&self, needed: u64) -> Result<(u64, u64), DiskError> {
         let LmdbStats { map_bytes, used_bytes, free_bytes, .. } = self.stats()?;
-        let (path, ahead) = (&self.engine.path, AHEAD.min(map_bytes / 4));
+        let (path, ahead) = (&self.engine.path, AHEAD.min(map_bytes / 4) + needed);
         // A map that grew and had no commit then is as short as before at the next start. The file
         // has kept its room.
         let length = length(path).unwrap_or(map_bytes);
@@ -491,7 +401,7 @@ where
 
     fn commit(&mut self, save: LmdbStore<K, V>) -> Result<(), DiskError> {
         self.has_not_failed("write to")?;
-        let result = self.is_alone().and_then(|()| self.try_commit(&save));
+        let result = self.is_alone().and_then(|()| self.try_commit(save));
         self.failed = result.is_err();
         result
     }
@@ -500,6 +410,7 @@ where
     /// newest. Goes on with the [scrub](LmdbDisk::set_scrub_rate).
     fn tend(&mut self) -> Result<(), DiskError> {
         self.newest.settle();
+        self.forget();
         self.engine.is_at_its_place()?;
         if self.failed {
             return Ok(());
@@ -728,7 +639,8 @@ fn make<K: OrderedKey, V: Serialize + DeserializeOwned>(
         let mut sum = Sum::default();
         for (key, row) in first.dump() {
             let seal = seal(&key, Some(&row));
-            apply(txn, rows, &Frame { key: &key, row: Some(&row), seal }, &mut sum)?;
+            sum.add(&key, row.len(), seal);
+            apply(txn, rows, &[Frame { key: &key, row: Some(&row), seal }])?;
         }
         table.put(txn, IDENTITY, &about.to_bytes())?;
         let (commit, map_size) = (txn.id() as u64, env.info().map_size as u64);
@@ -736,34 +648,6 @@ fn make<K: OrderedKey, V: Serialize + DeserializeOwned>(
         main.put(txn, RECORD, &record.to_bytes(about.id.0))?;
         Ok::<_, heed::Error>(CommitOrAbort::<_, ()>::Commit(()))
     })?;
-    Ok(())
-}
-
-/// Makes a write, and counts the row that it removes and the one that it leaves.
-fn apply(
-    txn: &mut RwTxn<'_>,
-    rows: Database<'_, Bytes, Bytes>,
-    &Frame { key, row, seal }: &Frame<'_>,
-    sum: &mut Sum,
-) -> heed::Result<()> {
-    let Some(row) = row else {
-        if let Some(old) = rows.get(txn, key)? {
-            sum.remove_value(key, old);
-            rows.delete(txn, key)?;
-        }
-        return Ok(());
-    };
-    let length = row.len() + 4;
-    let write = |value: &mut ReservedSpace<'_>| {
-        value.write_all(row)?;
-        value.write_all(&seal.to_le_bytes())
-    };
-    sum.add(key, row.len(), seal);
-    // For a key that is new, as those of a log are, the tree is searched once.
-    if let Some(old) = rows.get_or_put_reserved(txn, key, length, write)? {
-        sum.remove_value(key, old);
-        rows.put_reserved(txn, key, length, write)?;
-    }
     Ok(())
 }
 

@@ -11,10 +11,11 @@ use heed::types::Bytes;
 use heed::{Database, Env, MdbError, RoTxn, WithoutTls};
 
 use super::Position;
+use super::cache::Cache;
 use super::gaps::Reader;
 use super::identity::IDENTITY;
 use super::owner::Owner;
-use super::pages::{Commit, Fault};
+use super::pages::{Commit, Fault, Verified};
 use super::rows::{Open, Way, layered, lock};
 use super::table::{Opened, Span, under};
 use crate::disk::DiskError;
@@ -60,6 +61,7 @@ struct Slot {
 struct View {
     undo: Undo,
     commit: Commit,
+    cache: Cache,
     /// Keeps LMDB from reusing the pages of `commit`.
     _txn: RoTxn<'static, WithoutTls>,
 }
@@ -75,8 +77,8 @@ pub(super) struct Batch {
 /// The commit that lies under a handle.
 pub(super) struct Base {
     pub(super) at: Position,
-    /// What the commit wrote, the oldest first. It is still in memory, and what was written lately
-    /// is asked for most.
+    /// The last writes of the commit, the oldest first. They are still in memory, and what was
+    /// written lately is asked for most.
     written: Vec<Span>,
     slot: Arc<Slot>,
     engine: Arc<Engine>,
@@ -119,8 +121,8 @@ impl Engine {
     }
 
     /// Takes note of the commit that was just made, before its snapshot is opened.
-    pub(super) fn committed(&self) -> Result<(), Fault> {
-        let next = self.newest().next()?;
+    pub(super) fn committed(&self, verified: &Verified) -> Result<(), Fault> {
+        let next = self.newest().next(verified)?;
         *lock(&self.newest) = next;
         Ok(())
     }
@@ -147,7 +149,8 @@ impl Engine {
     }
 
     fn view(&self, undo: Undo) -> heed::Result<View> {
-        Ok(View { undo, commit: self.newest(), _txn: self.env.clone().static_read_txn()? })
+        let (commit, cache) = (self.newest(), Cache::default());
+        Ok(View { undo, commit, cache, _txn: self.env.clone().static_read_txn()? })
     }
 
     /// The stamps of the commits that are still looked at.
@@ -277,8 +280,7 @@ impl Base {
         &self.engine.path
     }
 
-    /// What `read` makes of the row at a key, which comes with its hash. Where the commit did not
-    /// write the row, its bytes are the map's own.
+    /// What `read` makes of the row at a key, which comes with its hash.
     pub(super) fn row<T>(
         &self,
         hashed: (&[u8], u64),
@@ -288,12 +290,17 @@ impl Base {
             return Ok(found);
         }
         let (key, _) = hashed;
-        let view = lock(&self.slot.view);
-        let View { undo, commit, .. } = view.as_ref().ok_or_else(closed)?;
+        let mut view = lock(&self.slot.view);
+        let View { undo, commit, cache, .. } = view.as_mut().ok_or_else(closed)?;
         if let Some(row) = undo.get(key) {
             return Ok(read(row.as_deref()));
         }
-        commit.row(key).map(read).map_err(|fault| fault.to_string())
+        if let Some(row) = cache.get(hashed) {
+            return Ok(read(row));
+        }
+        let row = commit.row(key).map_err(|fault| fault.to_string())?;
+        cache.missed(hashed, row);
+        Ok(read(row))
     }
 
     /// Lets `read` go through the rows of a range, under what is in `tables`.

@@ -55,6 +55,7 @@ mod map;
 mod page;
 mod read;
 mod scrub;
+mod verify;
 mod walk;
 
 use std::fmt::{self, Display, Formatter};
@@ -66,6 +67,7 @@ use std::path::Path;
 use super::proof::{Record, Sum};
 pub(super) use read::Commit;
 pub(super) use scrub::Scrub;
+pub(super) use verify::{Verified, Verifier};
 use walk::Walk;
 
 /// What a page may be, in its header.
@@ -237,22 +239,25 @@ fn wrong<T>(page: u64, what: impl Display) -> Result<T, Fault> {
     damaged(format!("page {page} {what}"))
 }
 
+#[inline]
 fn u16_at(bytes: &[u8], at: usize) -> u16 {
-    let mut number = [0; 2];
-    number.copy_from_slice(&bytes[at..at + 2]);
-    u16::from_ne_bytes(number)
+    u16::from_ne_bytes(array_at(bytes, at))
 }
 
+#[inline]
 fn u32_at(bytes: &[u8], at: usize) -> u32 {
-    let mut number = [0; 4];
-    number.copy_from_slice(&bytes[at..at + 4]);
-    u32::from_ne_bytes(number)
+    u32::from_ne_bytes(array_at(bytes, at))
 }
 
+#[inline]
 fn u64_at(bytes: &[u8], at: usize) -> u64 {
-    let mut number = [0; 8];
-    number.copy_from_slice(&bytes[at..at + 8]);
-    u64::from_ne_bytes(number)
+    u64::from_ne_bytes(array_at(bytes, at))
+}
+
+/// Callers have checked that the bytes are there.
+#[inline]
+fn array_at<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
+    *bytes[at..].first_chunk().expect("the bytes of a number")
 }
 
 /// A meta page: where a commit begins.

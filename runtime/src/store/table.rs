@@ -22,6 +22,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 use std::sync::{
     Arc, LazyLock, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard,
+    TryLockError,
 };
 
 use hashbrown::HashTable;
@@ -42,8 +43,7 @@ const SMALL: usize = 256 << 10;
 const ROOM: usize = FULL + SMALL;
 
 /// The room of tables that have gone, emptied. The allocator would give it back to the system, and
-/// the next table would have to ask for each of its pages. A file of the journal fills two tables,
-/// and they go together.
+/// the next table would have to ask for each of its pages. The tables of a commit go together.
 static SPARE: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
 const MOST_SPARE: usize = 2;
 
@@ -161,9 +161,17 @@ impl Table {
         writes.place(self.count(upto)) - writes.place(self.count(from))
     }
 
-    /// The way to write behind `tip`, if this table ends there and has room.
-    pub fn writer(&self, tip: Position) -> Option<Writer<'_>> {
-        let writes = self.writes.write().unwrap_or_else(PoisonError::into_inner);
+    /// The way to write behind `tip`, if this table ends there and has room. Where it is being read,
+    /// `gives_way` says whether that may take long; then there is none either.
+    pub fn writer(&self, tip: Position, gives_way: impl Fn() -> bool) -> Option<Writer<'_>> {
+        let writes = match self.writes.try_write() {
+            Ok(writes) => writes,
+            Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
+            Err(TryLockError::WouldBlock) if gives_way() => return None,
+            Err(TryLockError::WouldBlock) => {
+                self.writes.write().unwrap_or_else(PoisonError::into_inner)
+            }
+        };
         let is_tip = self.start.stamp + writes.marks.len() as u64 == tip.stamp;
         let writer = Writer { writes, tip };
         (is_tip && writer.writes.bytes.len() < FULL).then_some(writer)
@@ -359,6 +367,7 @@ impl Kinds {
 }
 
 /// The key in the frame at this place.
+#[inline]
 fn key_at(bytes: &[u8], at: u32) -> &[u8] {
     let at = at as usize;
     let length = u16::from_le_bytes([bytes[at + HEAD], bytes[at + HEAD + 1]]);
@@ -567,7 +576,7 @@ mod tests {
             let rows = SMALL / 1000 + 50;
             for number in 0..rows {
                 let row = |to: &mut Vec<u8>| to.write_all(&[fill; 1000]);
-                tip = table.writer(tip).unwrap().put(&key(number), row).unwrap();
+                tip = table.writer(tip, || false).unwrap().put(&key(number), row).unwrap();
             }
             assert_eq!(table.read().bytes.capacity(), ROOM);
             let part = table.part(0, tip.stamp);

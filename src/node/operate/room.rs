@@ -22,7 +22,7 @@ use tokio::time::{MissedTickBehavior, interval};
 /// How often it looks.
 const LOOK: Duration = Duration::from_millis(250);
 
-/// A disk with less room than this is nearly full. Stores follow what is acknowledged within two
+/// A disk with less room than this is nearly full. Stores follow what is acknowledged within four
 /// seconds, and every node knows of it within another. What clients add until then has to fit, and
 /// afterwards what deletes need.
 const LEAST: u64 = 256 << 20;

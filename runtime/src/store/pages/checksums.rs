@@ -12,6 +12,7 @@ use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::map::{Map, Nodes};
+use super::verify::Verified;
 use super::{BRANCH, Fault, LEAF, NO_PAGE, Tree, u16_at, wrong};
 
 /// The children of a branch page. The root of a tree is the only child of one that is in no file.
@@ -86,14 +87,23 @@ impl Branch {
             Some(checksum) => Ok(*checksum),
             None => wrong(page, "is in the tree of rows, and was not when the file was checked"),
         };
-        Branch::default().follow(map, 0, tree, of)
+        Branch::default().follow(map, 0, tree, &Verified::new(), of)
     }
 
     /// The checksums of the tree that a commit has made of this one, which is `depth` pages deep.
     ///
     /// An error if a page that the commit has replaced is damaged: the damage is in its copy.
-    pub fn next(&self, map: &Map, depth: u16, tree: &Tree) -> Result<Self, Fault> {
-        self.follow(map, depth, tree, |page, kind| Ok(checksum(map.page(page, kind)?.bytes)))
+    /// Those that were `verified` for the commit are not looked at again.
+    pub fn next(
+        &self,
+        map: &Map,
+        depth: u16,
+        tree: &Tree,
+        verified: &Verified,
+    ) -> Result<Self, Fault> {
+        self.follow(map, depth, tree, verified, |page, kind| {
+            Ok(checksum(map.page(page, kind)?.bytes))
+        })
     }
 
     /// Compares the trees level by level, below the pages that they do not share. LMDB reuses no
@@ -103,6 +113,7 @@ impl Branch {
         map: &Map,
         depth: u16,
         tree: &Tree,
+        verified: &Verified,
         checksum_of: impl Fn(u64, u16) -> Result<u32, Fault>,
     ) -> Result<Self, Fault> {
         let mut was_used = vec![0_u64; map.length / map.page_size / 64 + 1];
@@ -144,7 +155,9 @@ impl Branch {
             }
             levels.extend(is_level.then_some(level));
             for old in gone.into_iter().chain(old) {
-                old.read(map, kind)?;
+                if !verified.contains(&old.page) {
+                    old.read(map, kind)?;
+                }
                 replaced.extend(old.branch.map(|branch| &**branch));
             }
         }

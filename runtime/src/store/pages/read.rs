@@ -8,7 +8,7 @@
 //!   can only lead it to another leaf of this commit, and there the key is beyond the first or the
 //!   last. Only then are the branches verified.
 //! - A scan verifies every page that it passes.
-//! - A commit, which is LMDB's work, has the pages verified first that LMDB will read.
+//! - A commit, which is LMDB's work, has the pages verified first that LMDB will read (`verify`).
 
 use std::fs::File;
 use std::iter;
@@ -20,6 +20,7 @@ use xxhash_rust::xxh3::Xxh3Default;
 use super::checksums::{Branch, Known, checksum};
 use super::map::{Map, Nodes};
 use super::page::Node;
+use super::verify::Verified;
 use super::walk::Walk;
 use super::{
     ABOUT, BRANCH, DEEPEST, Fault, IN_PAGES, LEAF, META_END, Meta, OVERFLOW, PAGE_HEAD, ROWS, TREE,
@@ -78,8 +79,8 @@ impl Commit {
         Ok(Commit { map, ..self.clone() })
     }
 
-    /// The commit that was just made on top of this one.
-    pub fn next(&self) -> Result<Self, Fault> {
+    /// The commit that was just made on top of this one, for which these pages were verified.
+    pub fn next(&self, verified: &Verified) -> Result<Self, Fault> {
         let (map, number) = (self.map.clone(), self.meta.commit + 1);
         let page = number & 1;
         let meta = meta(page, map.bytes(page, META_END)?, map.page_size as u32, map.length as u64)?;
@@ -93,7 +94,8 @@ impl Commit {
             _ => wrong(main.number, format_args!("does not name the table `{name}`")),
         };
         let (rows, about) = (table(ROWS)?, table(ABOUT)?);
-        let checksums = self.checksums.as_ref().map(|old| old.next(&map, self.rows.depth, &rows));
+        let checksums =
+            self.checksums.as_ref().map(|old| old.next(&map, self.rows.depth, &rows, verified));
         let checksums = checksums.transpose()?.map(Arc::new);
         Commit { map, meta, rows, about, checksums, bookkeeping: 0 }.with_bookkeeping()
     }
@@ -106,6 +108,11 @@ impl Commit {
     /// The number of leaf pages that the rows take.
     pub fn leaves(&self) -> u64 {
         self.rows.leaves
+    }
+
+    /// How many bytes a page has.
+    pub fn page_size(&self) -> usize {
+        self.map.page_size
     }
 
     /// The length of the map, how many of its bytes were ever used, and how many the rows take.
@@ -175,43 +182,6 @@ impl Commit {
         })
     }
 
-    /// Verifies what LMDB reads to write these keys on top of this commit, which is the newest.
-    /// They come in ascending order, each with whether it is deleted.
-    pub fn verify_for<'a>(
-        &self,
-        writes: impl Iterator<Item = (&'a [u8], bool)>,
-    ) -> Result<(), Fault> {
-        self.verify_bookkeeping()?;
-        let mut verified = hashbrown::HashSet::new();
-        let mut verify = |known: &Known<'_>| match verified.insert(known.page) {
-            true => known.verify(self.map.bytes(known.page, self.map.page_size)?),
-            false => Ok(()),
-        };
-        // The leaf of the last key, and how many of its bytes the writes may leave.
-        let mut left = (0, 0);
-        for (key, is_deleted) in writes {
-            let Some(leaf) = self.descend(key, |known, _, _| verify(known))? else { break };
-            verify(&leaf)?;
-            let leaf = self.map.page(leaf.page, LEAF)?;
-            let (at, true) = leaf.search(key)? else { continue };
-            let node = leaf.node(at)?;
-            if node.flags & IN_PAGES != 0 {
-                let first = u64_at(node.data, 0);
-                self.verify_run(first, self.map.bytes(first, PAGE_HEAD)?, node.length)?;
-            }
-            let before = if left.0 == leaf.number { left.1 } else { leaf.used() };
-            left = (leaf.number, before.saturating_sub(node.size()));
-            // LMDB fills up a page that is less than a quarter full from a neighbour.
-            if is_deleted && left.1 < self.map.page_size / 3 {
-                self.descend(key, |known, branch, at| {
-                    let mut beside = at.saturating_sub(1)..branch.count.min(at + 2);
-                    beside.try_for_each(|at| verify(&known.child(branch, at)?))
-                })?;
-            }
-        }
-        Ok(())
-    }
-
     /// Verifies what LMDB keeps beside the rows. For the newest commit only.
     pub fn verify_bookkeeping(&self) -> Result<(), Fault> {
         if self.bookkeeping()? == self.bookkeeping {
@@ -237,7 +207,7 @@ impl Commit {
     }
 
     /// The leaf in which a key belongs. `passed` gets each branch, and the index of the child.
-    fn descend<'a>(
+    pub(super) fn descend<'a>(
         &'a self,
         key: &[u8],
         mut passed: impl FnMut(&Known<'a>, &Nodes<'a>, usize) -> Result<(), Fault>,

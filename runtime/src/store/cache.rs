@@ -1,0 +1,95 @@
+//! Copies of rows that were read from one commit of LMDB.
+//!
+//! A read from LMDB searches a tree and verifies a whole page. A row that is read again comes from
+//! here. A commit never changes, so no copy goes out of date; they go with their commit.
+
+use hashbrown::HashTable;
+
+use super::table::hash;
+
+/// So many reads of a commit are not kept: a store that is seldom read takes no memory for it.
+const FIRST: usize = 1024;
+/// How many bytes are kept at most. [`ENTRY`] of them count for the index of each row.
+const MOST: usize = 20 << 20;
+const ENTRY: usize = 32;
+/// Longer rows are not kept.
+const LONGEST: usize = 1024;
+/// A full cache starts again after this many reads that it has missed for each of its rows.
+const MISSES: usize = 8;
+
+#[derive(Default)]
+pub(super) struct Cache {
+    /// Keys, each with its row behind it.
+    bytes: Vec<u8>,
+    entries: HashTable<Entry>,
+    /// How many reads it has missed.
+    misses: usize,
+}
+
+struct Entry {
+    at: u32,
+    key: u16,
+    /// `None` where the key has no row.
+    row: Option<u16>,
+}
+
+impl Entry {
+    fn key<'a>(&self, bytes: &'a [u8]) -> &'a [u8] {
+        &bytes[self.at as usize..][..usize::from(self.key)]
+    }
+}
+
+impl Cache {
+    /// What the commit has at a key, which comes with its hash, if that is known.
+    pub fn get(&self, (key, hash): (&[u8], u64)) -> Option<Option<&[u8]>> {
+        let entry = self.entries.find(hash, |entry| entry.key(&self.bytes) == key)?;
+        let behind = &self.bytes[entry.at as usize + key.len()..];
+        Some(entry.row.map(|length| &behind[..usize::from(length)]))
+    }
+
+    /// Notes what the commit has at a key that was not known.
+    pub fn missed(&mut self, (key, hashed): (&[u8], u64), row: Option<&[u8]>) {
+        let Cache { bytes, entries, misses } = self;
+        *misses += 1;
+        let length = row.map_or(0, <[u8]>::len);
+        if *misses <= FIRST || length > LONGEST {
+            return;
+        }
+        if bytes.len() + ENTRY * entries.len() + key.len() + length > MOST {
+            if *misses > MISSES * entries.len() {
+                *self = Cache::default();
+            }
+            return;
+        }
+        let (at, length) = (bytes.len() as u32, row.map(|_| length as u16));
+        let entry = Entry { at, key: key.len() as u16, row: length };
+        bytes.extend_from_slice(key);
+        bytes.extend_from_slice(row.unwrap_or_default());
+        entries.insert_unique(hashed, entry, |entry| hash(entry.key(bytes)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn it_is_bounded_and_comes_to_have_what_is_read_last() {
+        let mut cache = Cache::default();
+        let mut is_known = |number: u32| {
+            let (key, row) = (number.to_be_bytes(), [number as u8; LONGEST + 1]);
+            let row = [None, Some(&row[..0]), Some(&row[1..]), Some(&row[..])][number as usize % 4];
+            let hashed = (&key[..], hash(&key));
+            let found = cache.get(hashed).inspect(|found| assert_eq!(*found, row)).is_some();
+            if !found {
+                cache.missed(hashed, row);
+            }
+            assert!(cache.bytes.len() <= MOST);
+            found
+        };
+        assert!(!(0..100_000).any(&mut is_known));
+        assert_eq!([2000, 2001, 2002, 2003].map(&mut is_known), [true, true, true, false]);
+        assert!(!is_known(200_002) && !is_known(200_002), "it is full");
+        assert!((0..1_000_000).any(|_| is_known(200_002)));
+    }
+}

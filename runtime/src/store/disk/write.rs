@@ -1,0 +1,206 @@
+//! Bringing LMDB up to date with a save.
+//!
+//! The last write of each key goes to LMDB in the order of keys, so each page is copied once. LMDB
+//! keeps a transaction's pages in memory, and syncs them all at once. So writes that a journal has
+//! go in *slices*, a transaction for each range of keys. After a crash LMDB may have some slices
+//! and not others. Only the last one says that the store contains the journal's records, so a start
+//! makes all of those writes again, in order, which leaves the same rows whatever was there. No
+//! handle sees a slice: the commit is published after the last one.
+
+use std::io::Write;
+
+use chainring_store::OrderedKey;
+use heed::types::Bytes;
+use heed::{Database, MdbError, PutFlags, ReservedSpace, RwTxn};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::{About, LARGEST_STEP, LmdbDisk, engine_error, refusal, unusable};
+use crate::disk::DiskError;
+use crate::store::engine::{Batch, Engine, EngineError, Tables};
+use crate::store::identity::IDENTITY;
+use crate::store::pages::{RECORD, Verified, Verifier};
+use crate::store::proof::{Record, Recorded, Sum};
+use crate::store::table::{FULL, Frame, Span, changes};
+use crate::store::{LmdbStore, Position};
+
+/// The size of a slice that takes all writes.
+pub(crate) const AT_ONCE: usize = usize::MAX;
+/// For more writes than this the map grows beforehand. A map that moves between two slices has to
+/// keep the old rows of all their keys in memory.
+const MANY: u64 = 16 << 10;
+/// So many bytes of a commit's newest writes stay in memory for reads.
+const KEPT: usize = FULL + FULL / 2;
+
+/// A transaction that was committed.
+struct Slice {
+    commit: u64,
+    /// How many of the changes it has dealt with.
+    changes: usize,
+    /// All rows that it leaves.
+    sum: Sum,
+    recorded: Option<Recorded>,
+    verified: Verified,
+}
+
+impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
+    /// Commits a save, in slices that change about `slice` bytes of pages. With the last one the
+    /// store says `recorded` of its journal. `advanced` is told after each which share is done.
+    pub(crate) fn advance(
+        &mut self,
+        save: LmdbStore<K, V>,
+        recorded: Option<Recorded>,
+        slice: usize,
+        advanced: impl Fn(f64),
+    ) -> Result<(), DiskError> {
+        let (from, at) = (self.published.newest().at, save.position);
+        save.follows(&self.published, from)?;
+        self.published.read(at.stamp);
+        let writes = save.since(from.stamp, at.stamp);
+        // It may stand on an older commit, whose pages LMDB cannot use again meanwhile.
+        drop(save);
+        self.forget();
+        if slice != AT_ONCE && at.stamp - from.stamp > MANY {
+            self.make_room(&writes)?;
+        }
+        let mut done = 0;
+        'map: loop {
+            let parts: Vec<_> = writes.iter().map(Span::open).collect();
+            let changes = changes(&parts);
+            loop {
+                let written = match self.write(&changes[done..], slice, recorded) {
+                    Ok(written) => written,
+                    Err(EngineError::Lmdb(heed::Error::Mdb(MdbError::MapFull))) => break,
+                    Err(why) => return Err(refusal("write to", &self.engine.path, why)),
+                };
+                if done == 0 {
+                    self.recent.push_back(Batch { stamp: at.stamp, writes: writes.clone() });
+                }
+                done += written.changes;
+                self.note(written)?;
+                if done == changes.len() {
+                    break 'map;
+                }
+                self.forget();
+                advanced(done as f64 / changes.len() as f64);
+            }
+            // Growing reads the tables, too.
+            drop(changes);
+            drop(parts);
+            self.grow(LARGEST_STEP)?;
+        }
+        self.publish(at, writes)?;
+        advanced(1.0);
+        Ok(())
+    }
+
+    /// Lets go of the commits that no snapshot is older than.
+    pub(super) fn forget(&mut self) {
+        let oldest = self.engine.live().into_iter().min().unwrap_or(u64::MAX);
+        self.recent.retain(|batch| batch.stamp > oldest);
+    }
+
+    /// Makes the map large enough for these writes, if the disk has room.
+    fn make_room(&self, writes: &[Span]) -> Result<(), DiskError> {
+        let (mut rows, mut bytes) = (0, 0);
+        for span in writes {
+            for write in span.open().newest() {
+                rows += 1;
+                bytes += write.row.map_or(0, |row| write.key.len() + row.len());
+            }
+        }
+        let newest = self.engine.newest();
+        let copied = newest.leaves().min(rows) * newest.page_size() as u64;
+        self.keep_free(copied + copied / 2 + 2 * bytes as u64).map(drop)
+    }
+
+    /// Writes the first of these changes in one synced transaction, or none of them.
+    fn write(
+        &self,
+        changes: &[Frame<'_>],
+        slice: usize,
+        recorded: Option<Recorded>,
+    ) -> Result<Slice, EngineError> {
+        let Engine { env, tables: Tables { rows, about, main }, .. } = &*self.engine;
+        let newest = self.engine.newest();
+        let (mut verifier, mut sum) = (Verifier::new(&newest)?, self.sum);
+        let (mut writes, mut taken, mut bytes) = (Vec::new(), 0, 0);
+        for write in changes {
+            let old = verifier.verify(write.key, write.row.is_none())?;
+            old.inspect(|old| sum.remove_value(write.key, old));
+            write.row.inspect(|row| sum.add(write.key, row.len(), write.seal));
+            if old.is_some() || write.row.is_some() {
+                writes.push(*write);
+            }
+            let length = write.row.map_or(0, |row| write.key.len() + row.len());
+            // A short row takes the place of the old one.
+            let is_short = length < newest.page_size() / 2;
+            bytes += length.saturating_sub(old.filter(|_| is_short).map_or(0, <[u8]>::len));
+            taken += 1;
+            if bytes + verifier.verified.len() * newest.page_size() >= slice {
+                break;
+            }
+        }
+        let recorded = if taken == changes.len() { recorded } else { self.recorded };
+        let mut txn = env.write_txn()?;
+        apply(&mut txn, *rows, &writes)?;
+        if let Some((cluster, kind)) = &self.outdated {
+            let says = About { id: self.identity, cluster: *cluster, kind };
+            about.put(&mut txn, IDENTITY, &says.to_bytes())?;
+        }
+        let (commit, map_size) = (txn.id() as u64, env.info().map_size as u64);
+        let record = Record { commit, map_size, sum, recorded };
+        main.put(&mut txn, RECORD, &record.to_bytes(self.identity.0))?;
+        txn.commit()?;
+        Ok(Slice { commit, changes: taken, sum, recorded, verified: verifier.verified })
+    }
+
+    fn note(&mut self, slice: Slice) -> Result<(), DiskError> {
+        (self.sum, self.recorded, self.outdated) = (slice.sum, slice.recorded, None);
+        // A commit to a file that was removed meanwhile is none.
+        self.engine.is_at_its_place()?;
+        self.newest.note(slice.commit);
+        self.engine.committed(&slice.verified).map_err(|fault| unusable(&self.engine.path, fault))
+    }
+
+    /// Lets handles move to the newest commit, which has these writes.
+    fn publish(&mut self, at: Position, mut writes: Vec<Span>) -> Result<(), DiskError> {
+        while writes.iter().map(Span::bytes).sum::<usize>() > KEPT {
+            writes.remove(0);
+        }
+        let base = self.engine.snapshot(at, writes);
+        self.published.publish(base.map_err(|why| engine_error("read", &self.engine.path, why))?);
+        self.forget();
+        Ok(())
+    }
+}
+
+/// Makes writes that come in ascending order of keys.
+pub(super) fn apply(
+    txn: &mut RwTxn<'_>,
+    rows: Database<'_, Bytes, Bytes>,
+    writes: &[Frame<'_>],
+) -> heed::Result<()> {
+    for run in writes.chunk_by(|one, next| one.row.is_some() && next.row.is_some()) {
+        if let [Frame { key, row: None, .. }] = run {
+            rows.delete(txn, key)?;
+            continue;
+        }
+        // A cursor looks in the page of its last key before it searches from the root.
+        let mut cursor = rows.iter_mut(txn)?;
+        for &Frame { key, row, seal } in run {
+            let row = row.unwrap_or_default();
+            let write = |value: &mut ReservedSpace<'_>| {
+                value.write_all(row)?;
+                value.write_all(&seal.to_le_bytes())
+            };
+            // SAFETY: neither key nor row is borrowed from LMDB, and nothing was read through this
+            // transaction. Without the flag `CURRENT` this is a put at any key.
+            #[allow(unsafe_code)]
+            unsafe {
+                cursor.put_current_reserved_with_flags(PutFlags::empty(), key, row.len() + 4, write)
+            }?;
+        }
+    }
+    Ok(())
+}

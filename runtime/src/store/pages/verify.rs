@@ -1,0 +1,67 @@
+//! What LMDB will read to make a commit, verified before it does.
+
+use hashbrown::HashSet;
+
+use super::checksums::Known;
+use super::map::Nodes;
+use super::read::Commit;
+use super::{Fault, IN_PAGES, LEAF, PAGE_HEAD, u64_at};
+
+/// The numbers of pages that were verified for a commit.
+pub(in crate::store) type Verified = HashSet<u64>;
+
+/// Goes through the keys of a commit to come, in ascending order.
+pub(in crate::store) struct Verifier<'a> {
+    commit: &'a Commit,
+    pub verified: Verified,
+    /// The leaf of the last key, and how many of its bytes the writes may leave.
+    leaf: Option<(Nodes<'a>, usize)>,
+}
+
+impl<'a> Verifier<'a> {
+    /// For writes on top of this commit, which is the newest.
+    pub fn new(commit: &'a Commit) -> Result<Self, Fault> {
+        commit.verify_bookkeeping()?;
+        Ok(Verifier { commit, verified: Verified::new(), leaf: None })
+    }
+
+    /// Verifies what LMDB reads to write or delete a key. Returns the value that the key has.
+    pub fn verify(&mut self, key: &[u8], is_deleted: bool) -> Result<Option<&'a [u8]>, Fault> {
+        let Verifier { commit, verified, leaf: last } = self;
+        let (commit, map) = (*commit, &commit.map);
+        let mut verify = |known: &Known<'_>| match verified.insert(known.page) {
+            true => known.verify(map.bytes(known.page, map.page_size)?),
+            false => Ok(()),
+        };
+        let (leaf, left) = match *last {
+            Some((leaf, left)) if key <= leaf.node(leaf.count - 1)?.key => (leaf, left),
+            before => {
+                let Some(leaf) = commit.descend(key, |known, _, _| verify(known))? else {
+                    return Ok(None);
+                };
+                verify(&leaf)?;
+                let leaf = map.page(leaf.page, LEAF)?;
+                before.filter(|(same, _)| same.number == leaf.number).unwrap_or((leaf, leaf.used()))
+            }
+        };
+        *last = Some((leaf, left));
+        let (at, true) = leaf.search(key)? else { return Ok(None) };
+        let node = leaf.node(at)?;
+        let left = left.saturating_sub(node.size());
+        *last = Some((leaf, left));
+        // LMDB fills up a page that is less than a quarter full from a neighbour.
+        if is_deleted && left < map.page_size / 3 {
+            commit.descend(key, |known, branch, at| {
+                let mut beside = at.saturating_sub(1)..branch.count.min(at + 2);
+                beside.try_for_each(|at| verify(&known.child(branch, at)?))
+            })?;
+        }
+        if node.flags & IN_PAGES == 0 {
+            return Ok(Some(node.data));
+        }
+        let first = u64_at(node.data, 0);
+        let run = map.bytes(first, PAGE_HEAD + node.length)?;
+        commit.verify_run(first, run, node.length)?;
+        Ok(Some(&run[PAGE_HEAD..]))
+    }
+}
