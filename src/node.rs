@@ -394,7 +394,8 @@ impl<P: Operate> Running<P> {
         beside.spawn(watch_clocks(Arc::clone(&context), clocks));
         beside.spawn(links::tell(Arc::clone(&context)));
         beside.spawn(watch_disks(Arc::clone(&context)));
-        // Actors that are led answer when they are told to.
+        // Actors that are led take the steps of a model of operations, and answer when told to.
+        let chains = if is_led { None } else { P::chains(&context, &mut beside) };
         if !is_led {
             beside.spawn(watch_contact(Arc::clone(&context)));
         }
@@ -403,12 +404,17 @@ impl<P: Operate> Running<P> {
         let (coordinator, server, resp) = (node.coordinator(), None, node.resp);
         let loops = Loops::start(cluster.loops).map_err(NodeError::Loops)?;
         Running { actors, inboxes, coordinator, farewell, transport, server, loops, beside, resp }
-            .open(context, terms)
+            .open(Front::of(Arc::clone(&context), chains), &context, terms)
             .await
     }
 
     /// Waits until the actors have started, and opens the front door.
-    async fn open(mut self, context: Arc<Context<P>>, terms: Terms) -> Result<Self, NodeError> {
+    async fn open(
+        mut self,
+        front: Front<P>,
+        context: &Context<P>,
+        terms: Terms,
+    ) -> Result<Self, NodeError> {
         let opened = async {
             for door in &context.doors {
                 door.opened().await;
@@ -423,7 +429,7 @@ impl<P: Operate> Running<P> {
         }
         let address = self.resp;
         let failed = |source| NodeError::Resp { address, source };
-        let server = Server::bind(address, Front::of(context), terms).await.map_err(failed)?;
+        let server = Server::bind(address, front, terms).await.map_err(failed)?;
         self.resp = server.local_addr().map_err(failed)?;
         self.server = Some(server.on(self.loops.handles.clone()));
         Ok(self)

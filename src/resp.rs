@@ -1,20 +1,20 @@
 //! The RESP front door: any Redis client can talk to a node.
 //!
-//! A [`Server`] listens on a TCP port, speaks RESP2 and RESP3, and hands each operation on a key to
-//! a [`Service`], which is the cluster: in a node the gateway actor, in a test a map behind a lock.
-//! What an operation *means* is not decided here. `GET`, `SET`, `DEL`, `INCR` and so on are
-//! translated into [`Op`]s and their [`Outcome`]s back into replies. Three rules make the
-//! translation honest.
+//! A [`Server`] listens on a TCP port, speaks RESP2 and RESP3, and hands commands to a [`Service`],
+//! which is the cluster. What a command *means* is not decided here. There are two ways:
 //!
-//! **Order.** The replies of a connection come in the order of its commands. Operations on the
-//! *same* key of one connection happen in the order in which they were sent: each begins when the
-//! one before it has its outcome. Operations on *different* keys run side by side, so a pipeline
-//! fills the cluster instead of waiting for one round trip after the other. Every key is
-//! linearizable; a connection's operations on several keys are not a transaction, and neither are
-//! `MGET`, `MSET`, `DEL k…` and `EXISTS k…`, which are one operation for each of their keys. A
-//! pipelined command on another key may therefore take effect before an earlier one: wait for the
-//! reply where that matters, as one does between any two keys of a sharded Redis. `SCAN`, `KEYS`
-//! and `DBSIZE` wait for every operation sent before them, and hold up those sent after.
+//! - **Batches**, where the service has [`Chains`]. A command travels as its words, and the chain
+//!   executes it by [`chainring_commands`]. Each command, transaction and script is atomic. The
+//!   commands of a connection take effect in the order in which they were sent, across all keys of
+//!   a chain.
+//! - **Operations**, for a ring and any other service. `GET`, `SET`, `DEL`, `INCR` and a few more
+//!   are translated into [`Op`]s, and their [`Outcome`]s back into replies. Operations of one
+//!   connection on the *same* key happen in order, and those on different keys side by side.
+//!   `MGET`, `MSET`, `DEL k…` and `EXISTS k…` are one operation for each key. (They are split in
+//!   the same way where they span chains, or are too large for one batch.)
+//!
+//! Replies come in the order of the commands. `SCAN`, `KEYS` and `FLUSHALL` wait for every command
+//! sent before them, and hold up those sent after.
 //!
 //! **Three kinds of answers.** An operation that was refused changed nothing, and the reply is what
 //! Redis' would be, or one of the errors below. An operation whose deadline passed is neither done
@@ -34,11 +34,11 @@
 //! (`MSET`, `DEL`), or how many could not be read (`MGET`, `EXISTS`). When one key could not be
 //! read, no further one is asked for.
 //!
-//! **What is refused takes with it what depends on it.** There are no transactions: `MULTI` is
+//! **What is refused takes with it what depends on it.** Without batches, `MULTI` is
 //! refused, and so is every command up to `EXEC` or `DISCARD`. `CLIENT REPLY` is carried out, since
 //! without it replies would be taken for those of other commands.
 //!
-//! **The value before.** There is no operation that writes and returns what was there, so
+//! **The value before**, without batches. There is no operation that writes and returns what was there, so
 //! `SET … GET` and `GETSET` are put together of several, as an
 //! [`Exchange`](chainring_model::front::Exchange) says, and are one linearizable operation all the
 //! same. An exchange that loses to other writers again and again is given up after
@@ -69,22 +69,25 @@
 //! between a connection and its socket.
 
 mod budget;
+mod chains;
 mod client;
 mod command;
 mod commands;
 mod connection;
 mod cursor;
 mod fold;
-mod glob;
 mod group;
 mod guard;
+mod item;
 mod job;
+mod keyspace;
 mod left_out;
 mod manual;
 mod memo;
 mod password;
 mod server;
 mod service;
+mod settings;
 mod shared;
 mod socket;
 mod syntax;
@@ -95,6 +98,8 @@ mod window;
 mod wire;
 mod words;
 
+pub use chains::Chains;
+pub(crate) use chains::{Backend, Events, Failure, Run};
 pub use guard::Guard;
 pub use manual::commands_md;
 pub use password::PasswordHash;
@@ -129,6 +134,13 @@ pub trait Service: Clone + Send + Sync + 'static {
     /// happened is [`Outcome::Unknown`], and a read, or a write that never can, is refused as
     /// [`Unavailable`](chainring_model::kv::Refusal::Unavailable).
     fn call(&self, key: Key, op: Op, reads: Reads) -> impl Future<Output = Outcome> + Send;
+
+    /// The chains behind it, if they execute batches. Then every command on keys goes that way, and
+    /// otherwise by [`call`](Self::call), [`scan`](Self::scan) and [`size`](Self::size). A server
+    /// asks once.
+    fn chains(&self) -> Option<Chains> {
+        None
+    }
 
     /// How long an operation may take once it was sent.
     fn deadline(&self) -> Duration {

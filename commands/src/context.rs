@@ -180,6 +180,14 @@ impl<'a> Context<'a> {
             return Err("ERR This Redis command is not allowed from script".into());
         }
         self.permit(spec, words).map_err(|why| format!("ERR ACL failure in script: {why}"))?;
+        if let Some((placement, chain)) = self.header.home
+            && (spec.keys(words).any(|place| placement.place(words[place]) != chain)
+                || matches!(spec.name(), "keys" | "scan" | "dbsize" | "publish" | "spublish"))
+        {
+            return Err(
+                "ERR Script attempted to access a key of another chain, or all chains".into()
+            );
+        }
         if caller.read_only && spec.needs_write() {
             return Err("ERR Write commands are not allowed from read-only scripts.".into());
         }

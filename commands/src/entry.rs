@@ -80,8 +80,8 @@ pub fn execute(runs: &[&[u8]], scripts: &[&[u8]], index: u64, rows: &dyn Rows) -
 
 /// Executes a run that is expected only to read, and returns the answers to a prefix of its items.
 ///
-/// The answers take at most `room` bytes. A caller that passes [`READ_REPLY_BYTES`] or more always
-/// gets an answer to the first item.
+/// No further item is answered once the answers have `room` bytes. One answer has at most
+/// [`READ_REPLY_BYTES`].
 pub fn read(run: &[u8], rows: &dyn Rows, room: usize) -> Vec<u8> {
     let mut out = Vec::new();
     let Some(run) = Run::decode(run) else { return out };
@@ -100,10 +100,6 @@ pub fn read(run: &[u8], rows: &dyn Rows, room: usize) -> Vec<u8> {
                 Error::NeedsWrite => put_needs_write(&mut out),
                 _ => put_too_large(&mut out),
             }
-        }
-        if out.len() > room {
-            out.truncate(start);
-            break;
         }
         if outcome != Ok(true) {
             break;

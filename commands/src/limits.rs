@@ -23,7 +23,7 @@ pub const READ_REPLY_BYTES: usize = 12 << 20;
 
 /// The most work of one item. A row in a range costs 1, a row that is read by its key or written
 /// costs 2, and every 512 bytes that are read cost 1 more.
-pub const ITEM_WORK: usize = 250_000;
+pub const ITEM_WORK: usize = 140_000;
 
 /// An entry, or a run that is read, takes no further item after this much work.
 pub const ENTRY_TARGET_WORK: usize = 50_000;

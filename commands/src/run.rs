@@ -2,6 +2,7 @@
 
 use crate::codec::{Reader, put_bytes, put_counted, put_list, put_optional};
 use crate::limits::DATABASES;
+use crate::placement::Placement;
 use std::ops::Range;
 
 const COMMAND: u8 = 0;
@@ -34,6 +35,8 @@ pub struct Header<'a> {
     pub rights: Rights<'a>,
     /// A number that differs from run to run. It seeds commands such as `SRANDMEMBER`.
     pub seed: u64,
+    /// In a cluster of several chains: how keys are placed, and which chain this is.
+    pub home: Option<(Placement, u32)>,
 }
 
 /// A user's rights. The default allows everything.
@@ -68,7 +71,7 @@ impl RunWriter {
     /// Starts a run without items.
     pub fn new(header: &Header) -> Self {
         let mut out = Vec::with_capacity(256);
-        let Header { now, resp3, hides_due, full, rights, seed } = header;
+        let Header { now, resp3, hides_due, full, rights, seed, home } = header;
         let flags = [now.is_some(), *resp3, *hides_due, rights.may_read, rights.may_write];
         out.push(flags.iter().rev().fold(0, |bits, flag| bits << 1 | u8::from(*flag)));
         out.extend_from_slice(&now.unwrap_or(0).to_be_bytes());
@@ -79,7 +82,22 @@ impl RunWriter {
         if let Some(patterns) = &rights.patterns {
             put_list(&mut out, patterns);
         }
+        out.push(home.is_some().into());
+        if let Some((placement, chain)) = home {
+            out.extend([placement.chains, *chain].iter().flat_map(|number| number.to_be_bytes()));
+            out.push(placement.hash_tags.into());
+        }
         RunWriter(out)
+    }
+
+    /// Starts items that are [appended](Self::append) to a run later.
+    pub fn without_header() -> Self {
+        RunWriter(Vec::with_capacity(192))
+    }
+
+    /// Adds the items that a writer [without a header](Self::without_header) has written.
+    pub fn append(&mut self, items: &[u8]) {
+        self.0.extend_from_slice(items);
     }
 
     /// Adds a command, whose name is the first word. Without `may_block`, a blocking command that
@@ -261,5 +279,10 @@ fn header<'a>(reader: &mut Reader<'a>) -> Option<Header<'a>> {
     let patterns = if reader.bool()? { Some(reader.list()?) } else { None };
     let rights = Rights { user, may_read: flag(3), may_write: flag(4), patterns };
     let now = flag(0).then_some(now);
-    Some(Header { now, resp3: flag(1), hides_due: flag(2), full, rights, seed })
+    let mut home = None;
+    if reader.bool()? {
+        let (chains, chain) = (reader.u32()?, reader.u32()?);
+        home = Some((Placement { chains, hash_tags: reader.bool()? }, chain));
+    }
+    Some(Header { now, resp3: flag(1), hides_due: flag(2), full, rights, seed, home })
 }

@@ -1,6 +1,7 @@
 //! Chain replication, as a node sees it.
 
 mod board;
+pub(crate) mod machine;
 mod operate;
 mod traffic;
 
@@ -8,7 +9,7 @@ use crate::config::{Cluster, NodeConfig};
 use crate::node::protocol::followers;
 use crate::node::protocol::{ActorConfig, Heard, Protocol, Role, StoreOf};
 use crate::node::protocol::{Has, has};
-use chainring_model::chain::msg::{Invoke, Opened, Return, Scanned};
+use chainring_model::chain::msg::{Invoke, Opened, Return, Scanned, Update};
 use chainring_model::chain::{
     ChainActor, ChainState, Gateway, GatewayState, Key, Msg, Nested, Reads, Replica, ReplicaState,
     Row, Timer, View,
@@ -19,6 +20,7 @@ use chainring_model::session::Sessions;
 use chainring_model::shipped::ChainActors;
 use chainring_model::store::Store;
 use chainring_runtime::trace::digest_of;
+use machine::Redis;
 use stateright::actor::Id;
 
 /// Chain replication.
@@ -48,7 +50,13 @@ impl Protocol for ChainProtocol {
         let actors = ChainActors::new(timeouts, cluster.copies(chain), cluster.retains(), has());
         match of.role {
             // A chain has no members: its file is refused if it names one.
-            Role::Replica | Role::Member => ChainActor::Replica(actors.replica()),
+            Role::Replica | Role::Member => {
+                let door = node.doors().zip(cluster.chains()).find(|(_, its)| *its == chain);
+                let replica = actors.executing(&Redis).replica();
+                ChainActor::Replica(
+                    door.into_iter().fold(replica, |it, (door, _)| it.telling(door)),
+                )
+            }
             Role::Coordinator => {
                 let (followers, usual) = (followers(cluster, chain), cluster.usual_copies(chain));
                 ChainActor::Coordinator(actors.coordinator(followers, Some(node.replica()), usual))
@@ -157,11 +165,11 @@ impl Protocol for ChainProtocol {
             Msg::Opened(Opened { incarnation }) => Heard::Opened(incarnation),
             Msg::Return(Return { id, outcome }) => Heard::Returned(id, outcome),
             Msg::Scanned(Scanned { ticket, keys, total }) => Heard::Listed(ticket, (keys, total)),
+            Msg::Update(Update { index, entry, .. }) => Heard::Committed(index, entry.op),
             Msg::Invoke(_)
             | Msg::Request(_)
             | Msg::Reply(_)
             | Msg::Redirect(_)
-            | Msg::Update(_)
             | Msg::Missing(_)
             | Msg::Unsure(_)
             | Msg::Ack(_)

@@ -20,7 +20,7 @@ pub(crate) use links::{Notes, greeting};
 pub(crate) use room::watch_disks;
 
 use crate::node::board::Observe;
-use crate::resp::{Lines, Order, Position, ScanPage};
+use crate::resp::{Chains, Lines, Order, Position, ScanPage};
 use crate::status::NodeHealth;
 use chainring_runtime::driver::Inbox;
 use stateright::actor::Id;
@@ -28,6 +28,7 @@ use std::collections::BTreeSet;
 use std::future::Future;
 use std::sync::Arc;
 use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 
 /// What the comparison of a replica with those of other nodes needs.
 pub(crate) struct AuditLink<Msg> {
@@ -47,6 +48,11 @@ pub(crate) trait Operate: Observe {
 
     /// How many keys there are: see [`Service::size`](crate::resp::Service::size).
     fn size(node: &Context<Self>) -> impl Future<Output = Option<u64>> + Send;
+
+    /// See [`Service::chains`](crate::resp::Service::chains). Starts the tasks that they need.
+    fn chains(_node: &Arc<Context<Self>>, _tasks: &mut JoinSet<()>) -> Option<Chains> {
+        None
+    }
 
     /// The replicas that this node's actors suspect, or hold to be gone.
     fn gone(node: &Context<Self>) -> BTreeSet<Id>;

@@ -112,6 +112,8 @@ pub(crate) enum Heard<Page> {
     Opened(u32),
     /// When an operation has ended.
     Returned(OpId, Outcome),
+    /// When the node's replica has committed a batch at this index.
+    Committed(u64, Op),
     /// When an actor answers a question for keys, which had this ticket.
     Listed(u64, Page),
 }

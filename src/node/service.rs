@@ -7,7 +7,7 @@
 use crate::node::operate::{Context, Operate};
 use crate::node::session::door::Door;
 use crate::node::shard;
-use crate::resp::{DEADLINE, Doors, Lines, Order, Position, ScanPage, Service};
+use crate::resp::{Chains, DEADLINE, Doors, Lines, Order, Position, ScanPage, Service};
 use chainring_model::chain::Reads;
 use chainring_model::coordinator::View as _;
 use chainring_model::kv::{Key, Op, Outcome, Refusal};
@@ -16,18 +16,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// A node's front door. Clones are the same one.
-pub(crate) struct Front<P: Operate>(Arc<Context<P>>);
+pub(crate) struct Front<P: Operate>(Arc<Context<P>>, Option<Chains>);
 
 impl<P: Operate> Clone for Front<P> {
     fn clone(&self) -> Self {
-        Front(Arc::clone(&self.0))
+        Front(Arc::clone(&self.0), self.1.clone())
     }
 }
 
 impl<P: Operate> Front<P> {
     /// The front door of this node.
-    pub fn of(node: Arc<Context<P>>) -> Self {
-        Front(node)
+    pub fn of(node: Arc<Context<P>>, chains: Option<Chains>) -> Self {
+        Front(node, chains)
     }
 }
 
@@ -40,6 +40,10 @@ impl<P: Operate> Service for Front<P> {
             Some(door) => door.call(key, op, reads).await,
             None => Outcome::Refused(Refusal::Unavailable), // no cluster is without a chain
         }
+    }
+
+    fn chains(&self) -> Option<Chains> {
+        self.1.clone()
     }
 
     fn deadline(&self) -> Duration {

@@ -14,10 +14,6 @@ use xxhash_rust::xxh3::xxh3_64;
 
 /// The place, from 0, of a key's chain among so many.
 pub fn place(key: &Key, chains: usize) -> usize {
-    place_bytes(key, chains)
-}
-
-pub(super) fn place_bytes(key: &[u8], chains: usize) -> usize {
     let chains = chains.max(1) as u64; // no more than a list can have
     (xxh3_64(key) % chains) as usize
 }

@@ -4,8 +4,8 @@
 //! Each connection has a [`Seat`] among the [`Clients`] of its door for as long as it lives. What
 //! others may know of it is in its [`Client`], which it keeps up to date by itself; a list of
 //! clients is a look at all of these. Lines have the fields of Redis 7.2, because client libraries
-//! take them apart by name and stumble over one that is missing. Those of things that there are
-//! none of (subscriptions, transactions, tracking) say so.
+//! take them apart by name and stumble over one that is missing. Those of subscriptions,
+//! transactions and tracking are constant.
 
 use super::users::{Rights, User};
 use super::wire::{Protocol, Reply};
@@ -38,6 +38,8 @@ pub(super) struct Client {
     rights: AtomicU8,
     /// Whether it speaks RESP3.
     speaks3: AtomicBool,
+    /// Its database.
+    db: AtomicU8,
     /// When it is to end.
     killed: Notify,
     weight: Weight,
@@ -122,6 +124,7 @@ impl Clients {
             since: now,
             rights: AtomicU8::new(Rights::NONE.bits()),
             speaks3: AtomicBool::new(false),
+            db: AtomicU8::new(0),
             killed: Notify::new(),
             weight: Weight::default(),
             says: Mutex::new(says),
@@ -256,6 +259,11 @@ impl Client {
         self.speaks3.store(protocol == Protocol::Resp3, Ordering::Relaxed);
     }
 
+    /// It goes on in this database.
+    pub(super) fn selects(&self, db: u8) {
+        self.db.store(db, Ordering::Relaxed);
+    }
+
     /// What it speaks.
     #[inline]
     pub(super) fn protocol(&self) -> Protocol {
@@ -277,6 +285,7 @@ impl Client {
         let mut says = self.says();
         says.name.clear();
         self.speaks(Protocol::Resp2);
+        self.selects(0);
         (says.keeps_memory, says.touches_nothing) = (false, false);
     }
 
@@ -331,12 +340,13 @@ impl Client {
         let (age, idle) = (since.elapsed().as_secs(), says.heard.elapsed().as_secs());
         let Says { name, library, library_version, user, .. } = &*says;
         let user = user.as_ref().map_or("(none)", |user| user.name());
+        let db = self.db.load(Ordering::Relaxed);
         let total = input + room + output + held;
         // Writing to a string cannot fail.
         let _ = writeln!(
             lines,
             "id={number} addr={peer} laddr={local} fd={descriptor} name={name} age={age} \
-             idle={idle} flags={flags} db=0 sub=0 psub=0 ssub=0 multi=-1 qbuf={input} \
+             idle={idle} flags={flags} db={db} sub=0 psub=0 ssub=0 multi=-1 qbuf={input} \
              qbuf-free={room} argv-mem=0 multi-mem=0 rbs={output} rbp={output} obl={output} \
              oll=0 omem={held} tot-mem={total} \
              events={events} cmd={command} user={user} redir=-1 resp={} lib-name={library} \

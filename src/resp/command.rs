@@ -9,24 +9,25 @@
 //!
 //! The table is in [`commands`](super::commands), one file for each command or small family.
 
+use super::chains::Chains;
 use super::client::Client;
 use super::fold::Fold;
+use super::item::Item;
 use super::job::Job;
 use super::service::DynService;
+use super::settings::Settings;
 use super::shared::Shared;
 use super::syntax::{self, Argument};
 use super::users::{Refusal, Rights, User};
 use super::wire::{Reply, Words};
 use super::words;
-use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Op, Value};
 use futures_util::future::BoxFuture;
-use std::collections::BTreeSet;
 use std::future::Future;
 use std::sync::Arc;
 
 /// A command, or a subcommand of one.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Command {
     /// Its name in upper case.
     pub(super) name: &'static str,
@@ -77,15 +78,6 @@ pub(super) struct Call<'a> {
     pub(super) shared: &'a Shared,
 }
 
-/// What a client can set of its connection.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Settings {
-    /// Which replica may answer its reads: `CONFIG SET read-policy`.
-    pub(super) reads: Reads,
-    /// What it has subscribed to: whether that is a pattern, and the name.
-    pub(super) subscriptions: BTreeSet<(bool, Vec<u8>)>,
-}
-
 /// What is to come of a command; an error is a reply too.
 pub(super) type Done = Result<Does, Reply>;
 
@@ -97,6 +89,8 @@ pub(super) enum Does {
     LastReply(Reply),
     /// The cluster is asked something of each of these keys, and the fold makes the reply.
     Ask(&'static Fold, Vec<(Key, Job)>),
+    /// A chain executes this, in a run.
+    Run(Item),
     /// When everything before it is answered, this work begins, and what comes after waits for it.
     Alone(Alone),
 }
@@ -105,6 +99,9 @@ pub(super) enum Does {
 /// milliseconds.
 pub(super) type Alone =
     Box<dyn FnOnce(Arc<dyn DynService>, Arc<Shared>) -> BoxFuture<'static, Reply> + Send>;
+
+/// The error that a stranger hears.
+pub(super) const NO_AUTH: Reply = Reply::error("NOAUTH Authentication required.");
 
 /// Of a command that reads keys.
 pub(super) const READ: Flags = Flags::new(&["readonly", "fast"], Rights::READ);
@@ -198,12 +195,7 @@ impl Command {
     }
 
     /// Why this user may not say this; `None` if that is allowed.
-    pub(super) fn refusal(
-        &self,
-        container: Option<&str>,
-        user: &User,
-        words: &Words<'_>,
-    ) -> Option<Refusal> {
+    fn refusal(&self, container: Option<&str>, user: &User, words: &Words<'_>) -> Option<Refusal> {
         if !user.rights().has(self.flags.needs) {
             return Some(user.may_not(&self.full_name(container)));
         }
@@ -232,7 +224,26 @@ impl Command {
     }
 }
 
-impl Call<'_> {
+impl<'a> Call<'a> {
+    /// The chains, for a command that is in the table only where there are some.
+    pub(super) fn chains(&self) -> Result<&'a Chains, Reply> {
+        self.shared.chains.as_ref().ok_or(words::NO_NODE)
+    }
+
+    /// Refuses a command, or its subcommand, that the client may not say.
+    pub(super) fn permit(&self, command: &Command, found: &Command) -> Result<(), Reply> {
+        // Where a user may use every key nothing more is asked.
+        if self.client.rights().has(found.flags.needs.and(Rights::EVERY_KEY)) {
+            return Ok(());
+        }
+        let Some(user) = self.client.user() else {
+            return if found.flags.needs == Rights::NONE { Ok(()) } else { Err(NO_AUTH) };
+        };
+        let container = (!std::ptr::eq(command, found)).then_some(command.name);
+        let refusal = found.refusal(container, &user, self.words);
+        refusal.map_or(Ok(()), |refusal| Err(self.shared.guard.refuse(refusal)))
+    }
+
     /// A word as a key; empty where there is none.
     pub(super) fn key(&self, at: usize) -> Key {
         self.words.get(at).map_or_else(|| Key::from(&[][..]), |word| Key::from(&**word))

@@ -1,9 +1,11 @@
-//! The table of commands. Each row stands in a file of its own, or of its family.
+//! The node's own table of commands. Each row stands in a file of its own, or of its family.
 //!
 //! A command's file has everything that is particular to it: its row (name, arity, flags, keys,
 //! arguments, summary, what differs from Redis), how it reads its arguments, what it asks of the
-//! cluster, how its reply is made, its tests. To add one, add its file and its line in
-//! [`COMMANDS`]: `COMMAND`, `COMMAND DOCS`, `COMMAND GETKEYS` and docs/commands.md read the table.
+//! cluster, how its reply is made, its tests. `COMMAND` and docs/commands.md read the table.
+//!
+//! The commands that a chain executes are not here, but in [`chainring_commands`]: see [`executed`].
+//! The rows here for `GET`, `SET` and the like serve a ring, and commands that are split by keys.
 
 mod acl;
 mod auth;
@@ -14,6 +16,7 @@ mod command;
 mod config;
 mod dbsize;
 pub(super) mod del;
+pub(super) mod executed;
 pub(super) mod exists;
 mod flush;
 mod get;
@@ -24,20 +27,24 @@ mod keys;
 pub(super) mod mget;
 pub(super) mod mset;
 mod ping;
+mod pubsub;
 mod quit;
 mod reset;
 mod role;
 mod scan;
+mod script;
 mod select;
 mod sentinel;
 mod set;
 mod strlen;
 mod subscribe;
+pub(super) mod transaction;
 mod r#type;
+mod wait;
 
 /// Every command and subcommand, by its full name.
-fn every() -> impl Iterator<Item = (String, &'static Command)> {
-    COMMANDS.iter().copied().flat_map(|command| {
+fn every(has_chains: bool) -> impl Iterator<Item = (String, &'static Command)> {
+    table(has_chains).iter().copied().flat_map(|command| {
         let subs = command.subcommands.iter();
         let subs = subs.map(|sub| (sub.full_name(Some(command.name)), sub));
         std::iter::once((command.full_name(None), command)).chain(subs)
@@ -53,8 +60,9 @@ use super::users::Rights;
 use super::wire::{Reply, Words};
 use super::words::printable;
 use std::fmt::Write;
+use std::sync::LazyLock;
 
-/// Every command.
+/// The commands that every service has.
 pub(super) const COMMANDS: &[&Command] = &[
     &get::GET,
     &set::SET,
@@ -100,6 +108,32 @@ pub(super) const COMMANDS: &[&Command] = &[
     &config::CONFIG,
 ];
 
+/// Those that a node has beside them where there are chains.
+const WITH_CHAINS: &[&Command] = &[
+    &transaction::MULTI,
+    &transaction::EXEC,
+    &transaction::DISCARD,
+    &transaction::WATCH,
+    &transaction::UNWATCH,
+    &script::SCRIPT,
+    &subscribe::SSUBSCRIBE,
+    &subscribe::SUNSUBSCRIBE,
+    &pubsub::PUBSUB,
+    &wait::WAIT,
+    &wait::WAITAOF,
+];
+
+/// All commands, as clients are told of them.
+pub(super) fn table(has_chains: bool) -> &'static [&'static Command] {
+    static OF_CHAINS: LazyLock<Vec<&Command>> = LazyLock::new(|| {
+        let rows = executed::all().map(executed::row).collect::<Vec<_>>().leak();
+        let is_own = |command: &&Command| rows.iter().all(|row| row.name != command.name);
+        let own = COMMANDS.iter().chain(WITH_CHAINS).copied().filter(is_own);
+        rows.iter().chain(own).collect()
+    });
+    if has_chains { &OF_CHAINS } else { COMMANDS }
+}
+
 /// What a connection asked for, found in the table.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Resolved {
@@ -113,9 +147,12 @@ pub(super) struct Resolved {
 ///
 /// # Errors
 /// The reply to an unknown command or one with the wrong number of arguments, in Redis' words.
-pub(super) fn resolve(words: &Words<'_>) -> Result<Resolved, Reply> {
+pub(super) fn resolve(words: &Words<'_>, has_chains: bool) -> Result<Resolved, Reply> {
     let name = words.first().map_or(&[][..], |name| name);
-    let Some(command) = find(name) else {
+    let Some(command) = find(name, has_chains) else {
+        if let Some(command) = table(true).iter().find(|command| command.is_called(name)) {
+            return Err(left_out::needs_chain(command.name));
+        }
         let rest = &words[words.len().min(1)..];
         return Err(left_out::reply(name, None).unwrap_or_else(|| unknown(name, rest)));
     };
@@ -134,12 +171,14 @@ pub(super) fn resolve(words: &Words<'_>) -> Result<Resolved, Reply> {
 
 /// Whether strangers may say this.
 pub(super) fn are_open(words: &Words<'_>) -> bool {
-    let command = words.first().and_then(|name| find(name));
+    let command = words.first().and_then(|name| find(name, false));
     command.is_some_and(|command| command.flags.needs == Rights::NONE)
 }
 
-fn find(name: &[u8]) -> Option<&'static Command> {
-    COMMANDS.iter().copied().find(|command| command.is_called(name))
+/// The row by which the node carries a command out.
+fn find(name: &[u8], has_chains: bool) -> Option<&'static Command> {
+    let more = if has_chains { WITH_CHAINS } else { &[] };
+    more.iter().chain(COMMANDS).copied().find(|command| command.is_called(name))
 }
 
 fn unknown(name: &[u8], rest: &Words<'_>) -> Reply {

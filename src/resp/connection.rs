@@ -1,8 +1,10 @@
-//! One connection: from commands to operations, from outcomes to replies in order.
+//! One connection: from commands to runs or operations, from their answers to replies in order.
 //!
 //! [`Connection`] is all of it but the socket: bytes are put into its [`Reader`], and bytes
 //! are taken from its `out`. It spawns no tasks. A command has a *slot*, and slots stand in the
-//! order of commands. What a command asks of one of its keys is a *piece*. Pieces go into the
+//! order of commands. A command for a chain goes in a [run](runs).
+//!
+//! Any other command on keys is split. What it asks of one of its keys is a *piece*. Pieces go into the
 //! *queue* of their key; the first in a queue runs, as one of the futures in [`Running`], and hands
 //! the queue to the next when it has its answer. A slot whose pieces are all answered becomes a
 //! reply, and replies leave from the first slot on.
@@ -22,26 +24,33 @@
 //! before an earlier operation has its outcome; no client can tell, because their replies wait in
 //! the queue, each with the version of the protocol that was spoken where its command stood.
 
+mod blocking;
 mod intake;
+mod mail;
 mod pipeline;
 mod queues;
 mod running;
+mod runs;
 
+use self::blocking::Blocking;
 use self::intake::Intake;
 use self::pipeline::{Pipeline, invites_retry};
 use self::queues::{Size, Waiting};
 use self::running::Running;
-use super::Service;
+use self::runs::Runs;
 use super::budget::{BULK, Grant, ReadWindow};
+use super::chains::{Failure, Ran};
 use super::client::{Client, Seat};
-use super::command::{Alone, Call, Command, Does, Settings};
-use super::commands::{self, Resolved};
+use super::command::{Alone, Call, Command, Does, Done, NO_AUTH};
+use super::commands::{self, Resolved, executed, transaction};
 use super::group::{Group, Verdict};
 use super::job::Answer;
+use super::settings::Settings;
 use super::shared::Shared;
 use super::tally::Tally;
 use super::users::Rights;
 use super::wire::{Bounds, Protocol, Reader, Reply, WireError, Words};
+use super::{Service, Share};
 use chainring_model::chain::Reads;
 use chainring_model::front::Queues;
 use chainring_model::kv::Key;
@@ -57,6 +66,14 @@ use tokio::sync::OwnedSemaphorePermit;
 pub(super) enum Finished {
     /// One key of a command is answered.
     Piece(u64, Piece),
+    /// A run to this chain has ended, which was sent then.
+    Run(usize, Ran, Instant),
+    /// A run to this chain has room for its large answers, or the cluster has stalled.
+    Room(usize, Option<Share>),
+    /// A blocking command is to be looked at again.
+    Woken,
+    /// A message has come for a subscriber.
+    Mail,
     /// The whole reply of a command is there.
     Reply(u64, Reply),
     /// A large reply has its turn to be gathered, or has waited too long for it.
@@ -94,6 +111,8 @@ enum SlotState {
     Emitting(std::vec::IntoIter<Reply>),
     /// When some of the command's keys are not answered for.
     Gathering(Tally),
+    /// When the command waits for its chain.
+    Executing,
     /// When the whole reply is made by one future.
     Alone,
 }
@@ -124,10 +143,18 @@ pub(super) struct Connection<S> {
     slots: VecDeque<Slot>,
     /// The number of the first slot.
     first: u64,
+    runs: Runs,
+    /// Room for the answers of the next run.
+    room: Option<Share>,
+    blocking: Option<Blocking>,
+    /// Whether a future waits for published messages.
+    awaits_mail: bool,
     backlog: VecDeque<Waiting>,
     queues: Queues<Waiting>,
     /// How many pieces are in queues.
     admitted: usize,
+    /// The slot of the newest of them.
+    admitted_slot: u64,
     /// How many of them read.
     reading: usize,
     /// How many bytes of large values they move.
@@ -169,14 +196,20 @@ impl<S: Service> Connection<S> {
             settings: Settings::default(),
             began: Instant::now(),
             reader: Reader::new(shared.limits.bounds()),
+            group: Group::new(shared.chains.is_some()),
             shared,
             out: Vec::new(),
             running: Running::default(),
             slots: VecDeque::new(),
             first: 0,
+            runs: Runs::default(),
+            room: None,
+            blocking: None,
+            awaits_mail: false,
             backlog: VecDeque::new(),
             queues: Queues::default(),
             admitted: 0,
+            admitted_slot: 0,
             reading: 0,
             moving: 0,
             window: ReadWindow::new(),
@@ -185,7 +218,6 @@ impl<S: Service> Connection<S> {
             turn: Turn::None,
             pending: 0,
             held: 0,
-            group: Group::default(),
             wanted: true,
             stalled: false,
             paused: false,
@@ -212,9 +244,10 @@ impl<S: Service> Connection<S> {
     pub(super) fn advance(&mut self, began: Instant) {
         let end = began + SLICE;
         (self.began, self.paused) = (began, false);
-        let was_idle = self.admitted == 0;
+        let was_idle = self.admitted == 0 && self.runs.is_empty();
         loop {
-            let read = self.read_commands(end);
+            self.abandon_blocking();
+            let read = self.read_commands(end) | self.send_runs();
             let mut answers = 0_usize;
             while let Some(Some(finished)) = self.running.next().now_or_never() {
                 self.finish(finished);
@@ -227,6 +260,7 @@ impl<S: Service> Connection<S> {
             let emitted = self.emit();
             // Answers and written replies make room for what was left behind, if anything was.
             let has_left = self.full || !self.backlog.is_empty() || self.alone.is_some();
+            let has_left = has_left || !self.runs.is_empty() && (answers > 0 || emitted);
             if self.paused || !has_left || (answers == 0 && !read && !emitted) {
                 break;
             }
@@ -254,7 +288,7 @@ impl<S: Service> Connection<S> {
     pub(super) fn is_at_rest(&self) -> bool {
         let has_left = self.full || self.paused || !self.slots.is_empty() || !self.out.is_empty();
         let is_ending = self.closing || self.ended;
-        !has_left && !is_ending && matches!(self.turn, Turn::None)
+        !has_left && !is_ending && self.mail() == 0 && matches!(self.turn, Turn::None)
     }
 
     /// Whether more bytes are of use now. Where the client does not read, it may be busy sending.
@@ -262,6 +296,8 @@ impl<S: Service> Connection<S> {
         let ahead = self.stalled
             && self.reader.waiting() < self.shared.limits.waiting_bytes
             && !self.is_stranger();
+        // Only a read shows that a blocked client has gone.
+        let ahead = ahead || self.blocking.is_some() && self.reader.waiting() < BULK;
         !self.closing && !self.ended && !self.intake.is_waiting && (!self.full || ahead)
     }
 
@@ -306,6 +342,7 @@ impl<S: Service> Connection<S> {
     /// About how many bytes the connection holds.
     pub(super) fn weight(&self) -> usize {
         let bytes = self.reader.capacity() + self.out.capacity() + self.pending + self.held;
+        let bytes = bytes + self.runs.bytes + self.settings.weight() + self.mail();
         // Small changes are not worth counting.
         bytes / 4096 * 4096
     }
@@ -344,6 +381,16 @@ impl<S: Service> Connection<S> {
                     self.held += weight;
                 }
             }
+            Finished::Run(chain, ran, began) => self.take_run(chain, ran, began),
+            Finished::Room(chain, room) => {
+                self.runs.release(chain);
+                if room.is_none() {
+                    self.fail(chain, usize::MAX, Failure::Unavailable);
+                }
+                self.room = room;
+            }
+            Finished::Woken => self.wake(),
+            Finished::Mail => self.awaits_mail = false,
             Finished::Turn(permit) => self.take_turn(permit),
             Finished::Intake(grant, asked) => self.take_intake(grant, asked),
             Finished::Piece(slot, Piece { index, key, answer, size, began }) => {
@@ -357,13 +404,18 @@ impl<S: Service> Connection<S> {
                 self.take_answer((slot, index), answer, size);
                 if is_late && self.note_failure(began) {
                     self.refuse_queue(&key);
-                    self.is_sent_away |= !self.stays_when_cut_off() && self.service.is_cut_off();
-                    self.closing |= self.is_sent_away;
+                    self.leave_if_cut_off();
                 } else {
                     self.pass_queue(&key);
                 }
             }
         }
+    }
+
+    /// A command has missed its deadline. At a node that is cut off, the client is sent elsewhere.
+    fn leave_if_cut_off(&mut self) {
+        self.is_sent_away |= !self.stays_when_cut_off() && self.service.is_cut_off();
+        self.closing |= self.is_sent_away;
     }
 
     /// Takes the answer for a key of the command in a slot.
@@ -466,6 +518,7 @@ impl<S: Service> Connection<S> {
         let limits = &self.shared.limits;
         let alone = matches!(self.slots.back(), Some(Slot { state: SlotState::Alone, .. }));
         !alone
+            && self.runs.has_room()
             && self.backlog.is_empty()
             && self.admitted < limits.operations
             && self.slots.len() < limits.operations
@@ -528,11 +581,11 @@ impl<S: Service> Connection<S> {
                         self.first += 1;
                     }
                 },
-                SlotState::Gathering(_) | SlotState::Alone => break,
+                SlotState::Gathering(_) | SlotState::Executing | SlotState::Alone => break,
             }
             any = true;
         }
-        any
+        self.emit_mail(most) || any
     }
 
     /// Queues a reply that is ready.
@@ -561,60 +614,64 @@ impl<S: Service> Connection<S> {
         self.wanted = true;
     }
 
-    /// Why the client may not do this.
-    fn refusal(
-        &self,
-        command: &Command,
-        container: Option<&str>,
-        words: &Words<'_>,
-    ) -> Option<Reply> {
-        match self.seat.user() {
-            Some(user) => {
-                let refusal = command.refusal(container, &user, words);
-                refusal.map(|refusal| self.shared.guard.refuse(refusal))
-            }
-            None => (command.flags.needs != Rights::NONE).then_some(NO_AUTH),
-        }
-    }
-
     fn carry_out(&mut self, words: &Words<'_>) {
-        let Resolved { command, found } = match commands::resolve(words) {
-            Ok(resolved) => resolved,
-            Err(reply) => return self.push(reply),
-        };
-        let is_sub = !std::ptr::eq(command, found);
-        self.seat.asks(command.name, is_sub.then_some(found.name), self.began);
-        // Where a user may use every key nothing more is asked.
-        if !self.seat.rights().has(found.flags.needs.and(Rights::EVERY_KEY))
-            && let Some(refusal) = self.refusal(found, is_sub.then_some(command.name), words)
-        {
-            return self.push(refusal);
-        }
         let mut call = Call {
-            command,
+            command: &Command::NEW,
             words,
             client: &self.seat,
             settings: &mut self.settings,
             service: &self.service,
             shared: &self.shared,
         };
-        match (found.run)(&mut call) {
+        let done = for_chains(&mut call, self.began).unwrap_or_else(|| run(&mut call, self.began));
+        let writes = call.command.flags.needs.has(Rights::WRITE);
+        match done {
             Ok(Does::Reply(reply)) | Err(reply) => self.push(reply),
             Ok(Does::LastReply(reply)) => {
                 self.push(reply);
                 self.closing = true;
             }
+            Ok(Does::Run(item)) => self.enqueue(item),
             Ok(Does::Ask(fold, jobs)) => self.submit(fold, jobs),
             Ok(Does::Alone(alone)) => {
-                self.queue(SlotState::Alone, found.flags.needs.has(Rights::WRITE));
+                self.queue(SlotState::Alone, writes);
                 self.alone = Some(alone);
             }
         }
     }
 }
 
-/// The error that a stranger hears.
-const NO_AUTH: Reply = Reply::error("NOAUTH Authentication required.");
+/// What is to come of a command that is queued in a transaction, or that a chain executes whole.
+fn for_chains(call: &mut Call<'_>, now: Instant) -> Option<Done> {
+    /// Most commands have no more words, and need no list on the heap.
+    const FEW: usize = 8;
+    let chains = call.shared.chains.as_ref()?;
+    if let Some(reply) = transaction::queue(call, chains) {
+        return Some(Ok(Does::Reply(reply)));
+    }
+    let spec = executed::find(&call.words[0], chains)?;
+    call.client.asks(spec.name(), None, now);
+    if call.words.len() > FEW {
+        return executed::route(
+            call,
+            chains,
+            spec,
+            &Vec::from_iter(call.words.iter().map(|it| &**it)),
+        );
+    }
+    let words: [&[u8]; FEW] = std::array::from_fn(|at| call.words.get(at).map_or(&[][..], |it| it));
+    executed::route(call, chains, spec, &words[..call.words.len()])
+}
+
+/// What is to come of a command by its row in the node's own table.
+fn run(call: &mut Call<'_>, now: Instant) -> Done {
+    let Resolved { command, found } = commands::resolve(call.words, call.shared.chains.is_some())?;
+    let is_sub = !std::ptr::eq(command, found);
+    call.client.asks(command.name, is_sub.then_some(found.name), now);
+    call.command = command;
+    call.permit(command, found)?;
+    (found.run)(call)
+}
 
 /// How long a connection works before others have the thread.
 pub(super) const SLICE: Duration = Duration::from_millis(2);

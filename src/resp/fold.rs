@@ -84,7 +84,7 @@ pub(super) fn refused(refusal: Refusal) -> Reply {
 }
 
 /// The reply where a write's deadline passed.
-const UNKNOWN: Reply = Reply::error(
+pub(super) const UNKNOWN: Reply = Reply::error(
     "UNKNOWN the operation may or may not have happened: its outcome was not known before the \
      deadline",
 );

@@ -3,7 +3,7 @@
 //! A refused command is no harm where what follows it means the same without it. Some commands give
 //! what follows another meaning, and a client sends both at once, before it can know of a refusal:
 //!
-//! - `MULTI`: what stands between it and `EXEC` is to happen all together or not at all, and not
+//! - `MULTI`, without batches: what stands between it and `EXEC` is to happen all together or not at all, and not
 //!   before. There are no transactions here, so `MULTI` is refused, and with it everything up to
 //!   `EXEC` or `DISCARD` (or `RESET`, or `QUIT`), each command with an error of its own. `EXEC`
 //!   then says what Redis says of a transaction with a mistake in it, which is what client
@@ -25,6 +25,8 @@ pub(super) struct Group {
     /// Whether a `MULTI` was refused, and neither `EXEC` nor `DISCARD` has come.
     refusing: bool,
     replies: Replies,
+    /// Whether there are transactions. Then their commands mean what they say.
+    has_transactions: bool,
 }
 
 /// Whether replies are wanted.
@@ -47,6 +49,11 @@ pub(super) enum Verdict {
 }
 
 impl Group {
+    /// Of a new connection.
+    pub(super) fn new(has_transactions: bool) -> Self {
+        Group { has_transactions, ..Group::default() }
+    }
+
     /// Looks at a command, before it is known whether there is such a one; also says whether its
     /// reply is wanted.
     pub(super) fn look(&mut self, words: &Words<'_>) -> (Verdict, bool) {
@@ -65,6 +72,11 @@ impl Group {
         }
         let alone = words.len() == 1;
         let error = match () {
+            () if alone && is("RESET") => {
+                self.replies = Replies::Wanted;
+                return (Verdict::CarryOut, true);
+            }
+            () if self.has_transactions => return (Verdict::CarryOut, wanted),
             () if alone && is("MULTI") => {
                 self.refusing = true;
                 NO_TRANSACTIONS
@@ -73,10 +85,6 @@ impl Group {
             () if alone && is("DISCARD") => "ERR DISCARD without MULTI",
             () if words.len() > 1 && is("WATCH") => NO_WATCH,
             () if alone && is("UNWATCH") => NO_WATCH,
-            () if alone && is("RESET") => {
-                self.replies = Replies::Wanted;
-                return (Verdict::CarryOut, true);
-            }
             () => return (Verdict::CarryOut, wanted),
         };
         (Verdict::Reply(Reply::error(error)), wanted)
@@ -125,11 +133,11 @@ impl Group {
 }
 
 const NO_TRANSACTIONS: &str = "ERR transactions are not supported: commands are refused until \
-    EXEC or DISCARD; for a conditional write of one key, use SET with IFEQ";
+    EXEC or DISCARD; a chain has them; for a conditional write of one key, use SET with IFEQ";
 const ABORTED: &str = "EXECABORT Transaction discarded because of previous errors: transactions \
     are not supported, nothing was executed";
 const NO_WATCH: &str = "ERR WATCH and UNWATCH are not supported, as there are no transactions; \
-    for a conditional write of one key, use SET with IFEQ";
+    a chain has them; for a conditional write of one key, use SET with IFEQ";
 const NOT_ONE_MODE: &str = "ERR wrong number of arguments for 'client|reply' command";
 
 #[cfg(test)]

@@ -125,7 +125,8 @@ impl Answer {
     }
 }
 
-fn too_large(what: &str, length: usize, limit: usize) -> Reply {
+/// The reply to a key or a value that is too long.
+pub(super) fn too_large(what: &str, length: usize, limit: usize) -> Reply {
     Reply::Error(
         format!(
             "ERR {what} of {length} bytes is longer than the limit of {limit} bytes; nothing was \

@@ -15,173 +15,11 @@ struct Group {
     names: &'static [&'static str],
 }
 
-/// What publish and subscribe are called.
-pub(super) const MESSAGES: &str = "messages between clients";
-
 const GROUPS: &[Group] = &[
     Group {
-        what: "transactions",
-        instead: "Every command on one key is atomic and linearizable; `SET … IFEQ` is compare-and-swap. No \
-                  operation spans keys.",
-        names: &["MULTI", "EXEC", "DISCARD", "WATCH", "UNWATCH", "MSETNX"],
-    },
-    Group {
-        what: "expiry",
-        instead: "Keys stay until they are deleted.",
+        what: "geospatial indexes",
+        instead: "Keep coordinates in a hash, or a geohash as the score of a sorted set.",
         names: &[
-            "EXPIRE",
-            "EXPIREAT",
-            "EXPIRETIME",
-            "PEXPIRE",
-            "PEXPIREAT",
-            "PEXPIRETIME",
-            "PERSIST",
-            "TTL",
-            "PTTL",
-            "SETEX",
-            "PSETEX",
-            "GETEX",
-        ],
-    },
-    Group {
-        what: "operations on parts of a string",
-        instead: "Read the value and write it with `SET … IFEQ`.",
-        names: &[
-            "APPEND",
-            "GETRANGE",
-            "SETRANGE",
-            "SUBSTR",
-            "INCRBYFLOAT",
-            "LCS",
-            "BITCOUNT",
-            "BITFIELD",
-            "BITFIELD_RO",
-            "BITOP",
-            "BITPOS",
-            "GETBIT",
-            "SETBIT",
-        ],
-    },
-    Group {
-        what: "deletes that return the value",
-        instead: "GET followed by DEL is not atomic: DEL would also delete a value written \
-            between the two.",
-        names: &["GETDEL"],
-    },
-    Group {
-        what: "data types other than strings",
-        instead: "A value is a string of bytes.",
-        names: &[
-            "LPUSH",
-            "RPUSH",
-            "LPUSHX",
-            "RPUSHX",
-            "LPOP",
-            "RPOP",
-            "LLEN",
-            "LRANGE",
-            "LINDEX",
-            "LINSERT",
-            "LPOS",
-            "LREM",
-            "LSET",
-            "LTRIM",
-            "LMOVE",
-            "LMPOP",
-            "RPOPLPUSH",
-            "BLPOP",
-            "BRPOP",
-            "BLMOVE",
-            "BLMPOP",
-            "BRPOPLPUSH",
-            "HSET",
-            "HGET",
-            "HMSET",
-            "HMGET",
-            "HGETALL",
-            "HDEL",
-            "HEXISTS",
-            "HINCRBY",
-            "HINCRBYFLOAT",
-            "HKEYS",
-            "HVALS",
-            "HLEN",
-            "HRANDFIELD",
-            "HSCAN",
-            "HSETNX",
-            "HSTRLEN",
-            "SADD",
-            "SREM",
-            "SMEMBERS",
-            "SISMEMBER",
-            "SMISMEMBER",
-            "SCARD",
-            "SPOP",
-            "SRANDMEMBER",
-            "SMOVE",
-            "SSCAN",
-            "SDIFF",
-            "SDIFFSTORE",
-            "SINTER",
-            "SINTERCARD",
-            "SINTERSTORE",
-            "SUNION",
-            "SUNIONSTORE",
-            "ZADD",
-            "ZREM",
-            "ZCARD",
-            "ZCOUNT",
-            "ZSCORE",
-            "ZMSCORE",
-            "ZINCRBY",
-            "ZRANGE",
-            "ZRANGEBYLEX",
-            "ZRANGEBYSCORE",
-            "ZRANGESTORE",
-            "ZREVRANGE",
-            "ZREVRANGEBYLEX",
-            "ZREVRANGEBYSCORE",
-            "ZRANK",
-            "ZREVRANK",
-            "ZREMRANGEBYLEX",
-            "ZREMRANGEBYRANK",
-            "ZREMRANGEBYSCORE",
-            "ZLEXCOUNT",
-            "ZPOPMAX",
-            "ZPOPMIN",
-            "ZMPOP",
-            "BZPOPMAX",
-            "BZPOPMIN",
-            "BZMPOP",
-            "ZRANDMEMBER",
-            "ZSCAN",
-            "ZDIFF",
-            "ZDIFFSTORE",
-            "ZINTER",
-            "ZINTERCARD",
-            "ZINTERSTORE",
-            "ZUNION",
-            "ZUNIONSTORE",
-            "XADD",
-            "XREAD",
-            "XREADGROUP",
-            "XRANGE",
-            "XREVRANGE",
-            "XLEN",
-            "XDEL",
-            "XTRIM",
-            "XACK",
-            "XAUTOCLAIM",
-            "XCLAIM",
-            "XGROUP",
-            "XINFO",
-            "XPENDING",
-            "XSETID",
-            "PFADD",
-            "PFCOUNT",
-            "PFMERGE",
-            "PFDEBUG",
-            "PFSELFTEST",
             "GEOADD",
             "GEODIST",
             "GEOHASH",
@@ -192,45 +30,27 @@ const GROUPS: &[Group] = &[
             "GEORADIUSBYMEMBER_RO",
             "GEOSEARCH",
             "GEOSEARCHSTORE",
-            "SORT",
-            "SORT_RO",
         ],
     },
     Group {
-        what: "operations that move or copy keys",
-        instead: "No operation spans keys: read one key and write the other.",
+        what: "HyperLogLogs",
+        instead: "A set counts exactly, and lives on disk.",
+        names: &["PFADD", "PFCOUNT", "PFMERGE", "PFDEBUG", "PFSELFTEST"],
+    },
+    Group {
+        what: "commands that sort",
+        instead: "Use a sorted set, or sort in the client.",
+        names: &["SORT", "SORT_RO"],
+    },
+    Group {
+        what: "serialized values and swaps of databases",
+        instead: "`chainring export` and `chainring import` move data.",
+        names: &["DUMP", "RESTORE", "RESTORE-ASKING", "MIGRATE", "SWAPDB"],
+    },
+    Group {
+        what: "monitoring and tracking of other clients",
+        instead: "Keyspace notifications tell of writes.",
         names: &[
-            "RENAME",
-            "RENAMENX",
-            "COPY",
-            "MOVE",
-            "SWAPDB",
-            "DUMP",
-            "RESTORE",
-            "RESTORE-ASKING",
-            "MIGRATE",
-        ],
-    },
-    Group {
-        what: "random keys and key metadata",
-        instead: "Only the value of a key is stored. SCAN lists keys.",
-        names: &["OBJECT", "RANDOMKEY", "TOUCH"],
-    },
-    Group {
-        what: "commands that wait for replicas",
-        instead: "A write is acknowledged only when it is on the disks of all members of a chain, \
-            or of a majority of its replicas in a ring.",
-        names: &["WAIT", "WAITAOF"],
-    },
-    Group {
-        what: MESSAGES,
-        instead: "Nodes never push messages. `SUBSCRIBE` accepts only Sentinel event channels.",
-        names: &[
-            "SSUBSCRIBE",
-            "SUNSUBSCRIBE",
-            "PUBLISH",
-            "SPUBLISH",
-            "PUBSUB",
             "MONITOR",
             "CLIENT|TRACKING",
             "CLIENT|TRACKINGINFO",
@@ -239,19 +59,9 @@ const GROUPS: &[Group] = &[
         ],
     },
     Group {
-        what: "scripts and modules",
-        instead: "Only the model-checked operations are available; none can be added at run time.",
-        names: &[
-            "EVAL",
-            "EVALSHA",
-            "EVAL_RO",
-            "EVALSHA_RO",
-            "SCRIPT",
-            "FUNCTION",
-            "FCALL",
-            "FCALL_RO",
-            "MODULE",
-        ],
+        what: "functions and modules",
+        instead: "Use scripts, with EVAL or EVALSHA.",
+        names: &["FUNCTION", "FCALL", "FCALL_RO", "MODULE", "SCRIPT|DEBUG"],
     },
     Group {
         what: "commands that manage users",
@@ -271,7 +81,7 @@ const GROUPS: &[Group] = &[
     Group {
         what: "Redis' replication, persistence and debugging commands",
         instead: "Nodes replicate, persist and fail over automatically: see `CHAINRING STATUS`, \
-            `INFO` and `SENTINEL`. `CONFIG SET` changes only per-connection settings.",
+            `INFO` and `SENTINEL`. Settings are in the cluster file.",
         names: &[
             "REPLICAOF",
             "SLAVEOF",
@@ -290,7 +100,6 @@ const GROUPS: &[Group] = &[
             "LATENCY",
             "MEMORY",
             "LOLWUT",
-            "TIME",
             "CONFIG|REWRITE",
             "CONFIG|RESETSTAT",
             "CLUSTER|ADDSLOTS",
@@ -334,14 +143,19 @@ pub(super) fn reply(name: &[u8], container: Option<&str>) -> Option<Reply> {
 }
 
 /// The reply to a command of this name, which belongs to what is left out.
-pub(super) fn refusal(what: &str, name: &str) -> Reply {
+fn refusal(what: &str, name: &str) -> Reply {
     Reply::Error(
         format!(
             "ERR {what} are not supported: {name} is left out on purpose, see docs/commands.md"
         )
-        .replace("expiry are", "expiry is")
         .into(),
     )
+}
+
+/// The reply to a command that only chains have.
+pub(super) fn needs_chain(name: &str) -> Reply {
+    let text = format!("ERR {name} is not supported here: it needs a chain, see docs/commands.md");
+    Reply::Error(text.into())
 }
 
 /// The list in docs/commands.md of what is left out, and why.
@@ -358,13 +172,16 @@ pub(super) fn table() -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resp::commands::COMMANDS;
+    use crate::resp::commands;
 
     #[test]
     fn the_list_names_nothing_that_is_there_and_nothing_twice() {
         let names = || GROUPS.iter().flat_map(|group| group.names);
         for name in names() {
-            assert!(COMMANDS.iter().all(|command| command.name != *name), "{name} is there");
+            assert!(
+                commands::table(true).iter().all(|command| command.name != *name),
+                "{name} is there"
+            );
             assert_eq!(names().filter(|other| *other == name).count(), 1, "{name} is named twice");
             assert!(reply(name.as_bytes(), None).is_some());
         }
@@ -377,8 +194,8 @@ mod tests {
             other => panic!("{other:?}"),
         };
         assert_eq!(
-            words("expire", None),
-            "ERR expiry is not supported: EXPIRE is left out on purpose, see docs/commands.md"
+            words("pfadd", None),
+            "ERR HyperLogLogs are not supported: PFADD is left out on purpose, see docs/commands.md"
         );
         assert!(words("pause", Some("CLIENT")).contains("CLIENT PAUSE is left out"));
         assert_eq!(reply(b"WAT", None), None);

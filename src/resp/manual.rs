@@ -4,7 +4,7 @@
 //! with `UPDATE=1` in its environment.
 
 use super::command::Command;
-use super::commands::COMMANDS;
+use super::commands::{COMMANDS, table};
 use super::left_out;
 use super::syntax;
 use std::fmt::Write;
@@ -21,14 +21,18 @@ const EVERYWHERE: &[(&str, &str)] = &[
         "an `OOM …` error when a disk is nearly full, as Redis returns for memory",
     ),
     (
-        "commands on several keys, FLUSHALL",
-        "one operation for each key, so not atomic; if only some succeed, the error counts them",
+        "MGET, MSET, DEL, UNLINK, EXISTS",
+        "split by keys, and then not atomic, across chains, on a ring, and beyond 4 MiB or 10,000 \
+         keys; if only some keys succeed, the error counts them",
+    ),
+    (
+        "other commands on several keys, transactions, scripts",
+        "`CROSSSLOT` unless all keys are in one chain",
     ),
     (
         "pipelines",
-        "order is kept for each key, not across keys: after `SET data 1`, `SET flag 1` in one \
-         pipeline, another client may see the flag before the data. If that matters, wait for \
-         the first reply",
+        "order is kept within each chain; on a ring only for each key, so after `SET data 1`, `SET \
+         flag 1` another client may see the flag before the data",
     ),
     (
         "`TRYAGAIN` in a pipeline",
@@ -41,7 +45,10 @@ const EVERYWHERE: &[(&str, &str)] = &[
          not name it as a master",
     ),
     ("patterns", "up to 1,024 bytes long"),
-    ("keys and values", "keys up to 510 bytes (of a ring 502), values up to 1 MiB"),
+    (
+        "keys and values",
+        "keys up to 64 KiB (of a ring 502 bytes); values, fields and members up to 1 MiB",
+    ),
     ("an unsupported command", "an error that says so"),
 ];
 
@@ -59,20 +66,22 @@ fn differences() -> String {
 
 /// All commands: a row for every command and subcommand, its syntax and what it does.
 fn commands() -> String {
-    let mut table = String::from("| command | what it does |\n|---|---|\n");
+    let mut table = String::from("| command | what it does | ring |\n|---|---|---|\n");
     // A container without arguments of its own is only the first word of others.
     let rows = every().filter(|(_, row)| row.subcommands.is_empty() || row.arity == -1);
     for (name, command) in rows {
         let arguments = syntax::join(command.arguments, " ");
         let syntax = format!("{name} {arguments}").trim_end().replace('|', "\\|");
-        let _ = writeln!(table, "| `{syntax}` | {} |", command.summary);
+        let first = name.split(' ').next().unwrap_or_default();
+        let ring = if COMMANDS.iter().any(|command| command.name == first) { "yes" } else { "" };
+        let _ = writeln!(table, "| `{syntax}` | {} | {ring} |", command.summary);
     }
     table
 }
 
 /// Every command and subcommand with its whole name, in the order of the table.
 fn every() -> impl Iterator<Item = (String, &'static Command)> {
-    COMMANDS.iter().copied().flat_map(|command| {
+    table(true).iter().copied().flat_map(|command| {
         let sub = |sub: &'static Command| (format!("{} {}", command.name, sub.name), sub);
         std::iter::once((command.name.to_string(), command))
             .chain(command.subcommands.iter().map(sub))

@@ -1,5 +1,6 @@
 //! What a door remembers for `INFO`, from one time that it is asked for to the next.
 
+use super::Lines;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -14,6 +15,7 @@ pub(super) struct Memo {
     /// Of this start.
     run: String,
     pub(super) counted: watch::Sender<Option<Count>>,
+    databases: Mutex<Lines>,
     rate: Mutex<Rate>,
 }
 
@@ -43,6 +45,7 @@ impl Default for Memo {
         let run = (0..3).map(|n| format!("{:016x}", random.hash_one(n))).collect::<String>();
         Memo {
             run: run[..40].to_string(),
+            databases: Mutex::default(),
             counted: watch::Sender::new(None),
             rate: Mutex::new(Rate { at: Instant::now(), commands: 0, a_second: 0 }),
         }
@@ -50,6 +53,12 @@ impl Default for Memo {
 }
 
 impl Memo {
+    /// The lines of `# Keyspace` that the chains have last given.
+    pub(super) fn databases(&self) -> MutexGuard<'_, Lines> {
+        // They are replaced as a whole.
+        self.databases.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// What this start is called, by 40 hexadecimal digits.
     pub(super) fn run(&self) -> &str {
         &self.run

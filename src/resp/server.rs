@@ -62,7 +62,7 @@ impl<S: Service> Server<S> {
     ) -> io::Result<Self> {
         let listener = TcpListener::bind(addr).await?;
         rustix::net::listen(&listener, BACKLOG)?;
-        let shared = Arc::new(Shared::new(terms.into()));
+        let shared = Arc::new(Shared::new(terms.into(), service.chains()));
         Ok(Server { listener, service, shared, elsewhere: Vec::new() })
     }
 

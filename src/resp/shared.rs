@@ -1,6 +1,7 @@
 //! What the connections of a server share, and what it takes on at most.
 
 use super::budget::Budget;
+use super::chains::Chains;
 use super::client::Clients;
 use super::cursor::Cursors;
 use super::guard::Guard;
@@ -81,6 +82,8 @@ impl From<Limits> for Terms {
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) limits: Limits,
+    /// See [`Service::chains`](super::Service::chains).
+    pub(super) chains: Option<Chains>,
     pub(super) started: Instant,
     /// How many connections there have been.
     pub(super) connections: AtomicU64,
@@ -139,7 +142,7 @@ impl Limits {
 }
 
 impl Shared {
-    pub(super) fn new(Terms { mut limits, guard, tls }: Terms) -> Self {
+    pub(super) fn new(Terms { mut limits, guard, tls }: Terms, chains: Option<Chains>) -> Self {
         // Without room for one, nothing would ever happen.
         limits.operations = limits.operations.max(1);
         limits.buffered_bytes = limits.buffered_bytes.max(1);
@@ -148,6 +151,7 @@ impl Shared {
         limits.scan_page = limits.scan_page.max(1);
         limits.connections = limits.connections.clamp(1, Semaphore::MAX_PERMITS);
         Shared {
+            chains,
             started: Instant::now(),
             connections: AtomicU64::new(0),
             rejected: AtomicU64::new(0),
@@ -163,6 +167,11 @@ impl Shared {
             cursors: Mutex::new(Cursors::new(limits.cursors)),
             limits,
         }
+    }
+
+    /// How many databases there are.
+    pub(super) fn databases(&self) -> u8 {
+        if self.chains.is_some() { chainring_commands::limits::DATABASES } else { 1 }
     }
 
     pub(super) fn connected(&self) -> usize {

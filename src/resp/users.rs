@@ -4,9 +4,9 @@
 //! keys have to match. What a command needs stands in its row of the table, so that the usual
 //! question, whether a user without patterns may do this, is one comparison of bits.
 
-use super::glob::Pattern;
 use super::password::{self, Known, PasswordHash};
 use super::wire::Reply;
+use chainring_commands::glob::Pattern;
 use serde::{Deserialize, Serialize};
 
 /// What a user is allowed to do, as the cluster file has it.
@@ -171,6 +171,17 @@ impl User {
     pub(super) fn may_use(&self, key: &[u8]) -> bool {
         self.rights.has(Rights::EVERY_KEY)
             || self.keys.iter().any(|(_, pattern)| pattern.matches(key))
+    }
+
+    /// What this user may do inside scripts and transactions.
+    pub(super) fn inside_scripts(&self) -> chainring_commands::Rights<'_> {
+        let mut rights = chainring_commands::Rights::default();
+        rights.user = &self.name;
+        rights.may_read = self.rights.has(Rights::READ);
+        rights.may_write = self.rights.has(Rights::WRITE);
+        let patterns = || self.keys.iter().map(|(text, _)| text.as_bytes()).collect();
+        rights.patterns = (!self.rights.has(Rights::EVERY_KEY)).then(patterns);
+        rights
     }
 
     /// That this user may not do what this name stands for.

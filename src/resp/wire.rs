@@ -109,6 +109,8 @@ pub(super) enum Reply {
     Integer(i64),
     /// A stored value, shared with its other holders.
     Value(Value),
+    /// A reply that is encoded already: this part of these bytes.
+    Encoded(Range<usize>, Value),
     /// Other bytes.
     Text(Vec<u8>),
     /// Text for people, which RESP3 marks as such.
@@ -311,6 +313,16 @@ impl Reply {
         Reply::Error(Cow::Borrowed(text))
     }
 
+    /// A reply that is encoded already.
+    pub(super) fn encoded(bytes: &[u8]) -> Reply {
+        Reply::Encoded(0..bytes.len(), bytes.into())
+    }
+
+    /// How many there are.
+    pub(super) fn count(count: usize) -> Reply {
+        Reply::Integer(i64::try_from(count).unwrap_or(i64::MAX))
+    }
+
     /// Text as a bulk string.
     pub(super) fn text(text: &str) -> Reply {
         Reply::Text(text.as_bytes().to_vec())
@@ -320,6 +332,7 @@ impl Reply {
     pub(super) fn weight(&self) -> usize {
         match self {
             Reply::Value(value) => value.len(),
+            Reply::Encoded(part, _) => part.len(),
             Reply::Text(text) => text.len(),
             Reply::Verbatim(text) => text.len(),
             Reply::Array(list) | Reply::Set(list) | Reply::Pushes(list) => {
@@ -341,17 +354,22 @@ impl Reply {
         out.extend_from_slice(format!("*{length}\r\n").as_bytes());
     }
 
+    /// Writes a list that the client has not asked for.
+    pub(super) fn encode_pushed(&self, protocol: Protocol, out: &mut Vec<u8>) {
+        let begin = out.len();
+        self.encode(protocol, out);
+        if protocol == Protocol::Resp3 {
+            out[begin] = b'>'; // in place of the `*` of a list
+        }
+    }
+
     /// Writes the reply behind what `out` holds already.
     pub(super) fn encode(&self, protocol: Protocol, out: &mut Vec<u8>) {
+        if let Reply::Encoded(part, bytes) = self {
+            return out.extend_from_slice(&bytes[part.clone()]);
+        }
         if let Reply::Pushes(lists) = self {
-            for list in lists {
-                let begin = out.len();
-                list.encode(protocol, out);
-                if protocol == Protocol::Resp3 {
-                    out[begin] = b'>'; // in place of the `*` of a list
-                }
-            }
-            return;
+            return lists.iter().for_each(|list| list.encode_pushed(protocol, out));
         }
         let begin = out.len();
         let written = match protocol {
@@ -399,7 +417,7 @@ impl Reply {
             Reply::Text(text) => Borrowed2::BulkString(text),
             Reply::Verbatim(text) => Borrowed2::BulkString(text.as_bytes()),
             Reply::Nil => Borrowed2::Null,
-            Reply::Array(_) | Reply::Map(_) | Reply::Set(_) | Reply::Pushes(_) => return None,
+            _ => return None,
         })
     }
 
@@ -411,7 +429,7 @@ impl Reply {
             Reply::Value(value) => Owned2::BulkString(value.to_vec()),
             Reply::Text(text) => Owned2::BulkString(text.clone()),
             Reply::Verbatim(text) => Owned2::BulkString(text.as_bytes().to_vec()),
-            Reply::Nil => Owned2::Null,
+            Reply::Nil | Reply::Encoded(..) => Owned2::Null, // which is never a part of a reply
             Reply::Array(list) | Reply::Set(list) | Reply::Pushes(list) => {
                 Owned2::Array(list.iter().map(Reply::owned2).collect())
             }
@@ -436,7 +454,7 @@ impl Reply {
                 attributes,
             },
             Reply::Nil => Borrowed3::Null,
-            Reply::Array(_) | Reply::Map(_) | Reply::Set(_) | Reply::Pushes(_) => return None,
+            _ => return None,
         })
     }
 
@@ -455,7 +473,7 @@ impl Reply {
                 format: VerbatimStringFormat::Text,
                 attributes,
             },
-            Reply::Nil => Owned3::Null,
+            Reply::Nil | Reply::Encoded(..) => Owned3::Null, // as above
             Reply::Array(list) | Reply::Pushes(list) => {
                 Owned3::Array { data: list.iter().map(Reply::owned3).collect(), attributes }
             }

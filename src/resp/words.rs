@@ -1,6 +1,7 @@
 //! The words of a command as numbers, and as text for people; the errors that many commands share.
 
 use super::wire::{Reply, Words};
+use chainring_commands::glob::Pattern;
 use chainring_model::kv::Value;
 
 /// How many commands or settings may be asked for at once.
@@ -25,6 +26,11 @@ pub(super) fn number(text: &[u8]) -> Option<i64> {
 /// An argument that has to be a number, spelled as Redis wants it.
 pub(super) fn integer(words: &Words<'_>, at: usize) -> Result<i64, Reply> {
     words.get(at).and_then(|text| number(text)).ok_or(NOT_AN_INTEGER)
+}
+
+/// A word as a glob pattern, unless it is too long.
+pub(super) fn pattern(text: &[u8]) -> Result<Pattern, Reply> {
+    Pattern::new(text).map_err(|why| Reply::Error(why.into()))
 }
 
 /// The words of a command that makes so much of each that they have to be few.

@@ -2,6 +2,7 @@
 
 mod aloud;
 mod audit;
+mod chains;
 mod digests;
 mod reform;
 mod status;
@@ -10,7 +11,7 @@ use crate::node::chain::ChainProtocol;
 use crate::node::operate::{AuditLink, Context, Operate};
 use crate::node::protocol::Role;
 use crate::node::session::door::Enquiry;
-use crate::resp::{Lines, Order, Position, ScanPage};
+use crate::resp::{Chains, Lines, Order, Position, ScanPage};
 use crate::status::NodeHealth;
 use chainring_model::chain::msg::Scan;
 use chainring_model::chain::{Msg, SCAN_KEYS};
@@ -18,6 +19,7 @@ use chainring_model::kv;
 use stateright::actor::Id;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use tokio::task::JoinSet;
 
 impl Operate for ChainProtocol {
     /// Each page is as of one moment since it was asked for: see the model,
@@ -42,6 +44,10 @@ impl Operate for ChainProtocol {
             size += ask(node, part, None, 0).await?.1;
         }
         Some(size)
+    }
+
+    fn chains(node: &Arc<Context<Self>>, tasks: &mut JoinSet<()>) -> Option<Chains> {
+        Some(chains::start(node, tasks))
     }
 
     fn gone(node: &Context<Self>) -> BTreeSet<Id> {

@@ -5,7 +5,7 @@ use crate::config::NodeConfig;
 use crate::node::protocol::{StoreOf, Traffic};
 use chainring_model::chain::{self, ChainState};
 use chainring_model::coordinator::{self, msg::Ask};
-use chainring_model::kv::Key;
+use chainring_model::kv::{Key, Table};
 use stateright::actor::Id;
 
 impl Traffic for ChainProtocol {
@@ -21,8 +21,7 @@ impl Traffic for ChainProtocol {
         match msg {
             chain::Msg::Rows(copied) => rows(&copied.rows),
             chain::Msg::Changes(missed) => missed.changes.iter().for_each(|change| rows(change)),
-            chain::Msg::Request(request) => each(&request.key, request.op.bytes()),
-            chain::Msg::Update(update) => each(&update.entry.key, update.entry.op.bytes()),
+            // The values of a batch are noted when it is committed.
             _ => {}
         }
     }
@@ -34,7 +33,11 @@ impl Traffic for ChainProtocol {
 
     fn value<'a>(key: &'a chain::Key, row: &chain::Row) -> Option<(&'a Key, usize)> {
         match (key, row) {
-            (chain::Key::Data(key), chain::Row::Data { value, .. }) => Some((key, value.len())),
+            (chain::Key::Data(key), chain::Row::Data { value, .. })
+                if key.table() == Table::Plain =>
+            {
+                Some((key, value.len()))
+            }
             _ => None,
         }
     }

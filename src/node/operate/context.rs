@@ -5,9 +5,9 @@ use crate::config::{Cluster, NodeConfig};
 use crate::node::board::{ActorStatus, Board, Roster};
 use crate::node::protocol::Role;
 use crate::node::session::door::Door;
-use crate::node::shard;
 use crate::resp::Lines;
 use crate::tell;
+use chainring_commands::Placement;
 use chainring_runtime::journal::Room;
 use chainring_runtime::transport::Transport;
 use stateright::actor::Id;
@@ -73,10 +73,12 @@ impl<P: Operate> Context<P> {
 
     /// The number, from 0, of the door behind which a key lives.
     pub fn place(&self, key: &[u8]) -> usize {
-        match self.doors.len() {
-            1 => 0,
-            chains => shard::place_bytes(key, chains),
-        }
+        self.placement().place(key) as usize
+    }
+
+    /// How keys are spread over the doors.
+    pub fn placement(&self) -> Placement {
+        Placement { chains: self.doors.len() as u32, hash_tags: false } // as many as the file has
     }
 
     /// The status of the gateway behind the door of this number, from 0.

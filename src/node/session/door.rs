@@ -17,7 +17,7 @@ use super::turns::Turns;
 use crate::node::protocol::{Heard, Protocol, Traffic};
 use crate::resp::{LARGE, Share, Window};
 use chainring_model::chain::Reads;
-use chainring_model::kv::{Key, Op, OpId, Outcome, Refusal};
+use chainring_model::kv::{Effects, Key, Op, OpId, Outcome, Refusal};
 use chainring_runtime::driver::Inbox;
 use futures_util::FutureExt;
 use stateright::actor::Id;
@@ -25,7 +25,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::future::Future;
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout_at};
@@ -41,6 +41,9 @@ const ANSWERS: usize = 64;
 
 /// Sends a message of the door to an actor, here or elsewhere; it may be lost.
 pub(crate) type Courier<Msg> = dyn Fn(Id, Id, Msg) + Send + Sync;
+
+/// Is told the index and the effects of each batch that the node's replica commits.
+type Committed = dyn Fn(u64, &Effects) + Send + Sync;
 
 /// A question for keys, to the replica that can answer it, or to several.
 pub(crate) trait Enquiry<P: Protocol>: Send {
@@ -72,6 +75,7 @@ struct Inner<P: Protocol> {
     /// How many operations have failed for want of an answer.
     late: AtomicU64,
     turns: Turns,
+    committed: OnceLock<Box<Committed>>,
     /// Grows at each question.
     tickets: AtomicU64,
     state: Mutex<State<P::Page>>,
@@ -130,6 +134,7 @@ impl<P: Traffic> Door<P> {
             sizes,
             late: AtomicU64::new(0),
             turns: Turns::default(),
+            committed: OnceLock::new(),
             tickets: AtomicU64::new(0),
             state: Mutex::new(State {
                 lanes: Vec::new(),
@@ -146,6 +151,11 @@ impl<P: Traffic> Door<P> {
         (self.0.courier)(self.0.id, dst, msg);
     }
 
+    /// Has this called for each batch that the node's replica commits. The first call counts.
+    pub fn on_commit(&self, tell: impl Fn(u64, &Effects) + Send + Sync + 'static) {
+        self.0.committed.get_or_init(|| Box::new(tell));
+    }
+
     /// Takes what is said to the door.
     pub fn deliver(&self, src: Id, msg: P::Msg) {
         match P::heard(msg) {
@@ -153,6 +163,11 @@ impl<P: Traffic> Door<P> {
                 self.0.incarnation.send_replace(Some(incarnation));
             }
             Some(Heard::Returned(id, outcome)) => self.returned(id, outcome),
+            Some(Heard::Committed(index, op)) => {
+                if let Some((tell, effects)) = self.0.committed.get().zip(op.effects()) {
+                    tell(index, effects);
+                }
+            }
             Some(Heard::Listed(ticket, page)) => {
                 let mut state = self.0.state();
                 state.heard.insert(src);
@@ -238,7 +253,7 @@ impl<P: Traffic> Door<P> {
         };
         let old = if is_write && P::MOVES_OLD_VALUE { door.sizes.of(&key) } else { 0 };
         let mut share = None;
-        if op.bytes() + old > LARGE {
+        if is_write && op.bytes() + old > LARGE {
             let entering = door.writes.enter(op.bytes() + old, Instant::now().into_std());
             // In a box, since every operation would be as large otherwise.
             let Some(entered) = Box::pin(entering).await else { return UNSENT };
@@ -263,6 +278,7 @@ impl<P: Traffic> Door<P> {
         }
         let outcome = told.await.unwrap_or(Outcome::Unknown);
         match &outcome {
+            _ if outcome.replies().is_some() => {}
             Outcome::Value(value) => door.sizes.note(&key, value.len()),
             Outcome::Done => door.sizes.note(&key, written),
             Outcome::Number(_) | Outcome::Refused(Refusal::Absent) => door.sizes.note(&key, 0),

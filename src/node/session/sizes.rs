@@ -25,7 +25,7 @@ pub(crate) struct Sizes {
 
 impl Sizes {
     /// How many bytes a key holds, if that is known and much; else 0.
-    pub fn of(&self, key: &Key) -> usize {
+    pub fn of(&self, key: &[u8]) -> usize {
         if !self.has_any.load(Ordering::Relaxed) {
             return 0;
         }

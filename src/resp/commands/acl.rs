@@ -77,7 +77,7 @@ fn cat(call: &mut Call<'_>) -> Done {
                 let category = printable(category, 128);
                 return Err(Reply::Error(format!("ERR Unknown category '{category}'").into()));
             };
-            every()
+            every(call.shared.chains.is_some())
                 .filter(|(_, command)| command.categories().contains(known))
                 .map(|it| it.0)
                 .collect()
@@ -123,7 +123,7 @@ mod tests {
     #[test]
     fn what_only_operators_do_is_dangerous_and_the_rest_is_not() {
         let of = |category| {
-            let of = every().filter(|(_, command)| command.categories().contains(&category));
+            let of = every(false).filter(|(_, command)| command.categories().contains(&category));
             of.map(|(name, _)| name).collect::<Vec<_>>()
         };
         assert_eq!(

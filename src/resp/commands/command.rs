@@ -2,13 +2,13 @@
 //!
 //! `redis-cli` takes its hints from `COMMAND DOCS` while one types.
 
-use super::{COMMANDS, Resolved, every, find, resolve};
+use super::{every, table};
 use crate::resp::command::{Call, Command, Does, Done, HELP, LOCAL};
-use crate::resp::glob::Pattern;
 use crate::resp::syntax::{self, Argument, Kind, map, simple};
 use crate::resp::users::Rights;
 use crate::resp::wire::{Reply, Words};
-use crate::resp::words::{SYNTAX, few};
+use crate::resp::words::{SYNTAX, few, pattern};
+use chainring_commands::lookup;
 use std::borrow::Cow;
 
 pub(super) const COMMAND: Command = Command {
@@ -20,7 +20,7 @@ pub(super) const COMMAND: Command = Command {
     summary: "Describes the commands.",
     differs: Some(("COMMAND", "the commands in the table below; no key specifications")),
     subcommands: &[COUNT, DOCS, INFO, GETKEYS, LIST, HELP],
-    run: |_| Ok(Does::Reply(info(&[]))),
+    run: |call| Ok(Does::Reply(info(known(call), &[]))),
     ..Command::NEW
 };
 
@@ -43,7 +43,7 @@ const DOCS: Command = Command {
     since: "7.0.0",
     summary: "Returns the documentation of commands.",
     arguments: &[Argument::new("command-name", Kind::Text).optional().many()],
-    run: |call| Ok(Does::Reply(docs(few(&call.words[2..])?))),
+    run: |call| Ok(Does::Reply(docs(known(call), few(&call.words[2..])?))),
     ..Command::NEW
 };
 
@@ -55,7 +55,7 @@ const INFO: Command = Command {
     since: "2.8.13",
     summary: "Returns the arity, flags and key positions of commands.",
     arguments: &[Argument::new("command-name", Kind::Text).optional().many()],
-    run: |call| Ok(Does::Reply(info(few(&call.words[2..])?))),
+    run: |call| Ok(Does::Reply(info(known(call), few(&call.words[2..])?))),
     ..Command::NEW
 };
 
@@ -70,7 +70,7 @@ const GETKEYS: Command = Command {
         Argument::new("command", Kind::Text),
         Argument::new("arg", Kind::Text).optional().many(),
     ],
-    run: |call| keys_of(&call.words[2..]).map(Does::Reply),
+    run: |call| keys_of(call, &call.words[2..]).map(Does::Reply),
     ..Command::NEW
 };
 
@@ -92,7 +92,7 @@ const LIST: Command = Command {
     )
     .token("FILTERBY")
     .optional()],
-    run: |call| list(&call.words[2..]).map(Does::Reply),
+    run: |call| list(call, &call.words[2..]).map(Does::Reply),
     ..Command::NEW
 };
 
@@ -121,13 +121,20 @@ pub(super) const CATEGORIES: [&str; 21] = [
     "scripting",
 ];
 
-fn count(_: &mut Call<'_>) -> Done {
-    Ok(Does::Reply(Reply::Integer(i64::try_from(COMMANDS.len()).unwrap_or(i64::MAX))))
+type Table = &'static [&'static Command];
+
+/// The commands of this node.
+fn known(call: &Call<'_>) -> Table {
+    table(call.shared.chains.is_some())
+}
+
+fn count(call: &mut Call<'_>) -> Done {
+    Ok(Does::Reply(Reply::count(known(call).len())))
 }
 
 /// `COMMAND LIST [FILTERBY …]`.
-fn list(filter: &Words<'_>) -> Result<Reply, Reply> {
-    let all = every();
+fn list(call: &Call<'_>, filter: &Words<'_>) -> Result<Reply, Reply> {
+    let all = every(call.shared.chains.is_some());
     let chosen: Vec<_> = match filter {
         [] => all.collect(),
         [word, kind, value] if word.eq_ignore_ascii_case(b"filterby") => {
@@ -139,7 +146,7 @@ fn list(filter: &Words<'_>) -> Result<Reply, Reply> {
                     all.filter(|(_, command)| is(command)).collect()
                 }
                 b"pattern" => {
-                    let pattern = Pattern::new(&value.to_ascii_lowercase())?;
+                    let pattern = pattern(&value.to_ascii_lowercase())?;
                     all.filter(|(name, _)| pattern.matches(name.as_bytes())).collect()
                 }
                 _ => return Err(SYNTAX),
@@ -151,26 +158,33 @@ fn list(filter: &Words<'_>) -> Result<Reply, Reply> {
 }
 
 /// `COMMAND GETKEYS command [arg …]`.
-fn keys_of(words: &Words<'_>) -> Result<Reply, Reply> {
-    let Ok(Resolved { found, .. }) = resolve(words) else {
-        return Err(Reply::error(match words.first().and_then(|name| find(name)) {
-            Some(_) => "ERR Invalid number of arguments specified for command",
-            None => "ERR Invalid command specified",
-        }));
+fn keys_of(call: &Call<'_>, words: &Words<'_>) -> Result<Reply, Reply> {
+    let (command, _) =
+        find_full(known(call), &words[0]).ok_or(Reply::error("ERR Invalid command specified"))?;
+    let found = match words.get(1).filter(|_| !command.subcommands.is_empty()) {
+        Some(sub) => command.subcommand(sub),
+        None => Some(command),
     };
-    if found.keys.0 == 0 {
+    let found = found.filter(|found| found.takes(words.len()));
+    let found =
+        found.ok_or(Reply::error("ERR Invalid number of arguments specified for command"))?;
+    let plain: Vec<&[u8]> = words.iter().map(|word| &**word).collect();
+    let keys: Vec<_> = match lookup(&words[0]).and_then(|spec| spec.resolve(&plain).ok()) {
+        Some(spec) => spec.keys(&plain).map(|at| plain[at]).collect(),
+        None => found.keys_among(words).collect(),
+    };
+    if keys.is_empty() && !found.flags.words.contains(&"movablekeys") {
         return Err(Reply::error("ERR The command has no key arguments"));
     }
-    let keys = found.keys_among(words).map(|key| Reply::Text(key.to_vec()));
-    Ok(Reply::Array(keys.collect()))
+    Ok(Reply::Array(keys.into_iter().map(|key| Reply::Text(key.to_vec())).collect()))
 }
 
 /// `COMMAND INFO [name …]`, and `COMMAND` with no name.
-fn info(names: &Words<'_>) -> Reply {
+fn info(table: Table, names: &Words<'_>) -> Reply {
     if names.is_empty() {
-        return Reply::Array(COMMANDS.iter().map(|command| command.info(None)).collect());
+        return Reply::Array(table.iter().map(|command| command.info(None)).collect());
     }
-    let found = |name: &Cow<'_, [u8]>| match find_full(name) {
+    let found = |name: &Cow<'_, [u8]>| match find_full(table, name) {
         Some((command, container)) => command.info(container),
         None => Reply::Nil,
     };
@@ -178,16 +192,17 @@ fn info(names: &Words<'_>) -> Reply {
 }
 
 /// `COMMAND DOCS [name …]`; names that are not known are left out.
-fn docs(names: &Words<'_>) -> Reply {
+fn docs(table: Table, names: &Words<'_>) -> Reply {
     if names.is_empty() {
-        return Reply::Map(COMMANDS.iter().map(|command| command.docs(None)).collect());
+        return Reply::Map(table.iter().map(|command| command.docs(None)).collect());
     }
-    let found = names.iter().filter_map(|name| find_full(name));
+    let found = names.iter().filter_map(|name| find_full(table, name));
     Reply::Map(found.map(|(command, container)| command.docs(container)).collect())
 }
 
 /// Finds `get` and `client|id`.
-fn find_full(name: &[u8]) -> Option<(&'static Command, Option<&'static str>)> {
+fn find_full(table: Table, name: &[u8]) -> Option<(&'static Command, Option<&'static str>)> {
+    let find = |name| table.iter().copied().find(|command| command.is_called(name));
     match name.iter().position(|byte| *byte == b'|') {
         None => find(name).map(|command| (command, None)),
         Some(bar) => {
@@ -208,6 +223,9 @@ impl Command {
             "fast" => self.flags.words.contains(&"fast"),
             "slow" => !self.flags.words.contains(&"fast"),
             "keyspace" => self.group == "generic",
+            "sortedset" => self.group == "sorted-set",
+            "transaction" => self.group == "transactions",
+            "blocking" => self.flags.words.contains(&"blocking"),
             group => self.group == group,
         };
         CATEGORIES.into_iter().filter(|category| belongs(category)).collect()

@@ -1,12 +1,17 @@
 //! `CONFIG`: the settings of this connection, and a few more to read.
 
+use crate::resp::chains::{Chains, encoded};
 use crate::resp::command::{Call, Command, Does, Done, HELP, LOCAL};
-use crate::resp::glob::Pattern;
-use crate::resp::shared::Limits;
+use crate::resp::item::{Item, content};
+use crate::resp::shared::Shared;
 use crate::resp::syntax::{Argument, Kind};
+use crate::resp::users::Rights;
 use crate::resp::wire::Reply;
-use crate::resp::words::{SYNTAX, few, printable};
+use crate::resp::words::{SYNTAX, few, pattern, printable};
+use chainring_commands::glob::Pattern;
+use chainring_commands::{Answer, Answers};
 use chainring_model::chain::Reads;
+use std::time::Duration;
 
 pub(super) const CONFIG: Command = Command {
     name: "CONFIG",
@@ -15,7 +20,10 @@ pub(super) const CONFIG: Command = Command {
     group: "server",
     since: "2.0.0",
     summary: "Settings.",
-    differs: Some(("CONFIG", "only per-connection settings, and a few read-only ones")),
+    differs: Some((
+        "CONFIG",
+        "only `read-policy`, `notify-keyspace-events`, and a few read-only settings",
+    )),
     subcommands: &[GET, SET, HELP],
     run: HELP.run,
     ..Command::NEW
@@ -39,7 +47,8 @@ const SET: Command = Command {
     flags: LOCAL,
     group: "server",
     since: "2.0.0",
-    summary: "Changes a setting of this connection. The only one is read-policy (tail, any, eventual).",
+    summary: "Changes read-policy (tail, any, eventual) for this connection; or, for an `admin` of \
+        one chain, notify-keyspace-events for the cluster.",
     arguments: &[Argument::new(
         "data",
         Kind::Block(&[Argument::new("parameter", Kind::Text), Argument::new("value", Kind::Text)]),
@@ -50,12 +59,12 @@ const SET: Command = Command {
 };
 
 /// The settings that `CONFIG` knows. One that a connection chooses for itself is a field of
-/// [`Settings`](crate::resp::command::Settings); the others cannot be changed.
+/// [`Settings`](crate::resp::settings::Settings); the others cannot be changed.
 #[derive(Clone, Copy, Debug)]
 enum Parameter {
     /// Redis' append-only file. Every acknowledged write is on disk here, so it is on.
     AppendOnly,
-    /// One, numbered 0.
+    /// How many there are.
     Databases,
     /// The most connections.
     MaxClients,
@@ -100,10 +109,11 @@ impl Parameter {
         }
     }
 
-    fn setting(self, limits: &Limits, reads: Reads) -> String {
+    fn setting(self, shared: &Shared, reads: Reads) -> String {
+        let limits = &shared.limits;
         match self {
             Parameter::AppendOnly => "yes".to_string(),
-            Parameter::Databases => "1".to_string(),
+            Parameter::Databases => shared.databases().to_string(),
             Parameter::MaxClients => limits.connections.to_string(),
             Parameter::MaxBulk => limits.command_bytes.to_string(),
             Parameter::ReadPolicy => {
@@ -118,17 +128,44 @@ impl Parameter {
 
 fn get(call: &mut Call<'_>) -> Done {
     let patterns = few(&call.words[2..])?.iter();
-    let patterns = patterns.map(|pattern| Pattern::new(&pattern.to_ascii_lowercase()));
+    let patterns = patterns.map(|text| pattern(&text.to_ascii_lowercase()));
     let patterns: Vec<Pattern> = patterns.collect::<Result<_, _>>()?;
     let matching = Parameter::ALL.iter().filter(|parameter| {
         let name = parameter.name().as_bytes();
         patterns.iter().any(|pattern| pattern.matches(name))
     });
     let pair = |parameter: &Parameter| {
-        let setting = parameter.setting(&call.shared.limits, call.settings.reads);
+        let setting = parameter.setting(call.shared, call.settings.reads);
         (Reply::text(parameter.name()), Reply::text(&setting))
     };
-    Ok(Does::Reply(Reply::Map(matching.map(pair).collect())))
+    let mut pairs: Vec<_> = matching.map(pair).collect();
+    let is_asked = patterns.iter().any(|pattern| pattern.matches(NOTIFY.as_bytes()));
+    let Some(chains) =
+        one_chain(call).filter(|_| is_asked && !call.settings.transaction.is_running)
+    else {
+        return Ok(Does::Reply(Reply::Map(pairs)));
+    };
+    Does::alone(|_, _| async move {
+        // The other settings are told while the chain is down, too.
+        let flags = tokio::time::timeout(NOTIFY_TIME, notifications(&chains)).await;
+        pairs.extend(flags.ok().flatten().map(|flags| (Reply::text(NOTIFY), flags)));
+        Reply::Map(pairs)
+    })
+}
+
+/// The one setting that the chain stores, and how long `CONFIG GET` waits for it.
+const NOTIFY: &str = "notify-keyspace-events";
+const NOTIFY_TIME: Duration = Duration::from_secs(1);
+
+fn one_chain(call: &Call<'_>) -> Option<Chains> {
+    call.shared.chains.clone().filter(|chains| chains.node().count() == 1)
+}
+
+async fn notifications(chains: &Chains) -> Option<Reply> {
+    let item = encoded(|run| run.notifications(None));
+    let answers = chains.ask(0, Some(Reads::Any), &item).await.ok()?;
+    let Answer::Reply(reply) = Answers::new(&answers).next()? else { return None };
+    Some(Reply::Text(content(reply)?.to_vec()))
 }
 
 /// Changes settings of this connection: all that are named, or none.
@@ -137,6 +174,14 @@ fn set(call: &mut Call<'_>) -> Done {
     let (settings, []) = call.words[2..].as_chunks::<2>() else {
         return Err(SYNTAX);
     };
+    if let [[name, flags]] = settings
+        && name.eq_ignore_ascii_case(NOTIFY.as_bytes())
+        && flags.len() <= u8::MAX.into()
+        && one_chain(call).is_some()
+    {
+        call.needs(Rights::ADMIN)?;
+        return Ok(Does::Run(Item::new(0, None, |run| run.notifications(Some(flags)))));
+    }
     let (mut reads, mut is_set) = (call.settings.reads, false);
     for [name, value] in settings {
         let is = |known: &str| known.as_bytes().eq_ignore_ascii_case(name);

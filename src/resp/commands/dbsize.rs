@@ -2,6 +2,7 @@
 
 use crate::resp::command::{Command, Does, READ};
 use crate::resp::fold::UNAVAILABLE;
+use crate::resp::keyspace;
 use crate::resp::wire::Reply;
 
 pub(super) const DBSIZE: Command = Command {
@@ -11,9 +12,14 @@ pub(super) const DBSIZE: Command = Command {
     group: "server",
     summary: "Returns the number of keys. With one chain the count is linearizable; with several \
         it is the sum of their counts; on a ring it is the number that a full scan would return.",
-    run: |_| {
-        Does::alone(|service, _| async move {
-            match service.size().await {
+    run: |call| {
+        let db = call.settings.db;
+        Does::alone(move |service, shared| async move {
+            let size = match &shared.chains {
+                Some(chains) => keyspace::size(chains, db).await,
+                None => service.size().await,
+            };
+            match size {
                 Some(keys) => Reply::Integer(i64::try_from(keys).unwrap_or(i64::MAX)),
                 None => UNAVAILABLE,
             }

@@ -4,16 +4,18 @@
 //! the keys of a page side by side, a few at a time. So it deletes each key that was acknowledged
 //! before it began. A key that is written meanwhile may be deleted or stay. Other operations go on
 //! in between. A flush takes as long as so many deletes, and ends with its connection. If a delete
-//! fails, the flush stops after that page, and says how many keys were deleted.
+//! fails, the flush stops after that page, and says how many keys were deleted. A chain deletes a
+//! page in one entry.
 
-use crate::resp::Position;
+use crate::resp::chains::{Chains, Failure};
 use crate::resp::command::{Call, Command, Does, Done, Flags};
 use crate::resp::fold::UNAVAILABLE;
 use crate::resp::service::DynService;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
-use crate::resp::wire::Reply;
+use crate::resp::wire::{Reply, Words};
 use crate::resp::words::SYNTAX;
+use crate::resp::{Position, keyspace};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Op, Outcome, Refusal};
 use futures_util::stream::{FuturesUnordered, StreamExt};
@@ -23,9 +25,8 @@ pub(super) const FLUSHALL: Command = Command {
     arity: -1,
     flags: FLUSH,
     group: "server",
-    summary: "Deletes all existing keys one by one. It is not atomic and takes as long as one DEL \
-        for each key; a key written meanwhile may remain. ASYNC and SYNC are the same. If it \
-        stops early, the error says how many keys were deleted.",
+    summary: "Deletes all existing keys, a slice at a time. It is not atomic: a key written \
+        meanwhile may remain. ASYNC and SYNC are the same.",
     arguments: &[FLUSH_HOW],
     run: start,
     ..Command::NEW
@@ -36,7 +37,7 @@ pub(super) const FLUSHDB: Command = Command {
     arity: -1,
     flags: FLUSH,
     group: "server",
-    summary: "The same as FLUSHALL: there is one database.",
+    summary: "The same as FLUSHALL, for the current database.",
     arguments: &[FLUSH_HOW],
     run: start,
     ..Command::NEW
@@ -46,7 +47,7 @@ pub(super) const FLUSHDB: Command = Command {
 const FLUSH: Flags =
     Flags::new(&["write"], Rights::WRITE.and(Rights::ADMIN).and(Rights::EVERY_KEY));
 
-const FLUSH_HOW: Argument = Argument::new(
+pub(super) const FLUSH_HOW: Argument = Argument::new(
     "flush-type",
     Kind::OneOf(&[Argument::word("async", "ASYNC"), Argument::word("sync", "SYNC")]),
 )
@@ -63,15 +64,38 @@ struct Tally {
     unknown: u64,
 }
 
-fn start(call: &mut Call<'_>) -> Done {
+/// Whether these words are `ASYNC`, `SYNC` or nothing.
+pub(super) fn is_how(words: &Words<'_>) -> bool {
     let is_known =
         |how: &[u8]| how.eq_ignore_ascii_case(b"async") || how.eq_ignore_ascii_case(b"sync");
-    match &call.words[1..] {
-        [] => {}
-        [how] if is_known(how) => {}
-        _ => return Err(SYNTAX),
+    words.len() <= 1 && words.iter().all(|how| is_known(how))
+}
+
+fn start(call: &mut Call<'_>) -> Done {
+    if !is_how(&call.words[1..]) {
+        return Err(SYNTAX);
     }
-    Does::alone(|service, shared| async move { flush(&*service, shared.limits.scan_page).await })
+    let db = (call.command.name == FLUSHDB.name).then_some(call.settings.db);
+    Does::alone(move |service, shared| async move {
+        match &shared.chains {
+            Some(chains) => flush_chains(chains, db).await,
+            None => flush(&*service, shared.limits.scan_page).await,
+        }
+    })
+}
+
+/// Deletes the keys of a database, or of all, slice by slice.
+async fn flush_chains(chains: &Chains, db: Option<u8>) -> Reply {
+    let mut from = Position::default();
+    loop {
+        let is_first = from == Position::default();
+        match keyspace::flush(chains, db, from).await {
+            Ok(Some(next)) => from = next,
+            Ok(None) => return Reply::OK,
+            Err(Failure::Unavailable) if is_first => return UNAVAILABLE,
+            Err(_) => return Reply::error("UNKNOWN the flush stopped early: flush again"),
+        }
+    }
 }
 
 /// Deletes every key that there is, page by page.

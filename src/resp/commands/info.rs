@@ -10,7 +10,7 @@
 //! older than a second, and older than twenty times the time that it took. A count that has begun
 //! goes on if its client leaves.
 
-use crate::resp::Lines;
+use crate::resp::chains::Chains;
 use crate::resp::command::{Call, Command, Does, Done, LOCAL};
 use crate::resp::guard::Denied;
 use crate::resp::memo::Count;
@@ -18,6 +18,7 @@ use crate::resp::service::DynService;
 use crate::resp::shared::Shared;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::wire::{Reply, Words};
+use crate::resp::{Lines, keyspace};
 use std::fs;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -72,13 +73,16 @@ fn info(call: &mut Call<'_>) -> Done {
         return Err(Reply::error("ERR too many sections; `INFO all` has all of them"));
     }
     let (wanted, local) = (Wanted::of(&call.words[1..]), call.client.local);
-    if wanted.has("keyspace") {
+    if wanted.has("keyspace") && !call.settings.transaction.is_running {
         return Does::alone(move |service, shared| async move {
-            let keys = count(&service, &shared).await;
-            reply(&wanted, &*service, &shared, local, keys)
+            let keys = match &shared.chains {
+                Some(chains) => databases(chains, &shared).await,
+                None => keyspace(count(&service, &shared).await),
+            };
+            reply(&wanted, &*service, &shared, local, &keys)
         });
     }
-    Ok(Does::Reply(reply(&wanted, call.service, call.shared, local, None)))
+    Ok(Does::Reply(reply(&wanted, call.service, call.shared, local, &call.shared.memo.databases())))
 }
 
 impl Wanted {
@@ -95,6 +99,17 @@ impl Wanted {
     fn has(&self, section: &str) -> bool {
         self.names.is_empty() || self.names.iter().any(|name| name.eq_ignore_ascii_case(section))
     }
+}
+
+/// The lines of `# Keyspace` in a cluster of chains; the last ones if that takes too long.
+async fn databases(chains: &Chains, shared: &Shared) -> Lines {
+    if let Ok(Some(counts)) = tokio::time::timeout(COUNT_TIME, keyspace::counts(chains)).await {
+        let counts = counts.into_iter();
+        *shared.memo.databases() = counts
+            .map(|(db, [keys, expires])| (db, format!("keys={keys},expires={expires},avg_ttl=0")))
+            .collect();
+    }
+    shared.memo.databases().clone()
 }
 
 /// How many keys there are, as of a moment ago; `None` where that could not be found out yet.
@@ -141,7 +156,7 @@ fn reply(
     service: &dyn DynService,
     shared: &Shared,
     local: SocketAddr,
-    keys: Option<u64>,
+    keys: &Lines,
 ) -> Reply {
     // Only what is wanted is found out: some of it is in files of the kernel.
     let sections: [(&str, &dyn Fn() -> Lines); 11] = [
@@ -155,7 +170,7 @@ fn reply(
         ("Modules", &Vec::new),
         ("Errorstats", &Vec::new),
         ("Cluster", &|| lines(&[("cluster_enabled", "0")])),
-        ("Keyspace", &|| keyspace(keys)),
+        ("Keyspace", &|| keys.clone()),
     ];
     let wanted_of_redis = sections.iter().filter(|(section, _)| wanted.has(section));
     let mut sections: Vec<(String, Lines)> =
@@ -210,12 +225,11 @@ fn clients(shared: &Shared) -> Lines {
     all.extend(lines(&[("cluster_connections", "0")]));
     all.push(line("maxclients", shared.limits.connections));
     all.push(line("mem_clients", shared.budget.used()));
-    all.extend(lines(&[
-        ("blocked_clients", "0"),
-        ("tracking_clients", "0"),
-        ("pubsub_clients", "0"),
-        ("watching_clients", "0"),
-    ]));
+    let events = shared.chains.as_ref().map(Chains::events);
+    all.push(line("blocked_clients", events.map_or(0, |events| events.waiters.blocked())));
+    all.push(line("tracking_clients", 0));
+    all.push(line("pubsub_clients", subscribers(shared)[0]));
+    all.push(line("watching_clients", 0));
     all
 }
 
@@ -289,10 +303,16 @@ fn stats(shared: &Shared) -> Lines {
         line("acl_access_denied_cmd", load(commands)),
         line("acl_access_denied_key", load(keys)),
     ]);
-    // Keys neither expire nor are evicted, and there is nothing to subscribe to.
-    let nothing = ["expired_keys", "evicted_keys", "pubsub_channels", "pubsub_patterns"];
-    all.extend(nothing.map(|name| line(name, 0)));
+    // No key is evicted, and those that expire are not counted.
+    all.extend(["expired_keys", "evicted_keys"].map(|name| line(name, 0)));
+    let [_, channels, patterns] = subscribers(shared);
+    all.extend([line("pubsub_channels", channels), line("pubsub_patterns", patterns)]);
     all
+}
+
+/// How many connections listen for messages, and to how many channels and patterns.
+fn subscribers(shared: &Shared) -> [usize; 3] {
+    shared.chains.as_ref().map(|chains| chains.events().subscribers.totals()).unwrap_or_default()
 }
 
 /// Every node takes reads and writes of every key, so each is a master to clients, and none has

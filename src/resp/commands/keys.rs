@@ -4,11 +4,12 @@ use super::scan::{Wanted, matching};
 use crate::resp::Position;
 use crate::resp::command::{Command, Does, READ_SLOW};
 use crate::resp::fold::UNAVAILABLE;
-use crate::resp::glob::Pattern;
+use crate::resp::keyspace::Listed;
 use crate::resp::service::DynService;
 use crate::resp::shared::Shared;
 use crate::resp::syntax::PATTERN;
 use crate::resp::wire::Reply;
+use crate::resp::words::pattern;
 
 pub(super) const KEYS: Command = Command {
     name: "KEYS",
@@ -19,7 +20,7 @@ pub(super) const KEYS: Command = Command {
     differs: Some(("KEYS", "refused if too many keys match")),
     arguments: &[PATTERN],
     run: |call| {
-        let wanted = Wanted::of(call, Some(Pattern::new(&call.words[1])?));
+        let wanted = Wanted::of(call, Some(pattern(&call.words[1])?));
         Does::alone(|service, shared| async move { list(&*service, &shared, &wanted).await })
     },
     ..Command::NEW
@@ -32,8 +33,9 @@ async fn list(service: &dyn DynService, shared: &Shared, wanted: &Wanted) -> Rep
     };
     let mut keys = Vec::new();
     let mut from = Position::default();
+    let listed = Listed { service, chains: shared.chains.as_ref(), db: wanted.db, kind: None };
     loop {
-        let Some(page) = service.scan(from, limits.scan_page).await else {
+        let Some(page) = listed.page(from, limits.scan_page).await else {
             return UNAVAILABLE;
         };
         matching(&page, wanted, &mut keys).await;

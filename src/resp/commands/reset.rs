@@ -1,6 +1,7 @@
 //! `RESET`: the connection is as it was when it began.
 
-use crate::resp::command::{Call, Command, Does, Done, OPEN, Settings};
+use crate::resp::command::{Call, Command, Does, Done, OPEN};
+use crate::resp::settings::Settings;
 use crate::resp::wire::Reply;
 use std::borrow::Cow;
 
@@ -10,7 +11,8 @@ pub(super) const RESET: Command = Command {
     flags: OPEN,
     group: "connection",
     since: "6.2.0",
-    summary: "Clears the connection's name and user, and switches back to RESP2.",
+    summary: "Clears the connection's name, user, transaction and subscriptions, and switches back \
+        to RESP2 and database 0.",
     run: reset,
     ..Command::NEW
 };

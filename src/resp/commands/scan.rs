@@ -2,14 +2,15 @@
 
 use crate::resp::command::{Call, Command, Does, READ_SLOW};
 use crate::resp::fold::UNAVAILABLE;
-use crate::resp::glob::Pattern;
+use crate::resp::keyspace::Listed;
 use crate::resp::service::DynService;
 use crate::resp::shared::Shared;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::User;
 use crate::resp::wire::Reply;
-use crate::resp::words::SYNTAX;
+use crate::resp::words::{self, SYNTAX};
 use crate::resp::{Position, ScanPage};
+use chainring_commands::glob::Pattern;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -26,7 +27,7 @@ pub(super) const SCAN: Command = Command {
     differs: Some((
         "SCAN",
         "cursors are random numbers, valid only on the node that issued them and until it \
-         restarts; a page examines up to COUNT keys, in byte order (on a ring: in hash order); a \
+         restarts; a page examines up to COUNT keys, in the order of the store; a \
          user with key patterns sees only matching keys",
     )),
     arguments: &[
@@ -49,14 +50,16 @@ struct Page {
     wanted: Wanted,
     /// How many keys are looked at.
     count: usize,
-    /// Whether strings are asked for, or another type, of which there is none.
-    strings: bool,
+    /// The name of the type that is asked for.
+    kind: Option<Vec<u8>>,
 }
 
 /// Which keys a client is told of.
 #[derive(Debug)]
 pub(super) struct Wanted {
-    /// Those that match.
+    /// Those of this database.
+    pub(super) db: u8,
+    /// That match.
     pattern: Option<Pattern>,
     /// And that this user may use.
     user: Option<Arc<User>>,
@@ -64,7 +67,7 @@ pub(super) struct Wanted {
 
 impl Wanted {
     pub(super) fn of(call: &Call<'_>, pattern: Option<Pattern>) -> Self {
-        Wanted { pattern, user: call.client.user() }
+        Wanted { db: call.settings.db, pattern, user: call.client.user() }
     }
 
     fn has(&self, key: &[u8]) -> bool {
@@ -87,7 +90,7 @@ impl Page {
         let cursor = cursor.and_then(|cursor| cursor.parse::<u64>().ok());
         let cursor = cursor.ok_or(Reply::error("ERR invalid cursor"))?;
         let wanted = Wanted::of(call, None);
-        let mut page = Page { cursor, wanted, count: 10, strings: true };
+        let mut page = Page { cursor, wanted, count: 10, kind: None };
         let mut pattern = None;
         for (at, pair) in call.words[2..].chunks(2).enumerate() {
             let [option, argument] = pair else {
@@ -104,11 +107,13 @@ impl Page {
                     let asked = usize::try_from(asked).unwrap_or(usize::MAX);
                     page.count = asked.min(call.shared.limits.scan_page);
                 }
-                b"TYPE" => page.strings = argument.eq_ignore_ascii_case(b"string"),
+                b"TYPE" => {
+                    page.kind = Some(argument[..argument.len().min(16)].to_ascii_lowercase())
+                }
                 _ => return Err(SYNTAX),
             }
         }
-        page.wanted.pattern = pattern.map(|pattern| Pattern::new(pattern)).transpose()?;
+        page.wanted.pattern = pattern.map(|pattern| words::pattern(pattern)).transpose()?;
         Ok(page)
     }
 
@@ -120,14 +125,13 @@ impl Page {
                 None => return NO_CURSOR,
             },
         };
-        let Some(page) = service.scan(from, self.count).await else {
+        let (chains, db, kind) = (shared.chains.as_ref(), self.wanted.db, self.kind.as_deref());
+        let Some(page) = Listed { service, chains, db, kind }.page(from, self.count).await else {
             return UNAVAILABLE;
         };
         let next = page.next.clone().map_or(0, |at| shared.cursors().remember(at));
         let mut keys = Vec::new();
-        if self.strings {
-            matching(&page, &self.wanted, &mut keys).await;
-        }
+        matching(&page, &self.wanted, &mut keys).await;
         Reply::Array(vec![Reply::text(&next.to_string()), Reply::Array(keys)])
     }
 }

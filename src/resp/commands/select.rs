@@ -1,4 +1,4 @@
-//! `SELECT`: database 0, the only one.
+//! `SELECT`: one of the databases.
 
 use crate::resp::command::{Call, Command, Does, Done, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
@@ -9,18 +9,16 @@ pub(super) const SELECT: Command = Command {
     arity: 2,
     flags: LOCAL,
     group: "connection",
-    summary: "Selects database 0, the only one.",
-    differs: Some(("SELECT", "database 0 only")),
+    summary: "Selects one of the databases 0 to 15.",
     arguments: &[Argument::new("index", Kind::Integer)],
     run: select,
     ..Command::NEW
 };
 
 fn select(call: &mut Call<'_>) -> Done {
-    match call.integer(1)? {
-        0 => Ok(Does::Reply(Reply::OK)),
-        _ => Err(Reply::error("ERR DB index is out of range")),
-    }
+    let db = u8::try_from(call.integer(1)?).ok().filter(|db| *db < call.shared.databases());
+    call.settings.select(call.client, db.ok_or(Reply::error("ERR DB index is out of range"))?);
+    Ok(Does::Reply(Reply::OK))
 }
 
 #[cfg(test)]

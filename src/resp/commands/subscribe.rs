@@ -1,14 +1,21 @@
-//! `SUBSCRIBE` and its kin, for the channels on which a sentinel tells of failovers.
+//! `SUBSCRIBE` and its kin.
 //!
-//! Clients of sentinels subscribe to these, and some connect anew every few seconds if that fails.
-//! Nothing is ever published: each node names itself as the master, so its clients learn of a
-//! failure by their connections. Any other channel is refused, since a client would wait in vain.
+//! Messages need a cluster of one chain, and a node that is a member with a lease. Elsewhere a
+//! subscription is refused, since its client would wait in vain.
+//!
+//! The channels on which a sentinel tells of failovers are accepted everywhere. Clients of
+//! sentinels subscribe to these, and some connect anew every few seconds if that fails. Nothing is
+//! published there: each node names itself as the master, so its clients learn of a failure by
+//! their connections.
 
+use super::executed::SEVERAL_CHAINS;
+use crate::resp::chains::Topic;
 use crate::resp::command::{Call, Command, Does, Done, LOCAL};
-use crate::resp::glob::Pattern;
 use crate::resp::left_out;
 use crate::resp::syntax::{Argument, Kind};
+use crate::resp::users::Rights;
 use crate::resp::wire::Reply;
+use crate::resp::words::pattern;
 
 pub(super) const SUBSCRIBE: Command = Command {
     name: "SUBSCRIBE",
@@ -16,23 +23,34 @@ pub(super) const SUBSCRIBE: Command = Command {
     flags: LOCAL,
     group: "pubsub",
     since: "2.0.0",
-    summary: "Subscribes to Sentinel event channels, such as `+switch-master`; other channels are \
-        refused. Nothing is ever published.",
+    summary: "Subscribes to channels. While the connection stays open, it gets every message \
+        once, in the order of the log.",
     differs: Some((
-        "SUBSCRIBE, PSUBSCRIBE",
-        "only Sentinel event channels, and nothing is published; other commands remain allowed",
+        "SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE",
+        "need a cluster of one chain, and the right to read; a node that loses its lease closes \
+         its subscribers' connections; other commands remain allowed in RESP2; Sentinel event \
+         channels are accepted everywhere, and nothing is published there",
     )),
     arguments: &[CHANNEL.many()],
-    run: |call| subscribe(call, false),
+    run: |call| subscribe(call, Topic::Channel),
     ..Command::NEW
 };
 
 pub(super) const PSUBSCRIBE: Command = Command {
     name: "PSUBSCRIBE",
-    summary: "Like SUBSCRIBE, for patterns that match a Sentinel event channel.",
+    summary: "Like SUBSCRIBE, for the channels that match patterns.",
     differs: None,
     arguments: &[PATTERN.many()],
-    run: |call| subscribe(call, true),
+    run: |call| subscribe(call, Topic::Pattern),
+    ..SUBSCRIBE
+};
+
+pub(super) const SSUBSCRIBE: Command = Command {
+    name: "SSUBSCRIBE",
+    since: "7.0.0",
+    summary: "Like SUBSCRIBE, for the messages of SPUBLISH.",
+    differs: None,
+    run: |call| subscribe(call, Topic::Shard),
     ..SUBSCRIBE
 };
 
@@ -42,7 +60,7 @@ pub(super) const UNSUBSCRIBE: Command = Command {
     summary: "Unsubscribes from the given channels, or from all.",
     differs: None,
     arguments: &[CHANNEL.optional().many()],
-    run: |call| unsubscribe(call, false),
+    run: |call| unsubscribe(call, Topic::Channel),
     ..SUBSCRIBE
 };
 
@@ -50,7 +68,15 @@ pub(super) const PUNSUBSCRIBE: Command = Command {
     name: "PUNSUBSCRIBE",
     summary: "Unsubscribes from the given patterns, or from all.",
     arguments: &[PATTERN.optional().many()],
-    run: |call| unsubscribe(call, true),
+    run: |call| unsubscribe(call, Topic::Pattern),
+    ..UNSUBSCRIBE
+};
+
+pub(super) const SUNSUBSCRIBE: Command = Command {
+    name: "SUNSUBSCRIBE",
+    since: "7.0.0",
+    summary: "Unsubscribes from the given shard channels, or from all.",
+    run: |call| unsubscribe(call, Topic::Shard),
     ..UNSUBSCRIBE
 };
 
@@ -75,68 +101,118 @@ const EVENTS: [&str; 14] = [
     "failover-end-for-timeout",
 ];
 
-/// How many subscriptions a connection may have, and how many one command may name.
-const MOST: usize = 64;
+/// How many subscriptions to such events a connection may have, and one command may name.
+const MOST_EVENTS: usize = 64;
 
-/// The longest channel or pattern.
-const LONGEST: usize = 64;
+/// The longest channel or pattern of these.
+const LONGEST_EVENT: usize = 64;
 
-fn is_of_sentinels(name: &[u8], is_pattern: bool) -> bool {
+/// How many bytes all subscriptions of a connection may take: about 100,000 channels.
+const MOST_BYTES: usize = 16 << 20;
+
+/// How many patterns a connection may have. Each message is compared with each.
+const MOST_PATTERNS: usize = 1024;
+
+const NO_LEASE: Reply = Reply::error(
+    "TRYAGAIN this node gets no messages while it is no member of the chain with a lease; nothing \
+     was changed",
+);
+
+fn is_of_sentinels(name: &[u8], topic: Topic) -> bool {
     let channels =
         EVENTS.iter().flat_map(|event| ["", "+", "-"].map(|sign| [sign, event].concat()));
     let mut channels = channels.map(String::into_bytes);
-    if name.len() > LONGEST {
-        false
-    } else if is_pattern {
-        Pattern::new(name).is_ok_and(|pattern| channels.any(|channel| pattern.matches(&channel)))
-    } else {
-        channels.any(|channel| channel == name)
-    }
+    name.len() <= LONGEST_EVENT
+        && match topic {
+            Topic::Channel => channels.any(|channel| channel == name),
+            Topic::Pattern => pattern(name).is_ok_and(|it| channels.any(|name| it.matches(&name))),
+            Topic::Shard => false,
+        }
 }
 
-fn subscribe(call: &mut Call<'_>, is_pattern: bool) -> Done {
-    let names = &call.words[1..];
-    if names.len() + call.settings.subscriptions.len() > MOST {
-        return Err(too_many());
+fn subscribe(call: &mut Call<'_>, topic: Topic) -> Done {
+    let (names, has) = (&call.words[1..], &call.settings.subscriptions);
+    let patterns = if topic == Topic::Pattern { names } else { &[] };
+    if has.bytes_with(names) > MOST_BYTES
+        || has.names(Topic::Pattern).len() + patterns.len() > MOST_PATTERNS
+    {
+        let text = format!(
+            "ERR a connection can have at most {MOST_PATTERNS} patterns, and {MOST_BYTES} bytes of \
+             subscriptions"
+        );
+        return Err(Reply::Error(text.into()));
     }
-    if !names.iter().all(|name| is_of_sentinels(name, is_pattern)) {
-        return Err(left_out::refusal(left_out::MESSAGES, call.command.name));
+    let patterns = patterns.iter().map(|text| pattern(text)).collect::<Result<Vec<_>, _>>()?;
+    if let Err(refusal) = listen(call) {
+        let has = &call.settings.subscriptions;
+        if names.len() + count(call, topic) > MOST_EVENTS {
+            let text = format!("ERR a connection can have at most {MOST_EVENTS} subscriptions");
+            return Err(if call.shared.chains.is_some() {
+                refusal
+            } else {
+                Reply::Error(text.into())
+            });
+        }
+        // A pattern may be meant for other channels, too, which a lease would bring.
+        let is_in_vain =
+            refusal == NO_LEASE && (topic == Topic::Pattern || has.listener().is_some());
+        if is_in_vain || !names.iter().all(|name| is_of_sentinels(name, topic)) {
+            return Err(refusal);
+        }
     }
-    let mut confirmations = Vec::new();
+    let (mut confirmations, mut patterns) = (Vec::new(), patterns.into_iter());
     for name in names {
-        call.settings.subscriptions.insert((is_pattern, name.to_vec()));
-        confirmations.push(confirmation(call, Reply::Text(name.to_vec())));
+        call.settings.subscriptions.add(topic, name, patterns.next());
+        confirmations.push(confirmation(call, topic, Reply::Text(name.to_vec())));
     }
     Ok(Does::Reply(Reply::Pushes(confirmations)))
 }
 
-fn unsubscribe(call: &mut Call<'_>, is_pattern: bool) -> Done {
-    if call.words.len() > MOST + 1 {
-        return Err(too_many());
+/// Makes sure that messages reach the connection.
+fn listen(call: &mut Call<'_>) -> Result<(), Reply> {
+    let chains = call.shared.chains.as_ref();
+    let chains = chains.ok_or_else(|| left_out::needs_chain(call.command.name))?;
+    if chains.node().count() > 1 {
+        return Err(SEVERAL_CHAINS);
     }
+    call.needs(Rights::READ)?;
+    let committed = chains.node().follows(0).ok_or(NO_LEASE)?;
+    if call.settings.subscriptions.listener().is_none() {
+        call.settings
+            .subscriptions
+            .listen(chains.events().subscribers.listen(call.client, committed));
+    }
+    Ok(())
+}
+
+fn unsubscribe(call: &mut Call<'_>, topic: Topic) -> Done {
     let mut names: Vec<_> = call.words[1..].iter().map(|name| name.to_vec()).collect();
     if names.is_empty() {
-        let all = call.settings.subscriptions.iter().filter(|(kind, _)| *kind == is_pattern);
-        names.extend(all.map(|(_, name)| name.clone()));
+        names.extend(call.settings.subscriptions.names(topic).iter().cloned());
     }
     let mut confirmations = Vec::new();
     for name in names {
-        let subscription = (is_pattern, name);
-        call.settings.subscriptions.remove(&subscription);
-        confirmations.push(confirmation(call, Reply::Text(subscription.1)));
+        call.settings.subscriptions.remove(topic, &name);
+        confirmations.push(confirmation(call, topic, Reply::Text(name)));
     }
     if confirmations.is_empty() {
-        confirmations.push(confirmation(call, Reply::Nil));
+        confirmations.push(confirmation(call, topic, Reply::Nil));
     }
-    Ok(Does::Reply(Reply::Pushes(confirmations)))
+    // What has come until now goes first.
+    let listener = call.settings.subscriptions.listener();
+    let pushes = std::iter::from_fn(|| listener?.take()).chain(confirmations).collect();
+    call.settings.subscriptions.stop_if_empty();
+    Ok(Does::Reply(Reply::Pushes(pushes)))
+}
+
+/// How many subscriptions the connection has. Shard channels are counted apart.
+fn count(call: &Call<'_>, topic: Topic) -> usize {
+    let of = |topic| call.settings.subscriptions.names(topic).len();
+    if topic == Topic::Shard { of(topic) } else { of(Topic::Channel) + of(Topic::Pattern) }
 }
 
 /// The command, the name, and how many subscriptions the connection has.
-fn confirmation(call: &Call<'_>, name: Reply) -> Reply {
-    let count = Reply::Integer(call.settings.subscriptions.len() as i64); // at most `MOST`
+fn confirmation(call: &Call<'_>, topic: Topic, name: Reply) -> Reply {
+    let count = Reply::count(count(call, topic));
     Reply::Array(vec![Reply::text(&call.command.full_name(None)), name, count])
-}
-
-fn too_many() -> Reply {
-    Reply::Error(format!("ERR a connection can have at most {MOST} subscriptions").into())
 }

@@ -83,8 +83,8 @@ fn asks(line: &str) -> (&'static Fold, Vec<(Key, Job)>) {
 fn done(line: &str) -> Done {
     let words: Vec<_> = line.split(' ').map(|word| Cow::Borrowed(word.as_bytes())).collect();
     let words: &Words<'_> = &words;
-    let Resolved { command, found } = resolve(words)?;
-    let shared = Shared::new(Limits::default().into());
+    let Resolved { command, found } = resolve(words, false)?;
+    let shared = Shared::new(Limits::default().into(), None);
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 6379));
     let seat = shared.clients.seat(1, 0, (address, address));
     shared.guard.greet(&seat);
@@ -102,7 +102,7 @@ fn text(reply: Reply) -> String {
 fn complaint(words: &str) -> Option<String> {
     let words: Vec<Cow<'_, [u8]>> =
         words.split(' ').map(|word| Cow::Borrowed(word.as_bytes())).collect();
-    match resolve(&words) {
+    match resolve(&words, false) {
         Err(Reply::Error(text)) => Some(text.into_owned()),
         _ => None,
     }

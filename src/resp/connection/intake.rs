@@ -63,7 +63,7 @@ impl<S: Service> Connection<S> {
         }
         let Intake { grant, .. } = std::mem::take(&mut self.intake);
         if let Some(slot) = self.slots.back_mut()
-            && matches!(slot.state, SlotState::Gathering(_))
+            && matches!(slot.state, SlotState::Gathering(_) | SlotState::Executing)
         {
             slot.grant = grant.map(|(grant, _)| Box::new(grant));
         }

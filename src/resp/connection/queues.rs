@@ -10,10 +10,12 @@ use super::{Connection, Finished, Piece, Slot, SlotState, Turn};
 use crate::resp::budget::BULK;
 use crate::resp::command::Alone;
 use crate::resp::fold::{Fold, Many};
+use crate::resp::item;
 use crate::resp::job::{Answer, Job};
 use crate::resp::tally::Tally;
 use crate::resp::wire::Reply;
 use crate::resp::{LARGE, Service};
+use chainring_commands::limits::KEY_BYTES;
 use chainring_model::Intact;
 use chainring_model::kv::{Key, Outcome, Refusal};
 use std::sync::Arc;
@@ -21,7 +23,9 @@ use tokio::sync::OwnedSemaphorePermit;
 
 /// One key of a command, waiting.
 pub(super) struct Waiting {
-    slot: u64,
+    pub(super) slot: u64,
+    /// How its command's reply is made, and its database.
+    of: (&'static Fold, u8),
     index: usize,
     key: Key,
     job: Job,
@@ -60,7 +64,8 @@ impl<S: Service> Connection<S> {
     /// Queues a command on keys, unless one of them is too large, or there is no room for more.
     /// Then nothing of it is done.
     pub(super) fn submit(&mut self, fold: &'static Fold, jobs: Vec<(Key, Job)>) {
-        let refusal = jobs.iter().find_map(|(key, job)| match job.check(key, S::LONGEST_KEY) {
+        let longest = if self.shared.chains.is_some() { KEY_BYTES } else { S::LONGEST_KEY };
+        let refusal = jobs.iter().find_map(|(key, job)| match job.check(key, longest) {
             Ok(()) if job.adds() => self.service.full(key).map(no_room),
             checked => checked.err(),
         });
@@ -68,18 +73,26 @@ impl<S: Service> Connection<S> {
             return self.push(refusal);
         }
         let slot = self.queue(SlotState::Gathering(Tally::new(fold, jobs.len())), !fold.is_read);
-        let (first, mut expected) = (self.backlog.len(), 0);
+        self.add_pieces(slot, (fold, self.settings.db), jobs);
+    }
+
+    /// Puts the pieces of the command in a slot into the backlog, before those of later commands.
+    pub(super) fn add_pieces(&mut self, slot: u64, of: (&'static Fold, u8), jobs: Vec<(Key, Job)>) {
+        let first = self.backlog.partition_point(|piece| piece.slot < slot);
+        let (mut later, mut expected) = (self.backlog.split_off(first), 0);
         for (index, (key, job)) in jobs.into_iter().enumerate() {
             let (reads, stored) = (usize::from(job.is_read()), self.service.size_hint(&key));
             let moves = Some(job.bytes() + stored).filter(|moves| *moves > LARGE).unwrap_or(0);
             let size = Size { bytes: key.len() + job.bytes() + size_of::<Waiting>(), reads, moves };
             self.pending += size.bytes;
             expected += stored;
-            self.backlog.push_back(Waiting { slot, index, key, job, size, stored, is_bulk: false });
+            let is_bulk = false;
+            self.backlog.push_back(Waiting { slot, of, index, key, job, size, stored, is_bulk });
         }
-        if fold.many == Many::List && expected > 2 * BULK {
+        if of.0.many == Many::List && expected > 2 * BULK {
             self.backlog.range_mut(first..).for_each(|piece| piece.is_bulk = true);
         }
+        self.backlog.append(&mut later);
     }
 
     /// Moves pieces from the backlog into queues while there is room, and starts a command that
@@ -90,7 +103,7 @@ impl<S: Service> Connection<S> {
             && let Some(piece) = self.backlog.pop_front()
         {
             any = true;
-            self.admitted += 1;
+            (self.admitted, self.admitted_slot) = (self.admitted + 1, piece.slot);
             self.reading += piece.size.reads;
             self.moving += piece.size.moves;
             if let Some(piece) = self.queues.enter(piece.key.clone(), piece, &Intact) {
@@ -113,7 +126,11 @@ impl<S: Service> Connection<S> {
     fn may_admit(&mut self) -> bool {
         let Some(Waiting { slot, size, is_bulk, .. }) = self.backlog.front() else { return false };
         let (slot, Size { reads, moves, .. }, is_bulk) = (*slot, *size, *is_bulk);
-        if self.admitted >= self.shared.limits.operations
+        // On chains a command keeps its place in the order, also where it is split.
+        let is_behind = self.runs.has_earlier(slot)
+            || self.shared.chains.is_some() && self.admitted > 0 && self.admitted_slot != slot;
+        if is_behind
+            || self.admitted >= self.shared.limits.operations
             || (reads > 0 && self.reading >= self.window.width())
             || (moves > 0 && self.moving >= MOVING)
         {
@@ -140,27 +157,32 @@ impl<S: Service> Connection<S> {
     }
 
     fn start(&mut self, piece: Waiting) {
-        let Waiting { slot, index, key, job, size, stored, .. } = piece;
+        let Waiting { slot, of, index, key, job, size, stored, .. } = piece;
         let (service, began, is_shed) = (self.service.clone(), self.began, self.pipeline.sheds());
         let lately = self.window.expects().filter(|_| size.reads > 0);
         let expects = if stored > 0 && job.fetches() { Some(stored) } else { lately };
         let shared = expects.map(|_| Arc::clone(&self.shared));
         let has_turn = matches!(self.turn, Turn::Had(..));
+        let chains = self.shared.chains.clone();
         self.running.push_operation(Box::pin(async move {
+            let run = async |key: &Key| match &chains {
+                Some(chains) => Answer::Outcome(Box::pin(item::piece(chains, of, key, job)).await),
+                None => job.run(&service, key).await,
+            };
             let answer = match (expects, shared) {
                 _ if is_shed => UNSENT,
                 // In a box, since every operation would be as large otherwise.
                 (Some(bytes), Some(shared)) => {
                     match Box::pin(shared.budget.room(bytes, has_turn)).await {
                         Some(room) => {
-                            let answer = job.run(&service, &key).await;
+                            let answer = run(&key).await;
                             room.leave(!answer.is_late(), service.deadline());
                             answer
                         }
                         None => UNSENT,
                     }
                 }
-                _ => job.run(&service, &key).await,
+                _ => run(&key).await,
             };
             Finished::Piece(slot, Piece { index, key, answer, size, began })
         }));

@@ -1,0 +1,116 @@
+//! The chains of a cluster as this node's connections see them, and the work that goes with that.
+
+use crate::node::chain::ChainProtocol;
+use crate::node::operate::Context;
+use crate::node::protocol::Role;
+use crate::node::session::batches::gather;
+use crate::resp::{Backend, Chains, Events, Run};
+use crate::status::nearly_full;
+use chainring_commands::Placement;
+use chainring_model::kv::Table;
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::{MissedTickBehavior, interval};
+
+/// How often the head's node looks for keys that are due, and any node at its replica's lease.
+const LOOK: Duration = Duration::from_millis(200);
+
+#[derive(Clone)]
+struct Node {
+    context: Arc<Context<ChainProtocol>>,
+    /// To the task that gathers the batches of each chain.
+    runs: Vec<mpsc::UnboundedSender<Run>>,
+}
+
+/// Starts the tasks that batches need.
+pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<()>) -> Chains {
+    // A connection has one run under way for each chain, which bounds these queues.
+    let runs = context.doors.iter().map(|door| {
+        let (runs, gathered) = mpsc::unbounded_channel();
+        tasks.spawn(gather(door.clone(), gathered));
+        runs
+    });
+    let node = Node { context: Arc::clone(context), runs: runs.collect() };
+    let events = Arc::new(Events::default());
+    let (told, sizes) = (Arc::clone(&events), Arc::clone(context.board.sizes()));
+    context.doors[node.own()].on_commit(move |index, effects| {
+        for (key, value) in effects.writes.iter().take_while(|(key, _)| key.table() == Table::Plain)
+        {
+            sizes.note(key, value.as_ref().map_or(0, |value| value.len()));
+        }
+        told.committed(index, effects);
+    });
+    let chains = Chains::new(node.clone(), Arc::clone(&events));
+    tasks.spawn(sweep(node.clone(), chains.clone()));
+    tasks.spawn(async move {
+        let mut look = interval(LOOK);
+        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            look.tick().await;
+            if node.follows(node.own()).is_none() {
+                events.lapse();
+            }
+        }
+    });
+    chains
+}
+
+/// The head's node has keys deleted that are due, by ordinary requests. It does not matter if
+/// another node does so, too.
+async fn sweep(node: Node, chains: Chains) {
+    let mut look = interval(LOOK);
+    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        look.tick().await;
+        let view = node.context.gateway(node.own()).and_then(|gateway| gateway.view());
+        if view.and_then(|view| view.head()) == Some(node.context.node.replica()) {
+            while chains.sweep(node.own()).await {}
+        }
+    }
+}
+
+impl Node {
+    /// The place of the chain of this node's replica.
+    fn own(&self) -> usize {
+        self.context.node.chain as usize - 1
+    }
+}
+
+impl Backend for Node {
+    fn placement(&self) -> Placement {
+        self.context.placement()
+    }
+
+    fn now(&self) -> Option<i64> {
+        self.context.now()
+    }
+
+    fn full(&self, chain: usize) -> Option<String> {
+        // It is replaced, never changed half.
+        let full = self.context.full.lock().unwrap_or_else(PoisonError::into_inner);
+        full.get(chain).filter(|nodes| !nodes.is_empty()).map(nearly_full)
+    }
+
+    fn size_hint(&self, key: &[u8]) -> usize {
+        self.context.board.sizes().of(key)
+    }
+
+    fn members(&self) -> usize {
+        let views = self.context.board.with_role(Role::Gateway).filter_map(|it| it.view());
+        views.map(|view| view.chain.len()).min().unwrap_or(0)
+    }
+
+    fn follows(&self, chain: usize) -> Option<u64> {
+        let replica = self.context.board.with_role(Role::Replica).next()?;
+        let (view, status) = (replica.view().filter(|_| chain == self.own())?, replica.status());
+        let has_lease = status.lease || view.coordinators.is_empty();
+        (has_lease && view.chain.contains(&replica.config.id)).then_some(status.committed)
+    }
+
+    fn submit(&self, chain: usize, run: Run) {
+        // The task ends only with the node. Then the run is dropped, which its client hears.
+        let _ = self.runs[chain].send(run);
+    }
+}

@@ -1,0 +1,133 @@
+//! Gathers the runs of a node's connections into batches for one gateway.
+//!
+//! No timer gathers a batch. A lone run leaves at once. Only a few batches are under way at a time,
+//! and what arrives meanwhile forms the next one.
+//!
+//! A run that a reply leaves out was not executed, so it goes again in another batch, under a new
+//! identity: to the tail if the member that was asked found it dirty.
+
+use super::door::Door;
+use crate::node::protocol::Traffic;
+use crate::resp::{Failure, Run};
+use chainring_model::chain::Reads;
+use chainring_model::kv::{Batch, Op, Outcome, Value};
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use std::collections::VecDeque;
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+/// After how many bytes a batch takes no further run.
+const BATCH_BYTES: usize = 256 << 10;
+
+/// A run of more bytes is a large one. Small writes do not wait behind those.
+const LARGE_RUN: usize = 64 << 10;
+
+/// For each queue: which replica may answer its runs, and how many batches it has under way at the
+/// most. Reads may wait for a tail that is down, and others must not wait for them.
+const QUEUES: [(Option<Reads>, usize); 5] = [
+    (None, 2),
+    (None, 4), // large runs
+    (Some(Reads::Any), 64),
+    (Some(Reads::Tail), 64),
+    (Some(Reads::Eventual), 64),
+];
+
+/// The runs of one kind that wait for a batch, each with the moment when it came.
+#[derive(Default)]
+struct Queue {
+    runs: VecDeque<(Run, Instant)>,
+    under_way: usize,
+}
+
+/// Takes runs until their senders are gone.
+pub(crate) async fn gather<P: Traffic>(door: Door<P>, mut runs: mpsc::UnboundedReceiver<Run>) {
+    let mut queues: [Queue; QUEUES.len()] = Default::default();
+    let (mut under_way, mut arrived) = (FuturesUnordered::new(), Vec::new());
+    loop {
+        tokio::select! {
+            biased;
+            Some((number, batch, outcome)) = under_way.next() => {
+                settle(&door, &mut queues, number, batch, &outcome);
+            }
+            count = runs.recv_many(&mut arrived, usize::MAX) => if count == 0 { return },
+        }
+        let now = Instant::now();
+        for run in arrived.drain(..).chain(std::iter::from_fn(|| runs.try_recv().ok())) {
+            queues[queue_of(&run)].runs.push_back((run, now));
+        }
+        for (number, (queue, (reads, most))) in queues.iter_mut().zip(QUEUES).enumerate() {
+            while queue.under_way < most && !queue.runs.is_empty() {
+                queue.under_way += 1;
+                let (op, batch) = queue.next_batch(reads);
+                let outcome = door.call("".into(), op, reads.unwrap_or_default());
+                under_way.push(async move { (number, batch, outcome.await) });
+            }
+        }
+    }
+}
+
+fn queue_of(run: &Run) -> usize {
+    let first = QUEUES.iter().position(|(reads, _)| *reads == run.reads).unwrap_or(0);
+    first + usize::from(run.reads.is_none() && run.bytes.len() > LARGE_RUN)
+}
+
+impl Queue {
+    /// The first runs as a batch. A script travels once in it.
+    fn next_batch(&mut self, reads: Option<Reads>) -> (Op, Vec<(Run, Instant)>) {
+        let (mut taken, mut scripts, mut bytes) = (Vec::new(), Vec::<Value>::new(), 0);
+        while let Some((run, _)) = self.runs.front() {
+            let is_new = |script: &&Value| scripts.iter().all(|it| it.as_ptr() != script.as_ptr());
+            let new: Vec<_> = run.scripts.iter().filter(is_new).cloned().collect();
+            bytes += run.bytes.len() + new.iter().map(|script| script.len()).sum::<usize>();
+            if bytes > BATCH_BYTES && !taken.is_empty() {
+                break;
+            }
+            scripts.extend(new);
+            taken.extend(self.runs.pop_front());
+        }
+        let runs = taken.iter().map(|(run, _)| run.bytes.clone()).collect();
+        let batch =
+            if reads.is_some() { Batch::reading(runs) } else { Batch::writing(runs, scripts) };
+        (Op::of_batch(batch), taken)
+    }
+}
+
+/// Tells the runs of a batch what has become of them, and queues those that go again.
+fn settle<P: Traffic>(
+    door: &Door<P>,
+    queues: &mut [Queue],
+    number: usize,
+    batch: Vec<(Run, Instant)>,
+    outcome: &Outcome,
+) {
+    queues[number].under_way -= 1;
+    // In all of these, the client may have gone.
+    let Some(replies) = outcome.replies() else {
+        let failure =
+            if *outcome == Outcome::Unknown { Failure::Unknown } else { Failure::Unavailable };
+        batch.into_iter().for_each(|(run, _)| drop(run.tell.send(Err(failure))));
+        // Those that have waited for it would add a deadline of their own.
+        let waiting = &mut queues[number].runs;
+        let late =
+            waiting.iter().take_while(|(_, came)| came.elapsed() > door.deadline() / 8).count();
+        waiting.drain(..late).for_each(|(run, _)| drop(run.tell.send(Err(Failure::Unavailable))));
+        return;
+    };
+    let mut again = Vec::new();
+    for (place, (mut run, came)) in batch.into_iter().enumerate() {
+        let ran = match replies.get(place) {
+            Some(Some(reply)) if !reply.is_empty() => Ok(reply.clone()),
+            Some(Some(_)) | None if place == 0 => Err(Failure::TooLarge),
+            _ if came.elapsed() > door.deadline() * 4 => Err(Failure::Unavailable),
+            reply => {
+                run.reads = if reply == Some(&None) { Some(Reads::Tail) } else { run.reads };
+                again.push((run, came));
+                continue;
+            }
+        };
+        drop(run.tell.send(ran));
+    }
+    for (run, came) in again.into_iter().rev() {
+        queues[queue_of(&run)].runs.push_front((run, came));
+    }
+}

@@ -1,0 +1,191 @@
+//! The chains behind a node, as connections see them: they take *runs* of commands.
+//!
+//! A run is what one connection has ready, encoded for [`chainring_commands`]. The node gathers the
+//! runs of all connections into batches. What the node's replica commits comes back as [`Events`],
+//! which wake blocked clients and reach subscribers.
+
+mod scripts;
+mod subscribers;
+mod waiters;
+
+pub(super) use scripts::Scripts;
+pub(super) use subscribers::{Listener, Topic};
+pub(super) use waiters::Waiter;
+
+use super::users::User;
+use chainring_commands::{Answer, Answers, Header, Message, Placement, RunWriter};
+use chainring_model::chain::Reads;
+use chainring_model::kv::{Effects, Table, Value};
+use std::fmt;
+use std::iter::once;
+use std::sync::Arc;
+use subscribers::Subscribers;
+use tokio::sync::oneshot;
+use waiters::Waiters;
+
+/// The chains of a cluster, which execute batches of commands. Only a node makes one.
+#[derive(Clone)]
+pub struct Chains(Arc<Inner>);
+
+struct Inner {
+    node: Box<dyn Backend>,
+    events: Arc<Events>,
+    scripts: Scripts,
+}
+
+/// What connections need of the node. Chains are numbered from 0.
+pub(crate) trait Backend: Send + Sync {
+    /// How keys are spread over the chains.
+    fn placement(&self) -> Placement;
+    /// Milliseconds since 1970, if the cluster's clocks agree.
+    fn now(&self) -> Option<i64>;
+    /// See [`Service::full`](super::Service::full).
+    fn full(&self, chain: usize) -> Option<String>;
+    /// See [`Service::size_hint`](super::Service::size_hint).
+    fn size_hint(&self, key: &[u8]) -> usize;
+    /// How many members the shortest chain has.
+    fn members(&self) -> usize;
+    /// How far the node's replica has committed, if it is a member of this chain with a lease.
+    fn follows(&self, chain: usize) -> Option<u64>;
+    /// Puts a run into the next batch. Its `tell` is used or dropped by the deadline.
+    fn submit(&self, chain: usize, run: Run);
+
+    /// How many chains there are.
+    fn count(&self) -> usize {
+        self.placement().chains as usize
+    }
+
+    /// The chain of a key.
+    fn place(&self, key: &[u8]) -> usize {
+        self.placement().place(key) as usize
+    }
+}
+
+/// A run on its way to a batch.
+pub(crate) struct Run {
+    pub bytes: Value,
+    /// The scripts that it calls.
+    pub scripts: Vec<Value>,
+    /// Which replica may answer it; `None` if it goes through the log.
+    pub reads: Option<Reads>,
+    pub tell: oneshot::Sender<Ran>,
+}
+
+/// The answers to a run, at least one, or why there are none.
+pub(crate) type Ran = Result<Value, Failure>;
+
+/// Why a run has no answers.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Failure {
+    /// Nothing of it has happened, or will.
+    Unavailable,
+    /// Any prefix of it may have happened, or still may.
+    Unknown,
+    /// Its effects fit no entry. Nothing has happened.
+    TooLarge,
+}
+
+/// What is the same for all items of a run.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Manner<'a> {
+    pub(super) resp3: bool,
+    /// As [`Run::reads`].
+    pub(super) reads: Option<Reads>,
+    /// Whose rights hold inside scripts and transactions.
+    pub(super) user: Option<&'a User>,
+}
+
+/// Those who wait for what the node's replica commits.
+#[derive(Default)]
+pub(crate) struct Events {
+    pub(super) waiters: Waiters,
+    pub(super) subscribers: Subscribers,
+}
+
+impl Events {
+    /// The replica has committed the entry at `index`.
+    pub(crate) fn committed(&self, index: u64, effects: &Effects) {
+        let rows = effects.writes.iter().filter(|(key, _)| key.table() == Table::Keys);
+        self.waiters.wake(rows.map(|(key, value)| (&key[..], value.is_some())));
+        let messages = effects.messages.iter().filter_map(|bytes| Message::decode(bytes));
+        self.subscribers.deliver(index, messages);
+    }
+
+    /// The replica may miss entries from now on: closes the connections of subscribers.
+    pub(crate) fn lapse(&self) {
+        self.subscribers.close_all();
+    }
+}
+
+impl Chains {
+    pub(crate) fn new(node: impl Backend + 'static, events: Arc<Events>) -> Self {
+        Chains(Arc::new(Inner { node: Box::new(node), events, scripts: Scripts::default() }))
+    }
+
+    pub(super) fn node(&self) -> &dyn Backend {
+        &*self.0.node
+    }
+
+    pub(super) fn events(&self) -> &Arc<Events> {
+        &self.0.events
+    }
+
+    pub(super) fn scripts(&self) -> &Scripts {
+        &self.0.scripts
+    }
+
+    /// Sends encoded items to a chain as one run, stamped with the time.
+    pub(super) fn send(
+        &self,
+        chain: usize,
+        manner: Manner<'_>,
+        items: &mut dyn Iterator<Item = &[u8]>,
+        scripts: Vec<Value>,
+    ) -> impl Future<Output = Ran> + use<> {
+        let Manner { resp3, reads, user } = manner;
+        let full = if reads.is_none() { self.node().full(chain) } else { None };
+        let mut header = Header::default();
+        (header.now, header.resp3, header.seed) = (self.node().now(), resp3, fastrand::u64(..));
+        (header.hides_due, header.full) = (reads == Some(Reads::Eventual), full.as_deref());
+        header.rights = user.map(User::inside_scripts).unwrap_or_default();
+        let placement = self.node().placement();
+        header.home = (placement.chains > 1).then_some((placement, chain as u32)); // of those
+        let mut run = RunWriter::new(&header);
+        items.for_each(|item| run.append(item));
+        let (tell, told) = oneshot::channel();
+        self.node().submit(chain, Run { bytes: run.as_bytes().into(), scripts, reads, tell });
+        let dropped = if reads.is_some() { Failure::Unavailable } else { Failure::Unknown };
+        async move { told.await.unwrap_or(Err(dropped)) }
+    }
+
+    /// Executes one item: as a read if `reads` allows that and it needs no write, and otherwise
+    /// through the log.
+    pub(super) async fn ask(&self, chain: usize, reads: Option<Reads>, item: &[u8]) -> Ran {
+        let manner = Manner { reads, ..Manner::default() };
+        let answers = self.send(chain, manner, &mut once(item), Vec::new()).await?;
+        if Answers::new(&answers).next() != Some(Answer::NeedsWrite) {
+            return Ok(answers);
+        }
+        self.send(chain, Manner::default(), &mut once(item), Vec::new()).await
+    }
+
+    /// Deletes a slice of the keys that are due, and of what deleted collections have left. Returns
+    /// whether more is left. Where there is nothing, nothing is written.
+    pub(crate) async fn sweep(&self, chain: usize) -> bool {
+        let swept = self.ask(chain, Some(Reads::Any), &encoded(RunWriter::sweep)).await;
+        swept.is_ok_and(|answers| Answers::new(&answers).next() == Some(Answer::Reply(b":1\r\n")))
+    }
+}
+
+/// The bytes of the items that `write` adds.
+pub(super) fn encoded(write: impl FnOnce(&mut RunWriter)) -> Vec<u8> {
+    let mut items = RunWriter::without_header();
+    write(&mut items);
+    items.into_bytes()
+}
+
+impl fmt::Debug for Chains {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Chains({})", self.node().count())
+    }
+}

@@ -1,0 +1,210 @@
+//! The subscribers of a node, and the messages that wait for them.
+//!
+//! Messages come from the node's replica, in the order of the log. A connection that stays open
+//! gets each one once. Where that cannot be kept up, it is closed: when entries were skipped, when
+//! the replica's lease has lapsed, and when too much waits for it.
+
+use crate::resp::client::Client;
+use crate::resp::users::Rights;
+use crate::resp::wire::{Protocol, Reply};
+use chainring_commands::glob::Pattern;
+use chainring_commands::{Message, MessageKind};
+use chainring_model::kv::Value;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use tokio::sync::Notify;
+
+/// How many bytes of messages may wait for one connection, as in Redis.
+const MOST_BYTES: usize = 32 << 20;
+
+/// What a subscription is to.
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+pub(in crate::resp) enum Topic {
+    Channel,
+    Pattern,
+    Shard,
+}
+
+/// All subscribers of a node. Clones are the same.
+#[derive(Clone, Default)]
+pub(in crate::resp) struct Subscribers(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    /// For each [`Topic`], its audiences by name.
+    topics: [BTreeMap<Vec<u8>, Audience>; 3],
+    /// By the number of their connection.
+    mailboxes: BTreeMap<u64, Arc<Mailbox>>,
+    /// The index of the next entry, while there are mailboxes.
+    next: u64,
+}
+
+struct Audience {
+    pattern: Option<Pattern>,
+    mailboxes: BTreeMap<u64, Arc<Mailbox>>,
+}
+
+struct Mailbox {
+    client: Arc<Client>,
+    /// Messages in RESP2, and how many bytes they have.
+    mail: Mutex<(VecDeque<Value>, usize)>,
+    has_mail: Notify,
+}
+
+/// A connection's subscriptions, until this is dropped.
+pub(in crate::resp) struct Listener {
+    all: Subscribers,
+    mailbox: Arc<Mailbox>,
+}
+
+impl Subscribers {
+    /// A listener for a client, at a replica that has committed so far.
+    pub fn listen(&self, client: &Arc<Client>, committed: u64) -> Listener {
+        let (client, mail) = (Arc::clone(client), Mutex::default());
+        let mailbox = Arc::new(Mailbox { client, mail, has_mail: Notify::new() });
+        let mut state = lock(&self.0);
+        if state.mailboxes.is_empty() {
+            state.next = committed + 1;
+        }
+        state.mailboxes.insert(mailbox.client.number, Arc::clone(&mailbox));
+        Listener { all: self.clone(), mailbox }
+    }
+
+    pub(super) fn deliver<'a>(&self, index: u64, messages: impl Iterator<Item = Message<'a>>) {
+        let mut state = lock(&self.0);
+        if index > state.next {
+            state.close_all();
+        }
+        state.next = state.next.max(index + 1);
+        for Message { kind, channel, payload } in messages {
+            // Notifications name keys.
+            let needs =
+                if channel.starts_with(b"__key") { Rights::EVERY_KEY } else { Rights::NONE };
+            for (heading, audience) in state.audiences(kind, channel) {
+                let words = heading.into_iter().flatten().chain([channel, payload]);
+                let mut mail = Vec::new();
+                Reply::Array(words.map(|word| Reply::Text(word.to_vec())).collect())
+                    .encode(Protocol::Resp2, &mut mail);
+                let mail = Value::from(mail);
+                let mailboxes = audience.mailboxes.values();
+                mailboxes.filter(|it| it.client.rights().has(needs)).for_each(|it| it.put(&mail));
+            }
+        }
+    }
+
+    pub(super) fn close_all(&self) {
+        lock(&self.0).close_all();
+    }
+
+    /// How many subscriptions a message to this channel would reach.
+    pub fn receivers(&self, kind: MessageKind, channel: &[u8]) -> usize {
+        lock(&self.0).audiences(kind, channel).map(|(_, audience)| audience.mailboxes.len()).sum()
+    }
+
+    /// How many connections have subscribed to this name.
+    pub fn count(&self, topic: Topic, name: &[u8]) -> usize {
+        lock(&self.0).topics[topic as usize].get(name).map_or(0, |it| it.mailboxes.len())
+    }
+
+    /// The names that any connection has subscribed to.
+    pub fn names(&self, topic: Topic) -> Vec<Vec<u8>> {
+        lock(&self.0).topics[topic as usize].keys().cloned().collect()
+    }
+
+    /// How many connections listen, and to how many channels and patterns.
+    pub fn totals(&self) -> [usize; 3] {
+        let state = lock(&self.0);
+        let [channels, patterns, _] = &state.topics;
+        [state.mailboxes.len(), channels.len(), patterns.len()]
+    }
+}
+
+impl State {
+    /// Who gets a message, each with the words that stand before the channel.
+    fn audiences<'a>(
+        &'a self,
+        kind: MessageKind,
+        channel: &'a [u8],
+    ) -> impl Iterator<Item = ([Option<&'a [u8]>; 2], &'a Audience)> {
+        let [channels, patterns, shards] = &self.topics;
+        let (word, named, patterns) = match kind {
+            MessageKind::Plain => ("message", channels, Some(patterns)),
+            MessageKind::Sharded => ("smessage", shards, None),
+        };
+        let matching = patterns.into_iter().flatten().filter(move |(_, audience)| {
+            audience.pattern.as_ref().is_some_and(|pattern| pattern.matches(channel))
+        });
+        let matching = matching.map(|(name, it)| ([Some(&b"pmessage"[..]), Some(&name[..])], it));
+        named.get(channel).map(|it| ([Some(word.as_bytes()), None], it)).into_iter().chain(matching)
+    }
+
+    fn close_all(&mut self) {
+        self.topics = Default::default();
+        std::mem::take(&mut self.mailboxes).values().for_each(|mailbox| mailbox.client.kill());
+    }
+}
+
+impl Mailbox {
+    fn put(&self, message: &Value) {
+        let (mail, bytes) = &mut *lock(&self.mail);
+        *bytes += message.len();
+        if *bytes > MOST_BYTES {
+            // `bytes` stays above the bound, so that no later message follows the lost ones.
+            mail.clear();
+            return self.client.kill();
+        }
+        mail.push_back(message.clone());
+        self.has_mail.notify_one();
+    }
+}
+
+impl Listener {
+    /// Subscribes. A pattern comes compiled.
+    pub fn add(&self, topic: Topic, name: &[u8], pattern: Option<Pattern>) {
+        let mut state = lock(&self.all.0);
+        let audience = state.topics[topic as usize].entry(name.to_vec());
+        let audience = audience.or_insert(Audience { pattern, mailboxes: BTreeMap::new() });
+        audience.mailboxes.insert(self.mailbox.client.number, Arc::clone(&self.mailbox));
+    }
+
+    /// Unsubscribes.
+    pub fn remove(&self, topic: Topic, name: &[u8]) {
+        let audiences = &mut lock(&self.all.0).topics[topic as usize];
+        let Some(audience) = audiences.get_mut(name) else { return };
+        audience.mailboxes.remove(&self.mailbox.client.number);
+        if audience.mailboxes.is_empty() {
+            audiences.remove(name);
+        }
+    }
+
+    /// The oldest message that waits.
+    pub fn take(&self) -> Option<Reply> {
+        let (mail, bytes) = &mut *lock(&self.mailbox.mail);
+        let message = mail.pop_front()?;
+        *bytes -= message.len();
+        Some(Reply::Encoded(0..message.len(), message))
+    }
+
+    /// How many bytes of messages wait.
+    pub fn waiting(&self) -> usize {
+        lock(&self.mailbox.mail).1
+    }
+
+    /// Ends when a message has come, or this is dropped.
+    pub fn mail(&self) -> impl Future<Output = ()> + use<> {
+        let mailbox = Arc::clone(&self.mailbox);
+        async move { mailbox.has_mail.notified().await }
+    }
+}
+
+impl Drop for Listener {
+    fn drop(&mut self) {
+        lock(&self.all.0).mailboxes.remove(&self.mailbox.client.number);
+        self.mailbox.has_mail.notify_one();
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // No code that holds one of these locks can panic half way through a change.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,87 @@
+//! `PUBSUB`: what the connections of this node have subscribed to.
+
+use crate::resp::chains::Topic;
+use crate::resp::command::{Call, Command, Does, Done, Flags, HELP, LOCAL};
+use crate::resp::syntax::{Argument, Kind, PATTERN};
+use crate::resp::users::Rights;
+use crate::resp::wire::Reply;
+use crate::resp::words::pattern;
+
+const ROW: Command = Command {
+    arity: -2,
+    flags: Flags::new(LOCAL.words, Rights::READ),
+    group: "pubsub",
+    since: "2.8.0",
+    ..Command::NEW
+};
+
+pub(super) const PUBSUB: Command = Command {
+    name: "PUBSUB",
+    flags: LOCAL,
+    summary: "The subscriptions at this node.",
+    differs: Some(("PUBSUB", "counts the subscribers of this node only, as in a Redis Cluster")),
+    subcommands: &[CHANNELS, NUMSUB, NUMPAT, SHARDCHANNELS, SHARDNUMSUB, HELP],
+    ..ROW
+};
+
+const CHANNELS: Command = Command {
+    name: "CHANNELS",
+    summary: "Lists the channels that have subscribers.",
+    arguments: &[PATTERN.optional()],
+    run: |call| channels(call, Topic::Channel),
+    ..ROW
+};
+
+const SHARDCHANNELS: Command = Command {
+    name: "SHARDCHANNELS",
+    since: "7.0.0",
+    summary: "Lists the shard channels that have subscribers.",
+    run: |call| channels(call, Topic::Shard),
+    ..CHANNELS
+};
+
+const NUMSUB: Command = Command {
+    name: "NUMSUB",
+    summary: "Returns the number of subscribers of each channel.",
+    arguments: &[Argument::new("channel", Kind::Text).optional().many()],
+    run: |call| counts(call, Topic::Channel),
+    ..ROW
+};
+
+const SHARDNUMSUB: Command = Command {
+    name: "SHARDNUMSUB",
+    since: "7.0.0",
+    summary: "Returns the number of subscribers of each shard channel.",
+    run: |call| counts(call, Topic::Shard),
+    ..NUMSUB
+};
+
+const NUMPAT: Command = Command {
+    name: "NUMPAT",
+    arity: 2,
+    summary: "Returns the number of patterns that have subscribers.",
+    run: |call| {
+        let [.., patterns] = call.chains()?.events().subscribers.totals();
+        Ok(Does::Reply(Reply::count(patterns)))
+    },
+    ..ROW
+};
+
+fn channels(call: &Call<'_>, topic: Topic) -> Done {
+    let wanted = match &call.words[2..] {
+        [] => None,
+        [text] => Some(pattern(text)?),
+        _ => return Err(Reply::error("ERR unknown subcommand or wrong number of arguments")),
+    };
+    let mut names = call.chains()?.events().subscribers.names(topic);
+    names.retain(|name| wanted.as_ref().is_none_or(|pattern| pattern.matches(name)));
+    Ok(Does::Reply(Reply::Array(names.into_iter().map(Reply::Text).collect())))
+}
+
+fn counts(call: &Call<'_>, topic: Topic) -> Done {
+    let subscribers = &call.chains()?.events().subscribers;
+    let pairs = call.words[2..].iter().flat_map(|name| {
+        [Reply::Text(name.to_vec()), Reply::count(subscribers.count(topic, name))]
+    });
+    Ok(Does::Reply(Reply::Array(pairs.collect())))
+}

@@ -1,0 +1,97 @@
+//! `SCRIPT`: the scripts that this node remembers; and how `EVAL` and `EVALSHA` find theirs.
+
+use crate::resp::chains::Chains;
+use crate::resp::command::{Call, Command, Does, Done, Flags, HELP, LOCAL};
+use crate::resp::syntax::{Argument, Kind};
+use crate::resp::users::Rights;
+use crate::resp::wire::Reply;
+use chainring_commands::Spec;
+use chainring_model::kv::Value;
+
+pub(super) const SCRIPT: Command = Command {
+    name: "SCRIPT",
+    arity: -2,
+    summary: "The scripts that this node remembers.",
+    differs: Some((
+        "SCRIPT",
+        "each node has a cache of its own, of 32 MiB, so EVALSHA may get `NOSCRIPT` at any time",
+    )),
+    subcommands: &[LOAD, EXISTS, FLUSH, KILL, HELP],
+    ..ROW
+};
+
+const ROW: Command = Command { flags: LOCAL, group: "scripting", since: "2.6.0", ..Command::NEW };
+
+const LOAD: Command = Command {
+    name: "LOAD",
+    arity: 3,
+    summary: "Compiles a script, remembers it, and returns its SHA-1.",
+    arguments: &[Argument::new("script", Kind::Text)],
+    run: |call| Ok(Does::Reply(Reply::Text(load(call.chains()?, &call.words[2])?[..SHA].to_vec()))),
+    ..ROW
+};
+
+const EXISTS: Command = Command {
+    name: "EXISTS",
+    arity: -3,
+    summary: "Says of each SHA-1 whether this node has the script.",
+    arguments: &[Argument::new("sha1", Kind::Text).many()],
+    run: |call| {
+        let scripts = call.chains()?.scripts();
+        let known = call.words[2..].iter().map(|sha| scripts.get(sha).is_some());
+        Ok(Does::Reply(Reply::Array(known.map(|known| Reply::Integer(known.into())).collect())))
+    },
+    ..ROW
+};
+
+const FLUSH: Command = Command {
+    name: "FLUSH",
+    arity: -2,
+    flags: Flags::new(LOCAL.words, Rights::WRITE),
+    summary: "Forgets the scripts of this node.",
+    arguments: &[super::flush::FLUSH_HOW],
+    run: flush,
+    ..ROW
+};
+
+const KILL: Command = Command {
+    name: "KILL",
+    arity: 2,
+    summary: "Always returns `NOTBUSY`: a script ends by itself when its budget is spent.",
+    run: |_| Err(Reply::error("NOTBUSY No scripts in execution right now.")),
+    ..ROW
+};
+
+/// How many hex digits a SHA-1 has.
+const SHA: usize = 40;
+
+fn flush(call: &mut Call<'_>) -> Done {
+    if !super::flush::is_how(&call.words[2..]) {
+        return Err(Reply::error("ERR SCRIPT FLUSH only support SYNC|ASYNC option"));
+    }
+    call.chains()?.scripts().flush();
+    Ok(Does::Reply(Reply::OK))
+}
+
+fn load(chains: &Chains, text: &[u8]) -> Result<Value, Reply> {
+    chains.scripts().load(text).map_err(|reply| Reply::encoded(&reply))
+}
+
+/// The script that an `EVAL` or `EVALSHA` calls.
+pub(super) fn called(chains: &Chains, spec: &Spec, words: &[&[u8]]) -> Result<Value, Reply> {
+    if spec.name().starts_with("evalsha") {
+        let unknown = Reply::error("NOSCRIPT No matching script. Please use EVAL.");
+        return chains.scripts().get(words[1]).ok_or(unknown);
+    }
+    load(chains, words[1])
+}
+
+/// The words of the same call as an `EVALSHA`: the text travels once for the whole batch.
+pub(super) fn by_sha<'a>(
+    spec: &Spec,
+    script: &'a Value,
+    words: &'a [&'a [u8]],
+) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+    let name: &[u8] = if spec.name().ends_with("_ro") { b"EVALSHA_RO" } else { b"EVALSHA" };
+    [name, &script[..SHA]].into_iter().chain(words[2..].iter().copied())
+}

@@ -1,0 +1,250 @@
+//! `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`.
+//!
+//! The connection queues the commands of a transaction. `EXEC` makes one item of them, with the
+//! versions that `WATCH` has read, so the head executes all or none, with nothing in between.
+//! Commands that the node carries out by itself run at `EXEC`, and their replies travel along.
+
+use super::{Resolved, executed, resolve, script};
+use crate::resp::chains::Chains;
+use crate::resp::command::{ALL_KEYS, Call, Command, Does, Done, Flags, LOCAL};
+use crate::resp::item::{Item, TOO_LARGE, Then};
+use crate::resp::settings::Transaction;
+use crate::resp::syntax::KEYS;
+use crate::resp::users::Rights;
+use crate::resp::wire::{Protocol, Reply, Words};
+use crate::resp::words::number;
+use chainring_commands::RunWriter;
+use chainring_commands::limits::{DATABASES, ENTRY_BYTES};
+use chainring_model::chain::Reads;
+use chainring_model::kv::{Key, Value};
+use std::borrow::Cow;
+
+const ROW: Command = Command { flags: LOCAL, group: "transactions", ..Command::NEW };
+
+pub(super) const MULTI: Command = Command {
+    name: "MULTI",
+    since: "1.2.0",
+    summary: "Begins a transaction: the commands up to EXEC are queued.",
+    differs: Some((
+        "MULTI",
+        "FLUSHALL, FLUSHDB, AUTH, HELLO and the commands that subscribe are refused inside; a \
+         command that the node answers by itself, such as CLIENT, runs even if WATCH aborts the rest",
+    )),
+    run: |call| match &mut call.settings.transaction.steps {
+        Some(_) => Err(Reply::error("ERR MULTI calls can not be nested")),
+        steps @ None => {
+            *steps = Some(Vec::new());
+            Ok(Does::Reply(Reply::OK))
+        }
+    },
+    ..ROW
+};
+
+pub(super) const EXEC: Command = Command {
+    name: "EXEC",
+    since: "1.2.0",
+    summary: "Executes the queued commands atomically, unless a watched key has changed.",
+    run: exec,
+    ..ROW
+};
+
+pub(super) const DISCARD: Command = Command {
+    name: "DISCARD",
+    since: "2.0.0",
+    summary: "Drops the queued commands, and stops watching keys.",
+    run: |call| match call.settings.transaction.steps {
+        Some(_) => forget(call),
+        None => Err(Reply::error("ERR DISCARD without MULTI")),
+    },
+    ..ROW
+};
+
+pub(super) const WATCH: Command = Command {
+    name: "WATCH",
+    arity: -2,
+    flags: Flags::new(LOCAL.words, Rights::READ),
+    keys: ALL_KEYS,
+    since: "2.2.0",
+    summary: "Makes the next EXEC abort if one of the keys changes or expires until then.",
+    differs: Some((
+        "WATCH",
+        "the delete of another key may, rarely, abort a watch of an absent key",
+    )),
+    arguments: &[KEYS],
+    run: watch,
+    ..ROW
+};
+
+pub(super) const UNWATCH: Command = Command {
+    name: "UNWATCH",
+    since: "2.2.0",
+    summary: "Stops watching keys.",
+    run: forget,
+    ..ROW
+};
+
+/// The commands that are carried out at once behind `MULTI`.
+const IMMEDIATE: [&str; 6] = ["MULTI", "EXEC", "DISCARD", "WATCH", "QUIT", "RESET"];
+
+const NOT_INSIDE: Reply = Reply::error("ERR Command not allowed inside a transaction");
+
+/// The reply to a command that is queued, or refused, behind `MULTI`. `None` for any other.
+pub(in crate::resp) fn queue(call: &mut Call<'_>, chains: &Chains) -> Option<Reply> {
+    call.settings.transaction.steps.as_ref()?;
+    let is_immediate =
+        IMMEDIATE.iter().any(|name| call.words[0].eq_ignore_ascii_case(name.as_bytes()));
+    let checked = check(call, chains);
+    if is_immediate && checked.is_ok() {
+        return None;
+    }
+    let transaction = &mut call.settings.transaction;
+    transaction.bytes +=
+        call.words.iter().map(|word| word.len() + size_of::<Vec<u8>>()).sum::<usize>();
+    match checked.and(if transaction.bytes > ENTRY_BYTES { Err(TOO_LARGE) } else { Ok(()) }) {
+        Ok(()) => {
+            transaction.steps.as_mut()?.push(call.words.iter().map(|word| word.to_vec()).collect());
+            Some(Reply::Simple("QUEUED".into()))
+        }
+        Err(refusal) => {
+            *transaction =
+                Transaction { steps: Some(Vec::new()), is_refused: true, ..Transaction::default() };
+            Some(refusal)
+        }
+    }
+}
+
+/// Refuses what is unknown, has the wrong number of words, or is not allowed.
+fn check(call: &Call<'_>, chains: &Chains) -> Result<(), Reply> {
+    let words: Vec<&[u8]> = call.words.iter().map(|word| &**word).collect();
+    if let Some(spec) = executed::step(words[0]) {
+        let is_of_all = matches!(spec.name(), "keys" | "scan" | "dbsize");
+        if is_of_all && chains.node().count() > 1 {
+            return Err(executed::SEVERAL_CHAINS);
+        }
+        return executed::admit(call, chains, spec, &words).map(drop);
+    }
+    let Resolved { command, found } = resolve(call.words, true)?;
+    let is_refused = command.name.ends_with("SUBSCRIBE")
+        || ["FLUSHALL", "FLUSHDB", "AUTH", "HELLO"].contains(&command.name);
+    if is_refused { Err(NOT_INSIDE) } else { call.permit(command, found) }
+}
+
+fn forget(call: &mut Call<'_>) -> Done {
+    if !call.settings.transaction.is_running {
+        call.settings.transaction = Transaction::default();
+    }
+    Ok(Does::Reply(Reply::OK))
+}
+
+fn watch(call: &mut Call<'_>) -> Done {
+    let transaction = &call.settings.transaction;
+    if transaction.steps.is_some() {
+        return Err(Reply::error("ERR WATCH inside MULTI is not allowed"));
+    }
+    let (db, keys) = (call.settings.db, &call.words[1..]);
+    let bytes = transaction.bytes + keys.iter().map(|key| key.len()).sum::<usize>();
+    let chain = executed::place(call.chains()?, keys.iter().map(|key| &**key));
+    let chain = chain.and_then(|chain| chain.filter(|_| bytes <= ENTRY_BYTES).ok_or(TOO_LARGE));
+    let chain = chain.inspect_err(|_| call.settings.transaction.fail_watch())?;
+    let item = Item::new(chain, Some(Reads::Any), |run| run.watch(db, keys));
+    let then = Then::Watch(db, keys.iter().map(|key| Key::from(&**key)).collect());
+    Ok(Does::Run(Item { then, ..item }))
+}
+
+fn exec(call: &mut Call<'_>) -> Done {
+    if call.settings.transaction.steps.is_none() {
+        return Err(Reply::error("ERR EXEC without MULTI"));
+    }
+    let Transaction { steps, is_refused, watched, is_unwatched, .. } =
+        std::mem::take(&mut call.settings.transaction);
+    if is_refused {
+        return Err(Reply::error("EXECABORT Transaction discarded because of previous errors."));
+    }
+    if is_unwatched {
+        let is_resp3 = call.client.protocol() == Protocol::Resp3;
+        return Ok(Does::Reply(Reply::encoded(if is_resp3 { b"_\r\n" } else { b"*-1\r\n" })));
+    }
+    let (chains, steps) = (call.chains()?, steps.unwrap_or_default());
+    let steps: Vec<Vec<&[u8]>> =
+        steps.iter().map(|words| words.iter().map(Vec::as_slice).collect()).collect();
+    let keys = steps.iter().flat_map(|words| {
+        let spec = executed::step(words[0]).and_then(|spec| spec.resolve(words).ok());
+        spec.into_iter().flat_map(|spec| spec.keys(words)).map(|at| words[at])
+    });
+    let chain = executed::place(chains, keys.chain(watched.keys().map(|(_, key)| &key[..])))?;
+    let mut made = Made { db: call.settings.db, scripts: Vec::new(), writes: false };
+    call.settings.transaction.is_running = true;
+    let item = Item::new(chain.unwrap_or(0), None, |run| {
+        let watched = watched.iter().map(|((db, key), version)| (*db, &key[..], *version));
+        run.exec(made.db, watched, steps.len());
+        steps.iter().for_each(|words| made.add(call, chains, words, run));
+    });
+    call.settings.transaction.is_running = false;
+    let Made { db, scripts, writes } = made;
+    let then = if db == call.settings.db { Then::Nothing } else { Then::Select(db) };
+    let (reads, inner) = ((!writes).then_some(Reads::Any), (call.client.user(), scripts));
+    let item = Item { reads, writes, inner: Some(Box::new(inner)), then, ..item };
+    if item.size() > ENTRY_BYTES { Err(TOO_LARGE) } else { Ok(Does::Run(item)) }
+}
+
+/// What the steps of a transaction have come to so far.
+struct Made {
+    db: u8,
+    scripts: Vec<Value>,
+    writes: bool,
+}
+
+impl Made {
+    fn add(&mut self, call: &mut Call<'_>, chains: &Chains, words: &[&[u8]], run: &mut RunWriter) {
+        let reply = match self.add_command(call, chains, words, run) {
+            Ok(()) => return,
+            Err(reply) => reply,
+        };
+        let mut bytes = Vec::new();
+        reply.encode(call.client.protocol(), &mut bytes);
+        run.literal(&bytes);
+    }
+
+    /// # Errors
+    /// The reply to a step that the chain need not execute.
+    fn add_command(
+        &mut self,
+        call: &mut Call<'_>,
+        chains: &Chains,
+        words: &[&[u8]],
+        run: &mut RunWriter,
+    ) -> Result<(), Reply> {
+        let Some(spec) = executed::step(words[0]) else { return Err(at_the_node(call, words)?) };
+        // Its user may have lost rights since it was queued.
+        let spec = executed::admit(call, chains, spec, words)?;
+        self.writes |= !spec.is_read_only();
+        if spec.group() == "scripting" {
+            let script = script::called(chains, spec, words)?;
+            run.command(self.db, script::by_sha(spec, &script, words), false, 0);
+            if !self.scripts.iter().any(|known| known.as_ptr() == script.as_ptr()) {
+                self.scripts.push(script);
+            }
+            return Ok(());
+        }
+        run.command(self.db, words, false, executed::receivers(chains, spec, words));
+        if spec.name() == "select" {
+            let db = number(words[1]).and_then(|db| u8::try_from(db).ok());
+            self.db = db.filter(|db| *db < DATABASES).unwrap_or(self.db);
+        }
+        Ok(())
+    }
+}
+
+/// The reply to a step that the node carries out by itself.
+fn at_the_node(call: &mut Call<'_>, words: &[&[u8]]) -> Result<Reply, Reply> {
+    let words: Vec<_> = words.iter().copied().map(Cow::Borrowed).collect();
+    let words: &Words<'_> = &words;
+    let Resolved { command, found } = resolve(words, true)?;
+    let Call { client, service, shared, .. } = *call;
+    let mut call = Call { command, words, client, settings: call.settings, service, shared };
+    call.permit(command, found)?;
+    match (found.run)(&mut call)? {
+        Does::Reply(reply) => Ok(reply),
+        Does::LastReply(_) | Does::Ask(..) | Does::Run(_) | Does::Alone(_) => Err(NOT_INSIDE),
+    }
+}

@@ -1,0 +1,39 @@
+//! Published messages, on their way from a connection's mailbox to its client.
+
+use super::{Connection, Finished, SlotState};
+use crate::resp::Service;
+use crate::resp::chains::Listener;
+use crate::resp::wire::Reply;
+
+impl<S: Service> Connection<S> {
+    /// Writes messages between two replies, up to so many bytes in `out`; whether there were any.
+    /// They do not pass the confirmation of a subscription.
+    pub(super) fn emit_mail(&mut self, most: usize) -> bool {
+        let Some(listener) = self.settings.subscriptions.listener() else { return false };
+        if !std::mem::replace(&mut self.awaits_mail, true) {
+            let mail = listener.mail();
+            self.running.push(Box::pin(async move {
+                mail.await;
+                Finished::Mail
+            }));
+        }
+        let comes_first = |state: &SlotState| {
+            matches!(state, SlotState::Emitting(_) | SlotState::Ready(Reply::Pushes(_)))
+        };
+        if self.closing || self.slots.iter().any(|slot| comes_first(&slot.state)) {
+            return false;
+        }
+        let before = self.out.len();
+        while self.out.len() < most
+            && let Some(message) = listener.take()
+        {
+            message.encode_pushed(self.seat.protocol(), &mut self.out);
+        }
+        self.out.len() > before
+    }
+
+    /// How many bytes of messages wait.
+    pub(super) fn mail(&self) -> usize {
+        self.settings.subscriptions.listener().map_or(0, Listener::waiting)
+    }
+}

@@ -1,0 +1,280 @@
+//! From commands to runs, and from answers to replies.
+//!
+//! A connection has a queue of commands for each chain, and sends what is in it as one run. The
+//! next run waits for the answers. So the commands of a connection take effect in the order in
+//! which they were sent, across all keys of a chain. A run's answers may cover only its first
+//! commands: the others were not executed, and go again.
+//!
+//! Reads at the front of a queue go to a replica as a run of their own. From the first write on,
+//! everything goes through the log.
+
+use super::{Connection, Finished, SlotState};
+use crate::resp::Service;
+use crate::resp::chains::{Chains, Failure, Manner, Ran};
+use crate::resp::item::{self, Item, TOO_LARGE, Then};
+use crate::resp::job::Job;
+use crate::resp::tally::Tally;
+use crate::resp::wire::{Protocol, Reply};
+use chainring_commands::{Answer, Answers};
+use chainring_model::kv::{Op, Value};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Instant;
+
+/// After how many bytes of commands, or of values that they are known to read, a run takes no more.
+const RUN_BYTES: usize = 256 << 10;
+
+/// After how many bytes of commands in its queues a connection reads no further one.
+const QUEUED_BYTES: usize = 2 << 20;
+
+/// The commands of a connection that wait for their chains.
+#[derive(Default)]
+pub(super) struct Runs {
+    /// By chain.
+    queues: Vec<Queue>,
+    /// How many commands are in all of them, and how many bytes.
+    count: usize,
+    pub(super) bytes: usize,
+    /// Whether the last one [holds up](Item::holds_up) those behind it.
+    is_held_up: bool,
+}
+
+#[derive(Default)]
+struct Queue {
+    commands: VecDeque<Queued>,
+    /// How many of the first ones are in a run, or wait to be tried again.
+    under_way: usize,
+    /// Whether that run goes through the log.
+    is_logged: bool,
+}
+
+pub(super) struct Queued {
+    pub(super) slot: u64,
+    pub(super) item: Item,
+    protocol: Protocol,
+    /// Whether a replica has said that its next try has to go through the log.
+    needs_write: bool,
+}
+
+impl Runs {
+    pub(super) fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
+    /// Whether another command may be read.
+    pub(super) fn has_room(&self) -> bool {
+        !self.is_held_up && self.bytes < QUEUED_BYTES
+    }
+
+    /// Whether a command waits that came before the one in this slot.
+    pub(super) fn has_earlier(&self, slot: u64) -> bool {
+        self.queues.iter().filter_map(|queue| queue.commands.front()).any(|it| it.slot < slot)
+    }
+
+    /// The slot of the first command of a chain.
+    pub(super) fn first_slot(&self, chain: usize) -> Option<u64> {
+        self.queues[chain].commands.front().map(|first| first.slot)
+    }
+
+    /// The first command of a chain is not to be sent until it is [released](Self::release).
+    pub(super) fn hold(&mut self, chain: usize, bytes: Option<Vec<u8>>) {
+        let queue = &mut self.queues[chain];
+        queue.under_way = 1;
+        if let (Some(first), Some(bytes)) = (queue.commands.front_mut(), bytes) {
+            self.bytes = self.bytes - first.item.bytes.len() + bytes.len();
+            first.item.bytes = bytes;
+        }
+    }
+
+    pub(super) fn release(&mut self, chain: usize) {
+        self.queues[chain].under_way = 0;
+    }
+
+    fn pop(&mut self, chain: usize) -> Option<Queued> {
+        let first = self.queues[chain].commands.pop_front()?;
+        self.count -= 1;
+        self.bytes -= first.item.size();
+        self.is_held_up &= !first.item.holds_up();
+        Some(first)
+    }
+}
+
+impl Queue {
+    /// How many of its first commands make the next run, and in which manner.
+    fn next_run(&self, before: u64) -> Option<(usize, Manner<'_>)> {
+        let first = self.commands.front().filter(|it| self.under_way == 0 && it.slot < before)?;
+        let reads = first.item.reads.filter(|_| !first.needs_write);
+        let (mut user, mut bytes, mut count) = (None, 0, 0);
+        for Queued { slot, item, protocol, .. } in &self.commands {
+            let its = item.inner.as_ref().and_then(|inner| inner.0.as_ref());
+            let fits = bytes + item.size() + item.stored <= RUN_BYTES
+                && *slot < before
+                && *protocol == first.protocol
+                && (reads.is_none() || item.reads == reads)
+                && user.zip(its).is_none_or(|(user, its)| Arc::ptr_eq(user, its));
+            if count > 0 && !fits {
+                break;
+            }
+            (user, bytes, count) =
+                (user.or(its), bytes + item.bytes.len() + item.stored, count + 1);
+        }
+        let (resp3, user) = (first.protocol == Protocol::Resp3, user.map(|user| &**user));
+        Some((count, Manner { resp3, reads, user }))
+    }
+}
+
+impl<S: Service> Connection<S> {
+    /// Queues a command for its chain.
+    pub(super) fn enqueue(&mut self, item: Item) {
+        let slot = self.queue(SlotState::Executing, item.writes);
+        self.prepare_to_block(&item);
+        let (runs, protocol) = (&mut self.runs, self.seat.protocol());
+        if runs.queues.len() <= item.chain {
+            runs.queues.resize_with(item.chain + 1, Queue::default);
+        }
+        (runs.count, runs.bytes) = (runs.count + 1, runs.bytes + item.size());
+        runs.is_held_up = item.holds_up();
+        let commands = &mut runs.queues[item.chain].commands;
+        commands.push_back(Queued { slot, item, protocol, needs_write: false });
+    }
+
+    /// Sends a run to each chain that has none under way; whether there was any.
+    pub(super) fn send_runs(&mut self) -> bool {
+        // The pieces of a command that was split keep their place in the order.
+        if self.runs.is_empty() || self.admitted > 0 {
+            return false;
+        }
+        let before = self.backlog.front().map_or(u64::MAX, |piece| piece.slot);
+        // The first command in line is sent in any case: replies that wait may wait for it.
+        let has_room = self.has_room_for_replies(self.reader.waiting());
+        let before = if has_room { before } else { before.min(self.first + 1) };
+        let (mut any, shared) = (false, Arc::clone(&self.shared));
+        let Some(chains) = &shared.chains else { return false };
+        for chain in 0..self.runs.queues.len() {
+            any |= self.send_run(chains, chain, before);
+        }
+        self.room = None;
+        any
+    }
+
+    fn send_run(&mut self, chains: &Chains, chain: usize, before: u64) -> bool {
+        let queue = &self.runs.queues[chain];
+        let Some((count, manner)) = queue.next_run(before) else { return false };
+        if self.pipeline.sheds() {
+            self.fail(chain, count, Failure::Unavailable);
+            return true;
+        }
+        let items = queue.commands.range(..count).map(|queued| &queued.item);
+        let stored: usize = items.clone().map(|item| item.stored).sum();
+        let expects = self.window.expects().max(Some(stored).filter(|stored| *stored > 0));
+        let mut scripts: Vec<Value> = Vec::new();
+        for script in items.clone().flat_map(Item::scripts) {
+            if !scripts.iter().any(|known| known.as_ptr() == script.as_ptr()) {
+                scripts.push(script.clone());
+            }
+        }
+        let (is_logged, began) = (manner.reads.is_none(), self.began);
+        let room = self.room.take().filter(|_| !is_logged);
+        if let Some(bytes) = expects.filter(|_| !is_logged && room.is_none()) {
+            // Large answers are asked for a few at a time.
+            let shared = Arc::clone(&self.shared);
+            self.running.push(Box::pin(async move {
+                Finished::Room(chain, shared.budget.room(bytes, false).await)
+            }));
+        } else {
+            let ran = chains.send(chain, manner, &mut items.map(|item| &item.bytes[..]), scripts);
+            let deadline = self.service.deadline();
+            self.running.push_operation(Box::pin(async move {
+                let ran = ran.await;
+                room.into_iter().for_each(|room| room.leave(ran.is_ok(), deadline));
+                Finished::Run(chain, ran, began)
+            }));
+        }
+        let queue = &mut self.runs.queues[chain];
+        (queue.under_way, queue.is_logged) = (count, is_logged);
+        true
+    }
+
+    /// Takes what has become of the run of a chain, which was sent then.
+    pub(super) fn take_run(&mut self, chain: usize, ran: Ran, began: Instant) {
+        let count = std::mem::take(&mut self.runs.queues[chain].under_way);
+        let answers = match ran {
+            Ok(answers) => answers,
+            Err(Failure::TooLarge) => return self.fail(chain, 1, Failure::TooLarge),
+            Err(failure) => {
+                self.fail(chain, count, failure);
+                if self.note_failure(began) {
+                    self.fail(chain, usize::MAX, Failure::Unavailable);
+                    self.leave_if_cut_off();
+                }
+                return;
+            }
+        };
+        self.pipeline.has_progressed = true;
+        for answer in Answers::new(&answers).take(count) {
+            let queue = &mut self.runs.queues[chain];
+            let Some(first) = queue.commands.front_mut() else { break };
+            let was_forced = std::mem::take(&mut first.needs_write);
+            match answer {
+                Answer::Reply(bytes) => {
+                    self.window.note(bytes.len(), self.shared.limits.operations);
+                    self.answer(chain, item::reply(&answers, bytes));
+                }
+                Answer::NeedsWrite => first.needs_write = true,
+                Answer::Watched(versions) => {
+                    if let Then::Watch(db, keys) = &first.item.then {
+                        self.settings.transaction.watch(*db, keys, versions);
+                    }
+                    self.answer(chain, Reply::OK);
+                }
+                Answer::Blocked(blocked) => self.block(chain, &blocked),
+                // A read may return more than an entry holds: it is the first of the next run.
+                _ if queue.is_logged && first.item.reads.is_some() && !was_forced => {}
+                _ => self.split(chain),
+            }
+        }
+    }
+
+    /// The first command of a chain has its reply.
+    pub(super) fn answer(&mut self, chain: usize, reply: Reply) {
+        let Some(Queued { slot, item, .. }) = self.runs.pop(chain) else { return };
+        match (item.then, &reply) {
+            (Then::Watch(..), Reply::Error(_)) => self.settings.transaction.fail_watch(),
+            (Then::Select(db), Reply::Encoded(at, bytes))
+                if !matches!(&bytes[at.clone()], b"*-1\r\n" | b"_\r\n") =>
+            {
+                self.settings.select(&self.seat, db);
+            }
+            (Then::Block(..), _) => self.blocking = None,
+            _ => {}
+        }
+        self.held += reply.weight();
+        if let Some(slot) = self.slot(slot) {
+            (slot.state, slot.grant) = (SlotState::Ready(reply), None);
+        }
+    }
+
+    /// The first commands of a chain have failed.
+    pub(super) fn fail(&mut self, chain: usize, count: usize, failure: Failure) {
+        for _ in 0..count {
+            let Some(first) = self.runs.queues[chain].commands.front() else { break };
+            self.answer(chain, item::failed(failure, first.item.writes));
+        }
+    }
+
+    /// The first command of a chain is too large as a whole: it is split by keys, or refused.
+    fn split(&mut self, chain: usize) {
+        let first = self.runs.queues[chain].commands.front();
+        if !first.is_some_and(|first| matches!(first.item.then, Then::Split(..))) {
+            return self.answer(chain, TOO_LARGE);
+        }
+        let Some(Queued { slot, item, .. }) = self.runs.pop(chain) else { return };
+        let Then::Split(fold, db, keys) = item.then else { return };
+        let op = if fold.is_read { Op::Get } else { Op::Delete };
+        let job = Job::Operation(op, item.reads.unwrap_or_default());
+        if let Some(state) = self.state(slot) {
+            *state = SlotState::Gathering(Tally::new(fold, keys.len()));
+        }
+        self.add_pieces(slot, (fold, db), keys.into_iter().map(|key| (key, job.clone())).collect());
+    }
+}

@@ -1,0 +1,95 @@
+//! All keys of a database, a page at a time: from the chains, or from a service without batches.
+
+use super::chains::{Chains, Failure, encoded};
+use super::item::content;
+use super::service::DynService;
+use super::words::number;
+use super::{Position, ScanPage};
+use chainring_commands::{Answer, Answers, RunWriter};
+use chainring_model::chain::Reads;
+use chainring_model::kv::Key;
+use std::collections::BTreeMap;
+
+/// The keys of a database that a listing is about.
+pub(super) struct Listed<'a> {
+    pub(super) service: &'a dyn DynService,
+    pub(super) chains: Option<&'a Chains>,
+    pub(super) db: u8,
+    /// Only keys of the type with this name.
+    pub(super) kind: Option<&'a [u8]>,
+}
+
+impl Listed<'_> {
+    /// See [`Service::scan`](super::Service::scan).
+    pub(super) async fn page(&self, from: Position, limit: usize) -> Option<ScanPage> {
+        let Some(chains) = self.chains else {
+            let mut page = self.service.scan(from, limit).await?;
+            page.keys.retain(|_| self.kind.is_none_or(|kind| kind.eq_ignore_ascii_case(b"string")));
+            return Some(page);
+        };
+        let limit = u32::try_from(limit).unwrap_or(u32::MAX);
+        let item = encoded(|run| run.list(self.db, from.after.as_deref(), limit, self.kind));
+        slice(chains, from.part, Some(Reads::Any), &item).await.ok()
+    }
+}
+
+/// Deletes a slice of the keys of a database, or of all. Returns where the next one begins.
+pub(super) async fn flush(
+    chains: &Chains,
+    db: Option<u8>,
+    from: Position,
+) -> Result<Option<Position>, Failure> {
+    let item = encoded(|run| run.flush(db, from.after.as_deref()));
+    Ok(slice(chains, from.part, None, &item).await?.next)
+}
+
+async fn slice(
+    chains: &Chains,
+    part: usize,
+    reads: Option<Reads>,
+    item: &[u8],
+) -> Result<ScanPage, Failure> {
+    let answers = chains.ask(part, reads, item).await?;
+    let Some(Answer::Page(page)) = Answers::new(&answers).next() else {
+        return Err(Failure::TooLarge);
+    };
+    let next = match page.next {
+        Some(after) => Some(Position { part, after: Some(after.into()) }),
+        None => {
+            (part + 1 < chains.node().count()).then_some(Position { part: part + 1, after: None })
+        }
+    };
+    Ok(ScanPage { keys: page.names.into_iter().map(Key::from).collect(), next })
+}
+
+/// How many keys a database has in all chains.
+pub(super) async fn size(chains: &Chains, db: u8) -> Option<u64> {
+    let replies = of_each(chains, |run| run.command(db, ["DBSIZE"], false, 0)).await?;
+    replies.iter().map(|reply| u64::try_from(number(reply)?).ok()).sum()
+}
+
+/// For each database that has keys, by its name in `INFO`: how many, and how many with a deadline.
+pub(super) async fn counts(chains: &Chains) -> Option<BTreeMap<String, [u64; 2]>> {
+    let mut counts = BTreeMap::<String, [u64; 2]>::new();
+    for reply in of_each(chains, RunWriter::keyspace).await? {
+        for (db, fields) in str::from_utf8(&reply).ok()?.lines().filter_map(|it| it.split_once(':'))
+        {
+            let numbers =
+                fields.split(',').filter_map(|it| it.split_once('=')?.1.parse::<u64>().ok());
+            let sums = counts.entry(db.to_string()).or_default();
+            sums.iter_mut().zip(numbers).for_each(|(sum, number)| *sum += number);
+        }
+    }
+    Some(counts)
+}
+
+/// What each chain answers to a read whose reply is an integer or a bulk string.
+async fn of_each(chains: &Chains, write: impl FnOnce(&mut RunWriter)) -> Option<Vec<Vec<u8>>> {
+    let (item, mut replies) = (encoded(write), Vec::new());
+    for chain in 0..chains.node().count() {
+        let answers = chains.ask(chain, Some(Reads::Any), &item).await.ok()?;
+        let Answer::Reply(reply) = Answers::new(&answers).next()? else { return None };
+        replies.push(content(reply)?.to_vec());
+    }
+    Some(replies)
+}

@@ -1,0 +1,134 @@
+//! What a client has set of its connection. `RESET` drops all of it.
+
+use super::chains::{Listener, Topic};
+use super::client::Client;
+use chainring_commands::Version;
+use chainring_commands::glob::Pattern;
+use chainring_model::chain::Reads;
+use chainring_model::kv::Key;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What a subscription or a watched key counts for, beside its name.
+const OVERHEAD: usize = 128;
+
+/// What a client can set of its connection.
+#[derive(Default)]
+pub(super) struct Settings {
+    /// Which replica may answer its reads: `CONFIG SET read-policy`.
+    pub(super) reads: Reads,
+    /// Its database.
+    pub(super) db: u8,
+    pub(super) subscriptions: Subscriptions,
+    pub(super) transaction: Transaction,
+}
+
+/// What a connection has subscribed to.
+#[derive(Default)]
+pub(super) struct Subscriptions {
+    /// The names, by [`Topic`].
+    names: [BTreeSet<Vec<u8>>; 3],
+    bytes: usize,
+    /// Where messages come. The events of sentinels need none: nothing is published there.
+    listener: Option<Listener>,
+}
+
+/// What a connection has prepared for `EXEC`.
+#[derive(Default)]
+pub(super) struct Transaction {
+    /// The words of the commands behind `MULTI`, if that has come.
+    pub(super) steps: Option<Vec<Vec<Vec<u8>>>>,
+    /// Whether one of them was refused.
+    pub(super) is_refused: bool,
+    /// Whether the steps are being carried out.
+    pub(super) is_running: bool,
+    /// The versions of the watched keys, by database and key.
+    pub(super) watched: BTreeMap<(u8, Key), Version>,
+    /// Whether a `WATCH` has failed. The client may have sent `EXEC` before it knew.
+    pub(super) is_unwatched: bool,
+    /// About how many bytes all of that holds.
+    pub(super) bytes: usize,
+}
+
+impl Settings {
+    /// Goes on in another database.
+    pub(super) fn select(&mut self, client: &Client, db: u8) {
+        self.db = db;
+        client.selects(db);
+    }
+
+    /// About how many bytes it holds.
+    pub(super) fn weight(&self) -> usize {
+        self.subscriptions.bytes + self.transaction.bytes
+    }
+}
+
+impl Subscriptions {
+    pub(super) fn listener(&self) -> Option<&Listener> {
+        self.listener.as_ref()
+    }
+
+    /// Messages come through this listener from now on.
+    pub(super) fn listen(&mut self, listener: Listener) {
+        self.listener = Some(listener);
+    }
+
+    /// A connection without subscriptions is no subscriber: a lapsed lease does not close it.
+    pub(super) fn stop_if_empty(&mut self) {
+        self.listener.take_if(|_| self.bytes == 0);
+    }
+
+    pub(super) fn names(&self, topic: Topic) -> &BTreeSet<Vec<u8>> {
+        &self.names[topic as usize]
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.bytes == 0
+    }
+
+    /// How many bytes there would be with these names, too.
+    pub(super) fn bytes_with(&self, names: &[impl AsRef<[u8]>]) -> usize {
+        self.bytes + names.iter().map(|name| name.as_ref().len() + OVERHEAD).sum::<usize>()
+    }
+
+    pub(super) fn add(&mut self, topic: Topic, name: &[u8], pattern: Option<Pattern>) {
+        if self.names[topic as usize].insert(name.to_vec()) {
+            self.bytes += name.len() + OVERHEAD;
+        }
+        if let Some(listener) = &self.listener {
+            listener.add(topic, name, pattern);
+        }
+    }
+
+    pub(super) fn remove(&mut self, topic: Topic, name: &[u8]) {
+        if self.names[topic as usize].remove(name) {
+            self.bytes -= name.len() + OVERHEAD;
+            self.listener.iter().for_each(|listener| listener.remove(topic, name));
+        }
+    }
+}
+
+impl Drop for Subscriptions {
+    fn drop(&mut self) {
+        let Some(listener) = &self.listener else { return };
+        for (topic, names) in [Topic::Channel, Topic::Pattern, Topic::Shard].iter().zip(&self.names)
+        {
+            names.iter().for_each(|name| listener.remove(*topic, name));
+        }
+    }
+}
+
+impl Transaction {
+    /// Notes the versions of keys. A key that is watched already keeps its first one.
+    pub(super) fn watch(&mut self, db: u8, keys: &[Key], versions: Vec<Version>) {
+        for (key, version) in keys.iter().zip(versions) {
+            self.watched.entry((db, key.clone())).or_insert_with(|| {
+                self.bytes += key.len() + OVERHEAD;
+                version
+            });
+        }
+    }
+
+    pub(super) fn fail_watch(&mut self) {
+        self.is_unwatched = true;
+    }
+}

@@ -1,0 +1,138 @@
+//! Commands that a chain executes in batches, through real nodes. What each command means is
+//! compared with Redis in the crate `chainring-commands`; here is what the node adds to that.
+
+mod client;
+mod waiting;
+
+use crate::harness::keys::{PASSWORD, user};
+use crate::harness::{Cluster, Protocol, Stop, eventually};
+use client::Client;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::thread;
+
+#[test]
+fn pipelines_keep_their_order_across_keys_and_no_mget_is_torn() {
+    let (cluster, stop) = (Cluster::start(3), AtomicBool::new(false));
+    Client::of(&cluster, 0).is("MSET data 0 flag 0 a 0 b 0", "OK");
+    thread::scope(|scope| {
+        let _stop = Stop(&stop);
+        scope.spawn(|| {
+            let mut writer = Client::of(&cluster, 0);
+            for n in (1..).take_while(|_| !stop.load(Relaxed)) {
+                let line = format!("SET data -1; SET data {n}; SET flag {n}; MSET a {n} b {n}");
+                writer.is(&line, "OK; OK; OK; OK");
+            }
+        });
+        let mut readers = [0, 1, 2].map(|node| Client::of(&cluster, node));
+        let mut flag = 0;
+        while flag < 200 {
+            for reader in &mut readers {
+                let read = reader.ask("GET flag; GET data; MGET a b").replace(['[', ']', ';'], "");
+                let read: Vec<i64> = read.split(' ').map(|it| it.parse().unwrap()).collect();
+                assert!(flag <= read[0] && read[0] <= read[1] && read[2] == read[3], "{read:?}");
+                flag = read[0];
+            }
+        }
+    });
+}
+
+#[test]
+fn a_pipeline_on_one_key_is_one_entry() {
+    let cluster = Cluster::start(3);
+    let mut client = Client::of(&cluster, 0);
+    client.is("SET n 0; GET n", "OK; 0");
+    let committed = |client: &mut Client| client.info("committed");
+    let before = committed(&mut client);
+    assert!(client.ask(&["INCR n"; 100].join("; ")).ends_with("99; 100"));
+    client.is("GET n", "100");
+    assert!(committed(&mut client) - before <= 2, "the SET may not have been counted yet");
+}
+
+#[test]
+fn a_command_too_large_for_a_batch_is_split_and_keeps_its_place() {
+    let cluster = Cluster::start(1);
+    let (mut client, value) = (Client::of(&cluster, 0), "v".repeat(1 << 20));
+    let pairs: String = (0..13).map(|key| format!(" {key} {value}")).collect();
+    client.is(&format!("SET 12 old; MSET{pairs}; STRLEN 12"), "OK; OK; 1048576");
+    // The node keeps no hints of sizes for other databases: the replica refuses this MGET.
+    let keys: String = (0..13).map(|key| format!(" {key}")).collect();
+    let copies: String = (0..13).map(|key| format!("COPY {key} {key} DB 1; ")).collect();
+    client.ask(&format!("{copies}SELECT 1"));
+    let replies = client.ask(&format!("MGET{keys}; SET 12 new; GET 12"));
+    assert!(replies == format!("[{}]; OK; new", [&value[..]; 13].join(" ")));
+    let refused = client.ask(&format!("RPUSH list{pairs}; EXISTS list"));
+    assert!(refused.starts_with("-ERR the command reads, writes") && refused.ends_with("; 0"));
+}
+
+#[test]
+fn transactions_are_watched_across_nodes() {
+    let cluster = Cluster::start(3);
+    let (mut one, mut other) = (Client::of(&cluster, 1), Client::of(&cluster, 2));
+    one.is("SET k 1; WATCH k; MULTI; INCR k; EXEC", "OK; OK; OK; QUEUED; [2]");
+    one.is("WATCH k; SET k 2; MULTI; INCR k; EXEC; GET k", "OK; OK; OK; QUEUED; nil; 2");
+    one.is("WATCH absent", "OK");
+    other.is("SET absent 1; DEL absent", "OK; 1");
+    one.is("MULTI; INCR k; EXEC; MULTI; INCR k; EXEC", "OK; QUEUED; nil; OK; QUEUED; [3]");
+    let replies = one.ask("MULTI; INCR k; FLUSHALL; INCR k; EXEC; GET k");
+    assert!(replies.contains("-EXECABORT") && replies.ends_with("; 3"), "{replies}");
+    one.ask("MULTI; SELECT 2; SET k two; CLIENT GETNAME");
+    one.is("EXEC; GET k; DBSIZE; KEYS *; FLUSHDB; DBSIZE", "[OK OK nil]; two; 1; [k]; OK; 0");
+    other.is("GET k", "3");
+}
+
+#[test]
+fn keys_expire_unread_and_survive_a_change_of_head_until_then() {
+    let mut cluster = Cluster::start(3);
+    let mut client = Client::of(&cluster, 2);
+    client.is("SET stays v EX 1000; RPUSH goes a b; PEXPIRE goes 200", "OK; 2; 1");
+    cluster.kill(0);
+    eventually("the new head has swept", || client.ask("DBSIZE") == "1");
+    assert!((900..=1000).contains(&client.ask("TTL stays").parse().unwrap()));
+}
+
+#[test]
+fn scripts_are_cached_by_each_node_and_keep_to_their_users_rights() {
+    let cluster = Cluster::start(2);
+    let (mut one, mut other) = (Client::of(&cluster, 0), Client::of(&cluster, 1));
+    let script = "return(redis.call('INCR',ARGV[1]))";
+    let sha = one.ask(&format!("SCRIPT LOAD {script}"));
+    assert!(other.ask(&format!("EVALSHA {sha} 0 n")).starts_with("-NOSCRIPT"));
+    one.is(&format!("EVALSHA {sha} 0 n"), "1");
+    other.is(&format!("EVAL {script} 0 n; MULTI; EVALSHA {sha} 0 n; EXEC"), "2; OK; QUEUED; [3]");
+
+    user(&cluster.file(), "app", &["--may", "read,write", "--keys", "app:*"]);
+    eventually("the user is there", || {
+        one = Client::of(&cluster, 0);
+        one.try_ask(&format!("AUTH app {}", PASSWORD.replace(' ', "~")))
+            .is_some_and(|reply| reply == "OK")
+    });
+    one.is(&format!("EVALSHA {sha} 0 app:n"), "1");
+    assert!(one.ask(&format!("EVALSHA {sha} 0 n")).contains("No permissions to access a key"));
+    assert!(one.ask("MULTI; INCR n; EXEC").contains("-NOPERM"));
+    one.is("MULTI; KEYS *; EXEC", "OK; QUEUED; [[app:n]]");
+}
+
+#[test]
+fn several_chains_split_plain_commands_and_refuse_atomic_work_across_them() {
+    let cluster = Cluster::made(&["--nodes", "4", "--chains", "2"]);
+    let mut client = Client::of(&cluster, 0);
+    // `a` is in the second chain, and `c` in the first.
+    let [a, c] = ["a", "c"].map(|key| chainring::node::shard::place(&key.into(), 2));
+    assert_ne!(a, c);
+    client.is("SELECT 3; MSET a 1 c 2; MGET c a none; DBSIZE", "OK; OK; [2 1 nil]; 2");
+    for line in ["RENAME a c", "MULTI; INCR a; INCR c; EXEC", "WATCH a c; UNWATCH"] {
+        assert!(client.ask(line).contains("-CROSSSLOT"), "{line}");
+    }
+    let stray = client.ask("EVAL return(redis.call('SET','c','x')) 1 a");
+    assert!(stray.contains("another chain"), "{stray}");
+    client.is("RENAME a {a}b; EVAL return(redis.call('GET','{a}b')) 1 a", "OK; 1");
+    client.is("EXISTS {a}b c a; DEL {a}b c a", "2; 2");
+    assert!(client.ask("SUBSCRIBE news").contains("one chain"));
+}
+
+#[test]
+fn a_ring_says_that_a_command_needs_a_chain() {
+    let cluster = Cluster::of(Protocol::Ring, 3);
+    let refused = Client::of(&cluster, 0).ask("LPUSH jobs a");
+    assert!(refused.starts_with("-ERR LPUSH") && refused.contains("needs a chain"), "{refused}");
+}
