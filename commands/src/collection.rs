@@ -1,10 +1,10 @@
 //! Collections: a main row, and element rows under the collection's object number.
 //!
-//! A type chooses the suffixes and values of its element rows, and keeps `len` up to date. Deleting,
-//! renaming and copying a collection need no code of the type.
+//! A type chooses the suffixes and values of its element rows, and keeps `len` up to date.
+//! Deleting, renaming and copying a collection need no code of the type.
 
 use crate::buffer::{Cursor, prefix_end};
-use crate::codec::Reader;
+use crate::codec::{Reader, put_bytes};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::layout::{ELEMENT_PREFIX, Kind, Object, Value, element_row, garbage_row};
@@ -106,6 +106,13 @@ impl Collection {
     }
 }
 
+/// The first suffix that stays and the one after the last, from the value of a garbage row that
+/// [`Context::keep_only`] wrote.
+pub(crate) fn kept_range(garbage: &[u8]) -> Result<(&[u8], &[u8])> {
+    let mut reader = Reader(garbage);
+    reader.bytes().zip(reader.bytes()).ok_or(Error::CORRUPT)
+}
+
 impl Context<'_> {
     /// The collection at `key`, or `WRONGTYPE` for a key of another type.
     pub fn collection(&mut self, key: &[u8], kind: Kind) -> Result<Option<Collection>> {
@@ -178,6 +185,20 @@ impl Context<'_> {
         self.buffer.write(Table::Parts, &element_row(&of.object, suffix), None)
     }
 
+    /// Leaves the element rows before `from`, and those from `to` on, to sweeps. As long as the
+    /// collection [has garbage](Self::has_garbage), a change of its range must call this again.
+    pub fn keep_only(&mut self, of: &Collection, from: &[u8], to: &[u8]) -> Result<()> {
+        let mut range = Vec::new();
+        put_bytes(&mut range, from);
+        put_bytes(&mut range, to);
+        self.buffer.write(Table::Parts, &garbage_row(&of.object), Some(range.into()))
+    }
+
+    /// Whether sweeps have yet to finish what [`keep_only`](Self::keep_only) left to them.
+    pub fn has_garbage(&mut self, of: &Collection) -> Result<bool> {
+        Ok(self.buffer.get(Table::Parts, &garbage_row(&of.object))?.is_some())
+    }
+
     /// Deletes the element rows of a value that no key holds any more, or leaves them to sweeps.
     pub fn drop_elements(&mut self, value: &Value) -> Result<()> {
         if value.kind == Kind::String {
@@ -205,7 +226,13 @@ impl Context<'_> {
             return Ok(value.clone());
         }
         let source = Collection::decode(&[], value)?;
-        let mut walk = source.walk_prefix(&[], Order::Ascending);
+        let mut walk = match self.buffer.get(Table::Parts, &garbage_row(&source.object))? {
+            Some(garbage) => {
+                let (from, to) = kept_range(&garbage.value)?;
+                source.walk(Bound::Included(from), Bound::Excluded(to), Order::Ascending)
+            }
+            None => source.walk_prefix(&[], Order::Ascending),
+        };
         let copy = Collection { object: self.new_collection(&[], value.kind)?.object, ..source };
         while let Some(element) = walk.next(self)? {
             self.put_element(&copy, element.suffix(), element.value.clone())?;

@@ -23,9 +23,12 @@
 //! | `c`, database | its rows in `Keys` (8; 0 for database 0), and its keys with a deadline (8) |
 //! | `d`, deadline (8), main row's key | empty; the keys in the order of their deadlines |
 //! | `e`, object number, suffix | an element; each type's module gives its suffixes and values |
-//! | `g`, object number | empty; a deleted collection whose elements remain to be deleted |
+//! | `g`, object number | a collection with element rows that remain to be deleted: see below |
 //! | `n` | the flags of keyspace notifications (2); absent if there are none |
 //! | `w`, bucket (2) | empty; rewritten when a key of that hash bucket is deleted, for `WATCH` |
+//!
+//! The value of a `g` row is empty if the collection is deleted. Otherwise it is the range of
+//! suffixes that stay: the first one and the one after the last, each behind its length (4).
 
 use crate::codec::{Reader, put_bytes};
 use crate::error::{Error, Result};

@@ -2,6 +2,7 @@
 
 use crate::args::is;
 use crate::buffer::{Cursor, prefix_end};
+use crate::collection::kept_range;
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::layout::{DEADLINE, GARBAGE, Kind, MainRow, Object, Value, deadline_row, element_row};
@@ -163,13 +164,14 @@ fn delete_due_keys(context: &mut Context) -> Result<bool> {
 fn delete_garbage(context: &mut Context) -> Result<bool> {
     let slice = Slice::start(context, SLICE_WORK / 2);
     let mut garbage = Cursor::prefixed(Table::Parts, &[GARBAGE]);
-    while let Some((marker, _)) = garbage.next(&mut context.buffer)? {
+    while let Some((marker, kept)) = garbage.next(&mut context.buffer)? {
         let object: Object = marker[1..].try_into().map_err(|_| Error::CORRUPT)?;
-        let mut elements = Cursor::prefixed(Table::Parts, &element_row(&object, &[]));
-        while let Some((row_key, _)) = elements.next(&mut context.buffer)? {
-            context.buffer.write(Table::Parts, &row_key, None)?;
-            if slice.is_full(context) {
-                return Ok(true);
+        for mut elements in dead_elements(&object, &kept)? {
+            while let Some((row_key, _)) = elements.next(&mut context.buffer)? {
+                context.buffer.write(Table::Parts, &row_key, None)?;
+                if slice.is_full(context) {
+                    return Ok(true);
+                }
             }
         }
         context.buffer.write(Table::Parts, &marker, None)?;
@@ -178,6 +180,17 @@ fn delete_garbage(context: &mut Context) -> Result<bool> {
         }
     }
     Ok(false)
+}
+
+/// The element rows that a garbage row with the value `kept` gives up.
+fn dead_elements(object: &Object, kept: &[u8]) -> Result<Vec<Cursor>> {
+    let row = |suffix: &[u8]| Bytes::from(element_row(object, suffix));
+    if kept.is_empty() {
+        return Ok(vec![Cursor::prefixed(Table::Parts, &row(&[]))]);
+    }
+    let (from, to) = kept_range(kept)?;
+    let range = |from, to| Cursor::new(Table::Parts, Bound::Included(from), to, Order::Ascending);
+    Ok(vec![range(row(&[]), Bound::Excluded(row(from))), range(row(to), prefix_end(&row(&[])))])
 }
 
 /// The lines of `INFO keyspace`.

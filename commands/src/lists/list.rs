@@ -1,0 +1,223 @@
+//! How a list is stored. **This is a stored format**: later releases must read it.
+//!
+//! The elements have consecutive *positions*, which start near 2^63 and grow towards the right.
+//! An element row's suffix is the position (8 bytes, big-endian), and its value is the element.
+//! The list's own bytes in the main row are the position of the leftmost element (8), and a flag
+//! (1) that is 1 if rows outside the list may be waiting for a sweep.
+//!
+//! So an index is one row away, and a change in the middle moves the elements on one side of it.
+
+use crate::codec::Reader;
+use crate::collection::{Collection, Walk};
+use crate::context::Context;
+use crate::error::{Error, Result};
+use crate::layout::Kind;
+use crate::notify::Class;
+use crate::rows::{Bytes, Order};
+use std::ops::{Bound, Range};
+
+/// A cut of more elements leaves their rows to sweeps.
+const LONGEST_CUT: u64 = 1024;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum End {
+    Left,
+    Right,
+}
+
+/// A list. Changes take effect with [`List::save`].
+pub(super) struct List {
+    collection: Collection,
+    /// The position of index 0.
+    first: u64,
+    /// Whether the list had garbage when it was saved last. Sweeps may have ended that since.
+    had_garbage: bool,
+    /// Whether this command has left rows to sweeps.
+    adds_garbage: bool,
+}
+
+impl List {
+    pub fn open(context: &mut Context, key: &[u8]) -> Result<Option<List>> {
+        let Some(collection) = context.collection(key, Kind::List)? else { return Ok(None) };
+        let mut reader = Reader(&collection.extra);
+        let (first, had_garbage) = reader.u64().zip(reader.bool()).ok_or(Error::CORRUPT)?;
+        Ok(Some(List { collection, first, had_garbage, adds_garbage: false }))
+    }
+
+    pub fn open_or_new(context: &mut Context, key: &[u8]) -> Result<List> {
+        if let Some(list) = List::open(context, key)? {
+            return Ok(list);
+        }
+        let collection = context.new_collection(key, Kind::List)?;
+        Ok(List { collection, first: 1 << 63, had_garbage: false, adds_garbage: false })
+    }
+
+    /// Writes the main row, or deletes the key if the list is empty, and notifies `event`.
+    pub fn save(&mut self, context: &mut Context, event: &str) -> Result<()> {
+        // Sweeps must learn the new ends, because a push takes over the row of a cut element.
+        self.had_garbage = self.len() > 0
+            && (self.adds_garbage || self.had_garbage && context.has_garbage(&self.collection)?);
+        if self.had_garbage {
+            context.keep_only(&self.collection, &self.suffix(0), &self.suffix(self.len()))?;
+        }
+        self.collection.extra = [&self.suffix(0)[..], &[self.had_garbage.into()]].concat();
+        context.save_and_notify(&self.collection, Class::List, event)
+    }
+
+    pub fn len(&self) -> u64 {
+        self.collection.len
+    }
+
+    fn suffix(&self, index: u64) -> [u8; 8] {
+        (self.first + index).to_be_bytes()
+    }
+
+    /// The index of the element that has `distance` others between it and `end`.
+    pub fn index_from(&self, end: End, distance: u64) -> u64 {
+        if end == End::Left { distance } else { self.len() - 1 - distance }
+    }
+
+    /// The indices of the `count` elements at `end`, or of all if there are fewer.
+    fn outermost(&self, end: End, count: u64) -> Range<u64> {
+        let count = count.min(self.len());
+        if end == End::Left { 0..count } else { self.len() - count..self.len() }
+    }
+
+    pub fn get(&self, context: &mut Context, index: u64) -> Result<Bytes> {
+        context.element(&self.collection, &self.suffix(index))?.ok_or(Error::CORRUPT)
+    }
+
+    pub fn set(&self, context: &mut Context, index: u64, element: Bytes) -> Result<()> {
+        context.put_element(&self.collection, &self.suffix(index), element)
+    }
+
+    /// The elements at `indices`, starting with the one that is nearest to `end`.
+    fn walk(&self, indices: Range<u64>, end: End) -> Walk {
+        let (from, to) = (self.suffix(indices.start), self.suffix(indices.end));
+        let order = if end == End::Left { Order::Ascending } else { Order::Descending };
+        self.collection.walk(Bound::Included(&from), Bound::Excluded(&to), order)
+    }
+
+    /// The elements at `indices`, starting with the one that is nearest to `end`.
+    pub fn read(&self, context: &mut Context, indices: Range<u64>, end: End) -> Result<Vec<Bytes>> {
+        let count = (indices.end - indices.start) as usize;
+        if count == 1 {
+            return Ok(vec![self.get(context, indices.start)?]);
+        }
+        let rows = self.walk(indices, end).take(context, count)?;
+        Ok(rows.into_iter().map(|row| row.value).collect())
+    }
+
+    /// The indices of the first `count` elements that equal `wanted`, among the `reach` elements
+    /// at `end`, in the order in which they are found.
+    pub fn search(
+        &self,
+        context: &mut Context,
+        wanted: &[u8],
+        end: End,
+        count: u64,
+        reach: u64,
+    ) -> Result<Vec<u64>> {
+        let mut walk = self.walk(self.outermost(end, reach), end);
+        let (mut found, mut distance) = (Vec::new(), 0);
+        while (found.len() as u64) < count
+            && let Some(row) = walk.next(context)?
+        {
+            if *row.value == *wanted {
+                found.push(self.index_from(end, distance));
+            }
+            distance += 1;
+        }
+        Ok(found)
+    }
+
+    pub fn push(&mut self, context: &mut Context, end: End, element: Bytes) -> Result<()> {
+        self.grow(end);
+        self.set(context, self.index_from(end, 0), element)
+    }
+
+    /// Adds a place at `end`, which the caller fills.
+    fn grow(&mut self, end: End) {
+        self.first -= u64::from(end == End::Left);
+        self.collection.len += 1;
+    }
+
+    /// Removes and returns up to `count` elements, starting with the outermost.
+    pub fn pop(&mut self, context: &mut Context, end: End, count: u64) -> Result<Vec<Bytes>> {
+        let elements = self.read(context, self.outermost(end, count), end)?;
+        self.cut(context, end, count)?;
+        Ok(elements)
+    }
+
+    /// Removes up to `count` elements without reading them.
+    pub fn cut(&mut self, context: &mut Context, end: End, count: u64) -> Result<()> {
+        let indices = self.outermost(end, count);
+        let count = indices.end - indices.start;
+        if count > LONGEST_CUT {
+            self.adds_garbage = true;
+        } else {
+            for index in indices {
+                context.delete_element(&self.collection, &self.suffix(index))?;
+            }
+        }
+        self.first += if end == End::Left { count } else { 0 };
+        self.collection.len -= count;
+        Ok(())
+    }
+
+    /// Inserts an element so that it has `index`. The elements on the shorter side move outwards.
+    pub fn insert(&mut self, context: &mut Context, index: u64, element: Bytes) -> Result<()> {
+        let after = self.len() - index;
+        let (end, count) = if index < after { (End::Left, index) } else { (End::Right, after) };
+        let mut walk = self.walk(self.outermost(end, count), end);
+        self.grow(end);
+        for distance in 0..count {
+            let row = walk.next(context)?.ok_or(Error::CORRUPT)?;
+            self.set(context, self.index_from(end, distance), row.value)?;
+        }
+        self.set(context, index, element)
+    }
+
+    /// Removes the elements at `indices`, which ascend. The longest stretch without any of them
+    /// stays in place, and the other elements move towards it.
+    pub fn remove(&mut self, context: &mut Context, indices: &[u64]) -> Result<()> {
+        let len = self.len();
+        let stretch = |at: usize| {
+            let start = at.checked_sub(1).map_or(0, |before| indices[before] + 1);
+            start..indices.get(at).copied().unwrap_or(len)
+        };
+        let longest = (0..=indices.len()).max_by_key(|at| stretch(*at).end - stretch(*at).start);
+        let longest = longest.unwrap_or(0);
+        let (kept, (left, right)) = (stretch(longest), indices.split_at(longest));
+        self.close_gaps(
+            context,
+            self.walk(0..kept.start, End::Right),
+            (0..kept.start).rev(),
+            left,
+        )?;
+        self.close_gaps(context, self.walk(kept.end..len, End::Left), kept.end..len, right)?;
+        self.cut(context, End::Left, left.len() as u64)?;
+        self.cut(context, End::Right, right.len() as u64)
+    }
+
+    /// Moves the elements of `walk`, which are at `indices`, to the first of these indices. Those
+    /// at `gaps` are left out.
+    fn close_gaps(
+        &self,
+        context: &mut Context,
+        mut walk: Walk,
+        indices: impl Iterator<Item = u64> + Clone,
+        gaps: &[u64],
+    ) -> Result<()> {
+        let mut targets = indices.clone();
+        for index in indices {
+            let row = walk.next(context)?.ok_or(Error::CORRUPT)?;
+            if gaps.binary_search(&index).is_err()
+                && let Some(target) = targets.next()
+            {
+                self.set(context, target, row.value)?;
+            }
+        }
+        Ok(())
+    }
+}
