@@ -4,6 +4,7 @@ use crate::args::{database, integer, is, parse_integer};
 use crate::buffer::{Cursor, prefix_end};
 use crate::collection::Collection;
 use crate::context::Context;
+use crate::dictionary::Dictionary;
 use crate::error::{Error, Result};
 use crate::glob::Pattern;
 use crate::layout::{Kind, MainRow, Value};
@@ -296,9 +297,9 @@ fn encoding(value: &Value) -> Result {
         Kind::String if value.body.len() <= 44 => "embstr",
         Kind::String => "raw",
         Kind::Stream => "stream",
+        Kind::Hash | Kind::Set => Dictionary::decode(Collection::decode(&[], value)?)?.encoding(),
         _ if Collection::decode(&[], value)?.len <= 128 => "listpack",
         Kind::List => "quicklist",
-        Kind::Hash | Kind::Set => "hashtable",
         Kind::SortedSet => "skiplist",
     }))
 }

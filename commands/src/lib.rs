@@ -27,6 +27,7 @@ mod codec;
 mod collection;
 mod context;
 mod decimal;
+mod dictionary;
 mod entry;
 mod error;
 pub mod glob;

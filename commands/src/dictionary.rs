@@ -1,0 +1,307 @@
+//! How hashes and sets are stored. **This is a stored format**: later releases must read it.
+//!
+//! Both map names to values; the values of a set are empty. Numbers are big-endian. The *id* of a
+//! name is the first 53 bits of its BLAKE2s-256 hash as a number (8 bytes), and then either 0 and
+//! the name, or, for a name of more than 384 bytes, 1 and the whole hash. The element rows are:
+//!
+//! | suffix | value |
+//! |---|---|
+//! | `e`, id | the entry: see below |
+//! | `n`, id | the name, if it has more than 384 bytes |
+//! | `v`, id | the value, if it has more than 1,024 bytes |
+//!
+//! An entry has a sequence number (8); the length of the name (4), if that has a row of its own;
+//! the length of the value (4), unless that is 0; and the value, unless that has a row of its own.
+//! So entries are small, and long names and values are read only when a reply needs them.
+//!
+//! The type's own bytes in the main row are the next sequence number (8), and the first sequence
+//! number that was not given to a member of a set of integers only (8).
+//!
+//! The order of the hashes gives [`scan`] a cursor that needs no state, and lets [`sample`] pick
+//! entries without counting them. The sequence numbers give a small collection the order that it
+//! has in Redis: the integers that a set started with ascend, and the rest is in insertion order.
+
+pub(crate) mod sample;
+pub(crate) mod scan;
+#[cfg(test)]
+mod tests;
+
+use crate::args::parse_integer;
+use crate::codec::Reader;
+use crate::collection::{Collection, Walk};
+use crate::context::Context;
+use crate::error::{Error, Result};
+use crate::layout::{Kind, digest, is_long};
+use crate::notify::Class;
+use crate::rows::{Bytes, Order};
+use std::ops::Bound;
+
+const ENTRY: u8 = b'e';
+const NAME: u8 = b'n';
+const VALUE: u8 = b'v';
+
+/// Scan cursors are hashes, and clients in JavaScript and Lua keep them in a double.
+const HASH_BITS: u32 = 53;
+
+/// The bytes of an id before the name.
+const ID_PREFIX: usize = 9;
+
+/// The longest value that is stored in its entry.
+const SHORT_VALUE: usize = 1024;
+
+/// What stands for a name in row keys. It is the same in every collection.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Id(Vec<u8>);
+
+impl Id {
+    pub fn of(context: &mut Context, name: &[u8]) -> Result<Id> {
+        context.spend(1 + name.len() / 64)?;
+        let digest = digest(name);
+        let hash = Reader(&digest).u64().unwrap_or(0) >> (64 - HASH_BITS);
+        let rest = if is_long(name) { &digest } else { name };
+        Ok(Id([&hash.to_be_bytes()[..], &[is_long(name).into()], rest].concat()))
+    }
+
+    fn hash(&self) -> u64 {
+        Reader(&self.0).u64().unwrap_or(0)
+    }
+
+    /// The name, unless it is long.
+    fn name(&self) -> Option<&[u8]> {
+        (self.0[ID_PREFIX - 1] == 0).then(|| &self.0[ID_PREFIX..])
+    }
+
+    fn suffix(&self, row: u8) -> Vec<u8> {
+        [&[row], &*self.0].concat()
+    }
+}
+
+/// A field of a hash or a member of a set.
+pub(crate) struct Entry {
+    pub id: Id,
+    sequence: u64,
+    name_len: usize,
+    pub value_len: usize,
+    /// The row's value, which ends with a short value.
+    row: Bytes,
+}
+
+impl Entry {
+    fn decode(id: Id, row: Bytes) -> Option<Entry> {
+        id.0.get(ID_PREFIX - 1)?;
+        let mut reader = Reader(&row);
+        let sequence = reader.u64()?;
+        let name_len = id.name().map(<[u8]>::len).or_else(|| Some(reader.u32()? as usize))?;
+        let value_len = if reader.0.is_empty() { 0 } else { reader.u32()? as usize };
+        let is_whole = reader.0.len() == if value_len > SHORT_VALUE { 0 } else { value_len };
+        is_whole.then_some(Entry { id, sequence, name_len, value_len, row })
+    }
+
+    /// The name, if it is an integer.
+    pub fn integer(&self) -> Option<i64> {
+        parse_integer(self.id.name()?)
+    }
+}
+
+/// A walk over entries in the order of their hashes.
+pub(crate) struct Entries(Walk);
+
+impl Entries {
+    pub fn next(&mut self, context: &mut Context) -> Result<Option<Entry>> {
+        let Some(row) = self.0.next(context)? else { return Ok(None) };
+        Entry::decode(Id(row.suffix()[1..].to_vec()), row.value).ok_or(Error::CORRUPT).map(Some)
+    }
+}
+
+/// A hash or a set. Changes take effect with [`Dictionary::save`].
+pub(crate) struct Dictionary {
+    collection: Collection,
+    next_sequence: u64,
+    /// The entries with a lower sequence number are integers that a set started with.
+    integers: u64,
+}
+
+impl Dictionary {
+    pub fn open(context: &mut Context, key: &[u8], kind: Kind) -> Result<Option<Dictionary>> {
+        context.collection(key, kind)?.map(Dictionary::decode).transpose()
+    }
+
+    pub fn decode(collection: Collection) -> Result<Dictionary> {
+        let mut reader = Reader(&collection.extra);
+        let (next_sequence, integers) = reader.u64().zip(reader.u64()).ok_or(Error::CORRUPT)?;
+        Ok(Dictionary { collection, next_sequence, integers })
+    }
+
+    pub fn open_or_new(context: &mut Context, key: &[u8], kind: Kind) -> Result<Dictionary> {
+        Dictionary::open(context, key, kind)?
+            .map_or_else(|| Dictionary::new(context, key, kind), Ok)
+    }
+
+    /// An empty collection. Saving it replaces whatever `key` holds.
+    pub fn new(context: &mut Context, key: &[u8], kind: Kind) -> Result<Dictionary> {
+        let collection = context.new_collection(key, kind)?;
+        Ok(Dictionary { collection, next_sequence: 0, integers: 0 })
+    }
+
+    /// Writes the main row, or deletes the key if nothing is left, and notifies `event`.
+    pub fn save(&mut self, context: &mut Context, event: &str) -> Result<()> {
+        let numbers = [self.next_sequence, self.integers].map(u64::to_be_bytes);
+        self.collection.extra = numbers.as_flattened().to_vec();
+        let class = if self.collection.kind == Kind::Set { Class::Set } else { Class::Hash };
+        context.save_and_notify(&self.collection, class, event)
+    }
+
+    pub fn len(&self) -> u64 {
+        self.collection.len
+    }
+
+    /// Whether this is a set that has never had a member other than an integer.
+    fn has_only_integers(&self) -> bool {
+        self.collection.kind == Kind::Set && self.integers == self.next_sequence
+    }
+
+    /// Whether Redis, with its default settings, keeps so many entries in order.
+    fn is_small(&self) -> bool {
+        let has_higher_limit = self.collection.kind == Kind::Hash || self.has_only_integers();
+        self.len() <= if has_higher_limit { 512 } else { 128 }
+    }
+
+    /// What `OBJECT ENCODING` replies.
+    pub fn encoding(&self) -> &'static str {
+        match (self.is_small(), self.has_only_integers()) {
+            (true, true) => "intset",
+            (true, false) => "listpack",
+            (false, _) => "hashtable",
+        }
+    }
+
+    pub fn get(&self, context: &mut Context, name: &[u8]) -> Result<Option<Entry>> {
+        let id = Id::of(context, name)?;
+        self.find(context, &id)
+    }
+
+    pub fn find(&self, context: &mut Context, id: &Id) -> Result<Option<Entry>> {
+        let row = context.element(&self.collection, &id.suffix(ENTRY))?;
+        row.map(|row| Entry::decode(id.clone(), row).ok_or(Error::CORRUPT)).transpose()
+    }
+
+    pub fn name(&self, context: &mut Context, entry: &Entry) -> Result<Bytes> {
+        match entry.id.name() {
+            Some(name) => Ok(name.into()),
+            None => self.own_row(context, entry, NAME),
+        }
+    }
+
+    pub fn value(&self, context: &mut Context, entry: &Entry) -> Result<Bytes> {
+        if entry.value_len > SHORT_VALUE {
+            return self.own_row(context, entry, VALUE);
+        }
+        Ok(entry.row[entry.row.len() - entry.value_len..].into())
+    }
+
+    fn own_row(&self, context: &mut Context, entry: &Entry, row: u8) -> Result<Bytes> {
+        context.element(&self.collection, &entry.id.suffix(row))?.ok_or(Error::CORRUPT)
+    }
+
+    /// Gives `name` a value. `old` is what [`find`](Self::find) returns for `id`.
+    pub fn put(
+        &mut self,
+        context: &mut Context,
+        (id, old): (&Id, Option<&Entry>),
+        name: &[u8],
+        value: &[u8],
+    ) -> Result<()> {
+        let sequence = old.map_or(self.next_sequence, |old| old.sequence);
+        if old.is_none() {
+            self.integers += u64::from(self.has_only_integers() && parse_integer(name).is_some());
+            self.next_sequence += 1;
+            self.collection.len += 1;
+            if is_long(name) {
+                context.put_element(&self.collection, &id.suffix(NAME), name)?;
+            }
+        }
+        let mut row = Vec::with_capacity(16 + value.len().min(SHORT_VALUE));
+        row.extend_from_slice(&sequence.to_be_bytes());
+        if is_long(name) {
+            row.extend_from_slice(&(name.len() as u32).to_be_bytes());
+        }
+        if !value.is_empty() {
+            row.extend_from_slice(&(value.len() as u32).to_be_bytes());
+        }
+        if value.len() > SHORT_VALUE {
+            context.put_element(&self.collection, &id.suffix(VALUE), value)?;
+        } else {
+            row.extend_from_slice(value);
+            if old.is_some_and(|old| old.value_len > SHORT_VALUE) {
+                context.delete_element(&self.collection, &id.suffix(VALUE))?;
+            }
+        }
+        context.put_element(&self.collection, &id.suffix(ENTRY), row)
+    }
+
+    /// Gives `name` a value unless it has one, and says whether it was new.
+    pub fn add(&mut self, context: &mut Context, name: &[u8], value: &[u8]) -> Result<bool> {
+        let id = Id::of(context, name)?;
+        let is_new = self.find(context, &id)?.is_none();
+        if is_new {
+            self.put(context, (&id, None), name, value)?;
+        }
+        Ok(is_new)
+    }
+
+    pub fn remove(&mut self, context: &mut Context, entry: &Entry) -> Result<()> {
+        if entry.id.name().is_none() {
+            context.delete_element(&self.collection, &entry.id.suffix(NAME))?;
+        }
+        if entry.value_len > SHORT_VALUE {
+            context.delete_element(&self.collection, &entry.id.suffix(VALUE))?;
+        }
+        self.collection.len = self.len().checked_sub(1).ok_or(Error::CORRUPT)?;
+        context.delete_element(&self.collection, &entry.id.suffix(ENTRY))
+    }
+
+    /// Removes those of `names` that exist, saves if there were any, and returns their number.
+    pub fn remove_all(
+        &mut self,
+        context: &mut Context,
+        names: &[&[u8]],
+        event: &str,
+    ) -> Result<u64> {
+        let before = self.len();
+        for name in names {
+            if let Some(entry) = self.get(context, name)? {
+                self.remove(context, &entry)?;
+            }
+        }
+        if self.len() < before {
+            self.save(context, event)?;
+        }
+        Ok(before - self.len())
+    }
+
+    /// The entries whose hashes are at least `from`. The caller expects to take `expected`.
+    pub fn walk(&self, from: u64, expected: usize) -> Entries {
+        let from = Bound::Included(&from.to_be_bytes()[..]);
+        let walk = self.collection.walk_under(&[ENTRY], from, Bound::Unbounded, Order::Ascending);
+        Entries(walk.expecting(expected))
+    }
+
+    /// All entries, in Redis's order if the collection is small.
+    pub fn entries(&self, context: &mut Context) -> Result<Vec<Entry>> {
+        let (mut walk, mut entries) = (self.walk(0, self.len() as usize + 1), Vec::new());
+        while let Some(entry) = walk.next(context)? {
+            entries.push(entry);
+        }
+        self.sort(&mut entries);
+        Ok(entries)
+    }
+
+    fn sort(&self, entries: &mut [Entry]) {
+        if self.is_small() {
+            entries.sort_by_cached_key(|entry| match entry.sequence < self.integers {
+                true => (None, entry.integer()),
+                false => (Some(entry.sequence), None),
+            });
+        }
+    }
+}
