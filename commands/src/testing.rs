@@ -1,7 +1,10 @@
 //! A store in memory that runs lines of words, for the tests of commands.
 
+use crate::layout::{ELEMENT, ELEMENT_PREFIX};
+use crate::rows::{Bytes, Row};
 use crate::{Answer, Answers, Header, MemoryRows, Message, Order, Rows, RunWriter, Table, execute};
-use std::ops::Bound::Unbounded;
+use std::cell::Cell;
+use std::ops::Bound::{self, Unbounded};
 
 /// Each call is one entry, and is applied at once.
 pub(crate) struct Store {
@@ -77,9 +80,51 @@ impl Store {
     /// Sweeps until nothing is left, and returns the number of element rows.
     pub fn element_rows(&mut self) -> usize {
         while show(&self.execute(RunWriter::sweep)) == "1" {}
+        self.elements().len()
+    }
+
+    /// The suffix and the value of each element row.
+    pub fn elements(&self) -> Vec<(Vec<u8>, Vec<u8>)> {
         let parts =
             self.rows.scan(Table::Parts, Unbounded, Unbounded, Order::Ascending, usize::MAX);
-        parts.iter().filter(|(key, _)| key[0] == crate::layout::ELEMENT).count()
+        let elements = parts.iter().filter(|(key, _)| key[0] == ELEMENT);
+        elements.map(|(key, row)| (key[ELEMENT_PREFIX..].to_vec(), row.value.to_vec())).collect()
+    }
+
+    /// How many rows a line of words would read. Nothing is applied.
+    pub fn rows_read(&self, line: &str) -> usize {
+        let mut run = RunWriter::new(&self.header);
+        run.command(self.db, split(line), self.may_block, 0);
+        let rows = Counting(&self.rows, Cell::new(0));
+        execute(&[run.as_bytes()], &[], self.index + 1, &rows);
+        rows.1.get()
+    }
+}
+
+/// Counts each row that is asked for by its key, or returned by a scan.
+struct Counting<'a>(&'a MemoryRows, Cell<usize>);
+
+impl Rows for Counting<'_> {
+    fn get(&self, table: Table, key: &[u8]) -> Option<Row> {
+        self.1.set(self.1.get() + 1);
+        self.0.get(table, key)
+    }
+
+    fn scan(
+        &self,
+        table: Table,
+        from: Bound<&[u8]>,
+        to: Bound<&[u8]>,
+        order: Order,
+        limit: usize,
+    ) -> Vec<(Bytes, Row)> {
+        let rows = self.0.scan(table, from, to, order, limit);
+        self.1.set(self.1.get() + rows.len());
+        rows
+    }
+
+    fn keys(&self) -> u64 {
+        self.0.keys()
     }
 }
 

@@ -1,0 +1,198 @@
+//! A sorted set as rows: finding, adding and removing members. The parent module has the layout.
+
+use super::order::{CHUNK, Found, slot};
+use crate::codec::Reader;
+use crate::collection::{Collection, Element};
+use crate::context::Context;
+use crate::error::{Error, Result};
+use crate::layout::{Kind, digest};
+use crate::notify::Class;
+use crate::rows::{Bytes, Order};
+use std::ops::Bound::{Included, Unbounded};
+
+pub(super) const BODY: u8 = b'b';
+pub(super) const FENCE: u8 = b'f';
+const MEMBER: u8 = b'm';
+pub(super) const NODE: u8 = b'n';
+pub(super) const ORDER: u8 = b'o';
+
+/// The bits of a member's hash. A scan's cursor is such a hash, and must fit in a double.
+pub(super) const HASH_BITS: u32 = 53;
+
+const SHORT: u8 = 0;
+const LONG: u8 = 1;
+
+pub(super) type Digest = [u8; 32];
+
+/// A member and its score, as commands handle them.
+pub(super) type Pair = (Bytes, f64);
+
+/// A score as bits that compare as the numbers do. It is never NaN or -0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Score(pub u64);
+
+impl Score {
+    pub fn of(number: f64) -> Score {
+        let bits = (number + 0.0).to_bits();
+        Score(if bits >> 63 == 0 { bits | 1 << 63 } else { !bits })
+    }
+
+    pub fn number(self) -> f64 {
+        f64::from_bits(if self.0 >> 63 == 1 { self.0 ^ 1 << 63 } else { !self.0 })
+    }
+
+    pub fn decode(bytes: &[u8]) -> Result<Score> {
+        Reader(bytes).u64().map(Score).ok_or(Error::CORRUPT)
+    }
+}
+
+/// A member's bytes, and where its score is stored.
+pub(super) struct Member<'a> {
+    bytes: &'a [u8],
+    /// The digest of a long member.
+    digest: Option<Digest>,
+    suffix: Vec<u8>,
+}
+
+impl<'a> Member<'a> {
+    pub fn new(context: &mut Context, bytes: &'a [u8]) -> Result<Self> {
+        context.spend(bytes.len() / 128)?;
+        let digest = (bytes.len() >= CHUNK).then(|| digest(bytes));
+        let (form, name) = digest.as_ref().map_or((SHORT, bytes), |digest| (LONG, digest));
+        let hash = xxhash_rust::xxh3::xxh3_64(name) >> (64 - HASH_BITS);
+        let suffix = [&[MEMBER][..], &hash.to_be_bytes(), &[form], name].concat();
+        Ok(Member { bytes, digest, suffix })
+    }
+}
+
+/// A copy of a sorted set's main row. Changes take effect with [`SortedSet::save`].
+pub(super) struct SortedSet {
+    pub rows: Collection,
+    /// The number of members before the first fence.
+    pub unfenced: u64,
+    pub fences: u64,
+    /// The last number that was given to a node of the trie.
+    pub nodes: u64,
+}
+
+impl SortedSet {
+    /// The sorted set at `key`, or `WRONGTYPE` for a key of another type.
+    pub fn open(context: &mut Context, key: &[u8]) -> Result<Option<SortedSet>> {
+        context.collection(key, Kind::SortedSet)?.map(SortedSet::decode).transpose()
+    }
+
+    pub fn decode(rows: Collection) -> Result<SortedSet> {
+        let mut reader = Reader(&rows.extra);
+        let mut number = || reader.u64().ok_or(Error::CORRUPT);
+        Ok(SortedSet { unfenced: number()?, fences: number()?, nodes: number()?, rows })
+    }
+
+    /// An empty sorted set. Saving it replaces whatever `key` holds.
+    pub fn new(context: &mut Context, key: &[u8]) -> Result<SortedSet> {
+        let rows = context.new_collection(key, Kind::SortedSet)?;
+        Ok(SortedSet { rows, unfenced: 0, fences: 0, nodes: 0 })
+    }
+
+    pub fn len(&self) -> u64 {
+        self.rows.len
+    }
+
+    /// Writes the main row, or deletes the key if the set is empty, and notifies `event`.
+    pub fn save(mut self, context: &mut Context, event: &str) -> Result<()> {
+        self.rows.extra = [self.unfenced, self.fences, self.nodes].map(u64::to_be_bytes).concat();
+        context.save_and_notify(&self.rows, Class::SortedSet, event)
+    }
+
+    pub fn score(&self, context: &mut Context, member: &Member) -> Result<Option<Score>> {
+        context.element(&self.rows, &member.suffix)?.map(|value| Score::decode(&value)).transpose()
+    }
+
+    pub fn score_of(&self, context: &mut Context, member: &[u8]) -> Result<Option<Score>> {
+        let member = Member::new(context, member)?;
+        self.score(context, &member)
+    }
+
+    /// Gives a member the score `new`. It has the score `old`, or is not in the set.
+    pub fn put(
+        &mut self,
+        context: &mut Context,
+        member: &Member,
+        old: Option<Score>,
+        new: Score,
+    ) -> Result<()> {
+        if let Some(old) = old {
+            self.unlink(context, old, member.bytes)?;
+            self.count_removed(context, &slot(old, member.bytes))?;
+        } else {
+            self.rows.len += 1;
+            if let Some(digest) = &member.digest {
+                context.put_element(&self.rows, &[&[BODY][..], digest].concat(), member.bytes)?;
+            }
+        }
+        context.put_element(&self.rows, &member.suffix, new.0.to_be_bytes())?;
+        self.link(context, new, member.bytes, member.digest)?;
+        self.count_added(context, &slot(new, member.bytes))
+    }
+
+    /// Removes a member that has this score.
+    pub fn remove(&mut self, context: &mut Context, member: &Member, score: Score) -> Result<()> {
+        self.rows.len -= 1;
+        context.delete_element(&self.rows, &member.suffix)?;
+        if let Some(digest) = &member.digest {
+            context.delete_element(&self.rows, &[&[BODY][..], digest].concat())?;
+        }
+        self.unlink(context, score, member.bytes)?;
+        self.count_removed(context, &slot(score, member.bytes))
+    }
+
+    /// Removes members of the set, which have these scores.
+    pub fn remove_all(&mut self, context: &mut Context, pairs: &[Pair]) -> Result<()> {
+        pairs.iter().try_for_each(|(member, score)| {
+            let member = Member::new(context, member)?;
+            self.remove(context, &member, Score::of(*score))
+        })
+    }
+
+    pub fn pair(&self, context: &mut Context, found: &Found) -> Result<Pair> {
+        Ok((found.member(context, self)?, found.score.number()))
+    }
+
+    pub fn pairs(&self, context: &mut Context, found: &[Found]) -> Result<Vec<Pair>> {
+        found.iter().map(|found| self.pair(context, found)).collect()
+    }
+
+    /// The rows of the members whose hash is at least `hash`, in the order of their hashes.
+    pub fn by_hash(&self, hash: u64) -> crate::collection::Walk {
+        self.rows.walk_under(&[MEMBER], Included(&hash.to_be_bytes()), Unbounded, Order::Ascending)
+    }
+
+    /// The hash of the member in a row of [`by_hash`](Self::by_hash).
+    pub fn hash_in(row: &Element) -> Result<u64> {
+        Reader(&row.suffix()[1..]).u64().ok_or(Error::CORRUPT)
+    }
+
+    /// The member in a row of [`by_hash`](Self::by_hash).
+    pub fn pair_in(&self, context: &mut Context, row: &Element) -> Result<Pair> {
+        let member = match row.suffix().get(9..) {
+            Some([SHORT, member @ ..]) => member.into(),
+            Some([LONG, it @ ..]) => {
+                self.body(context, it.try_into().map_err(|_| Error::CORRUPT)?)?
+            }
+            _ => return Err(Error::CORRUPT),
+        };
+        Ok((member, Score::decode(&row.value)?.number()))
+    }
+}
+
+/// Makes `key` hold a sorted set of distinct members, or deletes it if there are none.
+pub(super) fn store(context: &mut Context, key: &[u8], pairs: &[Pair], event: &str) -> Result<()> {
+    let mut set = SortedSet::new(context, key)?;
+    if pairs.is_empty() {
+        return context.save(&set.rows);
+    }
+    for (member, score) in pairs {
+        let member = Member::new(context, member)?;
+        set.put(context, &member, None, Score::of(*score))?;
+    }
+    set.save(context, event)
+}
