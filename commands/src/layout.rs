@@ -190,3 +190,6 @@ pub(crate) fn deleted_row(db: u8, key: &[u8]) -> [u8; 3] {
     let bucket = xxhash_rust::xxh3::xxh3_64_with_seed(key, db.into()) % DELETE_BUCKETS;
     [DELETED, (bucket >> 8) as u8, bucket as u8]
 }
+
+#[cfg(test)]
+mod tests;
