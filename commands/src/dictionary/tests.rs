@@ -1,6 +1,7 @@
-use crate::Rows;
+use crate::layout::digest;
 use crate::limits::VALUE_BYTES;
 use crate::testing::Store;
+use crate::{Rows, Table};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Runs `start` followed by `words`.
@@ -21,6 +22,35 @@ fn bulks(answer: &str) -> Vec<String> {
 fn page(store: &mut Store, line: &str) -> (u64, Vec<String>) {
     let mut items = bulks(&store.run(line));
     (items.remove(0).parse().unwrap(), items)
+}
+
+#[test]
+fn commands_read_few_rows_of_a_large_collection() {
+    let mut store = Store::new();
+    assert_eq!(run_with(&mut store, "HSET h", names(0..4_000)), "2000");
+    assert_eq!(run_with(&mut store, "SADD s", names(0..2_000)), "2000");
+    store.check(&[("SADD few m1 m2 other", "3")]);
+    for (line, most) in [
+        ("HSET h a 1", 4),
+        ("HGET h m0", 3),
+        ("HDEL h m0", 4),
+        ("HINCRBY h a 1", 4),
+        ("HRANDFIELD h", 18),
+        ("HRANDFIELD h -10 WITHVALUES", 27),
+        ("HSCAN h 0", 13),
+        ("SADD s a", 4),
+        ("SPOP s", 19),
+        ("SRANDMEMBER s 40", 57),
+        ("SMOVE s few m7", 12),
+        ("SSCAN s 4503599627370496 COUNT 30", 33),
+        ("SINTER s few", 10),
+        ("SDIFF few s", 10),
+        ("SINTERCARD 2 s s LIMIT 5", 14),
+        ("SINTERSTORE s s few", 14),
+    ] {
+        let read = store.rows_read(line);
+        assert!(read <= most, "{line}: {read}");
+    }
 }
 
 #[test]
@@ -75,6 +105,7 @@ fn a_scan_pages_through_a_small_hash_that_no_reply_holds() {
         store.run_words(&["HSET", "h", &field, &"v".repeat(VALUE_BYTES)]);
     }
     store.check(&[("HGETALL h", "TooLarge"), ("HSTRLEN h m3", "1048576")]);
+    assert_eq!(store.rows_read("HKEYS h"), 2 + 7);
     let (mut cursor, mut pages) = (0, 0);
     while pages == 0 || cursor != 0 {
         let (next, items) = page(&mut store, &format!("HSCAN h {cursor} MATCH m[01]"));
@@ -150,4 +181,24 @@ fn huge_counts_end_quickly() {
         ("SSCAN s 18446744073709551615", r#"["0", []]"#),
         ("SPOP s 9223372036854775807", r#"["a"]"#),
     ]);
+}
+
+#[test]
+fn the_stored_format_stays_the_same() {
+    let (mut store, long, large) = (Store::new(), "x".repeat(385), "v".repeat(1025));
+    store.check(&[(&format!("HSET h f v {long} {large}"), "2")]);
+    let short_id = [&0x000e_e3c6_380c_09cd_u64.to_be_bytes()[..], b"\0f"].concat();
+    let long_id =
+        [&0x0019_8271_fab1_2578_u64.to_be_bytes()[..], &[1], &digest(long.as_bytes())].concat();
+    let row = |tag: u8, id: &[u8], value: &[u8]| ([&[tag], id].concat(), value.to_vec());
+    let expected = BTreeSet::from([
+        row(b'e', &short_id, b"\0\0\0\0\0\0\0\0\0\0\0\x01v"),
+        row(b'e', &long_id, b"\0\0\0\0\0\0\0\x01\0\0\x01\x81\0\0\x04\x01"),
+        row(b'n', &long_id, long.as_bytes()),
+        row(b'v', &long_id, large.as_bytes()),
+    ]);
+    assert_eq!(BTreeSet::from_iter(store.elements()), expected);
+    store.check(&[("SADD s 7 a", "2"), ("SREM s 7", "1")]);
+    let main = store.rows.get(Table::Keys, b"\0s").unwrap().value;
+    assert!(main.ends_with([1_u64, 2, 1].map(u64::to_be_bytes).as_flattened()));
 }

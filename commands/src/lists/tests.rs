@@ -1,6 +1,6 @@
 use crate::limits::VALUE_BYTES;
 use crate::testing::{Store, show, split};
-use crate::{RunWriter, execute, read};
+use crate::{Rows, RunWriter, Table, execute, read};
 
 /// A store with the list `k` of the numbers below `len`.
 fn numbers(len: usize) -> Store {
@@ -18,6 +18,35 @@ fn rows_written(store: &Store, line: &str) -> usize {
     let answer = show(&executed.replies[0]);
     assert!(!answer.starts_with('-') && answer != "TooLarge", "{line}: {answer}");
     executed.writes.len()
+}
+
+#[test]
+fn commands_touch_few_rows_of_a_long_list() {
+    let store = numbers(20_000);
+    for (line, most_read, most_written) in [
+        ("LPUSH k a", 4, 2),
+        ("RPUSH k a", 4, 2),
+        ("LPOP k", 4, 2),
+        ("RPOP k 10", 14, 11),
+        ("LINDEX k 10000", 3, 0),
+        ("LSET k 10000 a", 4, 2),
+        ("LRANGE k 10000 10099", 102, 0),
+        ("LMOVE k k LEFT RIGHT", 4, 3),
+        ("LPOS k 19998 RANK -1", 12, 0),
+        ("LPOS k absent MAXLEN 100", 102, 0),
+        ("LINSERT k AFTER 4 a", 20, 7),
+        ("LREM k 1 4", 20, 6),
+        ("LREM k -1 19995", 20, 6),
+        ("LTRIM k 1 -2", 4, 3),
+        ("LTRIM k 5000 -5000", 4, 2),
+        ("LTRIM k 1 0", 4, 4),
+        // These search the whole list, but move only what is beyond the element.
+        ("LINSERT k BEFORE 19995 a", 20_020, 7),
+        ("LREM k 0 19995", 20_020, 6),
+    ] {
+        let (read, written) = (store.rows_read(line), rows_written(&store, line));
+        assert!(read <= most_read && written <= most_written, "{line}: {read}, {written}");
+    }
 }
 
 #[test]
@@ -125,4 +154,14 @@ fn a_copy_leaves_out_the_rows_that_wait_for_a_sweep() {
     store.check(&[("RPUSH copy a", "3"), ("RPUSH moved b", "3")]);
     assert_eq!(store.element_rows(), 6);
     store.check(&[("LINDEX copy 2", r#""a""#), ("LINDEX moved 2", r#""b""#)]);
+}
+
+#[test]
+fn the_stored_format_stays_the_same() {
+    let mut store = Store::new();
+    store.check(&[("RPUSH k b", "1"), ("LPUSH k a", "2")]);
+    let row = |position: u64, element: &[u8]| (position.to_be_bytes().to_vec(), element.to_vec());
+    assert_eq!(store.elements(), [row((1 << 63) - 1, b"a"), row(1 << 63, b"b")]);
+    let main = store.rows.get(Table::Keys, b"\0k").unwrap().value;
+    assert!(main.ends_with(b"\0\0\0\0\0\0\0\x02\x7f\xff\xff\xff\xff\xff\xff\xff\0"));
 }
