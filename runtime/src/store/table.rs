@@ -161,8 +161,8 @@ impl Table {
         writes.place(self.count(upto)) - writes.place(self.count(from))
     }
 
-    /// The way to write behind `tip`, if this table ends there and has room. Where it is being read,
-    /// `gives_way` says whether that may take long; then there is none either.
+    /// The way to write behind `tip`, if this table ends there and has room. Where it is being
+    /// read, `gives_way` says whether that may take long; then there is none either.
     pub fn writer(&self, tip: Position, gives_way: impl Fn() -> bool) -> Option<Writer<'_>> {
         let writes = match self.writes.try_write() {
             Ok(writes) => writes,
