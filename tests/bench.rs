@@ -113,7 +113,7 @@ fn other_stores_are_measured_in_turn_with_ours() {
         let options = ["--clients", "4", "--reads", "50", "--rounds", "3", "--pipeline", "2"];
         let (text, json) = bench(&[&options[..], &["--against", name]].concat());
         let rows = rows(&text);
-        let stores: Vec<_> = rows.iter().map(|row| cell(row, "store")).collect();
+        let stores: Vec<_> = rows.iter().take(2).map(|row| cell(row, "store")).collect();
         assert_eq!(stores, ["chain", name]);
         let [median, least, most] = numbers(cell(&rows[0], &format!("times {name}")))[..] else {
             panic!("{text}")
@@ -122,6 +122,38 @@ fn other_stores_are_measured_in_turn_with_ours() {
         let ratio = &json["cases"][0]["ratios"][0];
         assert_eq!((&ratio["of"], &ratio["to"]), (&"chain".into(), &name.into()));
     }
+}
+
+/// Valkey takes part where it is installed.
+#[test]
+fn named_loads_are_shown_beside_the_faster_peer() {
+    if !has_tool("redis-server", &["--version"]) {
+        return;
+    }
+    let loads = ["--load", "pipelined-reads,hot-key,pipelined-writes", "--rounds", "1"];
+    let (text, json) = bench(&[&loads[..], &["--against", "peers", "--ordinary-network"]].concat());
+    let (rows, cases) = (rows(&text), json["cases"].as_array().expect("cases"));
+    let beside = &rows[rows.len() - 3..];
+    let loads: Vec<_> = beside.iter().map(|row| cell(row, "load")).collect();
+    assert_eq!(loads, ["writes, 64 on one key", "writes, 50 x 16", "reads, 50 x 16"], "{text}");
+    for (row, case) in beside.iter().zip(cases) {
+        let rounds = case["rounds"].as_array().expect("rounds");
+        let speed = |at: &usize| rounds[*at][0]["per_second"].as_f64().expect("a number");
+        let peer = (1..rounds.len()).max_by(|one, other| speed(one).total_cmp(&speed(other)));
+        let peer = peer.expect("a peer");
+        assert_eq!(case["peer"], json["stores"][peer]["name"]);
+        assert_eq!(case["peer"], cell(row, "peer"));
+        let times = numbers(cell(row, "times peer"))[0];
+        assert!((times - speed(&0) / speed(&peer)).abs() < 0.01, "{text}");
+        let kind = if case["reads"] == 0 { "writes" } else { "reads" };
+        let p99 = rounds[peer][0][kind]["p99"].as_f64().expect("a number");
+        assert_eq!(cell(row, "peer's p99 ms"), format!("{p99:.2}"));
+    }
+    // Three copies of each value reach a disk. On tmpfs, nothing does.
+    if let Some(bytes) = cases[1]["disk_bytes_per_write"][1].as_f64() {
+        assert!(bytes == 0.0 || bytes >= 300.0, "{text}");
+    }
+    assert!(cases[2]["disk_bytes_per_write"][0].is_null(), "nothing was written");
 }
 
 #[test]
@@ -149,7 +181,12 @@ fn another_build_is_asked_to_make_its_own_cluster() {
 #[test]
 fn a_store_that_is_not_installed_is_asked_for() {
     let empty = tempfile::tempdir().expect("a temporary directory");
-    for (name, package) in [("etcd", "etcd-server"), ("redis", "redis-server")] {
+    for (name, package) in [
+        ("etcd", "etcd-server"),
+        ("redis", "redis-server"),
+        ("valkey", "valkey-server"),
+        ("peers", "redis-server"),
+    ] {
         let mut command = chainring();
         let out = output(command.args(["bench", "--against", name]).env("PATH", empty.path()));
         let complained = String::from_utf8_lossy(&out.stderr);

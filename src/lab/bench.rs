@@ -5,6 +5,8 @@ mod generator;
 mod load;
 mod machine;
 mod measure;
+mod named;
+mod peer;
 mod report;
 mod seed;
 mod systems;
@@ -19,6 +21,7 @@ use generator::Comparison;
 use load::{End, IS_INTERRUPTED, Load};
 use machine::Watch;
 use measure::Usage;
+use named::Named;
 use report::{Case, Report, Settings, Store};
 use seed::Experiment;
 use serde::Serialize;
@@ -27,7 +30,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
-use systems::{Other, System};
+use systems::{Network, Other, System};
 use tokio::signal::unix::{SignalKind, signal};
 use turns::{Entrant, in_turn, progress};
 
@@ -47,6 +50,18 @@ pub struct BenchArgs {
     #[arg(long, value_delimiter = ',', default_value = "1,16,64,256")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
     clients: Vec<u32>,
+    /// Measure these loads, in place of --clients, --reads and --pipeline.
+    #[arg(long, value_delimiter = ',', conflicts_with_all = ["clients", "reads", "pipeline"])]
+    #[arg(conflicts_with = "preset")]
+    load: Vec<Named>,
+    /// Before measuring, write to each chain until its retained log is full, as it is in a cluster
+    /// that has run for a while.
+    #[arg(long, conflicts_with = "preset")]
+    fill_log: bool,
+    /// Run Chainring's nodes with the `mtu` of Ethernet (1400), in place of the larger one for
+    /// loopback.
+    #[arg(long, conflicts_with_all = ["preset", "before"])]
+    ordinary_network: bool,
     /// Value size in bytes.
     #[arg(long, default_value_t = 100)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
@@ -155,6 +170,22 @@ impl BenchArgs {
             seed: 0,
         }
     }
+
+    /// All loads that are measured, those with the same share of reads together.
+    fn loads(&self) -> Vec<Load> {
+        if !self.load.is_empty() {
+            let mut loads: Vec<_> = self.load.iter().map(|named| named.load(self.load())).collect();
+            loads.sort_by_key(|load| load.reads);
+            return loads;
+        }
+        let mut loads = Vec::new();
+        for reads in &self.reads {
+            let load =
+                |clients: &u32| Load { reads: *reads, clients: *clients as usize, ..self.load() };
+            loads.extend(self.clients.iter().map(load));
+        }
+        loads
+    }
 }
 
 /// What is said of a page that is wanted of the load generator.
@@ -172,7 +203,8 @@ fn check(args: &BenchArgs) -> Result<(), String> {
         ));
     }
     if args.against.contains(&Other::Etcd) {
-        let (value, pipeline) = (args.value as usize, args.pipeline as usize);
+        let pipeline = args.loads().iter().map(|load| load.pipeline).max().unwrap_or(1);
+        let value = args.value as usize;
         let (largest, batch) = (wire::LARGEST_VALUE, wire::LARGEST_BATCH);
         if value > largest || (value + wire::REQUEST) * pipeline > batch {
             return Err(format!(
@@ -192,12 +224,14 @@ fn compare(args: &BenchArgs, watch: Watch, dir: &Path) -> Result<Report, String>
     let entrants = entrants.map(|system| Entrant { name: &system.name, system, read_policy: None });
     let entrants: Vec<_> = entrants.collect();
     let mut cases = Vec::new();
-    for reads in &args.reads {
-        for clients in &args.clients {
-            let load = Load { reads: *reads, clients: *clients as usize, ..args.load() };
-            let rounds = in_turn(&entrants, &load, args.rounds)?;
-            cases.push(Case::new(load.reads, load.clients, &stores, rounds));
-        }
+    for load in args.loads() {
+        // A store may write to its disk after its turn, so this is counted over all rounds.
+        let before: Vec<_> = systems.iter().map(System::disk_bytes).collect();
+        let rounds = in_turn(&entrants, &load, args.rounds)?;
+        let since =
+            |(system, before): (&System, Option<u64>)| system.disk_bytes()?.checked_sub(before?);
+        let disk_bytes: Vec<_> = systems.iter().zip(before).map(since).collect();
+        cases.push(Case::new(&load, &stores, rounds, &disk_bytes));
     }
     let settings = Settings {
         keys: args.keys,
@@ -206,6 +240,8 @@ fn compare(args: &BenchArgs, watch: Watch, dir: &Path) -> Result<Report, String>
         rate: args.rate,
         rounds: args.rounds,
         seconds: args.seconds,
+        fill_log: args.fill_log,
+        ordinary_network: args.ordinary_network,
     };
     drop(systems);
     Ok(Report { machine: watch.end(), settings, stores, cases })
@@ -215,14 +251,15 @@ fn compare(args: &BenchArgs, watch: Watch, dir: &Path) -> Result<Report, String>
 fn start(args: &BenchArgs, dir: &Path) -> Result<Vec<System>, String> {
     // A store that is not installed is known before others have started.
     let place = |number: usize| dir.join(number.to_string());
-    let others = args.against.iter().enumerate();
-    let others = others.map(|(number, other)| System::other(*other, &place(number)));
+    let network = if args.ordinary_network { Network::Ordinary } else { Network::Loopback };
+    let others = Other::resolve(&args.against).into_iter().enumerate();
+    let others = others.map(|(number, other)| System::other(other, network, &place(number)));
     let others = others.collect::<Result<Vec<_>, _>>()?;
     let mut systems = Vec::new();
     for protocol in &args.protocol {
         for nodes in &args.nodes {
             let dir = place(others.len() + systems.len());
-            let mut system = System::ours((*protocol).into(), *nodes, &dir)?;
+            let mut system = System::ours((*protocol).into(), *nodes, network, &dir)?;
             if args.nodes.len() > 1 {
                 system.name = format!("{} of {nodes}", system.name);
             }
@@ -240,6 +277,10 @@ fn start(args: &BenchArgs, dir: &Path) -> Result<Vec<System>, String> {
     for system in &mut systems {
         progress(format_args!("{}: writing {} keys", system.name, args.keys));
         system.fill(args.keys, args.value as usize)?;
+        if args.fill_log {
+            progress(format_args!("{}: filling the retained log", system.name));
+            system.fill_log(&args.load())?;
+        }
     }
     Ok(systems)
 }

@@ -68,6 +68,8 @@ pub struct Taken {
     pub reads: Histogram<u64>,
     /// Latencies of writes.
     pub writes: Histogram<u64>,
+    /// How many writes were answered, those before and after the counted time included.
+    pub written: u64,
 }
 
 /// The moments of a run that are told.
@@ -133,6 +135,7 @@ struct Record {
     counts: bool,
     reads: Histogram<u64>,
     writes: Histogram<u64>,
+    written: u64,
 }
 
 /// What a run goes on until.
@@ -157,7 +160,7 @@ impl<'a, W: Wire> Run<'a, W> {
             busy: 0,
             heard: 0,
             next: 0,
-            record: Record { counts: false, reads: latencies(), writes: latencies() },
+            record: Record { counts: false, reads: latencies(), writes: latencies(), written: 0 },
         })
     }
 
@@ -186,8 +189,8 @@ impl<'a, W: Wire> Run<'a, W> {
         // What is under way ends here, and not in the next run.
         self.is_open = false;
         self.go_on(Until::Quiet)?;
-        let Record { reads, writes, .. } = self.record;
-        Ok(Taken { time, cpu, reads, writes })
+        let Record { reads, writes, written, .. } = self.record;
+        Ok(Taken { time, cpu, reads, writes, written })
     }
 
     fn go_on(&mut self, until: Until) -> Result<(), String> {
@@ -261,6 +264,7 @@ impl<'a, W: Wire> Run<'a, W> {
 
 impl Record {
     fn add(&mut self, asked: Asked, now: u64) {
+        self.written += u64::from(asked.is_write);
         if self.counts {
             let latencies = if asked.is_write { &mut self.writes } else { &mut self.reads };
             latencies.saturating_record(now - asked.since);

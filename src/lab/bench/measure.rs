@@ -21,6 +21,9 @@ pub struct Round {
     pub client_cpu_us: f64,
     /// The memory of all nodes together that is no file's, in MiB, at the end.
     pub memory_mib: f64,
+    /// How many writes were answered, those of the warm-up included.
+    #[serde(skip)]
+    pub written: u64,
 }
 
 /// How long operations took, in milliseconds.
@@ -55,7 +58,14 @@ impl Round {
             nodes_cpu_us: each(after.cpu.saturating_sub(before.cpu)),
             client_cpu_us: each(taken.cpu),
             memory_mib: after.memory as f64 / f64::from(1 << 20),
+            written: taken.written,
         })
+    }
+
+    /// The p99 of its reads or of its writes, whichever is higher.
+    pub fn p99(&self) -> f64 {
+        let latencies = [self.reads, self.writes].into_iter().flatten();
+        latencies.map(|latency| latency.p99).fold(0.0, f64::max)
     }
 }
 
@@ -158,6 +168,12 @@ fn memory(process: u32) -> Option<u64> {
     let text = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
     let line = text.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;
     Some(line.trim().strip_suffix("kB")?.trim().parse::<u64>().ok()? << 10)
+}
+
+/// How many bytes a process has had written to a disk, if the system says.
+pub fn disk_bytes(process: u32) -> Option<u64> {
+    let text = fs::read_to_string(format!("/proc/{process}/io")).ok()?;
+    text.lines().find_map(|line| line.strip_prefix("write_bytes:"))?.trim().parse().ok()
 }
 
 #[cfg(test)]

@@ -1,8 +1,10 @@
 //! What a benchmark says: tables for people, and the same as data.
 
 use super::chart::Chart;
+use super::load::Load;
 use super::machine::Machine;
 use super::measure::{Latency, Round, Spread};
+use super::peer;
 use super::systems::System;
 use crate::lab::page::Page;
 use crate::lab::table::Table;
@@ -38,6 +40,10 @@ pub struct Settings {
     pub rounds: u32,
     /// How long each time.
     pub seconds: f64,
+    /// Whether the chains' retained logs were filled first.
+    pub fill_log: bool,
+    /// Whether our nodes had the `mtu` of an ordinary network.
+    pub ordinary_network: bool,
 }
 
 /// A store that took part.
@@ -49,6 +55,9 @@ pub struct Store {
     pub what: String,
     /// Whether it is a cluster of ours.
     pub is_ours: bool,
+    /// Whether it is Redis or Valkey.
+    #[serde(skip)]
+    pub may_be_peer: bool,
     /// What all its nodes together computed while nothing was asked, in hundredths of a core.
     pub idle_percent: f64,
 }
@@ -57,7 +66,13 @@ impl Store {
     /// A store that computes so much while it is idle.
     pub fn new(system: &System, idle_percent: f64) -> Self {
         let System { name, what, is_ours, .. } = system;
-        Store { name: name.clone(), what: what.clone(), is_ours: *is_ours, idle_percent }
+        Store {
+            name: name.clone(),
+            what: what.clone(),
+            is_ours: *is_ours,
+            may_be_peer: system.may_be_peer(),
+            idle_percent,
+        }
     }
 }
 
@@ -75,10 +90,18 @@ pub struct Case {
     pub reads: u8,
     /// How many clients there were.
     pub clients: usize,
+    /// How many operations each had under way.
+    pub pipeline: usize,
+    /// How many keys they used.
+    pub keys: u64,
     /// What each store has shown, in the order of the stores.
     pub rounds: Vec<Vec<Round>>,
     /// How many times as many operations a second each of ours had as each of the others.
     pub ratios: Vec<Ratio>,
+    /// The faster of Redis and Valkey, if one took part.
+    pub peer: Option<String>,
+    /// For each store, the bytes that all its nodes wrote to disk for each write of a client.
+    pub disk_bytes_per_write: Vec<Option<f64>>,
 }
 
 /// What is looked at of a round.
@@ -97,8 +120,13 @@ pub struct Ratio {
 }
 
 impl Case {
-    /// The case of these rounds.
-    pub fn new(reads: u8, clients: usize, stores: &[Store], rounds: Vec<Vec<Round>>) -> Self {
+    /// The case of these rounds, during which each store wrote so many bytes to disk.
+    pub fn new(
+        load: &Load,
+        stores: &[Store],
+        rounds: Vec<Vec<Round>>,
+        disk_bytes: &[Option<u64>],
+    ) -> Self {
         let mut ratios = Vec::new();
         for (ours, of) in stores.iter().zip(&rounds).filter(|(store, _)| store.is_ours) {
             for (other, to) in stores.iter().zip(&rounds).filter(|(store, _)| !store.is_ours) {
@@ -107,24 +135,55 @@ impl Case {
                 ratios.push(Ratio { of: ours.name.clone(), to: other.name.clone(), spread });
             }
         }
-        Case { reads, clients, rounds, ratios }
+        let per_write = |(rounds, bytes): (&Vec<Round>, &Option<u64>)| {
+            let written: u64 = rounds.iter().map(|round| round.written).sum();
+            bytes.filter(|_| written > 0).map(|bytes| bytes as f64 / written as f64)
+        };
+        let disk_bytes_per_write = rounds.iter().zip(disk_bytes).map(per_write).collect();
+        let Load { reads, clients, pipeline, keys, .. } = *load;
+        let peer = peer::of(stores, &rounds);
+        Case { reads, clients, pipeline, keys, rounds, ratios, peer, disk_bytes_per_write }
+    }
+
+    /// What its share of reads is called.
+    pub fn title(&self) -> String {
+        match self.reads {
+            0 => "Writes".to_string(),
+            100 => "Reads".to_string(),
+            reads => format!("{reads} % reads"),
+        }
+    }
+
+    /// Its number of clients, and what else it has that is not in the settings.
+    pub fn label(&self, settings: &Settings) -> String {
+        let Case { clients, pipeline, keys, .. } = *self;
+        match (pipeline == settings.pipeline, keys == settings.keys) {
+            (true, true) => clients.to_string(),
+            (true, false) => format!("{clients} on one key"),
+            (false, _) => format!("{clients} x {pipeline}"),
+        }
+    }
+
+    /// The ratio of two stores as a cell of a table; empty if they are not compared.
+    pub fn ratio(&self, of: &Store, to: &Store) -> String {
+        let ratio = self.ratios.iter().find(|ratio| ratio.of == of.name && ratio.to == to.name);
+        ratio.map_or(String::new(), |ratio| {
+            let Spread { min, median, max } = ratio.spread;
+            format!("{median:.2} ({min:.2} to {max:.2})")
+        })
     }
 
     /// The row of a store, below the [heads](Self::heads).
-    fn row(&self, at: usize, stores: &[Store]) -> Vec<String> {
+    fn row(&self, at: usize, stores: &[Store], settings: &Settings) -> Vec<String> {
         let rounds = &self.rounds[at];
         let median = |of: &dyn Fn(&Round) -> f64| Spread::of(rounds.iter().map(of)).median;
         let mut row = vec![
-            self.clients.to_string(),
+            self.label(settings),
             stores[at].name.clone(),
             grouped(median(&|round| round.per_second).round() as usize),
         ];
         for other in stores.iter().filter(|store| !store.is_ours) {
-            let is_it = |ratio: &&Ratio| ratio.of == stores[at].name && ratio.to == other.name;
-            row.push(self.ratios.iter().find(is_it).map_or(String::new(), |ratio| {
-                let Spread { min, median, max } = ratio.spread;
-                format!("{median:.2} ({min:.2} to {max:.2})")
-            }));
+            row.push(self.ratio(&stores[at], other));
         }
         for (is_there, of) in self.latencies() {
             if is_there {
@@ -137,6 +196,10 @@ impl Case {
         row.push(format!("{:.0}", median(&|round| round.nodes_cpu_us)));
         row.push(format!("{:.1}", median(&|round| round.client_cpu_us)));
         row.push(format!("{:.0}", median(&|round| round.memory_mib)));
+        if self.reads < 100 {
+            let bytes = self.disk_bytes_per_write[at];
+            row.push(bytes.map_or(String::new(), |bytes| grouped(bytes.round() as usize)));
+        }
         row
     }
 
@@ -154,6 +217,7 @@ impl Case {
         heads.extend(has_writes.then(|| "writes p50, p99 ms".to_string()));
         heads.extend(has_reads.then(|| "reads p50, p99 ms".to_string()));
         heads.extend(["nodes CPU µs", "client CPU µs", "nodes MiB"].map(str::to_string));
+        heads.extend(has_writes.then(|| "disk bytes/write".to_string()));
         heads
     }
 }
@@ -161,27 +225,23 @@ impl Case {
 impl Report {
     /// The cases with each share of reads: what to call them, and the cases.
     fn shares(&self) -> impl Iterator<Item = (String, &[Case])> {
-        self.cases.chunk_by(|one, next| one.reads == next.reads).map(|cases| {
-            let title = match cases[0].reads {
-                0 => "Writes".to_string(),
-                100 => "Reads".to_string(),
-                reads => format!("{reads} % reads"),
-            };
-            (title, cases)
-        })
+        let shares = self.cases.chunk_by(|one, next| one.reads == next.reads);
+        shares.map(|cases| (cases[0].title(), cases))
     }
 
     /// A row for each store under each of these loads.
     fn table(&self, cases: &[Case]) -> Table {
         let rows = cases.iter().flat_map(|case| {
-            (0..self.stores.len()).map(|at| case.row(at, &self.stores)).collect::<Vec<_>>()
+            (0..self.stores.len())
+                .map(|at| case.row(at, &self.stores, &self.settings))
+                .collect::<Vec<_>>()
         });
         Table { heads: cases[0].heads(&self.stores), rows: rows.collect() }
     }
 
     /// What all loads have in common, in a paragraph.
     fn setting(&self) -> String {
-        let Settings { keys, value, pipeline, rate, rounds, seconds } = self.settings;
+        let Settings { keys, value, pipeline, rate, rounds, seconds, .. } = self.settings;
         let loop_of = match rate {
             None => "each sends its next operation when it gets a reply".to_string(),
             Some(rate) => format!(
@@ -190,11 +250,16 @@ impl Report {
             ),
         };
         let at_once = if pipeline == 1 { String::new() } else { format!(", {pipeline} at once") };
+        let log = if self.settings.fill_log { " The chains' retained logs are full." } else { "" };
+        let network = match self.settings.ordinary_network {
+            true => " Chainring has the mtu of an ordinary network.",
+            false => "",
+        };
         format!(
             "{} keys, values of {value} bytes; clients are spread over the nodes, and \
              {loop_of}{at_once}. Medians of {rounds} rounds of {seconds} s, with the stores \
              alternating; ratios compare adjacent rounds: median (min to max). CPU is per \
-             operation, summed over all nodes.",
+             operation and disk bytes are per write, both summed over all nodes.{log}{network}",
             grouped(keys as usize)
         )
     }
@@ -209,13 +274,9 @@ impl Report {
         page.paragraph(&self.setting());
         for (title, cases) in self.shares() {
             page.heading(&title);
-            let slower = |round: &Round| {
-                let latencies = [round.reads, round.writes].into_iter().flatten();
-                latencies.map(|latency| latency.p99).fold(0.0, f64::max)
-            };
             let shown: [(_, Of<f64>); 3] = [
                 ("operations a second", |round| round.per_second),
-                ("p99 in milliseconds", slower),
+                ("p99 in milliseconds", Round::p99),
                 ("CPU µs of all nodes for an operation", |round| round.nodes_cpu_us),
             ];
             for (up, of) in shown {
@@ -225,10 +286,14 @@ impl Report {
                     (store.name.clone(), cases.iter().map(|case| point(case, at)).collect())
                 };
                 let lines = self.stores.iter().enumerate().map(line).collect();
-                let clients = cases.iter().map(|case| case.clients.to_string()).collect();
+                let clients = cases.iter().map(|case| case.label(&self.settings)).collect();
                 page.chart(&Chart { across: "clients", up, cases: clients, lines }.draw()?);
             }
             page.table(&self.table(cases));
+        }
+        if let Some(table) = peer::table(self) {
+            page.heading(peer::TITLE);
+            page.table(&table);
         }
         Ok(page.finish())
     }
@@ -243,6 +308,9 @@ impl fmt::Display for Report {
         writeln!(f, "\n{}", self.setting())?;
         for (title, cases) in self.shares() {
             write!(f, "\n**{title}**\n\n{}", self.table(cases))?;
+        }
+        if let Some(table) = peer::table(self) {
+            write!(f, "\n**{}**\n\n{table}", peer::TITLE)?;
         }
         Ok(())
     }

@@ -5,13 +5,14 @@ mod redis;
 mod servers;
 
 use super::load::{self, End, Load, Moment, Taken};
-use super::measure::{Round, Usage};
+use super::measure::{self, Round, Usage};
 use super::wire::{Grpc, Resp};
 use crate::cli::common::file::{self, CLUSTER_FILE};
 use crate::cli::common::plan::Plan;
 use chainring::config::{self, Cluster, Protocol};
 use chainring::local::processes::{How, Processes};
 use clap::ValueEnum;
+use redis::{REDIS, VALKEY};
 use servers::Servers;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -25,6 +26,10 @@ pub enum Other {
     Etcd,
     /// A primary and two replicas, each with a synced log; every write waits for all three.
     Redis,
+    /// Valkey, set up like Redis.
+    Valkey,
+    /// Redis and Valkey, whichever are installed. Under each load the faster one is the peer.
+    Peers,
     /// A chain of three with `encrypted = false`, to show the cost of encryption (older name:
     /// unsealed).
     #[value(name = "unencrypted", alias = "unsealed")]
@@ -34,6 +39,34 @@ pub enum Other {
     /// A chain of three with `threads = 2` (older name: two-loops).
     #[value(name = "two-threads", alias = "two-loops")]
     TwoLoops,
+}
+
+impl Other {
+    /// These, with `peers` replaced by those that are installed.
+    pub fn resolve(others: &[Other]) -> Vec<Other> {
+        let mut all: Vec<_> = others.iter().copied().filter(|it| *it != Other::Peers).collect();
+        if others.contains(&Other::Peers) {
+            for (peer, server) in [(Other::Redis, REDIS), (Other::Valkey, VALKEY)] {
+                if !all.contains(&peer) && server.is_installed() {
+                    all.push(peer);
+                }
+            }
+            // If neither is installed, starting Redis says what to install.
+            if !all.contains(&Other::Redis) && !all.contains(&Other::Valkey) {
+                all.push(Other::Redis);
+            }
+        }
+        all
+    }
+}
+
+/// The sizes of datagrams that our nodes use.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum Network {
+    /// Those of `chainring cluster`.
+    Loopback,
+    /// Datagrams that fit into Ethernet frames.
+    Ordinary,
 }
 
 /// A store that runs.
@@ -61,7 +94,8 @@ enum Speech {
 
 /// The processes of a store; they end when this is dropped.
 enum Running {
-    Ours(Processes),
+    /// With the `retain-bytes` of a chain; 0 for a ring.
+    Ours(Processes, usize),
     Others(Servers),
 }
 
@@ -70,8 +104,13 @@ const START_TIME: Duration = Duration::from_secs(60);
 
 impl System {
     /// Starts a cluster of ours with its data in this directory.
-    pub fn ours(protocol: Protocol, nodes: u32, dir: &Path) -> Result<Self, String> {
-        Self::of(&prepare(protocol, nodes, dir)?, How::default(), dir)
+    pub fn ours(
+        protocol: Protocol,
+        nodes: u32,
+        network: Network,
+        dir: &Path,
+    ) -> Result<Self, String> {
+        Self::of(&prepare((protocol, nodes), network, |_| (), dir)?, How::default(), dir)
     }
 
     /// Starts the same with the nodes of another build, to be compared with.
@@ -90,13 +129,10 @@ impl System {
     fn variant(
         name: &str,
         (change, how): (fn(&mut Cluster), How),
+        network: Network,
         dir: &Path,
     ) -> Result<Self, String> {
-        let mut cluster = prepare(Protocol::Chain, 3, dir)?;
-        change(&mut cluster);
-        let file = dir.join(CLUSTER_FILE);
-        let written = config::write(&file, &cluster.to_text());
-        written.map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+        let cluster = prepare((Protocol::Chain, 3), network, change, dir)?;
         Ok(System { name: name.to_string(), is_ours: false, ..Self::of(&cluster, how, dir)? })
     }
 
@@ -109,6 +145,7 @@ impl System {
             Protocol::Chain => "every write is synced by all of them",
             Protocol::Ring => "every write is synced by a majority of its replicas",
         };
+        let retains = if protocol == Protocol::Chain { cluster.retains() } else { 0 };
         let name = protocol.name().to_string();
         let what =
             format!("Chainring {}, a {name} of {nodes}: {synced}", env!("CARGO_PKG_VERSION"));
@@ -118,19 +155,21 @@ impl System {
             is_ours: true,
             speech: Speech::Resp { wait: None },
             doors: cluster.nodes.iter().map(|node| node.resp).collect(),
-            processes: Running::Ours(processes),
+            processes: Running::Ours(processes, retains),
         })
     }
 
     /// Starts a store of others, in the same way.
-    pub fn other(which: Other, dir: &Path) -> Result<Self, String> {
+    pub fn other(which: Other, network: Network, dir: &Path) -> Result<Self, String> {
         let how = How { trace: which == Other::Traced, ..How::default() };
+        let variant = |name, change| Self::variant(name, (change, how), network, dir);
         match which {
             Other::Etcd => etcd::start(dir),
-            Other::Redis => redis::start(dir),
-            Other::Unsealed => Self::variant("unsealed", (|it| it.sealed = false, how), dir),
-            Other::Traced => Self::variant("traced", (|_| (), how), dir),
-            Other::TwoLoops => Self::variant("two-loops", (|it| it.loops = 2, how), dir),
+            Other::Redis | Other::Peers => redis::start(REDIS, dir),
+            Other::Valkey => redis::start(VALKEY, dir),
+            Other::Unsealed => variant("unsealed", |it| it.sealed = false),
+            Other::Traced => variant("traced", |_| ()),
+            Other::TwoLoops => variant("two-loops", |it| it.loops = 2),
         }
     }
 
@@ -162,7 +201,7 @@ impl System {
         let start = Instant::now();
         while let Err(why) = self.carry(&load(doors, 1, doors as u64), |_| ()) {
             let ended = match &mut self.processes {
-                Running::Ours(_) => None,
+                Running::Ours(..) => None,
                 Running::Others(servers) => servers.ended(),
             };
             if let Some(why) = ended.or((start.elapsed() > START_TIME).then_some(why)) {
@@ -173,10 +212,46 @@ impl System {
         self.carry(&load(64, 2, keys), |_| ()).map(drop)
     }
 
+    /// Writes to a chain until its retained log has stopped growing. Other stores have none.
+    pub fn fill_log(&self, usual: &Load) -> Result<(), String> {
+        let Running::Ours(_, retains) = self.processes else { return Ok(()) };
+        let (end, warm_up) = (End::Each(320), Duration::ZERO);
+        let load = Load { clients: 50, pipeline: 16, reads: 0, rate: None, warm_up, end, ..*usual };
+        let mut retained = 0;
+        while retained < retains {
+            self.carry(&load, |_| ()).map_err(|why| format!("{}: {why}", self.name))?;
+            let before = std::mem::replace(&mut retained, self.retained_bytes()?);
+            if retained <= before {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// The size of the first node's retained log.
+    fn retained_bytes(&self) -> Result<usize, String> {
+        let info = chainring_client::connect(self.doors[0], START_TIME)
+            .and_then(|mut connection| ::redis::cmd("INFO").query::<String>(&mut connection))
+            .map_err(|error| format!("{} does not answer INFO: {error}", self.name))?;
+        let bytes =
+            info.lines().find_map(|line| line.strip_prefix("retained_bytes:")?.parse().ok());
+        bytes.ok_or_else(|| format!("{} reports no retained_bytes; remove --fill-log", self.name))
+    }
+
+    /// Whether it is Redis or Valkey with replicas.
+    pub fn may_be_peer(&self) -> bool {
+        matches!(self.speech, Speech::Resp { wait: Some(_) })
+    }
+
+    /// How many bytes its nodes have written to disk until now, if the system says.
+    pub fn disk_bytes(&self) -> Option<u64> {
+        self.pids().into_iter().map(measure::disk_bytes).sum()
+    }
+
     /// The process numbers of its nodes.
     fn pids(&self) -> Vec<u32> {
         match &self.processes {
-            Running::Ours(processes) => processes.pids(),
+            Running::Ours(processes, _) => processes.pids(),
             Running::Others(servers) => servers.pids(),
         }
     }
@@ -214,8 +289,22 @@ impl System {
 }
 
 /// Makes the file and the stores of a cluster of ours, on free ports.
-fn prepare(protocol: Protocol, nodes: u32, dir: &Path) -> Result<Cluster, String> {
-    Plan { protocol, nodes: Some(nodes), resp_port: Some(0), ..Plan::default() }.prepare(dir)
+fn prepare(
+    (protocol, nodes): (Protocol, u32),
+    network: Network,
+    change: fn(&mut Cluster),
+    dir: &Path,
+) -> Result<Cluster, String> {
+    let plan = Plan { protocol, nodes: Some(nodes), resp_port: Some(0), ..Plan::default() };
+    let mut cluster = plan.prepare(dir)?;
+    change(&mut cluster);
+    if network == Network::Ordinary {
+        cluster.mtu = 1400;
+    }
+    let file = dir.join(CLUSTER_FILE);
+    let written = config::write(&file, &cluster.to_text());
+    written.map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+    Ok(cluster)
 }
 
 /// Lets another build make them: it may not know the formats of this one.

@@ -7,9 +7,34 @@ use std::path::Path;
 /// How many replicas there are beside the primary.
 const REPLICAS: u32 = 2;
 
+/// Redis, or a server that takes the same options.
+#[derive(Clone, Copy)]
+pub struct Server {
+    name: &'static str,
+    program: &'static str,
+}
+
+/// Redis itself.
+pub const REDIS: Server = Server { name: "Redis", program: "redis-server" };
+
+/// Valkey.
+pub const VALKEY: Server = Server { name: "Valkey", program: "valkey-server" };
+
+impl Server {
+    /// Looks for its program.
+    pub fn find(self) -> Result<Program, String> {
+        Program::find(self.program, self.program, "v=")
+    }
+
+    /// Whether it is installed. Valkey's packages also install it as `redis-server`.
+    pub fn is_installed(self) -> bool {
+        self.find().is_ok_and(|program| self.name == VALKEY.name || program.product != VALKEY.name)
+    }
+}
+
 /// Starts one server that keeps nothing: as fast as a server can be, for the load generator.
 pub fn alone(dir: &Path) -> Result<System, String> {
-    let program = Program::find("redis-server", "redis-server", "v=")?;
+    let program = REDIS.find()?;
     let address = free(1)?[0];
     let port = address.port().to_string();
     let words = ["--port", &port, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no"];
@@ -25,8 +50,8 @@ pub fn alone(dir: &Path) -> Result<System, String> {
 }
 
 /// Starts a primary and its replicas.
-pub fn start(dir: &Path) -> Result<System, String> {
-    let program = Program::find("redis-server", "redis-server", "v=")?;
+pub fn start(server: Server, dir: &Path) -> Result<System, String> {
+    let program = server.find()?;
     let addresses = free(1 + REPLICAS as usize)?;
     let primary = addresses[0].port().to_string();
     let arguments = addresses.iter().map(|address| {
@@ -42,11 +67,12 @@ pub fn start(dir: &Path) -> Result<System, String> {
     });
     let servers = program.start(dir, arguments.collect())?;
     Ok(System {
-        name: "redis".to_string(),
+        name: server.name.to_lowercase(),
         what: format!(
-            "Redis {}, a primary and {REPLICAS} replicas, appendfsync always: every write is followed by WAIT \
-             {REPLICAS}; all clients are at the primary, which reads from its memory",
-            program.version
+            "{} {}, a primary and {REPLICAS} replicas, appendfsync always: every write, or \
+             pipeline with writes, is followed by WAIT {REPLICAS}; all clients are at the \
+             primary, which reads from its memory",
+            program.product, program.version
         ),
         is_ours: false,
         speech: Speech::Resp { wait: Some(REPLICAS) },

@@ -15,6 +15,8 @@ pub struct Servers {
 /// A program that is installed.
 pub struct Program {
     path: PathBuf,
+    /// The first word that it prints with its version.
+    pub product: String,
     /// Its version, as it says itself.
     pub version: String,
 }
@@ -34,7 +36,8 @@ impl Program {
         let behind = said.split_once(before).map(|(_, behind)| behind);
         let version = behind.and_then(|behind| behind.split_whitespace().next());
         let version = version.unwrap_or("of an unknown version").to_string();
-        Ok(Program { path, version })
+        let product = said.split_whitespace().next().unwrap_or(name).to_string();
+        Ok(Program { path, product, version })
     }
 
     /// Starts one server for each list of arguments, in a directory of its own in `dir`.
