@@ -137,7 +137,8 @@ impl Replier<'_> {
         self.call.spend(8 * VALUE)?;
         let lossy = |text: &[u8]| String::from_utf8_lossy(text).into_owned();
         if let Some(text) = self.copy(&table.raw_get("err")?)? {
-            return Ok(Some(Reply::Error(lossy(without_line_breaks(before_nul(&text))).into())));
+            let text = lossy(before_nul(&text));
+            return Ok(Some(Reply::Error(text.trim_end_matches(['\r', '\n']).to_owned().into())));
         }
         if let Some(text) = self.copy(&table.raw_get("ok")?)? {
             return Ok(Some(Reply::Simple(lossy(before_nul(&text)).into())));

@@ -14,13 +14,13 @@
 
 use super::api::{Request, Session};
 use super::meter::{Budget, FULL, HOOK_INTERVAL, SMALL, Stop, Stopwatch};
-use super::native::{Call, Outcome, SCRIPT, State, unwind};
+use super::native::{Call, Outcome, SCRIPT, State};
 use super::sandbox::Sandbox;
 use super::{Inputs, convert, source};
 use crate::error::Result;
 use crate::reply::Reply;
 use mlua::chunk::ChunkMode;
-use mlua::{Function, HookTriggers, Lua, LuaOptions, MultiValue, RegistryKey, StdLib, Value};
+use mlua::{Function, Lua, LuaOptions, MultiValue, RegistryKey, StdLib, Value};
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -164,7 +164,7 @@ impl Engine {
             Ok(function) => function,
             Err(text) => return Ok((Reply::Error(text.into()), job.body.len())),
         };
-        let (lua, state) = (&self.lua, &*self.state);
+        let (lua, state) = (&self.lua, &self.state);
         state.meter.start(lua, budget, *stopwatch);
         state.random.set(job.seed);
         let call = Call { lua, state, args: MultiValue::new() };
@@ -193,6 +193,7 @@ impl Engine {
     }
 
     fn execute(&self, call: &Call, job: &Job, function: Function) -> Outcome<Reply> {
+        self.state.count_instructions(&self.lua, HOOK_INTERVAL)?;
         for (name, words) in [("KEYS", job.inputs.0), ("ARGV", job.inputs.1)] {
             let list = call.new_table()?;
             for (place, word) in (1..).zip(words) {
@@ -200,12 +201,6 @@ impl Engine {
             }
             self.sandbox.globals.raw_set(name, list)?;
         }
-        // Setting the hook also restarts its count.
-        let state = Rc::clone(&self.state);
-        let triggers = HookTriggers::new().every_nth_instruction(HOOK_INTERVAL as u32);
-        self.lua.set_global_hook(triggers, move |_, _| {
-            state.meter.tick().map(|()| mlua::VmState::Continue).map_err(|_| unwind())
-        })?;
         self.lua.set_memory_limit(self.state.meter.memory_limit())?;
         let result = self.sandbox.xpcall.call::<(bool, Value)>((function, &self.sandbox.handler));
         self.lua.set_memory_limit(0)?;

@@ -44,6 +44,15 @@ const CPU_TIME_INTERVAL: Duration = Duration::from_millis(2);
 /// Steps of library functions between two checks of memory and time.
 const CHECK_INTERVAL: usize = 256;
 
+/// Whether one instruction can take milliseconds on this string: Lua compares strings piece by
+/// piece between their zero bytes, and reads all digits of a number. Once a script has such a
+/// string, the hook runs after every instruction, and so each costs [`HOOK_INTERVAL`] steps.
+pub(super) fn is_slow(text: &[u8]) -> bool {
+    const MANY_ZEROS: usize = 256 << 10;
+    text.len() > 2 << 20
+        || (text.len() > MANY_ZEROS && memchr::memchr_iter(0, text).count() > MANY_ZEROS)
+}
+
 /// Why a script was ended. No script can catch these.
 pub(super) enum Stop {
     Steps,

@@ -6,8 +6,9 @@
 
 use super::api::Session;
 use super::library::cjson;
-use super::meter::{Meter, Stop, Stopped};
+use super::meter::{Meter, Stop, Stopped, is_slow};
 use mlua::{BorrowedBytes, Function, IntoLuaMulti, Lua, LuaString, MultiValue, Table, Value};
+use mlua::{HookTriggers, VmState};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::ffi::c_void;
@@ -38,6 +39,9 @@ pub(super) const BYTES_PER_STEP: usize = 16;
 /// How deep tables may be nested in JSON, MessagePack and replies. Each level that
 /// [`Call::each`] visits counts toward Lua's limit of 200 nested C calls.
 pub(super) const MAX_NESTING: usize = 128;
+
+/// The longest string that a library function makes.
+const MAX_STRING: usize = 8 << 20;
 
 /// How deep Rust functions may call back into Lua, as `string.gsub` does. Lua's own limit would
 /// not fit into a thread's stack in a build that is not optimized.
@@ -76,6 +80,14 @@ impl State {
             random: Cell::new(0),
             json: Cell::default(),
             shown: RefCell::default(),
+        })
+    }
+
+    /// Has the meter called after every `interval` instructions, counted from here.
+    pub fn count_instructions(self: &Rc<Self>, lua: &Lua, interval: usize) -> mlua::Result<()> {
+        let (state, triggers) = (Rc::clone(self), HookTriggers::new());
+        lua.set_global_hook(triggers.every_nth_instruction(interval as u32), move |_, _| {
+            state.meter.tick().map(|()| VmState::Continue).map_err(|_| unwind())
         })
     }
 
@@ -126,7 +138,7 @@ impl From<mlua::Error> for Fail {
 }
 
 /// The error that unwinds Lua's stack in place of a raised value or a [`Stop`].
-pub(super) fn unwind() -> mlua::Error {
+fn unwind() -> mlua::Error {
     mlua::Error::RuntimeError(String::new())
 }
 
@@ -174,7 +186,7 @@ type Body = dyn Fn(&Call) -> Outcome<MultiValue>;
 /// One call of a Rust function. Arguments are counted from 1, as in Lua's messages.
 pub(super) struct Call<'a> {
     pub lua: &'a Lua,
-    pub state: &'a State,
+    pub state: &'a Rc<State>,
     pub args: MultiValue,
 }
 
@@ -344,7 +356,13 @@ impl Call<'_> {
     pub fn text(&self, bytes: impl AsRef<[u8]>) -> Outcome<Value> {
         let bytes = bytes.as_ref();
         self.spend_bytes(bytes.len())?;
+        if bytes.len() > MAX_STRING {
+            return Err(Fail::message("resulting string too large"));
+        }
         self.state.meter.check_memory(self.lua, bytes.len())?;
+        if is_slow(bytes) {
+            self.state.count_instructions(self.lua, 1)?;
+        }
         Ok(Value::String(self.lua.create_string(bytes)?))
     }
 

@@ -4,7 +4,7 @@
 local native, globals = ...
 local caught, check_unpack, check_gmatch, next_match =
   native.caught, native.unpack, native.gmatch, native.next_match
-local hidden, object_key = native.hidden, native.object_key
+local check_next, hidden, object_key = native.next, native.hidden, native.object_key
 local error, next, pcall, type, unpack = error, next, pcall, type, unpack
 local create, resume, getn = coroutine.create, coroutine.resume, table.getn
 
@@ -44,13 +44,17 @@ end
 
 local function results_or_error(ok, ...)
   if ok then return ... end
-  error(caught((...)), 0)
+  error(caught((...)), 3)
 end
 
+local function pass(...) return ... end
+
 function coroutine.wrap(body)
-  if type(body) ~= "function" then error("bad argument #1 to 'wrap' (Lua function expected)", 2) end
+  if type(body) ~= "function" then
+    error("bad argument #1 to 'wrap' (Lua function expected)", 2)
+  end
   local thread = create(body)
-  return function(...) return results_or_error(resume(thread, ...)) end
+  return function(...) return pass(results_or_error(resume(thread, ...))) end
 end
 
 function globals.unpack(...)
@@ -62,6 +66,7 @@ end
 local has_address = { table = true, ["function"] = true, thread = true }
 
 function globals.next(list, after)
+  if type(list) ~= "table" then check_next(list) end
   local key, value = next(hidden[list] or list, after)
   if key == nil then return nil end
   if has_address[type(key)] then object_key() end

@@ -34,6 +34,7 @@ pub fn open_coroutine(coroutine: &Library) -> mlua::Result<()> {
 pub fn open_helpers(native: &Library) -> mlua::Result<()> {
     native.add("caught", caught)?;
     native.add("unpack", check_unpack)?;
+    native.add("next", |call| call.table(1).map(drop))?;
     native.add("xpcall", |call| Ok((call.arg(1).clone(), call.any(2)?.clone())))?;
     native
         .add("object_key", |call| Outcome::<()>::Err(call.state.meter.stop(Stop::ObjectKey).into()))

@@ -4,7 +4,8 @@ use crate::scripts::native::{Call, Library, Outcome};
 use mlua::Value;
 
 pub fn open(bit: &Library) -> mlua::Result<()> {
-    let unary: [(_, fn(i32) -> i32); 3] =
+    type Unary = fn(i32) -> i32;
+    let unary: [(_, Unary); 3] =
         [("tobit", |bits| bits), ("bnot", |bits| !bits), ("bswap", i32::swap_bytes)];
     for (name, operation) in unary {
         bit.add(name, move |call| Ok(operation(bits(call, 1)?)))?;

@@ -27,7 +27,8 @@ pub fn open(string: &Library) -> mlua::Result<()> {
         }
         Ok(bytes.iter().map(|byte| Value::Integer((*byte).into())).collect::<MultiValue>())
     })?;
-    let changes: [(_, fn(&mut [u8])); 3] = [
+    type Change = fn(&mut [u8]);
+    let changes: [(_, Change); 3] = [
         ("lower", <[u8]>::make_ascii_lowercase),
         ("upper", <[u8]>::make_ascii_uppercase),
         ("reverse", <[u8]>::reverse),

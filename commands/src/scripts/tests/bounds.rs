@@ -30,7 +30,7 @@ fn nothing_catches_a_spent_budget() {
             "coroutine.resume(coroutine.create(f))",
             "pcall(coroutine.wrap(f))",
             "pcall(table.sort, {1, 2}, f)",
-            "error(setmetatable({}, {__tostring = f, err = tostring(setmetatable({}, {__tostring = f}))}))",
+            "pcall(tostring, setmetatable({}, {__tostring = f}))",
         ] {
             stopped(&format!("local function f() {body} end {catcher} return 1"), why);
         }
@@ -43,12 +43,7 @@ fn library_functions_pay_for_their_work() {
     let twice = "local t = {} for i = 1, 15 do t = {t, t, t, t} end";
     for (script, why) in [
         ("string.rep('x', 2^31 - 1)".into(), MEMORY),
-        (
-            format!(
-                "{long} table.concat({{s}}, s) local t = {{}} for i = 1, 99 do t[i] = s end table.concat(t)"
-            ),
-            MEMORY,
-        ),
+        (format!("{long} local t = {{}} for i = 1, 99 do t[i] = s end table.concat(t)"), MEMORY),
         (format!("{long} s:gsub('.', s)"), MEMORY),
         (format!("{long} s:find('.-.-.-b')"), STEPS),
         (format!("{long} for _ in s:gmatch('a*b') do end"), STEPS),
@@ -65,6 +60,7 @@ fn library_functions_pay_for_their_work() {
     ] {
         stopped(&script, why);
     }
+    check_errors(&[("string.rep('x', 9e6)", "resulting string too large")]);
     check(&[("return string.rep('', 2^31 - 1)", r#""""#)]);
 }
 
@@ -79,6 +75,13 @@ fn the_bounds_of_an_entry_hold_for_a_script() {
 fn slow_instructions_meet_the_limit_on_time() {
     let script = "local s = string.rep('\\0', 1e5) while s <= s do end";
     stopped(script, "ms of CPU time");
+}
+
+#[test]
+fn each_instruction_is_checked_once_a_string_is_slow() {
+    let count = "for i = 1, 4e5 do end return 1";
+    check(&[(&format!("string.rep('a', 1e6) {count}"), "1")]);
+    stopped(&format!("string.rep('\\0', 1e6) {count}"), STEPS);
 }
 
 #[test]

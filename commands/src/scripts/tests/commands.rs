@@ -66,8 +66,9 @@ fn values_become_replies() {
     ]);
     let mut store = Store::new();
     store.header.resp3 = true;
-    let script = "redis.setresp(3) return {false, {double = 1.5}, {map = {a = 1}}, {set = {a = 1}}, \
-                  {big_number = '12'}, {verbatim_string = {format = 'txt', string = 'b'}}}";
+    let script = "redis.setresp(3) return {false, {double = 1.5}, {map = {a = 1}}, \
+                  {set = {a = 1}}, {big_number = '12'}, \
+                  {verbatim_string = {format = 'txt', string = 'b'}}}";
     assert_eq!(store.eval(script), r#"[#f, ,1.5, {"a": 1}, ~["a"], (12, "txt:b"]"#);
 }
 
@@ -91,7 +92,8 @@ fn commands_take_and_give_values() {
         ),
         ("return redis.sha1hex('')", r#""da39a3ee5e6b4b0d3255bfef95601890afd80709""#),
         (
-            "redis.log(redis.LOG_NOTICE, 'a') redis.set_repl(redis.REPL_ALL) return redis.replicate_commands()",
+            "redis.log(redis.LOG_NOTICE, 'a') redis.set_repl(redis.REPL_ALL) \
+             return redis.replicate_commands()",
             "1",
         ),
     ]);

@@ -84,11 +84,15 @@ const VALUES: &str = r"
     local function draw(depth)
       local kind = math.random(depth > 0 and 6 or 4)
       if kind == 1 then return math.random(2) == 1 end
-      if kind == 2 then return (math.random(2) * 2 - 3) * 2^math.random(0, 40) + math.random(-1, 1) end
+      if kind == 2 then
+        return (math.random(2) * 2 - 3) * 2^math.random(0, 40) + math.random(-1, 1)
+      end
       if kind == 3 then return tonumber(math.random(-1e9, 1e9) .. 'e' .. math.random(-30, 30)) end
       if kind == 4 then return text() end
       local list = {}
-      for i = 1, math.random(0, 4 + 14 * (depth % 2)) do list[kind == 5 and i or text()] = draw(depth - 1) end
+      for i = 1, math.random(0, 4 + 14 * (depth % 2)) do
+        list[kind == 5 and i or text()] = draw(depth - 1)
+      end
       return list
     end";
 
@@ -98,7 +102,8 @@ fn codecs_read_what_they_wrote_and_survive_damage() {
         r"{VALUES}
         math.randomseed(ARGV[1])
         local value, refused = draw(2), 0
-        for _, codec in ipairs({{{{cjson.encode, cjson.decode}}, {{cmsgpack.pack, cmsgpack.unpack}}}}) do
+        local json, pack = {{cjson.encode, cjson.decode}}, {{cmsgpack.pack, cmsgpack.unpack}}
+        for _, codec in ipairs({{json, pack}}) do
           local bytes = codec[1](value)
           assert(same(value, codec[2](bytes)), bytes)
           for _ = 1, 5 do

@@ -82,7 +82,8 @@ fn bits_are_32_wide() {
 fn replaced_functions_act_like_their_originals() {
     check(&[
         (
-            "local t = {3, 1} table.insert(t, 1, 2) table.insert(t, 0) table.sort(t) return {table.remove(t, 1), table.concat(t, ',')}",
+            "local t = {3, 1} table.insert(t, 1, 2) table.insert(t, 0) table.sort(t) \
+             return {table.remove(t, 1), table.concat(t, ',')}",
             r#"[0, "1,2,3"]"#,
         ),
         (
@@ -90,7 +91,8 @@ fn replaced_functions_act_like_their_originals() {
             r#"["bc", "ABC", " 1.00", 98, 99]"#,
         ),
         (
-            "local f = coroutine.wrap(function(a) return coroutine.yield(a + 1) end) return {f(1), f(5)}",
+            "local f = coroutine.wrap(function(a) return coroutine.yield(a + 1) end) \
+             return {f(1), f(5)}",
             "[2, 5]",
         ),
         ("return {xpcall(function() error({7}) end, function(e) return e[1] end)}", "[nil, 7]"),

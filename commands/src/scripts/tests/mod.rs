@@ -1,4 +1,4 @@
-//! Tests of scripts. Each runs on a thread with the default stack of 2 MiB, as scripts do in a node.
+//! Tests of scripts. Each runs on a thread with a stack of 2 MiB, as scripts do in a node.
 
 mod bounds;
 mod commands;

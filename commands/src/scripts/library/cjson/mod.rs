@@ -86,8 +86,8 @@ pub fn open(cjson: &Library) -> mlua::Result<()> {
 }
 
 fn fill(cjson: &Library, own: &Own) -> mlua::Result<()> {
-    let codecs: [(_, fn(&Call, Settings) -> Outcome<Value>); 2] =
-        [("encode", encode::encode), ("decode", decode::decode)];
+    type Codec = fn(&Call, Settings) -> Outcome<Value>;
+    let codecs: [(_, Codec); 2] = [("encode", encode::encode), ("decode", decode::decode)];
     for (name, codec) in codecs {
         let own = own.clone();
         cjson.add(name, move |call| match call.args.len() {
