@@ -13,21 +13,22 @@ use crate::reply::Reply;
 const PAGE_ENTRIES: i64 = 10_000;
 
 /// A page takes no further entry once it has this many bytes.
-const PAGE_BYTES: usize = 1 << 20;
+pub(crate) const PAGE_BYTES: usize = 1 << 20;
 
 /// Matching takes at most a step for each pair of bytes of a name and a pattern. So many steps
 /// count as a byte of the page, and so many as a unit of work.
 const STEPS_PER_BYTE: usize = 8;
 const STEPS_PER_WORK: usize = 256;
 
-struct Options {
-    count: usize,
+/// The options of a scan. `ZSCAN` has them too.
+pub(crate) struct Options {
+    pub count: usize,
     pattern: Option<Pattern>,
     pattern_len: usize,
 }
 
 impl Options {
-    fn parse(words: &[&[u8]]) -> Result<Options> {
+    pub fn parse(words: &[&[u8]]) -> Result<Options> {
         let (mut count, mut pattern) = (10, None);
         for option in words.chunks(2) {
             match option {
@@ -46,20 +47,31 @@ impl Options {
             pattern_len: pattern.map_or(0, <[u8]>::len),
         })
     }
-}
 
-/// A cursor as C's `strtoul` reads it.
-fn parse_cursor(word: &[u8]) -> Option<u64> {
-    let parse = |digits| str::from_utf8(digits).ok()?.parse::<u64>().ok();
-    match word {
-        [] => Some(0),
-        [b'-', digits @ ..] if !digits.starts_with(b"+") => parse(digits).map(u64::wrapping_neg),
-        _ => parse(word),
+    /// The bytes of a page that a name of this length counts as.
+    pub fn weight(&self, name_len: usize) -> usize {
+        name_len + name_len * self.pattern_len / STEPS_PER_BYTE
+    }
+
+    pub fn matches(&self, context: &mut Context, name: &[u8]) -> Result<bool> {
+        context.spend(name.len() * self.pattern_len / STEPS_PER_WORK)?;
+        Ok(self.pattern.as_ref().is_none_or(|pattern| pattern.matches(name)))
     }
 }
 
+/// A cursor as C's `strtoul` reads it.
+pub(crate) fn parse_cursor(word: &[u8]) -> Result<u64> {
+    let parse = |digits| str::from_utf8(digits).ok()?.parse::<u64>().ok();
+    let cursor = match word {
+        [] => Some(0),
+        [b'-', digits @ ..] if !digits.starts_with(b"+") => parse(digits).map(u64::wrapping_neg),
+        _ => parse(word),
+    };
+    cursor.ok_or(Error::fixed("ERR invalid cursor"))
+}
+
 pub(crate) fn scan(context: &mut Context, words: &[&[u8]], kind: Kind) -> Result {
-    let cursor = parse_cursor(words[2]).ok_or(Error::fixed("ERR invalid cursor"))?;
+    let cursor = parse_cursor(words[2])?;
     let reply =
         |next: u64, items| Reply::Array(vec![Reply::text(next.to_string()), Reply::Array(items)]);
     let Some(dictionary) = Dictionary::open(context, words[1], kind)? else {
@@ -69,9 +81,8 @@ pub(crate) fn scan(context: &mut Context, words: &[&[u8]], kind: Kind) -> Result
     let (entries, next) = page(context, &dictionary, cursor, &options)?;
     let mut items = Vec::new();
     for entry in &entries {
-        context.spend(entry.name_len * options.pattern_len / STEPS_PER_WORK)?;
         let name = dictionary.name(context, entry)?;
-        if options.pattern.as_ref().is_none_or(|pattern| pattern.matches(&name)) {
+        if options.matches(context, &name)? {
             items.push(Reply::Bulk(name));
             if kind == Kind::Hash {
                 items.push(Reply::Bulk(dictionary.value(context, entry)?));
@@ -98,8 +109,7 @@ fn page(
             next = entry.id.hash();
             break;
         }
-        let steps = entry.name_len * options.pattern_len;
-        bytes += entry.name_len + entry.value_len + steps / STEPS_PER_BYTE;
+        bytes += options.weight(entry.name_len) + entry.value_len;
         entries.push(entry);
     }
     dictionary.sort(&mut entries);

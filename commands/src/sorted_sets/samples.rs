@@ -3,59 +3,30 @@
 use super::order::Cut;
 use super::set::{HASH_BITS, Pair, SortedSet};
 use super::{SMALL, listing};
-use crate::args::{integer, integer_in, is};
+use crate::args::is;
 use crate::context::Context;
+use crate::dictionary::sample::parse_count;
+use crate::dictionary::scan::{Options, PAGE_BYTES, parse_cursor};
 use crate::error::{Error, Result};
-use crate::glob::Pattern;
 use crate::reply::{Reply, format_double};
 use crate::rows::Order::Ascending;
 use std::collections::BTreeSet;
-
-/// A page of a scan ends after this many members, or bytes of members, whatever its `COUNT`.
-const PAGE_MEMBERS: usize = 10_000;
-const PAGE_BYTES: usize = 1 << 20;
 
 /// A random member of a large set is one of this many that follow a random hash. More than one
 /// evens out the gaps between hashes.
 const NEIGHBOURS: usize = 8;
 
-/// A cursor as C's `strtoul` reads it.
-fn cursor(word: &[u8]) -> Option<u64> {
-    match str::from_utf8(word).ok()? {
-        "" => Some(0),
-        text => match text.strip_prefix('-') {
-            Some(digits) => digits.parse().ok().map(u64::wrapping_neg),
-            None => text.parse().ok(),
-        },
-    }
-}
-
 pub(super) fn zscan(context: &mut Context, words: &[&[u8]]) -> Result {
     let reply = |next: u64, items| Reply::Array(vec![Reply::text(next.to_string()), items]);
-    let cursor = cursor(words[2]).ok_or(Error::fixed("ERR invalid cursor"))?;
+    let cursor = parse_cursor(words[2])?;
     let Some(set) = SortedSet::open(context, words[1])? else {
         return Ok(reply(0, Reply::Array(Vec::new())));
     };
-    let (mut count, mut pattern) = (10, None);
-    for option in words[3..].chunks(2) {
-        match option {
-            [name, value] if is(name, "count") => {
-                count = usize::try_from(integer(value)?).unwrap_or(0);
-            }
-            [name, value] if is(name, "match") => {
-                let compiled = Pattern::new(value).map_err(|why| Error::new(format!("ERR {why}")));
-                pattern = Some(compiled?);
-            }
-            _ => count = 0,
-        }
-        if count == 0 {
-            return Err(Error::SYNTAX);
-        }
-    }
-    let (pairs, next) = page(context, &set, cursor, count.min(PAGE_MEMBERS))?;
+    let options = Options::parse(&words[3..])?;
+    let (pairs, next) = page(context, &set, cursor, &options)?;
     let mut items = Vec::new();
     for (member, score) in pairs {
-        if pattern.as_ref().is_none_or(|pattern| pattern.matches(&member)) {
+        if options.matches(context, &member)? {
             items.extend([Reply::Bulk(member), Reply::text(format_double(score))]);
         }
     }
@@ -67,7 +38,7 @@ fn page(
     context: &mut Context,
     set: &SortedSet,
     cursor: u64,
-    count: usize,
+    options: &Options,
 ) -> Result<(Vec<Pair>, u64)> {
     if set.len() <= SMALL {
         let all = set.by_rank(context, Ascending, 0, set.len())?;
@@ -75,15 +46,15 @@ fn page(
             return Ok((set.pairs(context, &all)?, 0));
         }
     }
-    let mut rows = set.by_hash(cursor).expecting(count + 1);
+    let mut rows = set.by_hash(cursor).expecting(options.count + 1);
     let (mut pairs, mut bytes, mut last) = (Vec::new(), 0, cursor);
     while let Some(row) = rows.next(context)? {
         let hash = SortedSet::hash_in(&row)?;
-        if hash != last && (pairs.len() >= count || bytes >= PAGE_BYTES) {
+        if hash != last && (pairs.len() >= options.count || bytes >= PAGE_BYTES) {
             return Ok((pairs, hash));
         }
         let pair = set.pair_in(context, &row)?;
-        (bytes, last) = (bytes + pair.0.len(), hash);
+        (bytes, last) = (bytes + options.weight(pair.0.len()), hash);
         pairs.push(pair);
     }
     Ok((pairs, 0))
@@ -94,7 +65,7 @@ pub(super) fn zrandmember(context: &mut Context, words: &[&[u8]]) -> Result {
         let Some(set) = SortedSet::open(context, words[1])? else { return Ok(Reply::Nil) };
         return Ok(Reply::bulk_or_nil(sample(context, &set, 1, true)?.pop().map(|pair| pair.0)));
     };
-    let count = integer_in(count, -i64::MAX, i64::MAX)?;
+    let count = parse_count(count)?;
     let with_scores = match &words[3..] {
         [] => false,
         [word] if is(word, "withscores") => true,
