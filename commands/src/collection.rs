@@ -199,6 +199,13 @@ impl Context<'_> {
         Ok(self.buffer.get(Table::Parts, &garbage_row(&of.object))?.is_some())
     }
 
+    /// Leaves the element rows whose suffixes start with `prefix` to sweeps. The type must never
+    /// use that prefix again.
+    pub fn drop_prefix(&mut self, of: &Collection, prefix: &[u8]) -> Result<()> {
+        let row = [&garbage_row(&of.object), prefix].concat();
+        self.buffer.write(Table::Parts, &row, Some(Bytes::default()))
+    }
+
     /// Deletes the element rows of a value that no key holds any more, or leaves them to sweeps.
     pub fn drop_elements(&mut self, value: &Value) -> Result<()> {
         if value.kind == Kind::String {
@@ -236,6 +243,13 @@ impl Context<'_> {
         let copy = Collection { object: self.new_collection(&[], value.kind)?.object, ..source };
         while let Some(element) = walk.next(self)? {
             self.put_element(&copy, element.suffix(), element.value.clone())?;
+        }
+        // Rows under dropped prefixes have been copied too, and are garbage in the copy as well.
+        let whole = garbage_row(&source.object);
+        let (from, to) = (Bound::Excluded(whole[..].into()), prefix_end(&whole));
+        let mut dropped = Cursor::new(Table::Parts, from, to, Order::Ascending);
+        while let Some((marker, _)) = dropped.next(&mut self.buffer)? {
+            self.drop_prefix(&copy, &marker[whole.len()..])?;
         }
         Ok(copy.value())
     }

@@ -241,7 +241,7 @@ impl<'a> Context<'a> {
             Ok(result) => result,
         };
         assert!(!self.buffer.in_store, "the store has failed");
-        if let Err(Error::Reply(_) | Error::Blocked(_)) = result {
+        if let Err(Error::Reply(_)) = result {
             self.buffer.undo(mark);
             for (db, key) in self.expired.split_off(expired) {
                 self.db = db;

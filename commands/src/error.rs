@@ -5,7 +5,8 @@ use std::borrow::Cow;
 
 pub(crate) type Result<T = Reply> = std::result::Result<T, Error>;
 
-/// Each of these undoes the command's writes and messages. Keys that it found due stay deleted.
+/// Each of these but `Blocked` undoes the command's writes and messages. Keys that it found due
+/// stay deleted.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Error {
     /// An error reply. The text starts with a code such as `ERR`.
@@ -14,7 +15,8 @@ pub(crate) enum Error {
     TooLarge,
     /// The item is being read, and wants to write.
     NeedsWrite,
-    /// See [`Context::block`](crate::context::Context::block).
+    /// See [`Context::block`](crate::context::Context::block). Earlier writes stay, such as the
+    /// consumer that `XREADGROUP` has created.
     Blocked(Box<Wait>),
 }
 

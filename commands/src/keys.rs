@@ -309,11 +309,5 @@ fn frequency(_: &Value) -> Result {
 }
 
 fn help(_: &mut Context, _: &[&[u8]]) -> Result {
-    let mut lines = vec!["OBJECT <subcommand> [<arg> ...]. Subcommands are:".to_string()];
-    for spec in OBJECT {
-        let name = spec.name()["object|".len()..].to_uppercase();
-        lines.push(format!("{name} {}", spec.syntax()).trim_end().into());
-        lines.push(format!("    {}", spec.summary()));
-    }
-    Ok(Reply::Array(lines.into_iter().map(|line| Reply::Simple(line.into())).collect()))
+    Ok(crate::spec::help("OBJECT", OBJECT))
 }

@@ -24,6 +24,7 @@
 //! | `d`, deadline (8), main row's key | empty; the keys in the order of their deadlines |
 //! | `e`, object number, suffix | an element; each type's module gives its suffixes and values |
 //! | `g`, object number | a collection with element rows that remain to be deleted: see below |
+//! | `g`, object number, prefix | empty; its elements with that prefix remain to be deleted |
 //! | `n` | the flags of keyspace notifications (2); absent if there are none |
 //! | `w`, bucket (2) | empty; rewritten when a key of that hash bucket is deleted, for `WATCH` |
 //!

@@ -165,8 +165,8 @@ fn delete_garbage(context: &mut Context) -> Result<bool> {
     let slice = Slice::start(context, SLICE_WORK / 2);
     let mut garbage = Cursor::prefixed(Table::Parts, &[GARBAGE]);
     while let Some((marker, kept)) = garbage.next(&mut context.buffer)? {
-        let object: Object = marker[1..].try_into().map_err(|_| Error::CORRUPT)?;
-        for mut elements in dead_elements(&object, &kept)? {
+        let (object, prefix) = marker[1..].split_first_chunk().ok_or(Error::CORRUPT)?;
+        for mut elements in dead_elements(object, prefix, &kept)? {
             while let Some((row_key, _)) = elements.next(&mut context.buffer)? {
                 context.buffer.write(Table::Parts, &row_key, None)?;
                 if slice.is_full(context) {
@@ -182,11 +182,11 @@ fn delete_garbage(context: &mut Context) -> Result<bool> {
     Ok(false)
 }
 
-/// The element rows that a garbage row with the value `kept` gives up.
-fn dead_elements(object: &Object, kept: &[u8]) -> Result<Vec<Cursor>> {
+/// The element rows that a garbage row with this prefix and the value `kept` gives up.
+fn dead_elements(object: &Object, prefix: &[u8], kept: &[u8]) -> Result<Vec<Cursor>> {
     let row = |suffix: &[u8]| Bytes::from(element_row(object, suffix));
     if kept.is_empty() {
-        return Ok(vec![Cursor::prefixed(Table::Parts, &row(&[]))]);
+        return Ok(vec![Cursor::prefixed(Table::Parts, &row(prefix))]);
     }
     let (from, to) = kept_range(kept)?;
     let range = |from, to| Cursor::new(Table::Parts, Bound::Included(from), to, Order::Ascending);

@@ -3,6 +3,7 @@
 use crate::args::{is, parse_integer, shown};
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::reply::Reply;
 use std::ops::Range;
 
 /// Executes a command. The first word is its name, and the number of words fits its arity.
@@ -245,6 +246,17 @@ impl Spec {
 pub(crate) fn counted_keys(words: &[&[u8]], at: usize) -> Range<usize> {
     let count = words.get(at).and_then(|word| usize::try_from(parse_integer(word)?).ok());
     count.filter(|count| *count < words.len() - at).map_or(0..0, |count| at + 1..at + 1 + count)
+}
+
+/// The reply to the subcommand `HELP` of the command `name`, which is in upper case.
+pub(crate) fn help(name: &str, subcommands: &[Spec]) -> Reply {
+    let mut lines = vec![format!("{name} <subcommand> [<arg> ...]. Subcommands are:")];
+    for spec in subcommands {
+        let subcommand = spec.name()[name.len() + 1..].to_uppercase();
+        lines.push(format!("{subcommand} {}", spec.syntax()).trim_end().into());
+        lines.push(format!("    {}", spec.summary()));
+    }
+    Reply::Array(lines.into_iter().map(|line| Reply::Simple(line.into())).collect())
 }
 
 /// `bit` if `flags` contain `flag`, and otherwise 0.

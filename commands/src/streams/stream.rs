@@ -1,0 +1,271 @@
+//! A stream's entries as rows. The parent module has the layout.
+
+use super::id::Id;
+use crate::codec::{Reader, put_list};
+use crate::collection::{Collection, Element, Walk};
+use crate::context::Context;
+use crate::error::{Error, Result};
+use crate::layout::Kind;
+use crate::notify::Class;
+use crate::reply::Reply;
+use crate::rows::Bytes;
+use crate::rows::Order::{self, Ascending, Descending};
+use std::ops::Bound::Included;
+
+const ENTRIES: u8 = b'e';
+const HEADS: u8 = 0;
+const PIECES: u8 = 1;
+
+const INLINE: u8 = 0;
+const IN_PIECES: u8 = 1;
+
+/// Longer fields are stored apart from the entry's head, so that trimming need not read them.
+const INLINE_BYTES: usize = 1024;
+const PIECE_BYTES: usize = 1 << 20;
+
+/// The largest [`size`] of an entry. Any entry must fit in the reply of a command that writes.
+const ENTRY_BYTES: usize = 5 << 20;
+
+/// A bound on the bytes that fields and values take in a reply.
+fn size(words: &[&[u8]]) -> usize {
+    words.iter().map(|word| word.len() + 16).sum()
+}
+
+/// An entry's head row. Its fields are read only on demand.
+pub(super) struct Entry {
+    pub id: Id,
+    head: Bytes,
+}
+
+impl Entry {
+    fn decode(row: Element) -> Result<Entry> {
+        Ok(Entry { id: Id::ending(row.suffix())?, head: row.value })
+    }
+
+    /// The number of rows that hold its fields, if its head does not.
+    fn pieces(&self) -> Result<u32> {
+        match self.head.split_first() {
+            Some((&INLINE, _)) => Ok(0),
+            Some((&IN_PIECES, count)) => Reader(count).u32().ok_or(Error::CORRUPT),
+            _ => Err(Error::CORRUPT),
+        }
+    }
+}
+
+pub(super) struct Entries(Walk);
+
+impl Entries {
+    pub fn next(&mut self, context: &mut Context) -> Result<Option<Entry>> {
+        self.0.next(context)?.map(Entry::decode).transpose()
+    }
+}
+
+/// A copy of a stream's main row. Changes take effect with [`Stream::save`].
+pub(super) struct Stream {
+    pub rows: Collection,
+    /// The ID of the first entry, or 0-0 if there is none.
+    pub first: Id,
+    /// The ID that the next entry must exceed.
+    pub last: Id,
+    /// The greatest ID that `XDEL` has deleted.
+    pub max_deleted: Id,
+    /// The number of entries that were ever added.
+    pub added: u64,
+    generation: u32,
+}
+
+impl Stream {
+    /// The stream at `key`, or `WRONGTYPE` for a key of another type.
+    pub fn open(context: &mut Context, key: &[u8]) -> Result<Option<Stream>> {
+        let Some(rows) = context.collection(key, Kind::Stream)? else { return Ok(None) };
+        let decode = |rows: Collection| {
+            let reader = &mut Reader(&rows.extra);
+            let (first, last) = (Id::read(reader)?, Id::read(reader)?);
+            let (max_deleted, added, generation) =
+                (Id::read(reader)?, reader.u64()?, reader.u32()?);
+            Some(Stream { rows, first, last, max_deleted, added, generation })
+        };
+        decode(rows).map(Some).ok_or(Error::CORRUPT)
+    }
+
+    pub fn new(context: &mut Context, key: &[u8]) -> Result<Stream> {
+        let rows = context.new_collection(key, Kind::Stream)?;
+        let [first, last, max_deleted] = [Id::ZERO; 3];
+        Ok(Stream { rows, first, last, max_deleted, added: 0, generation: 0 })
+    }
+
+    pub fn len(&self) -> u64 {
+        self.rows.len
+    }
+
+    /// Writes the main row, which wakes blocked readers and aborts `WATCH`.
+    pub fn save(&mut self, context: &mut Context) -> Result<()> {
+        let ids = [self.first, self.last, self.max_deleted].map(Id::bytes);
+        let (added, generation) = (self.added.to_be_bytes(), self.generation.to_be_bytes());
+        self.rows.extra = [ids.as_flattened(), &added, &generation].concat();
+        context.save(&self.rows)
+    }
+
+    pub fn notify(&self, context: &mut Context, event: &str) -> Result<()> {
+        context.notify(Class::Stream, event, &self.rows.key)
+    }
+
+    fn prefix(&self) -> Vec<u8> {
+        [&[ENTRIES][..], &self.generation.to_be_bytes()].concat()
+    }
+
+    fn head_row(&self, id: Id) -> Vec<u8> {
+        [&self.prefix()[..], &[HEADS], &id.bytes()].concat()
+    }
+
+    fn piece_row(&self, id: Id, number: u32) -> Vec<u8> {
+        [&self.prefix()[..], &[PIECES], &id.bytes(), &number.to_be_bytes()].concat()
+    }
+
+    /// The entries from `start` to `end`, of which the caller expects to take `expected`.
+    pub fn walk(&self, start: Id, end: Id, order: Order, expected: u64) -> Entries {
+        let (start, end) = (self.head_row(start), self.head_row(end));
+        let walk = self.rows.walk(Included(&start), Included(&end), order);
+        Entries(walk.expecting(expected.try_into().unwrap_or(usize::MAX)))
+    }
+
+    /// The first entry in this order.
+    pub fn end(&self, context: &mut Context, order: Order) -> Result<Option<Entry>> {
+        self.walk(self.first, Id::MAX, order, 1).next(context)
+    }
+
+    pub fn entry(&self, context: &mut Context, id: Id) -> Result<Option<Entry>> {
+        Ok(context.element(&self.rows, &self.head_row(id))?.map(|head| Entry { id, head }))
+    }
+
+    /// An entry's ID and fields as a reply, and their [`size`].
+    pub fn show(&self, context: &mut Context, entry: &Entry) -> Result<(Reply, usize)> {
+        let mut joined = Vec::new();
+        for number in 0..entry.pieces()? {
+            let piece = context.element(&self.rows, &self.piece_row(entry.id, number))?;
+            joined.extend_from_slice(&piece.ok_or(Error::CORRUPT)?);
+        }
+        let encoded = if joined.is_empty() { &entry.head[1..] } else { &joined };
+        let words = Reader(encoded).list().ok_or(Error::CORRUPT)?;
+        context.spend(words.len() / 8)?;
+        let bytes = size(&words);
+        Ok((Reply::Array(vec![entry.id.reply(), Reply::bulks(words)]), bytes))
+    }
+
+    /// The first `count` entries of a range, as a reply.
+    pub fn range(
+        &self,
+        context: &mut Context,
+        range: (Id, Id),
+        order: Order,
+        count: u64,
+    ) -> Result {
+        let (mut walk, mut shown) = (self.walk(range.0, range.1, order, count), Vec::new());
+        while (shown.len() as u64) < count
+            && let Some(entry) = walk.next(context)?
+        {
+            shown.push(self.show(context, &entry)?.0);
+        }
+        Ok(Reply::Array(shown))
+    }
+
+    /// Adds an entry whose ID is greater than `last`.
+    pub fn append(&mut self, context: &mut Context, id: Id, words: &[&[u8]]) -> Result<()> {
+        if size(words) > ENTRY_BYTES {
+            return Err(Error::too_long("stream entry", size(words), ENTRY_BYTES));
+        }
+        let mut head = vec![INLINE];
+        put_list(&mut head, words);
+        if head.len() > INLINE_BYTES {
+            let pieces = head[1..].chunks(PIECE_BYTES);
+            let count = pieces.len() as u32;
+            for (number, piece) in (0..).zip(pieces) {
+                context.put_element(&self.rows, &self.piece_row(id, number), piece)?;
+            }
+            head = [&[IN_PIECES][..], &count.to_be_bytes()].concat();
+        }
+        context.put_element(&self.rows, &self.head_row(id), head)?;
+        if self.len() == 0 {
+            self.first = id;
+        }
+        (self.rows.len, self.added, self.last) = (self.len() + 1, self.added.saturating_add(1), id);
+        Ok(())
+    }
+
+    /// Deletes an entry. The caller keeps `first` up to date.
+    pub fn delete(&mut self, context: &mut Context, entry: &Entry) -> Result<()> {
+        for number in 0..entry.pieces()? {
+            context.delete_element(&self.rows, &self.piece_row(entry.id, number))?;
+        }
+        self.rows.len -= 1;
+        context.delete_element(&self.rows, &self.head_row(entry.id))
+    }
+
+    /// Copies these entries, newest first, to the next generation, and leaves all others to sweeps.
+    pub fn keep_only(&mut self, context: &mut Context, kept: &[Entry]) -> Result<()> {
+        let old = self.prefix();
+        self.generation = self.generation.wrapping_add(1);
+        for entry in kept {
+            context.put_element(&self.rows, &self.head_row(entry.id), entry.head.clone())?;
+            for number in 0..entry.pieces()? {
+                let row = self.piece_row(entry.id, number);
+                let piece = context.element(&self.rows, &[&old, &row[old.len()..]].concat())?;
+                context.put_element(&self.rows, &row, piece.ok_or(Error::CORRUPT)?)?;
+            }
+        }
+        (self.rows.len, self.first) = (kept.len() as u64, kept.last().map_or(Id::ZERO, |it| it.id));
+        context.drop_prefix(&self.rows, &old)
+    }
+
+    /// Whether an entry from `id` on may have been deleted by `XDEL`.
+    pub fn has_gap_from(&self, id: Id) -> bool {
+        self.max_deleted != Id::ZERO && self.max_deleted >= id
+    }
+
+    /// The number of entries that were added up to `id`, if the counters of a stream that is not
+    /// empty tell it.
+    pub fn added_until(&self, id: Id) -> Option<i64> {
+        let (added, len) = (self.added as i64, self.len() as i64);
+        if id == self.last {
+            return Some(added);
+        }
+        let is_gapless = self.max_deleted == Id::ZERO || self.max_deleted < self.first;
+        (is_gapless && id < self.last && id <= self.first)
+            .then(|| added.wrapping_sub(len).wrapping_add((id == self.first).into()))
+    }
+
+    /// The ID of the last entry.
+    pub fn top(&self, context: &mut Context) -> Result<Option<Id>> {
+        Ok(self.end(context, Descending)?.map(|entry| entry.id))
+    }
+
+    /// Sets `first` after entries were deleted.
+    pub fn find_first(&mut self, context: &mut Context) -> Result<()> {
+        self.first = self.end(context, Ascending)?.map_or(Id::ZERO, |entry| entry.id);
+        Ok(())
+    }
+}
+
+/// The most entries that one command hands out, where the client can ask for the rest.
+pub(super) const PAGE_ENTRIES: u64 = 10_000;
+const PAGE_BYTES: usize = 3 << 20;
+
+/// What is left of the bounds of such a command. It stops early instead of failing, so that no
+/// backlog is too long to be consumed.
+#[derive(Default)]
+pub(super) struct Page {
+    entries: u64,
+    bytes: usize,
+}
+
+impl Page {
+    /// Takes an entry of this size, if it fits. The first one always does.
+    pub fn admit(&mut self, bytes: usize) -> bool {
+        let fits =
+            self.entries == 0 || (self.entries < PAGE_ENTRIES && self.bytes + bytes <= PAGE_BYTES);
+        if fits {
+            (self.entries, self.bytes) = (self.entries + 1, self.bytes + bytes);
+        }
+        fits
+    }
+}

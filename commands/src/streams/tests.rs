@@ -1,0 +1,186 @@
+//! What a comparison with Redis on short streams cannot show.
+
+use crate::testing::{Store, show, split};
+use crate::{RunWriter, read};
+
+/// A store whose key `s` has the entries 1-0, 2-0, ... and the group `g`.
+fn numbered(entries: u64) -> Store {
+    let mut store = Store::new();
+    store.run("XGROUP CREATE s g 0 MKSTREAM");
+    for start in (0..entries).step_by(500) {
+        store.execute(|run| {
+            for id in start + 1..=entries.min(start + 500) {
+                run.command(0, ["XADD", "s", &id.to_string(), "f", "v"], false, 0);
+            }
+        });
+    }
+    assert_eq!(store.run("XLEN s"), entries.to_string());
+    store
+}
+
+/// The answer of a member that is not the head, which may not write.
+fn try_read(store: &Store, line: &str) -> String {
+    let mut run = RunWriter::new(&store.header);
+    run.command(0, split(line), true, 0);
+    show(&read(run.as_bytes(), &store.rows, usize::MAX))
+}
+
+fn count_entries(reply: &str) -> usize {
+    reply.matches(r#"["f", "#).count()
+}
+
+#[test]
+fn a_command_costs_what_it_touches() {
+    let mut store = numbered(2000);
+    store.run("XREADGROUP GROUP g busy COUNT 1500 STREAMS s >");
+    for (line, reply) in [
+        ("XADD s MAXLEN 2000 2001 f v", r#""2001-0""#),
+        ("XTRIM s MINID 3", "1"),
+        ("XDEL s 3 1000", "2"),
+        ("XREVRANGE s + - COUNT 1", r#"[["2001-0", ["f", "v"]]]"#),
+        ("XREAD STREAMS s 2000", r#"[["s", [["2001-0", ["f", "v"]]]]]"#),
+        ("XREADGROUP GROUP g c COUNT 1 STREAMS s >", r#"[["s", [["1501-0", ["f", "v"]]]]]"#),
+        ("XREADGROUP GROUP g c STREAMS s 0", r#"[["s", [["1501-0", ["f", "v"]]]]]"#),
+        ("XPENDING s g - + 10 c", r#"[["1501-0", "c", 0, 2]]"#),
+        ("XPENDING s g", r#"[1501, "1-0", "1501-0", [["busy", "1500"], ["c", "1"]]]"#),
+        ("XAUTOCLAIM s g c 0 700 COUNT 1 JUSTID", r#"["701-0", ["700-0"], []]"#),
+        ("XACK s g 700", "1"),
+        ("XGROUP DELCONSUMER s g c", "1"),
+    ] {
+        let rows = store.rows_read(line);
+        assert!(rows <= 12, "{line} reads {rows} rows");
+        assert_eq!(store.run(line), reply, "{line}");
+    }
+    assert!(store.rows_read("XGROUP DESTROY s g") < 60);
+    store.check(&[
+        ("XGROUP DESTROY s g", "1"),
+        ("XGROUP CREATE s g 0", "OK"),
+        ("XPENDING s g", "[0, nil, nil, nil-array]"),
+        ("COPY s copy", "1"),
+    ]);
+    // Each has its entries, its counters and its new group.
+    assert_eq!(store.element_rows(), 2 * (1997 + 2));
+    store.run("DEL s copy");
+    assert_eq!(store.element_rows(), 0);
+}
+
+#[test]
+fn a_long_backlog_is_consumed_and_trimmed_in_bounded_steps() {
+    let mut store = numbered(21_000);
+    assert_eq!(count_entries(&store.run("XREAD STREAMS s 0")), 10_000);
+    let value = "v".repeat(2000);
+    store.run(&format!("XADD s 21001 f {value}"));
+    store.check(&[
+        ("XTRIM s MAXLEN ~ 2 LIMIT 5", "5"),
+        ("XTRIM s MAXLEN ~ 2", "10000"),
+        ("XTRIM s MINID 21000", "10994"),
+        ("XRANGE s - +", &format!(r#"[["21000-0", ["f", "v"]], ["21001-0", ["f", "{value}"]]]"#)),
+    ]);
+    assert!(store.elements().len() > 10_000, "the exact trim leaves its rows to sweeps");
+    assert_eq!(store.element_rows(), 3 + 2);
+    assert_eq!(store.run("XTRIM s MAXLEN 0"), "2");
+    assert_eq!(store.element_rows(), 2);
+}
+
+#[test]
+fn large_entries_come_whole_and_one_at_a_time() {
+    let (mut store, value) = (numbered(0), "v".repeat(1 << 20));
+    for id in ["1", "2"] {
+        store.run_words(&["XADD", "s", id, "f", &value, "g", &value]);
+    }
+    let entry = |id| format!(r#"[["{id}-0", ["f", "{value}", "g", "{value}"]]]"#);
+    for id in [1, 2] {
+        assert!(
+            store.run("XREADGROUP GROUP g c STREAMS s >") == format!(r#"[["s", {}]]"#, entry(id))
+        );
+    }
+    assert!(store.run("XAUTOCLAIM s g c 0 0") == format!(r#"["2-0", {}, []]"#, entry(1)));
+    let refused = store.run_words(&[&["XADD", "s", "*"][..], &[&value[..]; 6]].concat());
+    assert!(refused.starts_with("-ERR stream entry of 6291552 bytes"), "{refused}");
+    store.check(&[("XDEL s 1", "1"), ("XTRIM s MAXLEN 0", "1"), ("XGROUP DESTROY s g", "1")]);
+    assert_eq!(store.element_rows(), 1);
+}
+
+#[test]
+fn long_names_with_a_common_prefix_stay_apart_and_in_order() {
+    let mut store = numbered(4);
+    let names = ["a", "b", "c", "d"].map(|last| "n".repeat(600) + last);
+    for name in names.iter().rev() {
+        assert_eq!(store.run(&format!("XGROUP CREATE s {name} 0")), "OK");
+        store.run(&format!("XREADGROUP GROUP g {name} COUNT 1 STREAMS s >"));
+    }
+    for line in ["XINFO GROUPS s", "XINFO CONSUMERS s g", "XPENDING s g"] {
+        let reply = store.run(line);
+        let listed: Vec<_> = reply.split('"').filter(|word| word.len() > 600).collect();
+        assert_eq!(listed, names, "{line}");
+    }
+}
+
+#[test]
+fn a_blocked_read_goes_on_from_the_id_that_was_last() {
+    numbered(7).check(&[
+        (
+            "XREAD BLOCK 50 STREAMS s t $ $",
+            "blocked 50 ms on s t as XREAD BLOCK 50 STREAMS s t 7-0 0-0",
+        ),
+        ("XREAD BLOCK 0 STREAMS s 7", "blocked 0 ms on s"),
+        ("XREAD STREAMS s $", "nil-array"),
+    ]);
+}
+
+#[test]
+fn an_idle_worker_writes_only_to_create_its_consumer() {
+    let (mut store, line) = (numbered(0), "XREADGROUP GROUP g c BLOCK 0 STREAMS s >");
+    assert_eq!(try_read(&store, line), "NeedsWrite");
+    store.check(&[(line, "blocked 0 ms on s"), ("XGROUP CREATECONSUMER s g c", "0")]);
+    store.advance(1000);
+    assert_eq!(try_read(&store, line), "blocked 0 ms on s");
+    store.check(&[("XADD s 1 f v", r#""1-0""#), ("XDEL s 1", "1")]);
+    assert_eq!(try_read(&store, line), "blocked 0 ms on s");
+    store.run("XADD s 2 f v");
+    assert_eq!(try_read(&store, line), "NeedsWrite");
+    assert_eq!(count_entries(&store.run(line)), 1);
+    store.run("XGROUP DESTROY s g");
+    assert!(try_read(&store, line).starts_with("-NOGROUP"));
+}
+
+#[test]
+fn idle_times_follow_the_clock_and_stand_still_without_one() {
+    let mut store = numbered(0);
+    store.check(&[("XADD s * f v", r#""1000000-0""#), ("XADD s * f v", r#""1000000-1""#)]);
+    store.run("XREADGROUP GROUP g a COUNT 1 STREAMS s >");
+    store.advance(-5);
+    store.check(&[("XADD s * f v", r#""1000000-2""#)]);
+    store.advance(104);
+    store.check(&[
+        ("XPENDING s g - + 9", r#"[["1000000-0", "a", 99, 1]]"#),
+        ("XCLAIM s g b 100 1000000-0 JUSTID", "[]"),
+        ("XCLAIM s g b 99 1000000-0 JUSTID IDLE 7", r#"["1000000-0"]"#),
+        ("XPENDING s g IDLE 7 - + 9", r#"[["1000000-0", "b", 7, 1]]"#),
+    ]);
+    store.header.now = None;
+    store.check(&[
+        ("XADD s * f v", r#""1000000-3""#),
+        ("XAUTOCLAIM s g a 1 0", r#"["0-0", [], []]"#),
+    ]);
+    assert_eq!(count_entries(&store.run("XREADGROUP GROUP g a STREAMS s >")), 3);
+}
+
+#[test]
+fn rows_are_as_documented() {
+    let mut store = numbered(1);
+    store.run("XREADGROUP GROUP g c STREAMS s >");
+    let (one, time) = (&1_u64.to_be_bytes()[..], &1_000_000_u64.to_be_bytes()[..]);
+    let id = &[one, &[0; 8]].concat()[..];
+    let row = |suffix: &[&[u8]], value: &[&[u8]]| (suffix.concat(), value.concat());
+    let rows = [
+        row(&[b"e\0\0\0\0\0", id], &[b"\0\0\0\0\x02\0\0\0\x01f\0\0\0\x01v"]),
+        row(&[b"gg"], &[one, one, one, one, one, id, b"g"]),
+        row(&[b"n"], &[one, one]),
+        row(&[b"r", one, b"c", one], &[time, time, one, b"c"]),
+        row(&[b"r", one, b"nc"], &[one]),
+        row(&[b"r", one, b"p", id], &[one, time, one]),
+        row(&[b"r", one, b"q", one, id], &[]),
+    ];
+    assert_eq!(store.elements(), rows);
+}

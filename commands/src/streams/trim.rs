@@ -1,0 +1,140 @@
+//! The options that `XADD` and `XTRIM` share, and trimming.
+
+use super::id::{Id, NewId};
+use super::stream::{Entry, Stream};
+use crate::args::{integer, is};
+use crate::context::Context;
+use crate::error::{Error, Result};
+use crate::rows::Order::{Ascending, Descending};
+
+/// The most entries that `~` trims at a time, which is also Redis's default.
+const SLICE: u64 = 10_000;
+
+/// An exact trim of more entries than this copies those that stay instead, if they are fewer.
+const MANY: u64 = 10_000;
+
+#[derive(Clone, Copy)]
+enum Threshold {
+    MaxLen(u64),
+    MinId(Id),
+}
+
+impl Threshold {
+    /// Whether an entry stays that has `newer` entries after it.
+    fn keeps(self, entry: &Entry, newer: u64) -> bool {
+        match self {
+            Threshold::MaxLen(len) => newer < len,
+            Threshold::MinId(id) => entry.id >= id,
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Options<'a> {
+    threshold: Option<Threshold>,
+    is_approximate: bool,
+    limit: Option<u64>,
+    pub no_mkstream: bool,
+    /// The ID of `XADD`, and the words after it.
+    pub entry: Option<(NewId, &'a [&'a [u8]])>,
+}
+
+fn not_negative(word: &[u8], name: &str) -> Result<u64> {
+    let number = integer(word)?.try_into();
+    number.map_err(|_| Error::new(format!("ERR The {name} argument must be >= 0.")))
+}
+
+fn syntax(why: &str) -> Error {
+    Error::new(format!("ERR syntax error, {why}"))
+}
+
+impl<'a> Options<'a> {
+    /// `words` follow the key.
+    pub fn parse(mut words: &'a [&'a [u8]], is_add: bool) -> Result<Self> {
+        let mut options = Options::default();
+        while let [word, rest @ ..] = words {
+            words = match rest {
+                [_, ..] if is(word, "maxlen") || is(word, "minid") => {
+                    options.threshold(word, rest)?
+                }
+                [limit, rest @ ..] if is(word, "limit") => {
+                    options.limit = Some(not_negative(limit, "LIMIT")?);
+                    rest
+                }
+                _ if !is_add => return Err(Error::SYNTAX),
+                _ if is(word, "nomkstream") => {
+                    options.no_mkstream = true;
+                    rest
+                }
+                _ => {
+                    options.entry = Some((NewId::parse(word)?, rest));
+                    break;
+                }
+            };
+        }
+        match (options.threshold, options.limit) {
+            (None, Some(1..)) => {
+                Err(syntax("LIMIT cannot be used without specifying a trimming strategy"))
+            }
+            (None, _) if !is_add => Err(syntax("XTRIM must be called with a trimming strategy")),
+            (_, Some(_)) if !options.is_approximate => {
+                Err(syntax("LIMIT cannot be used without the special ~ option"))
+            }
+            _ => Ok(options),
+        }
+    }
+
+    /// Parses what follows `MAXLEN` or `MINID`, and returns the rest.
+    fn threshold(&mut self, name: &[u8], mut words: &'a [&'a [u8]]) -> Result<&'a [&'a [u8]]> {
+        if self.threshold.is_some() {
+            return Err(syntax("MAXLEN and MINID options at the same time are not compatible"));
+        }
+        if let [sign @ (b"~" | b"="), _, ..] = words {
+            (self.is_approximate, words) = (sign == b"~", &words[1..]);
+        }
+        self.threshold = Some(if is(name, "maxlen") {
+            Threshold::MaxLen(not_negative(words[0], "MAXLEN")?)
+        } else {
+            Threshold::MinId(Id::parse(words[0])?)
+        });
+        Ok(&words[1..])
+    }
+
+    /// Removes the oldest entries, and returns their number. The caller saves the stream.
+    pub fn trim(&self, context: &mut Context, stream: &mut Stream) -> Result<u64> {
+        let len = stream.len();
+        let (threshold, expected) = match self.threshold {
+            Some(it @ Threshold::MaxLen(most)) if len > most => (it, len - most + 1),
+            Some(it @ Threshold::MinId(least)) if len > 0 && stream.first < least => (it, 2),
+            _ => return Ok(0),
+        };
+        let limit = match self.limit {
+            _ if !self.is_approximate => u64::MAX,
+            Some(limit @ 1..) => limit.min(SLICE),
+            _ => SLICE,
+        };
+        let mut oldest = stream.walk(stream.first, Id::MAX, Ascending, expected);
+        let mut newest = stream.walk(stream.first, Id::MAX, Descending, len);
+        let (mut removed, mut kept, mut first) = (Vec::new(), Vec::new(), Id::ZERO);
+        while let Some(entry) = oldest.next(context)? {
+            let count = removed.len() as u64;
+            if count == limit || threshold.keeps(&entry, len - 1 - count) {
+                first = entry.id;
+                break;
+            }
+            removed.push(entry);
+            if count >= MANY {
+                match newest.next(context)? {
+                    Some(entry) if threshold.keeps(&entry, kept.len() as u64) => kept.push(entry),
+                    _ => {
+                        stream.keep_only(context, &kept)?;
+                        return Ok(len - stream.len());
+                    }
+                }
+            }
+        }
+        removed.iter().try_for_each(|entry| stream.delete(context, entry))?;
+        stream.first = first;
+        Ok(len - stream.len())
+    }
+}
