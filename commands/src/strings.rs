@@ -21,10 +21,15 @@ const fn row(name: &'static str, arity: i32, flags: &'static str, handler: Handl
 }
 
 pub(crate) static COMMANDS: &[Spec] = &[
-    row("get", 2, READ, |context, words| Ok(Reply::bulk_or_nil(context.string(words[1])?)))
-        .doc("1.0.0", "key", "Returns the value of a key."),
+    row("get", 2, READ, |context, words| Ok(Reply::bulk_or_nil(context.string(words[1])?))).doc(
+        "1.0.0",
+        "key",
+        "Returns the value of a key.",
+    ),
     row("set", -3, "write denyoom", set)
-        .also_reads_if(|words| words.len() > 3 && Options::parse(&words[3..]).is_ok_and(|it| it.get))
+        .also_reads_if(|words| {
+            words.len() > 3 && Options::parse(&words[3..]).is_ok_and(|it| it.get)
+        })
         .doc(
             "1.0.0",
             "key value [NX|XX|IFEQ comparison-value] [GET] [EX seconds|PX milliseconds|\
@@ -44,46 +49,75 @@ pub(crate) static COMMANDS: &[Spec] = &[
         "key milliseconds value",
         "Writes a value that expires after a number of milliseconds.",
     ),
-    row("getset", 3, GROW, getset)
-        .also_reads()
-        .doc("1.0.0", "key value", "Writes a value and returns the previous one."),
-    row("getdel", 2, "write fast", getdel)
-        .also_reads()
-        .doc("6.2.0", "key", "Deletes a string and returns its value."),
+    row("getset", 3, GROW, getset).also_reads().doc(
+        "1.0.0",
+        "key value",
+        "Writes a value and returns the previous one.",
+    ),
+    row("getdel", 2, "write fast", getdel).also_reads().doc(
+        "6.2.0",
+        "key",
+        "Deletes a string and returns its value.",
+    ),
     row("getex", -2, "write fast", getex).also_reads().doc(
         "6.2.0",
-        "key [EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds|PERSIST]",
+        "key [EX seconds|PX milliseconds|EXAT unix-time-seconds|\
+         PXAT unix-time-milliseconds|PERSIST]",
         "Returns the value of a key, and changes its deadline.",
     ),
-    row("mget", -2, READ, mget)
-        .keys_at(1, -1, 1)
-        .doc("1.0.0", "key [key ...]", "Returns the values of several keys."),
-    row("mset", -3, "write denyoom", mset)
-        .keys_at(1, -1, 2)
-        .doc("1.0.1", "key value [key value ...]", "Writes several keys."),
-    row("msetnx", -3, "write denyoom", msetnx)
-        .keys_at(1, -1, 2)
-        .doc("1.0.1", "key value [key value ...]", "Writes several keys if all of them are absent."),
+    row("mget", -2, READ, mget).keys_at(1, -1, 1).doc(
+        "1.0.0",
+        "key [key ...]",
+        "Returns the values of several keys.",
+    ),
+    row("mset", -3, "write denyoom", mset).keys_at(1, -1, 2).doc(
+        "1.0.1",
+        "key value [key value ...]",
+        "Writes several keys.",
+    ),
+    row("msetnx", -3, "write denyoom", msetnx).keys_at(1, -1, 2).doc(
+        "1.0.1",
+        "key value [key value ...]",
+        "Writes several keys if all of them are absent.",
+    ),
     row("strlen", 2, READ, strlen).doc("2.2.0", "key", "Returns the length of a value."),
     row("append", 3, GROW, append).doc("2.0.0", "key value", "Adds bytes to the end of a value."),
-    row("getrange", 4, "readonly", getrange)
-        .doc("2.4.0", "key start end", "Returns a part of a value."),
+    row("getrange", 4, "readonly", getrange).doc(
+        "2.4.0",
+        "key start end",
+        "Returns a part of a value.",
+    ),
     row("substr", 4, "readonly", getrange).doc("1.0.0", "key start end", "The same as GETRANGE."),
     row("setrange", 4, "write denyoom", setrange).doc(
         "2.2.0",
         "key offset value",
         "Overwrites a part of a value, and pads it with zero bytes if it is too short.",
     ),
-    row("incr", 2, GROW, |context, words| add(context, words[1], 1))
-        .doc("1.0.0", "key", "Adds 1 to a number; an absent key counts as 0."),
-    row("decr", 2, GROW, |context, words| add(context, words[1], -1))
-        .doc("1.0.0", "key", "Subtracts 1 from a number; an absent key counts as 0."),
-    row("incrby", 3, GROW, |context, words| add(context, words[1], integer(words[2])?))
-        .doc("1.0.0", "key increment", "Adds to a number; an absent key counts as 0."),
-    row("decrby", 3, GROW, decrby)
-        .doc("1.0.0", "key decrement", "Subtracts from a number; an absent key counts as 0."),
-    row("incrbyfloat", 3, GROW, incrbyfloat)
-        .doc("2.6.0", "key increment", "Adds to a floating-point number; an absent key counts as 0."),
+    row("incr", 2, GROW, |context, words| add(context, words[1], 1)).doc(
+        "1.0.0",
+        "key",
+        "Adds 1 to a number; an absent key counts as 0.",
+    ),
+    row("decr", 2, GROW, |context, words| add(context, words[1], -1)).doc(
+        "1.0.0",
+        "key",
+        "Subtracts 1 from a number; an absent key counts as 0.",
+    ),
+    row("incrby", 3, GROW, |context, words| add(context, words[1], integer(words[2])?)).doc(
+        "1.0.0",
+        "key increment",
+        "Adds to a number; an absent key counts as 0.",
+    ),
+    row("decrby", 3, GROW, decrby).doc(
+        "1.0.0",
+        "key decrement",
+        "Subtracts from a number; an absent key counts as 0.",
+    ),
+    row("incrbyfloat", 3, GROW, incrbyfloat).doc(
+        "2.6.0",
+        "key increment",
+        "Adds to a floating-point number; an absent key counts as 0.",
+    ),
     row("lcs", -3, "readonly", lcs::lcs)
         .keys_at(1, 2, 1)
         .doc(

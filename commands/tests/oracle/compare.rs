@@ -1,0 +1,91 @@
+//! Removes from two replies what may rightly differ.
+
+use crate::value::Value;
+
+/// Commands whose reply is a random choice, each with a command that lists the candidates.
+pub const RANDOM: &[(&str, &str)] = &[
+    ("spop", "SMEMBERS key"),
+    ("srandmember", "SMEMBERS key"),
+    ("hrandfield", "HGETALL key"),
+    ("zrandmember", "ZRANGE key 0 -1 WITHSCORES"),
+    ("randomkey", "KEYS *"),
+];
+
+/// Fields of `XINFO` that hold times, or describe Redis's own data structure.
+const UNSTABLE: &str = "radix-tree-keys radix-tree-nodes idle inactive seen-time active-time";
+
+/// Prepares the replies to the command `name` for comparison. A time to live or a deadline may
+/// differ by `slack_ms`.
+pub fn normalize(name: &str, ours: &mut Value, theirs: &mut Value, slack_ms: i64) {
+    let slack = match name {
+        "pttl" | "pexpiretime" => slack_ms,
+        "ttl" | "expiretime" => slack_ms / 1000 + 1,
+        _ => 0,
+    };
+    if let (Some(a @ 0..), Some(b @ 0..)) = (ours.integer(), theirs.integer())
+        && (a - b).abs() <= slack
+    {
+        *ours = theirs.clone();
+    }
+    for value in [ours, theirs] {
+        if let Value::Leaf(b'-', text) = value
+            && let Some(at) = text.windows(32).position(|part| part == [b'w'; 32])
+        {
+            // An error here quotes only the start of a long word.
+            text.truncate(at);
+        }
+        if name.starts_with('z') || name.starts_with("bz") {
+            unify_scores(value, name == "zscan");
+        }
+        match name {
+            "keys" | "smembers" | "sinter" | "sunion" | "sdiff" | "hkeys" | "hvals" => {
+                value.items().sort();
+            }
+            "hgetall" => sort_pairs(value),
+            "scan" | "sscan" => value.items().iter_mut().for_each(|page| page.items().sort()),
+            "hscan" | "zscan" => value.items().iter_mut().for_each(sort_pairs),
+            "time" => value.blank(),
+            "xpending" => blank_delivery_times(value),
+            _ if name.starts_with("xinfo") => blank_unstable(value),
+            _ => {}
+        }
+    }
+}
+
+/// Whether Redis keeps the sign of a zero, and how `ZSCAN` prints a score, depend on how it has
+/// encoded the sorted set.
+fn unify_scores(value: &mut Value, reprints: bool) {
+    if let Value::Leaf(_, text) = value
+        && let Some(score) = str::from_utf8(text).ok().and_then(|text| text.parse::<f64>().ok())
+        && (reprints || text == b"-0")
+    {
+        *text = (score + 0.0).to_string().into_bytes();
+    }
+    value.items().iter_mut().for_each(|item| unify_scores(item, reprints));
+}
+
+fn sort_pairs(value: &mut Value) {
+    value.items().as_chunks_mut::<2>().0.sort();
+}
+
+/// In each pending entry, the time is the last item but one.
+fn blank_delivery_times(entries: &mut Value) {
+    for entry in entries.items() {
+        if let [_, .., time @ Value::Leaf(b':', _), _] = entry.items() {
+            time.blank();
+        }
+    }
+}
+
+fn blank_unstable(value: &mut Value) {
+    for [name, field] in value.items().as_chunks_mut().0 {
+        let Value::Leaf(_, name) = name else { continue };
+        // -1 stands for "never".
+        if UNSTABLE.split(' ').any(|it| it.as_bytes() == name) && field.integer() != Some(-1) {
+            field.blank();
+        } else if name == b"pending" {
+            blank_delivery_times(field);
+        }
+    }
+    value.items().iter_mut().for_each(blank_unstable);
+}

@@ -1,0 +1,103 @@
+//! The crate, used as a node uses it.
+
+use crate::draw::Words;
+use crate::value::Value;
+use chainring_commands::limits::READ_REPLY_BYTES;
+use chainring_commands::{Answer, Answers, Header, MemoryRows, Message, Order, Rows, RunWriter};
+use chainring_commands::{Table, Version, execute, read};
+use std::ops::Bound::Unbounded;
+use std::time::SystemTime;
+
+#[derive(Default)]
+pub struct Ours {
+    pub rows: MemoryRows,
+    index: u64,
+    runs: u64,
+    pub resp3: bool,
+    pub db: u8,
+    pub scripts: Vec<Vec<u8>>,
+    watched: Vec<(u8, Vec<u8>, Version)>,
+    /// The channel and payload of each message.
+    pub messages: Vec<Vec<Vec<u8>>>,
+}
+
+impl Ours {
+    /// Tries a run as a read, and executes it if it needs a write.
+    fn run(&mut self, write: impl FnOnce(&mut RunWriter)) -> Vec<u8> {
+        let now = SystemTime::UNIX_EPOCH.elapsed().expect("a time").as_millis() as i64;
+        self.runs += 1;
+        let mut header = Header::default();
+        (header.now, header.resp3, header.seed) = (Some(now), self.resp3, self.runs);
+        let mut run = RunWriter::new(&header);
+        write(&mut run);
+        let answers = read(run.as_bytes(), &self.rows, READ_REPLY_BYTES);
+        if Answers::new(&answers).next() != Some(Answer::NeedsWrite) {
+            return answers;
+        }
+        self.index += 1;
+        let scripts: Vec<_> = self.scripts.iter().map(Vec::as_slice).collect();
+        let mut executed = execute(&[run.as_bytes()], &scripts, self.index, &self.rows);
+        self.rows.apply(self.index, &executed.writes);
+        assert_eq!(executed.keys, self.rows.keys());
+        for message in executed.messages.iter().map(|it| Message::decode(it).expect("a message")) {
+            self.messages.push(vec![message.channel.to_vec(), message.payload.to_vec()]);
+        }
+        executed.replies.remove(0)
+    }
+
+    /// The reply, or `None` if the command blocks.
+    fn reply(&mut self, write: impl FnOnce(&mut RunWriter)) -> Option<Value> {
+        match Answers::new(&self.run(write)).next().expect("an answer") {
+            Answer::Reply(mut bytes) => {
+                let value = Value::read(&mut bytes).expect("a reply");
+                assert!(bytes.is_empty(), "bytes follow {value:?}");
+                Some(value)
+            }
+            Answer::Blocked(_) => None,
+            other => Some(Value::Leaf(b'-', format!("{other:?}").into_bytes())),
+        }
+    }
+
+    /// The reply, or `None` if the command blocks.
+    pub fn try_command(&mut self, words: &[impl AsRef<[u8]>]) -> Option<Value> {
+        let db = self.db;
+        self.reply(|run| run.command(db, words, true, 0))
+    }
+
+    pub fn ask(&mut self, words: &[impl AsRef<[u8]>]) -> Value {
+        self.try_command(words).expect("it does not block")
+    }
+
+    pub fn watch(&mut self, key: &[u8]) {
+        let db = self.db;
+        let answers = self.run(|run| run.watch(db, [key]));
+        let Some(Answer::Watched(versions)) = Answers::new(&answers).next() else {
+            panic!("WATCH is refused")
+        };
+        self.watched.push((db, key.to_vec(), versions[0]));
+    }
+
+    pub fn exec(&mut self, steps: &[Words]) -> Value {
+        let (db, watched) = (self.db, std::mem::take(&mut self.watched));
+        let reply = self.reply(|run| {
+            run.exec(db, watched, steps.len());
+            steps.iter().for_each(|words| run.command(db, words, false, 0));
+        });
+        reply.expect("it does not block")
+    }
+
+    pub fn enable_notifications(&mut self) {
+        self.run(|run| run.notifications(Some(b"EAn")));
+    }
+
+    /// Deletes all keys, and returns the rows that are left although they belonged to one.
+    pub fn flush(&mut self) -> Vec<String> {
+        while self.rows.keys() > 0 {
+            self.run(|run| run.flush(None, None));
+        }
+        while self.reply(RunWriter::sweep).and_then(|more| more.integer()) == Some(1) {}
+        let rows = self.rows.scan(Table::Parts, Unbounded, Unbounded, Order::Ascending, usize::MAX);
+        let left = rows.iter().filter(|(key, _)| !b"nw".contains(&key[0]));
+        left.map(|(key, _)| key.escape_ascii().to_string()).collect()
+    }
+}
