@@ -82,25 +82,59 @@ impl SortedSet {
         context.put_element(&self.rows, &[&[FENCE], &fence[..]].concat(), block.size.to_be_bytes())
     }
 
-    /// Counts a member that has been linked into this slot.
-    pub(super) fn count_added(&mut self, context: &mut Context, slot: &[u8]) -> Result<()> {
-        let mut block = self.block(context, Included(slot))?;
-        block.size += 1;
-        // A block may be unsplittable, so not every insertion tries.
-        if block.size >= FULL
-            && block.size % (FULL / 2) == 0
-            && let Some(second) = self.second_half(context, &block)?
+    /// Brings the blocks up to date with `changes`. Each block is read and written once.
+    pub(super) fn recount(&mut self, context: &mut Context) -> Result<()> {
+        let mut changes = std::mem::take(&mut self.changes);
+        changes.sort_unstable();
+        while let Some((slot, _)) = changes.last() {
+            let mut block = self.block(context, Included(slot))?;
+            let fence = block.fence.as_deref().unwrap_or_default();
+            let first = changes.partition_point(|(slot, _)| &slot[..] < fence);
+            let change: i64 = changes.drain(first..).map(|(_, change)| change).sum();
+            let before = block.size;
+            block.size = before.checked_add_signed(change).ok_or(Error::CORRUPT)?;
+            // A block may be unsplittable, so not every insertion tries.
+            if block.size / (FULL / 2) > before / (FULL / 2) {
+                self.split(context, block)?;
+            } else if change != 0 {
+                self.join(context, block)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes a block, as several if it is full.
+    fn split(&mut self, context: &mut Context, mut block: Block) -> Result<()> {
+        while block.size >= FULL
+            && let Some(mut second) = self.second_part(context, &block)?
         {
             block.size -= second.size;
             self.fences += 1;
+            if second.size > block.size {
+                std::mem::swap(&mut block, &mut second);
+            }
             self.put_block(context, &second)?;
+        }
+        self.put_block(context, &block)
+    }
+
+    /// Writes a block, as a part of the one before it if it is sparse.
+    fn join(&mut self, context: &mut Context, mut block: Block) -> Result<()> {
+        if let Some(fence) = block.fence.as_deref().filter(|_| block.size < SPARSE) {
+            let mut joined = self.block(context, Excluded(fence))?;
+            joined.size += block.size;
+            if block.size == 0 || joined.size < FULL {
+                context.delete_element(&self.rows, &[&[FENCE], fence].concat())?;
+                self.fences -= 1;
+                block = joined;
+            }
         }
         self.put_block(context, &block)
     }
 
     /// The part to split off a block. A fence cannot stand among long members that share a slot,
     /// so this looks for a boundary between slots from either end.
-    fn second_half(&self, context: &mut Context, block: &Block) -> Result<Option<Block>> {
+    fn second_part(&self, context: &mut Context, block: &Block) -> Result<Option<Block>> {
         let end = self.end(context, block)?;
         for order in [Ascending, Descending] {
             let mut walk = self.walk(block.start()?, end.clone(), order, FULL);
@@ -118,22 +152,6 @@ impl SortedSet {
             }
         }
         Ok(None)
-    }
-
-    /// Counts a member that has been taken out of this slot.
-    pub(super) fn count_removed(&mut self, context: &mut Context, slot: &[u8]) -> Result<()> {
-        let mut block = self.block(context, Included(slot))?;
-        block.size = block.size.checked_sub(1).ok_or(Error::CORRUPT)?;
-        if let Some(fence) = block.fence.as_deref().filter(|_| block.size < SPARSE) {
-            let mut joined = self.block(context, Excluded(fence))?;
-            joined.size += block.size;
-            if block.size == 0 || joined.size < FULL {
-                context.delete_element(&self.rows, &[&[FENCE], fence].concat())?;
-                self.fences -= 1;
-                block = joined;
-            }
-        }
-        self.put_block(context, &block)
     }
 
     /// The number of members before a cut.

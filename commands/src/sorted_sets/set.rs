@@ -73,6 +73,8 @@ pub(super) struct SortedSet {
     pub fences: u64,
     /// The last number that was given to a node of the trie.
     pub nodes: u64,
+    /// The slots that have gained (1) or lost (-1) a member. Ranks are wrong until it is saved.
+    pub changes: Vec<(Vec<u8>, i64)>,
 }
 
 impl SortedSet {
@@ -84,13 +86,19 @@ impl SortedSet {
     pub fn decode(rows: Collection) -> Result<SortedSet> {
         let mut reader = Reader(&rows.extra);
         let mut number = || reader.u64().ok_or(Error::CORRUPT);
-        Ok(SortedSet { unfenced: number()?, fences: number()?, nodes: number()?, rows })
+        Ok(SortedSet {
+            unfenced: number()?,
+            fences: number()?,
+            nodes: number()?,
+            rows,
+            changes: Vec::new(),
+        })
     }
 
     /// An empty sorted set. Saving it replaces whatever `key` holds.
     pub fn new(context: &mut Context, key: &[u8]) -> Result<SortedSet> {
         let rows = context.new_collection(key, Kind::SortedSet)?;
-        Ok(SortedSet { rows, unfenced: 0, fences: 0, nodes: 0 })
+        Ok(SortedSet { rows, unfenced: 0, fences: 0, nodes: 0, changes: Vec::new() })
     }
 
     pub fn len(&self) -> u64 {
@@ -99,6 +107,7 @@ impl SortedSet {
 
     /// Writes the main row, or deletes the key if the set is empty, and notifies `event`.
     pub fn save(mut self, context: &mut Context, event: &str) -> Result<()> {
+        self.recount(context)?;
         self.rows.extra = [self.unfenced, self.fences, self.nodes].map(u64::to_be_bytes).concat();
         context.save_and_notify(&self.rows, Class::SortedSet, event)
     }
@@ -122,7 +131,7 @@ impl SortedSet {
     ) -> Result<()> {
         if let Some(old) = old {
             self.unlink(context, old, member.bytes)?;
-            self.count_removed(context, &slot(old, member.bytes))?;
+            self.changes.push((slot(old, member.bytes), -1));
         } else {
             self.rows.len += 1;
             if let Some(digest) = &member.digest {
@@ -130,8 +139,8 @@ impl SortedSet {
             }
         }
         context.put_element(&self.rows, &member.suffix, new.0.to_be_bytes())?;
-        self.link(context, new, member.bytes, member.digest)?;
-        self.count_added(context, &slot(new, member.bytes))
+        self.changes.push((slot(new, member.bytes), 1));
+        self.link(context, new, member.bytes, member.digest)
     }
 
     /// Removes a member that has this score.
@@ -141,8 +150,8 @@ impl SortedSet {
         if let Some(digest) = &member.digest {
             context.delete_element(&self.rows, &[&[BODY][..], digest].concat())?;
         }
-        self.unlink(context, score, member.bytes)?;
-        self.count_removed(context, &slot(score, member.bytes))
+        self.changes.push((slot(score, member.bytes), -1));
+        self.unlink(context, score, member.bytes)
     }
 
     /// Removes members of the set, which have these scores.

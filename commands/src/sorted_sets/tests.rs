@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 /// A store whose key `z` has the members `m0`, `m1`, ... with the scores 0, 1, ...
 fn numbered(members: u64) -> Store {
     let mut store = Store::new();
-    for start in (0..members).step_by(1000) {
-        let pairs = (start..members.min(start + 1000)).map(|n| format!(" {n} m{n}"));
-        store.run(&format!("ZADD z{}", pairs.collect::<String>()));
+    for start in (0..members).step_by(15_000) {
+        let pairs = (start..members.min(start + 15_000)).map(|n| format!(" {n} m{n}"));
+        let added = store.run(&format!("ZADD z{}", pairs.collect::<String>()));
+        assert_eq!(added, (members - start).min(15_000).to_string());
     }
     store
 }
@@ -84,6 +85,16 @@ fn a_command_costs_what_it_touches() {
     }
     store.run("DEL one");
     assert_eq!(store.element_rows(), 0);
+}
+
+#[test]
+fn one_command_stores_or_removes_many_members() {
+    numbered(25_001).check(&[
+        ("ZRANGESTORE copy z 1 15000", "15000"),
+        ("ZRANK copy m7001", "7000"),
+        ("ZREMRANGEBYRANK z 1 25000", "25000"),
+        ("ZRANGE z -1 -1", r#"["m0"]"#),
+    ]);
 }
 
 #[test]

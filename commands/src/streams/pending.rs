@@ -2,12 +2,15 @@
 
 use super::group::{Group, Pending};
 use super::id::Id;
-use super::stream::{Entry, PAGE_ENTRIES, Page, Stream};
+use super::stream::{Entry, Page, Stream};
 use crate::args::{integer, is, parse_integer, shown};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::reply::Reply;
 use crate::rows::Order::{Ascending, Descending};
+
+/// The most pending entries that one `XAUTOCLAIM` looks at. Its cursor leads to the others.
+const ATTEMPTS: u64 = 5000;
 
 /// Runs `action` on the group that the second and third word name.
 fn with_group(
@@ -213,7 +216,7 @@ pub(super) fn xautoclaim(context: &mut Context, words: &[&[u8]]) -> Result {
         let owner = group.see(context, words[3])?;
         let (mut page, mut claimed, mut deleted) = (Page::default(), Vec::new(), Vec::new());
         let mut walk = group.walk(None, (start, Id::MAX), Ascending, count + 1);
-        let (mut attempts, mut next) = (PAGE_ENTRIES.min(count * 10), walk.next(context, &group)?);
+        let (mut attempts, mut next) = (ATTEMPTS.min(count * 10), walk.next(context, &group)?);
         while let Some(old) = next
             && attempts > 0
             && ((claimed.len() + deleted.len()) as u64) < count

@@ -247,7 +247,7 @@ impl Stream {
 }
 
 /// The most entries that one command hands out, where the client can ask for the rest.
-pub(super) const PAGE_ENTRIES: u64 = 10_000;
+const PAGE_ENTRIES: u64 = 10_000;
 const PAGE_BYTES: usize = 3 << 20;
 
 /// What is left of the bounds of such a command. It stops early instead of failing, so that no

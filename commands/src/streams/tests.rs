@@ -68,6 +68,9 @@ fn a_command_costs_what_it_touches() {
 fn a_long_backlog_is_consumed_and_trimmed_in_bounded_steps() {
     let mut store = numbered(21_000);
     assert_eq!(count_entries(&store.run("XREAD STREAMS s 0")), 10_000);
+    assert_eq!(count_entries(&store.run("XREADGROUP GROUP g a STREAMS s >")), 10_000);
+    assert!(store.run("XAUTOCLAIM s g b 0 0 COUNT 99999").starts_with(r#"["5001-0", "#));
+    store.check(&[("XGROUP DESTROY s g", "1"), ("XGROUP CREATE s g 0", "OK")]);
     let value = "v".repeat(2000);
     store.run(&format!("XADD s 21001 f {value}"));
     store.check(&[
@@ -76,7 +79,8 @@ fn a_long_backlog_is_consumed_and_trimmed_in_bounded_steps() {
         ("XTRIM s MINID 21000", "10994"),
         ("XRANGE s - +", &format!(r#"[["21000-0", ["f", "v"]], ["21001-0", ["f", "{value}"]]]"#)),
     ]);
-    assert!(store.elements().len() > 10_000, "the exact trim leaves its rows to sweeps");
+    let entries = store.elements().into_iter().filter(|(suffix, _)| suffix[0] == b'e');
+    assert!(entries.count() > 10_000, "the exact trim leaves its rows to sweeps");
     assert_eq!(store.element_rows(), 3 + 2);
     assert_eq!(store.run("XTRIM s MAXLEN 0"), "2");
     assert_eq!(store.element_rows(), 2);
