@@ -11,7 +11,7 @@
 //!   address. Libraries that ask several nodes go by what most of them say. (A node that is no
 //!   member names itself, too. One that is cut off names only the others.)
 //! - **The others as replicas**, to which a library may send reads. They are as good there, and
-//!   writes are too: no node ever answers `MOVED`, `ASK` or `CROSSSLOT`.
+//!   writes are too: no node ever answers `MOVED` or `ASK`.
 //!
 //! There is no `CLUSTER NODES`: where it answers, some clients go over to cluster mode, though no
 //! user has asked for that, and then refuse what they did before.
@@ -39,7 +39,7 @@ pub(super) const CLUSTER: Command = Command {
     differs: Some((
         "CLUSTER",
         "one node has all slots, the others are its replicas, and every node serves every key; no \
-         `MOVED`, `ASK` or `CROSSSLOT`",
+         `MOVED` or `ASK`",
     )),
     subcommands: &[INFO, KEYSLOT, MYID, SHARDS, SLOTS, HELP],
     run: HELP.run,

@@ -74,8 +74,7 @@ const CREATED: Fold = Fold { is_read: false, each: created, many: Many::One };
 const BEFORE: Fold = Fold { is_read: false, each: get::value, many: Many::One };
 
 const NO_EXPIRY: Reply = Reply::error(
-    "ERR keys do not expire here: EX, PX, EXAT, PXAT and KEEPTTL are not supported; nothing was \
-     stored",
+    "ERR keys do not expire here: EX, PX, EXAT, PXAT and KEEPTTL need a chain; nothing was stored",
 );
 
 /// On what a `SET` depends.
