@@ -5,6 +5,9 @@
 //! [`Setup`], for clusters are numbered alike. From there on every order of messages and timers is
 //! explored, with so many more crashes and view changes, and one operation of each gateway's client
 //! on the key that was written last.
+//!
+//! The model executes none of the real clients' batches. One that is in a log goes on from there,
+//! as a write that may take effect at any time; any other is as good as lost.
 
 use super::reductions::measured;
 use super::setup::{Client, Mortal, Setup};
@@ -21,7 +24,7 @@ use chainring_model::chain::{
     ChainState, GatewayState, Key, Msg, Nested, ReplicaState, Row, ScriptState, Timer,
 };
 use chainring_model::coordinator::CoordinatorState;
-use chainring_model::kv::{self, Op, OpId, Value};
+use chainring_model::kv::{self, Op, OpId, Table, Value};
 use chainring_model::store::Store;
 use chainring_model::{Mechanism, Without};
 use stateright::actor::{Envelope, Id};
@@ -179,6 +182,7 @@ impl Moment {
             (Key::Data(key), Row::Data { index, .. }) => Some((*index, key.clone())),
             _ => None,
         });
+        let written = written.filter(|(_, key)| key.table() == Table::Plain);
         written.max().map_or_else(|| kv::Key::from("x"), |(_, key)| key)
     }
 
@@ -211,7 +215,7 @@ impl Moment {
         for (key, value) in self.values() {
             history = history.holding(key, value);
         }
-        let mut system = System::new(states, storages, history);
+        let mut system = System::new(states, storages, self.with_logged_batches(history));
         let crashed = (0..actors.len()).map(|id| self.down.contains(&Id::from(id)));
         system.crashed = Interned::new(crashed.collect());
         for (id, timer, lasts) in &self.timers {
@@ -232,7 +236,7 @@ impl Moment {
             }
             let client = Id::from(usize::from(*id) + setup.clients.len());
             for (lane, it) in &gateway.lanes {
-                if let Some((key, op, _)) = &it.pending {
+                if let Some((key, op, _)) = it.pending.as_ref().filter(|(_, op, _)| op.is_plain()) {
                     let incarnation = gateway.incarnation;
                     let operation = OpId { gateway: *id, incarnation, lane: *lane, seq: it.seq };
                     let called = system.history.call(client, operation, key, op);
@@ -243,6 +247,26 @@ impl Moment {
             system.network.insert(Envelope { src: *id, dst: client, msg: Interned::new(opened) });
         }
         Ok(system)
+    }
+
+    /// The same history, in which what logged batches write at the newest key has begun, and
+    /// never ends.
+    fn with_logged_batches(&self, mut history: History) -> History {
+        let replicas = self.states.values().filter_map(|state| {
+            let ChainState::Replica(state) = state else { return None };
+            Some(state)
+        });
+        let committed = replicas.clone().map(|state| state.committed).max().unwrap_or(0);
+        let entries = replicas.flat_map(|state| state.window.from(committed + 1));
+        let key = self.newest_key();
+        let writes =
+            entries.filter_map(|(_, entry)| Some((entry.id, entry.op.effects()?.write(&key)?)));
+        for (lane, (id, value)) in (0..u32::MAX).rev().zip(writes.collect::<BTreeSet<_>>()) {
+            let (id, op) = (OpId { lane, ..id }, value.cloned().map_or(Op::Delete, Op::Put));
+            let called = history.call(id.gateway, id, &key, &op);
+            history = called.begin(id).unwrap_or(called);
+        }
+        history
     }
 
     /// What the chain holds: the replica that has committed most.
