@@ -146,6 +146,7 @@ fn all() -> Lines {
     ring_rows(&mut lines);
     members(&mut lines);
     witnesses(&mut lines);
+    batches(&mut lines);
     lines
 }
 
@@ -195,6 +196,30 @@ fn operations(lines: &mut Lines) {
         Overflow: Refusal::Overflow;
         TooLarge: Refusal::TooLarge;
         Unavailable: Refusal::Unavailable;
+    }
+}
+
+/// What a batch adds to the chain's messages and rows.
+fn batches(lines: &mut Lines) {
+    let row = |table| kv::Key::of(table, key().into_shared());
+    let batch = kv::Batch::writing(vec![value(), "v2".into()], vec!["s".into()]);
+    lines.encoded("kv::Op::Batch", &Op::of_batch(batch));
+    let writes = vec![(key(), Some(value())), (row(kv::Table::Keys), None)];
+    let mut effects = kv::Effects::new(writes, 300, vec!["r".into()]);
+    effects.messages.push("m".into());
+    lines.encoded("kv::Op::Effects", &Op::of_effects(effects));
+    // Only a replica makes one: the keys that a retained entry has written.
+    let written: Op = codec::decode(b"\x07\x02\x01\x02\x02k1").expect("it is an operation");
+    let entry = chain::Entry { op: written, ..entry() };
+    assert!(entry.keys().eq([&row(kv::Table::Parts)]));
+    lines.encoded("kv::Op::Wrote", &entry.op);
+    lines.encoded("kv::Outcome::Replies", &Outcome::of_runs(vec![Some(value()), None]));
+    for (name, key) in [
+        ("MachineData", chain::Key::Data(row(kv::Table::Keys))),
+        ("MachineTombstone", chain::Key::Tombstone(row(kv::Table::Parts))),
+    ] {
+        lines.encoded(&format!("chain::Key(wire)::{name}"), &key);
+        lines.ordered(&format!("chain::Key(store)::{name}"), &key);
     }
 }
 
