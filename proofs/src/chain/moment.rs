@@ -281,7 +281,9 @@ impl Moment {
         let newest = replicas.max_by_key(|state| state.committed);
         let rows = newest.into_iter().flat_map(|state| state.store.iter());
         let values = rows.filter_map(|(key, row)| match (key, row) {
-            (Key::Data(key), Row::Data { value, .. }) => Some((key.clone(), value.clone())),
+            (Key::Data(key), Row::Data { value, .. }) if key.table() == Table::Plain => {
+                Some((key.clone(), value.clone()))
+            }
             _ => None,
         });
         values.collect()
