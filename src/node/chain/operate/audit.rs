@@ -1,5 +1,5 @@
-//! Runs the [auditor](chainring_model::chain::audit) of a node's replica: one round a second, of
-//! one range of keys. Rows are read from a snapshot, on a thread beside the node's own.
+//! Runs the [auditor](chainring_model::chain::audit) of a node's replica: up to one round a
+//! second, of one range of keys. Rows are read from a snapshot, on a thread beside the node's own.
 
 use super::digests::{BUCKETS, Range};
 use crate::node::board::ActorStatus;
@@ -12,16 +12,22 @@ use chainring_model::chain::audit::{self, Auditor, AuditorState, Finding};
 use chainring_model::chain::{Key, Msg, View};
 use chainring_runtime::codec;
 use chainring_runtime::driver::Outbox;
+use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 use stateright::actor::{Actor, Id, Out};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::task::spawn_blocking;
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
-/// How long a round lasts.
+/// How long a round lasts at least.
 const ROUND: Duration = Duration::from_secs(1);
+
+/// A round lasts at least so many times the processor time of its read, up to [`LONGEST`]. A range
+/// costs most to read where much is being written, and clients need the processor most then.
+const THRIFT: u32 = 500;
+const LONGEST: Duration = Duration::from_secs(8);
 
 /// After how many rounds of agreement about its range a dispute is over. One would not do: a write
 /// may hide the bucket that differs.
@@ -68,10 +74,15 @@ pub(super) async fn run(
     let mut audit = Audit { node, replica, link, state, round: None, disputed: 0, answered };
     let mut rounds = interval(ROUND);
     rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut next = Instant::now();
     loop {
         tokio::select! {
             _ = rounds.tick() => {
-                audit.next_round().await;
+                audit.answered = Default::default();
+                if Instant::now() >= next {
+                    let took = audit.next_round().await.unwrap_or_default();
+                    next = Instant::now() + LONGEST.min(took * THRIFT).saturating_sub(ROUND);
+                }
             }
             Some((src, bytes)) = audit.link.heard.recv() => {
                 if let Ok(((TAG, wire), _)) = codec::decode_message::<(u8, Wire)>(&bytes) {
@@ -83,9 +94,9 @@ pub(super) async fn run(
 }
 
 impl Audit<'_> {
-    /// Ends the round under way, and begins another one if there are other members.
-    async fn next_round(&mut self) -> Option<()> {
-        self.answered = Default::default();
+    /// Ends the round under way, and begins another one if there are other members. Returns the
+    /// processor time of its read.
+    async fn next_round(&mut self) -> Option<Duration> {
         let after = self.end_round();
         let snapshot = self.snapshot().await?;
         let own = self.replica.config.id;
@@ -94,15 +105,19 @@ impl Audit<'_> {
         if others.is_empty() {
             return None;
         }
-        let read = move || Range::next(&snapshot.store, number, snapshot.committed, after);
+        let read = move || {
+            let began = processor_time();
+            let read = Range::next(&snapshot.store, number, snapshot.committed, after);
+            (read, processor_time().saturating_sub(began))
+        };
         // A damaged page unwinds that thread. The store's own checks end the node for it.
-        let (range, digests) = spawn_blocking(read).await.ok()?;
+        let ((range, digests), took) = spawn_blocking(read).await.ok()?;
         for other in &others {
             self.send(*other, Wire::Question { epoch: view.epoch, range: range.clone() });
         }
         self.tell_auditor(own, audit::Msg::Round { number, others, digests });
         self.round = Some((view, range));
-        Some(())
+        Some(took)
     }
 
     /// Shows what the round has found, and returns the key after which the next one begins.
@@ -178,6 +193,11 @@ impl Audit<'_> {
             post.flush();
         }
     }
+}
+
+/// How long this thread has computed.
+fn processor_time() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
 }
 
 fn dispute() -> String {
