@@ -26,7 +26,7 @@ const QUICK: [&str; 5] = ["commands", "configuration", "picture", "transcript", 
 
 /// The heads of the tables that `commands_md` fills in.
 const COMMAND_TABLES: &str = "| where | what is different |\n\n\
-    | left out | why, and what to do | commands |\n\n| command | what it does |\n";
+    | left out | why, and what to do | commands |\n\n| command | what it does | ring |\n";
 
 /// Rewrites the file that the first argument names, or all that are quick to write.
 pub fn command(arguments: &[String]) -> Anything<()> {
