@@ -119,11 +119,6 @@ impl Context<'_> {
         self.find_kind(key, kind)?.map(|value| Collection::decode(key, &value)).transpose()
     }
 
-    /// The collection at `key`, or a new one if the key is absent.
-    pub fn collection_or_new(&mut self, key: &[u8], kind: Kind) -> Result<Collection> {
-        self.collection(key, kind)?.map_or_else(|| self.new_collection(key, kind), Ok)
-    }
-
     /// An empty collection without a deadline. Saving it replaces whatever `key` holds.
     pub fn new_collection(&mut self, key: &[u8], kind: Kind) -> Result<Collection> {
         let index = self.buffer.index.ok_or(Error::NeedsWrite)?;

@@ -22,6 +22,8 @@ pub(crate) struct Context<'a> {
     /// Whether the caller of the running command speaks RESP3.
     pub resp3: bool,
     pub may_block: bool,
+    /// Whether a script has called the running command.
+    pub in_script: bool,
     /// The reply to `PUBLISH`.
     pub receivers: u32,
     random: u64,
@@ -57,6 +59,7 @@ impl<'a> Context<'a> {
             db: 0,
             resp3: false,
             may_block: false,
+            in_script: false,
             receivers: 0,
             expired: Vec::new(),
             notifications: None,
@@ -154,7 +157,9 @@ impl<'a> Context<'a> {
         };
         let outer = (self.db, self.resp3, self.may_block, self.receivers);
         (self.db, self.resp3, self.may_block, self.receivers) = (caller.db, caller.resp3, false, 0);
+        self.in_script = true;
         let result = self.invoke(spec, words, caller.allow_oom);
+        self.in_script = false;
         caller.db = self.db;
         (self.db, self.resp3, self.may_block, self.receivers) = outer;
         result

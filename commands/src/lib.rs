@@ -18,7 +18,6 @@
 //! let answers: Vec<_> = Answers::new(&executed.replies[0]).collect();
 //! assert_eq!(answers, [Answer::Reply(b"+OK\r\n"), Answer::Reply(b"$5\r\nhello\r\n")]);
 //! ```
-#![allow(dead_code)]
 
 mod answer;
 mod args;

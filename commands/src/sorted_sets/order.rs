@@ -35,10 +35,6 @@ impl Cut {
         Cut { score: score.0, member: member.to_vec() }
     }
 
-    pub fn after(score: Score, member: &[u8]) -> Cut {
-        Cut { score: score.0, member: [member, &[0]].concat() }
-    }
-
     /// Before all members with this score.
     pub fn below(score: Score) -> Cut {
         Cut { score: score.0, member: Vec::new() }

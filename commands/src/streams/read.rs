@@ -20,7 +20,7 @@ struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    fn parse(words: &'a [&'a [u8]], is_group: bool) -> Result<Self> {
+    fn parse(words: &'a [&'a [u8]], is_group: bool, in_script: bool) -> Result<Self> {
         let (mut count, mut timeout, mut group, mut no_ack) = (0, None, None, false);
         let only_for_groups = |option| {
             let why = "is only supported by XREADGROUP. You called XREAD instead.";
@@ -35,6 +35,10 @@ impl<'a> Request<'a> {
             options = match options {
                 [word, streams @ ..] if is(word, "streams") && !streams.is_empty() => {
                     break streams;
+                }
+                [word, _, ..] if is(word, "block") && in_script => {
+                    let why = "command is not allowed with BLOCK option from scripts";
+                    return Err(Error::new(format!("ERR {} {why}", shown(words[0]))));
                 }
                 [word, ms, rest @ ..] if is(word, "block") => {
                     timeout = Some(timeout_ms(ms)?);
@@ -147,7 +151,7 @@ impl<'a> Request<'a> {
 
 /// The places of the keys.
 pub(super) fn keys(words: &[&[u8]]) -> Vec<usize> {
-    let Ok(Request { keys, .. }) = Request::parse(words, true) else { return Vec::new() };
+    let Ok(Request { keys, .. }) = Request::parse(words, true, false) else { return Vec::new() };
     (words.len() - 2 * keys.len()..words.len() - keys.len()).collect()
 }
 
@@ -162,7 +166,7 @@ fn by_stream(context: &Context, served: Vec<(&[u8], Vec<Reply>)>) -> Reply {
 }
 
 pub(super) fn xread(context: &mut Context, words: &[&[u8]]) -> Result {
-    let request = Request::parse(words, false)?;
+    let request = Request::parse(words, false, context.in_script)?;
     let (mut page, mut served, mut resolved) = (Page::default(), Vec::new(), Vec::new());
     for (key, id) in request.keys.iter().zip(request.ids) {
         let stream = Stream::open(context, key)?;
@@ -196,7 +200,7 @@ pub(super) fn xread(context: &mut Context, words: &[&[u8]]) -> Result {
 }
 
 pub(super) fn xreadgroup(context: &mut Context, words: &[&[u8]]) -> Result {
-    let request = Request::parse(words, true)?;
+    let request = Request::parse(words, true, context.in_script)?;
     let (name, consumer) =
         request.group.ok_or(Error::fixed("ERR Missing GROUP option for XREADGROUP"))?;
     let (mut streams, mut waits) = (Vec::new(), request.timeout.is_some() && context.may_block);

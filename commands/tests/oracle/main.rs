@@ -147,6 +147,10 @@ impl Sequence<'_> {
     }
 
     fn command(&mut self, (name, words): Named) -> Outcome {
+        // These can abort a transaction here and not in Redis, so no key stays watched.
+        if matches!(name, "xsetid" | "xgroup|destroy" | "bitfield") {
+            self.transaction(Vec::new())?;
+        }
         let Some(ours) = self.ours.try_command(&words) else {
             // It would block, which it does not do in a transaction.
             return self.transaction(vec![(name, words)]);
@@ -330,8 +334,10 @@ fn the_table_describes_commands_as_redis_does() {
             let theirs = redis.ask(&[line("COMMAND GETKEYS"), words.clone()].concat());
             let slices: Vec<_> = words.iter().map(Vec::as_slice).collect();
             let ours: Words = spec.keys(&slices).map(|place| words[place].clone()).collect();
-            // Redis finds keys behind a number that the command itself then refuses.
-            let is_refused = slices.iter().any(|word| matches!(*word, b"1.5" | b"+1"));
+            // Redis also finds keys among words that the command then refuses.
+            let is_malformed = |reply: Value| text(&reply).starts_with("ERR");
+            let is_refused =
+                ours.is_empty() && Ours::default().try_command(&words).is_some_and(is_malformed);
             if !theirs.is_error() && !is_refused && ours != theirs.leaves() {
                 let words: Vec<_> = words.iter().map(|word| shown(word)).collect();
                 differences.insert(format!("{words:?} has the keys {theirs:?} in Redis"));
