@@ -57,6 +57,7 @@ pages! {
     files: "docs/operating/files.md",
     membership: "docs/operating/membership.md",
     monitoring: "docs/operating/monitoring.md",
+    recipes: "docs/operating/recipes.md",
     recovery: "docs/operating/recovery.md",
     security: "docs/operating/security.md",
     upgrading: "docs/operating/upgrading.md",
