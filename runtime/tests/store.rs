@@ -93,8 +93,7 @@ fn behaves_as_the_map_does() {
         let mut map = Map::default();
         let mut durable = map.clone();
         let mut snapshots: Vec<(LStore, Map)> = Vec::new();
-        let mut moved = 0;
-        let mut size = disk.stats().unwrap().map_bytes;
+        let (mut moved, mut size) = (0, disk.stats().unwrap().map_bytes);
 
         for step in 0..3000 {
             let key = name(rng.usize(..200));

@@ -65,9 +65,10 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use super::proof::{Record, Sum};
+pub(super) use checksums::Verified;
 pub(super) use read::Commit;
 pub(super) use scrub::Scrub;
-pub(super) use verify::{Verified, Verifier};
+pub(super) use verify::Verifier;
 use walk::Walk;
 
 /// What a page may be, in its header.

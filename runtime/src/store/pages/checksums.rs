@@ -12,8 +12,10 @@ use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::map::{Map, Nodes};
-use super::verify::Verified;
 use super::{BRANCH, Fault, LEAF, NO_PAGE, Tree, u16_at, wrong};
+
+/// The numbers of pages that were verified for a commit.
+pub(in crate::store) type Verified = hashbrown::HashSet<u64>;
 
 /// The children of a branch page. The root of a tree is the only child of one that is in no file.
 #[derive(Default)]

@@ -17,10 +17,9 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::Xxh3Default;
 
-use super::checksums::{Branch, Known, checksum};
+use super::checksums::{Branch, Known, Verified, checksum};
 use super::map::{Map, Nodes};
 use super::page::Node;
-use super::verify::Verified;
 use super::walk::Walk;
 use super::{
     ABOUT, BRANCH, DEEPEST, Fault, IN_PAGES, LEAF, META_END, Meta, OVERFLOW, PAGE_HEAD, ROWS, TREE,

@@ -1,14 +1,9 @@
 //! What LMDB will read to make a commit, verified before it does.
 
-use hashbrown::HashSet;
-
-use super::checksums::Known;
+use super::checksums::{Known, Verified};
 use super::map::Nodes;
 use super::read::Commit;
 use super::{Fault, IN_PAGES, LEAF, PAGE_HEAD, u64_at};
-
-/// The numbers of pages that were verified for a commit.
-pub(in crate::store) type Verified = HashSet<u64>;
 
 /// Goes through the keys of a commit to come, in ascending order.
 pub(in crate::store) struct Verifier<'a> {
