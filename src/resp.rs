@@ -38,8 +38,8 @@
 //! refused, and so is every command up to `EXEC` or `DISCARD`. `CLIENT REPLY` is carried out, since
 //! without it replies would be taken for those of other commands.
 //!
-//! **The value before**, without batches. There is no operation that writes and returns what was there, so
-//! `SET … GET` and `GETSET` are put together of several, as an
+//! **The value before**, without batches. There is no operation that writes and returns what was
+//! there, so `SET … GET` and `GETSET` are put together of several, as an
 //! [`Exchange`](chainring_model::front::Exchange) says, and are one linearizable operation all the
 //! same. An exchange that loses to other writers again and again is given up after
 //! [`Limits::exchange_tries`] or [`Limits::exchange_time`]; it has changed nothing and says

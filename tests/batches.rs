@@ -116,18 +116,19 @@ fn scripts_are_cached_by_each_node_and_keep_to_their_users_rights() {
 fn several_chains_split_plain_commands_and_refuse_atomic_work_across_them() {
     let cluster = Cluster::made(&["--nodes", "4", "--chains", "2"]);
     let mut client = Client::of(&cluster, 0);
-    // `a` is in the second chain, and `c` in the first.
-    let [a, c] = ["a", "c"].map(|key| chainring::node::shard::place(&key.into(), 2));
-    assert_ne!(a, c);
-    client.is("SELECT 3; MSET a 1 c 2; MGET c a none; DBSIZE", "OK; OK; [2 1 nil]; 2");
-    for line in ["RENAME a c", "MULTI; INCR a; INCR c; EXEC", "WATCH a c; UNWATCH"] {
-        assert!(client.ask(line).contains("-CROSSSLOT"), "{line}");
+    let place = |key: &str| chainring::node::shard::place(&key.into(), 2);
+    let other = ('d'..='z').map(String::from).find(|key| place(key) != place("a")).unwrap();
+    // In these lines `@` is a key of the other chain than that of `a`.
+    let mut ask = |line: &str| client.ask(&line.replace('@', &other));
+    assert_eq!(ask("SELECT 3; MSET a 1 @ 2; MGET @ a none; DBSIZE"), "OK; OK; [2 1 nil]; 2");
+    for line in ["RENAME a @", "MULTI; INCR a; INCR @; EXEC", "WATCH a @; UNWATCH"] {
+        assert!(ask(line).contains("-CROSSSLOT"), "{line}");
     }
-    let stray = client.ask("EVAL return(redis.call('SET','c','x')) 1 a");
+    let stray = ask("EVAL return(redis.call('SET','@','x')) 1 a");
     assert!(stray.contains("another chain"), "{stray}");
-    client.is("RENAME a {a}b; EVAL return(redis.call('GET','{a}b')) 1 a", "OK; 1");
-    client.is("EXISTS {a}b c a; DEL {a}b c a", "2; 2");
-    assert!(client.ask("SUBSCRIBE news").contains("one chain"));
+    assert_eq!(ask("RENAME a {a}b; EVAL return(redis.call('GET','{a}b')) 1 a"), "OK; 1");
+    assert_eq!(ask("EXISTS {a}b @ a; DEL {a}b @ a"), "2; 2");
+    assert!(ask("SUBSCRIBE news").contains("one chain"));
 }
 
 #[test]

@@ -67,7 +67,7 @@ fn idle_connections_leave_descriptors_for_the_store() {
 
 #[test]
 fn what_stands_behind_a_refused_multi_is_not_carried_out_and_the_client_goes_on() {
-    let cluster = Cluster::start(1);
+    let cluster = Cluster::of(crate::harness::Protocol::Ring, 3);
     let mut client = connect(cluster.resp[0]);
     let mut transaction = redis::pipe();
     transaction.atomic().set("m", 1).ignore().incr("m", 1);

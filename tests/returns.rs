@@ -49,12 +49,13 @@ fn goes_and_comes_back(cluster: &mut Cluster, victim: usize, model: &mut BTreeMa
     let (again, gone): (Vec<_>, Vec<_>) =
         model.keys().take(2 * MISSED).cloned().enumerate().partition(|(place, _)| place % 2 == 0);
     let value = format!("written while {victim} was away");
-    all(&mut connection, again.iter().map(|(_, key)| set(key, &value)));
+    // One at a time, so that each is an entry.
+    again.iter().for_each(|(_, key)| all(&mut connection, [set(key, &value)]));
     model.extend(again.into_iter().map(|(_, key)| (key, value.clone())));
     for (_, key) in &gone {
         model.remove(key);
     }
-    all(&mut connection, gone.iter().map(|(_, key)| vec!["DEL".into(), key.clone()]));
+    gone.iter().for_each(|(_, key)| all(&mut connection, [vec!["DEL".into(), key.clone()]]));
     cluster.restart(victim);
     eventually("it is a member again", || {
         let status = cluster.status(1);
@@ -88,6 +89,8 @@ fn filled(cluster: &Cluster) -> BTreeMap<String, String> {
         (0..KEYS).map(|number| (format!("key:{number:05}"), number.to_string())).collect();
     let set = |(key, value): (&String, &String)| vec!["SET".into(), key.clone(), value.clone()];
     all(&mut cluster.connect(0), model.iter().map(set));
+    // A short entry comes last, which even a small `retain-bytes` holds.
+    all(&mut cluster.connect(0), model.iter().map(set).take(1));
     model
 }
 

@@ -111,9 +111,10 @@ impl Events {
         self.subscribers.deliver(index, messages);
     }
 
-    /// The replica may miss entries from now on: closes the connections of subscribers.
-    pub(crate) fn lapse(&self) {
-        self.subscribers.close_all();
+    /// Closes the connections of subscribers if the replica has skipped entries, or may do so. It
+    /// has come so far: see [`Backend::follows`].
+    pub(crate) fn look(&self, follows: Option<u64>) {
+        self.subscribers.look(follows);
     }
 }
 

@@ -40,6 +40,8 @@ pub(super) struct Client {
     speaks3: AtomicBool,
     /// Its database.
     db: AtomicU8,
+    /// Whether published messages reach it.
+    pub(super) listens: AtomicBool,
     /// When it is to end.
     killed: Notify,
     weight: Weight,
@@ -93,6 +95,8 @@ pub(super) struct Choice {
     pub(super) user: Option<Vec<u8>>,
     /// Whether it is of a type that there are none of.
     pub(super) is_none: bool,
+    /// Whether it is a subscriber.
+    pub(super) listens: Option<bool>,
     /// Not the one that asks.
     pub(super) skips: Option<u64>,
 }
@@ -125,6 +129,7 @@ impl Clients {
             rights: AtomicU8::new(Rights::NONE.bits()),
             speaks3: AtomicBool::new(false),
             db: AtomicU8::new(0),
+            listens: AtomicBool::new(false),
             killed: Notify::new(),
             weight: Weight::default(),
             says: Mutex::new(says),
@@ -323,7 +328,10 @@ impl Client {
         let Weight { input, room, output, held } = &self.weight;
         let (input, room, output, held) = (load(input), load(room), load(output), load(held));
         let mut flags = String::new();
-        for (flag, is_set) in [('e', says.keeps_memory), ('T', says.touches_nothing)] {
+        let listens = self.listens.load(Ordering::Relaxed);
+        for (flag, is_set) in
+            [('P', listens), ('e', says.keeps_memory), ('T', says.touches_nothing)]
+        {
             if is_set {
                 flags.push(flag);
             }
@@ -367,6 +375,7 @@ impl Choice {
             wanted.as_ref().is_none_or(|wanted| address.to_string().as_bytes() == &wanted[..])
         };
         !self.is_none
+            && self.listens.is_none_or(|it| it == client.listens.load(Ordering::Relaxed))
             && self.skips != Some(client.number)
             && self.numbers.as_ref().is_none_or(|numbers| numbers.contains(&client.number))
             && self.user.as_ref().is_none_or(|wanted| {

@@ -4,8 +4,9 @@
 //! arguments, summary, what differs from Redis), how it reads its arguments, what it asks of the
 //! cluster, how its reply is made, its tests. `COMMAND` and docs/commands.md read the table.
 //!
-//! The commands that a chain executes are not here, but in [`chainring_commands`]: see [`executed`].
-//! The rows here for `GET`, `SET` and the like serve a ring, and commands that are split by keys.
+//! The commands that a chain executes are not here, but in [`chainring_commands`]: see
+//! [`executed`]. The rows here for `GET`, `SET` and the like serve a ring, and commands that are
+//! split by keys.
 
 mod acl;
 mod auth;

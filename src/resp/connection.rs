@@ -4,10 +4,10 @@
 //! are taken from its `out`. It spawns no tasks. A command has a *slot*, and slots stand in the
 //! order of commands. A command for a chain goes in a [run](runs).
 //!
-//! Any other command on keys is split. What it asks of one of its keys is a *piece*. Pieces go into the
-//! *queue* of their key; the first in a queue runs, as one of the futures in [`Running`], and hands
-//! the queue to the next when it has its answer. A slot whose pieces are all answered becomes a
-//! reply, and replies leave from the first slot on.
+//! Any other command on keys is split. What it asks of one of its keys is a *piece*. Pieces go into
+//! the *queue* of their key; the first in a queue runs, as one of the futures in [`Running`], and
+//! hands the queue to the next when it has its answer. A slot whose pieces are all answered becomes
+//! a reply, and replies leave from the first slot on.
 //!
 //! Invariants: at most [`Limits::operations`](super::shared::Limits::operations) pieces are in
 //! queues, and as many slots stand; the rest of a command with more keys than that waits in
@@ -149,6 +149,8 @@ pub(super) struct Connection<S> {
     blocking: Option<Blocking>,
     /// Whether a future waits for published messages.
     awaits_mail: bool,
+    /// The messages that have come wait for the replies before this slot.
+    mail_behind: Option<u64>,
     backlog: VecDeque<Waiting>,
     queues: Queues<Waiting>,
     /// How many pieces are in queues.
@@ -206,6 +208,7 @@ impl<S: Service> Connection<S> {
             room: None,
             blocking: None,
             awaits_mail: false,
+            mail_behind: None,
             backlog: VecDeque::new(),
             queues: Queues::default(),
             admitted: 0,
@@ -595,7 +598,8 @@ impl<S: Service> Connection<S> {
     }
 
     fn queue(&mut self, state: SlotState, writes: bool) -> u64 {
-        let (protocol, silent) = (self.seat.protocol(), !self.wanted);
+        let is_pushed = matches!(state, SlotState::Ready(Reply::Pushes(_)));
+        let (protocol, silent) = (self.seat.protocol(), !self.wanted && !is_pushed);
         self.slots.push_back(Slot { protocol, silent, writes, grant: None, state });
         self.first + (self.slots.len() as u64 - 1)
     }

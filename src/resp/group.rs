@@ -3,11 +3,11 @@
 //! A refused command is no harm where what follows it means the same without it. Some commands give
 //! what follows another meaning, and a client sends both at once, before it can know of a refusal:
 //!
-//! - `MULTI`, without batches: what stands between it and `EXEC` is to happen all together or not at all, and not
-//!   before. There are no transactions here, so `MULTI` is refused, and with it everything up to
-//!   `EXEC` or `DISCARD` (or `RESET`, or `QUIT`), each command with an error of its own. `EXEC`
-//!   then says what Redis says of a transaction with a mistake in it, which is what client
-//!   libraries know to handle.
+//! - `MULTI`, without batches: what stands between it and `EXEC` is to happen all together or not
+//!   at all, and not before. There are no transactions here, so `MULTI` is refused, and with it
+//!   everything up to `EXEC` or `DISCARD` (or `RESET`, or `QUIT`), each command with an error of
+//!   its own. `EXEC` then says what Redis says of a transaction with a mistake in it, which is what
+//!   client libraries know to handle.
 //! - `WATCH` makes an `EXEC` conditional; `EXEC` is always refused, so what else follows means the
 //!   same.
 //! - `CLIENT REPLY OFF` and `SKIP` say that replies are not wanted. A client that does not get what
@@ -133,11 +133,11 @@ impl Group {
 }
 
 const NO_TRANSACTIONS: &str = "ERR transactions are not supported: commands are refused until \
-    EXEC or DISCARD; a chain has them; for a conditional write of one key, use SET with IFEQ";
+    EXEC or DISCARD; for a conditional write of one key, use SET with IFEQ";
 const ABORTED: &str = "EXECABORT Transaction discarded because of previous errors: transactions \
     are not supported, nothing was executed";
 const NO_WATCH: &str = "ERR WATCH and UNWATCH are not supported, as there are no transactions; \
-    a chain has them; for a conditional write of one key, use SET with IFEQ";
+    for a conditional write of one key, use SET with IFEQ";
 const NOT_ONE_MODE: &str = "ERR wrong number of arguments for 'client|reply' command";
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use super::fold::{self, Fold, Many};
 use super::job::Job;
 use super::users::User;
 use super::wire::Reply;
-use chainring_commands::{Answer, Answers, RunWriter};
+use chainring_commands::{Answer, Answers, RunWriter, Spec};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Op, Outcome, Refusal, Value};
 use std::sync::Arc;
@@ -34,8 +34,8 @@ pub(super) enum Then {
     Watch(u8, Vec<Key>),
     /// A transaction that is carried out leaves the connection in this database.
     Select(u8),
-    /// It may wait for these keys of this database; `true` if they are streams.
-    Block(u8, Vec<Key>, bool),
+    /// This command may wait for these keys of this database.
+    Block(&'static Spec, u8, Vec<Key>),
 }
 
 /// The reply to a command that is too large alone.

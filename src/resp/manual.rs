@@ -35,6 +35,11 @@ const EVERYWHERE: &[(&str, &str)] = &[
          flag 1` another client may see the flag before the data",
     ),
     (
+        "blocking commands",
+        "a waiter is served just after the push, not in the same step, so a command that comes \
+         at that moment may see the element, or take it first",
+    ),
+    (
         "`TRYAGAIN` in a pipeline",
         "becomes `UNKNOWN in a pipeline: …` if another command may have changed something, so \
          that client libraries do not resend the whole pipeline",

@@ -26,6 +26,7 @@ fn waiters_are_served_in_order_and_one_that_has_gone_takes_nothing() {
     eventually("the node has noticed", || observer.info("blocked_clients") == 2);
     producer.is("BLPOP jobs 0.05; BRPOP jobs 0.05", "nil; nil");
     assert_eq!(producer.info("committed"), 1, "waiting has written nothing");
+    producer.is("SET jobs of~another~type; DEL jobs", "OK; 1");
     producer.is("RPUSH jobs a b c", "3");
     for (client, job) in [(&mut first, "[jobs a]"), (&mut second, "[jobs b]")] {
         client.hears(job);
@@ -61,6 +62,8 @@ fn subscribers_of_every_node_get_committed_messages_in_order() {
         head.hears(&format!("[message news {number}]"));
         tail.hears(&format!(">[pmessage n* news {number}]"));
     }
+    tail.is("PUBLISH none own", "1");
+    tail.hears(">[pmessage n* none own]");
     head.is("UNSUBSCRIBE", "[unsubscribe news 0]");
     head.is("SUBSCRIBE __keyevent@0__:expired", "[subscribe __keyevent@0__:expired 1]");
     middle.is("CONFIG SET notify-keyspace-events Ex; SET soon v PX 1", "OK; OK");

@@ -343,5 +343,5 @@ async fn clients_of_sentinels_can_subscribe_to_their_events() {
     client.send(b"HELLO 3\r\nSUBSCRIBE +sdown\r\n").await;
     client.until(b">3\r\n$9\r\nsubscribe\r\n$6\r\n+sdown\r\n:1\r\n").await;
     client.send(b"PSUBSCRIBE news.*\r\n").await;
-    client.expect(b"-ERR messages between clients are not supported").await;
+    client.expect(b"-ERR PSUBSCRIBE is not supported here: it needs a chain").await;
 }

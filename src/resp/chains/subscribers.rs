@@ -11,6 +11,7 @@ use chainring_commands::glob::Pattern;
 use chainring_commands::{Message, MessageKind};
 use chainring_model::kv::Value;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
@@ -60,6 +61,7 @@ pub(in crate::resp) struct Listener {
 impl Subscribers {
     /// A listener for a client, at a replica that has committed so far.
     pub fn listen(&self, client: &Arc<Client>, committed: u64) -> Listener {
+        client.listens.store(true, Relaxed);
         let (client, mail) = (Arc::clone(client), Mutex::default());
         let mailbox = Arc::new(Mailbox { client, mail, has_mail: Notify::new() });
         let mut state = lock(&self.0);
@@ -92,8 +94,11 @@ impl Subscribers {
         }
     }
 
-    pub(super) fn close_all(&self) {
-        lock(&self.0).close_all();
+    pub(super) fn look(&self, follows: Option<u64>) {
+        let mut state = lock(&self.0);
+        if follows.is_none_or(|committed| committed >= state.next) {
+            state.close_all();
+        }
     }
 
     /// How many subscriptions a message to this channel would reach.
@@ -200,6 +205,7 @@ impl Listener {
 impl Drop for Listener {
     fn drop(&mut self) {
         lock(&self.all.0).mailboxes.remove(&self.mailbox.client.number);
+        self.mailbox.client.listens.store(false, Relaxed);
         self.mailbox.has_mail.notify_one();
     }
 }

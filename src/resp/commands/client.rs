@@ -226,7 +226,7 @@ fn to_list(words: &Words<'_>) -> Result<Choice, Reply> {
     match words {
         [] => {}
         [word, kind] if word.eq_ignore_ascii_case(b"type") => {
-            choice.is_none = is_of_no_client(kind)?;
+            choose_type(&mut choice, kind)?;
         }
         [word, numbers @ ..] if word.eq_ignore_ascii_case(b"id") && !numbers.is_empty() => {
             let numbers: Option<BTreeSet<_>> = numbers
@@ -260,7 +260,7 @@ fn to_kill(words: &Words<'_>, own: u64, users: &[String]) -> Result<(Choice, boo
                     number.ok_or(Reply::error("ERR client-id should be greater than 0"))?;
                 choice.numbers = Some(BTreeSet::from([number]));
             }
-            b"type" => choice.is_none |= is_of_no_client(value)?,
+            b"type" => choose_type(&mut choice, value)?,
             b"addr" => choice.peer = Some(value.to_vec()),
             b"laddr" => choice.local = Some(value.to_vec()),
             b"user" if users.iter().any(|user| user.as_bytes() == &value[..]) => {
@@ -278,16 +278,18 @@ fn to_kill(words: &Words<'_>, own: u64, users: &[String]) -> Result<(Choice, boo
     Ok((choice, false))
 }
 
-/// Whether no client here is of this type: all are normal ones.
-fn is_of_no_client(kind: &[u8]) -> Result<bool, Reply> {
+/// Narrows a choice to the clients of a type. None here is a master or a replica.
+fn choose_type(choice: &mut Choice, kind: &[u8]) -> Result<(), Reply> {
     match &kind.to_ascii_lowercase()[..] {
-        b"normal" => Ok(false),
-        b"master" | b"replica" | b"slave" | b"pubsub" => Ok(true),
+        b"normal" => choice.listens = Some(false),
+        b"pubsub" => choice.listens = Some(true),
+        b"master" | b"replica" | b"slave" => choice.is_none = true,
         _ => {
             let kind = printable(kind, 128);
-            Err(Reply::Error(format!("ERR Unknown client type '{kind}'").into()))
+            return Err(Reply::Error(format!("ERR Unknown client type '{kind}'").into()));
         }
     }
+    Ok(())
 }
 
 fn integer(number: u64) -> Reply {

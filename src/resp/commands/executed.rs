@@ -86,7 +86,7 @@ pub(in crate::resp) fn route(
         let mut item = item(call, chains, (spec, chain.unwrap_or(0)), words)?;
         let keys = || keys().map(Key::from).collect();
         if spec.may_block() {
-            item.then = Then::Block(db, keys(), spec.group() == "stream");
+            item.then = Then::Block(spec, db, keys());
         } else if let Some(fold) = fold(spec).filter(|_| is_splittable) {
             item.then = Then::Split(fold, db, keys());
         }

@@ -36,7 +36,8 @@ pub(super) const INFO: Command = Command {
         count of the keys in the whole cluster.",
     differs: Some((
         "INFO",
-        "`role:master` on every node; fields that are not measured are omitted",
+        "`role:master` on every node; fields that are not measured are omitted, but `expired_keys` \
+         is always 0",
     )),
     arguments: &[Argument::new("section", Kind::Text).optional().many()],
     run: info,

@@ -24,36 +24,64 @@ pub(super) struct Blocking {
     waiter: Waiter,
     chain: usize,
     db: u8,
-    /// When its time is up, if ever; known from the first try on.
-    end: Option<Option<Instant>>,
-    /// The reply when its time is up, while no try is under way.
-    resting: Option<Reply>,
+    /// Whether it goes on waiting when its key has become one of another type, as in Redis. A move
+    /// does not: the error may be about its destination.
+    outlasts_types: bool,
+    /// When its time is up, if ever, and the reply then. Known from the first try on.
+    end: Option<(Option<Instant>, Reply)>,
+    /// Whether no try is under way.
+    is_resting: bool,
 }
 
 impl<S: Service> Connection<S> {
     /// A blocking command is among the waiters before its first try, so that it misses no write.
     pub(super) fn prepare_to_block(&mut self, item: &Item) {
-        let (Then::Block(db, keys, are_streams), Some(chains)) = (&item.then, &self.shared.chains)
-        else {
+        let (Then::Block(spec, db, keys), Some(chains)) = (&item.then, &self.shared.chains) else {
             return;
         };
         let rows = keys.iter().map(|key| main_row(*db, key)).collect();
-        let waiter = chains.events().waiters.enter(rows, *are_streams);
-        let (chain, db) = (item.chain, *db);
-        self.blocking = Some(Blocking { waiter, chain, db, end: None, resting: None });
+        self.blocking = Some(Blocking {
+            waiter: chains.events().waiters.enter(rows, spec.group() == "stream"),
+            chain: item.chain,
+            db: *db,
+            outlasts_types: !matches!(spec.name(), "blmove" | "brpoplpush" | "xreadgroup"),
+            end: None,
+            is_resting: false,
+        });
     }
 
     /// A try has found nothing.
     pub(super) fn block(&mut self, chain: usize, blocked: &Blocked<'_>) {
-        let (Some(blocking), Some(chains)) = (&mut self.blocking, &self.shared.chains) else {
-            return self.answer(chain, Reply::encoded(blocked.on_timeout));
-        };
+        let on_timeout = Reply::encoded(blocked.on_timeout);
+        let Some(blocking) = &mut self.blocking else { return self.answer(chain, on_timeout) };
         let (now, timeout) = (Instant::now(), Duration::from_millis(blocked.timeout_ms));
-        let end = *blocking.end.get_or_insert(now.checked_add(timeout).filter(|end| *end > now));
-        let next = now + if chains.node().follows(chain).is_some() { INTERVAL } else { POLL };
-        blocking.resting = Some(Reply::encoded(blocked.on_timeout));
+        blocking.end.get_or_insert((now.checked_add(timeout).filter(|end| *end > now), on_timeout));
         let again = |words| encoded(|run| run.command(blocking.db, words, true, 0));
-        self.runs.hold(chain, blocked.words.as_ref().map(again));
+        let again = blocked.words.as_ref().map(again);
+        self.rest(again);
+    }
+
+    /// Whether this reply from a chain is to a later try of the blocking command, and does not end
+    /// it. Then the command rests again.
+    pub(super) fn keeps_blocking(&mut self, chain: usize, reply: &[u8]) -> bool {
+        let waits = |it: &Blocking| it.chain == chain && it.end.is_some() && it.outlasts_types;
+        let keeps = self.blocking.as_ref().is_some_and(waits) && reply.starts_with(b"-WRONGTYPE");
+        if keeps {
+            self.rest(None);
+        }
+        keeps
+    }
+
+    /// The command waits for its next try, which has these bytes if they are others.
+    fn rest(&mut self, again: Option<Vec<u8>>) {
+        let (Some(blocking), Some(chains)) = (&mut self.blocking, &self.shared.chains) else {
+            return;
+        };
+        let is_told = chains.node().follows(blocking.chain).is_some();
+        let next = Instant::now() + if is_told { INTERVAL } else { POLL };
+        let end = blocking.end.as_ref().and_then(|(end, _)| *end);
+        blocking.is_resting = true;
+        self.runs.hold(blocking.chain, again);
         let woken = timeout_at(end.map_or(next, |end| end.min(next)), blocking.waiter.rest());
         self.running.push(Box::pin(async move {
             // Woken or not, it is time to look.
@@ -64,21 +92,20 @@ impl<S: Service> Connection<S> {
 
     /// A command that rests is tried again, unless its time is up.
     pub(super) fn wake(&mut self) {
-        let Some(blocking) = &mut self.blocking else { return };
-        let Some(on_timeout) = blocking.resting.take() else { return };
+        let Some(blocking) = self.blocking.as_mut().filter(|it| it.is_resting) else { return };
+        blocking.is_resting = false;
         self.runs.release(blocking.chain);
-        if blocking.end.flatten().is_some_and(|end| end <= Instant::now()) {
-            return self.stop_blocking(on_timeout);
+        match blocking.end.take_if(|(end, _)| end.is_some_and(|end| end <= Instant::now())) {
+            Some((_, on_timeout)) => self.stop_blocking(on_timeout),
+            None => blocking.waiter.stir(),
         }
-        blocking.waiter.stir();
     }
 
     /// Nothing is popped for a client that has gone, or whose node ends. Its connection is closed,
     /// as Redis does.
     pub(super) fn abandon_blocking(&mut self) {
-        let is_ending = self.ended || self.closing;
-        let Some(Blocking { chain, resting: Some(_), .. }) = self.blocking else { return };
-        if is_ending {
+        let Some(Blocking { chain, is_resting: true, .. }) = self.blocking else { return };
+        if self.ended || self.closing {
             let slot = self.runs.first_slot(chain);
             if let Some(slot) = slot.and_then(|slot| self.slot(slot)) {
                 slot.silent = true;

@@ -7,7 +7,8 @@ use crate::resp::wire::Reply;
 
 impl<S: Service> Connection<S> {
     /// Writes messages between two replies, up to so many bytes in `out`; whether there were any.
-    /// They do not pass the confirmation of a subscription.
+    /// They pass neither the confirmation of a subscription, nor the reply to a command that was
+    /// under way when they came: it may have published them.
     pub(super) fn emit_mail(&mut self, most: usize) -> bool {
         let Some(listener) = self.settings.subscriptions.listener() else { return false };
         if !std::mem::replace(&mut self.awaits_mail, true) {
@@ -20,6 +21,14 @@ impl<S: Service> Connection<S> {
         let comes_first = |state: &SlotState| {
             matches!(state, SlotState::Emitting(_) | SlotState::Ready(Reply::Pushes(_)))
         };
+        if listener.waiting() == 0 {
+            return false;
+        }
+        let before_blocked = self.slots.len().saturating_sub(self.blocking.is_some().into());
+        if self.first < *self.mail_behind.get_or_insert(self.first + before_blocked as u64) {
+            return false;
+        }
+        self.mail_behind = None;
         if self.closing || self.slots.iter().any(|slot| comes_first(&slot.state)) {
             return false;
         }

@@ -218,7 +218,9 @@ impl<S: Service> Connection<S> {
             match answer {
                 Answer::Reply(bytes) => {
                     self.window.note(bytes.len(), self.shared.limits.operations);
-                    self.answer(chain, item::reply(&answers, bytes));
+                    if !self.keeps_blocking(chain, bytes) {
+                        self.answer(chain, item::reply(&answers, bytes));
+                    }
                 }
                 Answer::NeedsWrite => first.needs_write = true,
                 Answer::Watched(versions) => {

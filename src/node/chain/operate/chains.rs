@@ -49,9 +49,7 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             look.tick().await;
-            if node.follows(node.own()).is_none() {
-                events.lapse();
-            }
+            events.look(node.follows(node.own()));
         }
     });
     chains
