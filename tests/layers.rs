@@ -200,6 +200,28 @@ fn protocols_name_no_io_clock_thread_or_random_number() {
 }
 
 #[test]
+fn commands_know_no_protocol_socket_or_clock() {
+    assert_eq!(ours(&tree("chainring-commands", "normal,build", None)), of(&[]));
+    let outside = ["std::env", "std::fs", "std::net", "std::process", "std::thread"];
+    // The first stops a script that takes too much CPU time; the second times a test.
+    let with_a_clock = ["scripts/meter.rs", "glob.rs"];
+    for file in files(&root().join("commands/src")) {
+        let tokens = tokens(&file);
+        let mut paths = Vec::new();
+        collect_paths(tokens.clone(), &["std", "rustix"], &mut paths);
+        let may_time = with_a_clock.iter().any(|name| file.ends_with(name));
+        for path in paths {
+            let is_clock = path.starts_with("rustix") || path.starts_with("std::time");
+            let is_outside = outside.iter().any(|module| path.starts_with(module));
+            assert!(!is_outside && (may_time || !is_clock), "{} names {path}", file.display());
+        }
+        // The order of a hash table's elements differs from run to run.
+        let named = names(tokens);
+        assert!(!named.contains("HashMap") && !named.contains("HashSet"), "{}", file.display());
+    }
+}
+
+#[test]
 fn no_spelling_of_a_use_hides_what_it_names() {
     let paths = |code: &str| {
         let mut paths = Vec::new();
