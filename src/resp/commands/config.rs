@@ -223,6 +223,7 @@ fn unknown_option(name: &[u8]) -> Reply {
 mod tests {
     use super::*;
     use crate::resp::commands::tests::said;
+    use crate::resp::shared::Limits;
 
     #[test]
     fn only_the_read_policy_can_be_set() {
@@ -244,8 +245,9 @@ mod tests {
 
     #[test]
     fn every_policy_has_a_name() {
+        let shared = Shared::new(Limits::default().into(), None);
         for reads in [Reads::Tail, Reads::Any, Reads::Eventual] {
-            let setting = Parameter::ReadPolicy.setting(&Limits::default(), reads);
+            let setting = Parameter::ReadPolicy.setting(&shared, reads);
             assert_eq!(policy(setting.as_bytes()), Some(reads));
         }
     }

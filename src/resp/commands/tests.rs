@@ -2,9 +2,10 @@
 //! without a cluster.
 
 use super::{COMMANDS, Resolved, resolve};
-use crate::resp::command::{Call, Does, Done, Settings};
+use crate::resp::command::{Call, Does, Done};
 use crate::resp::fold::Fold;
 use crate::resp::job::{Answer, Job};
+use crate::resp::settings::Settings;
 use crate::resp::shared::{Limits, Shared};
 use crate::resp::tally::Tally;
 use crate::resp::users::Rights;
@@ -43,7 +44,7 @@ pub(super) fn said(line: &str) -> String {
         Ok(Does::Reply(reply)) | Err(reply) => text(reply),
         Ok(Does::LastReply(reply)) => format!("{}, and closes", text(reply)),
         Ok(Does::Alone(_)) => "alone".to_string(),
-        Ok(Does::Ask(..)) => panic!("{line} asks the cluster"),
+        Ok(Does::Ask(..) | Does::Run(_)) => panic!("{line} asks the cluster"),
     }
 }
 
