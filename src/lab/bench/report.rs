@@ -141,7 +141,9 @@ impl Case {
         };
         let disk_bytes_per_write = rounds.iter().zip(disk_bytes).map(per_write).collect();
         let Load { reads, clients, pipeline, keys, .. } = *load;
-        let peer = peer::of(stores, &rounds);
+        let peers = stores.iter().zip(&rounds).filter(|(store, _)| store.may_be_peer);
+        let peer = peer::fastest(peers.map(|(store, rounds)| (&store.name[..], &rounds[..])));
+        let peer = peer.map(str::to_string);
         Case { reads, clients, pipeline, keys, rounds, ratios, peer, disk_bytes_per_write }
     }
 
@@ -239,6 +241,22 @@ impl Report {
         Table { heads: cases[0].heads(&self.stores), rows: rows.collect() }
     }
 
+    /// A row for each load and each cluster of ours; `None` without a peer.
+    fn beside_peers(&self) -> Option<Table> {
+        let mut rows = Vec::new();
+        for case in &self.cases {
+            let measured = |at: usize| (&self.stores[at].name[..], &case.rounds[at][..]);
+            let peer = self.stores.iter().position(|it| Some(&it.name) == case.peer.as_ref())?;
+            for (at, store) in self.stores.iter().enumerate().filter(|(_, store)| store.is_ours) {
+                let load =
+                    format!("{}, {}", case.title().to_lowercase(), case.label(&self.settings));
+                let ratio = case.ratio(store, &self.stores[peer]);
+                rows.push(peer::row(load, measured(at), measured(peer), ratio));
+            }
+        }
+        Some(Table { heads: peer::HEADS.map(str::to_string).to_vec(), rows })
+    }
+
     /// What all loads have in common, in a paragraph.
     fn setting(&self) -> String {
         let Settings { keys, value, pipeline, rate, rounds, seconds, .. } = self.settings;
@@ -291,7 +309,7 @@ impl Report {
             }
             page.table(&self.table(cases));
         }
-        if let Some(table) = peer::table(self) {
+        if let Some(table) = self.beside_peers() {
             page.heading(peer::TITLE);
             page.table(&table);
         }
@@ -309,7 +327,7 @@ impl fmt::Display for Report {
         for (title, cases) in self.shares() {
             write!(f, "\n**{title}**\n\n{}", self.table(cases))?;
         }
-        if let Some(table) = peer::table(self) {
+        if let Some(table) = self.beside_peers() {
             write!(f, "\n**{}**\n\n{table}", peer::TITLE)?;
         }
         Ok(())
