@@ -41,6 +41,26 @@ fn a_ring_lives_through_torture() {
     torture("ring", 12, &[]);
 }
 
+/// Beside each other, under jumping clocks too.
+#[test]
+fn transactions_queues_and_locks_live_through_torture() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let history = dir.path().join("history.edn").to_string_lossy().into_owned();
+    let options = "torture chain --workload transactions,queue,locks --clients 4 --minutes 0.1 \
+                   --replay --history";
+    let out = run(&[options.split(' ').collect(), vec![history.as_str()]].concat());
+    let said = String::from_utf8_lossy(&out.stdout);
+    let right = "\nRIGHT: there is no violation in transactions, queue, locks, and";
+    assert!(out.status.success() && said.contains(right), "{said}");
+    assert!(said.contains("and all agree") && !said.contains("wrong clock 0"), "{said}");
+    let history = std::fs::read_to_string(&history).expect("the history is written");
+    for name in ["txn", "enqueue", "dequeue", "drain", "acquire"] {
+        let is_it =
+            |line: &str| line.contains(":type :ok,") && line.contains(&format!(":f :{name},"));
+        assert!(history.lines().any(is_it), "{name}");
+    }
+}
+
 /// What is typed wrongly gets a sentence, before anything is started.
 #[test]
 fn mistakes_get_a_sentence() {
@@ -55,6 +75,9 @@ fn mistakes_get_a_sentence() {
         let complained = String::from_utf8_lossy(&out.stderr);
         assert!(!out.status.success() && complained.contains(what), "{options:?}: {complained}");
     }
+    let out = run(&["torture", "ring", "--workload", "registers,queue"]);
+    let complained = String::from_utf8_lossy(&out.stderr);
+    assert!(!out.status.success() && complained.contains("--workload queue; torture a chain"));
     for (mutant, what) in
         [("no lease weight", "no lease wait"), ("no lease wait", "--features mutants")]
     {

@@ -9,15 +9,17 @@ mod chart;
 mod clients;
 mod edn;
 mod nemesis;
-mod nodes;
+pub(super) mod nodes;
 mod report;
 mod verdict;
 mod watch;
+mod workloads;
 
 use crate::cli::common::output::{self, File};
 use crate::cli::common::plan::{Plan, ProtocolName};
 use crate::cli::status;
 use crate::lab::mutant;
+use chainring::config::Protocol;
 use chainring::local::processes::How;
 use chainring::node::trace::Replayed;
 use chainring_proofs::checker::run::grouped;
@@ -30,6 +32,8 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 use verdict::Verdict;
 use watch::Watch;
+use workloads::session::Shared;
+use workloads::{Histories, Workload};
 
 /// What to torture, and for how long.
 #[derive(Args, Debug)]
@@ -39,7 +43,13 @@ pub struct TortureArgs {
     /// Number of nodes.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=15))]
     nodes: u32,
-    /// Number of clients, each with one command in flight.
+    /// What the clients do. Several workloads run at the same time; a ring runs only `registers`.
+    #[arg(long, value_delimiter = ',', default_value = "registers")]
+    workload: Vec<Workload>,
+    /// The clients' read policy. `eventual` allows stale reads, so it should be judged WRONG.
+    #[arg(long, value_name = "POLICY", value_parser = ["any", "tail", "eventual"])]
+    read_policy: Option<String>,
+    /// Number of clients of each workload, each with one command or pipeline in flight.
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u64).range(1..=64))]
     clients: u64,
     /// Duration in minutes; fractions are allowed.
@@ -85,7 +95,10 @@ fn minutes(text: &str) -> Result<f64, String> {
 
 /// Everything that is known of a run.
 struct Run {
+    workloads: Vec<Workload>,
+    /// The history of the registers, and those of the other workloads.
     seen: Vec<Seen>,
+    histories: Histories,
     acts: Vec<Act>,
     views: std::collections::BTreeMap<u64, watch::Sight>,
     /// How long it took to heal; or how the cluster was when it had not.
@@ -98,6 +111,7 @@ struct Run {
 
 /// Tortures a cluster, and judges what its clients saw.
 pub fn run(args: &TortureArgs) -> Result<ExitCode, String> {
+    check(args)?;
     let seed = match args.seed {
         Some(seed) => seed,
         None => {
@@ -110,7 +124,8 @@ pub fn run(args: &TortureArgs) -> Result<ExitCode, String> {
     let dir = dir.map_err(|error| format!("no temporary directory: {error}"))?;
     say!("{}, in {}", again(args, seed), dir.path().display());
     let run = torture(args, seed, dir.path())?;
-    let (operations, views) = (grouped(run.seen.len()), run.views.len());
+    let (operations, views) =
+        (grouped(run.seen.len() + run.histories.all().count()), run.views.len());
     say!("{operations} operations, {views} views, {}", nemesis::counted(&run.acts));
     let verdict = Verdict::of(&run);
     // What went wrong is kept, whole.
@@ -120,7 +135,8 @@ pub fn run(args: &TortureArgs) -> Result<ExitCode, String> {
         file.map(Ok).or_else(|| beside(name).map(|path| File::create(&path))).transpose()
     };
     if let Some(mut file) = or_beside(history, "history.edn")? {
-        edn::write(&mut file, &run.seen, &run.acts).map_err(|error| error.to_string())?;
+        edn::write(&mut file, &run.seen, &run.histories, &run.acts)
+            .map_err(|error| error.to_string())?;
         file.finish()?;
     }
     if let Some(file) = or_beside(page, "report.html")? {
@@ -137,15 +153,39 @@ pub fn run(args: &TortureArgs) -> Result<ExitCode, String> {
     Ok(if verdict.is_right() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
+/// Refuses what a ring cannot do.
+fn check(args: &TortureArgs) -> Result<(), String> {
+    if Protocol::from(args.protocol) == Protocol::Chain {
+        return Ok(());
+    }
+    match args.workload.iter().find(|workload| **workload != Workload::Registers) {
+        Some(workload) => Err(format!(
+            "a ring lacks the commands of --workload {workload}; torture a chain, or remove the \
+             option"
+        )),
+        None if args.read_policy.is_some() => {
+            Err("--read-policy applies only to chains; remove the option".to_string())
+        }
+        None => Ok(()),
+    }
+}
+
 /// The command that does the same: the same is asked and done, if not at the same moments.
 fn again(args: &TortureArgs, seed: u64) -> String {
     let TortureArgs { nodes, clients, minutes, program, mutant, replay, .. } = args;
-    let protocol = chainring::config::Protocol::from(args.protocol).name();
+    let protocol = Protocol::from(args.protocol).name();
     let program = program.as_ref().map(|file| format!(" --program {}", file.display()));
     let mutant = mutant.as_ref().map(|name| format!(" --mutant {name:?}"));
     let replay = if *replay { " --replay" } else { "" };
+    let mut options = String::new();
+    if args.workload != [Workload::Registers] {
+        let names: Vec<_> = args.workload.iter().map(Workload::to_string).collect();
+        options = format!(" --workload {}", names.join(","));
+    }
+    options.extend(args.read_policy.iter().map(|policy| format!(" --read-policy {policy}")));
     format!(
-        "{} torture {protocol} --nodes {nodes} --clients {clients} --minutes {minutes} --seed {seed}{}{}{replay}",
+        "{} torture {protocol} --nodes {nodes} --clients {clients} --minutes {minutes} \
+         --seed {seed}{options}{}{}{replay}",
         crate::cli::me(),
         program.unwrap_or_default(),
         mutant.unwrap_or_default()
@@ -166,14 +206,22 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
     let plan = Plan { protocol, nodes: Some(args.nodes), resp_port: Some(0), ..Plan::default() };
     let mut nodes = Nodes::start(&plan, dir, how(args)?, seed)?;
     let start = Instant::now();
-    let clients = Clients::start(args.clients, seed, start, nodes.doors.clone())?;
+    let mut workloads = args.workload.clone();
+    workloads.sort_unstable();
+    workloads.dedup();
+    let shared = Shared::new(seed, start, nodes.doors.clone(), args.read_policy.clone());
+    let clients = Clients::start(&workloads, args.clients, shared)?;
     let watch = Watch::start(&nodes.cluster, start)?;
     let mut nemesis = Nemesis::new(seed, start);
+    // The clock of a single node is the cluster's time, right or wrong.
+    if workloads.contains(&Workload::Locks) && args.nodes > 1 {
+        nemesis.shift_clocks();
+    }
     nemesis.torture(&mut nodes, Duration::from_secs_f64(args.minutes * 60.0));
     let healed = heal(&mut nodes, &clients);
     let mut complaints = std::mem::take(&mut nemesis.complaints);
     complaints.extend(nodes.ended());
-    let (seen, strange) = clients.stop();
+    let (seen, histories, strange) = clients.stop();
     complaints.extend(strange);
     let views = watch.stop(&nodes.cluster);
     nodes.stop();
@@ -182,7 +230,16 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
         complaints.push(why);
         None
     });
-    Ok(Run { seen, acts: nemesis.acts(), views, healed, replayed, complaints })
+    Ok(Run {
+        workloads,
+        seen,
+        histories,
+        acts: nemesis.acts(),
+        views,
+        healed,
+        replayed,
+        complaints,
+    })
 }
 
 /// Waits until the cluster is whole and clients are answered, and how long that took.

@@ -1,14 +1,15 @@
 //! Clients of a tortured cluster, and what they saw.
 
 use super::asks::{Ask, Habits, Key};
-use super::nodes::Doors;
+use super::workloads::session::{Session, Shared};
+use super::workloads::{Histories, Workload, locks, queue, transactions};
 use chainring_client::Connection;
 use chainring_proofs::history::search::{Call, Told};
 use redis::ConnectionLike;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// An operation on one key, as its client saw it.
 pub struct Seen {
@@ -23,54 +24,32 @@ pub struct Seen {
     pub is_refused: bool,
 }
 
-/// What all clients share.
-pub struct Shared {
-    start: Instant,
-    seed: u64,
-    stop: AtomicBool,
-    doors: Doors,
-    /// How many commands were answered, and how many clients there have been.
-    answered: AtomicU64,
-    processes: AtomicU64,
-    /// Answers that no node may give: each is an error of its own.
-    strange: Mutex<Vec<String>>,
-}
-
 /// Clients that go on until they are stopped.
 pub struct Clients {
     shared: Arc<Shared>,
-    threads: Vec<JoinHandle<Vec<Seen>>>,
+    threads: Vec<JoinHandle<(Vec<Seen>, Histories)>>,
+    has_queue: bool,
 }
 
 /// How many commands are answered until clients go on to other keys: few enough that the histories
 /// of most keys are short.
 const SAME_KEYS: u64 = 50_000;
 
-/// How long a client waits for an answer: some give up before a node would, and some after it.
-const PATIENCE: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(8)];
-
 impl Clients {
-    /// Starts so many clients of these nodes.
-    pub fn start(clients: u64, seed: u64, start: Instant, doors: Doors) -> Result<Self, String> {
-        let shared = Arc::new(Shared {
-            start,
-            seed,
-            stop: AtomicBool::new(false),
-            doors,
-            answered: AtomicU64::new(0),
-            processes: AtomicU64::new(clients),
-            strange: Mutex::default(),
-        });
-        let mut threads = Vec::new();
-        for number in 0..clients {
-            let shared = Arc::clone(&shared);
+    /// Starts so many clients of each workload.
+    pub fn start(workloads: &[Workload], each: u64, shared: Shared) -> Result<Self, String> {
+        let has_queue = workloads.contains(&Workload::Queue);
+        let mut clients = Clients { shared: Arc::new(shared), threads: Vec::new(), has_queue };
+        let all = workloads.iter().flat_map(|workload| (0..each).map(|_| *workload));
+        for (number, workload) in (0..).zip(all) {
+            let shared = Arc::clone(&clients.shared);
             let thread = thread::Builder::new().name(format!("client-{number}"));
-            let thread = thread.spawn(move || Client::new(number, &shared).run());
-            threads.push(
+            let thread = thread.spawn(move || run(workload, number, &shared));
+            clients.threads.push(
                 thread.map_err(|error| format!("cannot start a thread for a client: {error}"))?,
             );
         }
-        Ok(Clients { shared, threads })
+        Ok(clients)
     }
 
     /// How many commands were answered so far.
@@ -78,21 +57,40 @@ impl Clients {
         self.shared.answered.load(Ordering::Relaxed)
     }
 
-    /// Stops them; what they saw, and which answers no node may give.
-    pub fn stop(mut self) -> (Vec<Seen>, Vec<String>) {
+    /// Stops them and empties the queues; what they saw, and which answers no node may give.
+    pub fn stop(mut self) -> (Vec<Seen>, Histories, Vec<String>) {
         self.shared.stop.store(true, Ordering::Relaxed);
-        let threads = std::mem::take(&mut self.threads).into_iter();
-        let mut strange = Vec::new();
-        let mut seen = Vec::new();
+        let threads = std::mem::take(&mut self.threads);
+        let last = Session::new(&self.shared, threads.len() as u64);
+        let (mut seen, mut histories, mut strange) = (Vec::new(), Histories::default(), Vec::new());
         for thread in threads {
             match thread.join() {
-                Ok(its) => seen.extend(its),
+                Ok((registers, others)) => {
+                    seen.extend(registers);
+                    histories.append(others);
+                }
                 Err(_) => strange.push("a client of this program panicked".to_string()),
             }
         }
-        strange.append(&mut self.shared.strange.lock().unwrap_or_else(PoisonError::into_inner));
-        (seen, strange)
+        if self.has_queue {
+            histories.queue.extend(queue::drain(last));
+        }
+        strange.extend(self.shared.complaints());
+        (seen, histories, strange)
     }
+}
+
+/// Runs one client until the run ends.
+fn run(workload: Workload, number: u64, shared: &Shared) -> (Vec<Seen>, Histories) {
+    let (mut seen, mut histories) = (Vec::new(), Histories::default());
+    let session = || Session::new(shared, number);
+    match workload {
+        Workload::Registers => seen = Client::new(number, shared).run(),
+        Workload::Transactions => histories.transactions = transactions::run(session()),
+        Workload::Queue => histories.queue = queue::run(session(), number.is_multiple_of(2)),
+        Workload::Locks => histories.locks = locks::run(session()),
+    }
+    (seen, histories)
 }
 
 impl Drop for Clients {
@@ -122,7 +120,7 @@ enum End {
 impl<'a> Client<'a> {
     fn new(number: u64, shared: &'a Shared) -> Self {
         let habits = Habits::new(shared.seed, number);
-        Client { shared, habits, process: number, connection: None, seen: Vec::new() }
+        Client { shared, habits, process: shared.process(), connection: None, seen: Vec::new() }
     }
 
     fn run(mut self) -> Vec<Seen> {
@@ -131,16 +129,17 @@ impl<'a> Client<'a> {
             if self.habits.dice().below(200) == 0 {
                 self.connection = None;
             }
-            let Some((node, mut connection)) = self.connection.take().or_else(|| self.connect())
+            let Some((node, mut connection)) =
+                self.connection.take().or_else(|| self.shared.connect(self.habits.dice()))
             else {
                 thread::sleep(Duration::from_millis(10));
                 continue;
             };
             let age = self.shared.answered.load(Ordering::Relaxed) / SAME_KEYS;
             let ask = self.habits.ask(age);
-            let began = self.now();
+            let began = self.shared.now();
             let reply = ask.command.query::<redis::Value>(&mut connection);
-            let ended = self.now();
+            let ended = self.shared.now();
             let end = self.end(&ask, node, reply);
             self.record(node, ask, [began, ended], &end);
             if connection.is_open() && !matches!(end, End::Refused) {
@@ -148,18 +147,6 @@ impl<'a> Client<'a> {
             }
         }
         self.seen
-    }
-
-    fn now(&self) -> u64 {
-        // A run lasts minutes.
-        self.shared.start.elapsed().as_nanos() as u64
-    }
-
-    fn connect(&mut self) -> Option<(u32, Connection)> {
-        let dice = self.habits.dice();
-        let patience = dice.pick(&PATIENCE);
-        let (node, door) = dice.pick(&self.shared.doors.all());
-        Some((node, chainring_client::connect(door, patience).ok()?))
     }
 
     fn end(&self, ask: &Ask, node: u32, reply: redis::RedisResult<redis::Value>) -> End {
@@ -174,10 +161,7 @@ impl<'a> Client<'a> {
                 Some(_) => error.to_string(),
             },
         };
-        let packed = ask.command.get_packed_command();
-        let words = String::from_utf8_lossy(&packed).replace("\r\n", " ");
-        let strange = format!("node {node} answered {words}with {strange}");
-        self.shared.strange.lock().unwrap_or_else(PoisonError::into_inner).push(strange);
+        self.shared.complain(node, &ask.command, &strange);
         End::Unknown
     }
 
@@ -187,7 +171,7 @@ impl<'a> Client<'a> {
         let (ended, told) = match end {
             End::Refused => (Some(ended), vec![Told::Nothing; ask.ops.len()]),
             End::Unknown => {
-                self.process = self.shared.processes.fetch_add(1, Ordering::Relaxed);
+                self.process = self.shared.process();
                 (None, vec![Told::Nothing; ask.ops.len()])
             }
             End::Answered(told) => {
@@ -199,6 +183,40 @@ impl<'a> Client<'a> {
             self.habits.learn(key, &told);
             let call = Call { op, began, ended, told };
             self.seen.push(Seen { process, node, key, call, is_refused });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::nodes::Doors;
+    use super::*;
+    use std::net::TcpListener;
+    use std::process::{Command, Stdio};
+    use std::time::Instant;
+
+    /// One Redis is strictly serializable, so a violation here is an error of a client or a judge.
+    #[test]
+    fn the_judges_accept_what_one_redis_does() {
+        let bind = |port| TcpListener::bind(("127.0.0.1", port));
+        let address = chainring::local::ports::somewhere(bind).unwrap().local_addr().unwrap();
+        let workloads = [Workload::Transactions, Workload::Queue, Workload::Locks];
+        let mut redis = Command::new("redis-server");
+        redis.args(["--bind", "127.0.0.1", "--save", "", "--port", &address.port().to_string()]);
+        let Ok(mut redis) = redis.stdout(Stdio::null()).spawn() else {
+            assert!(std::env::var_os("CHAINRING_ALL_TOOLS").is_none(), "redis-server is missing");
+            return;
+        };
+        let (start, doors) = (Instant::now(), Doors::of(address));
+        let clients = Clients::start(&workloads, 4, Shared::new(1, start, doors, None)).unwrap();
+        while clients.answered() < 2000 && start.elapsed() < Duration::from_secs(60) {
+            thread::sleep(Duration::from_millis(20));
+        }
+        let (_, histories, complaints) = clients.stop();
+        redis.kill().and_then(|()| redis.wait()).unwrap();
+        assert_eq!(complaints, [""; 0]);
+        for finding in workloads.map(|workload| histories.judge(workload).unwrap()) {
+            assert!(finding.violations.is_empty() && finding.gap.is_none(), "{finding:?}");
         }
     }
 }

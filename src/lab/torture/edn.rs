@@ -3,21 +3,37 @@
 //! Values are pairs of a key and what is said of it, as Jepsen's `independent` has them. An end is
 //! `:ok`, `:fail` (it has not happened, and will not) or `:info` (it may have, or may yet); a
 //! process that has had an `:info` does nothing more. Acts of the nemesis are `:info`, too.
+//! Transactions are `:txn`, with values as in Elle's `list-append`.
 
 use super::clients::Seen;
 use super::nemesis::Act;
+use super::workloads::{self, Edn, Histories, Sent};
 use chainring_model::kv::{Op, Outcome, Value};
 use chainring_proofs::history::search::{Call, Told};
 use std::fmt::{self, Display, Formatter};
 use std::io::{self, Write};
 
 /// Writes a history, in the order of time.
-pub fn write(to: &mut impl Write, seen: &[Seen], acts: &[Act]) -> io::Result<()> {
+pub fn write(
+    to: &mut impl Write,
+    seen: &[Seen],
+    histories: &Histories,
+    acts: &[Act],
+) -> io::Result<()> {
     let mut events: Vec<(u64, Event<'_>)> = Vec::new();
     for seen in seen {
         events.push((seen.call.began, Event::Call(seen)));
         // What is never known is told last.
         events.push((seen.call.ended.unwrap_or(u64::MAX), Event::End(seen)));
+    }
+    for (sent, op) in histories.all() {
+        let (ended, kind) = match sent.outcome {
+            workloads::Outcome::Done => (sent.ended, "ok"),
+            workloads::Outcome::Refused => (sent.ended, "fail"),
+            workloads::Outcome::Unknown => (u64::MAX, "info"),
+        };
+        events.push((sent.began, Event::Other(sent, op, "invoke")));
+        events.push((ended, Event::Other(sent, op, kind)));
     }
     for act in acts {
         events.push((act.began, Event::Act(act, "start")));
@@ -36,6 +52,8 @@ enum Event<'a> {
     Call(&'a Seen),
     End(&'a Seen),
     Act(&'a Act, &'static str),
+    /// Of another workload than the registers, with its `:type`.
+    Other(&'a Sent, &'a dyn Edn, &'static str),
 }
 
 impl Display for Event<'_> {
@@ -44,6 +62,11 @@ impl Display for Event<'_> {
             Event::Act(act, when) => {
                 let (what, when) = (&act.what, *when);
                 return write!(f, ":type :info, :process :nemesis, :f :{when}, :value {what:?}");
+            }
+            Event::Other(Sent { process, node, .. }, op, kind) => {
+                let (name, value) = op.edn(*kind == "ok");
+                let who = format_args!(":process {process}, :node {node}");
+                return write!(f, ":type :{kind}, {who}, :f :{name}, :value {value}");
             }
             Event::Call(seen) => (seen, "invoke"),
             Event::End(seen) if seen.is_refused => (seen, "fail"),
@@ -125,7 +148,7 @@ mod tests {
         let acts =
             [Act { kind: Kind::Kill, count: 1, what: "2 killed".to_string(), began: 1, ended: 4 }];
         let mut written = Vec::new();
-        write(&mut written, &all, &acts).expect("memory takes everything");
+        write(&mut written, &all, &Histories::default(), &acts).expect("memory takes everything");
         let expected = r#"{:index 0, :time 1, :type :info, :process :nemesis, :f :start, :value "2 killed"}
 {:index 1, :time 4, :type :info, :process :nemesis, :f :stop, :value "2 killed"}
 {:index 2, :time 5, :type :invoke, :process 0, :node 2, :f :write, :value ["key:1:0" "a"]}

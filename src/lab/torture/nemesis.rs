@@ -33,16 +33,19 @@ pub enum Kind {
     Disk,
     /// When nodes join or leave.
     Members,
+    /// When a node's clock is wrong.
+    Clock,
 }
 
 impl Kind {
     /// All of them, and what they are called.
-    pub const ALL: [(Kind, &str); 5] = [
+    pub const ALL: [(Kind, &str); 6] = [
         (Kind::Kill, "killed"),
         (Kind::Sleep, "asleep"),
         (Kind::Link, "links cut or bad"),
         (Kind::Disk, "full disk"),
         (Kind::Members, "joining or leaving"),
+        (Kind::Clock, "wrong clock"),
     ];
 }
 
@@ -56,12 +59,23 @@ pub fn counted(acts: &[Act]) -> String {
 /// What does it.
 pub struct Nemesis {
     dice: Dice,
+    /// Draws the jumps of clocks, if there are any. The other faults of a seed stay the same.
+    clocks: Option<Clocks>,
     start: Instant,
     acts: Vec<Act>,
     /// What has to be undone, when, and which act that ends.
     under_way: Vec<(Instant, Undo, usize)>,
     /// Nodes that have ended by themselves, and what could not be done.
     pub complaints: Vec<String>,
+}
+
+/// The jumps of clocks: one node at a time, whatever else goes on.
+struct Clocks {
+    dice: Dice,
+    /// When the next clock jumps, or the wrong one jumps back.
+    next: Instant,
+    /// The node whose clock is wrong, and the act.
+    wrong: Option<(u32, usize)>,
 }
 
 /// How an act ends.
@@ -83,7 +97,20 @@ impl Nemesis {
     /// The one of a seed, in a run that began then.
     pub fn new(seed: u64, start: Instant) -> Self {
         let dice = Dice::new(seed);
-        Nemesis { dice, start, acts: Vec::new(), under_way: Vec::new(), complaints: Vec::new() }
+        Nemesis {
+            dice,
+            clocks: None,
+            start,
+            acts: Vec::new(),
+            under_way: Vec::new(),
+            complaints: Vec::new(),
+        }
+    }
+
+    /// Lets it also make clocks jump.
+    pub fn shift_clocks(&mut self) {
+        let dice = Dice::new(self.dice.clone().below(u64::MAX));
+        self.clocks = Some(Clocks { dice, next: self.start + Duration::from_secs(1), wrong: None });
     }
 
     /// Does one thing after the other for so long; then undoes all that is left.
@@ -101,7 +128,13 @@ impl Nemesis {
                 left -= 1;
                 next = Instant::now() + self.between(50, 1000);
             }
+            if self.clocks.as_ref().is_some_and(|clocks| Instant::now() >= clocks.next) {
+                self.jump(nodes);
+            }
             thread::sleep(LOOK);
+        }
+        if self.clocks.as_ref().is_some_and(|clocks| clocks.wrong.is_some()) {
+            self.jump(nodes);
         }
         let all = Instant::now() + Duration::from_secs(3600);
         while !self.under_way.is_empty() {
@@ -219,6 +252,29 @@ impl Nemesis {
             let what = format!("{victim} has a full disk");
             self.began(Kind::Disk, 1, what, time, Undo::MakeRoom(victim));
         }
+    }
+
+    /// Sets the wrong clock right, or makes one wrong.
+    fn jump(&mut self, nodes: &Nodes) {
+        let Some(Clocks { dice, next, wrong }) = &mut self.clocks else { return };
+        let now = self.start.elapsed().as_nanos() as u64;
+        if let Some((victim, act)) = wrong.take() {
+            self.complaints.extend(nodes.shift_clock(victim, 0).err());
+            self.acts[act].ended = now;
+            *next = Instant::now() + Duration::from_millis(dice.within(1000..3000));
+            return;
+        }
+        let victim = dice.pick(&nodes.cluster.nodes).id;
+        // Nodes remember each other's clocks for a while, and two that are wrong alike would be a
+        // majority. So each node has large jumps of its own. Small ones move the cluster's time.
+        let large = dice.pick(&[60, 3600, 365 * 86_400]) * 1000 * u64::from(victim);
+        let size = if dice.below(2) == 0 { dice.within(50..2000) } else { large };
+        let millis = size as i64 * dice.pick(&[1, -1]);
+        self.complaints.extend(nodes.shift_clock(victim, millis).err());
+        let what = format!("the clock of {victim} jumps by {:+} s", millis as f64 / 1000.0);
+        *wrong = Some((victim, self.acts.len()));
+        self.acts.push(Act { kind: Kind::Clock, count: 1, what, began: now, ended: now });
+        *next = Instant::now() + Duration::from_millis(dice.within(2000..6000));
     }
 
     fn join(&mut self, nodes: &mut Nodes) {

@@ -53,6 +53,12 @@ impl Doors {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
+    /// One server that is no node.
+    #[cfg(test)]
+    pub fn of(address: SocketAddr) -> Self {
+        Doors(Arc::new(Mutex::new(vec![(1, address)])))
+    }
+
     fn set(&self, cluster: &Cluster) {
         let doors = cluster.nodes.iter().map(|node| (node.id, node.resp)).collect();
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = doors;
@@ -175,6 +181,12 @@ impl Nodes {
     #[cfg(not(target_os = "linux"))]
     fn limit(&self, _: u32, _: Option<u64>) -> bool {
         false
+    }
+
+    /// Sets a node's clock so many milliseconds ahead. The node notices within a second.
+    pub fn shift_clock(&self, id: u32, millis: i64) -> Result<(), String> {
+        let node = self.cluster.node(id).map_err(|error| error.to_string())?;
+        write(&node.directory(&self.dir).join("clock-shift"), &millis.to_string())
     }
 
     /// Lets one more node join, if there are not enough; which.

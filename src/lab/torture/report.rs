@@ -8,6 +8,7 @@ use super::chart::{Axis, escaped, text};
 use super::clients::Seen;
 use super::nemesis::{Act, Kind};
 use super::verdict::Verdict;
+use super::workloads::Outcome;
 use super::{Run, edn};
 use std::fmt::Write as _;
 
@@ -32,6 +33,7 @@ fn colour(kind: Kind) -> &'static str {
         Kind::Link => "#0f766e",
         Kind::Disk => "#9d174d",
         Kind::Members => "#4d7c0f",
+        Kind::Clock => "#a16207",
     }
 }
 
@@ -89,9 +91,17 @@ fn seconds(nanos: u64) -> f64 {
 /// How many pieces the axis of time is cut into.
 const PIECES: usize = 300;
 
+/// When each operation that was answered began and ended, in all workloads.
+fn answered(run: &Run) -> impl Iterator<Item = (u64, u64)> {
+    let registers = run.seen.iter().filter(|seen| !seen.is_refused);
+    let others = run.histories.all().filter(|(sent, _)| sent.outcome == Outcome::Done);
+    (registers.filter_map(|seen| Some((seen.call.began, seen.call.ended?))))
+        .chain(others.map(|(sent, _)| (sent.began, sent.ended)))
+}
+
 /// Acts, views, throughput and latency.
 fn over_time(run: &Run) -> String {
-    let ends = run.seen.iter().filter_map(|seen| seen.call.ended);
+    let ends = answered(run).map(|(_, ended)| ended).chain(run.acts.iter().map(|act| act.ended));
     let axis =
         Axis { from: 0.0, to: seconds(ends.max().unwrap_or(1)), left: LEFT, right: WIDTH - 40.0 };
     let mut drawn = String::new();
@@ -166,10 +176,9 @@ fn views(run: &Run, axis: &Axis, top: f64) -> String {
 /// hundred took, in milliseconds.
 fn pieces(run: &Run, axis: &Axis) -> (Vec<f64>, Vec<f64>) {
     let mut took = vec![Vec::new(); PIECES];
-    for seen in run.seen.iter().filter(|seen| !seen.is_refused) {
-        let Some(ended) = seen.call.ended else { continue };
+    for (began, ended) in answered(run) {
         let piece = (seconds(ended) / axis.to * PIECES as f64) as usize;
-        took[piece.min(PIECES - 1)].push(ended - seen.call.began);
+        took[piece.min(PIECES - 1)].push(ended - began);
     }
     let length = axis.to / PIECES as f64;
     let answered = took.iter().map(|took| took.len() as f64 / length).collect();

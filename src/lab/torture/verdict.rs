@@ -2,6 +2,8 @@
 
 use super::Run;
 use super::asks::Key;
+use super::workloads::{Finding, Workload};
+use crate::lab::table::count;
 use chainring::node::trace::Replayed;
 use chainring_proofs::checker::run::grouped;
 use chainring_proofs::history::search::{self, Call, judge};
@@ -9,6 +11,9 @@ use chainring_proofs::threads::side_by_side;
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 use std::time::Duration;
+
+/// So many violations of a workload are printed.
+const SHOWN: usize = 5;
 
 /// The verdict on a run.
 pub struct Verdict {
@@ -19,13 +24,16 @@ pub struct Verdict {
     pub wrong: Vec<(Key, usize)>,
     /// The keys whose histories were too hard to judge.
     given_up: Vec<Key>,
+    /// Whether the registers were among the workloads, and what was found of the others.
+    has_registers: bool,
+    findings: Vec<(Workload, Finding)>,
     healed: Result<Duration, String>,
     replayed: Option<Replayed>,
     complaints: Vec<String>,
 }
 
 impl Verdict {
-    /// Judges a run: the history of each key by itself.
+    /// Judges a run: the history of each register by itself, and that of each other workload.
     pub fn of(run: &Run) -> Self {
         let mut keys = BTreeMap::<Key, Vec<usize>>::new();
         for (place, seen) in run.seen.iter().enumerate().filter(|(_, seen)| !seen.is_refused) {
@@ -46,7 +54,10 @@ impl Verdict {
         }
         wrong.sort_unstable();
         given_up.sort_unstable();
+        let judged = |workload: &Workload| Some((*workload, run.histories.judge(*workload)?));
         Verdict {
+            has_registers: run.workloads.contains(&Workload::Registers),
+            findings: run.workloads.iter().filter_map(judged).collect(),
             keys: keys.len(),
             operations: run.seen.len(),
             wrong,
@@ -61,6 +72,7 @@ impl Verdict {
     pub fn is_right(&self) -> bool {
         self.wrong.is_empty()
             && self.given_up.is_empty()
+            && self.findings.iter().all(|(_, it)| it.violations.is_empty() && it.gap.is_none())
             && self.healed.is_ok()
             && self.complaints.is_empty()
     }
@@ -89,15 +101,38 @@ impl Display for Verdict {
         for (key, call) in &self.wrong {
             writeln!(f, "the history of {key} is not linearizable from operation {call} on")?;
         }
-        match &self.healed {
-            _ if !self.wrong.is_empty() => {
-                write!(f, "WRONG: {} of {keys} keys are not linearizable", self.wrong.len())
+        let (mut wrong, mut right) = (Vec::new(), Vec::new());
+        if !self.wrong.is_empty() {
+            wrong.push(format!("{} of {keys} keys are not linearizable", self.wrong.len()));
+        } else if self.has_registers {
+            right.push(format!("{operations} operations on {keys} keys are linearizable"));
+        }
+        for (workload, Finding { summary, violations, gap }) in &self.findings {
+            let shown = violations.iter().take(SHOWN).map(String::as_str);
+            let is_right = violations.is_empty() && gap.is_none();
+            for said in shown.chain(*gap).chain(is_right.then_some(summary.as_str())) {
+                writeln!(f, "{workload}: {said}")?;
             }
-            Ok(healed) if self.is_right() => write!(
-                f,
-                "RIGHT: {operations} operations on {keys} keys are linearizable, and the cluster healed in {:.1} s",
-                healed.as_secs_f64()
-            ),
+            if !violations.is_empty() {
+                wrong.push(format!(
+                    "{} in the {workload} workload",
+                    count(violations.len(), "violation")
+                ));
+            }
+        }
+        if !self.findings.is_empty() {
+            let names: Vec<_> = self.findings.iter().map(|(name, _)| name.to_string()).collect();
+            right.push(format!("there is no violation in {}", names.join(", ")));
+        }
+        match &self.healed {
+            _ if !wrong.is_empty() => write!(f, "WRONG: {}", wrong.join(", ")),
+            Ok(healed) if self.is_right() => {
+                let (right, healed) = (right.join(", "), healed.as_secs_f64());
+                write!(f, "RIGHT: {right}, and the cluster healed in {healed:.1} s")
+            }
+            _ if !self.has_registers => {
+                write!(f, "FAILED: see above; no history shows a violation")
+            }
             _ => write!(
                 f,
                 "FAILED: see above; {operations} operations on {keys} keys show no wrong answer"

@@ -1,0 +1,216 @@
+//! A client's connection to a tortured cluster, and what all clients share.
+
+use super::{Outcome, Sent};
+use crate::lab::torture::nodes::Doors;
+use chainring_client::Connection;
+use chainring_proofs::simulate::dice::Dice;
+use redis::{Cmd, ConnectionLike, Value};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Mutex, PoisonError};
+use std::thread;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+/// How long a client waits for an answer: some give up before a node would, and some after it.
+const PATIENCE: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(8)];
+
+/// How many impossible answers are kept.
+const STRANGE: usize = 20;
+
+/// What all clients share.
+pub struct Shared {
+    start: Instant,
+    pub seed: u64,
+    pub stop: AtomicBool,
+    doors: Doors,
+    /// What each connection sets `read-policy` to.
+    read_policy: Option<String>,
+    /// How many commands were answered, and how many clients there have been.
+    pub answered: AtomicU64,
+    processes: AtomicU64,
+    /// How many values were made for appends and jobs.
+    pub appends: AtomicU64,
+    pub jobs: AtomicU64,
+    /// Answers that no node may give: each is an error of its own.
+    strange: Mutex<Vec<String>>,
+}
+
+impl Shared {
+    /// That of a run that began at `start`.
+    pub fn new(seed: u64, start: Instant, doors: Doors, read_policy: Option<String>) -> Self {
+        let (stop, answered, processes, appends, jobs, strange) = Default::default();
+        Shared {
+            start,
+            seed,
+            stop,
+            doors,
+            read_policy,
+            answered,
+            processes,
+            appends,
+            jobs,
+            strange,
+        }
+    }
+
+    /// Nanoseconds since the run began.
+    pub fn now(&self) -> u64 {
+        // A run lasts a day at most.
+        self.start.elapsed().as_nanos() as u64
+    }
+
+    /// When the run began, in milliseconds since 1970.
+    pub fn epoch(&self) -> i64 {
+        let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        wall.saturating_sub(self.start.elapsed()).as_millis() as i64
+    }
+
+    /// A number that no client has had.
+    pub fn process(&self) -> u64 {
+        self.processes.fetch_add(1, Relaxed)
+    }
+
+    /// Connects to any node.
+    pub fn connect(&self, dice: &mut Dice) -> Option<(u32, Connection)> {
+        let patience = dice.pick(&PATIENCE);
+        let (node, door) = dice.pick(&self.doors.all());
+        let mut connection = chainring_client::connect(door, patience).ok()?;
+        if let Some(policy) = &self.read_policy {
+            let set = redis::cmd("CONFIG").arg(&["SET", "read-policy", policy]).clone();
+            set.exec(&mut connection).ok()?;
+        }
+        Some((node, connection))
+    }
+
+    /// Records an answer that no node may give.
+    pub fn complain(&self, node: u32, command: &Cmd, answer: &str) {
+        let packed = command.get_packed_command();
+        let words = String::from_utf8_lossy(&packed).replace("\r\n", " ");
+        let mut strange = self.strange.lock().unwrap_or_else(PoisonError::into_inner);
+        if strange.len() < STRANGE {
+            strange.push(format!("node {node} answered {words}with {answer}"));
+        }
+    }
+
+    /// The answers that no node may give.
+    pub fn complaints(&self) -> Vec<String> {
+        self.strange.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
+/// One client, which goes from node to node.
+pub struct Session<'a> {
+    pub shared: &'a Shared,
+    pub dice: Dice,
+    process: u64,
+    connection: Option<(u32, Connection)>,
+}
+
+/// Commands that were sent together, and their replies.
+pub struct Exchange {
+    node: u32,
+    began: u64,
+    ended: u64,
+    /// One for each command; none if the connection broke.
+    pub replies: Vec<Value>,
+}
+
+/// Whether a reply says that its command did nothing, and never will.
+pub fn is_refusal(reply: &Value) -> bool {
+    matches!(reply, Value::ServerError(error) if ["TRYAGAIN", "OOM"].contains(&error.code()))
+}
+
+/// The number that a reply is, or that it spells.
+pub fn number<T: TryFrom<i64>>(reply: &Value) -> Option<T> {
+    let number = match reply {
+        Value::Int(number) => *number,
+        Value::BulkString(digits) => std::str::from_utf8(digits).ok()?.parse().ok()?,
+        _ => return None,
+    };
+    number.try_into().ok()
+}
+
+impl<'a> Session<'a> {
+    /// The client of this number.
+    pub fn new(shared: &'a Shared, client: u64) -> Self {
+        let dice = Dice::new(shared.seed.wrapping_mul(1_000_003).wrapping_add(client));
+        Session { shared, dice, process: shared.process(), connection: None }
+    }
+
+    /// Whether the run goes on.
+    pub fn goes_on(&self) -> bool {
+        !self.shared.stop.load(Relaxed)
+    }
+
+    /// Waits for up to so many milliseconds.
+    pub fn pause(&mut self, most: u64) {
+        thread::sleep(Duration::from_micros(self.dice.below(most * 1000)));
+    }
+
+    /// Goes on under another number in the history.
+    pub fn renumber(&mut self) {
+        self.process = self.shared.process();
+    }
+
+    /// Sends commands as one pipeline; `None` if no node took the connection.
+    pub fn send(&mut self, commands: &[Cmd]) -> Option<Exchange> {
+        // Now and then it goes on with another node, though nothing is wrong.
+        let open = self.connection.take().filter(|_| self.dice.below(200) > 0);
+        let Some((node, mut connection)) = open.or_else(|| self.shared.connect(&mut self.dice))
+        else {
+            self.pause(20);
+            return None;
+        };
+        let packed: Vec<u8> = commands.iter().flat_map(Cmd::get_packed_command).collect();
+        let began = self.shared.now();
+        let replies = connection.req_packed_commands(&packed, 0, commands.len());
+        let (ended, replies) = (self.shared.now(), replies.unwrap_or_default());
+        if replies.iter().any(is_refusal) {
+            self.pause(20);
+        } else if connection.is_open() {
+            self.connection = Some((node, connection));
+        }
+        Some(Exchange { node, began, ended, replies })
+    }
+
+    /// What became of a command of an exchange, and what `read` makes of its reply. `read` returns
+    /// `None` for a reply that this command cannot have.
+    pub fn settle<T>(
+        &mut self,
+        exchange: &Exchange,
+        (command, reply): (&Cmd, Option<&Value>),
+        read: impl FnOnce(&Value) -> Option<T>,
+    ) -> (Sent, Option<T>) {
+        let Exchange { node, began, ended, .. } = *exchange;
+        let (outcome, said) = match reply {
+            None => (Outcome::Unknown, None),
+            Some(reply) if is_refusal(reply) => (Outcome::Refused, None),
+            Some(Value::ServerError(error)) if error.code() == "UNKNOWN" => {
+                (Outcome::Unknown, None)
+            }
+            Some(reply) => match read(reply) {
+                Some(said) => (Outcome::Done, Some(said)),
+                None => {
+                    self.shared.complain(node, command, &format!("{reply:?}"));
+                    (Outcome::Unknown, None)
+                }
+            },
+        };
+        let sent = Sent { process: self.process, node, began, ended, outcome };
+        match outcome {
+            Outcome::Done => _ = self.shared.answered.fetch_add(1, Relaxed),
+            Outcome::Unknown => self.renumber(),
+            Outcome::Refused => {}
+        }
+        (sent, said)
+    }
+
+    /// Sends one command and [settles](Self::settle) it; `None` if it was not sent.
+    pub fn ask<T>(
+        &mut self,
+        command: &Cmd,
+        read: impl FnOnce(&Value) -> Option<T>,
+    ) -> Option<(Sent, Option<T>)> {
+        let exchange = self.send(std::slice::from_ref(command))?;
+        Some(self.settle(&exchange, (command, exchange.replies.first()), read))
+    }
+}
