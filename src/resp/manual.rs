@@ -62,9 +62,11 @@ const EVERYWHERE: &[(&str, &str)] = &[
 fn differences() -> String {
     let mut table = String::from("| where | what is different |\n|---|---|\n");
     let of_commands = every().filter_map(|(_, command)| command.differs);
-    for (place, what) in EVERYWHERE.iter().copied().chain(of_commands) {
+    let rows: Vec<_> = EVERYWHERE.iter().copied().chain(of_commands).collect();
+    for alike in rows.chunk_by(|one, next| one.1 == next.1) {
+        let places: Vec<_> = alike.iter().map(|(place, _)| *place).collect();
         // Writing to a string cannot fail.
-        let _ = writeln!(table, "| {place} | {what} |");
+        let _ = writeln!(table, "| {} | {} |", places.join(", "), alike[0].1);
     }
     table
 }
@@ -131,7 +133,7 @@ mod tests {
     #[test]
     fn the_tables_have_a_row_for_each() {
         let table = commands();
-        assert!(table.contains("| `SET key value [NX \\| XX \\| IFEQ comparison-value] [GET]` |"));
+        assert!(table.contains("| `SET key value [NX\\|XX\\|IFEQ comparison-value] [GET] [EX"));
         assert!(table.contains("| `MSET key value [key value …]` |"));
         assert!(table.contains("| `CLIENT SETNAME connection-name` |"));
         assert!(differences().contains("| CLIENT LIST | memory figures count only"));
