@@ -64,16 +64,16 @@ fn what_would_be_ignored_is_refused() {
 }
 
 /// A Redis server of this test.
-struct Redis {
-    address: SocketAddr,
+pub struct Redis {
+    pub address: SocketAddr,
     /// Its port for the other servers of a cluster.
     bus: u16,
-    connection: Connection,
+    pub connection: Connection,
     _process: Process,
 }
 
 impl Redis {
-    fn start(dir: &Path, options: &[&str]) -> Self {
+    pub fn start(dir: &Path, options: &[&str]) -> Self {
         let free = || {
             let listener =
                 chainring::local::ports::somewhere(|port| TcpListener::bind(("127.0.0.1", port)));
@@ -90,7 +90,7 @@ impl Redis {
         Redis { address, bus, connection: connect().unwrap(), _process: process }
     }
 
-    fn ask<T: redis::FromRedisValue>(&mut self, line: &str) -> redis::RedisResult<T> {
+    pub fn ask<T: redis::FromRedisValue>(&mut self, line: &str) -> redis::RedisResult<T> {
         let words: Vec<_> = line.split(' ').collect();
         redis::cmd(words[0]).arg(&words[1..]).query(&mut self.connection)
     }
@@ -115,16 +115,20 @@ fn an_export_of_a_redis_says_what_it_lacks_and_fails() {
     for line in ["SET session 1 EX 999", "RPUSH queue a", "SELECT 3", "MSET a 1 b 2 c 3"] {
         redis.ask::<()>(line).unwrap();
     }
-    for (options, code) in [(&[][..], 1), (&["--partial"], 0)] {
-        let out = output(&mut redis.export(options));
-        assert_eq!(out.status.code(), Some(code));
-        for what in ["2 keys are in", "3 in db 3", "left out, such as `queue`", "such as `session`"]
-        {
-            assert!(errors(&out).contains(what), "{what}");
-        }
-    }
+    assert!(errors(&output(&mut redis.export(&[]))).contains("6 keys are in"));
     let out = output(&mut redis.export(&["--db", "3"]));
     assert!(out.status.success() && errors(&out).contains("3 keys are in"));
+    assert!(!String::from_utf8_lossy(&out.stdout).contains("SELECT"));
+
+    // This one tells no databases, and deadlines only as an older Redis does.
+    let old = ["INFO", "PEXPIRETIME"].map(|name| ["--rename-command", name, ""]).concat();
+    let mut old = Redis::start(dir.path(), &old);
+    old.ask::<()>("SET session 1 PXAT 4102444850000").unwrap();
+    for (options, code) in [(&[][..], 1), (&["--partial"], 0)] {
+        let out = output(&mut old.export(options));
+        assert!(out.status.code() == Some(code) && errors(&out).contains("refuses INFO"));
+        assert!(String::from_utf8_lossy(&out.stdout).contains("PXAT\r\n$13\r\n41024448"));
+    }
 
     redis.ask::<()>("CONFIG SET requirepass secret").unwrap();
     assert!(errors(&output(&mut redis.export(&[]))).contains("set REDISCLI_AUTH"));

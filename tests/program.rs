@@ -28,6 +28,7 @@ mod lossy;
 mod lost_member;
 mod manual;
 mod min_copies;
+mod moves;
 mod operate;
 mod outage;
 mod outputs;

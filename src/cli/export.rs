@@ -1,19 +1,23 @@
 //! `chainring export`: all keys of a running cluster, or of another store, as a file; or those on
 //! the disk of one node, where the cluster is lost.
 
+mod collection;
 mod other;
 mod rescue;
+mod stored;
+mod stream;
+mod walk;
 
-use crate::cli::common::keys::{Pair, Writer};
+use crate::cli::common::keys::{self, Counted, Writer};
 use crate::cli::common::plural::count;
 use crate::cli::common::{Where, identity, output, pages, way};
 use chainring::files::Access;
-use chainring::node::stores::Rescue;
 use chainring_client::Connection;
 use clap::Args;
-use other::{Held, Server};
+use other::Server;
 use pages::PATIENCE;
-use redis::{RedisError, RedisResult};
+use redis::RedisError;
+use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -26,16 +30,16 @@ pub struct ExportArgs {
     file: PathBuf,
     #[command(flatten)]
     cluster: Where,
-    /// Export from a Redis-compatible server instead (all shards of a Redis Cluster). Only strings
-    /// are exported, without expiry times. The password is read from REDISCLI_AUTH.
+    /// Export from a Redis-compatible server instead (all shards of a Redis Cluster). The password
+    /// is read from REDISCLI_AUTH.
     #[arg(long, value_name = "HOST:PORT", conflicts_with_all = ["config", "dir"])]
     from: Option<String>,
-    /// With --from: the database to export. [default: 0]
+    /// With --from: export only this database, as database 0. [default: all, under their numbers]
     #[arg(long, value_name = "NUMBER", requires = "from")]
     #[arg(conflicts_with_all = ["config", "dir", "store"])]
     db: Option<u32>,
-    /// Exit with 0 even if something is skipped: keys of other types or databases, expiry times, or
-    /// keys that the user may not read. Skipped data is reported either way.
+    /// Exit with 0 even if something is skipped: keys of a module's type, for example, or keys
+    /// that the user may not read. Skipped data is reported either way.
     #[arg(long, conflicts_with = "store")]
     partial: bool,
     /// Export from the data directory of a stopped node, such as chainring-data/node-3. Use this if
@@ -45,16 +49,12 @@ pub struct ExportArgs {
     store: Option<PathBuf>,
 }
 
-/// How many values are asked for at once. All of them may be as long as values can be.
-const VALUES: usize = 32;
-
 /// Writes the file, which has its name when it is whole.
 pub fn run(args: &ExportArgs) -> Result<ExitCode, String> {
     let mut export = Export::new(output::File::with(&args.file, Access::PrivateAndNew)?);
     if let Some(dir) = &args.store {
         identity::refuse_flags("--store connects to no node")?;
-        let mut found = Rescue::open(dir).map_err(|error| error.to_string())?;
-        found.pairs.try_for_each(|pair| export.write(&pair))?;
+        let found = stored::copy(dir, &mut export)?;
         export.finish(&args.file)?;
         show!("{}\n", rescue::words(dir, &found));
         return Ok(ExitCode::SUCCESS);
@@ -63,7 +63,7 @@ pub fn run(args: &ExportArgs) -> Result<ExitCode, String> {
         Some(address) => export.other_store(address, args.db)?,
         None => {
             let mut connection = way::connect_to_any(&args.cluster.read()?, PATIENCE)?;
-            export.cluster(&mut connection, pages::explain)?;
+            export.cluster(&mut connection).map_err(|failure| failure.explain(pages::explain))?;
         }
     }
     let left_out = export.finish(&args.file)?;
@@ -82,29 +82,30 @@ struct Export {
     shown: Instant,
     deleted: u64,
     other_types: Counted,
-    expiring: Counted,
+    /// Lists that changed between two pages.
+    changed: Counted,
     /// What else the file lacks, in sentences.
     left_out: Vec<String>,
 }
 
-/// How many keys there are of a kind, and the first of them.
-#[derive(Default)]
-struct Counted {
-    count: u64,
-    first: String,
+/// Why an export ends early.
+enum Failure {
+    Server(RedisError),
+    File(io::Error),
 }
 
-impl Counted {
-    fn add(&mut self, key: &[u8]) {
-        if self.count == 0 {
-            self.first = String::from_utf8_lossy(key).escape_debug().take(80).collect();
-        }
-        self.count += 1;
+impl From<RedisError> for Failure {
+    fn from(error: RedisError) -> Self {
+        Failure::Server(error)
     }
+}
 
-    fn said(&self, one: &str, several: &str) -> Option<String> {
-        (self.count > 0)
-            .then(|| format!("{}, such as `{}`", count(self.count, one, several), self.first))
+impl Failure {
+    fn explain(&self, of_server: impl Fn(&RedisError) -> String) -> String {
+        match self {
+            Failure::Server(error) => of_server(error),
+            Failure::File(error) => error.to_string(),
+        }
     }
 }
 
@@ -115,27 +116,43 @@ impl Export {
             shown: Instant::now(),
             deleted: 0,
             other_types: Counted::default(),
-            expiring: Counted::default(),
+            changed: Counted::default(),
             left_out: Vec::new(),
         }
     }
 
-    /// Writes the keys of a Chainring cluster.
-    fn cluster(
-        &mut self,
-        connection: &mut Connection,
-        explain: impl Fn(&RedisError) -> String,
-    ) -> Result<(), String> {
+    /// Writes the keys of a Chainring cluster, in all its databases.
+    fn cluster(&mut self, connection: &mut Connection) -> Result<(), Failure> {
+        self.note_patterns(connection);
+        self.databases(connection, None)
+    }
+
+    fn note_patterns(&mut self, connection: &mut Connection) {
         if pages::is_restricted(connection) {
             let what = "keys outside the user's patterns (`keys` in the cluster file) are left \
                         out: a user without patterns exports all";
             self.left_out.push(what.to_string());
         }
-        let held = |value: Option<_>| value.map_or(Held::Nothing, |it| Held::Text(it, false));
-        let read = |connection: &mut _, keys: &[_]| {
-            Ok(pages::values(connection, keys)?.into_iter().map(held).collect())
-        };
-        self.scan(connection, read, explain)
+    }
+
+    /// Writes these databases, or else all that can be selected, as far as Chainring has them.
+    fn databases(
+        &mut self,
+        connection: &mut Connection,
+        known: Option<BTreeSet<u32>>,
+    ) -> Result<(), Failure> {
+        let is_known = known.is_some();
+        for db in known.unwrap_or_else(|| (0..keys::DATABASES).collect()) {
+            if db > 0 {
+                match redis::cmd("SELECT").arg(db).exec(connection) {
+                    Err(error) if !is_known && error.code() == Some("ERR") => break,
+                    selected => selected?,
+                }
+            }
+            self.to.db = db;
+            walk::database(connection, self)?;
+        }
+        Ok(())
     }
 
     /// Writes the keys of another store.
@@ -152,64 +169,35 @@ impl Export {
         masters.iter().try_for_each(|master| self.server(Server::connect(master)?, database))
     }
 
-    fn server(&mut self, mut server: Server, database: Option<u32>) -> Result<(), String> {
-        match database {
-            Some(0) => {}
-            Some(database) => server.select(database)?,
-            None => self.left_out.extend(server.other_databases()),
+    fn server(&mut self, mut server: Server, only: Option<u32>) -> Result<(), String> {
+        if let Some(database @ 1..) = only {
+            server.select(database)?;
         }
         self.left_out.extend(server.doubt());
-        let is_chainring = server.is_chainring();
-        let explain = |error: &RedisError| other::explain(&server.address, error);
-        match is_chainring {
-            true => self.cluster(&mut server.connection, explain),
-            false => self.scan(&mut server.connection, other::held, explain),
+        self.left_out.extend(server.expiring_fields(only));
+        if server.is_chainring() {
+            self.note_patterns(&mut server.connection);
         }
+        let known = server.databases();
+        let done = match only {
+            Some(_) => walk::database(&mut server.connection, self),
+            None => self.databases(&mut server.connection, known),
+        };
+        done.map_err(|failure| failure.explain(|error| other::explain(&server.address, error)))
     }
 
-    /// Writes all keys that a server lists, page by page.
-    fn scan(
-        &mut self,
-        connection: &mut Connection,
-        read: impl Fn(&mut Connection, &[Vec<u8>]) -> RedisResult<Vec<Held>>,
-        explain: impl Fn(&RedisError) -> String,
-    ) -> Result<(), String> {
-        let mut cursor = 0;
-        loop {
-            let (next, keys) = pages::page(connection, cursor).map_err(|error| explain(&error))?;
-            for keys in keys.chunks(VALUES) {
-                let held = read(connection, keys).map_err(|error| explain(&error))?;
-                keys.iter().zip(held).try_for_each(|(key, held)| self.take(key, held))?;
-            }
-            if next == 0 {
-                return Ok(());
-            }
-            cursor = next;
-        }
+    fn write(&mut self, words: &[impl AsRef<[u8]>]) -> Result<(), Failure> {
+        self.put(words).map_err(Failure::File)
     }
 
-    fn take(&mut self, key: &[u8], held: Held) -> Result<(), String> {
-        match held {
-            Held::Text(value, expires) => {
-                if expires {
-                    self.expiring.add(key);
-                }
-                self.write(&(key.to_vec(), value))?;
-            }
-            Held::OtherType => self.other_types.add(key),
-            Held::Nothing => self.deleted += 1,
-        }
-        Ok(())
-    }
-
-    fn write(&mut self, pair: &Pair) -> Result<(), String> {
+    fn put(&mut self, words: &[impl AsRef<[u8]>]) -> io::Result<()> {
         if self.shown.elapsed() > Duration::from_secs(1) {
             if io::stderr().is_terminal() {
                 show!("\r{} keys ", self.to.keys());
             }
             self.shown = Instant::now();
         }
-        self.to.write(pair).map_err(|error| error.to_string())
+        self.to.write(words)
     }
 
     /// Puts the file in its place, and says so; what it lacks.
@@ -221,15 +209,14 @@ impl Export {
             show!(" {} more were deleted meanwhile.", self.deleted);
         }
         show!("\n");
-        self.left_out.extend(
-            self.other_types.said(
-                "key is not a string and is left out",
-                "keys are not strings and are left out",
-            ),
-        );
-        self.left_out.extend(
-            self.expiring.said("key loses its expiry time", "keys lose their expiry times"),
-        );
+        self.left_out.extend(self.other_types.said(
+            "key has a type that Chainring lacks, and is left out",
+            "keys have types that Chainring lacks, and are left out",
+        ));
+        self.left_out.extend(self.changed.said(
+            "long list changed while it was read, and may lack or repeat elements",
+            "long lists changed while they were read, and may lack or repeat elements",
+        ));
         Ok(self.left_out)
     }
 }

@@ -1,20 +1,21 @@
 //! `chainring import`: writes the keys of a file into a running cluster.
 
 mod backup;
+mod fit;
+mod writes;
 
-use crate::cli::common::keys::Pair;
-use crate::cli::common::pages::{PATIENCE, PAUSE, explain, page};
+use crate::cli::common::pages::{PATIENCE, explain, page};
 use crate::cli::common::plural::count;
 use crate::cli::common::{Where, way};
 use backup::Backup;
-use chainring::config::Cluster;
 use chainring_client::Connection;
-use chainring_model::kv::MAX_VALUE_BYTES;
 use clap::Args;
-use redis::{ConnectionLike, RedisError, Value};
+use fit::Contents;
+use redis::RedisResult;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::time::Instant;
+use writes::{Name, Writes};
 
 /// What to import, and where.
 #[derive(Args, Debug)]
@@ -26,35 +27,42 @@ pub struct ImportArgs {
     /// Import even if the cluster is not empty, overwriting keys with the same names.
     #[arg(long)]
     replace: bool,
+    /// Import even if the cluster cannot hold all of the file. A ring then gets the strings of
+    /// database 0, without their expiry times, and a chain gets databases 0 to 15.
+    #[arg(long)]
+    partial: bool,
 }
 
-/// How many writes are under way at once, and of how many bytes.
-const WRITES: usize = 256;
-const BYTES: usize = 4 << 20;
-
-/// How many keys that are refused are named.
-const NAMED: u64 = 10;
+/// How often a collection is begun at the most.
+const PASSES: usize = 10;
 
 /// Looks at the whole file first, and then writes each of its keys.
 pub fn run(args: &ImportArgs) -> Result<ExitCode, String> {
-    let mut backup = Backup::check(&args.file)?;
     let cluster = args.cluster.read()?;
+    let mut contents = Contents::new(cluster.protocol);
+    let mut backup = Backup::check(&args.file, |command| contents.add(command))?;
+    if let Some(misfits) = contents.misfits() {
+        if !args.partial {
+            return Err(format!("nothing was imported: {misfits}. {}", contents.remedy()));
+        }
+        show!("Not all is imported: {misfits}.\n");
+    }
     let mut connection = way::connect_to_any(&cluster, PATIENCE)?;
-    if !args.replace && has_keys(&mut connection)? {
+    let mut has_keys = || has_keys(&mut connection, &contents.databases);
+    if !args.replace && has_keys().map_err(|error| explain(&error))? {
         return Err(
             "the cluster has keys, and those with the same names would be overwritten: pass \
              --replace to allow that"
                 .to_string(),
         );
     }
-    let mut import = Import { cluster, connection, writes: Vec::new(), bytes: 0, refused: 0 };
-    let keys = backup.read(|pair| import.take(pair))?;
-    import.write()?;
-    let refused = import.refused;
-    let of = &backup.name;
+    let mut writes = Writes::new(cluster, connection);
+    write(&mut backup, &contents, &mut writes)?;
+    let (refused, of) = (writes.refused(), &backup.name);
+    let written = contents.keys.saturating_sub(refused);
     say!(
         "{} in the cluster.",
-        count(keys - refused, &format!("key of {of} is"), &format!("keys of {of} are"))
+        count(written, &format!("key of {of} is"), &format!("keys of {of} are"))
     );
     if refused > 0 {
         return Err(count(refused, "key was", "keys were") + " refused, and not imported");
@@ -62,92 +70,34 @@ pub fn run(args: &ImportArgs) -> Result<ExitCode, String> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn has_keys(connection: &mut Connection) -> Result<bool, String> {
-    let mut cursor = 0;
-    loop {
-        let (next, keys) = page(connection, cursor).map_err(|error| explain(&error))?;
-        if !keys.is_empty() || next == 0 {
-            return Ok(!keys.is_empty());
-        }
-        cursor = next;
-    }
-}
-
-/// An import under way.
-struct Import {
-    cluster: Cluster,
-    connection: Connection,
-    /// What is to be written next.
-    writes: Vec<Pair>,
-    /// How long that is.
-    bytes: usize,
-    /// How many keys the cluster does not take.
-    refused: u64,
-}
-
-impl Import {
-    /// Takes one more key, and writes when there are enough.
-    fn take(&mut self, pair: Pair) -> Result<(), String> {
-        if pair.1.len() > MAX_VALUE_BYTES {
-            self.refuse(&pair, &format!("its value has more than {MAX_VALUE_BYTES} bytes"));
+/// Writes all keys, and then again those that a failure in the cluster has interrupted.
+fn write(backup: &mut Backup, contents: &Contents, writes: &mut Writes) -> Result<(), String> {
+    let mut only: Option<BTreeSet<Name>> = None;
+    for _ in 0..PASSES {
+        backup.read(|command| {
+            let is_wanted = only.as_ref().is_none_or(|only| only.contains(&command.name()));
+            contents.fitted(command).filter(|_| is_wanted).map_or(Ok(()), |it| writes.take(it))
+        })?;
+        if only.insert(writes.end_pass()?).is_empty() {
             return Ok(());
         }
-        self.bytes += pair.0.len() + pair.1.len();
-        self.writes.push(pair);
-        if self.writes.len() < WRITES && self.bytes < BYTES { Ok(()) } else { self.write() }
     }
+    Err("the cluster keeps failing in the middle of collections, so some are missing: check its \
+         status, and import the file again with --replace"
+        .to_string())
+}
 
-    /// Writes all that was taken, and again what was not written, or perhaps not: a value may be
-    /// written twice. What can never be written is named and passed over.
-    fn write(&mut self) -> Result<(), String> {
-        let start = Instant::now();
-        self.bytes = 0;
-        while !self.writes.is_empty() {
-            let mut pipe = redis::pipe();
-            for (key, value) in &self.writes {
-                pipe.cmd("SET").arg(key).arg(value);
+fn has_keys(connection: &mut Connection, databases: &BTreeSet<u32>) -> RedisResult<bool> {
+    for db in databases {
+        redis::cmd("SELECT").arg(db).exec(connection)?;
+        let mut cursor = Some(0);
+        while let Some(at) = cursor {
+            let (next, keys) = page(connection, at)?;
+            if !keys.is_empty() {
+                return Ok(true);
             }
-            let (packed, writes) = (pipe.get_packed_pipeline(), self.writes.len());
-            let answers = self.connection.req_packed_commands(&packed, 0, writes);
-            // The node has died or is cut off: another one gets the same writes.
-            if answers.is_err()
-                && start.elapsed() < 2 * PATIENCE
-                && let Ok(another) = way::connect_to_any(&self.cluster, PATIENCE)
-            {
-                self.connection = another;
-                std::thread::sleep(PAUSE);
-                continue;
-            }
-            let answers = answers.map_err(|error| {
-                format!("the cluster stopped answering: {error}. Import it again, with --replace")
-            })?;
-            let writes = std::mem::take(&mut self.writes);
-            for (write, answer) in writes.into_iter().zip(answers) {
-                let Value::ServerError(error) = answer else { continue };
-                match error.code() {
-                    "TRYAGAIN" | "UNKNOWN" if start.elapsed() < PATIENCE => self.writes.push(write),
-                    "ERR" => {
-                        let error = RedisError::from(error);
-                        self.refuse(&write, error.detail().unwrap_or("it is refused"));
-                    }
-                    _ => {
-                        let error = RedisError::from(error);
-                        return Err(way::explain_data(&error).unwrap_or(error.to_string()));
-                    }
-                }
-            }
-            if !self.writes.is_empty() {
-                std::thread::sleep(PAUSE);
-            }
-        }
-        Ok(())
-    }
-
-    fn refuse(&mut self, (key, _): &Pair, why: &str) {
-        self.refused += 1;
-        if self.refused <= NAMED {
-            let shown = String::from_utf8_lossy(&key[..key.len().min(1024)]);
-            show!("{}: {why}\n", shown.escape_debug());
+            cursor = (next != 0).then_some(next);
         }
     }
+    Ok(false)
 }

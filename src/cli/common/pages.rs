@@ -2,7 +2,7 @@
 
 use crate::cli::common::way;
 use chainring_client::Connection;
-use redis::{Cmd, ConnectionLike, FromRedisValue, RedisError, RedisResult};
+use redis::{Cmd, ConnectionLike, FromRedisValue, RedisError, RedisResult, Value};
 use std::time::{Duration, Instant};
 
 /// How long an answer may take, with all that a cluster may be busy with.
@@ -16,14 +16,47 @@ pub fn page(connection: &mut Connection, cursor: u64) -> RedisResult<(u64, Vec<V
     ask(connection, &redis::cmd("SCAN").arg(cursor).arg("COUNT").arg(1000).take())
 }
 
-/// The values of some keys: together, or one by one where all of them are too much for a reply.
-pub fn values(connection: &mut Connection, keys: &[Vec<u8>]) -> RedisResult<Vec<Option<Vec<u8>>>> {
-    let together = ask(connection, &redis::cmd("MGET").arg(keys).take());
-    if together.is_ok() || keys.len() == 1 || !connection.is_open() {
-        return together;
+/// The replies to commands that only read, errors among them. All are sent again while a cluster
+/// cannot answer one.
+pub fn all(
+    connection: &mut Connection,
+    commands: impl IntoIterator<Item = Cmd>,
+) -> RedisResult<Vec<Value>> {
+    let packed: Vec<_> = commands.into_iter().map(|command| command.get_packed_command()).collect();
+    let (count, packed, start) = (packed.len(), packed.concat(), Instant::now());
+    let is_early = |it: &Value| matches!(it, Value::ServerError(error) if is_passing(error.code()));
+    loop {
+        let replies = connection.req_packed_commands(&packed, 0, count)?;
+        if !replies.iter().any(is_early) || start.elapsed() >= PATIENCE {
+            return Ok(replies);
+        }
+        std::thread::sleep(PAUSE);
     }
-    let alone = |key| Ok(values(connection, std::slice::from_ref(key))?.pop().flatten());
-    keys.iter().map(alone).collect()
+}
+
+/// The reply to a command that reads `count` elements of a key, or fewer if so many are too much
+/// for one reply. `None` if the key, or its group, has gone since it was found.
+pub fn fitting(
+    connection: &mut Connection,
+    count: &mut u64,
+    command: impl Fn(u64) -> Cmd,
+) -> RedisResult<Option<Value>> {
+    loop {
+        let error = match ask(connection, &command(*count)) {
+            Ok(reply) => return Ok(Some(reply)),
+            Err(error) => error,
+        };
+        match (error.code(), error.detail()) {
+            (Some("WRONGTYPE" | "NOGROUP"), _) | (_, Some("no such key")) => return Ok(None),
+            (Some("ERR"), _) if *count > 1 => *count = count.div_ceil(4),
+            _ => return Err(error),
+        }
+    }
+}
+
+/// A read that finds an expired key is a write, whose outcome may be unknown.
+fn is_passing(code: &str) -> bool {
+    matches!(code, "TRYAGAIN" | "UNKNOWN")
 }
 
 /// Whether the user may read some keys only. A listing passes over the others without a word, but a
@@ -49,7 +82,7 @@ fn ask<T: FromRedisValue>(connection: &mut Connection, command: &Cmd) -> RedisRe
     let start = Instant::now();
     loop {
         match command.query(connection) {
-            Err(error) if error.code() == Some("TRYAGAIN") && start.elapsed() < PATIENCE => {
+            Err(error) if error.code().is_some_and(is_passing) && start.elapsed() < PATIENCE => {
                 std::thread::sleep(PAUSE);
             }
             answer => return answer,

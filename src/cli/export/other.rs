@@ -1,10 +1,10 @@
-//! Another store that speaks Redis' protocol: where its keys are, and which of them an export
-//! cannot hold.
+//! Another store that speaks Redis' protocol: where its keys are, and what an export of them
+//! may lack.
 
 use crate::cli::common::pages::PATIENCE;
 use crate::cli::common::secret;
 use chainring_client::{Connection, Login, Way};
-use redis::{ConnectionLike, InfoDict, RedisError, RedisResult, Value};
+use redis::{InfoDict, RedisError, RedisResult, Value};
 use std::collections::BTreeSet;
 use std::net::ToSocketAddrs;
 
@@ -14,21 +14,15 @@ const PASSWORD: &str = "REDISCLI_AUTH";
 /// How many slots a Redis Cluster has.
 const SLOTS: u64 = 16_384;
 
+/// What Redis and Valkey call the count of hashes with expiring fields, in `INFO keyspace`.
+const FIELD_DEADLINES: [&str; 2] = ["subexpiry", "keys_with_volatile_items"];
+
 /// One server of the store.
 pub struct Server {
     pub address: String,
     pub connection: Connection,
     /// `None` if it refuses `INFO`.
     info: Option<InfoDict>,
-}
-
-/// What a key holds.
-pub enum Held {
-    /// A string, and whether it expires.
-    Text(Vec<u8>, bool),
-    OtherType,
-    /// It was deleted since it was listed.
-    Nothing,
 }
 
 impl Server {
@@ -53,7 +47,7 @@ impl Server {
         self.info.as_ref()?.get(name)
     }
 
-    /// Whether it is a node of Chainring, which has strings only, and no expiry.
+    /// Whether it is a node of Chainring.
     pub fn is_chainring(&self) -> bool {
         self.field("chainring_version").is_some()
     }
@@ -81,25 +75,30 @@ impl Server {
         Ok(Some((masters, missing)))
     }
 
-    /// Selects a database.
+    /// Selects the database of `--db`.
     pub fn select(&mut self, database: u32) -> Result<(), String> {
         let selected = redis::cmd("SELECT").arg(database).exec(&mut self.connection);
         selected.map_err(|error| format!("--db {database}: {}", explain(&self.address, &error)))
     }
 
-    /// The keys that are not in database 0, in a sentence.
-    pub fn other_databases(&self) -> Option<String> {
-        let count = |name: &String| {
-            let number: u32 = name.strip_prefix("db")?.parse().ok().filter(|it| *it != 0)?;
-            let keys = self.field(name)?.strip_prefix("keys=")?.split(',').next()?.to_string();
-            (keys != "0").then_some((number, keys))
+    /// The databases that have keys, and database 0; `None` if `INFO` does not tell.
+    pub fn databases(&self) -> Option<BTreeSet<u32>> {
+        let names = self.info.as_ref().filter(|_| !self.is_chainring())?.keys();
+        let numbers = names.filter_map(|name| name.strip_prefix("db")?.parse().ok());
+        Some(numbers.chain([0]).collect())
+    }
+
+    /// That fields of its hashes have deadlines of their own, in a sentence. Only the given
+    /// database counts, if there is one.
+    pub fn expiring_fields(&self, only: Option<u32>) -> Option<String> {
+        let has_some = |count: &str| match count.split_once('=') {
+            Some((name, count)) => FIELD_DEADLINES.contains(&name) && count != "0",
+            None => false,
         };
-        let others: BTreeSet<_> = self.info.as_ref()?.keys().filter_map(count).collect();
-        let each: Vec<_> = others.iter().map(|(db, keys)| format!("{keys} in db {db}")).collect();
-        let (address, each) = (&self.address, each.join(", "));
-        (!others.is_empty()).then(|| {
-            format!("keys in other databases of {address} are left out ({each}): --db exports one")
-        })
+        let databases = self.databases()?.into_iter().filter(|db| only.is_none_or(|it| it == *db));
+        let mut lines = databases.filter_map(|db| self.field(&format!("db{db}")));
+        (lines.any(|line| line.split(',').any(has_some)))
+            .then(|| format!("fields of hashes at {} lose their own expiry times", self.address))
     }
 
     /// Why its listing may lack keys, in a sentence.
@@ -118,29 +117,6 @@ impl Server {
         (nodes.contains("->-") || nodes.contains("-<-"))
             .then(|| format!("{address} is moving slots: keys that moved meanwhile may be missing"))
     }
-}
-
-/// What some keys hold. Each has commands of its own, since a cluster takes none that spans slots.
-pub fn held(connection: &mut Connection, keys: &[Vec<u8>]) -> RedisResult<Vec<Held>> {
-    let mut pipe = redis::pipe();
-    for key in keys {
-        pipe.cmd("GET").arg(key).cmd("TTL").arg(key);
-    }
-    let answers = connection.req_packed_commands(&pipe.get_packed_pipeline(), 0, 2 * keys.len())?;
-    let (mut answers, mut held) = (answers.into_iter(), Vec::new());
-    while let Some(pair) = answers.next().zip(answers.next()) {
-        held.push(match pair {
-            (Value::ServerError(error), _) if error.code() == "WRONGTYPE" => Held::OtherType,
-            (Value::ServerError(error), _) => return Err(error.into()),
-            // A store that does not know the command has no expiry.
-            (_, Value::ServerError(error)) if error.code() != "ERR" => return Err(error.into()),
-            (Value::Nil, _) | (_, Value::Int(-2)) => Held::Nothing,
-            (value, ttl) => {
-                Held::Text(redis::from_redis_value(value)?, matches!(ttl, Value::Int(0..)))
-            }
-        });
-    }
-    Ok(held)
 }
 
 fn connect(address: &str) -> Result<Connection, String> {

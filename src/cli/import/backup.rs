@@ -1,6 +1,6 @@
 //! An export as it comes to `import`: a file or a pipe, plain or compressed by gzip.
 
-use crate::cli::common::keys::{self, Pair};
+use crate::cli::common::keys::{self, Command};
 use flate2::read::MultiGzDecoder;
 use std::fs::File;
 use std::io::{self, BufReader, Cursor, IsTerminal, Read, Seek, SeekFrom, Write};
@@ -25,7 +25,12 @@ pub struct Backup {
 impl Backup {
     /// Reads it to its end; `-` is standard input. What can be read only once is kept in a
     /// temporary file without a name, as it comes: compressed, if it is.
-    pub fn check(path: &Path) -> Result<Self, String> {
+    /// `look` sees each command, before the file is known to be whole.
+    pub fn check(path: &Path, mut look: impl FnMut(&Command)) -> Result<Self, String> {
+        let look = |command| {
+            look(&command);
+            Ok(())
+        };
         let (name, file) = match path == Path::new("-") {
             true => {
                 let stdin = io::stdin().as_fd().try_clone_to_owned();
@@ -47,16 +52,16 @@ impl Backup {
         }
         if kind.is_file() {
             let start = file.stream_position().map_err(failed)?;
-            read(&name, &file, |_| Ok(()))?;
+            read(&name, &file, look)?;
             return Ok(Backup { name, file, start });
         }
         let copy = tempfile::tempfile().map_err(|error| failed(no_copy(&error)))?;
-        read(&name, Tee { from: file, copy: &copy }, |_| Ok(()))?;
+        read(&name, Tee { from: file, copy: &copy }, look)?;
         Ok(Backup { name, file: copy, start: 0 })
     }
 
-    /// Hands on each key; how many there were.
-    pub fn read(&mut self, take: impl FnMut(Pair) -> Result<(), String>) -> Result<u64, String> {
+    /// Hands on each command; how many keys there were.
+    pub fn read(&mut self, take: impl FnMut(Command) -> Result<(), String>) -> Result<u64, String> {
         let again = self.file.seek(SeekFrom::Start(self.start));
         again.map_err(|error| format!("cannot read {} again: {error}", self.name))?;
         read(&self.name, &self.file, take)
@@ -88,7 +93,7 @@ fn no_copy(error: &io::Error) -> io::Error {
 fn read(
     name: &str,
     from: impl Read,
-    take: impl FnMut(Pair) -> Result<(), String>,
+    take: impl FnMut(Command) -> Result<(), String>,
 ) -> Result<u64, String> {
     let failed = |error| keys::unreadable(name, &error);
     let (mut head, mut rest) = split(Box::new(from)).map_err(failed)?;
@@ -127,7 +132,7 @@ fn other_format(head: &[u8]) -> Option<String> {
              `export FILE` write it, and copy it as it is"
                 .to_string()
         }
-        [b'*', b'2' | b'3', b'\n', ..] | [b'*', b'2' | b'3', b'\r', b'\r' | b'$', ..] => {
+        [b'*', b'2'..=b'5', b'\n', ..] | [b'*', b'2'..=b'5', b'\r', b'\r' | b'$', ..] => {
             "has had its line ends converted, by an editor, git or a transfer as text: an export \
              is binary, so copy it again as it is"
                 .to_string()
@@ -149,7 +154,7 @@ mod tests {
 
     fn export() -> Vec<u8> {
         let mut writer = Writer::new(Vec::new());
-        writer.write(&("key".into(), "value".into())).unwrap();
+        writer.write(&["SET", "key", "value"]).unwrap();
         writer.finish().unwrap()
     }
 

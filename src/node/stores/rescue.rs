@@ -9,14 +9,18 @@
 use super::{DiskOf, JOURNAL, StoresError};
 use crate::config;
 use crate::node::chain::ChainProtocol;
+use crate::node::chain::machine::Stored;
 use crate::node::protocol::{Protocol, Role, StoreOf, read_kind};
 use crate::node::ring::RingProtocol;
+use chainring_model::machine::{Order, Rows};
 use chainring_model::{chain, kv, ring};
 use chainring_runtime::disk::DiskError;
 use chainring_runtime::journal::Journal;
 use chainring_runtime::store::{LmdbOptions, whose};
 use stateright::actor::Id;
 use std::fs;
+use std::io;
+use std::ops::Bound::Unbounded;
 use std::path::Path;
 use std::time::SystemTime;
 
@@ -52,6 +56,8 @@ pub struct History {
     pub unsure: u64,
 }
 
+type ChainState = chain::ReplicaState<StoreOf<ChainProtocol>>;
+
 /// The store of a replica, and whose it is.
 struct Found<P: Protocol> {
     store: StoreOf<P>,
@@ -66,8 +72,45 @@ impl Rescue {
     ///
     /// # Errors
     /// When it is no such directory, when the node runs, or when its replica's store or its journal
-    /// is damaged.
+    /// is damaged. Also when it has keys that [`pairs`](Self::pairs) would leave out: collections,
+    /// or strings with a deadline, a long key or another database. [`recreate`](Self::recreate)
+    /// reads those.
     pub fn open(dir: &Path) -> Result<Self, StoresError> {
+        let (rescue, state) = Self::look(dir)?;
+        let Some(state) = state else { return Ok(rescue) };
+        if !state.scan((kv::Table::Keys, Unbounded, Unbounded), Order::Ascending, 1).is_empty() {
+            let what = "it has keys that are not plain strings. Read it with `chainring export \
+                        --store`, or with `Rescue::recreate`";
+            let path = dir.join(Role::Replica.name());
+            return Err(DiskError::Foreign { path, what: what.to_string() }.into());
+        }
+        Ok(Rescue { pairs: Box::new(state.into_pairs().map(bytes)), ..rescue })
+    }
+
+    /// Opens the same, and calls `emit` for each of the Redis commands that recreate all of its
+    /// keys: with the database, the key, and the command's words. A key's commands are consecutive,
+    /// and the last is `PEXPIREAT` if it has a deadline. No [`pairs`](Self::pairs) are left then.
+    ///
+    /// # Errors
+    /// A [`StoresError`] when the directory cannot be opened, `InvalidData` when a key cannot be
+    /// read, or the first error of `emit`.
+    pub fn recreate(
+        dir: &Path,
+        mut emit: impl FnMut(u8, &[u8], &[&[u8]]) -> io::Result<()>,
+    ) -> io::Result<Self> {
+        let (mut rescue, state) = Self::look(dir).map_err(io::Error::other)?;
+        match state {
+            Some(state) => chainring_commands::recreate(&Stored(&state), emit)?,
+            None => {
+                rescue.pairs.try_for_each(|(key, value)| emit(0, &key, &[b"SET", &key, &value]))?
+            }
+        }
+        Ok(rescue)
+    }
+
+    /// The keys of a ring are its pairs. Those of a chain are in the state.
+    fn look(dir: &Path) -> Result<(Self, Option<ChainState>), StoresError> {
+        let of_ring = |dir| Ok((of_ring(dir)?, None));
         // Only a ring's nodes have members, and nearly all of them do.
         if dir.join(Role::Member.name()).exists() {
             return of_ring(dir);
@@ -77,16 +120,16 @@ impl Rescue {
             Err(error @ StoresError::Disk(DiskError::Damaged { .. })) => {
                 of_ring(dir).map_err(|_| error)
             }
-            opened => opened,
+            opened => opened.map(|(rescue, state)| (rescue, Some(state))),
         }
     }
 }
 
-fn of_chain(dir: &Path) -> Result<Rescue, StoresError> {
+fn of_chain(dir: &Path) -> Result<(Rescue, ChainState), StoresError> {
     let Found { store, cluster, id, chain, written } = find::<ChainProtocol>(dir)?;
     let replica = chain::Replica::new(chain::Timeouts::default());
     let (state, unsure) = replica.rescue(id, store).ok_or_else(|| without_view(dir))?;
-    Ok(Rescue {
+    let rescue = Rescue {
         cluster,
         protocol: config::Protocol::Chain,
         chain,
@@ -95,8 +138,9 @@ fn of_chain(dir: &Path) -> Result<Rescue, StoresError> {
         is_whole: state.is_whole(),
         history: Some(History { last: state.committed, unsure }),
         written,
-        pairs: Box::new(state.into_pairs().map(bytes)),
-    })
+        pairs: Box::new(std::iter::empty()),
+    };
+    Ok((rescue, state))
 }
 
 fn of_ring(dir: &Path) -> Result<Rescue, StoresError> {

@@ -1,0 +1,149 @@
+//! Reads a list, a hash, a set or a sorted set page by page, and writes it in pieces.
+
+use super::{Export, Failure};
+use crate::cli::common::keys::Word;
+use crate::cli::common::pages;
+use chainring_client::Connection;
+use redis::{Cmd, RedisResult, Value, from_redis_value};
+
+/// The most elements of one command in the file.
+const PIECE: usize = 1000;
+
+/// The most bytes of elements in one command, unless a single element has more.
+const PIECE_BYTES: usize = 1 << 20;
+
+/// How many elements the first page has. Many keys' first pages are asked for at once.
+const FIRST_PAGE: u64 = 128;
+
+/// How many elements of a list are asked for at once. Its elements move when it changes, so one
+/// page is better than several.
+const LIST_PAGE: u64 = 100_000;
+
+/// A type of collection.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Kind {
+    List,
+    Hash,
+    Set,
+    SortedSet,
+}
+
+impl Kind {
+    /// By the reply to `TYPE`.
+    pub fn named(name: &str) -> Option<Self> {
+        match name {
+            "list" => Some(Kind::List),
+            "hash" => Some(Kind::Hash),
+            "set" => Some(Kind::Set),
+            "zset" => Some(Kind::SortedSet),
+            _ => None,
+        }
+    }
+
+    /// The command whose reply [`copy`] takes.
+    pub fn first_page(self, key: &[u8]) -> Cmd {
+        self.page(key, 0, FIRST_PAGE)
+    }
+
+    /// The command that reads elements from a cursor on, which for a list is an index.
+    fn page(self, key: &[u8], cursor: u64, count: u64) -> Cmd {
+        let scan = |name| redis::cmd(name).arg(key).arg(cursor).arg("COUNT").arg(count).take();
+        match self {
+            Kind::List => redis::cmd("LRANGE").arg(key).arg(cursor).arg(cursor + count - 1).take(),
+            Kind::Hash => scan("HSCAN"),
+            Kind::Set => scan("SSCAN"),
+            Kind::SortedSet => scan("ZSCAN"),
+        }
+    }
+
+    /// The next cursor, which is 0 at the end, and the words of the elements.
+    fn parse(self, reply: Value, cursor: u64, count: u64) -> RedisResult<(u64, Vec<Word>)> {
+        if self != Kind::List {
+            return Ok(from_redis_value(reply)?);
+        }
+        let elements: Vec<Word> = from_redis_value(reply)?;
+        Ok((if (elements.len() as u64) < count { 0 } else { cursor + count }, elements))
+    }
+
+    /// The command that adds elements, and how many words an element has.
+    fn adding(self) -> (&'static [u8], usize) {
+        match self {
+            Kind::List => (b"RPUSH", 1),
+            Kind::Hash => (b"HSET", 2),
+            Kind::Set => (b"SADD", 1),
+            Kind::SortedSet => (b"ZADD", 2),
+        }
+    }
+}
+
+/// Writes a collection, and says whether it had any element. `first` is the reply to its
+/// [first page](Kind::first_page).
+pub(super) fn copy(
+    connection: &mut Connection,
+    export: &mut Export,
+    kind: Kind,
+    key: &[u8],
+    first: Value,
+) -> Result<bool, Failure> {
+    let mut pieces = Pieces { export, kind, key, has_begun: false };
+    if let Ok((0, words)) = first.extract_error().and_then(|it| kind.parse(it, 0, FIRST_PAGE)) {
+        pieces.write(words)?;
+        return Ok(pieces.has_begun);
+    }
+    // A scan finds every element that is there all the time, but a list has only indexes.
+    let is_list = kind == Kind::List;
+    let is_watched = is_list && redis::cmd("WATCH").arg(key).exec(connection).is_ok();
+    let mut count = if is_list { LIST_PAGE } else { PIECE as u64 };
+    let (mut cursor, mut read) = (0, 0);
+    loop {
+        let page = |count| kind.page(key, cursor, count);
+        let Some(reply) = pages::fitting(connection, &mut count, page)? else { break };
+        let (next, words) = kind.parse(reply, cursor, count)?;
+        pieces.write(words)?;
+        (cursor, read) = (next, read + 1);
+        if next == 0 {
+            break;
+        }
+    }
+    if is_watched {
+        let replies = pages::all(connection, ["MULTI", "EXEC"].map(redis::cmd))?;
+        if read > 1 && replies.last() == Some(&Value::Nil) {
+            pieces.export.changed.add(key);
+        }
+    }
+    Ok(pieces.has_begun)
+}
+
+/// The commands that rebuild one collection.
+struct Pieces<'a> {
+    export: &'a mut Export,
+    kind: Kind,
+    key: &'a [u8],
+    has_begun: bool,
+}
+
+impl Pieces<'_> {
+    fn write(&mut self, mut words: Vec<Word>) -> Result<(), Failure> {
+        if !words.is_empty() && !std::mem::replace(&mut self.has_begun, true) {
+            self.export.write(&[b"DEL", self.key])?;
+        }
+        let (name, width) = self.kind.adding();
+        if self.kind == Kind::SortedSet {
+            // `ZADD` takes the score first.
+            words.chunks_mut(width).for_each(<[_]>::reverse);
+        }
+        let (mut piece, mut bytes) = (vec![name, self.key], 0);
+        for element in words.chunks_exact(width) {
+            let length: usize = element.iter().map(Vec::len).sum();
+            let elements = (piece.len() - 2) / width;
+            if elements == PIECE || elements > 0 && bytes + length > PIECE_BYTES {
+                self.export.write(&piece)?;
+                piece.truncate(2);
+                bytes = 0;
+            }
+            piece.extend(element.iter().map(Vec::as_slice));
+            bytes += length;
+        }
+        if piece.len() > 2 { self.export.write(&piece) } else { Ok(()) }
+    }
+}

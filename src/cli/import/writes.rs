@@ -1,0 +1,175 @@
+//! Sends the commands of an export to a cluster, so that each key arrives whole or is named.
+//!
+//! A string is one command, which may be sent twice. A collection is several, and `RPUSH` may not
+//! be. So a collection of which any command fails is deleted, and is sent again from its beginning
+//! in a further pass over the file.
+
+use crate::cli::common::keys::{Command, Word};
+use crate::cli::common::pages::{PATIENCE, PAUSE};
+use crate::cli::common::way;
+use chainring::config::Cluster;
+use chainring_client::Connection;
+use chainring_model::kv::MAX_VALUE_BYTES;
+use redis::{ConnectionLike, RedisError, Value};
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+/// How many commands are under way at once, and of how many bytes.
+const WRITES: usize = 256;
+const BYTES: usize = 4 << 20;
+
+/// How many keys that are refused are named.
+const NAMED: usize = 10;
+
+/// A key with its database.
+pub type Name = (u32, Word);
+
+/// An import under way.
+pub struct Writes {
+    cluster: Cluster,
+    connection: Connection,
+    /// The database that the connection has selected, if that is known.
+    selected: Option<u32>,
+    /// What is to be sent next, all for one database.
+    waiting: Vec<Command>,
+    /// How long that is.
+    bytes: usize,
+    /// The number of the newest key that was given up in this pass.
+    dropped: Option<u64>,
+    /// The collections that need a further pass.
+    again: BTreeSet<Name>,
+    /// The numbers of the keys that the cluster does not take.
+    refused: BTreeSet<u64>,
+}
+
+impl Writes {
+    pub fn new(cluster: Cluster, connection: Connection) -> Self {
+        let (waiting, again, refused) = Default::default();
+        let (selected, dropped) = (None, None);
+        Writes { cluster, connection, selected, waiting, bytes: 0, dropped, again, refused }
+    }
+
+    /// How many keys were refused.
+    pub fn refused(&self) -> u64 {
+        self.refused.len() as u64
+    }
+
+    /// Takes one more command, and sends when there are enough.
+    pub fn take(&mut self, command: Command) -> Result<(), String> {
+        let is_elsewhere = self.waiting.last().is_some_and(|last| last.db != command.db);
+        if is_elsewhere || self.waiting.len() >= WRITES || self.bytes >= BYTES {
+            self.send()?;
+        }
+        if self.dropped == Some(command.number) {
+            return Ok(());
+        }
+        if command.is_cut {
+            self.refuse(&command, &format!("it has a value of more than {MAX_VALUE_BYTES} bytes"));
+            self.dropped = Some(command.number);
+            if !command.is_string() {
+                self.waiting.push(command.into_delete());
+            }
+            return Ok(());
+        }
+        self.bytes += command.words.iter().map(Vec::len).sum::<usize>();
+        self.waiting.push(command);
+        Ok(())
+    }
+
+    /// Sends what is left of a pass, and returns the keys for the next one.
+    pub fn end_pass(&mut self) -> Result<BTreeSet<Name>, String> {
+        self.send()?;
+        self.dropped = None;
+        Ok(std::mem::take(&mut self.again))
+    }
+
+    /// Sends all that waits, until each key is written, deleted for a further pass, or refused.
+    fn send(&mut self) -> Result<(), String> {
+        let start = Instant::now();
+        self.bytes = 0;
+        while !self.waiting.is_empty() {
+            let sent = std::mem::take(&mut self.waiting);
+            let answers = match self.exchange(&sent) {
+                Ok(answers) => answers.into_iter().map(Some).collect(),
+                // The node has died or is cut off: another one takes over.
+                Err(error) => {
+                    let another = (start.elapsed() < 2 * PATIENCE)
+                        .then(|| way::connect_to_any(&self.cluster, PATIENCE).ok());
+                    self.connection = another.flatten().ok_or_else(|| stopped(&error))?;
+                    self.selected = None;
+                    vec![None; sent.len()]
+                }
+            };
+            let mut failed = None;
+            for (command, answer) in sent.into_iter().zip(answers) {
+                let error = match answer {
+                    Some(Value::ServerError(error)) => Some(RedisError::from(error)),
+                    Some(_) => continue,
+                    None => None,
+                };
+                if failed.replace(command.number) != Some(command.number) {
+                    self.fail(command, error, start.elapsed() < PATIENCE)?;
+                }
+            }
+            if !self.waiting.is_empty() {
+                std::thread::sleep(PAUSE);
+            }
+        }
+        Ok(())
+    }
+
+    fn exchange(&mut self, commands: &[Command]) -> Result<Vec<Value>, RedisError> {
+        let db = commands.first().map_or(0, |first| first.db);
+        if self.selected != Some(db) {
+            redis::cmd("SELECT").arg(db).exec(&mut self.connection)?;
+            self.selected = Some(db);
+        }
+        let packed = commands.iter().flat_map(Command::packed).collect::<Vec<_>>();
+        self.connection.req_packed_commands(&packed, 0, commands.len())
+    }
+
+    /// Deals with the first command of a key that got an error, or no answer.
+    fn fail(
+        &mut self,
+        command: Command,
+        error: Option<RedisError>,
+        is_patient: bool,
+    ) -> Result<(), String> {
+        let is_refused = match &error {
+            None => false,
+            Some(error) => match error.code() {
+                Some("TRYAGAIN" | "UNKNOWN") if is_patient => false,
+                Some("ERR" | "WRONGTYPE" | "NOGROUP" | "BUSYGROUP") => true,
+                _ => return Err(way::explain_data(error).unwrap_or(error.to_string())),
+            },
+        };
+        if is_refused {
+            let why = error.as_ref().and_then(RedisError::detail);
+            self.refuse(&command, why.unwrap_or("it is refused"));
+        }
+        if command.is_string() {
+            self.waiting.extend((!is_refused).then_some(command));
+            return Ok(());
+        }
+        self.dropped = self.dropped.max(Some(command.number));
+        if !self.refused.contains(&command.number) {
+            self.again.insert(command.name());
+        }
+        if !(is_refused && command.is_first()) {
+            self.waiting.push(command.into_delete());
+        }
+        Ok(())
+    }
+
+    fn refuse(&mut self, command: &Command, why: &str) {
+        if self.refused.insert(command.number) && self.refused.len() <= NAMED {
+            let key = command.key();
+            let shown = String::from_utf8_lossy(&key[..key.len().min(1024)]);
+            show!("{}: {why}\n", shown.escape_debug());
+        }
+    }
+}
+
+fn stopped(error: &RedisError) -> String {
+    format!("the cluster stopped answering: {error}. Import it again, with --replace")
+}

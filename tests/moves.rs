@@ -1,0 +1,238 @@
+//! Keys of every type, with deadlines and databases, through `export` and `import`. A real Redis
+//! makes them, and is what they are compared with.
+
+use crate::harness::{
+    Cluster, Protocol, answer, chainring, eventually, has_tool, output, run, start,
+};
+use crate::outputs::Redis;
+use chainring::node::stores::Rescue;
+use chainring_client::Connection;
+use redis::Value;
+use std::collections::{BTreeMap, HashMap};
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::{Command, Output};
+use tempfile::TempDir;
+
+/// The year 2100.
+const DEADLINE: &str = "4102444800000";
+
+/// Words are separated by spaces. `N` stands for each number of a long collection.
+fn lines() -> Vec<String> {
+    let each = |element: &str| {
+        (0..2100).map(|n| element.replace('N', &n.to_string())).collect::<Vec<_>>().join(" ")
+    };
+    let mut lines = vec![
+        "SET plain 1".to_string(),
+        format!("SET session \r\n\0 PXAT {DEADLINE}"),
+        format!("SET {} long-key", "k".repeat(3000)),
+        format!("RPUSH queue {}", each("job-N")),
+        format!("PEXPIREAT queue {DEADLINE}"),
+        format!("RPUSH heavy {}", ["a", "b", "c"].map(|it| it.repeat(600_000)).join(" ")),
+        format!("HSET hash {}", each("field-N N")),
+        format!("SADD set {}", each("member-N")),
+        format!("ZADD scores inf top -inf bottom 0.1 tenth 1e300 huge {}", each("N.5 member-N")),
+    ];
+    lines.extend((1..1100).map(|n| format!("XADD events {n}-7 n {n} n again")));
+    let rest = [
+        "XDEL events 1099-7 3-7",
+        "XGROUP CREATE events workers 0",
+        "XGROUP CREATE events late $",
+        "XGROUP CREATECONSUMER events workers idle",
+        "XREADGROUP GROUP workers ann COUNT 1050 STREAMS events >",
+        "XACK events workers 2-7",
+        "XCLAIM events workers bob 0 4-7",
+        "XGROUP CREATE empty readers $ MKSTREAM",
+        "XADD trimmed MAXLEN 0 5-5 a b",
+        "SELECT 15",
+        "SET plain other",
+        "RPUSH queue only",
+        "HSET hash a  ",
+        "SADD set 1 2",
+        "ZADD scores 1 a",
+        "SELECT 0",
+    ];
+    lines.extend(rest.map(|line| line.strip_suffix(' ').unwrap_or(line).to_string()));
+    lines
+}
+
+/// A Redis that has all these keys, and a directory for files. `None` if a tool is missing.
+fn filled() -> Option<(Redis, TempDir)> {
+    let has_tools = ["redis-server", "redis-cli"].iter().all(|it| has_tool(it, &["--version"]));
+    let dir = tempfile::tempdir().ok().filter(|_| has_tools)?;
+    let mut redis = Redis::start(dir.path(), &[]);
+    lines().iter().for_each(|line| redis.ask::<()>(line).unwrap());
+    Some((redis, dir))
+}
+
+fn ask<T: redis::FromRedisValue>(connection: &mut Connection, line: &str) -> T {
+    let words: Vec<_> = line.split(' ').collect();
+    answer(|| redis::cmd(words[0]).arg(&words[1..]).query(connection))
+}
+
+/// All of a stream but for its times and its encoding.
+fn stream(connection: &mut Connection, key: &str) -> String {
+    let mut info: BTreeMap<String, Value> = ask(connection, &format!("XINFO STREAM {key}"));
+    info.retain(|name, _| !name.starts_with("radix") && name != "recorded-first-entry-id");
+    let entries: Value = ask(connection, &format!("XRANGE {key} - +"));
+    let mut said = format!("{info:?} {entries:?}");
+    for mut group in ask::<Vec<BTreeMap<String, Value>>>(connection, &format!("XINFO GROUPS {key}"))
+    {
+        group.remove("lag");
+        let name: String = redis::from_redis_value_ref(&group["name"]).unwrap();
+        let pending: Vec<(String, String, i64, u64)> =
+            ask(connection, &format!("XPENDING {key} {name} - + 5000"));
+        let pending: Vec<_> = pending.iter().map(|(id, by, _, count)| (id, by, count)).collect();
+        said += &format!("{group:?} {pending:?}");
+    }
+    said
+}
+
+/// What each key of a server holds, and its deadline.
+fn contents(connection: &mut Connection) -> BTreeMap<(u8, String), (String, i64)> {
+    let mut contents = BTreeMap::new();
+    for db in (0..16).rev() {
+        ask::<()>(connection, &format!("SELECT {db}"));
+        for key in ask::<Vec<String>>(connection, "KEYS *") {
+            let sorted = |mut words: Vec<String>| {
+                words.sort();
+                words.join(" ")
+            };
+            let held = match ask::<String>(connection, &format!("TYPE {key}")).as_str() {
+                "string" => ask(connection, &format!("GET {key}")),
+                "list" => ask::<Vec<String>>(connection, &format!("LRANGE {key} 0 -1")).join(" "),
+                "set" => sorted(ask(connection, &format!("SMEMBERS {key}"))),
+                "hash" => {
+                    let all: HashMap<String, String> = ask(connection, &format!("HGETALL {key}"));
+                    sorted(all.iter().map(|(field, value)| format!("{field}={value}")).collect())
+                }
+                "zset" => {
+                    let line = format!("ZRANGE {key} 0 -1 WITHSCORES");
+                    format!("{:?}", ask::<Vec<(String, f64)>>(connection, &line))
+                }
+                _ => stream(connection, &key),
+            };
+            let deadline = ask(connection, &format!("PEXPIRETIME {key}"));
+            contents.insert((db, key), (held, deadline));
+        }
+    }
+    contents
+}
+
+fn assert_same(redis: &mut Redis, other: &mut Connection) {
+    let (expected, found) = (contents(&mut redis.connection), contents(other));
+    assert_eq!(expected.len(), 16);
+    assert!(found.keys().eq(expected.keys()), "{:?}", found.keys());
+    for (name, it) in &expected {
+        assert!(found[name] == *it, "{name:?} is {:.500}, not {:.500}", found[name].0, it.0);
+    }
+}
+
+fn export(file: &Path, options: &[&str]) {
+    let out = run(&[&["export", file.to_str().unwrap()], options].concat());
+    assert!(out.status.success());
+}
+
+fn import(file: &Path, cluster: &Cluster, options: &[&str]) -> Output {
+    let config = cluster.file();
+    let words = ["import", file.to_str().unwrap(), "--config", config.to_str().unwrap()];
+    run(&[&words, options].concat())
+}
+
+/// A new Redis that has got a file by `redis-cli --pipe`.
+fn piped(file: &Path) -> Redis {
+    let redis = Redis::start(file.parent().unwrap(), &[]);
+    let mut pipe = Command::new("redis-cli");
+    pipe.args(["-p", &redis.address.port().to_string(), "--pipe"]);
+    let out = output(pipe.stdin(File::open(file).unwrap()));
+    assert!(String::from_utf8_lossy(&out.stdout).contains("errors: 0,"));
+    redis
+}
+
+#[test]
+fn an_export_of_a_redis_goes_back_into_a_redis() {
+    let Some((mut redis, dir)) = filled() else { return };
+    let file = dir.path().join("keys");
+    export(&file, &["--from", &redis.address.to_string()]);
+    assert_same(&mut redis, &mut piped(&file).connection);
+    // The long list has three pieces, and so has the heavy one.
+    let text = String::from_utf8_lossy(&fs::read(&file).unwrap()).into_owned();
+    assert_eq!(text.matches("*1002\r\n$5\r\nRPUSH\r\n$5\r\nqueue").count(), 2);
+    assert_eq!(text.matches("*3\r\n$5\r\nRPUSH\r\n$5\r\nheavy").count(), 3);
+}
+
+#[test]
+fn a_ring_refuses_what_it_cannot_hold_before_it_writes() {
+    let Some((mut redis, dir)) = filled() else { return };
+    redis.ask::<()>(&format!("DEL {}", "k".repeat(3000))).unwrap();
+    let (file, ring) = (dir.path().join("keys"), Cluster::of(Protocol::Ring, 1));
+    export(&file, &["--from", &redis.address.to_string()]);
+    let out = import(&file, &ring, &[]);
+    let said = String::from_utf8_lossy(&out.stderr);
+    let parts = ["nothing was imported", "8 keys are collections", "`session`", "5 keys are in"];
+    assert!(!out.status.success() && parts.iter().all(|part| said.contains(part)));
+    assert_eq!(ask::<Vec<String>>(&mut ring.connect(0), "KEYS *"), [""; 0]);
+
+    assert!(import(&file, &ring, &["--partial"]).status.success());
+    assert_eq!(ask::<u32>(&mut ring.connect(0), "DBSIZE"), 2);
+    assert_eq!(ask::<Vec<String>>(&mut ring.connect(0), "MGET plain session"), ["1", "\r\n\0"]);
+}
+
+#[test]
+fn every_type_moves_into_a_chain_and_out_of_it() {
+    let Some((mut redis, dir)) = filled() else { return };
+    let [first, live, stored] = ["first", "live", "stored"].map(|name| dir.path().join(name));
+    export(&first, &["--from", &redis.address.to_string()]);
+    let mut chain = Cluster::start(1);
+    assert!(import(&first, &chain, &[]).status.success());
+    // A second import replaces collections, and adds nothing to them.
+    assert!(import(&first, &chain, &["--replace"]).status.success());
+    assert_same(&mut redis, &mut chain.connect(0));
+
+    export(&live, &["--config", chain.file().to_str().unwrap()]);
+    assert_same(&mut redis, &mut piped(&live).connection);
+
+    chain.kill(0);
+    let node = chain.dir.path().join("node-1");
+    export(&stored, &["--store", node.to_str().unwrap()]);
+    assert_same(&mut redis, &mut piped(&stored).connection);
+    let other = Cluster::start(1);
+    assert!(import(&stored, &other, &[]).status.success());
+    assert_same(&mut redis, &mut other.connect(0));
+    // Pairs of keys and values would leave most of it out.
+    assert!(Rescue::open(&node).is_err_and(|why| why.to_string().contains("Rescue::recreate")));
+}
+
+/// A second `RPUSH` of the same elements would show in the list.
+#[test]
+fn a_list_is_imported_once_when_the_node_dies_in_its_middle() {
+    let Some((mut redis, dir)) = filled() else { return };
+    redis.ask::<()>("FLUSHALL").unwrap();
+    let jobs: Vec<_> = (0..100_000).map(|n| n.to_string()).collect();
+    redis.ask::<()>(&format!("RPUSH queue {}", jobs.join(" "))).unwrap();
+    let file = dir.path().join("keys");
+    export(&file, &["--from", &redis.address.to_string()]);
+    let mut chain = Cluster::start(3);
+    let mut command = chainring();
+    command.arg("import").arg(&file).arg("--config").arg(chain.file());
+    let mut import = start(&mut command, &chain.dir.path().join("log-import"));
+    let connection = &mut chain.connect(2);
+    eventually("it has begun", || ask::<u32>(connection, "LLEN queue") > 0);
+    chain.kill(0);
+    assert!(import.0.wait().unwrap().success());
+    assert!(ask::<Vec<String>>(connection, "LRANGE queue 0 -1") == jobs);
+}
+
+#[test]
+fn a_collection_with_an_element_that_is_too_long_is_named_and_left_out_whole() {
+    let Some((mut redis, dir)) = filled() else { return };
+    redis.ask::<()>("FLUSHALL").unwrap();
+    redis.ask::<()>(&format!("RPUSH queue first {} last", "x".repeat(2 << 20))).unwrap();
+    redis.ask::<()>("RPUSH other a").unwrap();
+    let (file, chain) = (dir.path().join("keys"), Cluster::start(1));
+    export(&file, &["--from", &redis.address.to_string()]);
+    let out = import(&file, &chain, &[]);
+    let said = String::from_utf8_lossy(&out.stderr);
+    assert!(!out.status.success() && said.contains("queue: it has a value of more than"));
+    assert_eq!(ask::<Vec<String>>(&mut chain.connect(0), "KEYS *"), ["other"]);
+}
