@@ -226,6 +226,8 @@ struct File {
     #[serde(default, rename = "retain-bytes", skip_serializing_if = "Option::is_none")]
     #[serde(deserialize_with = "units::optional_bytes")]
     retain_bytes: Option<Spanned<u32>>,
+    #[serde(default, rename = "hash-tags", skip_serializing_if = "Option::is_none")]
+    hash_tags: Option<Spanned<bool>>,
     #[serde(default, alias = "encrypted", skip_serializing_if = "Option::is_none")]
     sealed: Option<Spanned<bool>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -336,6 +338,7 @@ impl Cluster {
             min_copies: self.min_copies.map(|copies| Spanned::new(unspanned.clone(), copies)),
             timeouts: timeouts.map(|timeouts| Spanned::new(unspanned.clone(), timeouts)),
             retain_bytes: self.retain_bytes.map(|bytes| Spanned::new(unspanned.clone(), bytes)),
+            hash_tags: tuning.hash_tags().map(|tags| Spanned::new(unspanned.clone(), tags)),
             sealed: (!self.sealed).then(|| Spanned::new(unspanned.clone(), false)),
             ring: ring.map(|ring| Spanned::new(unspanned.clone(), ring)),
             given_out: (self.given_out != GivenOut::default()).then_some(self.given_out),
@@ -438,6 +441,11 @@ impl Cluster {
             Protocol::Ring => self.ring.agreed(),
         };
         self.cluster ^ xxh3_64(&agreed)
+    }
+
+    /// The same for a node that may place keys by [hash tags](Tuning::hash_tags).
+    pub(crate) fn wire_number_with(&self, hash_tags: bool) -> u64 {
+        self.wire_number() ^ if hash_tags { xxh3_64(b"hash-tags") } else { 0 }
     }
 }
 

@@ -35,6 +35,7 @@ mod keys;
 mod links;
 mod loops;
 mod operate;
+mod placement;
 mod protocol;
 mod ring;
 mod service;
@@ -116,7 +117,8 @@ pub enum NodeError {
     /// When the threads for connections cannot be had.
     #[error("could not start the node's threads: {0}. Lower `threads` in the cluster file")]
     Loops(#[source] io::Error),
-    /// When the file has no users and needs some, or the certificate cannot be used.
+    /// When the file has no users and needs some, the certificate cannot be used, or `hash-tags` is
+    /// not what the stores were created with.
     #[error("{0}")]
     Door(String),
     /// When another node has seen more of this one's disk than there is.
@@ -326,13 +328,14 @@ impl<P: Operate> Running<P> {
         let configs = actors_with::<P>(cluster, node, deadline);
         let mut terms = terms::of(cluster, node, base, configs.len())?;
         terms.limits.exchange_time = deadline;
-        let (configs, disks) = open_stores::<P>(cluster, node, configs, base).await?;
+        let hash_tags = placement::hash_tags(cluster, tuning, node, base)?;
+        let (configs, disks) = open_stores::<P>(cluster, hash_tags, node, configs, base).await?;
         let (length, room) = (disks.length(), disks.room());
         let witness = witness::Prepared::new(cluster, node, base, length)?;
         let trace =
             options.trace.map(|path| open_trace(path, cluster, node.id, deadline)).transpose()?;
         let keys = cluster.keys(base)?;
-        let endpoint = Endpoint::bind(node.udp, transport_config(cluster, keys))?;
+        let endpoint = Endpoint::bind(node.udp, transport_config(cluster, hash_tags, keys))?;
 
         let roster = Arc::new(RwLock::new(cluster.clone()));
         let board = Board::of(&configs, &roster);
@@ -382,6 +385,7 @@ impl<P: Operate> Running<P> {
             node: node.clone(),
             dir: node.directory(base),
             doors,
+            hash_tags,
             roster,
             board,
             transport: Arc::clone(&transport),
@@ -471,13 +475,14 @@ type ActorsOf<P> = Vec<(ActorConfig, <P as Protocol>::Actor)>;
 /// the node may be told to end.
 async fn open_stores<P: Protocol>(
     cluster: &Cluster,
+    hash_tags: bool,
     node: &NodeConfig,
     actors: ActorsOf<P>,
     base: &Path,
 ) -> Result<(ActorsOf<P>, DisksOf<P>), NodeError> {
     let (cluster, node, base) = (cluster.clone(), node.clone(), base.to_path_buf());
     let opening = tokio::task::spawn_blocking(move || {
-        let disks = stores::open::<P>(&cluster, &node, &actors, &base);
+        let disks = stores::open::<P>(&cluster, hash_tags, &node, &actors, &base);
         disks.map(|disks| (actors, disks))
     });
     match opening.await {
@@ -520,9 +525,9 @@ fn open_trace(
         .map_err(|source| NodeError::Trace { path, source })
 }
 
-fn transport_config(cluster: &Cluster, keys: Vec<Key>) -> TransportConfig {
-    let (number, mtu) = (cluster.wire_number(), cluster.mtu);
-    let greeting = greeting(&cluster.settings());
+fn transport_config(cluster: &Cluster, hash_tags: bool, keys: Vec<Key>) -> TransportConfig {
+    let (number, mtu) = (cluster.wire_number_with(hash_tags), cluster.mtu);
+    let greeting = greeting(&cluster.settings_with(hash_tags));
     TransportConfig { cluster: number, keys, mtu, greeting, ..TransportConfig::default() }
 }
 

@@ -20,6 +20,7 @@ mod exports;
 mod files;
 mod guard;
 mod harness;
+mod hash_tags;
 mod interface;
 mod links;
 mod listings;

@@ -1,7 +1,7 @@
 //! `chainring join`: adds a node to a cluster that may be running. `chainring leave`: takes one out
 //! of a ring.
 
-use crate::cli::common::file::{base_of, explain, lock, read_text};
+use crate::cli::common::file::{base_of, explain, lock, read_text, read_tuning};
 use crate::cli::common::plural::count;
 use crate::cli::common::{Where, arguments};
 use crate::cli::status::{self, NodeOfRing, RingReport};
@@ -247,7 +247,8 @@ pub fn add(
     let mut node = cluster.newcomer(chain, udp, resp, base, fastrand::u32(..GAPS))?;
     let (grown, _) = Cluster::append(&text, &node).map_err(wrong)?;
     // The file is written last, so that every node in it has stores.
-    let identity = stores::init(&grown, &node, base).map_err(|error| error.to_string())?;
+    let identity = stores::init_with(&grown, &read_tuning(file)?, &node, base)
+        .map_err(|error| error.to_string())?;
     node.store = Some(identity.to_string());
     let (grown, text) = Cluster::append(&text, &node).map_err(wrong)?;
     config::write(file, &text).map_err(|error| {

@@ -83,7 +83,9 @@ pub fn init(args: &StoresArgs) -> Result<ExitCode, String> {
         return Err(lost(config, node, &base));
     }
     make_key(&cluster, node, &base)?;
-    let identity = stores::init(&cluster, node, &base).map_err(|error| error.to_string())?;
+    let tuning = file::read_tuning(config)?;
+    let identity =
+        stores::init_with(&cluster, &tuning, node, &base).map_err(|error| error.to_string())?;
     say!("node {} has its stores in {}", node.id, node.directory(&base).display());
     if *write {
         let (text, _) = file::read_text(config)?;

@@ -5,7 +5,7 @@
 //! on its machine.
 
 use crate::cli::common::file::CLUSTER_FILE;
-use crate::cli::common::plan::{Plan, ProtocolName, copies};
+use crate::cli::common::plan::{Plan, ProtocolName, copies, tuning_of_new};
 use chainring::config::{Cluster, KEY_FILE};
 use chainring::tell;
 use clap::Args;
@@ -86,7 +86,7 @@ fn host(text: &str) -> Result<Host, String> {
 /// Prints the file, and to standard error what to do with it.
 pub fn run(args: &PlanArgs) -> Result<ExitCode, String> {
     let cluster = plan(args)?;
-    let text = cluster.to_text();
+    let text = cluster.to_text_with(&tuning_of_new(&cluster));
     // What is printed is what every node will read.
     Cluster::parse(&text).map_err(|error| error.to_string())?;
     say!("{}", describe(args, &text).trim_end());

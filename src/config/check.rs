@@ -41,6 +41,12 @@ pub(super) fn file(file: &File, length: usize, names: &Names) -> Result<(), Mist
                 .to_string();
         return Err((bytes.span(), what));
     }
+    if let Some(tags) = &file.hash_tags
+        && file.protocol == Protocol::Ring
+    {
+        let what = "hash-tags applies only to chains, and this cluster is a ring: remove the line";
+        return Err((tags.span(), what.to_string()));
+    }
     if let Some(sealed) = &file.sealed
         && !sealed.get_ref()
         && let Some(node) = file.node.iter().find(|node| !node.get_ref().udp.ip().is_loopback())

@@ -30,6 +30,15 @@ impl Cluster {
         settings
     }
 
+    /// The same for a node that may place keys by [hash tags](super::Tuning::hash_tags).
+    pub(crate) fn settings_with(&self, hash_tags: bool) -> Settings {
+        let mut settings = self.settings();
+        if self.chains().count() > 1 {
+            settings.insert("hash-tags".to_string(), hash_tags.to_string());
+        }
+        settings
+    }
+
     fn settings_of_chains(&self) -> Settings {
         let views = self.timeouts.views();
         let times = [

@@ -9,7 +9,8 @@ use std::time::Duration;
 /// What `deadline` may be, in milliseconds.
 const DEADLINES: RangeInclusive<u32> = 100..=600_000;
 
-/// The settings of a cluster file beside those of its [`Cluster`]. Each node's file may say others.
+/// The settings of a cluster file beside those of its [`Cluster`]. Each node's file may have
+/// another deadline.
 ///
 /// ```
 /// use chainring::config::{Cluster, Tuning};
@@ -35,6 +36,7 @@ const DEADLINES: RangeInclusive<u32> = 100..=600_000;
 pub struct Tuning {
     /// In milliseconds.
     deadline: Option<u32>,
+    hash_tags: Option<bool>,
 }
 
 impl Tuning {
@@ -43,8 +45,23 @@ impl Tuning {
     /// # Errors
     /// As of [`Cluster::parse`].
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
-        let File { timeouts, .. } = File::parse(text)?;
-        Ok(Tuning { deadline: timeouts.and_then(|table| table.into_inner().deadline) })
+        let File { timeouts, hash_tags, .. } = File::parse(text)?;
+        let deadline = timeouts.and_then(|table| table.into_inner().deadline);
+        Ok(Tuning { deadline, hash_tags: hash_tags.map(toml::Spanned::into_inner) })
+    }
+
+    /// Whether several chains place a key by its [hash tag](crate::node::shard):
+    /// `hash-tags`, if the file says it. Stores record this when they are
+    /// [created](crate::node::stores::init_with), and without it they have no hash tags.
+    pub fn hash_tags(&self) -> Option<bool> {
+        self.hash_tags
+    }
+
+    /// The same with [`hash-tags`](Self::hash_tags).
+    #[must_use]
+    pub fn with_hash_tags(mut self, hash_tags: bool) -> Self {
+        self.hash_tags = Some(hash_tags);
+        self
     }
 
     /// The same with this deadline, in whole milliseconds from 0.1 s to 10 minutes.

@@ -11,7 +11,9 @@ mod has;
 mod traced;
 mod traffic;
 
-pub(crate) use actors::{ActorConfig, Role, actors, actors_with, followers, read_kind};
+pub(crate) use actors::{
+    ActorConfig, Role, WITH_HASH_TAGS, actors, actors_with, followers, read_kind,
+};
 #[cfg(feature = "mutants")]
 pub use has::lack;
 pub(crate) use has::{Has, has};

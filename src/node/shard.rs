@@ -2,8 +2,10 @@
 //!
 //! A cluster of several chains spreads its keys over them by a hash: XXH3 (64 bits, no seed) of the
 //! key's bytes, modulo the number of chains. A chain's number is that remainder plus one. Each key
-//! lives in one chain for ever, every node computes the same, and so may a client. There are no
-//! hash tags.
+//! lives in one chain for ever, every node computes the same, and so may a client.
+//!
+//! In a cluster that was created with `hash-tags = true`, a key's hash tag is hashed in its place,
+//! if it has one: the bytes between its first `{` and the next `}`, unless there are none.
 //!
 //! Chains share nothing but processes: each has its views, its coordinators, and a gateway in every
 //! node. Linearizability is local to keys (Herlihy & Wing), so a cluster of linearizable chains is
@@ -12,7 +14,7 @@
 use chainring_model::kv::Key;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// The place, from 0, of a key's chain among so many.
+/// The place, from 0, of a key's chain among so many. In a cluster with hash tags, pass the tag.
 pub fn place(key: &Key, chains: usize) -> usize {
     let chains = chains.max(1) as u64; // no more than a list can have
     (xxh3_64(key) % chains) as usize

@@ -4,16 +4,16 @@ mod rescue;
 
 pub use rescue::{History, Rescue};
 
-use crate::config::{self, Cluster, NodeConfig};
+use crate::config::{self, Cluster, NodeConfig, Tuning};
 use crate::node::chain::ChainProtocol;
-use crate::node::protocol::{ActorConfig, Protocol, Role, StoreOf, actors};
+use crate::node::protocol::{ActorConfig, Protocol, Role, StoreOf, WITH_HASH_TAGS, actors};
 use crate::node::ring::RingProtocol;
 use crate::status::me;
 use chainring_model::coordinator::View as _;
 use chainring_model::ring::{self, SPANS};
 use chainring_runtime::disk::{DiskError, Disks};
 use chainring_runtime::journal::{Journal, JournalOptions};
-use chainring_runtime::store::{FORMAT, Identity, LmdbDisk, LmdbOptions, LmdbStore};
+use chainring_runtime::store::{FORMAT, Identity, LmdbDisk, LmdbOptions, LmdbStore, whose};
 use std::path::{Path, PathBuf};
 use thiserror::Error;
 
@@ -105,14 +105,35 @@ pub enum StoresError {
 /// # Errors
 /// When there are stores already, or they cannot be made.
 pub fn init(cluster: &Cluster, node: &NodeConfig, base: &Path) -> Result<Identity, StoresError> {
+    init_with(cluster, &Tuning::default(), node, base)
+}
+
+/// The same with the file's tuning, which a cluster with [hash tags](Tuning::hash_tags) needs.
+///
+/// # Errors
+/// As of [`init`].
+pub fn init_with(
+    cluster: &Cluster,
+    tuning: &Tuning,
+    node: &NodeConfig,
+    base: &Path,
+) -> Result<Identity, StoresError> {
+    let hash_tags = tuning.hash_tags().unwrap_or(false);
     match cluster.protocol {
-        config::Protocol::Chain => init_all::<ChainProtocol>(cluster, node, base),
-        config::Protocol::Ring => init_all::<RingProtocol>(cluster, node, base),
+        config::Protocol::Chain => init_all::<ChainProtocol>(cluster, hash_tags, node, base),
+        config::Protocol::Ring => init_all::<RingProtocol>(cluster, hash_tags, node, base),
     }
+}
+
+/// Whether a node's stores were created with hash tags; `None` if that cannot be read.
+pub(crate) fn recorded_hash_tags(node: &NodeConfig, base: &Path) -> Option<bool> {
+    let (_, kind) = whose(&node.directory(base).join(Role::Replica.name())).ok()?;
+    Some(kind.ends_with(WITH_HASH_TAGS))
 }
 
 fn init_all<P: Protocol>(
     cluster: &Cluster,
+    hash_tags: bool,
     node: &NodeConfig,
     base: &Path,
 ) -> Result<Identity, StoresError> {
@@ -125,7 +146,7 @@ fn init_all<P: Protocol>(
         let role = actor.role;
         let first = P::first_view(cluster, actor.chain);
         let fill = |store: &mut StoreOf<P>| P::init(role, first, store);
-        let kind = actor.kind(cluster);
+        let kind = actor.kind(cluster, hash_tags);
         let made = LmdbDisk::init(&place, cluster.cluster, &kind, options(role), fill)?;
         if role == Role::Replica {
             identity = made;
@@ -164,6 +185,7 @@ pub(crate) type DisksOf<P> = Journal<<P as Protocol>::Key, <P as Protocol>::Row>
 /// Opens a node's stores, one for each actor, and their journal.
 pub(crate) fn open<P: Protocol>(
     cluster: &Cluster,
+    hash_tags: bool,
     node: &NodeConfig,
     actors: &[(ActorConfig, P::Actor)],
     base: &Path,
@@ -173,7 +195,7 @@ pub(crate) fn open<P: Protocol>(
     let mut disks = Vec::new();
     for (actor, _) in actors {
         let place = dir.join(actor.directory(cluster));
-        let (role, kind) = (actor.role, actor.kind(cluster));
+        let (role, kind) = (actor.role, actor.kind(cluster, hash_tags));
         let opened = LmdbDisk::open(&place, cluster.cluster, &kind, options(role));
         let disk: DiskOf<P> =
             opened.map_err(|error| match other_protocol::<P>(&place, cluster, &kind, &error) {
@@ -212,7 +234,7 @@ pub fn ring_replica(
     base: &Path,
 ) -> Result<LmdbStore<ring::Key, ring::Row>, StoresError> {
     let actors = actors::<RingProtocol>(cluster, node);
-    let mut journal = open::<RingProtocol>(cluster, node, &actors, base)?;
+    let mut journal = open::<RingProtocol>(cluster, false, node, &actors, base)?;
     let place = actors.iter().position(|(actor, _)| actor.role == Role::Replica);
     // Each node has one, and each store that is opened is loaded.
     Ok(journal.load(place.unwrap_or_default())?.unwrap_or_else(LmdbStore::in_memory))

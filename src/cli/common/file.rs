@@ -1,6 +1,6 @@
 //! The cluster file as commands read it: what is wrong with it is said in the same words by all.
 
-use chainring::config::{Cluster, ConfigError};
+use chainring::config::{Cluster, ConfigError, Tuning};
 use chainring::files;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -58,6 +58,11 @@ pub fn read_text(file: &Path) -> Result<(String, Cluster), String> {
     let text = files::read_text(file).map_err(|error| explain(&failed(error), file))?;
     let cluster = Cluster::parse(&text).map_err(|error| explain(&error, file))?;
     Ok((text, placed(cluster, file)))
+}
+
+/// Reads the settings of a cluster file that its [`Cluster`] does not hold.
+pub fn read_tuning(file: &Path) -> Result<Tuning, String> {
+    Tuning::parse(&read_text(file)?.0).map_err(|error| explain(&error, file))
 }
 
 /// The directory of a cluster file.

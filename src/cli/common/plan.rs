@@ -4,7 +4,7 @@
 use crate::cli::common::file::{CLUSTER_FILE, read};
 use chainring::config::{
     Cluster, DoorConfig, GivenOut, KEY_FILE, NodeConfig, PerChain, Protocol, RingConfig,
-    TimeoutsConfig, write,
+    TimeoutsConfig, Tuning, write,
 };
 use chainring::local::ports::{keep, somewhere};
 use chainring::node::stores;
@@ -253,15 +253,25 @@ impl Draft {
         std::fs::create_dir_all(dir)
             .map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
         make_key()?;
+        let tuning = tuning_of_new(&cluster);
         // The file is written last, so that a directory with a file has all its stores.
         for number in 0..cluster.nodes.len() {
             let node = &cluster.nodes[number];
-            let identity = stores::init(&cluster, node, dir).map_err(|error| error.to_string())?;
+            let identity = stores::init_with(&cluster, &tuning, node, dir)
+                .map_err(|error| error.to_string())?;
             cluster.nodes[number].store = Some(identity.to_string());
         }
-        write(&file, &cluster.to_text())
+        write(&file, &cluster.to_text_with(&tuning))
             .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
         Ok(cluster)
+    }
+}
+
+/// What the file of a new cluster says beside the cluster: several chains get hash tags.
+pub fn tuning_of_new(cluster: &Cluster) -> Tuning {
+    match cluster.chains().count() {
+        1 => Tuning::default(),
+        _ => Tuning::default().with_hash_tags(true),
     }
 }
 

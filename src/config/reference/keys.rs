@@ -64,6 +64,13 @@ fn top(cluster: &Cluster) -> Table {
                 "Chains only. How much of the committed log is kept, so that a returning member \
                  can catch up without a full resync. An entry counts as its key plus 64 bytes.",
             ),
+        key("hash-tags", "boolean", "as the stores record it; false for new ones")
+            .rules(Must, Never)
+            .means(
+                "With several chains, places a key by the part of its name between `{` and `}`, \
+                 as Redis Cluster does. `plan` and `cluster` set it. Stores record it, and a node \
+                 refuses a file that says otherwise.",
+            ),
         key("encrypted", "boolean", cluster.sealed)
             .rules(Must, FullStop)
             .tried_with("false")

@@ -22,6 +22,8 @@ pub(crate) struct Context<P: Operate> {
     pub dir: PathBuf,
     /// One for each chain, in order.
     pub doors: Vec<Door<P>>,
+    /// See [`Context::placement`].
+    pub hash_tags: bool,
     pub roster: Roster,
     pub board: Board<P>,
     pub transport: Arc<OnceLock<Transport>>,
@@ -78,7 +80,8 @@ impl<P: Operate> Context<P> {
 
     /// How keys are spread over the doors.
     pub fn placement(&self) -> Placement {
-        Placement { chains: self.doors.len() as u32, hash_tags: false } // as many as the file has
+        let chains = self.doors.len() as u32; // as many as the file has
+        Placement { chains, hash_tags: self.hash_tags }
     }
 
     /// The status of the gateway behind the door of this number, from 0.

@@ -63,7 +63,8 @@ fn remedy(of: Trouble) -> &'static str {
         }
         Trouble::OtherCluster => {
             "its cluster file has a different `cluster`, `lease` or `grant` in [timeouts], or \
-             `tokens`, `replicas` or `recent` in [ring]: give all nodes the same file"
+             `tokens`, `replicas` or `recent` in [ring], or its stores were created with another \
+             `hash-tags`: give all nodes the same file"
         }
         Trouble::Damaged => {
             "the network corrupts them, or another program sends them: check the network path"
@@ -137,7 +138,7 @@ impl<P: Operate> Context<P> {
 
     /// What all files have to say alike, and this node's say; of the keys, their names.
     pub fn settings(&self) -> Settings {
-        let mut settings = self.with_roster(|cluster| cluster.settings());
+        let mut settings = self.with_roster(|cluster| cluster.settings_with(self.hash_tags));
         let keys = self.transport.get().map(Transport::keys).unwrap_or_default();
         let keys = if keys.is_empty() { "none".to_string() } else { keys.join(" before ") };
         settings.insert("key".to_string(), keys);

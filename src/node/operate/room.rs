@@ -73,7 +73,7 @@ impl<P: Operate> Context<P> {
     }
 
     fn tell_others(&self, is_full: bool) {
-        let mut said = self.with_roster(|cluster| cluster.settings());
+        let mut said = self.with_roster(|cluster| cluster.settings_with(self.hash_tags));
         if is_full {
             said.insert(DISK.0.to_string(), DISK.1.to_string());
         }

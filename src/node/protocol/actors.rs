@@ -6,6 +6,9 @@ use crate::resp::DEADLINE;
 use stateright::actor::Id;
 use std::time::Duration;
 
+/// How the [kind](ActorConfig::kind) of a store ends in a cluster with hash tags.
+pub(crate) const WITH_HASH_TAGS: &str = " with hash tags";
+
 /// What an actor of a node is there for.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Role {
@@ -79,12 +82,14 @@ impl ActorConfig {
     }
 
     /// What its store is for, as the store says itself: no other actor's store is taken for its
-    /// own. It names the number of chains, since the place of every key follows from it.
-    pub fn kind(&self, cluster: &Cluster) -> String {
+    /// own. It names the number of chains and whether there are hash tags, since the place of every
+    /// key follows from these.
+    pub fn kind(&self, cluster: &Cluster, hash_tags: bool) -> String {
+        let tags = if hash_tags { WITH_HASH_TAGS } else { "" };
         let (role, id) = (self.role.name(), usize::from(self.id));
         match cluster.chains().count() {
             1 => format!("{role} {id}"),
-            chains => format!("{role} {id} of chain {} of {chains}", self.chain),
+            chains => format!("{role} {id} of chain {} of {chains}{tags}", self.chain),
         }
     }
 }

@@ -1,0 +1,36 @@
+//! Whether a node places keys by their hash tags. Its stores record that when they are created, and
+//! the cluster file cannot change it.
+
+use super::{NodeError, stores};
+use crate::config::{Cluster, NodeConfig, Tuning};
+use std::path::Path;
+
+/// The rule of the node's stores. They decide where the file does not say it, because a program
+/// that writes the file from a [`Cluster`] alone leaves the key out.
+pub(super) fn hash_tags(
+    cluster: &Cluster,
+    tuning: &Tuning,
+    node: &NodeConfig,
+    base: &Path,
+) -> Result<bool, NodeError> {
+    if cluster.chains().count() == 1 {
+        return Ok(false);
+    }
+    match (stores::recorded_hash_tags(node, base), tuning.hash_tags()) {
+        (Some(recorded), Some(said)) if recorded != said => Err(NodeError::Door(format!(
+            "the stores in {} were created with hash-tags = {recorded}, but the cluster file says \
+             {said}. That would look for keys in the wrong chain: write `hash-tags = {recorded}`. \
+             To change the rule, export the keys and import them into a new cluster",
+            node.directory(base).display()
+        ))),
+        (Some(true), None) => {
+            tracing::warn!(
+                "this cluster places keys by hash tags, but its file does not say so: write \
+                 `hash-tags = true` at the top of the file before you add a node"
+            );
+            Ok(true)
+        }
+        // If the store cannot be read, opening it says why.
+        (recorded, said) => Ok(recorded.or(said).unwrap_or(false)),
+    }
+}
