@@ -7,6 +7,7 @@
 use crate::harness::{Cluster, Protocol, Setup, answer, output, run};
 use chainring_runtime::store::FORMAT;
 use chainring_runtime::transport::WIRE_VERSION;
+use redis::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -59,13 +60,36 @@ fn content(cluster: &Cluster, node: usize, keys: &[Vec<u8>]) -> Content {
     let connection = &mut cluster.connect(node);
     let values: Vec<Option<Vec<u8>>> = answer(|| redis::cmd("MGET").arg(keys).query(connection));
     let content: Content = keys.iter().cloned().zip(values).collect();
-    let listed: BTreeSet<Vec<u8>> = answer(|| redis::cmd("KEYS").arg("*").query(connection));
+    let mut listed: BTreeSet<Vec<u8>> = answer(|| redis::cmd("KEYS").arg("*").query(connection));
+    listed.retain(|key| !key.starts_with(b"typed:"));
     let there = content.iter().filter(|(_, value)| value.is_some()).map(|(key, _)| key.clone());
     assert_eq!(listed, there.collect(), "the keys that node {} lists", node + 1);
     content
 }
 
-fn opens_whole(protocol: Protocol, replace: fn(&Path)) {
+/// The words of a reply, without its nesting.
+fn words(reply: Value) -> Vec<String> {
+    match reply {
+        Value::Array(items) => items.into_iter().flat_map(words).collect(),
+        other => vec![redis::from_redis_value(other).unwrap()],
+    }
+}
+
+/// Reads the keys of other types than plain strings, if the archive in this directory has any. Says
+/// how many commands that took.
+fn read_types(cluster: &Cluster, node: usize, dir: &Path) -> usize {
+    let Ok(reads) = fs::read(dir.join("reads.json")) else { return 0 };
+    let reads: Vec<(String, String)> = serde_json::from_slice(&reads).unwrap();
+    let connection = &mut cluster.connect(node);
+    for (line, expected) in &reads {
+        let line: Vec<_> = line.split(' ').collect();
+        let reply = answer(|| redis::cmd(line[0]).arg(&line[1..]).query(connection));
+        assert_eq!(words(reply).join(" "), *expected, "{line:?} at node {}", node + 1);
+    }
+    reads.len()
+}
+
+fn opens_whole(protocol: Protocol, replace: fn(&Path)) -> Cluster {
     let setup = Setup { protocol, before_start: Some(replace), ..Setup::default() };
     let mut cluster = Cluster::set_up(setup);
     let expected = expected(cluster.dir.path());
@@ -87,6 +111,7 @@ fn opens_whole(protocol: Protocol, replace: fn(&Path)) {
     (0..3).for_each(|node| cluster.kill(node));
     cluster.restart_all();
     assert!(content(&cluster, 2, &keys) == found, "the second start answers otherwise");
+    cluster
 }
 
 #[test]
@@ -120,6 +145,19 @@ fn a_ring_of_format_3_opens_whole() {
 }
 
 #[test]
+fn a_chain_of_format_4_opens_whole() {
+    let cluster = opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, 4));
+    for node in 0..3 {
+        assert!(read_types(&cluster, node, cluster.dir.path()) > 15);
+    }
+}
+
+#[test]
+fn a_ring_of_format_4_opens_whole() {
+    opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, 4));
+}
+
+#[test]
 fn every_store_format_has_its_archives() {
     for protocol in [Protocol::Chain, Protocol::Ring] {
         for archive in (1..=FORMAT).map(|format| archive(protocol, format)) {
@@ -129,10 +167,10 @@ fn every_store_format_has_its_archives() {
     }
 }
 
-#[test]
-fn a_released_backup_is_imported_whole() {
+/// Imports the backup of this format, and says how many reads of other types have checked it.
+fn import_whole(format: u32) -> usize {
     let (cluster, dir) = (Cluster::start(1), tempfile::tempdir().unwrap());
-    unpack(&archive(Protocol::Chain, 3), dir.path());
+    unpack(&archive(Protocol::Chain, format), dir.path());
     let (backup, file) = (dir.path().join("backup"), cluster.file());
     let import = ["import", backup.to_str().unwrap(), "--config", file.to_str().unwrap()];
     assert!(run(&import).status.success());
@@ -140,6 +178,13 @@ fn a_released_backup_is_imported_whole() {
     let settled: Content = settled.map(|(key, mut may)| (key, may.remove(0))).collect();
     let keys: Vec<_> = settled.keys().cloned().collect();
     assert!(keys.len() > 100 && content(&cluster, 0, &keys) == settled);
+    read_types(&cluster, 0, dir.path())
+}
+
+#[test]
+fn a_released_backup_is_imported_whole() {
+    import_whole(3);
+    assert!(import_whole(4) > 15);
 }
 
 #[test]

@@ -3,12 +3,16 @@
     python3 tests/upgrade/make.py PROGRAM FORMAT
 
 PROGRAM is the `chainring` of that release, and FORMAT is its store format. The archives here were
-written by commits cd87285 (format 1), ea617ef (2) and 8f49a4a (3). Never make one again with a
-later program: add archives for a new format instead. Needs redis-py, GNU tar and xz.
+written by commits cd87285 (format 1), ea617ef (2), 8f49a4a (3) and 8c1894e with the export of all
+types (4). Never make one again with a later program: add archives for a new format instead. Needs
+redis-py, GNU tar and xz.
 
 An archive is the directory of `chainring cluster`, and `keys.json`. That file maps each key to the
 values that it may have (null: absent): two where a write was in flight at the kill, else one. Its
 strings hold one byte a character. If the release can export, `backup` has the keys of `settled()`.
+
+From format 4 on, a chain also has the keys of `TYPED`, in its stores and in `backup`. `reads.json`
+lists commands that read them, each with the words of its reply.
 """
 
 import json
@@ -31,6 +35,50 @@ from redis.retry import Retry
 Expected = dict[bytes, list[bytes | None]]
 
 TIMEOUTS = "[timeouts]\nheartbeat = 100\nlease = 1000\ngrant = 1200\nsuspect = 1200\n\n"
+
+# The year 2100.
+LATE = "4102444800000"
+LONG = "x" * 700
+
+# Commands with the words of their replies, or with None for those that write.
+TYPED: list[tuple[str, str | None]] = [
+    (f"SET typed:session token PXAT {LATE}", None),
+    ("GET typed:session", "token"),
+    ("PEXPIRETIME typed:session", LATE),
+    (f"SET typed:{LONG} long", None),
+    (f"GET typed:{LONG}", "long"),
+    ("RPUSH typed:list b c d", None),
+    ("LPUSH typed:list a", None),
+    (f"PEXPIREAT typed:list {LATE}", None),
+    ("LRANGE typed:list 0 -1", "a b c d"),
+    ("PEXPIRETIME typed:list", LATE),
+    (f"HSET typed:hash field 1 {LONG} 2", None),
+    (f"HMGET typed:hash field {LONG}", "1 2"),
+    ("HLEN typed:hash", "2"),
+    (f"SADD typed:set member {LONG}", None),
+    (f"SMISMEMBER typed:set member {LONG} other", "1 1 0"),
+    ("SCARD typed:set", "2"),
+    (f"ZADD typed:scores 2 {LONG}b 2 {LONG}a -1.5 low inf top", None),
+    ("ZRANGE typed:scores 0 -1 WITHSCORES", f"low -1.5 {LONG}a 2 {LONG}b 2 top inf"),
+    (f"ZSCORE typed:scores {LONG}b", "2"),
+    ("XADD typed:stream 1-1 a 1", None),
+    ("XADD typed:stream 2-0 b 2 c 3", None),
+    ("XADD typed:stream 3-0 d 4", None),
+    ("XDEL typed:stream 3-0", None),
+    ("XGROUP CREATE typed:stream workers 0", None),
+    ("XREADGROUP GROUP workers ann COUNT 1 STREAMS typed:stream >", None),
+    ("XRANGE typed:stream - +", "1-1 a 1 2-0 b 2 c 3"),
+    ("XPENDING typed:stream workers", "1 1-1 1-1 ann 1"),
+    ("SET typed:expired gone PX 1", None),
+    ("EXISTS typed:expired", "0"),
+    ("SELECT 1", "OK"),
+    ("SET typed:session second", None),
+    ("GET typed:session", "second"),
+    ("RPUSH typed:list other", None),
+    ("LRANGE typed:list 0 -1", "other"),
+    ("DBSIZE", "2"),
+    ("SELECT 0", "OK"),
+]
 
 
 def settled() -> dict[bytes, bytes]:
@@ -124,12 +172,24 @@ class Cluster:
             process.wait()
 
 
-def write(cluster: Cluster) -> Expected:
+def write_typed(cluster: Cluster) -> None:
+    """Writes the keys of `TYPED`, and `reads.json`."""
+    connection = redis.Connection(host="127.0.0.1", port=cluster.ports[0], protocol=2)
+    for line, _ in TYPED:
+        connection.send_command(*line.split(" "))
+        connection.read_response()
+    reads = [(line, reply) for line, reply in TYPED if reply is not None]
+    cluster.file.with_name("reads.json").write_text(json.dumps(reads, indent=0))
+
+
+def write(cluster: Cluster, has_types: bool) -> Expected:
     """Loads the cluster, kills and restarts one node meanwhile, and kills all nodes at the end."""
     cluster.start(1, 2, 3)
     client = connect(cluster.ports[0])
     for key, value in settled().items():
         client.set(key, value)
+    if has_types:
+        write_typed(cluster)
     export = [cluster.program, "export"]
     if subprocess.run([*export, "--help"], capture_output=True, check=False).returncode == 0:
         backup = cluster.file.with_name("backup")
@@ -156,12 +216,13 @@ def write(cluster: Cluster) -> Expected:
     return expected
 
 
-def make(program: str, protocol: str, archive: Path) -> None:
+def make(program: str, protocol: str, number: int) -> None:
+    archive = Path(__file__).resolve().with_name(f"{protocol}-{number}.tar.xz")
     with tempfile.TemporaryDirectory() as name:
         directory = Path(name)
         cluster = Cluster(program, protocol, directory)
         try:
-            expected = write(cluster)
+            expected = write(cluster, has_types=protocol == "chain" and number >= 4)
         finally:
             cluster.kill(*cluster.nodes)
         keys = {
@@ -184,7 +245,7 @@ def main() -> None:
         sys.exit(__doc__)
     program, number = sys.argv[1:]
     for protocol in ("chain", "ring"):
-        make(program, protocol, Path(__file__).resolve().with_name(f"{protocol}-{number}.tar.xz"))
+        make(program, protocol, int(number))
 
 
 if __name__ == "__main__":
