@@ -50,7 +50,7 @@ fn run(command: &mut Command) -> Result<(), String> {
 }
 
 /// Installs packages; whether that was possible.
-fn installs(what: &str, command: &mut Command) -> bool {
+pub(crate) fn installs(what: &str, command: &mut Command) -> bool {
     let installed = run(command);
     let asked = std::env::var_os("CHAINRING_ALL_TOOLS").is_some();
     match installed {

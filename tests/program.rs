@@ -33,6 +33,7 @@ mod moves;
 mod operate;
 mod outage;
 mod outputs;
+mod programs;
 mod replay;
 mod resp;
 mod returns;

@@ -1,6 +1,6 @@
 """Runs jobs through a queue while nodes are killed and frozen, and fails if a job is lost.
 
-    faults.py CHAINRING CLUSTER_FILE celery|bullmq JOBS [--any-node]
+    faults.py CHAINRING CLUSTER_FILE celery|bullmq JOBS [--parallel N] [--any-node]
 
 It starts the nodes of the cluster file itself. A producer reads the names of jobs from its input,
 and prints each name when the library has acknowledged the job. A worker appends the names of the
@@ -132,7 +132,10 @@ def run(stack: ExitStack, options: argparse.Namespace) -> int:
         environment["WORKER_NODE"] = cluster.addresses[victims.pop()]
         kinds.remove("kill all")
     program = PROGRAMS[options.queue]
-    start(stack, [*program, "work"], env=environment)
+    environment["PARALLEL"] = str(options.parallel)
+    # A worker of Celery fetches one job at a time, whatever its concurrency.
+    for _ in range(options.parallel if options.queue == "celery" else 1):
+        start(stack, [*program, "work"], env=environment)
     pipes = {"stdin": subprocess.PIPE, "stdout": stack.enter_context(enqueued.open("w"))}
     producer = start(stack, [*program, "produce"], env=environment, **pipes)
 
@@ -182,7 +185,8 @@ def main() -> None:
     parser.add_argument("cluster_file")
     parser.add_argument("queue", choices=PROGRAMS)
     parser.add_argument("jobs", type=int)
-    parser.add_argument("--any-node", action="store_true")
+    parser.add_argument("--parallel", type=int, default=2, help="jobs sent and fetched at a time")
+    parser.add_argument("--any-node", action="store_true", help="Celery's workers' nodes fail too")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     with ExitStack() as stack:
         sys.exit(1 if run(stack, parser.parse_args()) else 0)

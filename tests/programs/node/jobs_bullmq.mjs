@@ -12,6 +12,7 @@ const sentinels = process.env.NODES.split(",").map((node) => {
 });
 const timeouts = { sentinelCommandTimeout: 1000, socketTimeout: 4000 };
 const connection = { sentinels, name: "mymaster", ...timeouts };
+const concurrency = Number(process.env.PARALLEL);
 const report = (error) => console.error(error.message);
 
 async function enqueue(queue, job) {
@@ -26,18 +27,23 @@ async function enqueue(queue, job) {
   }
 }
 
+async function send(queue, jobs) {
+  for await (const job of jobs) {
+    await enqueue(queue, job);
+    console.log(job);
+  }
+}
+
 if (process.argv[2] === "work") {
   const note = async (job) => appendFileSync(process.env.DONE, `${job.id}\n`);
   // A job whose worker has not heard that it got it returns to the queue as stalled.
   const stalled = { lockDuration: 5000, stalledInterval: 2000, maxStalledCount: 10 };
   // An idle worker blocks for `drainDelay` seconds, which has to be below the socket's timeout.
   const waits = { drainDelay: 1, runRetryDelay: 1000 };
-  const options = { connection, concurrency: 4, ...stalled, ...waits };
+  const options = { connection, concurrency, ...stalled, ...waits };
   new Worker("jobs", note, options).on("error", report);
 } else {
   const queue = new Queue("jobs", { connection }).on("error", report);
-  for await (const job of createInterface({ input: process.stdin })) {
-    await enqueue(queue, job);
-    console.log(job);
-  }
+  const jobs = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
+  for (let sender = 0; sender < concurrency; sender++) send(queue, jobs);
 }

@@ -3,6 +3,7 @@
 import os
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from celery import Celery
 from kombu.exceptions import OperationalError
@@ -37,6 +38,7 @@ def enqueue(job: str) -> None:
     while True:
         try:
             note.delay(job)
+            os.write(sys.stdout.fileno(), job.encode())
             return
         except (OperationalError, RedisError) as error:
             print(f"{job.strip()} is sent again: {error}", file=sys.stderr)
@@ -44,8 +46,10 @@ def enqueue(job: str) -> None:
 
 
 if sys.argv[1] == "work":
-    app.worker_main(["--quiet", "worker", "--concurrency=2", "--without-mingle"])
+    options = ["--concurrency=1", "--without-mingle", f"--hostname={os.getpid()}@test"]
+    app.worker_main(["--quiet", "worker", *options])
 else:
-    for line in sys.stdin:
-        enqueue(line)
-        print(line, end="", flush=True)
+    # The first job sets the application up, which threads must not do at once.
+    enqueue(sys.stdin.readline())
+    with ThreadPoolExecutor(int(os.environ["PARALLEL"])) as pool:
+        list(pool.map(enqueue, sys.stdin))

@@ -1,0 +1,133 @@
+//! Programs that others wrote for Redis, unchanged and at pinned versions, on a chain: caches,
+//! sessions, locks, rate limiters and job queues.
+//!
+//! Each script `use_NAME` in `programs/` takes the URLs of two nodes, and passes on Redis too.
+//! `programs/faults.py` runs a queue while nodes fail. Packages are installed into a temporary
+//! directory. What cannot be installed is said to be not tested, unless `CHAINRING_ALL_TOOLS` asks
+//! for it.
+
+use crate::clients::installs;
+use crate::harness::{Cluster, answer, chainring, has_tool, output};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use tempfile::TempDir;
+
+/// How many jobs pass through a queue while nodes fail, unless `CHAINRING_JOBS` has a number.
+const JOBS: &str = "500";
+
+fn file(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/programs").join(name)
+}
+
+fn python_packages(requirements: &str) -> Option<TempDir> {
+    if !has_tool("python3", &["-m", "pip", "--version"]) {
+        return None;
+    }
+    let dir = TempDir::new().expect("a temporary directory");
+    let mut pip = Command::new("python3");
+    pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]);
+    pip.args(["--no-deps", "--no-compile", "--target"]).arg(dir.path());
+    pip.arg("--requirement").arg(file(requirements));
+    installs(requirements, &mut pip).then_some(dir)
+}
+
+fn node_packages() -> Option<TempDir> {
+    if !has_tool("npm", &["--version"]) {
+        return None;
+    }
+    let dir = TempDir::new().expect("a temporary directory");
+    for name in ["package.json", "package-lock.json"] {
+        fs::copy(file("node").join(name), dir.path().join(name)).expect("a file of ours");
+    }
+    let mut npm = Command::new("npm");
+    npm.args(["ci", "--no-audit", "--no-fund", "--ignore-scripts"]).current_dir(dir.path());
+    installs("node/package.json", &mut npm).then_some(dir)
+}
+
+/// A script that finds its packages in a directory.
+fn script(name: &str, packages: &Path) -> Command {
+    let mut command = Command::new(match name.rsplit('.').next() {
+        Some("py") => "python3",
+        Some("mjs") => "node",
+        _ => "ruby",
+    });
+    command.arg(file(name)).current_dir(packages).env("PYTHONPATH", packages);
+    command
+}
+
+/// A chain on which no command misses its deadline because the machine is busy.
+fn patient_chain() -> Cluster {
+    let mut cluster = Cluster::start(3);
+    cluster.stop();
+    let text = fs::read_to_string(cluster.file()).expect("a file of ours");
+    let text = text.replace("deadline = 5000", "deadline = 30000");
+    fs::write(cluster.file(), text).expect("a file of ours");
+    cluster
+}
+
+/// Runs scripts one after the other, each with an empty store.
+fn all_pass(scripts: &[&str], packages: &Path) {
+    let mut cluster = patient_chain();
+    cluster.restart_all();
+    let urls = [0, 2].map(|node| format!("redis://{}", cluster.resp[node]));
+    for name in scripts {
+        answer(|| redis::cmd("FLUSHALL").exec(&mut cluster.connect(0)));
+        assert!(output(script(name, packages).args(&urls)).status.success(), "{name} failed");
+    }
+}
+
+fn loses_no_job(queue: &str, packages: &Path) {
+    let cluster = patient_chain();
+    let jobs = std::env::var("CHAINRING_JOBS").unwrap_or_else(|_| JOBS.to_string());
+    let mut faults = script("faults.py", packages);
+    faults.arg(chainring().get_program()).arg(cluster.file()).arg(queue).arg(jobs);
+    assert!(output(&mut faults).status.success(), "{queue} failed while nodes did");
+}
+
+#[test]
+fn programs_of_python_run_and_celery_loses_no_job() {
+    let Some(packages) = python_packages("python/requirements.txt") else { return };
+    let scripts = [
+        "python/use_django.py",
+        "python/use_lock.py",
+        "python/use_celery.py",
+        "python/use_rq.py",
+        "python/use_dramatiq.py",
+        "python/use_huey.py",
+    ];
+    all_pass(&scripts, packages.path());
+    loses_no_job("celery", packages.path());
+}
+
+#[test]
+fn arq_and_flask_limiter_run() {
+    let Some(packages) = python_packages("python/requirements-redis5.txt") else { return };
+    all_pass(&["python/use_arq.py", "python/use_flask_limiter.py"], packages.path());
+}
+
+#[test]
+fn programs_of_node_run_and_bullmq_loses_no_job() {
+    let Some(packages) = node_packages() else { return };
+    let scripts = [
+        "node/use_redlock.mjs",
+        "node/use_connect_redis.mjs",
+        "node/use_rate_limiter.mjs",
+        "node/use_socket_io.mjs",
+        "node/use_bull.mjs",
+        "node/use_bullmq.mjs",
+    ];
+    all_pass(&scripts, packages.path());
+    if has_tool("python3", &["--version"]) {
+        loses_no_job("bullmq", packages.path());
+    }
+}
+
+/// Sidekiq is the system's package, `ruby-sidekiq` on Debian.
+#[test]
+fn sidekiq_runs() {
+    if has_tool("sidekiq", &["--version"]) {
+        let dir = TempDir::new().expect("a temporary directory");
+        all_pass(&["ruby/use_sidekiq.rb"], dir.path());
+    }
+}
