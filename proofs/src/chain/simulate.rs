@@ -1,8 +1,9 @@
 //! A chain to simulate: three coordinators, four replicas, three gateways with a client each.
 
-use crate::chain::invariants::of_chain;
+use crate::chain::invariants::{copies, of_chain};
 use crate::chain::world::FIRST_EPOCH;
 use crate::chain::world::{ProofActor, ProofStore, Sight, World, decided, installed, newest};
+use crate::claim::{Claim, without};
 use crate::history::History;
 use crate::never_explored;
 use crate::simulate::clients::{Habits, reconsidered};
@@ -127,7 +128,11 @@ impl Model for Simulated {
     never_explored!();
 
     fn properties(&self) -> Vec<Property<Self>> {
-        of_chain()
+        // As in the models, a disk that is lost takes its copies with it.
+        let copies = Claim::Copies.always(|world: &Self, scene: &ChainScene| {
+            !scene.lost.is_empty() || (copies::<Self>().condition)(world, scene)
+        });
+        without(of_chain(), &[Claim::Copies]).into_iter().chain([copies]).collect()
     }
 }
 
