@@ -6,8 +6,13 @@ use chainring_proofs::{mutants, record, simulations};
 use serde::{Deserialize, Serialize};
 use simulations::Simulation;
 
-/// The name of the check that is all unit tests of the protocols.
+/// What the names of the checks begin with that are unit tests of the protocols. The words behind
+/// it choose some of them.
 pub const TESTS: &str = "unit tests";
+
+/// The unit tests of these modules take long. Each is a check of its own, so that a mutation meets
+/// them only if it could make a difference there.
+const SLOW_TESTS: [&str; 5] = ["ring::", "audit::", "window::", "overlay::", "kv::"];
 
 /// How many seeds are one check.
 const SEEDS: u64 = 10;
@@ -19,6 +24,13 @@ pub struct Check {
     pub name: String,
     /// How many states there are, of a model; 0 of everything else.
     pub states: usize,
+}
+
+impl Check {
+    /// Whether it consists of unit tests.
+    pub fn is_of_tests(&self) -> bool {
+        self.name.starts_with(TESTS)
+    }
 }
 
 /// What came of a check.
@@ -45,7 +57,9 @@ pub fn all(states: usize, seeds: u64) -> Vec<Check> {
     let schedules = schedules.map(|mutant| format!("schedule of {}", mutant.lacks.mutant()));
     let from = |first| Simulation::ALL.map(|it| format!("seeds of {} from {first}", it.name()));
     let seeds = (0..seeds).step_by(SEEDS as usize).flat_map(from);
-    let others = schedules.chain(seeds).chain([TESTS.to_string()]).map(|name| (0, name));
+    let rest = SLOW_TESTS.map(|module| format!("--skip {module}")).join(" ");
+    let tests = SLOW_TESTS.into_iter().chain([&*rest]).map(|some| format!("{TESTS} {some}"));
+    let others = schedules.chain(seeds).chain(tests).map(|name| (0, name));
     models.into_iter().chain(others).map(|(states, name)| Check { name, states }).collect()
 }
 

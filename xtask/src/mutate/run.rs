@@ -91,10 +91,8 @@ impl Known {
 
     /// What a verdict calls it. Unit tests that have changed are another check.
     fn name(&self) -> String {
-        match self.check.name.as_str() {
-            TESTS => format!("{TESTS} {:x}", self.digest),
-            name => name.to_string(),
-        }
+        let name = &self.check.name;
+        if self.check.is_of_tests() { format!("{name} {:x}", self.digest) } else { name.clone() }
     }
 }
 
@@ -124,7 +122,7 @@ pub fn run(root: &Path, folder: &Path, options: &Options) -> Result<(), String> 
             attempt_larger(&build, model, point, &mut verdict)?;
         }
         let matters = |known: &&Known| known.points.contains(&point.number);
-        if let Some(tests) = known.iter().filter(matters).find(|it| it.check.name == TESTS) {
+        if let Some(tests) = known.iter().filter(matters).rfind(|it| it.check.is_of_tests()) {
             attempt_own_tests(&build, tests, point, &mut verdict)?;
         }
         for known in known.iter().filter(matters) {
@@ -154,7 +152,7 @@ pub fn verdicts(folder: &Path, build: &Build) -> BTreeMap<usize, Verdict> {
 
 /// Stands for all that a check of this build is made of.
 fn digest(build: &Build, check: &Check) -> u64 {
-    if check.name == TESTS { build.digest ^ build.tests_digest } else { build.digest }
+    if check.is_of_tests() { build.digest ^ build.tests_digest } else { build.digest }
 }
 
 /// All that was checked of this build without a mutation.
@@ -277,7 +275,6 @@ fn observe(
     let limits = format!("ulimit -c 0; ulimit -v {MEMORY}; ulimit -S -t {seconds:.0}");
     let mut command = Command::new("sh");
     command.args(["-c", &format!("{limits}; exec \"$@\""), "sh"]);
-    // A word behind the name of the unit tests chooses some of them.
     let filter = check.strip_prefix(TESTS);
     match filter {
         Some(filter) => command.arg(&build.tests).args(filter.split_whitespace()),
