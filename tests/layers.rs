@@ -125,7 +125,7 @@ fn a_node_without_the_lab_needs_neither_the_checker_nor_charts() {
 }
 
 /// Of the standard library, what is the same at each run and touches nothing outside.
-const PURE: [&str; 24] = [
+const PURE: [&str; 25] = [
     "std::borrow",
     "std::cell",
     "std::cmp",
@@ -144,6 +144,7 @@ const PURE: [&str; 24] = [
     "std::mem",
     "std::num",
     "std::ops",
+    "std::panic::RefUnwindSafe",
     "std::rc",
     "std::slice",
     "std::str",

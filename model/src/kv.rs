@@ -417,4 +417,21 @@ mod tests {
         let numbers = de::value::SeqDeserializer::<_, de::value::Error>::new(b"ab".iter().copied());
         assert_eq!(Bytes::deserialize(numbers).map(|bytes| Value::of(bytes.0)), Ok(value("ab")));
     }
+
+    #[test]
+    fn keys_of_different_tables_hash_and_print_differently() {
+        fn hash(value: &impl Hash) -> u64 {
+            let mut hasher = std::hash::DefaultHasher::new();
+            value.hash(&mut hasher);
+            hasher.finish()
+        }
+        let keys = [Table::Plain, Table::Keys, Table::Parts].map(|it| Key::of(it, b"k"[..].into()));
+        assert_eq!(format!("{keys:?}"), r#"["k", Keys:"k", Parts:"k"]"#);
+        assert_eq!(keys.each_ref().map(Key::is_counted), [true, true, false]);
+        assert_ne!(hash(&keys[1]), hash(&keys[2]));
+        assert_eq!([hash(&keys[0]), hash(&value("k"))], [hash(&&b"k"[..]); 2], "as in a trace");
+        let replies = |reply| Outcome::of_runs(vec![Some(value(reply))]);
+        assert_ne!(hash(&replies("a")), hash(&replies("b")));
+        assert_eq!(format!("{:?}", replies("a")), r#"Value(Replies([Some("a")]))"#);
+    }
 }

@@ -133,6 +133,36 @@ mechanisms! {
     PromiseSynced = "a promise leaves before the sync",
     /// Ring: a purge never lowers the floor of ballots.
     FloorRaised = "a purge lowers the floor of ballots",
+    /// The head executes a batch against all that it has logged, committed or not.
+    WindowOverlaid = "a batch sees committed rows only",
+    /// The head also sees the entries that it had before its term began.
+    OlderTermsOverlaid = "a new head has no overlay",
+    /// The head executes no batch behind an operation that is not committed.
+    OperationsAwaited = "a batch overtakes an operation",
+    /// The reply to a batch leaves when its entry is committed, even if that writes nothing.
+    RepliesWait = "a reply without writes leaves at once",
+    /// All writes of an entry are applied in one save.
+    AppliedWhole = "an entry is applied in two saves",
+    /// A run is dirty if the window writes any row that it has read.
+    EveryRowChecked = "only the first key of a read is checked",
+    /// A run is dirty if the window adds a key to a range that it has read.
+    RangesChecked = "a range is checked by the keys that it has",
+    /// A listener is told of an entry when that is committed.
+    ToldWhenCommitted = "a message is delivered before its commit",
+    /// The change of a batch leaves a row that was replaced to the entry that replaced it.
+    ReplacedRowsLeft = "a change carries the rows of later entries",
+    /// A learner is not whole until it has committed as much as the tail had for its newest part.
+    WholeAfterParts = "a learner is whole with newer parts",
+    /// A learner is not whole until it has the entries to which changes have left rows.
+    WholeAfterChanges = "a learner is whole with half a batch",
+    /// A read that finds a deadline passed does not answer: it needs a write.
+    DueNeedsWrite = "a reader answers absent by its own clock",
+    /// An execution that treats a key as expired deletes it in the same entry.
+    ExpiredDeleted = "an expired key is hidden and not deleted",
+    /// A sweep deletes a key only if the key's own row says that it is due.
+    SweepChecksDeadline = "a sweep deletes a key that was renewed",
+    /// A watch is the last command of its entry, so that the index of a row is a version.
+    WatchEndsEntry = "a write behind a watch has the same version",
 }
 
 mechanisms! {

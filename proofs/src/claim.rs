@@ -11,6 +11,39 @@ use std::fmt::{self, Display, Formatter};
 /// unless the proofs list it as an exception. It has no [`Claim`], because that enum is closed.
 pub(crate) const PERSIST_THEN_SEND: &str = "persist, then send";
 
+/// Names of the properties of chains that execute batches. They have no [`Claim`] either.
+pub(crate) mod of_batches {
+    pub const SERIALIZABLE: &str = "strictly serializable";
+    pub const ON_PREFIX: &str = "executed on its prefix";
+    pub const TOLD_COMMITTED: &str = "committed entries are told in order";
+    pub const ONE_MOMENT: &str = "a whole learner holds one moment";
+    pub const SMALL_CHANGES: &str = "a change is no larger than its entry";
+
+    /// Each of them, with what it says.
+    pub(super) const ALL: [(&str, &str); 5] = [
+        (
+            SERIALIZABLE,
+            "Some order of the batches, each with its commands as sent, explains all replies.",
+        ),
+        (ON_PREFIX, "Each entry of a log is what the machine gives for the rows before it."),
+        (TOLD_COMMITTED, "A listener is told of committed entries only, in the order of the log."),
+        (
+            ONE_MOMENT,
+            "A learner that counts as whole has the rows of the index that it has committed.",
+        ),
+        (
+            SMALL_CHANGES,
+            "A learner gets no more bytes of values for a batch than that has written.",
+        ),
+    ];
+}
+
+/// What the property of this name says, if it is a [`Claim`] or is claimed of batches.
+pub fn sentence(property: &str) -> Option<&'static str> {
+    let of_batches = of_batches::ALL.iter().find(|(name, _)| *name == property);
+    Claim::named(property).map(Claim::sentence).or(of_batches.map(|(_, sentence)| *sentence))
+}
+
 macro_rules! claims {
     ($($variant:ident = $name:literal, $sentence:literal;)+) => {
         /// Something that is claimed of every run of a protocol.

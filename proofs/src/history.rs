@@ -17,15 +17,18 @@
 //! even if its first message is received only later. A read whose outcome is unknown is dropped.
 //!
 //! Linearizability is local (Herlihy & Wing, TOPLAS 1990), so every key has a history of its own.
+//! Where clients send batches, all keys are one object with one history.
 //!
 //! A history is part of a state, so what it remembers multiplies states. It remembers what bears on
 //! what may be said later, and no more: of a key, how it may stand ([`Linearizations`]), not how
 //! that came about; of views, those that a coordinator could still decide again.
 
+pub(crate) mod batches;
 pub mod linearizable;
 pub mod search;
 
-use chainring_model::chain::msg::{Invoke, Opened, Request, Return, Scan, Scanned};
+use batches::Deliveries;
+use chainring_model::chain::msg::{Invoke, Opened, Request, Return, Scan, Scanned, Update};
 use chainring_model::chain::{Msg, Report, View};
 use chainring_model::coordinator;
 use chainring_model::kv::{Key, Op, OpId, Outcome, Refusal, Value};
@@ -171,6 +174,7 @@ struct Seen {
     asked_anew: bool,
     /// Whether it was.
     begun_anew: bool,
+    deliveries: Deliveries,
 }
 
 /// What happened to views.
@@ -193,6 +197,15 @@ impl History {
     pub fn holding(&self, key: impl Into<Key>, value: impl Into<Value>) -> History {
         self.with(|seen| {
             seen.keys.insert(key.into(), Linearizations::holding(value.into()));
+        })
+    }
+
+    /// The same, where all keys are one object from here on.
+    pub(crate) fn of_one_object(&self) -> History {
+        self.with(|seen| {
+            let x = seen.keys.get(&Key::from("x")).and_then(Linearizations::settled);
+            let object = Linearizations::holding(batches::holding(x));
+            seen.keys.insert(batches::object(), object);
         })
     }
 
@@ -219,6 +232,9 @@ impl History {
     /// A client calls: the operation begins as soon as a message of it is received.
     pub fn call(&self, client: Id, id: OpId, key: &Key, op: &Op) -> History {
         self.with(|seen| {
+            let is_one_object = seen.keys.contains_key(&batches::object());
+            let of_object = is_one_object.then(|| (batches::object(), batches::as_batch(key, op)));
+            let (key, op) = of_object.as_ref().map_or((key, op), |(key, op)| (key, op));
             let called = (id, key.clone(), op.clone());
             if let Some((open, key, _)) = seen.open.insert((client, id.lane), called) {
                 seen.give_up(open, key);
@@ -380,6 +396,18 @@ impl History {
         !self.seen.listed_wrongly
     }
 
+    /// What replicas have told their listener.
+    pub(crate) fn deliveries(&self) -> &Deliveries {
+        &self.seen.deliveries
+    }
+
+    /// The history after a replica has crashed, where that is another one: a node's listener ends
+    /// with its replica.
+    pub(crate) fn without_listener_of(&self, replica: Id) -> Option<History> {
+        let has_told = self.seen.deliveries.has_told(replica);
+        has_told.then(|| self.with(|seen| seen.deliveries.forget(replica)))
+    }
+
     /// What happened to views.
     pub fn decisions(&self) -> &Decisions {
         &self.seen.decisions
@@ -402,7 +430,7 @@ impl History {
 impl Seen {
     fn earlier(&self) -> Vec<(Key, Op, Option<Outcome>)> {
         let (mut done, mut open) = (Vec::new(), Vec::new());
-        for (key, possible) in &self.keys {
+        for (key, possible) in self.keys.iter().filter(|(key, _)| **key != batches::object()) {
             let put = possible.settled().map(|value| Op::Put(value.clone()));
             done.extend(put.map(|put| (key.clone(), put, Some(Outcome::Done))));
             open.extend(possible.open_operations().map(|op| (key.clone(), op.clone(), None)));
@@ -539,9 +567,13 @@ impl Recorder<Msg> for History {
         self.seen.earlier()
     }
 
-    fn sent(&self, Envelope { src, msg, .. }: Envelope<&Msg>) -> Option<Self> {
+    fn sent(&self, Envelope { src, dst, msg }: Envelope<&Msg>) -> Option<Self> {
         match msg {
             Msg::Invoke(Invoke { id, key, op, .. }) => Some(self.call(src, *id, key, op)),
+            // In a model the listener is a gateway.
+            Msg::Update(Update { index, entry, .. }) if self.seen.starts.contains_key(&dst) => {
+                Some(self.with(|seen| seen.deliveries.note(src, *index, entry)))
+            }
             Msg::Opened(Opened { incarnation }) => Some(self.start(src, *incarnation)),
             Msg::Views(msg) if begins_anew(msg) => self.begin_anew(),
             Msg::Return(_)
@@ -604,9 +636,9 @@ impl Recorder<Msg> for History {
             | Msg::Scan(_)
             | Msg::Scanned(_) => true,
             Msg::Views(msg) => begins_anew(msg) || asks_anew(msg),
+            Msg::Update(Update { entry, .. }) => !entry.op.is_plain(),
             Msg::Reply(_)
             | Msg::Redirect(_)
-            | Msg::Update(_)
             | Msg::Missing(_)
             | Msg::Unsure(_)
             | Msg::Ack(_)
@@ -771,6 +803,9 @@ impl Debug for History {
 
 /// An operation, as short as it can be read.
 pub fn spell(key: &Key, op: &Op) -> String {
+    if let Some(batch) = batches::spell(op) {
+        return batch;
+    }
     let text = |value: &Value| match value.len() {
         ..=40 => value.escape_ascii().to_string(),
         long => format!("{}… ({long} bytes)", value[..4].escape_ascii()),

@@ -34,6 +34,7 @@ pub mod certificate;
 pub mod claim;
 pub mod compat;
 pub mod history;
+mod machine;
 pub mod mutants;
 pub mod picture;
 pub mod record;

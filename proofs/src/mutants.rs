@@ -54,6 +54,7 @@ impl Mutant {
     /// The same, and tells how far the search is.
     pub fn hunt_watched(&self, progress: Option<Watcher>) -> Catch {
         let Mutant { lacks, ref entry, falls, schedule } = *self;
+        let falls = falls.name();
         Hunt { name: lacks.mutant(), lacks: Some(lacks).into(), entry, falls, schedule }
             .run(progress)
     }
@@ -64,7 +65,7 @@ pub(crate) struct Hunt<'a> {
     pub name: &'static str,
     pub lacks: Lack,
     pub entry: &'a Entry,
-    pub falls: Claim,
+    pub falls: &'static str,
     pub schedule: Option<&'static str>,
 }
 
@@ -76,7 +77,7 @@ impl Hunt<'_> {
         let options = Options {
             search: Search::Breadth,
             threads: 1, // so that lengths and counts are the same every time
-            until: Some(self.falls.name()),
+            until: Some(self.falls),
             progress,
             most: None,
         };
@@ -86,7 +87,7 @@ impl Hunt<'_> {
         Catch {
             mutant: self.name,
             model: self.entry.name,
-            property: self.falls.name(),
+            property: self.falls,
             caught: verdict.is_some_and(|verdict| !verdict.stands),
             stuck: None,
             length: trace.map_or(0, |trace| trace.steps.len()),
@@ -98,7 +99,7 @@ impl Hunt<'_> {
     fn follow(&self, schedule: &str) -> Catch {
         let start = Instant::now();
         let Followed { fell, stuck, trace } =
-            self.entry.follow_lacking(self.lacks, schedule, Some(self.falls.name()));
+            self.entry.follow_lacking(self.lacks, schedule, Some(self.falls));
         let length = trace.steps.len();
         let caught = fell.is_some();
         let report = Report {
@@ -111,7 +112,7 @@ impl Hunt<'_> {
             seconds: start.elapsed().as_secs_f64(),
             properties: fell.into_iter().collect(),
         };
-        let (mutant, model, property) = (self.name, self.entry.name, self.falls.name());
+        let (mutant, model, property) = (self.name, self.entry.name, self.falls);
         Catch { mutant, model, property, caught, stuck, length, states: length, report }
     }
 }

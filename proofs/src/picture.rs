@@ -21,7 +21,7 @@ pub use events::{Cause, Event, Heard, Sent};
 pub use label::named;
 pub(crate) use label::short;
 
-use crate::claim::Claim;
+use crate::claim;
 use bars::Span;
 use chainring_model::kv::{Key, Op, Outcome};
 use stateright::actor::Id;
@@ -72,16 +72,15 @@ pub enum Ending {
 impl Ending {
     /// Of a run that shows this property: a claim falls, and anything else is reached.
     pub fn of(property: &str) -> Self {
-        match Claim::named(property) {
-            Some(claim) => Ending::Falls(property.to_string(), claim.sentence().to_string()),
+        match claim::sentence(property) {
+            Some(sentence) => Ending::Falls(property.to_string(), sentence.to_string()),
             None => Ending::Reached(property.to_string()),
         }
     }
 
     /// Of a run that violates these properties.
     pub(crate) fn violated(properties: &[&str]) -> Self {
-        let claims = properties.iter().filter_map(|property| Claim::named(property));
-        let sentences: Vec<_> = claims.map(Claim::sentence).collect();
+        let sentences: Vec<_> = properties.iter().copied().filter_map(claim::sentence).collect();
         Ending::Falls(properties.join("; "), sentences.join(" "))
     }
 }

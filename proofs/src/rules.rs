@@ -5,6 +5,9 @@
 use crate::catalogue::{self, Entry};
 use crate::checker::run::Watcher;
 use crate::claim::Claim;
+use crate::claim::of_batches::{
+    ON_PREFIX, ONE_MOMENT, SERIALIZABLE, SMALL_CHANGES, TOLD_COMMITTED,
+};
 use crate::mutants::{Catch, Hunt};
 use crate::ring::mutants as schedules;
 use chainring_model::Rule;
@@ -17,7 +20,8 @@ pub struct Breach {
     pub rule: Rule,
     /// The configuration that shows it.
     pub entry: Entry,
-    /// The claim that must be violated.
+    /// The claim that must be violated. For a property of batches, which is no [`Claim`], it is
+    /// the nearest one: see [`violates`](Self::violates).
     pub falls: Claim,
     /// The run that shows it, where a search would take long.
     pub schedule: Option<&'static str>,
@@ -43,19 +47,46 @@ const CONTROLS: &[(Rule, &str, Claim, Option<&str>)] = &[
     (Rule::FloorRaised, "ring-purge-twice", Claim::Linearizable, None),
 ];
 
+/// For each rule of batches: a model, the property that is violated in it, and the nearest claim.
+const OF_BATCHES: &[(Rule, &str, &str, Claim)] = &[
+    (Rule::WindowOverlaid, "batch-crash", ON_PREFIX, Claim::Agreement),
+    (Rule::OlderTermsOverlaid, "batch-views", SERIALIZABLE, Claim::Linearizable),
+    (Rule::OperationsAwaited, "batch-mixed", SERIALIZABLE, Claim::Linearizable),
+    (Rule::RepliesWait, "batch-pop", SERIALIZABLE, Claim::Linearizable),
+    (Rule::AppliedWhole, "batch-torn", SERIALIZABLE, Claim::Linearizable),
+    (Rule::EveryRowChecked, "batch-reads", SERIALIZABLE, Claim::Linearizable),
+    (Rule::RangesChecked, "batch-range", SERIALIZABLE, Claim::Linearizable),
+    (Rule::ToldWhenCommitted, "batch-publish", TOLD_COMMITTED, Claim::Held),
+    (Rule::ReplacedRowsLeft, "batch-return", SMALL_CHANGES, Claim::Bounded),
+    (Rule::WholeAfterParts, "batch-grow", ONE_MOMENT, Claim::Agreement),
+    (Rule::WholeAfterChanges, "batch-grow", ONE_MOMENT, Claim::Agreement),
+    (Rule::DueNeedsWrite, "batch-expiry", SERIALIZABLE, Claim::Linearizable),
+    (Rule::ExpiredDeleted, "batch-expiry", SERIALIZABLE, Claim::Linearizable),
+    (Rule::SweepChecksDeadline, "batch-sweep", SERIALIZABLE, Claim::Linearizable),
+    (Rule::WatchEndsEntry, "batch-watch", SERIALIZABLE, Claim::Linearizable),
+];
+
 /// Every mutant that breaks a rule.
 pub fn all() -> Vec<Breach> {
-    let breach = |&(rule, model, falls, schedule): &(Rule, &str, Claim, _)| {
+    let breach = |(rule, model, falls, schedule): (Rule, &str, Claim, _)| {
         let entry = catalogue::find(model).expect("a test holds that controls name models");
         Breach { rule, entry, falls, schedule }
     };
-    CONTROLS.iter().map(breach).collect()
+    let of_batches = OF_BATCHES.iter().map(|&(rule, model, _, falls)| (rule, model, falls, None));
+    CONTROLS.iter().copied().chain(of_batches).map(breach).collect()
 }
 
 impl Breach {
+    /// The name of the property that must be violated.
+    pub fn violates(&self) -> &'static str {
+        let of_batches = OF_BATCHES.iter().find(|(rule, ..)| *rule == self.rule);
+        of_batches.map_or(self.falls.name(), |(_, _, property, _)| property)
+    }
+
     /// Looks for the property's shortest counterexample, or follows the schedule.
     pub fn hunt(&self, progress: Option<Watcher>) -> Catch {
-        let Breach { rule, ref entry, falls, schedule } = *self;
+        let Breach { rule, ref entry, schedule, .. } = *self;
+        let falls = self.violates();
         Hunt { name: rule.mutant(), lacks: rule.into(), entry, falls, schedule }.run(progress)
     }
 }

@@ -105,7 +105,7 @@ impl Protocol {
         let dice = Dice::new(!seed);
         match self.subject(seed) {
             Subject::Chain(setup) => {
-                chain::walk::walked(lacks.chain(&setup, Pruning::Off)).run(dice)
+                chain::walk::walked(&setup, lacks.chain(&setup, Pruning::Off)).run(dice)
             }
             Subject::Ring(setup) => {
                 ring::walk::walked(&setup, lacks.ring(&setup, Pruning::Off)).run(dice)

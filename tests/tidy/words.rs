@@ -1,16 +1,20 @@
 //! What is called what.
 
 use chainring_proofs::catalogue;
-use chainring_proofs::claim::Claim;
+use chainring_proofs::claim::{self, Claim};
 use std::collections::BTreeSet;
 
 /// Words in backticks that look like the name of a test and are none.
 pub const OTHER_NAMES: [&str; 2] =
     ["tls_certificate_expires_at", "tls_certificate_expires_in_seconds"];
 
-/// What the proofs claim. The models of walks have the properties that are no [`Claim`].
+/// What the proofs claim. The models of walks and of batches have the properties that are no
+/// [`Claim`].
 pub fn claims() -> BTreeSet<String> {
     let walks = (0..20).filter_map(|seed| catalogue::find(&format!("walk-ring-{seed}")));
     let claims = Claim::ALL.iter().map(|claim| claim.name());
+    let of_batches = catalogue::all().into_iter().filter(|it| it.name.starts_with("batch-"));
+    let of_batches = of_batches.flat_map(|entry| entry.claims());
+    let claims = claims.chain(of_batches.filter(|name| claim::sentence(name).is_some()));
     claims.chain(walks.flat_map(|entry| entry.claims())).map(str::to_string).collect()
 }

@@ -99,7 +99,7 @@ fn is_change((key, row): &(Key, Row)) -> bool {
 mod tests {
     use super::*;
     use crate::chain::{Entry, Reads, Term, View};
-    use crate::kv::{MAX_KEY_BYTES, OpId, Outcome};
+    use crate::kv::{Batch, Effects, MAX_BATCH_BYTES, MAX_KEY_BYTES, OpId, Outcome};
     use stateright::actor::Id;
 
     fn key(length: usize) -> kv::Key {
@@ -154,5 +154,40 @@ mod tests {
     fn a_view_has_a_member() {
         let redirect = |chain| Msg::Redirect(Redirect { view: View::new(1, chain) });
         assert!(is_believable(&redirect(vec![Id::from(0)])) && !is_believable(&redirect(vec![])));
+    }
+
+    #[test]
+    fn a_batch_is_believed_in_a_request_and_its_effects_in_an_update() {
+        let id = OpId { gateway: Id::from(9), incarnation: 1, lane: 0, seq: 1 };
+        let believed = |length: usize, op: Op| {
+            let entry = Entry { id, key: key(length), op: op.clone() };
+            let own = (Key::Log(1), Row::Entry(entry.clone()));
+            [
+                Msg::Request(Request { id, key: key(length), op, reads: Reads::Any }),
+                Msg::Update(Update { term: Term::default(), index: 1, entry }),
+                Msg::Changes(Changes { since: 1, from: 1, changes: vec![vec![own]] }),
+            ]
+            .map(|msg| is_believable(&msg))
+        };
+        let batch = |bytes| Op::of_batch(Batch::reading(vec![vec![0; bytes].into()]));
+        let effects = |length| Op::of_effects(Effects::new(vec![(key(length), None)], 0, vec![]));
+        assert_eq!(believed(0, batch(1)), [true, false, false]);
+        assert_eq!(believed(0, effects(1)), [false, true, false]);
+        assert_eq!(believed(0, Op::of_written(vec![key(1)])), [false, false, true]);
+        for (length, op) in [
+            (1, batch(1)),
+            (1, effects(1)),
+            (0, batch(MAX_BATCH_BYTES + 1)),
+            (0, effects(MAX_KEY_BYTES + 1)),
+            (0, Op::of_written(vec![key(MAX_KEY_BYTES + 1)])),
+        ] {
+            assert_eq!(believed(length, op), [false; 3]);
+        }
+    }
+
+    #[test]
+    fn a_change_may_say_how_far_the_tail_is() {
+        let says = |index| is_change(&(Key::Committed, Row::Committed { index, keys: 0 }));
+        assert!(says(BEYOND - 1) && !says(BEYOND));
     }
 }

@@ -519,6 +519,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         (index, entry): (u64, Entry),
         out: &mut Out<ChainActor<S, M>>,
     ) -> Outcome {
+        mutants::before_applying(self, state, index, &entry, out);
         let outcome = state.apply(index, &entry, self.lane(&entry.id));
         let returns = self.retain_bytes > 0;
         if returns || self.has_learner(id, state) && !state.has_handed_over(id) {

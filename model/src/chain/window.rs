@@ -241,4 +241,19 @@ mod tests {
         let writes = |gateway: usize, key: &str| window.is_written_by(gateway.into(), &key.into());
         assert!(writes(7, "a") && !writes(7, "b") && !writes(8, "a"));
     }
+
+    #[test]
+    fn a_batch_makes_the_keys_of_its_writes_dirty_and_not_the_empty_key() {
+        let mut window = Window::default();
+        let effects = Effects::new(vec![("b".into(), None), ("d".into(), None)], 0, Vec::new());
+        window.push(4, Entry { op: Op::of_effects(effects), ..entry(1, 0, 1, "") });
+        let dirty = ["", "b", "c", "d"].map(|key| window.is_dirty(&key.into()));
+        assert_eq!(dirty, [false, true, false, true]);
+        let [b, c, d] = ["b", "c", "d"].map(Key::from);
+        assert!(window.is_dirty_within(Some(&b), Some(&d)) && window.is_dirty_within(None, None));
+        assert!(
+            !window.is_dirty_within(Some(&b), Some(&c)) && !window.is_dirty_within(Some(&d), None)
+        );
+        assert!(window.is_written_by(7.into(), &d) && !window.is_written_by(7.into(), &"".into()));
+    }
 }

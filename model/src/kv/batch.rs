@@ -216,3 +216,6 @@ impl Outcome {
         bytes(self.replies().into_iter().flatten().flatten())
     }
 }
+
+#[cfg(test)]
+mod tests;

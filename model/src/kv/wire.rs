@@ -208,3 +208,6 @@ impl<'de> Deserialize<'de> for Bytes {
         deserializer.deserialize_bytes(Visitor)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -7,8 +7,8 @@ use crate::checker::state::Internable;
 use crate::history::Recorder;
 use crate::ring::RingModel;
 use crate::witness::world::Node;
-use crate::{chain, ring};
-use chainring_model::chain::{ChainActor, Msg as ChainMsg};
+use crate::{chain, machine, ring};
+use chainring_model::chain::{ChainActor, Msg as ChainMsg, Replica};
 use chainring_model::coordinator::Msg::Accepted;
 use chainring_model::prune::Prune;
 use chainring_model::ring::{Msg as RingMsg, RingActor, Script};
@@ -68,7 +68,8 @@ pub(super) fn break_in_chain(model: ChainModel, rule: Rule) -> ChainModel {
     }
     model.each_actor(|actor| {
         if let ChainActor::Replica(replica) = actor {
-            *replica = replica.clone().breaking(rule);
+            let broken = replica.clone().breaking(rule);
+            *replica = machine::breaking(rule).into_iter().fold(broken, Replica::executing);
         }
     })
 }

@@ -22,6 +22,11 @@
 //! | [`nothing_given_up`] | where most coordinators hear the only member, no word begins the chain anew | a vote waits |
 //! | [`epochs_advance`] | no actor goes back to an older view | |
 //! | [`durable`] | what a live actor believes is what it has saved | an actor has recovered and served |
+//! | strictly serializable | of batches: [`linearizable`], with both keys as one object and a run's commands in the order sent | a read sees what a batch wrote |
+//! | executed on its prefix | each entry of a log is what the machine gives for the rows before it | a batch is executed behind an uncommitted entry |
+//! | committed entries are told in order | a listener hears of committed entries only, by ascending index | a listener is told of two entries |
+//! | a whole learner holds one moment | a learner that counts as whole has the rows of its `committed` | a learner has a mix of moments; it is whole again |
+//! | a change is no larger than its entry | a learner gets no more values for a batch than that has written | a change leaves a row to a later entry |
 //! | persist, then send | only the messages that `persist_then_send.rs` lists leave before a sync | |
 //! | [`finish`] | a state in which nothing can happen has every script finished (no dead end) | |
 //!
@@ -42,6 +47,7 @@ mod bounded;
 mod copies;
 mod durable;
 mod epochs_advance;
+mod executed_on_prefix;
 mod finish;
 mod handover;
 mod held;
@@ -50,12 +56,16 @@ mod incarnations_grow;
 mod leases_end;
 mod linearizable;
 mod nothing_given_up;
+mod one_moment;
 mod one_view;
 mod passable;
 mod persist_then_send;
 mod refused;
 mod retained;
+mod serializable;
+mod small_changes;
 mod stable;
+mod told_committed;
 mod update_propagation;
 mod vouched;
 
@@ -65,6 +75,7 @@ pub use bounded::bounded;
 pub use copies::copies;
 pub use durable::durable;
 pub use epochs_advance::epochs_advance;
+pub(super) use executed_on_prefix::executed_on_prefix;
 pub use finish::finish;
 pub use handover::handover;
 pub use held::held;
@@ -73,12 +84,16 @@ pub use incarnations_grow::incarnations_grow;
 pub use leases_end::leases_end;
 pub use linearizable::linearizable;
 pub use nothing_given_up::nothing_given_up;
+pub(super) use one_moment::{one_moment, scanned_learners};
 pub use one_view::one_view;
 pub use passable::passable;
 pub(super) use persist_then_send::may_leave_early;
 pub use refused::refused;
 pub use retained::retained;
+pub(super) use serializable::serializable;
+pub(super) use small_changes::{changes_of_batches, small_changes};
 pub use stable::stable;
+pub(super) use told_committed::told_committed;
 pub use update_propagation::update_propagation;
 pub use vouched::vouched;
 

@@ -64,6 +64,9 @@ impl Setup {
             model = model.scope(move |system, action| this.is_in_scope(system, action));
             model = model.witness(witness).measured(measured);
         }
+        if self.has_listener() {
+            model = model.witness(witness_with_listener);
+        }
         if self.is_unbounded() {
             model = model.unbounded().pruning(Pruning::Off); // as a walk takes it
         }
@@ -91,7 +94,8 @@ impl Setup {
         };
         let leases = (self.coordinators > 0).then(leases_end);
         let claimed = without(of_chain().into_iter().chain(leases).collect(), not_claimed);
-        let model = self.despite_faults(claimed).into_iter().fold(model, Checked::property);
+        let claimed = self.with_claims_of_batches(self.despite_faults(claimed));
+        let model = claimed.into_iter().fold(model, Checked::property);
         reached.fold(model.persisting_before_sending(may_leave_early), Checked::property)
     }
 
@@ -141,6 +145,18 @@ fn witness<Msg>(
     let epochs = coordinators.filter_map(|store| Some(decided(store)?.epoch));
     decisions.forget(|| epochs.min().unwrap_or(0));
     (decisions != *after.history.decisions()).then(|| after.history.decided(decisions))
+}
+
+/// The same, and what it does to the listeners of replicas.
+fn witness_with_listener<Msg>(
+    before: &System,
+    action: Option<&ActorModelAction<Msg, Timer, ()>>,
+    after: &System,
+) -> Option<History> {
+    let down = after.crashed.iter().enumerate().filter(|(_, is_down)| **is_down);
+    down.fold(witness(before, action, after), |noted, (id, _)| {
+        noted.as_ref().unwrap_or(&after.history).without_listener_of(Id::from(id)).or(noted)
+    })
 }
 
 /// Notes what a change of one disk does to views.

@@ -1,5 +1,6 @@
 //! The models of the chain, by name.
 
+mod batches;
 mod disks;
 mod shipped;
 
@@ -43,6 +44,9 @@ pub fn all() -> Vec<Named> {
         returns_lossy(),
         disks::models(),
         shipped::models(),
+        batches::failures(),
+        batches::transfers(),
+        batches::commands(),
         large(),
     ];
     families.into_iter().flatten().collect()

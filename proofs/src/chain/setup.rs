@@ -1,6 +1,7 @@
 //! Configurations of a chain, as values.
 
 mod actors;
+mod batches;
 mod display;
 mod faults;
 mod stores;

@@ -7,9 +7,9 @@ use super::world::{ChainModel, ProofActor, ProofStore, Sight, World};
 use crate::checker::walk::{Invariant, Live, Walked};
 use crate::claim::Claim;
 use crate::history::History;
-use crate::never_explored;
 use crate::simulate::dice::Dice;
 use crate::simulate::workload::Workload;
+use crate::{machine, never_explored};
 use chainring_model::chain::{ChainState, Msg, Reads};
 use stateright::actor::{Envelope, Id};
 use stateright::{Expectation, Model};
@@ -35,7 +35,7 @@ pub fn draw(dice: &mut Dice) -> Setup {
     let coordinators = dice.pick(&[1, 3, 3]);
     let setup = Setup::new(replicas, clients).shipped(coordinators, u64::from(u8::MAX));
     let given_up = (dice.below(8) == 0).then(|| dice.below(replicas as u64) as usize);
-    Setup {
+    let setup = Setup {
         joiners,
         // As a cluster file has it by default: a chain that begins with fewer than three keeps one.
         copies: if replicas < 3 { dice.pick(&[1, 2]).min(replicas) } else { 2 },
@@ -47,13 +47,26 @@ pub fn draw(dice: &mut Dice) -> Setup {
         given_up: given_up.into_iter().collect(),
         reached: Vec::new(),
         ..setup.slow_leases(0).crashes(u8::MAX, dice.pick(&[Mortal::Whole, Mortal::All]))
+    };
+    if dice.below(3) == 0 { with_batches(setup, dice) } else { setup }
+}
+
+/// The same system, whose clients send as many batches as they had operations.
+fn with_batches(mut setup: Setup, dice: &mut Dice) -> Setup {
+    for client in &mut setup.clients {
+        client.lists = None;
+        for (key, op) in client.lanes.iter_mut().flatten() {
+            (*key, *op) = machine::draw(dice);
+        }
     }
+    setup
 }
 
 /// The model of such a system, to be walked through.
-pub fn walked(model: ChainModel) -> Walked<ProofActor> {
+pub fn walked(setup: &Setup, model: ChainModel) -> Walked<ProofActor> {
     let world = Rc::new(Actors(model.actors().to_vec()));
     let properties = of_chain::<Actors>().into_iter().chain([leases_end()]);
+    let properties = setup.with_claims_of_batches(properties.collect()).into_iter();
     let safety = properties.filter(|property| property.expectation == Expectation::Always);
     // The answer to a probe of an earlier epoch can acknowledge an entry to the head before a
     // middle replica has heard of it. That one's log then outgrows its window for a while (seed
@@ -75,7 +88,9 @@ pub fn walked(model: ChainModel) -> Walked<ProofActor> {
         };
         script.is_finished(state)
     };
-    let note_state = |_: &_, _, _: &_, _: &_| None;
+    let note_state = |history: &History, id, before: &_, _: &_| {
+        matches!(before, ChainState::Stopped).then(|| history.without_listener_of(id)).flatten()
+    };
     Walked { model, invariants, note_views, note_state, is_finished, lengths: &LENGTHS }
 }
 

@@ -12,6 +12,7 @@
 //! linearizable or not in the same ways. So this, and not the history, is what a state of a model
 //! needs to hold.
 
+use super::batches;
 use chainring_model::front::Exchange;
 use chainring_model::kv::{Op, OpId, Outcome, Value};
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,10 +51,14 @@ impl From<Op> for Command {
 }
 
 impl Command {
-    fn apply(&self, current: Option<&Value>) -> (Option<Value>, Outcome) {
+    /// What it may do. Only a batch has a choice: where a run ends early.
+    fn apply(&self, current: Option<&Value>) -> Vec<(Option<Value>, Outcome)> {
         match self {
-            Command::Operation(op) => op.apply(current),
-            Command::Exchange(exchange) => exchange.apply(current),
+            Command::Operation(op) => match op.batch() {
+                Some(batch) => batches::apply(batch, current),
+                None => vec![op.apply(current)],
+            },
+            Command::Exchange(exchange) => vec![exchange.apply(current)],
         }
     }
 
@@ -83,11 +88,12 @@ impl Linearizations {
         while let Some(world) = fresh.pop() {
             let left = self.open.iter().filter(|(id, _)| !world.done.contains_key(id));
             for (id, (op, is_awaited)) in left {
-                let (value, outcome) = op.apply(world.value.as_ref());
-                let mut next = World { value, done: world.done.clone() };
-                next.done.insert(*id, Some(outcome).filter(|_| *is_awaited));
-                if self.worlds.insert(next.clone()) {
-                    fresh.push(next);
+                for (value, outcome) in op.apply(world.value.as_ref()) {
+                    let mut next = World { value, done: world.done.clone() };
+                    next.done.insert(*id, Some(outcome).filter(|_| *is_awaited));
+                    if self.worlds.insert(next.clone()) {
+                        fresh.push(next);
+                    }
                 }
             }
         }
@@ -95,7 +101,7 @@ impl Linearizations {
 
     /// An operation ends with this outcome: it has taken effect, so.
     pub fn end(&mut self, id: OpId, outcome: &Outcome) {
-        self.end_as(id, |done| done == outcome);
+        self.end_as(id, |done| batches::fits(done, outcome));
     }
 
     /// An operation ends with an outcome of which no more is known than this: it has taken effect,

@@ -1,5 +1,6 @@
 //! What pictures show of each kind of actor, beside what it hears.
 
+use crate::history::batches;
 use chainring_model::chain::msg::{Ack, Durable, Invoke, Reply, Request, Return, Update};
 use chainring_model::chain::{self, ChainActor, ChainState};
 use chainring_model::coordinator::msg::Install;
@@ -93,6 +94,9 @@ impl Call {
 
 /// An operation in words.
 pub(crate) fn spelled(key: &Key, op: &Op) -> String {
+    if let Some(batch) = batches::spell(op) {
+        return batch;
+    }
     let key = key.escape_ascii();
     match op {
         Op::Get => format!("get {key}"),
@@ -109,6 +113,9 @@ pub(crate) fn spelled(key: &Key, op: &Op) -> String {
 
 /// An outcome in words.
 pub(crate) fn told(outcome: &Outcome) -> String {
+    if let Some(replies) = batches::spell_replies(outcome) {
+        return replies;
+    }
     match outcome {
         Outcome::Value(value) => value.escape_ascii().to_string(),
         Outcome::Done => "done".to_string(),

@@ -74,9 +74,8 @@ impl AnyMutant {
     /// The name of the property that it violates there.
     pub fn violates(&self) -> &'static str {
         match &self.0 {
-            Kind::Mechanism(Mutant { falls, .. }) | Kind::Rule(Breach { falls, .. }) => {
-                falls.name()
-            }
+            Kind::Mechanism(mutant) => mutant.falls.name(),
+            Kind::Rule(breach) => breach.violates(),
         }
     }
 

@@ -11,7 +11,7 @@ fn the_moves_of_a_walk_lead_to_the_same_state_in_its_model() {
     let intact = Lack::from(None);
     for seed in 0..40 {
         let Subject::Chain(setup) = Protocol::Chain.subject(seed) else { panic!("a chain") };
-        let walked = chain::walk::walked(intact.chain(&setup, Pruning::Off));
+        let walked = chain::walk::walked(&setup, intact.chain(&setup, Pruning::Off));
         assert!(walked.agrees_with_model(Dice::new(seed)), "{seed}: {setup}");
         let Subject::Ring(setup) = Protocol::Ring.subject(seed) else { panic!("a ring") };
         let walked = ring::walk::walked(&setup, intact.ring(&setup, Pruning::Off));

@@ -36,11 +36,11 @@ fn wrong_picture(mutant: &AnyMutant, path: &str) -> Option<String> {
         Ok(picture) => picture,
         Err(error) => return Some(error),
     };
-    let is_violated = |claim: Claim| match &picture.ending {
-        Some(Ending::Falls(names, _)) => names.split("; ").any(|name| name == claim.name()),
+    let is_violated = |claim: &str| match &picture.ending {
+        Some(Ending::Falls(names, _)) => names.split("; ").any(|name| name == claim),
         Some(Ending::Reached(_)) | None => false,
     };
-    let is_linearizable = !is_violated(Claim::Linearizable) && !is_violated(Claim::ListingsCurrent);
+    let is_linearizable = !bars::OF_HISTORIES.into_iter().any(is_violated);
     if let Some(why) = bars::mistake(&picture, claim, is_linearizable) {
         return Some(why);
     }
@@ -106,6 +106,32 @@ fn every_broken_rule_is_caught_where_the_intact_protocol_passes() {
     }
 }
 
+/// Their models are small, so this need not wait for the hunt of all mutants.
+#[test]
+fn every_mutant_of_batches_is_caught_and_its_picture_shows_why() {
+    let mut all = AnyMutant::all();
+    all.retain(|mutant| mutant.entry().name.starts_with("batch-"));
+    let wrong: Vec<_> = side_by_side(&all, wrong).into_iter().flatten().collect();
+    assert!(wrong.is_empty() && !all.is_empty(), "{}", wrong.join("\n\n"));
+}
+
+/// Batches need what operations need. Each of these has another model, of operations.
+#[test]
+fn batches_need_what_operations_need() {
+    for (lacks, model, property) in [
+        (Mechanism::Deduplication, "batch-crash", "strictly serializable"),
+        (Mechanism::DirtyForwarded, "batch-reads", "strictly serializable"),
+        (Mechanism::LeaseForReads, "batch-lease", "strictly serializable"),
+        (Mechanism::DoubtOnStart, "batch-sync", "strictly serializable"),
+        (Mechanism::TombstonesKept, "batch-grow-crash", "agreement"),
+    ] {
+        let entry = catalogue::find(model).expect("a model of the catalogue");
+        let options = Options { until: Some(property), ..Options::default() };
+        let report = entry.run(Some(lacks), &options);
+        assert!(report.verdict(property).is_some_and(|it| !it.stands), "{lacks:?}: {report}");
+    }
+}
+
 /// Persist, then speak: models with crash points, of the chain and of the ring, fail if actors send
 /// first. That they pass if actors save first, `agreement.rs` shows.
 #[test]
@@ -121,7 +147,7 @@ fn torn_steps_pass_save_first_and_fail_send_first() {
         let report = send_first.run(None, &Options::default());
         assert!(!report.stands(), "{report}");
     }
-    assert_eq!(names, ["chain-torn", "ring-torn"]);
+    assert_eq!(names, ["chain-torn", "batch-torn", "ring-torn"]);
 }
 
 /// A listing is a read, and needs what reads need; each of them has another model, in which a

@@ -41,6 +41,8 @@ fn the_first_seeds_pass_and_a_seed_is_a_run() {
 fn a_failure_is_a_short_run_of_a_model() {
     finds(Protocol::Chain, "no lease wait", 200);
     finds(Protocol::Chain, "handover not synced", 2_000);
+    finds(Protocol::Chain, "a batch sees committed rows only", 200);
+    finds(Protocol::Chain, "a message is delivered before its commit", 200);
     finds(Protocol::Ring, "a promise leaves before the sync", 20_000);
 }
 

@@ -9,7 +9,7 @@ use crate::lab::table::count;
 use crate::lab::variant::say_how_to_open;
 use chainring_proofs::catalogue::{Entry, Steps};
 use chainring_proofs::checker::run::grouped;
-use chainring_proofs::claim::Claim;
+use chainring_proofs::claim::{self, Claim};
 use chainring_proofs::mutants::Catch;
 use chainring_proofs::picture::AGAIN;
 use chainring_proofs::runs::{AnyMutant, Variant};
@@ -107,7 +107,7 @@ fn print(variant: &Variant, catch: &Catch) {
         say!("NOT CAUGHT: no violation in {}", count(catch.states, "state"));
         return catch.stuck.iter().for_each(|stuck| say!("  {stuck}"));
     };
-    let sentence = Claim::named(property).map(|claim| format!(" (“{}”)", claim.sentence()));
+    let sentence = claim::sentence(property).map(|sentence| format!(" (“{sentence}”)"));
     say!("caught: `{property}` is violated{}", sentence.unwrap_or_default());
     let path = variant.shortened(&trace.path, property);
     match variant.picture(&path, None) {

@@ -5,7 +5,7 @@ use super::address::{self, slug};
 use crate::lab::page::{LEGEND, Page, escaped};
 use chainring_proofs::catalogue::{Effort, Steps};
 use chainring_proofs::checker::explore::{ActorView, Field, Next, Sight};
-use chainring_proofs::claim::Claim;
+use chainring_proofs::claim;
 use chainring_proofs::picture::Picture;
 use chainring_proofs::runs::{Inspection, Variant};
 use std::fmt::Write as _;
@@ -213,5 +213,5 @@ fn properties(variant: &Variant, sight: &Sight) -> String {
 
 /// What a property says.
 fn sentence(property: &str) -> &'static str {
-    Claim::named(property).map_or("", Claim::sentence)
+    claim::sentence(property).unwrap_or_default()
 }

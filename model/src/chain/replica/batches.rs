@@ -17,12 +17,12 @@
 
 use super::overlay::{Committed, Overlaid};
 use super::reads::Answers;
-use super::{Replica, ReplicaState};
+use super::{Replica, ReplicaState, mutants};
 use crate::chain::msg::{Reply, Request};
 use crate::chain::{ChainActor, Key, Msg, Reads, Row};
 use crate::kv::{Batch, Effects, Op, Outcome, Value};
 use crate::machine::Rows;
-use crate::mechanism::Mechanisms;
+use crate::mechanism::{Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 
@@ -38,8 +38,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn execute(&self, state: &ReplicaState<S>, op: Op) -> Option<Op> {
         let Some(batch) = op.batch() else { return Some(op) };
         let window = &state.window;
-        if window.iter().any(|(_, entry)| entry.op.is_plain()) {
+        if window.iter().any(|(_, entry)| entry.op.is_plain())
+            && !self.rules.lacks(Rule::OperationsAwaited)
+        {
             return None;
+        }
+        if self.rules.lacks(Rule::WindowOverlaid) || self.rules.lacks(Rule::OlderTermsOverlaid) {
+            return mutants::execute_without_overlay(self, state, batch);
         }
         let rows = Overlaid { state, window };
         let effects = self.machine?.execute(batch, state.last() + 1, &rows);
@@ -74,6 +79,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             }
             let rows = Committed::of(state);
             let reply = machine.read(run, room, &rows);
+            mutants::after_reading(self, state, run, &rows);
             room = room.saturating_sub(reply.len() + rows.read.get() * ROW_BYTES);
             (!rows.is_dirty.get() || matches!(if_dirty, Answers::Here)).then_some(reply)
         };
@@ -101,3 +107,6 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         effects.outcome()
     }
 }
+
+#[cfg(test)]
+pub(super) mod tests;

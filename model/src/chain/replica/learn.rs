@@ -35,7 +35,7 @@ use crate::chain::msg::{Caught, Changes, Fetch, Resume, Resumed, Rows};
 use crate::chain::term::Progress;
 use crate::chain::{ChainActor, Key, Msg, Row, Timer, Window};
 use crate::kv::is_storable;
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Mechanism, Mechanisms, Rule};
 use crate::store::Store;
 use serde::{Deserialize, Serialize};
 use stateright::actor::{Id, Out};
@@ -229,7 +229,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             state.has_committed(committed);
             (state.retained, state.held) = (committed + 1, Held::default());
         }
-        if self.machine.is_some() {
+        if self.machine.is_some() && !self.rules.lacks(Rule::WholeAfterParts) {
             state.await_whole(committed);
         }
         let end = rows.last().map(|(key, _)| key.clone());

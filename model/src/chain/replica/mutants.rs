@@ -4,15 +4,18 @@
 //! nothing unless a [mechanism](crate::mechanism) is missing. The others take the place of correct
 //! code, and their callers ask for the mechanism.
 
+use super::overlay::{Committed, Overlaid};
 use super::{Held, Place, Replica, ReplicaState, Transfer};
 use crate::chain::msg::{Ack, Reply, Scanned, Update};
 use crate::chain::term::Progress;
-use crate::chain::{ChainActor, Entry, Key, Msg, Row, Term};
-use crate::kv;
+use crate::chain::{ChainActor, Entry, Key, Msg, Row, Term, Window};
+use crate::kv::{self, Batch, Op, Value};
+use crate::machine::{Order, Range, Rows};
 use crate::mechanism::{Mechanism, Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
+use std::cell::RefCell;
 
 /// Has no doubt about its log after a restart.
 pub(super) fn after_start<S: Store<Key, Row>, M: Mechanisms>(
@@ -66,7 +69,7 @@ pub(super) fn after_entering<S: Store<Key, Row>, M: Mechanisms>(
     }
 }
 
-/// Replies to the gateway, or acknowledges, on receipt of an entry.
+/// Replies to the gateway, acknowledges, or tells its listener, on receipt of an entry.
 pub(super) fn after_logging<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     id: Id,
@@ -83,6 +86,17 @@ pub(super) fn after_logging<S: Store<Key, Row>, M: Mechanisms>(
         && let Some(predecessor) = replica.predecessor(id, state)
     {
         out.send(predecessor, Msg::Ack(Ack { epoch: state.progress.term.epoch, index }));
+    }
+    if replica.rules.lacks(Rule::RepliesWait)
+        && let Some(effects) = entry.op.effects().filter(|effects| effects.writes.is_empty())
+    {
+        out.send(entry.id.gateway, Msg::Reply(Reply { id: entry.id, outcome: effects.outcome() }));
+    }
+    if replica.rules.lacks(Rule::ToldWhenCommitted)
+        && let Some(listener) = replica.listener
+    {
+        let (term, entry) = (state.progress.term, entry.clone());
+        out.send(listener, Msg::Update(Update { term, index, entry }));
     }
 }
 
@@ -182,4 +196,88 @@ pub(super) fn before_listing<S: Store<Key, Row>, M: Mechanisms>(
     {
         out.send(client, Msg::Scanned(Scanned { ticket, keys: keys.to_vec(), total: state.keys }));
     }
+}
+
+/// Executes a batch without the window, or with the entries of its own term alone.
+pub(super) fn execute_without_overlay<S: Store<Key, Row>, M: Mechanisms>(
+    replica: &Replica<S, M>,
+    state: &ReplicaState<S>,
+    batch: &Batch,
+) -> Option<Op> {
+    let mut window = Window::default();
+    if replica.rules.lacks(Rule::OlderTermsOverlaid) {
+        let own = state.window.iter().filter(|(index, _)| *index > state.progress.term.last);
+        own.for_each(|(index, entry)| window.push(index, entry.clone()));
+    }
+    let rows = Overlaid { state, window: &window };
+    Some(Op::of_effects(replica.machine?.execute(batch, state.last() + 1, &rows)))
+}
+
+/// Saves the first write of a batch as if it were all of it.
+pub(super) fn before_applying<S: Store<Key, Row>, M: Mechanisms>(
+    replica: &Replica<S, M>,
+    state: &ReplicaState<S>,
+    index: u64,
+    entry: &Entry,
+    out: &mut Out<ChainActor<S, M>>,
+) {
+    if replica.rules.lacks(Rule::AppliedWhole)
+        && let Some(mut half) = entry.op.effects().cloned()
+    {
+        half.writes.truncate(1);
+        let (mut state, entry) =
+            (state.clone(), Entry { op: Op::of_effects(half), ..entry.clone() });
+        state.apply(index, &entry, replica.lane(&entry.id));
+        state.forget(index);
+        state.save_committed(out);
+    }
+}
+
+/// Calls a run dirty by the first row that it reads, or by the rows that it finds.
+pub(super) fn after_reading<S: Store<Key, Row>, M: Mechanisms>(
+    replica: &Replica<S, M>,
+    state: &ReplicaState<S>,
+    run: &Value,
+    rows: &Committed<'_, S>,
+) {
+    if replica.rules.lacks(Rule::EveryRowChecked) {
+        let keys = keys_read(replica, state, run);
+        rows.is_dirty.set(keys.first().is_some_and(|key| state.window.is_dirty(key)));
+    }
+    if replica.rules.lacks(Rule::RangesChecked) {
+        let keys = keys_read(replica, state, run);
+        rows.is_dirty.set(keys.iter().any(|key| state.window.is_dirty(key)));
+    }
+}
+
+/// The keys that a run asks for, and those that it finds in ranges.
+fn keys_read<S: Store<Key, Row>, M: Mechanisms>(
+    replica: &Replica<S, M>,
+    state: &ReplicaState<S>,
+    run: &Value,
+) -> Vec<kv::Key> {
+    struct Noted<'a>(&'a dyn Rows, RefCell<Vec<kv::Key>>);
+
+    impl Rows for Noted<'_> {
+        fn get(&self, key: &kv::Key) -> Option<(u64, Value)> {
+            self.1.borrow_mut().push(key.clone());
+            self.0.get(key)
+        }
+
+        fn scan(&self, range: Range<'_>, order: Order, limit: usize) -> Vec<(kv::Key, u64, Value)> {
+            let found = self.0.scan(range, order, limit);
+            self.1.borrow_mut().extend(found.iter().map(|(key, ..)| key.clone()));
+            found
+        }
+
+        fn keys(&self) -> u64 {
+            self.0.keys()
+        }
+    }
+
+    let noted = Noted(state, RefCell::default());
+    if let Some(machine) = replica.machine {
+        machine.read(run, usize::MAX, &noted);
+    }
+    noted.1.into_inner()
 }

@@ -185,3 +185,6 @@ fn ends((table, from, to): Range<'_>) -> Ends {
     };
     (from, to)
 }
+
+#[cfg(test)]
+mod tests;

@@ -44,7 +44,7 @@ use crate::chain::msg::{Caught, Changes, Fetch, Resume, Resumed, Rows};
 use crate::chain::{ChainActor, Key, Msg, Report, Row, Timer};
 use crate::coordinator;
 use crate::kv::OpId;
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Mechanism, Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -267,7 +267,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             if index != Key::Log(next) {
                 break; // there is a gap, and nothing that this replica says leads here
             }
-            let is_batch = matches!(&row, Row::Entry(entry) if !entry.op.is_plain());
+            let is_batch = matches!(&row, Row::Entry(entry) if !entry.op.is_plain())
+                && !self.rules.lacks(Rule::ReplacedRowsLeft);
             let mut touched = self.touched(state, &id, &row, is_batch.then_some(next));
             if self.retain_bytes > 0 {
                 let own = if let Row::Entry(entry) = &row { entry.without_values() } else { row };
@@ -280,7 +281,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             }
         }
         let is_all = from + changes.len() as u64 > state.committed;
-        if let Some(first) = changes.first_mut().filter(|_| self.machine.is_some() && !is_all) {
+        if let Some(first) = changes.first_mut().filter(|_| self.machine.is_some() && !is_all)
+            && !self.rules.lacks(Rule::WholeAfterChanges)
+        {
             first.push((Key::Committed, Row::Committed { index: state.committed, keys: 0 }));
         }
         out.send(learner, Msg::Changes(Changes { since, from, changes }));

@@ -216,9 +216,9 @@ fn long_values_fill_a_window() {
 
 #[test]
 fn what_is_retained_is_counted_in_a_bounded_number_of_stretches() {
-    let (mut held, key, entries) = (Held::default(), "x".into(), 4 * STRETCHES);
+    let (mut held, bytes, entries) = (Held::default(), retained_bytes(&"x".into()), 4 * STRETCHES);
     for index in 1..=entries as u64 {
-        held.add(index, &key, entries * retained_bytes(&key));
+        held.add(index, bytes, entries * bytes);
     }
     assert_eq!(held.stretches.len(), STRETCHES);
 }
@@ -229,7 +229,7 @@ fn what_is_retained_is_counted_in_a_bounded_number_of_stretches() {
 fn a_log_with_a_gap_has_only_what_is_behind_it() {
     let mut held = Held::default();
     for index in [3, 4, 7, 8] {
-        held.add(index, &"key".into(), 1 << 20);
+        held.add(index, retained_bytes(&"key".into()), 1 << 20);
     }
     let has = |held: &Held| [3, 4, 5, 7, 8, 9].map(|from| held.has(from, 8));
     assert_eq!(has(&held), [false, false, false, true, true, true]);

@@ -4,6 +4,7 @@
 use crate::chain::world::{Member, Sight, World, chain, holds, teachings};
 use crate::claim::Claim;
 use chainring_model::chain::Place;
+use chainring_model::kv::Table;
 use stateright::Property;
 
 /// Two members that have committed as much as each other hold equal data and equal operation
@@ -30,5 +31,5 @@ fn equal(one: &Member, other: &Member) -> bool {
     one.data == other.data
         && one.lanes == other.lanes
         && one.keys == other.keys
-        && one.keys == one.data.len() as u64
+        && one.keys == one.data.keys().filter(|key| key.table() != Table::Parts).count() as u64
 }

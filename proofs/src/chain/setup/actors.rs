@@ -2,6 +2,7 @@
 
 use super::Setup;
 use crate::chain::world::{ProofActor, ProofStore};
+use crate::machine;
 use chainring_model::Without;
 use chainring_model::chain::{Gateway, Nested, Script, Timeouts, retained_bytes};
 use chainring_model::coordinator::{self, Coordinator};
@@ -51,9 +52,11 @@ impl Setup {
             ..Timeouts::default()
         };
         let retained = self.retained * retained_bytes(&"x".into());
+        let actors = ChainActors::new(timeouts, copies, retained, mechanisms);
+        let actors = if self.has_batches() { actors.executing(machine::INTACT) } else { actors };
         let off = Feature::OF_CHAIN.iter().copied();
         let off = off.filter(|feature| self.switches_off(*feature) && Some(*feature) != spared);
-        off.fold(ChainActors::new(timeouts, copies, retained, mechanisms), ChainActors::without)
+        off.fold(actors, ChainActors::without)
     }
 
     /// The features of a node that are off here.
@@ -78,6 +81,9 @@ impl Setup {
             }
             if let Some(parts) = self.parts {
                 replica = replica.parts(parts);
+            }
+            if self.has_listener() {
+                replica = replica.telling(gateway(0));
             }
             (ProofActor::Replica(replica), Some(store))
         });

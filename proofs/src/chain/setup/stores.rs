@@ -17,13 +17,14 @@ impl Setup {
             // What the joiner has, and has received.
             history = history.or_anew("x", "9").or_anew("y", "7").or_anew("z", "8");
         }
-        match self.stored {
+        let history = match self.stored {
             Stored::Nothing | Stored::Lost | Stored::Lanes => history,
             Stored::Value => history.holding("x", "1"),
             Stored::Values | Stored::OldDisk | Stored::Away(_) => {
                 history.holding("x", "1").holding("y", "2")
             }
-        }
+        };
+        if self.has_batches() { history.of_one_object() } else { history }
     }
 
     /// Whether the joiner has the store of an earlier time.

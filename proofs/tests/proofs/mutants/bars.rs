@@ -1,12 +1,18 @@
 //! Judging the history that a picture shows, from the bars of its SVG alone.
 //!
-//! This shares no code with the checker's histories: it tries every order of the bars.
+//! This shares no code with the checker's histories: it tries every order of the bars. Only for
+//! bars of batches does it ask the checker what their commands mean.
 
 use chainring_model::front::Exchange;
-use chainring_model::kv::{Op, Outcome, Value};
+use chainring_model::kv::{Batch, Op, OpId, Outcome, Value};
 use chainring_proofs::claim::Claim;
+use chainring_proofs::history::linearizable::Linearizations;
 use chainring_proofs::picture::{Picture, WIDTH};
 use std::collections::BTreeSet;
+
+/// The properties that bars can show to be violated.
+pub const OF_HISTORIES: [&str; 3] =
+    [Claim::Linearizable.name(), Claim::ListingsCurrent.name(), "strictly serializable"];
 
 /// A bar, as a reader sees it.
 #[derive(Clone, Debug)]
@@ -28,7 +34,7 @@ pub fn mistake(picture: &Picture, property: &str, is_linearizable: bool) -> Opti
     let is_write = |bar: &Bar| !bar.what.starts_with("get ") && bar.what != "list keys";
     let why = if has_order(&bars) != is_linearizable {
         format!("the checker's history is linearizable: {is_linearizable}, unlike that of the bars")
-    } else if matches!(claim, Some(Claim::Linearizable | Claim::ListingsCurrent)) {
+    } else if OF_HISTORIES.contains(&property) {
         is_linearizable.then_some("some order explains the bars")?.into()
     } else if claim == Some(Claim::Copies) {
         let is_shown = bars.iter().any(|bar| is_write(bar) && !bar.is_dashed);
@@ -62,6 +68,9 @@ fn bars(svg: &str) -> Vec<Bar> {
 /// Whether the bars of each key have an order that explains their answers. A listing is a read of
 /// each key.
 fn has_order(bars: &[Bar]) -> bool {
+    if bars.iter().any(|bar| bar.what.ends_with(']')) {
+        return has_order_of_batches(bars);
+    }
     let key = |bar: &Bar| command(&bar.what).map(|(key, ..)| key);
     let listed = bars.iter().filter_map(|bar| bar.outcome.strip_prefix("keys: "));
     let listed = listed.flat_map(|keys| keys.split(' ')).map(|key| key.replace('?', ""));
@@ -70,6 +79,34 @@ fn has_order(bars: &[Bar]) -> bool {
         let of_key = bars.iter().filter(|bar| key(bar).is_none_or(|key| key == *one));
         goes_on(one, None, &of_key.collect::<Vec<_>>())
     })
+}
+
+/// The same where all keys are one object, and a put counts as a batch.
+fn has_order_of_batches(bars: &[Bar]) -> bool {
+    let runs = |text: &str| -> Option<Vec<Value>> {
+        Some(text.split_once('[')?.1.strip_suffix(']')?.split(" | ").map(Value::from).collect())
+    };
+    let tops = bars.iter().enumerate().map(|(place, bar)| (bar.top, false, place));
+    let solid = bars.iter().enumerate().filter(|(_, bar)| !bar.is_dashed);
+    let mut ends: Vec<_> =
+        tops.chain(solid.map(|(place, bar)| (bar.bottom, true, place))).collect();
+    ends.sort_by(|one, other| one.partial_cmp(other).expect("numbers"));
+    let mut object = Linearizations::default();
+    for (_, is_bottom, place) in ends {
+        let Bar { what, outcome, .. } = &bars[place];
+        let id = OpId { gateway: place.into(), incarnation: 1, lane: 0, seq: 1 };
+        if is_bottom {
+            let reply = |run: Value| (*run != *b"ask the tail").then_some(run);
+            let replies = runs(outcome).map(|runs| runs.into_iter().map(reply).collect());
+            object.end(id, &replies.map_or(Outcome::Done, Outcome::of_runs));
+        } else {
+            let put = || vec![what.replace("put", "set").replace(" =", "").as_str().into()];
+            let mut batch = Batch::writing(runs(what).unwrap_or_else(put), Vec::new());
+            batch.is_read = what.starts_with("read ");
+            object.invoke(id, Op::of_batch(batch));
+        }
+    }
+    object.is_possible()
 }
 
 /// Whether these bars have an order from this value on.

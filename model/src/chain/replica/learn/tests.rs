@@ -1,6 +1,7 @@
 use super::*;
+use crate::chain::replica::batches::tests::{Appends, executed, row};
 use crate::chain::replica::tests::*;
-use crate::kv::MAX_VALUE_BYTES;
+use crate::kv::{self, MAX_ROW_BYTES, Table};
 
 const TAIL: usize = 1;
 
@@ -88,7 +89,7 @@ fn changes_of_nothing_are_not_answered() {
 #[test]
 fn a_value_that_no_store_takes_is_left_out() {
     let mut learner = learner(Place::Done, []);
-    learner.hears(TAIL, change(1, [long_data("x", MAX_VALUE_BYTES + 1)]));
+    learner.hears(TAIL, change(1, [long_data("x", MAX_ROW_BYTES + 1)]));
     assert_eq!(learner.knows().keys, 0);
 }
 
@@ -167,4 +168,77 @@ fn a_learner_retains_the_newest_entries_that_it_is_told_of() {
     assert_eq!(learner.log(), [2, 3]);
     learner.hears(TAIL, change(4, [data("x", 4), touched(9)]));
     assert_eq!(learner.log(), [2, 3], "that is the row of another entry");
+}
+
+fn machine_data(key: &kv::Key) -> (Key, Row) {
+    (Key::Data(key.clone()), data("", 1).1)
+}
+
+fn machine_tombstone(key: &kv::Key) -> (Key, Row) {
+    (Key::Tombstone(key.clone()), tombstone("", 2).1)
+}
+
+#[test]
+fn a_learner_removes_the_rows_of_a_machine_too() {
+    let key = row(Table::Parts, "p");
+    let rows =
+        [machine_data(&key), machine_tombstone(&key), (Key::Log(0), history(9, [])[0].1.clone())];
+    let mut learner = learner(Place::Emptying, rows.clone());
+    (0..9).find_map(|_| learner.fires(Timer::Learn).pop());
+    assert_eq!(rows.map(|(key, _)| learner.saved(key)), [None, None, None]);
+}
+
+#[test]
+fn a_learner_counts_keys_and_no_parts_and_keeps_tombstones_of_both_until_the_next_part() {
+    let (key, other) = (row(Table::Keys, "k"), row(Table::Parts, "p"));
+    let mut learner = learner(Place::After(after("a")), []);
+    learner.hears(TAIL, change(1, [data("a", 1), machine_data(&key), machine_data(&other)]));
+    assert_eq!(learner.knows().keys, 2);
+    learner.hears(TAIL, change(2, [machine_tombstone(&key), machine_tombstone(&other)]));
+    assert_eq!(learner.knows().keys, 1);
+    learner.hears(TAIL, Msg::Rows(part(after("a"), [machine_data(&key)])));
+    let rows = [machine_data(&key), machine_tombstone(&key), machine_tombstone(&other)];
+    assert_eq!(rows.map(|(key, _)| learner.saved(key)), [None, None, None]);
+}
+
+#[test]
+fn a_learner_is_whole_when_it_has_committed_what_the_tail_had_for_its_newest_rows() {
+    let rows = [learning(Place::After(None))];
+    let replica = retaining(8).executing(&Appends);
+    let mut learner = started(replica, 2, view(5, &[0, TAIL], Some((2, 5))), rows);
+    let tail_at = |index| (Key::Committed, Row::Committed { index, keys: 0 });
+    // Whether it is whole after a restart, when a view names it anew.
+    let is_whole = |learner: &Tested| {
+        let mut again = Tested::start(learner.actor.clone(), 2, learner.disk.clone().unwrap());
+        again.installs(view(7, &[0, TAIL], Some((2, 7))));
+        assert_eq!(again.knows().learns(2.into()), Some((7, &Place::Resuming)));
+        again.knows().is_whole()
+    };
+    learner.hears(TAIL, Msg::Rows(part(None, [data("a", 1)])));
+    assert_eq!(learner.saved(Key::Log(0)), None, "the first part is of its own index");
+    let last = Rows { last: true, committed: 6, ..part(after("a"), [data("b", 6)]) };
+    learner.hears(TAIL, Msg::Rows(last));
+    for (index, tail, whole) in
+        [(4, 5, false), (5, 5, false), (6, 6, true), (7, 8, false), (8, 8, true)]
+    {
+        learner.hears(TAIL, change(index, [touched(index), tail_at(tail)]));
+        assert_eq!(is_whole(&learner), whole, "{index}");
+    }
+    assert!(!learner.knows().is_whole(), "it has not asked to go on");
+}
+
+#[test]
+fn a_learner_without_a_machine_keeps_no_index_to_wait_for() {
+    let mut learner = learner(Place::After(after("a")), []);
+    learner.hears(TAIL, Msg::Rows(part(after("a"), [data("b", 3)])));
+    assert_eq!(learner.saved(Key::Log(0)), None);
+}
+
+#[test]
+fn a_learner_retains_the_keys_of_a_batch_and_no_other_row_of_the_log() {
+    let mut learner = learner(Place::Done, []);
+    let own = executed(1, &[("x".into(), None), ("y".into(), None)]).without_values();
+    learner.hears(TAIL, change(1, [(Key::Log(1), own.clone())]));
+    assert_eq!(learner.saved(Key::Log(1)), Some(own));
+    assert_eq!(learner.knows().held.bytes, 2 * crate::chain::retained_bytes(&"x".into()));
 }

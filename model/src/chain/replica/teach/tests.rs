@@ -1,7 +1,8 @@
 use super::*;
 use crate::chain::Timeouts;
+use crate::chain::replica::batches::tests::{Appends, executed, row};
 use crate::chain::replica::tests::*;
-use crate::kv::Outcome;
+use crate::kv::{self, Outcome, Table};
 
 const LEARNER: usize = 1;
 
@@ -177,4 +178,85 @@ fn a_tail_passes_its_window_on_when_it_hands_over_and_not_before() {
     assert_eq!(tail.hears(LEARNER, caught(1, true)), [&window[..], &ready].concat());
     assert_eq!(tail.hears(LEARNER, caught(1, true)), ready, "it hands over once");
     assert_eq!(tail.fires(Timer::Resend), window);
+}
+
+/// The changes for a learner that has caught up so far.
+fn changes(tail: &mut Tested, upto: u64) -> Vec<Vec<(Key, Row)>> {
+    let sent = tail.hears(LEARNER, caught(upto, false));
+    let [(LEARNER, Msg::Changes(Changes { changes, .. }))] = &sent[..] else { panic!("{sent:?}") };
+    changes.clone()
+}
+
+/// The rows of a tail that has committed so many batches, each of which has deleted these keys.
+fn deletes(batches: u64, keys: &[kv::Key]) -> Vec<(Key, Row)> {
+    let writes: Vec<_> = keys.iter().map(|key| (key.clone(), None)).collect();
+    let log = (1..=batches).map(|it| (Key::Log(it), executed(it, &writes).without_values()));
+    log.chain(history(batches, [])).collect()
+}
+
+/// Keys that have more bytes than two thirds of a part.
+fn long_keys() -> Vec<kv::Key> {
+    (0..=PART_BYTES * 2 / 3 / 500).map(|it| format!("{it:0500}")[..].into()).collect()
+}
+
+#[test]
+fn a_scan_goes_through_the_tables_of_a_machine_and_leaves_tombstones_out() {
+    let of = |table| (Key::Data(row(table, "")), data("", 1).1);
+    let rows = [lane(0), data("a", 1), of(Table::Keys), of(Table::Parts)];
+    let buried = (Key::Tombstone(row(Table::Keys, "")), tombstone("", 1).1);
+    let rows = || rows.clone().into_iter().chain([tombstone("b", 1), buried.clone()]);
+    assert_eq!(parts(tail(replica().parts(1), rows())), [1, 1, 1, 1]);
+    assert_eq!(parts(tail(replica().parts(3), rows())), [3, 1]);
+    assert_eq!(parts(tail(replica(), rows())), [4]);
+    let replies = Outcome::of_runs(vec![Some(vec![0; PART_BYTES * 2 / 3].into())]);
+    let long = |it| (lane(it).0, Row::Lane { incarnation: 1, seq: 1, outcome: replies.clone() });
+    assert_eq!(parts(tail(replica(), (0..3).map(long))), [2, 1], "replies count");
+}
+
+#[test]
+fn the_change_of_a_batch_leaves_out_the_rows_that_a_later_entry_has_replaced() {
+    let batch = executed(1, &["a", "b", "c"].map(|key| (key.into(), Some("a"))));
+    for (seq, own_lane) in [(1, Some(lane(0))), (2, None)] {
+        let newest = (lane(0).0, Row::Lane { incarnation: 1, seq, outcome: Outcome::Done });
+        let rows =
+            [(Key::Log(1), Row::Entry(batch.clone())), data("a", 1), data("b", 3), newest.clone()];
+        let rows = history(3, 2..=3).into_iter().chain(rows).chain([data("x", 3)]);
+        let changes = changes(&mut tail(retaining(8), rows), 0);
+        let first = [data("a", 1), tombstone("c", 3)].into_iter().chain(own_lane);
+        assert_eq!(
+            changes[0],
+            first.chain([(Key::Log(1), batch.without_values())]).collect::<Vec<_>>()
+        );
+        assert_eq!(
+            changes[1],
+            [data("x", 3), newest, touched(2)],
+            "an operation has its newest row"
+        );
+    }
+}
+
+#[test]
+fn changes_say_how_far_the_tail_is_where_they_do_not_reach_so_far() {
+    let tail_at = (Key::Committed, Row::Committed { index: 3, keys: 0 });
+    let says = |replica: Replica<Ours>, upto| {
+        changes(&mut tail(replica.parts(2), history(3, 1..=3)), upto).concat().contains(&tail_at)
+    };
+    assert!(says(replica().executing(&Appends), 0) && !says(replica().executing(&Appends), 1));
+    assert!(!says(replica(), 0), "without batches nothing is left to later entries");
+}
+
+#[test]
+fn keys_count_for_the_size_of_changes() {
+    let keys = long_keys();
+    let half = &keys[..keys.len() / 2];
+    assert_eq!(told(tail(retaining(8), deletes(3, half))), 2, "each key goes twice");
+}
+
+#[test]
+fn a_tail_hands_over_only_when_one_page_of_its_log_has_all_that_the_learner_lacks() {
+    let mut tail = tail(replica(), deletes(3, &long_keys()));
+    tail.hears(LEARNER, caught(0, true));
+    assert_eq!(tail.saved(Key::Transfer), None);
+    tail.hears(LEARNER, caught(1, true));
+    assert_eq!(tail.saved(Key::Transfer), Some(HANDED_OVER.1));
 }

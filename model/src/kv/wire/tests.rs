@@ -1,0 +1,73 @@
+use super::*;
+use crate::chain;
+use crate::kv::{Batch, Effects};
+use serde::de::DeserializeOwned;
+use std::fmt::Debug;
+
+fn row(table: Table, name: &str) -> Key {
+    Key::of(table, name.as_bytes().into())
+}
+
+fn encoded(value: &impl Serialize) -> Option<Vec<u8>> {
+    bincode::serde::encode_to_vec(value, bincode::config::standard()).ok()
+}
+
+/// The bytes of a value, from which it is read back as it was.
+#[track_caller]
+fn bytes<T: Debug + DeserializeOwned + PartialEq + Serialize>(value: T) -> Vec<u8> {
+    let bytes = encoded(&value).expect("it is serialized");
+    let read = bincode::serde::decode_from_slice(&bytes, bincode::config::standard());
+    assert_eq!(read.ok(), Some((value, bytes.len())));
+    bytes
+}
+
+#[test]
+fn what_has_no_batch_has_the_bytes_of_every_release() {
+    let v = || Value::from("v");
+    for (op, wanted) in [
+        (Op::Get, &b"\x00"[..]),
+        (Op::Put(v()), b"\x01\x01v"),
+        (Op::Create(v()), b"\x02\x01v"),
+        (Op::Update(v()), b"\x03\x01v"),
+        (Op::Delete, b"\x04"),
+        (Op::CompareAndSwap { expected: v(), new: "w".into() }, b"\x05\x01v\x01w"),
+        (Op::Increment(1), b"\x06\x02"),
+    ] {
+        assert_eq!(bytes(op), wanted);
+    }
+    for (outcome, wanted) in [
+        (Outcome::Value(v()), &b"\x00\x01v"[..]),
+        (Outcome::Done, b"\x01"),
+        (Outcome::Number(1), b"\x02\x02"),
+        (Outcome::Refused(Refusal::Absent), b"\x03\x00"),
+        (Outcome::Unknown, b"\x04"),
+    ] {
+        assert_eq!(bytes(outcome), wanted);
+    }
+    assert_eq!(bytes(chain::Key::Data("k".into())), b"\x05\x01k");
+    assert_eq!(bytes(chain::Key::Tombstone("k".into())), b"\x08\x01k");
+    assert_eq!(bytes(chain::Key::Term), b"\x09");
+}
+
+#[test]
+fn batches_and_the_tables_of_keys_come_back_as_they_were() {
+    let keys = [Table::Plain, Table::Keys, Table::Parts].map(|table| row(table, "k"));
+    let writes = keys.clone().into_iter().zip([Some("v".into()), None, Some("".into())]);
+    let mut effects = Effects::new(writes.collect(), 2, vec!["r".into()]);
+    effects.messages.push("m".into());
+    let wanted =
+        b"\x07\x01\x03\x00\x01k\x01\x01v\x01\x01k\x00\x02\x01k\x01\x00\x02\x01\x01r\x01\x01m";
+    assert_eq!(bytes(Op::of_effects(effects)), wanted);
+    assert_eq!(bytes(Op::of_written(keys.to_vec())), b"\x07\x02\x03\x00\x01k\x01\x01k\x02\x01k");
+    assert_eq!(bytes(Outcome::of_runs(vec![None, Some("r".into())])), b"\x05\x03\x02\x00\x01\x01r");
+    bytes(Op::of_batch(Batch::writing(vec!["run".into()], vec!["script".into()])));
+    bytes(Op::of_batch(Batch::reading(vec!["run".into()])));
+    assert_eq!(bytes(chain::Key::Data(keys[1].clone())), b"\x0a\x01\x01k");
+    assert_eq!(bytes(chain::Key::Tombstone(keys[2].clone())), b"\x0b\x02\x01k");
+}
+
+#[test]
+fn what_would_come_back_as_something_else_is_not_serialized() {
+    let Op::Put(payload) = Op::of_written(Vec::new()) else { panic!("a payload is in a put") };
+    assert_eq!((encoded(&row(Table::Keys, "k")), encoded(&payload)), (None, None));
+}

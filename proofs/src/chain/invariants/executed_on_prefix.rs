@@ -1,0 +1,42 @@
+//! van Renesse & Schneider, OSDI '04, section 3: the head computes an update once, and passes on
+//! the result. That is right only behind the entries from which it was computed.
+
+use crate::chain::world::{Member, World, members};
+use crate::claim::of_batches::ON_PREFIX;
+use crate::machine::{self, Snapshot};
+use chainring_model::chain::{ChainActor, Entry};
+use stateright::Property;
+
+/// Each batch in the log of a member has the effects that the machine gives for the member's rows
+/// and the entries before it. Every committed entry was in the saved log of a member first, so this
+/// holds of it, too. (A learner's rows are of no one moment.)
+pub fn executed_on_prefix<W: World>() -> Property<W> {
+    Property::always(ON_PREFIX, |world, state| {
+        let members = members(W::system(state));
+        let mut judged = members.iter().filter(|it| it.view.chain.contains(&it.id));
+        judged.all(|member| member.log.is_empty() || is_valid(world, member))
+    })
+}
+
+fn is_valid(world: &impl World, member: &Member) -> bool {
+    let mut rows = Snapshot(member.data.clone());
+    member.log.iter().all(|(index, entry)| {
+        let is_valid = entry.op.is_plain() || is_executed(world, *index, entry, &rows);
+        rows.apply(*index, entry);
+        is_valid
+    })
+}
+
+/// Whether an entry has the effects of a batch of its lane. A restart of the gateway renumbers
+/// them, so only in its first start does the identity say which batch it is.
+fn is_executed(world: &impl World, index: u64, entry: &Entry, rows: &Snapshot) -> bool {
+    let id = entry.id;
+    world.actors().iter().any(|actor| {
+        let ChainActor::Script(script) = actor else { return false };
+        let lane = script.lanes.get(id.lane as usize).filter(|_| script.gateway == id.gateway);
+        (1..).zip(lane.into_iter().flatten()).any(|(seq, (_, op))| {
+            let batch = op.batch().filter(|_| seq == id.seq || id.incarnation > 1);
+            batch.map(|it| machine::INTACT.execute(it, index, rows)).as_ref() == entry.op.effects()
+        })
+    })
+}

@@ -1,0 +1,32 @@
+//! Changes have no cursor within an entry, so each has to fit into one message, as its entry did.
+
+use crate::chain::world::{Sight, World, believed, messages};
+use crate::claim::of_batches::SMALL_CHANGES;
+use chainring_model::chain::{Key, Msg, Row};
+use chainring_model::kv::Effects;
+use stateright::Property;
+
+/// The change of a batch has no more bytes of values than the batch has written.
+pub fn small_changes<W: World>() -> Property<W> {
+    Property::always(SMALL_CHANGES, |_, state| {
+        changes_of_batches(W::system(state)).all(|(effects, change)| {
+            let written = effects.writes.iter().flat_map(|(_, value)| value);
+            let sent = change.iter().filter(|(key, _)| matches!(key, Key::Data(_)));
+            sent.map(|(_, row)| row.bytes()).sum::<usize>() <= written.map(|it| it.len()).sum()
+        })
+    })
+}
+
+/// The changes under way whose senders still retain the effects that they are of.
+pub fn changes_of_batches(system: &impl Sight) -> impl Iterator<Item = (&Effects, &[(Key, Row)])> {
+    let sent = messages(system).filter_map(|envelope| {
+        let Msg::Changes(changes) = envelope.msg else { return None };
+        Some((believed(system, envelope.src)?, changes))
+    });
+    sent.flat_map(|(tail, sent)| {
+        (sent.from..).zip(&sent.changes).filter_map(|(index, change)| {
+            let Row::Entry(entry) = tail.store.row(&Key::Log(index))? else { return None };
+            Some((entry.op.effects()?, &change[..]))
+        })
+    })
+}

@@ -1,0 +1,187 @@
+//! Systems whose clients send batches: what is claimed of them, and what must be reachable.
+//!
+//! Replicas execute the [small machine](crate::machine) where any client sends a batch, and tell a
+//! listener where any batch publishes.
+
+use super::{Client, Setup, Stored};
+use crate::chain::invariants::{
+    changes_of_batches, executed_on_prefix, one_moment, scanned_learners, serializable,
+    small_changes, told_committed,
+};
+use crate::chain::world::{Sight, World, messages, replicas};
+use crate::claim::Claim;
+use crate::machine::parse;
+use chainring_model::chain::msg::{Reply, Request};
+use chainring_model::chain::{ChainState, Key as RowKey, Msg};
+use chainring_model::kv::{Batch, Key, Op, Value};
+use stateright::Property;
+
+/// Whether something that must be reachable is so in a state.
+type Condition<W> = fn(&W, &<W as stateright::Model>::State) -> bool;
+
+impl Client {
+    /// A client of the tail that sends these batches.
+    pub(in crate::chain) fn sending(batches: impl IntoIterator<Item = (Key, Op)>) -> Self {
+        Client { lanes: vec![batches.into_iter().collect()], ..Client::new([]) }
+    }
+}
+
+impl Setup {
+    fn lanes(&self) -> impl Iterator<Item = &Vec<(Key, Op)>> {
+        self.clients.iter().flat_map(|client| &client.lanes)
+    }
+
+    fn batches(&self) -> impl Iterator<Item = &Batch> {
+        self.lanes().flatten().filter_map(|(_, op)| op.batch())
+    }
+
+    fn has_command(&self, name: &str) -> bool {
+        let mut runs = self.batches().flat_map(|batch| &batch.runs);
+        runs.any(|run| parse(run).1.iter().any(|words| words[0] == name))
+    }
+
+    /// Whether any client sends a batch.
+    pub(crate) fn has_batches(&self) -> bool {
+        self.batches().next().is_some()
+    }
+
+    /// Whether replicas tell a listener what they commit.
+    pub(in crate::chain) fn has_listener(&self) -> bool {
+        self.has_command("publish")
+    }
+
+    /// These claims, and those of batches if there are any. *Strictly serializable* then takes the
+    /// place of *linearizable*.
+    pub(in crate::chain) fn with_claims_of_batches<W: World>(
+        &self,
+        mut claims: Vec<Property<W>>,
+    ) -> Vec<Property<W>> {
+        if !self.has_batches() {
+            return claims;
+        }
+        claims.retain(|claim| claim.name != Claim::Linearizable.name());
+        claims.insert(0, serializable());
+        claims.push(executed_on_prefix());
+        claims.extend(self.has_listener().then(told_committed));
+        claims.extend(self.replays_for_learners().then(one_moment));
+        claims.extend((self.joiners > 0 || self.views > 1).then(small_changes));
+        if !self.reached.is_empty() {
+            claims.extend(self.reachable());
+        }
+        claims
+    }
+
+    /// Whether there may be a learner, and a log from which its rows can be computed.
+    fn replays_for_learners(&self) -> bool {
+        (self.joiners > 0 || self.views > 1) && self.retained > 0 && self.stored == Stored::Nothing
+    }
+
+    /// What must be reachable with these clients.
+    fn reachable<W: World>(&self) -> impl Iterator<Item = Property<W>> {
+        let writes = |op: &Op| op.batch().is_some_and(|batch| !batch.is_read);
+        let writers = self.lanes().filter(|lane| lane.iter().any(|(_, op)| writes(op))).count();
+        let reads = || self.batches().filter(|batch| batch.is_read);
+        let is_mixed = self.lanes().flatten().any(|(_, op)| op.is_plain());
+        let learns = self.replays_for_learners() && self.taught;
+        let all: [(bool, &str, Condition<W>); 13] = [
+            (true, "a batch is executed", |_, state| has_executed(W::system(state), 1)),
+            (writers > 1, "a batch is executed behind an uncommitted one", |_, state| {
+                has_executed(W::system(state), 2)
+            }),
+            (is_mixed, "a batch waits behind an operation", |_, state| waits(W::system(state))),
+            (reads().count() > 0, "a read sees what a batch wrote", |_, state| {
+                sees_write(W::system(state))
+            }),
+            (reads().any(|it| it.runs.len() > 1), "a run is left to the tail", |_, state| {
+                replies(W::system(state)).any(Option::is_none)
+            }),
+            (reads().any(|it| parse(&it.runs[0]).0), "a due key needs a write", |_, state| {
+                has_reply(W::system(state), "again")
+            }),
+            (self.has_command("exec"), "a watch aborts a transaction", |_, state| {
+                has_reply(W::system(state), "aborted")
+            }),
+            (self.has_command("pop"), "a key is found absent", |_, state| {
+                has_reply(W::system(state), "nil")
+            }),
+            (self.has_command("sweep"), "a sweep deletes a key", |_, state| {
+                has_swept(W::system(state))
+            }),
+            (self.has_listener(), "a listener is told of two entries", |_, state| {
+                W::system(state).history().deliveries().entries.len() > 1
+            }),
+            (learns, "a learner holds rows of two moments", |_, state| {
+                scanned_learners(W::system(state)).any(|it| !it.is_of_one_moment)
+            }),
+            (learns, "a learner is whole after waiting", |_, state| {
+                scanned_learners(W::system(state)).any(|it| it.is_whole && it.has_waited)
+            }),
+            (learns, "a change leaves a row to a later entry", |_, state| {
+                leaves_row(W::system(state))
+            }),
+        ];
+        let wanted = all.into_iter().filter(|(is_wanted, ..)| *is_wanted);
+        wanted.map(|(_, name, holds)| Property::sometimes(name, holds))
+    }
+}
+
+/// Whether a window has so many batches.
+fn has_executed(system: &impl Sight, batches: usize) -> bool {
+    replicas(system).any(|(_, replica)| {
+        replica.window.iter().filter(|(_, entry)| !entry.op.is_plain()).count() >= batches
+    })
+}
+
+/// Whether a batch is on its way to a head that has an operation, and nothing else, in its window.
+fn waits(system: &impl Sight) -> bool {
+    replicas(system).any(|(id, head)| {
+        let mut to_it = messages(system).filter(|envelope| envelope.dst == id);
+        !head.window.is_empty()
+            && head.window.iter().all(|(_, entry)| entry.op.is_plain())
+            && to_it.any(|it| {
+                matches!(it.msg, Msg::Request(Request { op, .. }) if !op.is_plain() && !op.is_read())
+            })
+    })
+}
+
+/// The replies to runs that are under way.
+fn replies(system: &impl Sight) -> impl Iterator<Item = &Option<Value>> {
+    let replies = messages(system).filter_map(|envelope| {
+        let Msg::Reply(reply) = envelope.msg else { return None };
+        reply.outcome.replies()
+    });
+    replies.flatten()
+}
+
+fn has_reply(system: &impl Sight, word: &str) -> bool {
+    replies(system).flatten().any(|reply| reply.ends_with(word.as_bytes()))
+}
+
+/// Whether the reply to a read is under way that has a value or a key.
+fn sees_write(system: &impl Sight) -> bool {
+    messages(system).any(|envelope| {
+        let Msg::Reply(Reply { id, outcome }) = envelope.msg else { return false };
+        let Some(ChainState::Gateway(gateway)) = system.states().nth(id.gateway.into()) else {
+            return false;
+        };
+        let pending = gateway.lanes.get(&id.lane).and_then(|lane| lane.pending.as_ref());
+        let mut replies = outcome.replies().into_iter().flatten().flatten();
+        pending.is_some_and(|(_, op, _)| op.is_read())
+            && replies.any(|reply| reply.iter().any(|it| it.is_ascii_digit() || *it == b'y'))
+    })
+}
+
+/// Whether an entry deletes a key together with the row that says that it is due.
+fn has_swept(system: &impl Sight) -> bool {
+    let entries = replicas(system).flat_map(|(_, replica)| replica.window.iter());
+    let mut effects = entries.filter_map(|(_, entry)| entry.op.effects());
+    effects.any(|it| it.writes.len() == 2 && it.writes.iter().all(|(_, value)| value.is_none()))
+}
+
+fn leaves_row(system: &impl Sight) -> bool {
+    changes_of_batches(system).any(|(effects, change)| {
+        let rows =
+            change.iter().filter(|row| matches!(row.0, RowKey::Data(_) | RowKey::Tombstone(_)));
+        rows.count() < effects.writes.len()
+    })
+}

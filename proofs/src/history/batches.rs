@@ -1,0 +1,280 @@
+//! What batches of the [small machine](crate::machine) mean to clients, and how they are spelled.
+//!
+//! Both keys are one object, and a batch takes effect at one instant, command after command. A
+//! history that is linearizable in that sense is strictly serializable (Herlihy & Wing, TOPLAS
+//! 1990, section 3.3). Nothing here knows of rows, indexes or entries.
+
+use crate::machine::{parse, writing};
+use chainring_model::chain::Entry;
+use chainring_model::kv::{Batch, Key, Op, Outcome, Table, Value};
+use stateright::actor::Id;
+use std::collections::BTreeMap;
+
+/// How many bytes of a run, a reply or a row are shown.
+const SHOWN: usize = 40;
+
+/// The state of the object.
+#[derive(Clone, Copy, Default)]
+struct Object {
+    x: Option<u32>,
+    y: Option<u32>,
+    /// Whether `y` has a deadline.
+    expires: bool,
+    /// Whether `x` is watched, and was not written since.
+    is_watched: bool,
+}
+
+/// One way in which a batch may have gone so far.
+#[derive(Clone)]
+struct Course {
+    object: Object,
+    /// For each run, the reply to each command.
+    replies: Vec<Vec<String>>,
+    /// Whether the run has ended early. In a batch that may write, no later run begins then.
+    has_ended: bool,
+}
+
+/// What replicas have told their listeners.
+#[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
+pub struct Deliveries {
+    /// The entry that was told for each index.
+    pub entries: BTreeMap<u64, Entry>,
+    /// The newest index that each replica has told since its start.
+    newest: BTreeMap<Id, u64>,
+    /// Whether an index was told out of order, or with two different entries.
+    pub is_disordered: bool,
+}
+
+/// The key under which a history has the object. No client can name it.
+pub fn object() -> Key {
+    Key::of(Table::Parts, b"all keys".as_slice().into())
+}
+
+/// The object in which `x` has this value, and there is nothing else.
+pub fn holding(x: Option<&Value>) -> Value {
+    let x = x.and_then(|x| str::from_utf8(x).ok()?.parse().ok());
+    Object { x, ..Object::default() }.encode()
+}
+
+/// A put as the batch that does the same. Beside batches, models have no other operations.
+pub fn as_batch(key: &Key, op: &Op) -> Op {
+    let (Op::Put(value), None) = (op, op.batch()) else { return op.clone() };
+    writing(&format!("set {} {}", key.escape_ascii(), value.escape_ascii())).1
+}
+
+/// Each state that a batch may leave, with its outcome.
+pub fn apply(batch: &Batch, current: Option<&Value>) -> Vec<(Option<Value>, Outcome)> {
+    let object = current.map_or_else(Object::default, Object::decode);
+    let mut courses = vec![Course { object, replies: Vec::new(), has_ended: false }];
+    for run in &batch.runs {
+        for course in &mut courses {
+            course.replies.push(Vec::new());
+            course.has_ended &= !batch.is_read;
+        }
+        let (is_late, commands) = parse(run);
+        for words in commands {
+            let next = |course: Course| course.next(&words, is_late, batch.is_read);
+            courses = courses.into_iter().flat_map(next).collect();
+        }
+    }
+    let end = |Course { object, replies, .. }| {
+        let replies = replies.iter().map(|run| Some(run.join(" ").as_str().into()));
+        (Some(object.encode()), Outcome::of_runs(replies.collect()))
+    };
+    courses.into_iter().map(end).collect()
+}
+
+/// Whether a client that was `told` this may have had that outcome. A run that is left to the tail
+/// tells nothing.
+pub fn fits(outcome: &Outcome, told: &Outcome) -> bool {
+    match (outcome.replies(), told.replies()) {
+        (Some(replies), Some(told)) => {
+            replies.len() == told.len()
+                && replies.iter().zip(told).all(|(reply, told)| told.is_none() || reply == told)
+        }
+        // A put that is judged as a batch.
+        (Some(_), None) => *told == Outcome::Done,
+        (None, _) => outcome == told,
+    }
+}
+
+impl Course {
+    /// The ways in which it may go on with a command. An entry may end behind a watch, and a read
+    /// may ask for a write where a key is due.
+    fn next(self, words: &[&str], is_late: bool, is_read: bool) -> Vec<Course> {
+        if self.has_ended {
+            return vec![self];
+        }
+        let with = |object, reply: &str, has_ended| {
+            let mut replies = self.replies.clone();
+            replies.last_mut().into_iter().for_each(|run| run.push(reply.to_string()));
+            Course { object, replies, has_ended }
+        };
+        let mut object = self.object;
+        let reply = object.apply(words, is_late);
+        let mut courses = vec![with(object, &reply, false)];
+        if words[0] == "watch" {
+            courses.push(with(object, &reply, true));
+        }
+        if is_read && object.y != self.object.y {
+            courses.push(with(self.object, "again", true));
+        }
+        courses
+    }
+}
+
+impl Object {
+    fn apply(&mut self, words: &[&str], is_late: bool) -> String {
+        let meets_y = words.contains(&"y") || matches!(words, ["swap" | "sweep"]);
+        if meets_y && is_late && self.expires {
+            self.set("y", None);
+        }
+        let shown = |value: Option<u32>| value.map_or("nil".to_string(), |it| it.to_string());
+        let Object { x, y, expires, is_watched } = *self;
+        let of = |key| if key == "x" { x } else { y };
+        let sum = |key| Some(of(key).unwrap_or(0) + 1);
+        match *words {
+            ["get", key] => return shown(of(key)),
+            ["list"] => return if y.is_some() { "y" } else { "none" }.to_string(),
+            ["incr", key] => {
+                self.set(key, sum(key));
+                self.expires = expires;
+                return shown(sum(key));
+            }
+            ["pop", key] => {
+                self.set(key, None);
+                return shown(of(key));
+            }
+            ["exec"] if is_watched => return self.apply(&["incr", "x"], is_late),
+            ["exec"] => return "aborted".to_string(),
+            ["set", key, value] => self.set(key, value.parse().ok()),
+            ["swap"] => {
+                self.set("x", y);
+                self.set("y", x);
+            }
+            ["expire", "y"] => self.expires = y.is_some(),
+            ["watch", "x"] => self.is_watched = true,
+            _ => {}
+        }
+        "ok".to_string()
+    }
+
+    fn set(&mut self, key: &str, value: Option<u32>) {
+        if key == "x" {
+            self.is_watched &= self.x.or(value).is_none();
+            self.x = value;
+        } else {
+            (self.y, self.expires) = (value, false);
+        }
+    }
+
+    fn encode(self) -> Value {
+        let [x, y] = [self.x, self.y].map(|it| it.map(|it| it.to_string()).unwrap_or_default());
+        format!("x={x} y={y} expires={} watched={}", self.expires, self.is_watched).as_str().into()
+    }
+
+    fn decode(value: &Value) -> Self {
+        let text = String::from_utf8_lossy(value);
+        let field = |name| text.split(' ').find_map(|it| it.strip_prefix(name)).unwrap_or_default();
+        let (x, y) = (field("x=").parse().ok(), field("y=").parse().ok());
+        Object {
+            x,
+            y,
+            expires: field("expires=") == "true",
+            is_watched: field("watched=") == "true",
+        }
+    }
+}
+
+impl Deliveries {
+    pub(super) fn note(&mut self, replica: Id, index: u64, entry: &Entry) {
+        self.is_disordered |= self.newest.insert(replica, index) >= Some(index)
+            || self.entries.entry(index).or_insert_with(|| entry.clone()) != entry;
+    }
+
+    pub(super) fn has_told(&self, replica: Id) -> bool {
+        self.newest.contains_key(&replica)
+    }
+
+    pub(super) fn forget(&mut self, replica: Id) {
+        self.newest.remove(&replica);
+    }
+}
+
+/// A batch or its effects in words. Nothing for an operation on a key.
+pub fn spell(op: &Op) -> Option<String> {
+    if let Some(batch) = op.batch() {
+        let runs: Vec<_> = batch.runs.iter().map(|run| text(run)).collect();
+        return Some(format!(
+            "{} [{}]",
+            if batch.is_read { "read" } else { "do" },
+            runs.join(" | ")
+        ));
+    }
+    let writes = op.effects()?.writes.iter().map(|(key, value)| match value {
+        Some(value) => format!("{} = {}", text(key), text(value)),
+        None => format!("delete {}", text(key)),
+    });
+    let writes = writes.collect::<Vec<_>>().join(", ");
+    Some(if writes.is_empty() { "no writes".to_string() } else { writes })
+}
+
+/// The replies to a batch in words. Nothing for another outcome.
+pub fn spell_replies(outcome: &Outcome) -> Option<String> {
+    let reply = |reply: &Option<Value>| reply.as_deref().map_or("ask the tail".to_string(), text);
+    Some(format!("[{}]", outcome.replies()?.iter().map(reply).collect::<Vec<_>>().join(" | ")))
+}
+
+fn text(bytes: &[u8]) -> String {
+    let more = if bytes.len() > SHOWN { "…" } else { "" };
+    format!("{}{more}", bytes[..bytes.len().min(SHOWN)].escape_ascii())
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::history::linearizable::Linearizations;
+    use crate::machine::{reading, writing};
+    use chainring_model::kv::{Key, Op, OpId, Outcome};
+
+    /// Whether batches that follow each other may have these replies. `?` is a run left open.
+    fn is_possible(steps: &[((Key, Op), &str)]) -> bool {
+        let mut object = Linearizations::default();
+        for (seq, ((_, op), replies)) in (1..).zip(steps) {
+            let id = OpId { gateway: 0.into(), incarnation: 1, lane: 0, seq };
+            let replies = replies.split(" | ").map(|run| (run != "?").then(|| run.into()));
+            object.invoke(id, op.clone());
+            object.end(id, &Outcome::of_runs(replies.collect()));
+        }
+        object.is_possible()
+    }
+
+    #[test]
+    fn a_read_sees_all_of_a_batch_and_commands_take_effect_in_the_order_sent() {
+        let read = |replies| {
+            let write = (writing("incr x, swap | incr y"), "1 ok | 2");
+            is_possible(&[write, (reading("get x, get y | list"), replies)])
+        };
+        assert!(read("nil 2 | y") && read("? | y"));
+        assert!(!read("1 2 | y") && !read("nil 2 | none") && !read("nil 2"));
+        assert!(!is_possible(&[(writing("incr x, get x"), "1 nil")]));
+    }
+
+    #[test]
+    fn a_key_that_was_absent_by_its_deadline_does_not_come_back() {
+        let reads = |late, early| {
+            let write = (writing("set y 1, expire y"), "ok ok");
+            is_possible(&[write, (reading("late get y"), late), (reading("get y"), early)])
+        };
+        assert!(reads("again", "1") && reads("nil", "nil"));
+        assert!(!reads("nil", "1") && !reads("1", "1") && !reads("again", "nil"));
+    }
+
+    #[test]
+    fn a_transaction_is_aborted_exactly_by_a_write_behind_its_watch() {
+        let exec = |first, second| {
+            is_possible(&[(writing("watch x, incr x"), first), (writing("exec"), second)])
+        };
+        assert!(exec("ok", "1") && exec("ok 1", "aborted"));
+        assert!(!exec("ok", "aborted") && !exec("ok 1", "2"));
+    }
+}

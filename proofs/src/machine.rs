@@ -1,0 +1,332 @@
+//! The machine that models execute in place of Redis's commands.
+//!
+//! It has two keys with numbers: `x` among clients' plain keys, and `y` in a machine's table. A run
+//! is text: commands with `, ` between them. Its reply has a word for each command that was
+//! executed.
+//!
+//! | command | does | replies |
+//! |---|---|---|
+//! | `get K` | reads | the value, or `nil` |
+//! | `set K N` | writes, and removes a deadline | `ok` |
+//! | `incr K` | adds 1 | the sum |
+//! | `pop K` | reads and deletes | the value, or `nil` |
+//! | `swap` | a transaction that exchanges the two keys | `ok` |
+//! | `list` | reads the range in which `y` is | `y`, or `none` |
+//! | `expire y` | gives `y` a deadline, if it is there | `ok` |
+//! | `sweep` | deletes `y` if it is due | `ok` |
+//! | `watch x` | notes the version of `x` | `ok` |
+//! | `exec` | adds 1 to `x`, unless that was written since the watch | the sum, or `aborted` |
+//! | `publish` | adds a message to the entry | `ok` |
+//!
+//! A run that begins with `late ` is stamped after every deadline, and any other one before. A read
+//! that needs a write replies `again` and ends. A script of a model cannot carry a reply into its
+//! next command, so a row keeps the version that a watch has seen.
+//!
+//! What these commands mean is written a second time, without rows, in `history::batches`.
+
+use crate::simulate::dice::Dice;
+use chainring_model::Rule;
+use chainring_model::chain::Entry;
+use chainring_model::kv::{Batch, Effects, Key, Op, Table, Value};
+use chainring_model::machine::{Machine, Order, Range, Rows};
+use std::collections::BTreeMap;
+use std::ops::Bound::Unbounded;
+use std::ops::RangeBounds;
+
+/// The machine as it should be.
+pub const INTACT: &dyn Machine = &Small(None);
+
+/// What follows the value of a key that has a deadline.
+const EXPIRES: char = '!';
+
+/// The machine, which may break one rule.
+#[derive(Debug)]
+struct Small(Option<Rule>);
+
+/// The machine that breaks a rule, if the rule is a machine's.
+pub fn breaking(rule: Rule) -> Option<&'static dyn Machine> {
+    static BROKEN: [Small; 4] = [
+        Small(Some(Rule::DueNeedsWrite)),
+        Small(Some(Rule::ExpiredDeleted)),
+        Small(Some(Rule::SweepChecksDeadline)),
+        Small(Some(Rule::WatchEndsEntry)),
+    ];
+    Some(BROKEN.iter().find(|machine| machine.0 == Some(rule))?)
+}
+
+/// A script's batch that may write. ` | ` separates its runs.
+pub fn writing(runs: &str) -> (Key, Op) {
+    let runs = runs.split(" | ").map(Value::from).collect();
+    ("".into(), Op::of_batch(Batch::writing(runs, Vec::new())))
+}
+
+/// A script's batch that any member may answer.
+pub fn reading(runs: &str) -> (Key, Op) {
+    ("".into(), Op::of_batch(Batch::reading(runs.split(" | ").map(Value::from).collect())))
+}
+
+/// A batch for a random walk, or now and then an operation.
+pub fn draw(dice: &mut Dice) -> (Key, Op) {
+    const READS: [&str; 4] = ["get x", "get y", "list", "get x, get y"];
+    const WRITES: [&str; 12] = [
+        "incr x",
+        "incr y",
+        "incr x, incr y",
+        "set y 70",
+        "pop x",
+        "pop y",
+        "swap",
+        "expire y",
+        "sweep",
+        "watch x",
+        "exec",
+        "publish",
+    ];
+    let is_read = dice.below(3) == 0;
+    if !is_read && dice.below(12) == 0 {
+        // A put of the value that is there is no write to a watch, so each has a value of its own.
+        return (
+            "x".into(),
+            Op::Put((100 * dice.within(1..1_000_000)).to_string().as_str().into()),
+        );
+    }
+    let command = |dice: &mut Dice| match is_read || dice.below(4) == 0 {
+        true => dice.pick(&READS),
+        false => dice.pick(&WRITES),
+    };
+    let run = |dice: &mut Dice| {
+        let commands: Vec<_> = (0..dice.within(1..3)).map(|_| command(dice)).collect();
+        dice.pick(&["", "", "late "]).to_string() + &commands.join(", ")
+    };
+    let runs = (0..dice.within(1..3)).map(|_| run(dice)).collect::<Vec<_>>().join(" | ");
+    if is_read { reading(&runs) } else { writing(&runs) }
+}
+
+/// Whether a run is stamped late, and the words of each of its commands.
+pub fn parse(run: &Value) -> (bool, Vec<Vec<&str>>) {
+    let text = str::from_utf8(run).unwrap_or_default();
+    let commands = text.strip_prefix("late ").unwrap_or(text).split(", ");
+    (text.starts_with("late "), commands.map(|command| command.split(' ').collect()).collect())
+}
+
+/// The key of a row: of a client's key, or of one that the machine keeps for itself.
+fn row(name: &str) -> Key {
+    let table = match name {
+        "x" => Table::Plain,
+        "y" => Table::Keys,
+        _ => Table::Parts,
+    };
+    Key::of(table, name.as_bytes().into())
+}
+
+/// Commands under way, with what they have written.
+struct Execution<'a> {
+    breaks: Option<Rule>,
+    rows: &'a dyn Rows,
+    index: u64,
+    writes: BTreeMap<Key, Option<Value>>,
+    messages: Vec<Value>,
+    is_read: bool,
+    is_late: bool,
+    /// Whether the entry takes no further command.
+    is_over: bool,
+}
+
+impl Machine for Small {
+    fn execute(&self, batch: &Batch, index: u64, rows: &dyn Rows) -> Effects {
+        let mut execution = Execution { index, ..self.begin(rows, false) };
+        let replies = batch.runs.iter().map(|run| execution.run(run)).collect();
+        let counted = execution.writes.iter().filter(|(key, _)| key.table() != Table::Parts);
+        let keys = counted.fold(rows.keys(), |keys, (key, value)| {
+            (keys + u64::from(value.is_some())).saturating_sub(rows.get(key).is_some().into())
+        });
+        let mut effects = Effects::new(execution.writes.into_iter().collect(), keys, replies);
+        effects.messages = execution.messages;
+        effects
+    }
+
+    fn read(&self, run: &Value, _: usize, rows: &dyn Rows) -> Value {
+        self.begin(rows, true).run(run)
+    }
+}
+
+impl Small {
+    fn begin<'a>(&self, rows: &'a dyn Rows, is_read: bool) -> Execution<'a> {
+        let (breaks, writes, messages) = (self.0, BTreeMap::new(), Vec::new());
+        let (index, is_late, is_over) = (0, false, false);
+        Execution { breaks, rows, index, writes, messages, is_read, is_late, is_over }
+    }
+}
+
+impl Execution<'_> {
+    fn run(&mut self, run: &Value) -> Value {
+        let (is_late, commands) = parse(run);
+        self.is_late = is_late;
+        let mut replies = Vec::new();
+        for words in commands {
+            if self.is_over {
+                break;
+            }
+            let reply = self.command(&words);
+            self.is_over |= reply.is_none();
+            replies.push(reply.unwrap_or_else(|| "again".to_string()));
+        }
+        replies.join(" ").as_str().into()
+    }
+
+    /// The reply to a command. Nothing where a read needs a write.
+    fn command(&mut self, words: &[&str]) -> Option<String> {
+        let shown = |value: Option<String>| {
+            Some(value.map_or("nil".to_string(), |it| it.trim_end_matches(EXPIRES).to_string()))
+        };
+        match *words {
+            ["get", key] => return shown(self.live(key)?),
+            ["list"] => return Some(if self.has_y() { "y" } else { "none" }.to_string()),
+            _ if self.is_read => return None,
+            ["incr", key] => return shown(self.increment(key)),
+            ["pop", key] => {
+                let value = self.live(key)?;
+                self.put(key, None);
+                return shown(value);
+            }
+            ["exec"] => {
+                let watched = self.get("watch").map(|(_, version)| version);
+                self.put("watch", None);
+                if watched != Some(self.version()) {
+                    return Some("aborted".to_string());
+                }
+                return shown(self.increment("x"));
+            }
+            // The row `due` stays, so a sweep has to look at the key.
+            ["set", key, value] => self.put(key, Some(value.to_string())),
+            ["swap"] => {
+                let (x, y) = (self.live("x")?, self.live("y")?);
+                self.put("x", y.map(|y| y.trim_end_matches(EXPIRES).to_string()));
+                self.put("y", x);
+            }
+            ["expire", "y"] => {
+                if let Some(y) = self.live("y")?.filter(|y| !y.ends_with(EXPIRES)) {
+                    self.put("y", Some(format!("{y}{EXPIRES}")));
+                    self.put("due", Some("y".to_string()));
+                }
+            }
+            ["sweep"] => self.sweep(),
+            ["watch", "x"] => {
+                self.put("watch", Some(self.version()));
+                self.is_over = self.breaks != Some(Rule::WatchEndsEntry);
+            }
+            ["publish"] => self.messages.push("message".into()),
+            _ => return Some("error".to_string()),
+        }
+        Some("ok".to_string())
+    }
+
+    /// The index of the entry that wrote a row, and its value.
+    fn get(&self, name: &str) -> Option<(u64, String)> {
+        let (index, value) = match self.writes.get(&row(name)) {
+            Some(written) => (self.index, written.clone()?),
+            None => self.rows.get(&row(name))?,
+        };
+        Some((index, String::from_utf8_lossy(&value).into_owned()))
+    }
+
+    /// Writes a row, or deletes it if it is there. The row `deleted` has the newest delete of `x`.
+    fn put(&mut self, name: &str, value: Option<String>) {
+        if value.is_none() && self.get(name).is_none() {
+            return;
+        }
+        if value.is_none() && name == "x" {
+            self.put("deleted", Some("x".to_string()));
+        }
+        self.writes.insert(row(name), value.map(|value| value.as_str().into()));
+    }
+
+    /// The value of a key, which is deleted first if it is due. Nothing where a read cannot do so.
+    fn live(&mut self, key: &str) -> Option<Option<String>> {
+        let value = self.get(key).map(|(_, value)| value);
+        if !(self.is_late && value.as_ref().is_some_and(|value| value.ends_with(EXPIRES))) {
+            return Some(value);
+        }
+        if self.is_read {
+            return (self.breaks == Some(Rule::DueNeedsWrite)).then_some(None);
+        }
+        if self.breaks != Some(Rule::ExpiredDeleted) {
+            self.put(key, None);
+        }
+        Some(None)
+    }
+
+    /// Adds 1 to a key, which keeps its deadline. Returns the new value.
+    fn increment(&mut self, key: &str) -> Option<String> {
+        let value = self.live(key)?.unwrap_or_default();
+        let (digits, deadline) = value.split_at(value.trim_end_matches(EXPIRES).len());
+        let sum = format!("{}{deadline}", digits.parse().unwrap_or(0) + 1);
+        self.put(key, Some(sum.clone()));
+        Some(sum)
+    }
+
+    fn has_y(&self) -> bool {
+        let range = (Table::Keys, Unbounded, Unbounded);
+        let written = self.writes.get(&row("y")).map(Option::is_some);
+        written.unwrap_or_else(|| !self.rows.scan(range, Order::Descending, 1).is_empty())
+    }
+
+    fn sweep(&mut self) {
+        if self.is_late && self.get("due").is_some() {
+            self.put("due", None);
+            let is_due = self.get("y").is_some_and(|(_, y)| y.ends_with(EXPIRES));
+            if is_due || self.breaks == Some(Rule::SweepChecksDeadline) {
+                self.put("y", None);
+            }
+        }
+    }
+
+    /// The index of the newest entry that wrote or deleted `x`.
+    fn version(&self) -> String {
+        self.get("x").or_else(|| self.get("deleted")).map_or(0, |(index, _)| index).to_string()
+    }
+}
+
+/// All rows at one index of a log, each with the index of the entry that wrote it.
+#[derive(Default)]
+pub struct Snapshot(pub BTreeMap<Key, (u64, Value)>);
+
+impl Snapshot {
+    /// Applies the next entry.
+    pub fn apply(&mut self, index: u64, entry: &Entry) {
+        let before = self.get(&entry.key).map(|(_, value)| value);
+        let own = entry.op.is_plain().then(|| entry.op.apply(before.as_ref()).0);
+        let own = own.filter(|after| *after != before).map(|after| (entry.key.clone(), after));
+        let writes = entry.op.effects().into_iter().flat_map(|effects| effects.writes.clone());
+        for (key, value) in writes.chain(own) {
+            match value {
+                Some(value) => self.0.insert(key, (index, value)),
+                None => self.0.remove(&key),
+            };
+        }
+    }
+}
+
+impl Rows for Snapshot {
+    fn get(&self, key: &Key) -> Option<(u64, Value)> {
+        self.0.get(key).cloned()
+    }
+
+    fn scan(&self, range: Range<'_>, order: Order, limit: usize) -> Vec<(Key, u64, Value)> {
+        let (table, from, to) = range;
+        let is_within = |key: &Key| {
+            key.table() == table && RangeBounds::<[u8]>::contains(&(from, to), &key[..])
+        };
+        let rows = self.0.iter().filter(|(key, _)| is_within(key));
+        let mut rows: Vec<_> = rows.map(|(key, row)| (key.clone(), row.0, row.1.clone())).collect();
+        if order == Order::Descending {
+            rows.reverse();
+        }
+        rows.truncate(limit);
+        rows
+    }
+
+    fn keys(&self) -> u64 {
+        self.0.keys().filter(|key| key.table() != Table::Parts).count() as u64
+    }
+}
