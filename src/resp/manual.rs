@@ -134,7 +134,7 @@ mod tests {
     fn the_tables_have_a_row_for_each() {
         let table = commands();
         assert!(table.contains("| `SET key value [NX\\|XX\\|IFEQ comparison-value] [GET] [EX"));
-        assert!(table.contains("| `MSET key value [key value …]` |"));
+        assert!(table.contains("| `MSET key value [key value ...]` |"));
         assert!(table.contains("| `CLIENT SETNAME connection-name` |"));
         assert!(differences().contains("| CLIENT LIST | memory figures count only"));
     }
