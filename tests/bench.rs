@@ -169,6 +169,31 @@ fn other_builds_and_other_settings_are_measured_in_turn_with_ours() {
     assert!(String::from_utf8_lossy(&out.stderr).contains("/nowhere/chainring: there is no such"));
 }
 
+/// Whether Sentinel fails over in so short a time, and so what Redis loses, depends on the machine.
+#[test]
+fn a_chain_loses_nothing_in_a_failover_beside_redis_with_sentinel() {
+    if !has_tool("redis-server", &["--version"]) {
+        return;
+    }
+    let out = output(chainring().args(["bench", "--preset", "failover", "--seconds", "0.8"]));
+    let text = String::from_utf8_lossy(&out.stdout);
+    assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
+    let rows = rows(&text);
+    assert_eq!(rows.len(), 6, "{text}");
+    for (rows, fault) in rows.chunks(3).zip(["kill", "partition"]) {
+        let stores = ["Chainring", "with Sentinel", "with Sentinel and WAIT 1"];
+        for (row, store) in rows.iter().zip(stores) {
+            assert!(cell(row, "fault") == fault && cell(row, "store").ends_with(store), "{text}");
+            assert!(numbers(cell(row, "jobs"))[0] > 0.0, "{text}");
+        }
+        assert_eq!(
+            ["jobs lost", "increments lost"].map(|it| cell(&rows[0], it)),
+            ["0"; 2],
+            "{text}"
+        );
+    }
+}
+
 /// An older build cannot open the stores of this one.
 #[test]
 fn another_build_is_asked_to_make_its_own_cluster() {

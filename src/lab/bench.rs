@@ -1,6 +1,7 @@
 //! `chainring bench`: how fast a cluster is, beside other stores on the same machine.
 
 mod chart;
+mod failover;
 mod generator;
 mod load;
 mod machine;
@@ -17,6 +18,7 @@ mod wire;
 use crate::cli::common::output::{self, File};
 use crate::cli::common::plan::ProtocolName;
 use clap::{Args, ValueEnum};
+use failover::Losses;
 use generator::Comparison;
 use load::{End, IS_INTERRUPTED, Load};
 use machine::Watch;
@@ -115,6 +117,9 @@ enum Preset {
     Seed,
     /// The load generator compared with redis-benchmark, against one Redis without persistence.
     Generator,
+    /// What a chain and Redis with Sentinel, with and without WAIT, lose of a queue and a counter
+    /// under a kill and a partition. A fault lasts five times --seconds.
+    Failover,
 }
 
 /// A time that a round can take.
@@ -150,6 +155,10 @@ pub fn run(args: &BenchArgs) -> Result<ExitCode, String> {
         Some(Preset::Generator) => {
             let comparison = Comparison::run(watch, &args.load(), args.rounds, dir)?;
             written.write(&comparison, || Err(NO_PAGE.to_string()))
+        }
+        Some(Preset::Failover) => {
+            let losses = Losses::run(Duration::from_secs_f64(5.0 * args.seconds), dir)?;
+            written.write(&losses, || Err(NO_PAGE.to_string()))
         }
     }
 }
@@ -188,12 +197,12 @@ impl BenchArgs {
     }
 }
 
-/// What is said of a page that is wanted of the load generator.
+/// What is said of a page that is wanted of a preset without one.
 const NO_PAGE: &str = "this preset writes no HTML page; remove --html";
 
 /// Refuses what a store cannot be asked, and what would fail when all is measured.
 fn check(args: &BenchArgs) -> Result<(), String> {
-    if matches!(args.preset, Some(Preset::Generator)) && args.html.is_some() {
+    if matches!(args.preset, Some(Preset::Generator | Preset::Failover)) && args.html.is_some() {
         return Err(NO_PAGE.to_string());
     }
     if let Some(program) = args.before.as_ref().filter(|program| !program.is_file()) {

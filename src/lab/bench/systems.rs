@@ -1,8 +1,8 @@
 //! The stores that are measured: clusters of ours and of others, as processes on this machine.
 
 mod etcd;
-mod redis;
-mod servers;
+pub mod redis;
+pub mod servers;
 
 use super::load::{self, End, Load, Moment, Taken};
 use super::measure::{self, Round, Usage};

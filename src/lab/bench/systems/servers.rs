@@ -79,6 +79,12 @@ impl Servers {
         self.children.iter().map(Child::id).collect()
     }
 
+    /// Kills the first one with SIGKILL.
+    pub fn kill_first(&mut self) -> Result<(), String> {
+        let killed = self.children.first_mut().map_or(Ok(()), Child::kill);
+        killed.map_err(|error| format!("cannot kill a server: {error}"))
+    }
+
     /// Whether one has ended, and what its log says last.
     pub fn ended(&mut self) -> Option<String> {
         let ended = |child: &mut Child| matches!(child.try_wait(), Ok(Some(_)));
