@@ -1,12 +1,11 @@
 //! The front door of a node: what Redis clients talk to, wherever their keys are.
 //!
 //! Every node has a gateway to each chain, or one to the ring, so any node serves any key.
-//! Operations go to the door of their key's chain ([`shard`]); how keys are listed is the
+//! Operations go to the door of their key's chain ([`Context::place`]); how keys are listed is the
 //! protocol's business.
 
 use crate::node::operate::{Context, Operate};
 use crate::node::session::door::Door;
-use crate::node::shard;
 use crate::resp::{Chains, DEADLINE, Doors, Lines, Order, Position, ScanPage, Service};
 use chainring_model::chain::Reads;
 use chainring_model::coordinator::View as _;
@@ -36,7 +35,7 @@ impl<P: Operate> Service for Front<P> {
 
     async fn call(&self, key: Key, op: Op, reads: Reads) -> Outcome {
         let doors = &self.0.doors;
-        match doors.get(shard::place(&key, doors.len())) {
+        match doors.get(self.0.place(&key)) {
             Some(door) => door.call(key, op, reads).await,
             None => Outcome::Refused(Refusal::Unavailable), // no cluster is without a chain
         }
