@@ -20,10 +20,12 @@ pub(super) struct Item {
     pub(super) writes: bool,
     /// How many bytes its keys are known to hold, if that is much.
     pub(super) stored: usize,
-    /// Of a script or a transaction: its user, and the scripts that it calls.
-    pub(super) inner: Option<Box<(Option<Arc<User>>, Vec<Value>)>>,
+    pub(super) inner: Option<Box<Inner>>,
     pub(super) then: Then,
 }
+
+/// Of a script or a transaction: its user, and the scripts that it calls.
+type Inner = (Option<Arc<User>>, Vec<Value>);
 
 /// What the connection does beside passing the reply on.
 pub(super) enum Then {
