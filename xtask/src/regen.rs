@@ -44,7 +44,6 @@ fn regenerate(name: &str, arguments: &[String]) -> Anything<()> {
             let page = page.map_err(|head| format!("docs/commands.md lacks the table {head}"))?;
             Ok(fs::write(path, page)?)
         }
-        // For tests/redis-suite/run, which has to know what differs from Redis on purpose.
         ("commands", [option]) if option == "--print" => {
             print!("{}", commands_md(COMMAND_TABLES)?);
             Ok(())

@@ -6,8 +6,7 @@
 //!
 //! Lua does not report what a single instruction costs. Comparing two long strings, or filling a
 //! table with keys of one hash, is slow and counts as one step. A limit on the thread's CPU time
-//! ends such scripts. It is the only clock in this crate, and it lies well above the time that the
-//! other budgets take to spend.
+//! ends such scripts. It is the only clock in this crate.
 
 use crate::error::Error;
 use rustix::time::{ClockId, clock_gettime};
@@ -27,16 +26,17 @@ pub(super) struct Budget {
 pub(super) const HOOK_INTERVAL: usize = 16;
 
 /// The budget of a script.
-pub(super) const FULL: Budget = Budget { steps: 5_000_000, memory: 32 << 20 };
+pub(super) const FULL: Budget = Budget { steps: 3_000_000, memory: 32 << 20 };
 
 /// The budget of an attempt in the thread's long-lived state. Its memory is less than Lua needs
 /// to grow its call stack to the limit, where the depth reached would depend on earlier scripts.
 pub(super) const SMALL: Budget = Budget { steps: 250_000, memory: 512 << 10 };
 
-/// The limit on the CPU time of one entry, from its first script on. Builds with debug assertions
-/// are often not optimized.
+/// The limit on the CPU time of one entry, from its first script on: half of the silence after
+/// which the head is suspected by default. Builds with debug assertions are often not optimized,
+/// and the tests of the other budgets must not depend on the speed of the machine.
 pub(super) const CPU_TIME: Duration =
-    Duration::from_millis(if cfg!(debug_assertions) { 3000 } else { 200 });
+    Duration::from_millis(if cfg!(any(debug_assertions, test)) { 3000 } else { 150 });
 
 /// How often the CPU time is read, which takes a system call.
 const CPU_TIME_INTERVAL: Duration = Duration::from_millis(2);

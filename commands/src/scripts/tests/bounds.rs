@@ -3,7 +3,7 @@
 use super::{check, check_errors, eval};
 use crate::testing::{Store, show};
 
-const STEPS: &str = "limit of 5000000 steps";
+const STEPS: &str = "limit of 3000000 steps";
 const MEMORY: &str = "limit of 32 MiB of memory";
 const EITHER: &str = "exceeded its limit";
 
