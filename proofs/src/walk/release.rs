@@ -87,7 +87,7 @@ fn every_message_that_leaves_too_early_is_caught_by_a_default_model() {
     let intact = Lack::from(None);
     let mut of_chain = waiting(|seed, kinds| {
         let Subject::Chain(setup) = Protocol::Chain.subject(seed) else { panic!("a chain") };
-        chain::walk::walked(noting(intact.chain(&setup, Pruning::Off), kinds))
+        chain::walk::walked(&setup, noting(intact.chain(&setup, Pruning::Off), kinds))
     });
     let mut of_ring = waiting(|seed, kinds| {
         let Subject::Ring(setup) = Protocol::Ring.subject(seed) else { panic!("a ring") };
