@@ -36,7 +36,7 @@ fn a_change_of_the_view_replays_step_by_step() {
     let out = run(&[&["draw", "--trace"], &files[..], &whole].concat());
     assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
     let drawn = std::fs::read_to_string(drawing).unwrap();
-    for shown in ["put key = 7", "suspects r1", "view 2: r2 r3", "put key = 51"] {
+    for shown in ["[SET key 7]", "suspects r1", "view 2: r2 r3", "[SET key 51]"] {
         assert!(drawn.contains(shown), "`{shown}` is not in the picture");
     }
     let out = run(&[&["draw", "--trace"], &files[..], &["--from", "100000"]].concat());

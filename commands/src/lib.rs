@@ -67,7 +67,7 @@ pub use message::{Message, MessageKind};
 pub use placement::{Placement, hash_tag};
 pub use recreate::recreate;
 pub use rows::{Bytes, MemoryRows, Order, Row, Rows, Table};
-pub use run::{Header, Rights, RunWriter, Version};
+pub use run::{Header, Rights, RunWriter, Version, describe};
 pub use scripts::{SCRIPT_BYTES, check_script, script_sha};
 pub use spec::Spec;
 pub use table::{all, lookup};

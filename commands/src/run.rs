@@ -194,6 +194,12 @@ impl RunWriter {
     }
 }
 
+/// The commands of a run as a person would type them, separated by `; `. `None` if it is no run.
+pub fn describe(run: &[u8]) -> Option<Vec<u8>> {
+    let run = Run::decode(run)?;
+    Some(run.describe(&run.items))
+}
+
 /// A decoded item. Ranges are places in [`Run::words`].
 #[derive(Debug)]
 pub(crate) enum Item<'a> {
@@ -226,6 +232,23 @@ impl<'a> Run<'a> {
             run.items.push(item);
         }
         Some(run)
+    }
+
+    fn describe(&self, items: &[Item]) -> Vec<u8> {
+        let one = |item: &Item| match item {
+            Item::Command { words, .. } => self.words[words.clone()].join(&b' '),
+            Item::Watch { keys, .. } => [&b"WATCH "[..], &keys.join(&b' ')].concat(),
+            Item::Exec { steps, .. } => {
+                [&b"MULTI; "[..], &self.describe(steps), b"; EXEC"].concat()
+            }
+            Item::Literal(_) => b"(answered by the node)".to_vec(),
+            Item::Sweep => b"(delete what has expired)".to_vec(),
+            Item::Flush { .. } => b"FLUSHDB".to_vec(),
+            Item::List { .. } => b"SCAN".to_vec(),
+            Item::Notifications(_) => b"CONFIG notify-keyspace-events".to_vec(),
+            Item::Keyspace => b"INFO keyspace".to_vec(),
+        };
+        items.iter().map(one).collect::<Vec<_>>().join(&b"; "[..])
     }
 
     fn item(&mut self, tag: u8, reader: &mut Reader<'a>) -> Option<Item<'a>> {

@@ -1,6 +1,7 @@
 //! What the nodes of a cluster have traced, as a picture.
 
 use chainring::node::trace::{self, Watcher};
+use chainring_model::kv::{Op, Value};
 use chainring_proofs::picture::{Cause, Depict, Event, Heard, Picture, Sent};
 use chainring_runtime::driver::{Event as Happened, Step};
 use stateright::actor::{Command, Id};
@@ -59,6 +60,26 @@ pub fn picture(paths: &[PathBuf], part: Part) -> Result<Picture, String> {
     Ok(Picture { title: "a traced run".to_string(), about: vec![about], ..picture })
 }
 
+/// A node's batches hold encoded commands, which a picture would show as bytes. The bar of a batch
+/// gets their words instead, and the arrow of its request only its name.
+fn decode_runs(heard: &mut Heard) {
+    if let Some((_, _, op)) = &mut heard.begins
+        && let Some(mut batch) = op.batch().cloned()
+    {
+        for run in &mut batch.runs {
+            if let Some(words) = chainring_commands::describe(run) {
+                *run = Value::from(&words[..]);
+            }
+        }
+        *op = Op::of_batch(batch);
+    }
+    if let Some(label) = &mut heard.label
+        && ["Request: do [", "Request: read ["].iter().any(|start| label.starts_with(start))
+    {
+        *label = "Request".to_string();
+    }
+}
+
 impl Viewer {
     /// An actor is called like this.
     fn name(&mut self, id: Id, name: String) {
@@ -90,6 +111,9 @@ impl<A: Depict<Random = ()>> Watcher<A> for Viewer {
         if let Cause::Hears(Heard { from, begins: Some(_), .. }) = &cause {
             let gateway = self.names.get(usize::from(step.id)).cloned().unwrap_or_default();
             self.name(*from, format!("clients of {gateway}"));
+        }
+        if let Cause::Hears(heard) = &mut cause {
+            decode_runs(heard);
         }
         if let Cause::Hears(heard) = &mut cause
             && let Some((end, _)) = heard.text.char_indices().nth(LONGEST)
