@@ -64,8 +64,11 @@ fn a_read_stops_at_a_write_a_message_or_a_due_key() {
     assert_eq!(reading(&store, &["DBSIZE", "GET due"]), "2; NeedsWrite");
     store.header.hides_due = true;
     assert_eq!(reading(&store, &["GET due", "KEYS *"]), "nil; [\"a\"]");
-    let run = run_of(&store, &["GET a", "GET a"]);
-    assert_eq!(show(&read(&run, &store.rows, 20)), "\"1\"");
+    let run = run_of(&store, &["GET a", "GET a", "GET a"]);
+    let one = read(&run, &store.rows, 1);
+    assert_eq!(show(&one), "\"1\"");
+    assert_eq!(read(&run, &store.rows, one.len()), one);
+    assert_eq!(show(&read(&run, &store.rows, one.len() + 1)), "\"1\"; \"1\"");
 }
 
 #[test]
