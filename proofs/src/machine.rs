@@ -24,7 +24,6 @@
 //!
 //! What these commands mean is written a second time, without rows, in `history::batches`.
 
-use crate::simulate::dice::Dice;
 use chainring_model::Rule;
 use chainring_model::chain::Entry;
 use chainring_model::kv::{Batch, Effects, Key, Op, Table, Value};
@@ -63,43 +62,6 @@ pub fn writing(runs: &str) -> (Key, Op) {
 /// A script's batch that any member may answer.
 pub fn reading(runs: &str) -> (Key, Op) {
     ("".into(), Op::of_batch(Batch::reading(runs.split(" | ").map(Value::from).collect())))
-}
-
-/// A batch for a random walk, or now and then an operation.
-pub fn draw(dice: &mut Dice) -> (Key, Op) {
-    const READS: [&str; 4] = ["get x", "get y", "list", "get x, get y"];
-    const WRITES: [&str; 12] = [
-        "incr x",
-        "incr y",
-        "incr x, incr y",
-        "set y 70",
-        "pop x",
-        "pop y",
-        "swap",
-        "expire y",
-        "sweep",
-        "watch x",
-        "exec",
-        "publish",
-    ];
-    let is_read = dice.below(3) == 0;
-    if !is_read && dice.below(12) == 0 {
-        // A put of the value that is there is no write to a watch, so each has a value of its own.
-        return (
-            "x".into(),
-            Op::Put((100 * dice.within(1..1_000_000)).to_string().as_str().into()),
-        );
-    }
-    let command = |dice: &mut Dice| match is_read || dice.below(4) == 0 {
-        true => dice.pick(&READS),
-        false => dice.pick(&WRITES),
-    };
-    let run = |dice: &mut Dice| {
-        let commands: Vec<_> = (0..dice.within(1..3)).map(|_| command(dice)).collect();
-        dice.pick(&["", "", "late "]).to_string() + &commands.join(", ")
-    };
-    let runs = (0..dice.within(1..3)).map(|_| run(dice)).collect::<Vec<_>>().join(" | ");
-    if is_read { reading(&runs) } else { writing(&runs) }
 }
 
 /// Whether a run is stamped late, and the words of each of its commands.

@@ -22,6 +22,7 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 /// What to export, and where to.
 #[derive(Args, Debug)]
@@ -219,4 +220,9 @@ impl Export {
         ));
         Ok(self.left_out)
     }
+}
+
+/// The clock of this machine, in milliseconds since 1970.
+fn now() -> i64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as i64)
 }

@@ -7,10 +7,12 @@ use super::world::{ChainModel, ProofActor, ProofStore, Sight, World};
 use crate::checker::walk::{Invariant, Live, Walked};
 use crate::claim::Claim;
 use crate::history::History;
+use crate::machine::{reading, writing};
+use crate::never_explored;
 use crate::simulate::dice::Dice;
 use crate::simulate::workload::Workload;
-use crate::{machine, never_explored};
 use chainring_model::chain::{ChainState, Msg, Reads};
+use chainring_model::kv::{Key, Op};
 use stateright::actor::{Envelope, Id};
 use stateright::{Expectation, Model};
 use std::rc::Rc;
@@ -56,10 +58,47 @@ fn with_batches(mut setup: Setup, dice: &mut Dice) -> Setup {
     for client in &mut setup.clients {
         client.lists = None;
         for (key, op) in client.lanes.iter_mut().flatten() {
-            (*key, *op) = machine::draw(dice);
+            (*key, *op) = draw_batch(dice);
         }
     }
     setup
+}
+
+/// A batch for a random walk, or now and then an operation.
+fn draw_batch(dice: &mut Dice) -> (Key, Op) {
+    const READS: [&str; 4] = ["get x", "get y", "list", "get x, get y"];
+    const WRITES: [&str; 12] = [
+        "incr x",
+        "incr y",
+        "incr x, incr y",
+        "set y 70",
+        "pop x",
+        "pop y",
+        "swap",
+        "expire y",
+        "sweep",
+        "watch x",
+        "exec",
+        "publish",
+    ];
+    let is_read = dice.below(3) == 0;
+    if !is_read && dice.below(12) == 0 {
+        // A put of the value that is there is no write to a watch, so each has a value of its own.
+        return (
+            "x".into(),
+            Op::Put((100 * dice.within(1..1_000_000)).to_string().as_str().into()),
+        );
+    }
+    let command = |dice: &mut Dice| match is_read || dice.below(4) == 0 {
+        true => dice.pick(&READS),
+        false => dice.pick(&WRITES),
+    };
+    let run = |dice: &mut Dice| {
+        let commands: Vec<_> = (0..dice.within(1..3)).map(|_| command(dice)).collect();
+        dice.pick(&["", "", "late "]).to_string() + &commands.join(", ")
+    };
+    let runs = (0..dice.within(1..3)).map(|_| run(dice)).collect::<Vec<_>>().join(" | ");
+    if is_read { reading(&runs) } else { writing(&runs) }
 }
 
 /// The model of such a system, to be walked through.

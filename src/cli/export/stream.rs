@@ -1,7 +1,7 @@
 //! Reads a stream with its groups, consumers and pending entries, and writes the commands that
 //! rebuild it.
 
-use super::{Export, Failure, walk};
+use super::{Export, Failure, now};
 use crate::cli::common::keys::Word;
 use crate::cli::common::pages;
 use chainring_client::Connection;
@@ -89,8 +89,7 @@ impl Stream<'_> {
         };
         self.each(page, |export, pending| {
             let (id, consumer, idle, deliveries): (Word, Word, i64, u64) = parse(pending)?;
-            let (at, count) =
-                (walk::now().saturating_sub(idle).to_string(), deliveries.to_string());
+            let (at, count) = (now().saturating_sub(idle).to_string(), deliveries.to_string());
             let claim = [b"XCLAIM", key, &group, &consumer, b"0", &id];
             let state = [b"TIME", at.as_bytes(), b"RETRYCOUNT", count.as_bytes()];
             export.write(&[&claim[..], &state, &[b"JUSTID", b"FORCE"]].concat())?;

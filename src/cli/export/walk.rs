@@ -1,12 +1,11 @@
 //! Reads all keys of one database through ordinary commands, from Chainring or from another server.
 
 use super::collection::{self, Kind};
-use super::{Export, Failure, stream};
+use super::{Export, Failure, now, stream};
 use crate::cli::common::keys::Word;
 use crate::cli::common::pages;
 use chainring_client::Connection;
 use redis::{Cmd, Value, from_redis_value};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 /// How many keys are asked for at once. All of their values may be as long as values can be.
 const KEYS: usize = 32;
@@ -26,11 +25,6 @@ pub(super) fn database(connection: &mut Connection, export: &mut Export) -> Resu
         }
         cursor = next;
     }
-}
-
-/// The clock of this machine, in milliseconds since 1970.
-pub(super) fn now() -> i64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as i64)
 }
 
 struct Walk<'a> {

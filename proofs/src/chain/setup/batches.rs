@@ -139,7 +139,8 @@ fn waits(system: &impl Sight) -> bool {
         !head.window.is_empty()
             && head.window.iter().all(|(_, entry)| entry.op.is_plain())
             && to_it.any(|it| {
-                matches!(it.msg, Msg::Request(Request { op, .. }) if !op.is_plain() && !op.is_read())
+                let Msg::Request(Request { op, .. }) = it.msg else { return false };
+                !op.is_plain() && !op.is_read()
             })
     })
 }
