@@ -18,7 +18,7 @@ use std::process::{Command, Stdio};
 type Part = (&'static str, &'static str, &'static str);
 
 /// What is measured.
-const PARTS: [Part; 8] = [
+const PARTS: [Part; 10] = [
     (
         "stores",
         "Beside etcd and Redis",
@@ -39,6 +39,16 @@ const PARTS: [Part; 8] = [
     ("many", "Ten million keys", "--clients 64 --reads 0,100 --keys 10000000"),
     ("seed", "Chains under more and more updates", "--preset seed"),
     ("generator", "The load generator", "--preset generator"),
+    (
+        "peers",
+        "Beside Redis and Valkey",
+        "--against peers --seconds 1 --fill-log --protocol chain,ring --load lone-writes,writes,hot-key,reads",
+    ),
+    (
+        "pipelined",
+        "Pipelines beside Redis and Valkey",
+        "--against peers --seconds 1 --fill-log --load pipelined-writes,pipelined-reads --keys 100000",
+    ),
 ];
 
 /// Runs one part, and returns its command and its tables.
