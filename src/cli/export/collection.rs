@@ -125,7 +125,7 @@ struct Pieces<'a> {
 impl Pieces<'_> {
     fn write(&mut self, mut words: Vec<Word>) -> Result<(), Failure> {
         if !words.is_empty() && !std::mem::replace(&mut self.has_begun, true) {
-            self.export.write(&[b"DEL", self.key])?;
+            self.export.write(&[&b"DEL"[..], self.key])?;
         }
         let (name, width) = self.kind.adding();
         if self.kind == Kind::SortedSet {

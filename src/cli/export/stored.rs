@@ -29,7 +29,7 @@ impl Keys<'_> {
             self.end_string()?;
             (self.current, self.export.to.db) = (Some((db, key.to_vec())), db.into());
             if words[0] != b"SET" {
-                self.export.put(&[b"DEL", key])?;
+                self.export.put(&[&b"DEL"[..], key])?;
             }
         }
         match words {

@@ -29,10 +29,10 @@ pub(super) fn copy(
         return Ok(false);
     };
     let last = field(&info, "last-generated-id").unwrap_or_default();
-    stream.export.write(&[b"DEL", key])?;
+    stream.export.write(&[&b"DEL"[..], key])?;
     if !stream.entries(&last)? {
         // This is how a stream without entries is created.
-        stream.export.write(&[b"XADD", key, b"MAXLEN", b"0", b"0-1", b"", b""])?;
+        stream.export.write(&[&b"XADD"[..], key, b"MAXLEN", b"0", b"0-1", b"", b""])?;
     }
     let options = [("ENTRIESADDED", "entries-added"), ("MAXDELETEDID", "max-deleted-entry-id")];
     stream.write_with(&[b"XSETID", key, &last], &info, &options)?;

@@ -107,7 +107,7 @@ impl Walk<'_> {
     fn end(&mut self, key: &[u8], is_there: bool, deadline: Option<i64>) -> Result<(), Failure> {
         self.export.deleted += u64::from(!is_there);
         match deadline.filter(|_| is_there) {
-            Some(at) => self.export.write(&[b"PEXPIREAT", key, at.to_string().as_bytes()]),
+            Some(at) => self.export.write(&[&b"PEXPIREAT"[..], key, at.to_string().as_bytes()]),
             None => Ok(()),
         }
     }
