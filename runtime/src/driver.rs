@@ -71,6 +71,7 @@ mod lead;
 mod observe;
 mod route;
 mod seat;
+mod shaper;
 mod turn;
 
 use std::any::Any;
@@ -90,6 +91,7 @@ pub use self::inbox::Inbox;
 pub use self::lead::{Choice, Lead, Offer};
 pub use self::observe::{CommandOf, Event, Observer, Step};
 pub use self::route::{Outbox, Router, Routes};
+pub use self::shaper::Shaper;
 pub use self::turn::{Loop, Next};
 
 use self::commits::{Commits, Committer};
@@ -267,6 +269,7 @@ pub struct Driver<A: Actor, D> {
     observer: Option<Box<dyn Observer<A>>>,
     trace: Option<Box<dyn Write + Send>>,
     releases: Releases<A>,
+    shaper: Option<Box<dyn Shaper<A>>>,
     lead: Option<Box<dyn Lead>>,
     inbox: Arc<Shared<A::Msg>>,
 }
@@ -296,6 +299,7 @@ impl<A: Actor, D> Driver<A, D> {
             observer: None,
             trace: None,
             releases: Releases::default(),
+            shaper: None,
             lead: None,
             config,
         }
@@ -310,6 +314,12 @@ impl<A: Actor, D> Driver<A, D> {
     /// Says of the messages when they may leave.
     pub fn releases(mut self, releases: Releases<A>) -> Self {
         self.releases = releases;
+        self
+    }
+
+    /// Drops or delays messages as this says.
+    pub fn shaped(mut self, shaper: impl Shaper<A> + 'static) -> Self {
+        self.shaper = Some(Box::new(shaper));
         self
     }
 
@@ -389,6 +399,7 @@ where
             commit: 1,
             durable: 0,
             releases: self.releases,
+            shaper: self.shaper,
             rng: seed.map_or_else(fastrand::Rng::new, fastrand::Rng::with_seed),
             random_delay: self.config.random_delay,
         };

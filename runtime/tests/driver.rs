@@ -11,7 +11,7 @@ use chainring_runtime::clock::ManualClock;
 use chainring_runtime::disk::{Disk, DiskError, MemoryDisk};
 use chainring_runtime::driver::{
     Choice, Driver, DriverConfig, DriverError, Event, Lead, Next, Observer, Offer, Outbox,
-    Releases, Router, Routes, Step,
+    Releases, Router, Routes, Shaper, Step,
 };
 use stateright::actor::{Actor, Id, Out};
 
@@ -649,4 +649,55 @@ fn actors_that_are_led_do_what_is_chosen_and_nothing_else() {
     assert_eq!(handle.counters().steps, 5, "a start, and what was chosen");
     handle.stop();
     handle.join().unwrap();
+}
+
+/// Drops what says 0, takes a `Say` for a repetition of a lower one, and holds `Echo` back until
+/// something is written.
+struct Thrifty;
+
+impl Shaper<Probe> for Thrifty {
+    fn drops(&self, _: Id, msg: &Msg) -> bool {
+        *msg == Msg::Said(0)
+    }
+
+    fn repeats(&self, earlier: &Msg, later: &Msg) -> bool {
+        matches!((earlier, later), (Msg::Say(earlier), Msg::Say(later)) if earlier <= later)
+    }
+
+    fn defers(&self, msg: &Msg) -> bool {
+        matches!(msg, Msg::Echo(_))
+    }
+
+    fn is_ready(&self, _: Id, state: &Vec<u32>) -> bool {
+        !state.is_empty()
+    }
+}
+
+#[test]
+fn a_shaper_drops_repeated_requests_and_defers_others_for_a_bounded_time() {
+    let (clock, (out, said)) = (ManualClock::new(), wire());
+    let driver = me(MemoryDisk::new()).clock(clock.clone()).shaped(Thrifty);
+    let inbox = driver.inbox();
+    let mut turns = driver.start(out).unwrap();
+    let mut turn = |messages: Vec<(usize, Msg)>| {
+        for (src, msg) in messages {
+            inbox.try_deliver(Id::from(src), msg);
+        }
+        (turns.turn().unwrap(), said.try_iter().collect::<Vec<_>>())
+    };
+    let asked = [(PEER, 1), (7, 1), (PEER, 5), (PEER, 2), (8, 0)];
+    let (_, answers) = turn(asked.map(|(src, n)| (src, Msg::Say(n))).to_vec());
+    assert_eq!(answers, [1, 5, 2].map(Msg::Said));
+
+    let longest = Duration::from_millis(50);
+    assert_eq!(turn(vec![(PEER, Msg::Echo(3))]), (Next::Wait(Some(longest)), vec![]));
+    clock.advance(longest);
+    assert_eq!(turn(vec![]).1, [Msg::Said(3)]);
+
+    let mut answers = turn(vec![(PEER, Msg::Echo(4)), (PEER, Msg::Write(6))]).1;
+    until("both are answered, with the clock standing still", || {
+        answers.extend(turn(vec![]).1);
+        answers.len() == 2
+    });
+    assert_eq!(answers, [6, 4].map(Msg::Said));
 }

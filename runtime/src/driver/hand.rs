@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use stateright::actor::{Actor, Id};
 
-use super::Releases;
 use super::inbox::Waiting;
+use super::{Releases, Shaper};
 
 /// How far back it is looked for a message that a new one covers.
 const COVERED: usize = 4;
@@ -42,6 +42,7 @@ pub(super) struct Hand<A: Actor> {
     /// Up to which commit all were durable when the turn began.
     pub durable: u64,
     pub releases: Releases<A>,
+    pub shaper: Option<Box<dyn Shaper<A>>>,
     pub rng: fastrand::Rng,
     pub random_delay: Range<Duration>,
 }
@@ -60,6 +61,9 @@ impl<A: Actor> Hand<A> {
 
     /// Takes a message of an actor whose newest save is in commit `saved`.
     pub fn say(&mut self, actor: &A, saved: u64, (src, dst): (Id, Id), msg: A::Msg) {
+        if self.shaper.as_ref().is_some_and(|shaper| shaper.drops(src, &msg)) {
+            return;
+        }
         let waits = saved > self.durable
             && (self.at_barrier || !(self.releases.leaves_at_once)(actor, src, dst, &msg));
         self.urgent |= waits && saved == self.commit;

@@ -9,6 +9,7 @@ use stateright::actor::{Actor, Command, Id, Out};
 
 use super::deadlines::Deadlines;
 use super::hand::Hand;
+use super::shaper::Deferred;
 
 /// What the deadline table holds.
 #[derive(Clone, Eq, Hash, PartialEq)]
@@ -30,12 +31,22 @@ pub(super) struct Seat<A: Actor + 'static> {
     pub choices: HashMap<String, A::Random>,
     /// The number of the commit that makes its newest save durable; 0 before the first.
     pub saved: u64,
+    pub deferred: Deferred<A::Msg>,
 }
 
 impl<A: Actor + 'static> Seat<A> {
     pub fn new(place: usize, id: Id, actor: A) -> Self {
         let (deadlines, choices) = (Deadlines::new(), HashMap::new());
-        Self { id, place, actor, state: None, deadlines, choices, saved: 0 }
+        Self {
+            id,
+            place,
+            actor,
+            state: None,
+            deadlines,
+            choices,
+            saved: 0,
+            deferred: Deferred::new(),
+        }
     }
 
     /// The counterpart of `ActorModel::process_commands`.

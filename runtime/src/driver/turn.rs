@@ -19,6 +19,7 @@ use super::inbox::{Shared, Waiting};
 use super::lead::{Lead, PAUSE};
 use super::observe::{Event, Observer, Step};
 use super::seat::{Alarm, Seat};
+use super::shaper::is_repeated;
 use super::{Counters, DriverError, Outbox, Tally, message_of};
 use crate::clock::Clock;
 
@@ -222,8 +223,9 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
     /// Handles what has come, and what the actors say to each other, up to a bound or a barrier.
     fn deliver(&mut self, now: Duration) -> Result<u64, DriverError> {
         let mut steps = 0;
+        self.seats.iter_mut().for_each(|seat| seat.deferred.is_open = false);
         while steps < self.batch as u64
-            && let Some(waiting) = self.hand.queue.pop_front()
+            && let Some(waiting) = self.next_message(now)
         {
             let actor = &self.seats[waiting.place].actor;
             if !(self.hand.releases.barrier)(actor, &waiting.msg) {
@@ -238,6 +240,28 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
             break; // the disk has taken its time: the next turn reads the clock
         }
         Ok(steps)
+    }
+
+    /// The next message that the [shaper](super::Shaper) lets pass.
+    fn next_message(&mut self, now: Duration) -> Option<Waiting<A::Msg>> {
+        let Hand { shaper, queue, .. } = &mut self.hand;
+        let Some(shaper) = shaper.as_deref() else { return queue.pop_front() };
+        let is_ready =
+            |seat: &Seat<A>| seat.state.as_ref().is_none_or(|it| shaper.is_ready(seat.id, it));
+        loop {
+            for seat in &mut self.seats {
+                if seat.deferred.due().is_some_and(|due| due <= now || is_ready(seat)) {
+                    seat.deferred.release(queue);
+                }
+            }
+            let waiting = queue.pop_front()?;
+            let seat = &mut self.seats[waiting.place];
+            if shaper.defers(&waiting.msg) && !seat.deferred.is_open && !is_ready(seat) {
+                seat.deferred.push(waiting, now);
+            } else if !is_repeated(shaper, &waiting, queue) {
+                return Some(waiting);
+            }
+        }
     }
 
     /// Handles a message; whether its actor runs.
@@ -340,10 +364,12 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         }
     }
 
-    /// How long the loop may sleep: until the next deadline, or until saves have waited enough.
+    /// How long the loop may sleep: until the next deadline, or until saves or deferred messages
+    /// have waited enough.
     fn patience(&self) -> Option<Duration> {
         let saves = (!self.hand.saves.is_empty()).then(|| self.hand.since + LAZY);
-        let next = self.seats.iter().filter_map(|seat| seat.deadlines.next()).chain(saves).min()?;
+        let due = self.seats.iter().flat_map(|seat| [seat.deadlines.next(), seat.deferred.due()]);
+        let next = due.flatten().chain(saves).min()?;
         Some(next.saturating_sub(self.clock.now()).min(LONGEST_SLEEP))
     }
 
