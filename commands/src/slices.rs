@@ -14,6 +14,12 @@ use std::ops::Bound;
 /// The work after which a slice ends.
 const SLICE_WORK: usize = 8_000;
 
+/// The same for due keys, about a hundred of them: other clients' writes wait behind each slice.
+const GENTLE_WORK: usize = SLICE_WORK / 8;
+
+/// Keys that have been due for so many milliseconds show that gentle slices do not keep up.
+const OVERDUE: i64 = 20_000;
+
 /// Where a slice ends, in the buffer's counts.
 struct Slice {
     work: usize,
@@ -141,11 +147,16 @@ pub(crate) fn sweep(context: &mut Context) -> Result {
 /// Says whether more keys may be due.
 fn delete_due_keys(context: &mut Context) -> Result<bool> {
     let Some(now @ 0..) = context.clock() else { return Ok(false) };
-    let slice = Slice::start(context, SLICE_WORK);
+    let mut slice = Slice::start(context, GENTLE_WORK);
+    let full = Slice::start(context, SLICE_WORK);
+    let overdue = deadline_row((now - OVERDUE).max(0), &[]);
     let (from, to) = (Bytes::from([DEADLINE]), Bytes::from(deadline_row(now, &[])));
     let mut due =
         Cursor::new(Table::Parts, Bound::Included(from), Bound::Excluded(to), Order::Ascending);
     while let Some((entry, _)) = due.next(&mut context.buffer)? {
+        if *entry < *overdue {
+            slice.work = full.work;
+        }
         if slice.is_full(context) {
             return Ok(true);
         }

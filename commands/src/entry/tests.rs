@@ -111,6 +111,21 @@ fn sweeps_delete_due_keys_in_slices_and_spare_renewed_ones() {
 }
 
 #[test]
+fn sweeps_take_larger_slices_once_they_lag() {
+    let mut store = Store::new();
+    fill(&mut store, 0..2000, "PX 10");
+    let mut swept_after = |millis| {
+        let before = store.rows.keys();
+        store.advance(millis);
+        store.execute(RunWriter::sweep);
+        before - store.rows.keys()
+    };
+    let (gentle, still, full) = (swept_after(11), swept_after(19_000), swept_after(1000));
+    assert!((30..150).contains(&gentle) && still == gentle, "{gentle}, {still}");
+    assert!(full > 6 * gentle, "{full}");
+}
+
+#[test]
 fn listings_and_flushes_go_through_both_tables_of_one_database() {
     let (mut store, long) = (Store::new(), "k".repeat(KEY_BYTES));
     fill(&mut store, 0..1500, "");
