@@ -26,8 +26,8 @@ const ROUND: Duration = Duration::from_secs(1);
 
 /// A round lasts at least so many times the processor time of its read, up to [`LONGEST`]. A range
 /// costs most to read where much is being written, and clients need the processor most then.
-const THRIFT: u32 = 500;
-const LONGEST: Duration = Duration::from_secs(8);
+const THRIFT: u32 = 2000;
+const LONGEST: Duration = Duration::from_secs(10);
 
 /// After how many rounds of agreement about its range a dispute is over. One would not do: a write
 /// may hide the bucket that differs.
