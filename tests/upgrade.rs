@@ -139,6 +139,16 @@ fn a_chain_of_format_3_opens_whole() {
     opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, 3));
 }
 
+/// So the test above also opens operations of a release that knew no batches.
+#[test]
+fn the_chain_of_format_3_has_entries_in_doubt() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack(&archive(Protocol::Chain, 3), dir.path());
+    let head = dir.path().join("node-1");
+    let said = run(&["export", "-", "--store", head.to_str().unwrap()]).stderr;
+    assert!(String::from_utf8_lossy(&said).contains("in flight are included (3)"));
+}
+
 #[test]
 fn a_ring_of_format_3_opens_whole() {
     opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, 3));
