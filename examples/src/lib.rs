@@ -152,6 +152,19 @@ impl Cluster {
         Ok(kill_process(process, Signal::KILL)?)
     }
 
+    /// Sends SIGTERM to a node, and waits for its end.
+    ///
+    /// # Errors
+    /// When it does not run.
+    pub fn terminate(&mut self, node: usize) -> io::Result<()> {
+        let process = self.nodes.pid(id(node)).ok_or(io::ErrorKind::NotFound)?;
+        kill_process(process, Signal::TERM)?;
+        while !self.nodes.has_ended(id(node)) {
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        Ok(())
+    }
+
     /// Starts a node again that was killed, and waits until it serves. Returns what it has logged
     /// until then.
     ///

@@ -6,6 +6,7 @@ mod grow;
 mod heal;
 mod million;
 mod restart;
+mod rolling;
 mod speed;
 mod store;
 mod writes;
@@ -17,6 +18,7 @@ cargo xtask measure failover [ROUNDS] [redis-benchmark]   the pause when a chain
 cargo xtask measure grow [KEYS]                           adding a node to a chain under load
 cargo xtask measure heal [KEYS] [one|two]                 a ring that restores its copies
 cargo xtask measure restart [KEYS] [ROUNDS]               starting a killed node again
+cargo xtask measure rolling [ROUNDS] [chain|ring]         the pause in a rolling restart
 cargo xtask measure million [KEYS] [PORT...]              the memory of a running cluster
 cargo xtask measure gossip [NODES...] [seed=|loss=|kills=|seconds=N]
                                                           the failure detector, simulated
@@ -35,6 +37,7 @@ pub fn command(arguments: &[String]) -> Anything<()> {
         "heal" => heal::run(arguments),
         "million" => million::run(arguments),
         "restart" => restart::run(arguments),
+        "rolling" => rolling::run(arguments),
         "speed" => speed::run(arguments),
         "store" => store::run(arguments),
         "writes" => writes::run(arguments),
