@@ -18,6 +18,7 @@
 //! | `protocol` | the types and pure functions that a node needs of a protocol |
 //! | [`shard`] | which chain a key belongs to |
 //! | `session` | carries a client's operation to a gateway, and its outcome back |
+//! | `shaper` | which messages are dropped or delayed on purpose |
 //! | `board` | the status that each actor publishes after its steps |
 //! | `operate` | answers operators' commands, and listings of keys |
 //! | `chain`, `ring` | each protocol's implementation of `protocol`, `board` and `operate` |
@@ -40,6 +41,7 @@ mod protocol;
 mod ring;
 mod service;
 mod session;
+mod shaper;
 pub mod shard;
 pub mod stores;
 mod terms;
@@ -62,10 +64,10 @@ use chainring_runtime::trace::TraceFile;
 use chainring_runtime::transport::{
     AddressBook, Endpoint, Key, Post, Transport, TransportConfig, TransportCounters, TransportError,
 };
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join};
 use loops::Loops;
 use operate::{Access, AuditLink, Context, Operate, greeting, watch_contact, watch_disks};
-use operate::{Clocks, hear_clocks, watch_clocks};
+use operate::{Clocks, Stopping, hear_clocks, watch_clocks};
 #[cfg(feature = "mutants")]
 pub use protocol::lack;
 use protocol::{ActorConfig, Protocol, Role, actors_with};
@@ -73,6 +75,7 @@ use ring::RingProtocol;
 use serde::Serialize;
 use service::Front;
 use session::door::{Courier, Door};
+use shaper::{Heartbeats, NodeShaper};
 use stateright::actor::Id;
 use std::future::Future;
 use std::io;
@@ -202,8 +205,9 @@ struct Running<P: Operate> {
     /// The ways in to the actors.
     inboxes: Vec<(Id, Inbox<P::Msg>)>,
     coordinator: Option<Id>,
+    context: Arc<Context<P>>,
+    stopping: Stopping,
     farewell: witness::Farewell,
-    transport: Arc<OnceLock<Transport>>,
     server: Option<Server<Front<P>>>,
     loops: Loops,
     /// Tasks beside the actors; they end with the node.
@@ -277,8 +281,8 @@ impl Node {
     /// What the node's transport has done and lost.
     pub fn transport(&self) -> TransportCounters {
         let transport = match &self.0 {
-            Kind::Chain(running) => running.transport.get(),
-            Kind::Ring(running) => running.transport.get(),
+            Kind::Chain(running) => running.context.transport.get(),
+            Kind::Ring(running) => running.context.transport.get(),
         };
         transport.map(Transport::counters).unwrap_or_default()
     }
@@ -287,8 +291,9 @@ impl Node {
     /// with everything committed that they have computed. If an actor ends by itself, all
     /// connections are closed at once, and the node ends.
     ///
-    /// The coordinator stops at once. Otherwise, if all nodes are shut down together, the slower
-    /// ones would remove those that have ended from the view, and these would have to join anew.
+    /// A member of a chain that stops alone leaves the chain first, which takes about as long as a
+    /// lease. If another node stops too, the coordinator stops at once. Otherwise the slower nodes
+    /// would remove those that have ended from the view, and these would have to join anew.
     ///
     /// # Errors
     /// When an actor ended by itself: why.
@@ -339,7 +344,9 @@ impl<P: Operate> Running<P> {
 
         let roster = Arc::new(RwLock::new(cluster.clone()));
         let board = Board::of(&configs, &roster);
+        let heartbeats = Heartbeats::new();
         let driver = driver::<P>(configs, disks, &board, trace);
+        let driver = driver.shaped(NodeShaper::<P>::new(heartbeats.clone()));
         #[cfg(feature = "mutants")]
         let (is_led, driver) = match options.lead {
             Some(Leader(make)) => (true, driver.led(make())),
@@ -353,6 +360,7 @@ impl<P: Operate> Running<P> {
         let routes = routes(node, &inboxes, &doors);
         let (auditor, heard) = mpsc::channel(AUDIT_QUEUE);
         let (listener, clocks) = hear_clocks(witness.listener(auditor));
+        let (listener, stopping) = Stopping::hear(heartbeats, listener);
         let routes = routes.beside(node.witness(), listener);
         // Actors that are led must not lose a message.
         let routes = Arc::new(if is_led { routes } else { routes.filter(witness.filter()) });
@@ -407,18 +415,26 @@ impl<P: Operate> Running<P> {
         actors.spawn(audit(Arc::clone(&context), &inboxes, heard));
         let (coordinator, server, resp) = (node.coordinator(), None, node.resp);
         let loops = Loops::start(cluster.loops).map_err(NodeError::Loops)?;
-        Running { actors, inboxes, coordinator, farewell, transport, server, loops, beside, resp }
-            .open(Front::of(Arc::clone(&context), chains), &context, terms)
-            .await
+        let front = Front::of(Arc::clone(&context), chains);
+        Running {
+            actors,
+            inboxes,
+            coordinator,
+            context,
+            stopping,
+            farewell,
+            server,
+            loops,
+            beside,
+            resp,
+        }
+        .open(front, terms)
+        .await
     }
 
     /// Waits until the actors have started, and opens the front door.
-    async fn open(
-        mut self,
-        front: Front<P>,
-        context: &Context<P>,
-        terms: Terms,
-    ) -> Result<Self, NodeError> {
+    async fn open(mut self, front: Front<P>, terms: Terms) -> Result<Self, NodeError> {
+        let context = &self.context;
         let opened = async {
             for door in &context.doors {
                 door.opened().await;
@@ -442,14 +458,18 @@ impl<P: Operate> Running<P> {
     async fn serve(mut self, shutdown: impl Future<Output = ()>) -> Result<(), NodeError> {
         if let Some(server) = self.server.take() {
             let coordinator = self.inboxes.iter().find(|(id, _)| Some(*id) == self.coordinator);
-            let until = async move {
+            let (stop, stopped) = oneshot::channel::<()>();
+            let serves = server.serve(async { stopped.await.unwrap_or_default() });
+            let hands_over = async {
                 shutdown.await;
+                drop(stop);
+                self.stopping.hand_over(&self.context).await;
                 if let Some((_, coordinator)) = coordinator {
                     coordinator.stop();
                 }
             };
             tokio::select! {
-                () = server.serve(until) => {}
+                _ = join(serves, hands_over) => {}
                 failed = ended(&mut self.actors) => {
                     // The server is gone, and each connection with it: a client that waited would
                     // wait in vain.

@@ -284,7 +284,7 @@ fn the_parts_of_a_node_import_downward_only() {
         &["node"],
         &[
             &["protocol", "shard"],
-            &["session"],
+            &["session", "shaper"],
             &["board"],
             &["operate"],
             &["chain", "ring"],

@@ -19,6 +19,7 @@ mod explore;
 mod exports;
 mod files;
 mod guard;
+mod handover;
 mod harness;
 mod hash_tags;
 mod interface;

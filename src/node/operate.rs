@@ -11,6 +11,7 @@ mod context;
 mod health;
 mod links;
 mod room;
+mod stopping;
 
 pub(crate) use access::{Access, Unapplied};
 pub(crate) use clocks::{Clocks, hear_clocks, watch_clocks};
@@ -18,8 +19,10 @@ pub(crate) use contact::watch_contact;
 pub(crate) use context::{Context, yes_or_no};
 pub(crate) use links::{Notes, greeting};
 pub(crate) use room::watch_disks;
+pub(crate) use stopping::Stopping;
 
 use crate::node::board::Observe;
+use crate::node::shaper::Heartbeats;
 use crate::resp::{Chains, Lines, Order, Position, ScanPage};
 use crate::status::NodeHealth;
 use chainring_runtime::driver::Inbox;
@@ -80,6 +83,14 @@ pub(crate) trait Operate: Observe {
     ) -> impl Future<Output = u32> + Send + 'static {
         drop((node, link));
         std::future::pending()
+    }
+
+    /// Lets the other nodes take over from this one, which is about to stop alone.
+    fn hand_over(
+        _node: &Context<Self>,
+        _heartbeats: &Heartbeats,
+    ) -> impl Future<Output = ()> + Send {
+        async {}
     }
 
     /// The protocol's work beside its actors, for as long as the node runs.

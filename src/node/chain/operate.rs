@@ -4,6 +4,7 @@ mod aloud;
 mod audit;
 mod chains;
 mod digests;
+mod handover;
 mod reform;
 mod status;
 
@@ -11,6 +12,7 @@ use crate::node::chain::ChainProtocol;
 use crate::node::operate::{AuditLink, Context, Operate};
 use crate::node::protocol::Role;
 use crate::node::session::door::Enquiry;
+use crate::node::shaper::Heartbeats;
 use crate::resp::{Chains, Lines, Order, Position, ScanPage};
 use crate::status::NodeHealth;
 use chainring_model::chain::msg::Scan;
@@ -63,6 +65,10 @@ impl Operate for ChainProtocol {
             Order::Reform(epoch, named) => reform::order(node, epoch, &named),
             Order::BeginAnew(epoch) => reform::begin_anew(node, epoch),
         }
+    }
+
+    async fn hand_over(node: &Context<Self>, heartbeats: &Heartbeats) {
+        handover::run(node, heartbeats).await;
     }
 
     fn info(node: &Context<Self>) -> Lines {

@@ -1,9 +1,10 @@
-//! Where values are in a chain's messages and rows, and how to probe one of its nodes.
+//! Where values are in a chain's messages and rows, how to probe one of its nodes, and how its
+//! traffic is shaped.
 
 use super::ChainProtocol;
 use crate::config::NodeConfig;
 use crate::node::protocol::{StoreOf, Traffic};
-use chainring_model::chain::{self, ChainState};
+use chainring_model::chain::{self, ChainState, Reads, ReplicaState, Report};
 use chainring_model::coordinator::{self, msg::Ask};
 use chainring_model::kv::{Key, Table};
 use stateright::actor::Id;
@@ -45,5 +46,60 @@ impl Traffic for ChainProtocol {
     /// A coordinator tells its view to whoever knows an older one.
     fn probe(node: &NodeConfig, _: u64) -> Option<(Id, chain::Msg)> {
         Some((node.coordinator()?, chain::Msg::Views(coordinator::Msg::Ask(Ask { epoch: 0 }))))
+    }
+
+    fn is_heartbeat(msg: &chain::Msg) -> bool {
+        use coordinator::Msg::{Heartbeat, Report as Reported};
+        matches!(msg, chain::Msg::Views(Heartbeat(_) | Reported(Report::Join)))
+    }
+
+    /// A learner asks again every 50 ms, and a busy tail may need longer for each answer.
+    fn repeats(earlier: &chain::Msg, later: &chain::Msg) -> bool {
+        use chain::Msg::{Caught, Fetch};
+        match (earlier, later) {
+            (Fetch(old), Fetch(new)) => old.since == new.since && old.after <= new.after,
+            (Caught(old), Caught(new)) => {
+                old.since == new.since && old.upto <= new.upto && old.done <= new.done
+            }
+            _ => false,
+        }
+    }
+
+    fn defers(msg: &chain::Msg) -> bool {
+        matches!(msg, chain::Msg::Request(it) if it.op.is_read() && it.reads != Reads::Eventual)
+    }
+
+    /// For a moment after a change of view, a new member has no lease and a new tail is in doubt.
+    /// It would ignore a read, and the gateway asks again only after 200 ms.
+    fn is_ready(id: Id, state: &Self::State) -> bool {
+        let ChainState::Replica(replica) = state else { return true };
+        let ReplicaState { view, lease, committed, doubt, .. } = replica;
+        let lacks_lease = !lease.is_live() && !view.coordinators.is_empty();
+        let doubts = committed < doubt && view.tail() == Some(id);
+        !(lacks_lease && view.chain.contains(&id) || doubts)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use chainring_model::chain::msg::{Caught, Fetch};
+
+    #[test]
+    fn only_a_request_of_the_same_transfer_that_is_as_far_replaces_another() {
+        let caught = |since, upto, done| chain::Msg::Caught(Caught { since, upto, done });
+        let fetch = |since, after| chain::Msg::Fetch(Fetch { since, after });
+        let key = || Some(chain::Key::Data("k".into()));
+        for (earlier, later) in [
+            (caught(3, 7, true), caught(3, 8, true)),
+            (caught(3, 7, false), caught(3, 7, true)),
+            (fetch(3, None), fetch(3, key())),
+        ] {
+            assert!(ChainProtocol::repeats(&earlier, &earlier));
+            assert!(ChainProtocol::repeats(&earlier, &later));
+            assert!(!ChainProtocol::repeats(&later, &earlier));
+            assert!(!ChainProtocol::repeats(&earlier, &caught(4, 9, true)));
+            assert!(!ChainProtocol::repeats(&earlier, &fetch(4, key())));
+        }
     }
 }

@@ -1,5 +1,5 @@
 //! What a node has to know of a protocol to look after its clients: where values travel and lie,
-//! and how to ask other nodes for a sign of life.
+//! how to ask other nodes for a sign of life, and which messages may be dropped or delayed.
 
 use super::{Protocol, StoreOf};
 use crate::config::NodeConfig;
@@ -26,4 +26,24 @@ pub(crate) trait Traffic: Protocol {
     /// A question that changes nothing, and which actor of a node answers it in a few bytes.
     /// The asker knows the view of this epoch.
     fn probe(node: &NodeConfig, epoch: u64) -> Option<(Id, Self::Msg)>;
+
+    /// Whether a replica says with this message that it is, or wants to be, in the view.
+    fn is_heartbeat(_msg: &Self::Msg) -> bool {
+        false
+    }
+
+    /// See [`Shaper::repeats`](chainring_runtime::driver::Shaper::repeats).
+    fn repeats(_earlier: &Self::Msg, _later: &Self::Msg) -> bool {
+        false
+    }
+
+    /// See [`Shaper::defers`](chainring_runtime::driver::Shaper::defers).
+    fn defers(_msg: &Self::Msg) -> bool {
+        false
+    }
+
+    /// See [`Shaper::is_ready`](chainring_runtime::driver::Shaper::is_ready).
+    fn is_ready(_id: Id, _state: &Self::State) -> bool {
+        true
+    }
 }

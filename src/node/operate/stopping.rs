@@ -1,0 +1,80 @@
+//! Whether a node stops alone, as in a rolling restart, or together with others.
+//!
+//! One that stops alone hands its work over first. Nodes that stop together must not: they would
+//! remove each other from the view, and have to join again. So a node that stops says so to all
+//! others, again and again.
+
+use super::{Context, Operate};
+use crate::config::NodeConfig;
+use crate::node::shaper::Heartbeats;
+use chainring_runtime::codec;
+use chainring_runtime::driver::Outbox;
+use stateright::actor::Id;
+use std::convert::Infallible;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+
+/// How often a node says that it stops.
+const AGAIN: Duration = Duration::from_millis(20);
+
+/// Signals that are at most this far apart stop nodes together.
+const TOGETHER: Duration = Duration::from_millis(100);
+
+/// The whole message. It goes to the address of a node's witness, as those of the audit and the
+/// clocks do, and no message of theirs begins so.
+const TAG: u8 = 220;
+
+/// What a node needs when it stops.
+pub(crate) struct Stopping {
+    heartbeats: Heartbeats,
+    /// When another node last said that it stops.
+    heard: watch::Receiver<Option<Instant>>,
+}
+
+impl Stopping {
+    /// Takes the messages of stopping nodes out of what comes for the node's witness.
+    pub fn hear(
+        heartbeats: Heartbeats,
+        others: impl Fn(Id, &[u8]) + Send + Sync,
+    ) -> (impl Fn(Id, &[u8]) + Send + Sync, Self) {
+        let (tell, heard) = watch::channel(None);
+        let listener = move |src, bytes: &[u8]| match codec::decode_message(bytes) {
+            Ok((TAG, _)) => _ = tell.send_replace(Some(Instant::now())),
+            _ => others(src, bytes),
+        };
+        (listener, Stopping { heartbeats, heard })
+    }
+
+    /// Hands over, unless or until another node stops too.
+    pub async fn hand_over<P: Operate>(&mut self, node: &Context<P>) {
+        let Stopping { heartbeats, heard } = self;
+        let alone = async {
+            sleep(TOGETHER).await;
+            P::hand_over(node, heartbeats).await;
+        };
+        let is_recent = |at: &Option<Instant>| at.is_some_and(|at| at.elapsed() <= TOGETHER);
+        tokio::select! {
+            biased;
+            never = announce(node) => match never {},
+            _ = heard.wait_for(is_recent) => {}
+            () = alone => {}
+        }
+    }
+}
+
+/// Tells the other nodes of its chain that this one stops.
+async fn announce<P: Operate>(node: &Context<P>) -> Infallible {
+    let is_other = |other: &&NodeConfig| other.id != node.node.id;
+    let others: Vec<_> = node.with_roster(|cluster| {
+        cluster.nodes_of(node.node.chain).filter(is_other).map(NodeConfig::witness).collect()
+    });
+    loop {
+        if let Some(transport) = node.transport.get() {
+            let mut post = transport.post();
+            others.iter().for_each(|other| post.send(node.node.witness(), *other, TAG));
+            post.flush();
+        }
+        sleep(AGAIN).await;
+    }
+}

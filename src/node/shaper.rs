@@ -1,0 +1,70 @@
+//! Which messages of a node's actors are dropped or delayed on purpose.
+
+use super::protocol::Traffic;
+use chainring_runtime::driver::Shaper;
+use stateright::actor::Id;
+use std::marker::PhantomData;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use tokio::time::Instant;
+
+/// Lets a replica's heartbeats and requests to join pass, until its node hands over.
+#[derive(Clone)]
+pub(crate) struct Heartbeats(Arc<Mutex<Sent>>);
+
+struct Sent {
+    last: Instant,
+    is_muted: bool,
+}
+
+impl Heartbeats {
+    pub fn new() -> Self {
+        Heartbeats(Arc::new(Mutex::new(Sent { last: Instant::now(), is_muted: false })))
+    }
+
+    /// Lets no more of them pass. Returns when the last one did.
+    pub fn mute(&self) -> Instant {
+        let mut sent = self.sent();
+        sent.is_muted = true;
+        sent.last
+    }
+
+    fn passes(&self) -> bool {
+        let mut sent = self.sent();
+        if !sent.is_muted {
+            sent.last = Instant::now();
+        }
+        !sent.is_muted
+    }
+
+    fn sent(&self) -> MutexGuard<'_, Sent> {
+        // Each change is one assignment.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The shaper of a node that runs a protocol.
+pub(crate) struct NodeShaper<P>(Heartbeats, PhantomData<P>);
+
+impl<P> NodeShaper<P> {
+    pub fn new(heartbeats: Heartbeats) -> Self {
+        NodeShaper(heartbeats, PhantomData)
+    }
+}
+
+impl<P: Traffic> Shaper<P::Actor> for NodeShaper<P> {
+    fn drops(&self, _: Id, msg: &P::Msg) -> bool {
+        P::is_heartbeat(msg) && !self.0.passes()
+    }
+
+    fn repeats(&self, earlier: &P::Msg, later: &P::Msg) -> bool {
+        P::repeats(earlier, later)
+    }
+
+    fn defers(&self, msg: &P::Msg) -> bool {
+        P::defers(msg)
+    }
+
+    fn is_ready(&self, id: Id, state: &P::State) -> bool {
+        P::is_ready(id, state)
+    }
+}
