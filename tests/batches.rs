@@ -1,7 +1,8 @@
 //! Commands that a chain executes in batches, through real nodes. What each command means is
 //! compared with Redis in the crate `chainring-commands`; here is what the node adds to that.
 
-mod client;
+pub mod client;
+mod needs;
 mod waiting;
 
 use crate::harness::keys::{PASSWORD, user};
@@ -73,11 +74,50 @@ fn transactions_are_watched_across_nodes() {
     one.is("WATCH absent", "OK");
     other.is("SET absent 1; DEL absent", "OK; 1");
     one.is("MULTI; INCR k; EXEC; MULTI; INCR k; EXEC", "OK; QUEUED; nil; OK; QUEUED; [3]");
-    let replies = one.ask("MULTI; INCR k; FLUSHALL; INCR k; EXEC; GET k");
+    let replies = one.ask("MULTI; INCR k; HELLO; INCR k; EXEC; GET k");
     assert!(replies.contains("-EXECABORT") && replies.ends_with("; 3"), "{replies}");
     one.ask("MULTI; SELECT 2; SET k two; CLIENT GETNAME");
     one.is("EXEC; GET k; DBSIZE; KEYS *; FLUSHDB; DBSIZE", "[OK OK nil]; two; 1; [k]; OK; 0");
     other.is("GET k", "3");
+}
+
+#[test]
+fn databases_are_flushed_in_a_transaction_and_swapped_by_administrators() {
+    let cluster = Cluster::start(1);
+    let (mut client, mut waiter) = (Client::of(&cluster, 0), Client::of(&cluster, 0));
+    client.is("SET old 1; MULTI; FLUSHALL; RPUSH new a b", "OK; OK; QUEUED; QUEUED");
+    client.is("EXEC; KEYS *", "[OK 2]; [new]");
+    waiter.is("SELECT 1", "OK");
+    waiter.send("BLPOP new 0");
+    client.is("WATCH new; SWAPDB 0 1; MULTI; DBSIZE; EXEC", "OK; OK; OK; QUEUED; nil");
+    waiter.hears("[new a]");
+
+    user(&cluster.file(), "app", &["--may", "read,write"]);
+    eventually("the user is there", || {
+        client = Client::of(&cluster, 0);
+        let login = format!("AUTH app {}", PASSWORD.replace(' ', "~"));
+        client.try_ask(&login).is_some_and(|reply| reply == "OK")
+    });
+    for line in ["SWAPDB 0 1", "MULTI; FLUSHALL; EXEC", "EVAL redis.call('FLUSHALL') 0"] {
+        assert!(client.ask(line).contains("has no permissions to run"), "{line}");
+    }
+    assert!(client.ask("CONFIG SET maxmemory 1").starts_with("-NOPERM"));
+    client.is("SELECT 1; LLEN new", "OK; 1");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_node_above_maxmemory_refuses_what_adds_data() {
+    let cluster = Cluster::start(1);
+    let (mut client, mut operator) = (Client::of(&cluster, 0), Client::of(&cluster, 0));
+    client.is("SET k 1; MULTI; DEL k; SET other 1", "OK; OK; QUEUED; QUEUED");
+    operator.is("CONFIG SET maxmemory 1kb; CONFIG GET maxmemory", "OK; [maxmemory 1024]");
+    assert!(client.ask("EXEC").starts_with("-EXECABORT Transaction discarded because of: OOM"));
+    for line in ["INCR k", "EVAL return(redis.call('INCR','k')) 0"] {
+        assert!(client.ask(line).starts_with("-OOM command not allowed when used memory"));
+    }
+    client.is("GET k; DEL k", "1; 1");
+    operator.is("CONFIG SET maxmemory 100gb; SET k 2", "OK; OK");
 }
 
 #[test]

@@ -8,7 +8,10 @@
 
 use crate::clients::installs;
 use crate::harness::{Cluster, answer, chainring, has_tool, output};
+use chainring::local::links::Links;
 use std::fs;
+use std::io::{BufRead, BufReader};
+use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
@@ -77,11 +80,36 @@ fn all_pass(scripts: &[&str], packages: &Path) {
     }
 }
 
+/// Follows the lines `cut N` and `mend N`, which are about all links of a node.
+fn cut_as_told(links: &Links, orders: TcpStream) {
+    for line in BufReader::new(orders).lines().map_while(Result::ok) {
+        let (verb, node) = line.split_once(' ').expect("a verb and a node");
+        let change = if verb == "cut" { Links::cut } else { Links::mend };
+        let node = node.parse().expect("a number");
+        for other in 1..=3 {
+            change(links, node, other);
+            change(links, other, node);
+        }
+    }
+}
+
 fn loses_no_job(queue: &str, packages: &Path) {
     let cluster = patient_chain();
     let jobs = std::env::var("CHAINRING_JOBS").unwrap_or_else(|_| JOBS.to_string());
+    let layout = chainring::config::Cluster::read(&cluster.file()).expect("a file of ours");
+    let links = Links::new(1).expect("a thread");
+    links.lay(&layout).expect("free ports");
+    for node in 0..3 {
+        // `Links` writes only the layout, so the deadline is set again.
+        let own = links.file_of(node as u32 + 1, &layout).expect("links to all");
+        cluster.give_file(node, |_| own.replace("[timeouts]\n", "[timeouts]\ndeadline = 30000\n"));
+    }
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let port = listener.local_addr().expect("it listens").port().to_string();
+    std::thread::spawn(move || cut_as_told(&links, listener.accept().expect("the script").0));
     let mut faults = script("faults.py", packages);
     faults.arg(chainring().get_program()).arg(cluster.file()).arg(queue).arg(jobs);
+    faults.args(["--links", &port]);
     assert!(output(&mut faults).status.success(), "{queue} failed while nodes did");
 }
 

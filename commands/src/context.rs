@@ -4,6 +4,7 @@ use crate::args::shown;
 use crate::buffer::Buffer;
 use crate::error::{Error, Result, Wait};
 use crate::glob::Pattern;
+use crate::left_out;
 use crate::limits::VALUE_BYTES;
 use crate::message::{Message, MessageKind};
 use crate::reply::Reply;
@@ -172,7 +173,12 @@ impl<'a> Context<'a> {
         words: &[&[u8]],
     ) -> std::result::Result<&'static Spec, String> {
         const UNKNOWN: &str = "ERR Unknown Redis command called from script";
-        let spec = words.first().and_then(|name| lookup(name)).ok_or(UNKNOWN)?;
+        const NOT_ALLOWED: &str = "ERR This Redis command is not allowed from script";
+        let name = *words.first().ok_or(UNKNOWN)?;
+        let spec = lookup(name).ok_or_else(|| {
+            let other = if left_out::is_of_the_node(name) { NOT_ALLOWED } else { UNKNOWN };
+            left_out::refusal(name).unwrap_or_else(|| other.into())
+        })?;
         let spec = spec.resolve(words).map_err(|text| {
             let is_arity = text.starts_with("ERR wrong number");
             if is_arity {
@@ -182,11 +188,12 @@ impl<'a> Context<'a> {
             }
         })?;
         if spec.flags().any(|flag| flag == "noscript") {
-            return Err("ERR This Redis command is not allowed from script".into());
+            return Err(NOT_ALLOWED.into());
         }
         self.permit(spec, words).map_err(|why| format!("ERR ACL failure in script: {why}"))?;
         if let Some((placement, chain)) = self.header.home
             && (spec.keys(words).any(|place| placement.place(words[place]) != chain)
+                || spec.needs_admin()
                 || matches!(spec.name(), "keys" | "scan" | "dbsize" | "publish" | "spublish"))
         {
             return Err(
@@ -202,7 +209,9 @@ impl<'a> Context<'a> {
     /// Says why the user may not run a command, if that is so.
     pub fn permit(&mut self, spec: &Spec, words: &[&[u8]]) -> std::result::Result<(), String> {
         let rights = &self.header.rights;
-        if (spec.needs_read(words) && !rights.may_read) || (spec.needs_write() && !rights.may_write)
+        if (spec.needs_read(words) && !rights.may_read)
+            || (spec.needs_write() && !rights.may_write)
+            || (spec.needs_admin() && !(rights.is_admin && rights.patterns.is_none()))
         {
             let (user, name) = (rights.user, spec.name());
             return Err(format!("User {user} has no permissions to run the '{name}' command"));
@@ -221,8 +230,11 @@ impl<'a> Context<'a> {
     }
 
     fn invoke(&mut self, spec: &Spec, words: &[&[u8]], allow_oom: bool) -> Result {
-        if let Some(why) = self.header.full.filter(|_| spec.denies_oom() && !allow_oom) {
-            return Ok(Reply::Error(format!("OOM command not allowed while {why}").into()));
+        if spec.denies_oom()
+            && !allow_oom
+            && let Some(text) = self.header.out_of_space()
+        {
+            return Ok(Reply::Error(text.into()));
         }
         let result =
             self.undoing(|context| match words.iter().find(|word| word.len() > VALUE_BYTES) {

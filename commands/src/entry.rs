@@ -7,6 +7,7 @@ use crate::buffer::Buffer;
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::limits::{ENTRY_BYTES, ENTRY_TARGET_BYTES, ENTRY_TARGET_WORK, READ_REPLY_BYTES};
+use crate::message::encode_signal;
 use crate::reply::Reply;
 use crate::rows::{Bytes, Rows, Table};
 use crate::run::{Header, Item, Run};
@@ -178,6 +179,10 @@ fn perform(
         Item::Notifications(None) => notify::get(context)?,
         Item::Notifications(Some(letters)) => notify::set(context, letters)?,
         Item::Keyspace => slices::keyspace(context)?,
+        Item::Signal(content) => {
+            context.buffer.publish(encode_signal(content))?;
+            Reply::OK
+        }
     };
     put_reply(out, |out| reply.encode(context.resp3, out, limit));
     Ok(())

@@ -1,6 +1,18 @@
-//! Published messages.
+//! Published messages, and signals from one node to the others.
 
 use crate::codec::{Reader, put_bytes};
+
+/// The first byte of a signal. That of a message is 0 or 1.
+const SIGNAL: u8 = 2;
+
+/// The content of a [signal](crate::RunWriter::signal), if these bytes of an entry are one.
+pub fn decode_signal(bytes: &[u8]) -> Option<&[u8]> {
+    bytes.strip_prefix(&[SIGNAL])
+}
+
+pub(crate) fn encode_signal(content: &[u8]) -> Vec<u8> {
+    [&[SIGNAL], content].concat()
+}
 
 /// Which subscribers get a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

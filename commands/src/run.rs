@@ -14,6 +14,7 @@ const FLUSH: u8 = 5;
 const LIST: u8 = 6;
 const NOTIFICATIONS: u8 = 7;
 const KEYSPACE: u8 = 8;
+const SIGNAL: u8 = 9;
 
 /// Stands for the database in a flush of all of them.
 const ALL_DATABASES: u8 = 255;
@@ -31,6 +32,8 @@ pub struct Header<'a> {
     pub hides_due: bool,
     /// Why commands with the flag `denyoom` are refused: "OOM command not allowed while {full}".
     pub full: Option<&'a str>,
+    /// Whether the node uses more memory than its `maxmemory`, which refuses the same commands.
+    pub over_memory: bool,
     /// What scripts may do.
     pub rights: Rights<'a>,
     /// A number that differs from run to run. It seeds commands such as `SRANDMEMBER`.
@@ -38,6 +41,17 @@ pub struct Header<'a> {
     /// In a cluster of several chains: how keys are placed, and which chain this is.
     pub home: Option<(Placement, u32)>,
 }
+
+impl Header<'_> {
+    /// The text of the error reply to commands with the flag `denyoom`, if they are refused.
+    pub(crate) fn out_of_space(&self) -> Option<String> {
+        let disk = self.full.map(|why| format!("OOM command not allowed while {why}"));
+        disk.or_else(|| self.over_memory.then(|| OVER_MEMORY.into()))
+    }
+}
+
+/// The text of the error reply where [`Header::over_memory`] refuses a command.
+pub const OVER_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
 
 /// A user's rights. The default allows everything.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,13 +63,15 @@ pub struct Rights<'a> {
     pub may_read: bool,
     /// Whether the user may write.
     pub may_write: bool,
+    /// Whether the user is an administrator, which commands on whole databases need too.
+    pub is_admin: bool,
     /// Glob patterns of which each key must match one, or `None` for all keys.
     pub patterns: Option<Vec<&'a [u8]>>,
 }
 
 impl Default for Rights<'_> {
     fn default() -> Self {
-        Rights { user: "default", may_read: true, may_write: true, patterns: None }
+        Rights { user: "default", may_read: true, may_write: true, is_admin: true, patterns: None }
     }
 }
 
@@ -71,8 +87,10 @@ impl RunWriter {
     /// Starts a run without items.
     pub fn new(header: &Header) -> Self {
         let mut out = Vec::with_capacity(256);
-        let Header { now, resp3, hides_due, full, rights, seed, home } = header;
-        let flags = [now.is_some(), *resp3, *hides_due, rights.may_read, rights.may_write];
+        let Header { now, resp3, hides_due, full, over_memory, rights, seed, home } = header;
+        let Rights { may_read, may_write, is_admin, .. } = *rights;
+        let flags =
+            [now.is_some(), *resp3, *hides_due, may_read, may_write, is_admin, *over_memory];
         out.push(flags.iter().rev().fold(0, |bits, flag| bits << 1 | u8::from(*flag)));
         out.extend_from_slice(&now.unwrap_or(0).to_be_bytes());
         out.extend_from_slice(&seed.to_be_bytes());
@@ -183,6 +201,13 @@ impl RunWriter {
         self.0.push(KEYSPACE);
     }
 
+    /// Puts bytes among the entry's messages that are meant for the nodes and not for subscribers.
+    /// [`decode_signal`](crate::decode_signal) finds them. The reply is `OK`.
+    pub fn signal(&mut self, content: &[u8]) {
+        self.0.push(SIGNAL);
+        put_bytes(&mut self.0, content);
+    }
+
     /// The run so far.
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
@@ -212,6 +237,7 @@ pub(crate) enum Item<'a> {
     List { db: u8, after: Option<&'a [u8]>, count: u32, kind: Option<&'a [u8]> },
     Notifications(Option<&'a [u8]>),
     Keyspace,
+    Signal(&'a [u8]),
 }
 
 /// A decoded run.
@@ -247,6 +273,7 @@ impl<'a> Run<'a> {
             Item::List { .. } => b"SCAN".to_vec(),
             Item::Notifications(_) => b"CONFIG notify-keyspace-events".to_vec(),
             Item::Keyspace => b"INFO keyspace".to_vec(),
+            Item::Signal(_) => b"(signal to the nodes)".to_vec(),
         };
         items.iter().map(one).collect::<Vec<_>>().join(&b"; "[..])
     }
@@ -288,24 +315,35 @@ impl<'a> Run<'a> {
             },
             NOTIFICATIONS => Item::Notifications(reader.optional()?),
             KEYSPACE => Item::Keyspace,
+            SIGNAL => Item::Signal(reader.bytes()?),
             _ => return None,
         })
     }
 }
 
 fn header<'a>(reader: &mut Reader<'a>) -> Option<Header<'a>> {
-    let flags = reader.u8().filter(|flags| *flags < 32)?;
+    let flags = reader.u8().filter(|flags| *flags < 128)?;
     let flag = |bit: u8| flags >> bit & 1 == 1;
     let (now, seed) = (reader.i64()?, reader.u64()?);
     let full = reader.optional()?.map(str::from_utf8).transpose().ok()?;
     let user = str::from_utf8(reader.bytes()?).ok()?;
     let patterns = if reader.bool()? { Some(reader.list()?) } else { None };
-    let rights = Rights { user, may_read: flag(3), may_write: flag(4), patterns };
+    let rights =
+        Rights { user, may_read: flag(3), may_write: flag(4), is_admin: flag(5), patterns };
     let now = flag(0).then_some(now);
     let mut home = None;
     if reader.bool()? {
         let (chains, chain) = (reader.u32()?, reader.u32()?);
         home = Some((Placement { chains, hash_tags: reader.bool()? }, chain));
     }
-    Some(Header { now, resp3: flag(1), hides_due: flag(2), full, rights, seed, home })
+    Some(Header {
+        now,
+        resp3: flag(1),
+        hides_due: flag(2),
+        full,
+        over_memory: flag(6),
+        rights,
+        seed,
+        home,
+    })
 }

@@ -159,8 +159,8 @@ fn caller(context: &Context, flags: Option<Flags>, read_only: bool) -> Result<Ca
             let text = "ERR Can not execute a script with write flag using *_ro command.";
             return Err(Error::fixed(text));
         }
-        if let Some(why) = context.header.full.filter(|_| !allow_oom) {
-            return Err(Error::new(format!("OOM command not allowed while {why}")));
+        if let Some(text) = context.header.out_of_space().filter(|_| !allow_oom) {
+            return Err(Error::new(text));
         }
     }
     Ok(Caller { db: context.db, resp3: false, read_only: read_only || no_writes, allow_oom })

@@ -2,12 +2,14 @@
 
 use crate::args::{database, integer, integer_in, positive, timeout_ms};
 use crate::context::Context;
+use crate::databases::{flush, swap};
 use crate::error::{Error, Result};
 use crate::message::MessageKind;
 use crate::reply::Reply;
 use crate::spec::Spec;
 
 const PUBLISH: &str = "pubsub loading stale fast";
+const FLUSH: &str = "In a transaction or a script, it must fit the limits of one command.";
 
 pub(crate) static COMMANDS: &[Spec] = &[
     Spec::new("connection", "ping", -1, "fast", ping).no_keys().doc(
@@ -30,14 +32,22 @@ pub(crate) static COMMANDS: &[Spec] = &[
     Spec::new("server", "dbsize", 1, "readonly fast", |it, _| it.size(it.db).map(Reply::count))
         .no_keys()
         .doc("1.0.0", "", "Returns the number of keys in the selected database."),
-    Spec::new("server", "flushdb", -1, "write", flush)
+    Spec::new("server", "flushdb", -1, "write", |it, words| flush(it, Some(it.db), words))
         .no_keys()
         .doc("1.0.0", "[ASYNC|SYNC]", "Deletes all keys of the selected database.")
-        .differing("It is not atomic, so transactions and scripts cannot use it."),
-    Spec::new("server", "flushall", -1, "write", flush)
+        .differing(FLUSH),
+    Spec::new("server", "flushall", -1, "write", |it, words| flush(it, None, words))
         .no_keys()
         .doc("1.0.0", "[ASYNC|SYNC]", "Deletes all keys of all databases.")
-        .differing("It is not atomic, so transactions and scripts cannot use it."),
+        .differing(FLUSH),
+    Spec::new("server", "swapdb", 3, "write fast", swap)
+        .no_keys()
+        .also_reads()
+        .doc("4.0.0", "index1 index2", "Exchanges the keys of two databases.")
+        .differing(
+            "It moves each key, so the two databases may have at most 4,000 keys together, and \
+             6 MiB of names and strings. It needs a cluster of one chain.",
+        ),
     Spec::new("generic", "wait", 3, "", wait).no_keys().doc(
         "3.0.0",
         "numreplicas timeout",
@@ -76,13 +86,6 @@ fn select(context: &mut Context, words: &[&[u8]]) -> Result {
 fn time(context: &mut Context, _: &[&[u8]]) -> Result {
     let now = context.now()?;
     Ok(Reply::Array([now / 1000, now % 1000 * 1000].map(|it| Reply::text(it.to_string())).into()))
-}
-
-fn flush(_: &mut Context, _: &[&[u8]]) -> Result {
-    Err(Error::fixed(
-        "ERR FLUSHDB and FLUSHALL are not atomic, so a transaction or a script cannot use them; \
-         send the command by itself",
-    ))
 }
 
 fn wait(context: &mut Context, words: &[&[u8]]) -> Result {

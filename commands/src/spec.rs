@@ -165,6 +165,12 @@ impl Spec {
         self.bits & WRITE != 0 || self.group == "pubsub"
     }
 
+    /// Whether the command changes whole databases. It then needs an administrator who may use
+    /// every key.
+    pub fn needs_admin(&self) -> bool {
+        self.bits & WRITE != 0 && self.group == "server"
+    }
+
     /// The group in Redis's `COMMAND DOCS`, such as `sorted-set`.
     pub fn group(&self) -> &'static str {
         self.group

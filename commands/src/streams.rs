@@ -49,18 +49,19 @@ use stream::Stream;
 
 const GROUP: &str = "stream";
 
-const EXACT_TRIM: &str = "`~` trims exactly, but at most 10,000 entries at a time.";
+const TRIM: &str =
+    "`~` trims blocks of 100 entries whatever their size, and at most 10,000 entries at a time.";
 const PAGED: &str = "One call returns at most 10,000 entries or 3 MiB, and at least one entry.";
 const PAGED_AND_IDLE: &str = "One call returns at most 10,000 entries or 3 MiB, and at least one \
                               entry. Waiting does not reset a consumer's idle time.";
 
 pub(crate) static COMMANDS: &[Spec] = &[
-    Spec::new(GROUP, "xadd", -5, "write denyoom fast", entries::xadd).differing(EXACT_TRIM).doc(
+    Spec::new(GROUP, "xadd", -5, "write denyoom fast", entries::xadd).differing(TRIM).doc(
         "5.0.0",
         "key [NOMKSTREAM] [MAXLEN|MINID [=|~] threshold [LIMIT count]] *|id field value ...",
         "Appends an entry.",
     ),
-    Spec::new(GROUP, "xtrim", -4, "write", entries::xtrim).differing(EXACT_TRIM).doc(
+    Spec::new(GROUP, "xtrim", -4, "write", entries::xtrim).differing(TRIM).doc(
         "5.0.0",
         "key MAXLEN|MINID [=|~] threshold [LIMIT count]",
         "Removes the oldest entries.",

@@ -4,16 +4,20 @@
 //! runs of all connections into batches. What the node's replica commits comes back as [`Events`],
 //! which wake blocked clients and reach subscribers.
 
+mod census;
+mod memory;
 mod scripts;
 mod subscribers;
 mod waiters;
 
+pub(super) use memory::{MemoryLimit, OVER_MEMORY};
 pub(super) use scripts::Scripts;
 pub(super) use subscribers::{Listener, Topic};
-pub(super) use waiters::Waiter;
+pub(super) use waiters::{Moves, Purpose, Unblock, Waiter};
 
 use super::users::User;
-use chainring_commands::{Answer, Answers, Header, Message, Placement, RunWriter};
+use census::Census;
+use chainring_commands::{Answer, Answers, Header, Message, Placement, RunWriter, decode_signal};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Effects, Table, Value};
 use std::fmt;
@@ -31,6 +35,7 @@ struct Inner {
     node: Box<dyn Backend>,
     events: Arc<Events>,
     scripts: Scripts,
+    memory: MemoryLimit,
 }
 
 /// What connections need of the node. Chains are numbered from 0.
@@ -100,6 +105,7 @@ pub(super) struct Manner<'a> {
 pub(crate) struct Events {
     pub(super) waiters: Waiters,
     pub(super) subscribers: Subscribers,
+    census: Census,
 }
 
 impl Events {
@@ -109,6 +115,8 @@ impl Events {
         self.waiters.wake(rows.map(|(key, value)| (&key[..], value.is_some())));
         let messages = effects.messages.iter().filter_map(|bytes| Message::decode(bytes));
         self.subscribers.deliver(index, messages);
+        let signals = effects.messages.iter().filter_map(|bytes| decode_signal(bytes));
+        signals.for_each(|signal| self.census.hear(signal));
     }
 
     /// Closes the connections of subscribers if the replica has skipped entries, or may do so. It
@@ -120,7 +128,8 @@ impl Events {
 
 impl Chains {
     pub(crate) fn new(node: impl Backend + 'static, events: Arc<Events>) -> Self {
-        Chains(Arc::new(Inner { node: Box::new(node), events, scripts: Scripts::default() }))
+        let (scripts, memory) = Default::default();
+        Chains(Arc::new(Inner { node: Box::new(node), events, scripts, memory }))
     }
 
     pub(super) fn node(&self) -> &dyn Backend {
@@ -133,6 +142,10 @@ impl Chains {
 
     pub(super) fn scripts(&self) -> &Scripts {
         &self.0.scripts
+    }
+
+    pub(super) fn memory(&self) -> &MemoryLimit {
+        &self.0.memory
     }
 
     /// Sends encoded items to a chain as one run, stamped with the time.
@@ -148,6 +161,7 @@ impl Chains {
         let mut header = Header::default();
         (header.now, header.resp3, header.seed) = (self.node().now(), resp3, fastrand::u64(..));
         (header.hides_due, header.full) = (reads == Some(Reads::Eventual), full.as_deref());
+        header.over_memory = self.memory().is_exceeded();
         header.rights = user.map(User::inside_scripts).unwrap_or_default();
         let placement = self.node().placement();
         header.home = (placement.chains > 1).then_some((placement, chain as u32)); // of those

@@ -26,6 +26,7 @@ mod incr;
 pub(super) mod info;
 mod keys;
 pub(super) mod mget;
+mod module;
 pub(super) mod mset;
 mod ping;
 mod pubsub;
@@ -107,6 +108,7 @@ pub(super) const COMMANDS: &[&Command] = &[
     &chainring::CHAINRING,
     &command::COMMAND,
     &config::CONFIG,
+    &module::MODULE,
 ];
 
 /// Those that a node has beside them where there are chains.

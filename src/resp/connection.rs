@@ -31,6 +31,7 @@ mod pipeline;
 mod queues;
 mod running;
 mod runs;
+mod switch;
 
 use self::blocking::Blocking;
 use self::intake::Intake;
@@ -38,6 +39,7 @@ use self::pipeline::{Pipeline, invites_retry};
 use self::queues::{Size, Waiting};
 use self::running::Running;
 use self::runs::Runs;
+use self::switch::Switch;
 use super::budget::{BULK, Grant, ReadWindow};
 use super::chains::{Failure, Ran};
 use super::client::{Client, Seat};
@@ -56,7 +58,7 @@ use chainring_model::front::Queues;
 use chainring_model::kv::Key;
 use futures_util::FutureExt;
 use futures_util::stream::StreamExt;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -74,6 +76,8 @@ pub(super) enum Finished {
     Woken,
     /// A message has come for a subscriber.
     Mail,
+    /// Nodes have gone or come back, which may switch the master of sentinels.
+    Switched(Vec<Switch>, BTreeSet<u32>),
     /// The whole reply of a command is there.
     Reply(u64, Reply),
     /// A large reply has its turn to be gathered, or has waited too long for it.
@@ -151,6 +155,8 @@ pub(super) struct Connection<S> {
     awaits_mail: bool,
     /// The messages that have come wait for the replies before this slot.
     mail_behind: Option<u64>,
+    /// Whether a future waits for nodes to go.
+    awaits_switch: bool,
     backlog: VecDeque<Waiting>,
     queues: Queues<Waiting>,
     /// How many pieces are in queues.
@@ -209,6 +215,7 @@ impl<S: Service> Connection<S> {
             blocking: None,
             awaits_mail: false,
             mail_behind: None,
+            awaits_switch: false,
             backlog: VecDeque::new(),
             queues: Queues::default(),
             admitted: 0,
@@ -251,6 +258,7 @@ impl<S: Service> Connection<S> {
         loop {
             self.abandon_blocking();
             let read = self.read_commands(end) | self.send_runs();
+            self.watch_switches();
             let mut answers = 0_usize;
             while let Some(Some(finished)) = self.running.next().now_or_never() {
                 self.finish(finished);
@@ -394,6 +402,7 @@ impl<S: Service> Connection<S> {
             }
             Finished::Woken => self.wake(),
             Finished::Mail => self.awaits_mail = false,
+            Finished::Switched(switches, gone) => self.tell_switches(&switches, gone),
             Finished::Turn(permit) => self.take_turn(permit),
             Finished::Intake(grant, asked) => self.take_intake(grant, asked),
             Finished::Piece(slot, Piece { index, key, answer, size, began }) => {

@@ -1,6 +1,6 @@
 //! A command for a chain, from when it is read until it is answered.
 
-use super::chains::{Chains, Failure, encoded};
+use super::chains::{Chains, Failure, Moves, encoded};
 use super::fold::{self, Fold, Many};
 use super::job::Job;
 use super::users::User;
@@ -38,6 +38,8 @@ pub(super) enum Then {
     Select(u8),
     /// This command may wait for these keys of this database.
     Block(&'static Spec, u8, Vec<Key>),
+    /// The reply to this push waits until these clients have moved the element.
+    Feed(Moves),
 }
 
 /// The reply to a command that is too large alone.

@@ -36,8 +36,10 @@ const EVERYWHERE: &[(&str, &str)] = &[
     ),
     (
         "blocking commands",
-        "a waiter is served just after the push, not in the same step, so a command that comes \
-         at that moment may see the element, or take it first",
+        "the waiters of one node are served in the order in which they came, but just after the \
+         push and not in the same step, so a command that does not block, or a waiter of another \
+         node, may take the element first; the reply to LPUSH or RPUSH waits for a BLMOVE or \
+         BRPOPLPUSH of the same node that it wakes",
     ),
     (
         "`TRYAGAIN` in a pipeline",

@@ -9,7 +9,13 @@ use tokio::sync::watch;
 /// Over how long operations a second are counted at least.
 const SPAN: Duration = Duration::from_secs(1);
 
-/// What a door remembers for `INFO`.
+/// What `SENTINEL` calls the master in lists: Redis' own example of a name, and ours.
+pub(super) const MASTERS: [&str; 2] = ["mymaster", "chainring"];
+
+/// How many names of masters are remembered.
+const MOST_MASTERS: usize = 16;
+
+/// What a door remembers for `INFO` and `SENTINEL`.
 #[derive(Debug)]
 pub(super) struct Memo {
     /// Of this start.
@@ -17,6 +23,8 @@ pub(super) struct Memo {
     pub(super) counted: watch::Sender<Option<Count>>,
     databases: Mutex<Lines>,
     rate: Mutex<Rate>,
+    /// The names by which clients have asked `SENTINEL` for a master, the newest last.
+    masters: Mutex<Vec<String>>,
 }
 
 /// How many keys there were.
@@ -46,6 +54,7 @@ impl Default for Memo {
         Memo {
             run: run[..40].to_string(),
             databases: Mutex::default(),
+            masters: Mutex::new(MASTERS.map(String::from).into()),
             counted: watch::Sender::new(None),
             rate: Mutex::new(Rate { at: Instant::now(), commands: 0, a_second: 0 }),
         }
@@ -57,6 +66,22 @@ impl Memo {
     pub(super) fn databases(&self) -> MutexGuard<'_, Lines> {
         // They are replaced as a whole.
         self.databases.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The names under which `+switch-master` is published.
+    pub(super) fn masters(&self) -> Vec<String> {
+        self.masters.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// A client has asked for the master of this name.
+    pub(super) fn note_master(&self, name: String) {
+        let mut names = self.masters.lock().unwrap_or_else(PoisonError::into_inner);
+        if !names.contains(&name) {
+            names.push(name);
+        }
+        if names.len() > MOST_MASTERS {
+            names.remove(MASTERS.len());
+        }
     }
 
     /// What this start is called, by 40 hexadecimal digits.

@@ -18,6 +18,8 @@ pub(super) struct Settings {
     pub(super) reads: Reads,
     /// Its database.
     pub(super) db: u8,
+    /// Whether it has asked `SENTINEL` for a master.
+    pub(super) is_of_sentinel: bool,
     pub(super) subscriptions: Subscriptions,
     pub(super) transaction: Transaction,
 }
@@ -28,7 +30,9 @@ pub(super) struct Subscriptions {
     /// The names, by [`Topic`].
     names: [BTreeSet<Vec<u8>>; 3],
     bytes: usize,
-    /// Where messages come. The events of sentinels need none: nothing is published there.
+    /// Whether one has been added that the connection has not looked at.
+    pub(super) has_new: bool,
+    /// Where messages come. The events of sentinels need none.
     listener: Option<Listener>,
 }
 
@@ -93,6 +97,7 @@ impl Subscriptions {
     pub(super) fn add(&mut self, topic: Topic, name: &[u8], pattern: Option<Pattern>) {
         if self.names[topic as usize].insert(name.to_vec()) {
             self.bytes += name.len() + OVERHEAD;
+            self.has_new = true;
         }
         if let Some(listener) = &self.listener {
             listener.add(topic, name, pattern);

@@ -179,6 +179,7 @@ impl User {
         rights.user = &self.name;
         rights.may_read = self.rights.has(Rights::READ);
         rights.may_write = self.rights.has(Rights::WRITE);
+        rights.is_admin = self.rights.has(Rights::ADMIN);
         let patterns = || self.keys.iter().map(|(text, _)| text.as_bytes()).collect();
         rights.patterns = (!self.rights.has(Rights::EVERY_KEY)).then(patterns);
         rights

@@ -1,10 +1,14 @@
-"""Runs jobs through a queue while nodes are killed and frozen, and fails if a job is lost.
+"""Runs jobs through a queue while nodes are killed, frozen and cut off. No job may be lost.
 
-    faults.py CHAINRING CLUSTER_FILE celery|bullmq JOBS [--parallel N] [--any-node]
+    faults.py CHAINRING CLUSTER_FILE celery|bullmq JOBS [--parallel N] [--any-node] [--links PORT]
 
 It starts the nodes of the cluster file itself. A producer reads the names of jobs from its input,
 and prints each name when the library has acknowledged the job. A worker appends the names of the
 jobs that it runs to a file. So the store under test holds neither record.
+
+Nodes are cut off only with --links. Node N then runs with the file cluster-N.toml beside the
+cluster file, which leads its datagrams through links. Whoever listens at that port of 127.0.0.1
+takes the lines `cut N` and `mend N` for these links.
 
 Celery pops a job with BRPOP and records it as reserved with a later command. A worker whose
 connection breaks between the two loses the job, whatever the server. So Celery's worker connects
@@ -72,13 +76,17 @@ def start(stack: ExitStack, command: list[str], **options: Any) -> subprocess.Po
 class Cluster:
     """The processes of the nodes, which are counted from 0."""
 
-    def __init__(self, stack: ExitStack, program: str, file: str) -> None:
+    def __init__(self, stack: ExitStack, program: str, file: str, links: int | None) -> None:
         self.stack, self.program, self.file = stack, program, file
+        self.links = None
+        if links:
+            self.links = stack.enter_context(socket.create_connection(("127.0.0.1", links)))
         self.addresses = re.findall(r'^resp = "(.*)"', Path(file).read_text(), re.MULTILINE)
         self.nodes = [self.start(node) for node in range(len(self.addresses))]
 
     def start(self, node: int) -> subprocess.Popen:
-        command = [self.program, "node", "--config", self.file, "--id", str(node + 1)]
+        file = Path(self.file).with_name(f"cluster-{node + 1}.toml") if self.links else self.file
+        command = [self.program, "node", "--config", str(file), "--id", str(node + 1)]
         return start(self.stack, command, stdout=subprocess.DEVNULL)
 
     def restart(self, node: int) -> None:
@@ -105,6 +113,10 @@ def fail(cluster: Cluster, fault: str, node: int, goes_on: Callable[[], None]) -
         cluster.nodes[node].send_signal(signal.SIGSTOP)
         goes_on()
         cluster.nodes[node].send_signal(signal.SIGCONT)
+    elif fault == "cut":
+        cluster.links.sendall(f"cut {node + 1}\n".encode())
+        goes_on()
+        cluster.links.sendall(f"mend {node + 1}\n".encode())
     elif fault == "kill":
         kill(cluster.nodes[node])
         goes_on()
@@ -124,10 +136,12 @@ def run(stack: ExitStack, options: argparse.Namespace) -> int:
     folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
     enqueued, done = folder / "enqueued", folder / "done"
     done.touch()
-    cluster = Cluster(stack, options.chainring, options.cluster_file)
+    cluster = Cluster(stack, options.chainring, options.cluster_file, options.links)
     cluster.until_healthy()
     environment = {**os.environ, "NODES": ",".join(cluster.addresses), "DONE": str(done)}
     victims, kinds = list(range(len(cluster.nodes))), ["kill", "freeze", "kill all"]
+    if options.links:
+        kinds.insert(1, "cut")
     if options.queue == "celery" and not options.any_node:
         environment["WORKER_NODE"] = cluster.addresses[victims.pop()]
         kinds.remove("kill all")
@@ -187,6 +201,7 @@ def main() -> None:
     parser.add_argument("jobs", type=int)
     parser.add_argument("--parallel", type=int, default=2, help="jobs sent and fetched at a time")
     parser.add_argument("--any-node", action="store_true", help="Celery's workers' nodes fail too")
+    parser.add_argument("--links", type=int, metavar="PORT", help="where links are cut")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     with ExitStack() as stack:
         sys.exit(1 if run(stack, parser.parse_args()) else 0)

@@ -21,15 +21,15 @@ REASONS = [
         "Redis's snapshots and settings for replicas",
     ),
     (UNSUPPORTED, r"^CONFIG [^:]*: .*(CONFIG SET|dict exists)", "`CONFIG` of Redis's settings"),
-    (UNSUPPORTED, r"'maxmemory(-policy)?'", "`maxmemory` and eviction"),
+    (UNSUPPORTED, r"'maxmemory-policy'", "Eviction"),
     (UNSUPPORTED, r"'lua-time-limit'", "Long scripts, `lua-time-limit` and `SCRIPT KILL`"),
     (UNSUPPORTED, r"unsupported: (DUMP|RESTORE)|can't read \"dump\"", "`DUMP`, `RESTORE`"),
     (UNSUPPORTED, r"unsupported: SORT|^SORT .*Unknown Redis command", "`SORT`"),
     (
         UNSUPPORTED,
         (
-            r"unsupported: CONFIG RESETSTAT|rejected_calls|\$dirty|total_blocking_keys"
-            r"|number_of_cached_scripts|used_memory_lua"
+            r"unsupported: CONFIG RESETSTAT|rejected_calls|\$dirty"
+            r"|used_memory_lua|^Consistent eval error reporting: .*(cmdrstat|errorrstat)"
         ),
         "`CONFIG RESETSTAT` and counters of `INFO`",
     ),
@@ -37,25 +37,6 @@ REASONS = [
         UNSUPPORTED,
         r"'getkeysandflags'|^COMMAND GETKEYS MEMORY|config\|resetstat|is marked with movablekeys",
         "`COMMAND` about unsupported commands, `COMMAND GETKEYSANDFLAGS`",
-    ),
-    (
-        DIFFERS,
-        (
-            r"^Circular BRPOPLPUSH: assertion|^PUSH resulting from .* affect WATCH: Expected"
-            r"|^Unblock fairness is kept while pipelining: no reply"
-        ),
-        (
-            "A blocked client is served just after the push, so another command can come between. "
-            "Which of these tests fail varies from run to run."
-        ),
-    ),
-    (
-        DIFFERS,
-        (
-            r"^(XADD with (MAXLEN option and the '~'|LIMIT)|XTRIM with (MAXLEN option basic|~ is))"
-            r".*(XLEN|xlen)"
-        ),
-        "`~` trims a stream exactly, not by whole nodes of Redis's encoding.",
     ),
     (
         DIFFERS,
@@ -71,16 +52,6 @@ REASONS = [
         DIFFERS,
         r"^Script check unpack with massive arguments: .*too many values",
         "A call from a script has at most about 7,900 arguments.",
-    ),
-    (
-        DIFFERS,
-        r"^CLUSTER RESET .*Unknown Redis command",
-        "In a script, a command that is not for scripts is an unknown command.",
-    ),
-    (
-        DIFFERS,
-        r"^unsubscribe inside multi.*not allowed inside a transaction",
-        "Subscriptions cannot change inside a transaction.",
     ),
     (UNSUPPORTED, r"^trim on SET with big value: not reached", "jemalloc and `MEMORY USAGE`"),
     (DIFFERS, r"object idletime", "`OBJECT IDLETIME` is 0."),

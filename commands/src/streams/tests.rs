@@ -74,9 +74,12 @@ fn a_long_backlog_is_consumed_and_trimmed_in_bounded_steps() {
     let value = "v".repeat(2000);
     store.run(&format!("XADD s 21001 f {value}"));
     store.check(&[
-        ("XTRIM s MAXLEN ~ 2 LIMIT 5", "5"),
+        ("XTRIM s MAXLEN ~ 2 LIMIT 5", "0"),
+        ("XTRIM s MAXLEN 20996", "5"),
+        ("XTRIM s MINID ~ 150", "95"),
+        ("XTRIM s MAXLEN ~ 20850", "0"),
         ("XTRIM s MAXLEN ~ 2", "10000"),
-        ("XTRIM s MINID 21000", "10994"),
+        ("XTRIM s MINID 21000", "10899"),
         ("XRANGE s - +", &format!(r#"[["21000-0", ["f", "v"]], ["21001-0", ["f", "{value}"]]]"#)),
     ]);
     let entries = store.elements().into_iter().filter(|(suffix, _)| suffix[0] == b'e');

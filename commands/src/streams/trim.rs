@@ -10,6 +10,9 @@ use crate::rows::Order::{Ascending, Descending};
 /// The most entries that `~` trims at a time, which is also Redis's default.
 const SLICE: u64 = 10_000;
 
+/// `~` trims whole blocks of this many entries, as Redis does with the default size of its nodes.
+const BLOCK: u64 = 100;
+
 /// An exact trim of more entries than this copies those that stay instead, if they are fewer.
 const MANY: u64 = 10_000;
 
@@ -103,8 +106,16 @@ impl<'a> Options<'a> {
     /// Removes the oldest entries, and returns their number. The caller saves the stream.
     pub fn trim(&self, context: &mut Context, stream: &mut Stream) -> Result<u64> {
         let len = stream.len();
+        // How many of the `count` oldest entries go.
+        let before = stream.added.saturating_sub(len) % BLOCK;
+        let going = |count: u64| match self.is_approximate && count < len {
+            true => count.saturating_sub((before + count) % BLOCK),
+            false => count,
+        };
         let (threshold, expected) = match self.threshold {
-            Some(it @ Threshold::MaxLen(most)) if len > most => (it, len - most + 1),
+            Some(it @ Threshold::MaxLen(most)) if going(len.saturating_sub(most)) > 0 => {
+                (it, len - most + 1)
+            }
             Some(it @ Threshold::MinId(least)) if len > 0 && stream.first < least => (it, 2),
             _ => return Ok(0),
         };
@@ -133,7 +144,11 @@ impl<'a> Options<'a> {
                 }
             }
         }
-        removed.iter().try_for_each(|entry| stream.delete(context, entry))?;
+        let count = going(removed.len() as u64) as usize;
+        if let Some(oldest_kept) = removed.get(count) {
+            first = oldest_kept.id;
+        }
+        removed[..count].iter().try_for_each(|entry| stream.delete(context, entry))?;
         stream.first = first;
         Ok(len - stream.len())
     }

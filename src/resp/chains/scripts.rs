@@ -47,6 +47,11 @@ impl Scripts {
         Ok(script)
     }
 
+    /// How many are remembered.
+    pub fn count(&self) -> usize {
+        self.cache().by_sha.len()
+    }
+
     /// Forgets all of them.
     pub fn flush(&self) {
         *self.cache() = Cache::default();

@@ -3,11 +3,14 @@
 //! A wake-up only says that another try is worthwhile. A write of a key wakes the client that has
 //! waited longest. If its pop leaves elements, that is another write, which wakes the next one. A
 //! missed wake-up costs time and nothing else, since waiters also try at intervals.
+//!
+//! The order of service does not depend on wake-ups: before a waiter pops, those that have waited
+//! longer for one of its keys get a try. See [`Waiter::turn`].
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use tokio::sync::Notify;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use tokio::sync::{Notify, watch};
 
 /// For the main row of each key, its waiters in the order in which they came.
 type ByRow = HashMap<Vec<u8>, BTreeMap<u64, Arc<Bell>>>;
@@ -23,13 +26,50 @@ struct Inner {
     blocked: AtomicUsize,
 }
 
+/// How a blocking command uses the keys that it waits for.
+#[derive(Clone, Copy, Default, Eq, PartialEq)]
+pub(in crate::resp) enum Purpose {
+    /// It takes an element, which no other waiter gets.
+    #[default]
+    Pop,
+    /// It reads a stream. Every write wakes it, and others too.
+    Read,
+    /// The same in a consumer group, so a delete of the key ends it.
+    ReadInGroup,
+}
+
+/// What `CLIENT UNBLOCK` ends a command with.
+#[derive(Clone, Copy)]
+pub(in crate::resp) enum Unblock {
+    Timeout,
+    Error,
+}
+
 #[derive(Default)]
 struct Bell {
+    /// The number of its client.
+    client: u64,
+    purpose: Purpose,
+    /// The row to which it moves the element, if it does.
+    destination: Option<Vec<u8>>,
     rung: Notify,
     /// Whether its client has no try under way, and was not woken since its last one.
     is_idle: AtomicBool,
-    /// Whether it reads a stream: every write and delete wakes it, and others, too.
-    hears_all: bool,
+    /// Whether a try has found nothing.
+    is_blocked: AtomicBool,
+    /// Whether a write has woken it as the first in line.
+    is_offered: AtomicBool,
+    unblock: OnceLock<Unblock>,
+    tries: watch::Sender<Tries>,
+}
+
+/// The tries of a waiter, which are numbered from 0.
+#[derive(Default)]
+struct Tries {
+    begun: u64,
+    /// The last one that has found nothing.
+    failed: u64,
+    has_left: bool,
 }
 
 /// A client's place among the waiters, until this is dropped.
@@ -38,19 +78,52 @@ pub(in crate::resp) struct Waiter {
     ticket: u64,
     rows: Vec<Vec<u8>>,
     bell: Arc<Bell>,
-    is_blocked: bool,
+}
+
+/// Blocked moves, of which each waits for the destination of the one before it.
+pub(in crate::resp) struct Moves(Vec<Arc<Bell>>);
+
+/// How many moves in a row a push waits for.
+const MOST_MOVES: usize = 4;
+
+impl Moves {
+    /// Ends when they have passed an element on, as far as it goes.
+    pub async fn made(self) {
+        for bell in self.0 {
+            if !bell.leaves().await {
+                break;
+            }
+        }
+    }
+}
+
+impl Bell {
+    /// Asks its waiter for a new try, and says whether that leaves before such a try has failed.
+    async fn leaves(&self) -> bool {
+        let mut tries = self.tries.subscribe();
+        let begun = tries.borrow().begun;
+        self.rung.notify_one();
+        let tried = tries.wait_for(|it| it.has_left || it.failed > begun).await;
+        tried.is_ok_and(|tries| tries.has_left)
+    }
 }
 
 impl Waiters {
     /// A place for a client that is about to try for the first time.
-    pub fn enter(&self, rows: Vec<Vec<u8>>, hears_all: bool) -> Waiter {
+    pub fn enter(
+        &self,
+        client: u64,
+        rows: Vec<Vec<u8>>,
+        purpose: Purpose,
+        destination: Option<Vec<u8>>,
+    ) -> Waiter {
         let ticket = self.0.tickets.fetch_add(1, Relaxed);
-        let bell = Arc::new(Bell { hears_all, ..Bell::default() });
+        let bell = Arc::new(Bell { client, purpose, destination, ..Bell::default() });
         let mut by_row = self.by_row();
         for row in &rows {
             by_row.entry(row.clone()).or_default().insert(ticket, Arc::clone(&bell));
         }
-        Waiter { all: self.clone(), ticket, rows, bell, is_blocked: false }
+        Waiter { all: self.clone(), ticket, rows, bell }
     }
 
     /// These main rows were written; for each, whether it is still there.
@@ -63,10 +136,11 @@ impl Waiters {
             let mut is_offered = is_there;
             for bell in by_row.get(row).into_iter().flat_map(BTreeMap::values) {
                 // A try that is under way may have come too early.
-                if bell.hears_all || is_there && !bell.is_idle.load(Relaxed) {
+                if bell.purpose != Purpose::Pop || is_there && !bell.is_idle.load(Relaxed) {
                     bell.rung.notify_one();
                 } else if std::mem::take(&mut is_offered) {
                     bell.is_idle.store(false, Relaxed);
+                    bell.is_offered.store(true, Relaxed);
                     bell.rung.notify_one();
                 }
             }
@@ -78,6 +152,47 @@ impl Waiters {
         self.0.blocked.load(Relaxed)
     }
 
+    /// How many keys clients wait for, and for how many of them a delete would end a command.
+    pub fn keys(&self) -> (usize, usize) {
+        let by_row = self.by_row();
+        let count = |test: fn(&Bell) -> bool| {
+            let is_meant = |bell: &Arc<Bell>| bell.is_blocked.load(Relaxed) && test(bell);
+            by_row.values().filter(|bells| bells.values().any(is_meant)).count()
+        };
+        (count(|_| true), count(|bell| bell.purpose == Purpose::ReadInGroup))
+    }
+
+    /// Ends the command of a client, unless a try that is under way does. Says whether it waits.
+    pub fn unblock(&self, client: u64, how: Unblock) -> bool {
+        let by_row = self.by_row();
+        let mut bells = by_row.values().flat_map(BTreeMap::values);
+        bells.find(|bell| bell.client == client).is_some_and(|bell| {
+            let is_first = bell.is_blocked.load(Relaxed) && bell.unblock.set(how).is_ok();
+            bell.rung.notify_one();
+            is_first
+        })
+    }
+
+    /// The blocked moves that an element pushed to this row would pass through, if there are any.
+    pub fn moves_from(&self, row: Vec<u8>) -> Option<Moves> {
+        let (mut moves, mut row) = (Vec::new(), row);
+        while moves.len() < MOST_MOVES
+            && let Some(first) = self.first_before(&row, u64::MAX)
+            && let Some(destination) = &first.destination
+        {
+            row.clone_from(destination);
+            moves.push(first);
+        }
+        (!moves.is_empty()).then_some(Moves(moves))
+    }
+
+    /// The blocked pop that has waited longest for a row, among those before this ticket.
+    fn first_before(&self, row: &[u8], ticket: u64) -> Option<Arc<Bell>> {
+        let by_row = self.by_row();
+        let mut earlier = by_row.get(row)?.range(..ticket).map(|(_, bell)| bell);
+        earlier.find(|bell| bell.purpose == Purpose::Pop && bell.is_blocked.load(Relaxed)).cloned()
+    }
+
     fn by_row(&self) -> MutexGuard<'_, ByRow> {
         // No code that holds this lock can panic half way through a change.
         self.0.by_row.lock().unwrap_or_else(PoisonError::into_inner)
@@ -86,18 +201,48 @@ impl Waiters {
 
 impl Waiter {
     /// Its try has found nothing. The future ends when another one is worthwhile.
-    pub fn rest(&mut self) -> impl Future<Output = ()> + use<> {
-        if !std::mem::replace(&mut self.is_blocked, true) {
+    pub fn rest(&self) -> impl Future<Output = ()> + use<> {
+        if !self.bell.is_blocked.swap(true, Relaxed) {
             self.all.0.blocked.fetch_add(1, Relaxed);
         }
         self.bell.is_idle.store(true, Relaxed);
+        self.bell.tries.send_modify(|tries| tries.failed = tries.begun);
         let bell = Arc::clone(&self.bell);
         async move { bell.rung.notified().await }
     }
 
-    /// It tries again.
-    pub fn stir(&self) {
+    /// It tries again. Returns whether a write has left an element, and no other waiter is first.
+    pub fn stir(&self) -> bool {
         self.bell.is_idle.store(false, Relaxed);
+        self.bell.tries.send_modify(|tries| tries.begun += 1);
+        self.bell.is_offered.swap(false, Relaxed) && !self.is_behind()
+    }
+
+    /// Whether it pops, and another client has waited longer for one of its keys.
+    pub fn is_behind(&self) -> bool {
+        self.bell.purpose == Purpose::Pop
+            && self.all.blocked() > 0
+            && self.rows.iter().any(|row| self.all.first_before(row, self.ticket).is_some())
+    }
+
+    /// Gives those that have waited longer a try. The future ends when, for each of its keys, all
+    /// of them have left or the first has found nothing. None of them waits for a later one.
+    pub fn turn(&self) -> impl Future<Output = ()> + use<> {
+        let (all, rows, ticket) = (self.all.clone(), self.rows.clone(), self.ticket);
+        async move {
+            for row in rows {
+                while let Some(first) = all.first_before(&row, ticket) {
+                    if !first.leaves().await {
+                        break;
+                    }
+                }
+            }
+        }
+    }
+
+    /// How `CLIENT UNBLOCK` has ended it, if that is so.
+    pub fn unblocked(&self) -> Option<Unblock> {
+        self.bell.unblock.get().copied()
     }
 
     /// It leaves without a try. If it was woken, the next waiter is.
@@ -111,7 +256,7 @@ impl Waiter {
 
 impl Drop for Waiter {
     fn drop(&mut self) {
-        self.all.0.blocked.fetch_sub(self.is_blocked.into(), Relaxed);
+        self.all.0.blocked.fetch_sub(self.bell.is_blocked.load(Relaxed).into(), Relaxed);
         let mut by_row = self.all.by_row();
         for row in &self.rows {
             let Some(waiters) = by_row.get_mut(row) else { continue };
@@ -120,6 +265,7 @@ impl Drop for Waiter {
                 by_row.remove(row);
             }
         }
+        self.bell.tries.send_modify(|tries| tries.has_left = true);
     }
 }
 
@@ -131,8 +277,9 @@ mod tests {
     #[test]
     fn a_write_wakes_the_first_pop_and_every_reader_of_a_stream() {
         let all = Waiters::default();
-        let mut waiters = [false, false, true].map(|hears| all.enter(vec![b"k".to_vec()], hears));
-        let [mut first, mut second, mut reader] = waiters.each_mut().map(|it| it.rest().boxed());
+        let purposes = [Purpose::Pop, Purpose::Pop, Purpose::Read];
+        let waiters = purposes.map(|purpose| all.enter(1, vec![b"k".to_vec()], purpose, None));
+        let [mut first, mut second, mut reader] = waiters.each_ref().map(|it| it.rest().boxed());
         all.wake([(&b"other"[..], true), (b"k", true)].into_iter());
         let woken = [&mut first, &mut second, &mut reader].map(|it| it.now_or_never().is_some());
         assert_eq!((woken, all.blocked()), ([true, false, true], 3));
@@ -141,5 +288,25 @@ mod tests {
         assert!(second.now_or_never().is_some(), "the wake-up is passed on");
         drop(others);
         assert!(all.by_row().is_empty() && all.blocked() == 0);
+    }
+
+    #[test]
+    fn a_turn_comes_when_earlier_waiters_have_left_or_found_nothing_in_a_new_try() {
+        let all = Waiters::default();
+        let [first, second, last] =
+            [1, 2, 3].map(|it| all.enter(it, vec![vec![]], Purpose::Pop, None));
+        assert!(!last.is_behind(), "only those count that have found nothing");
+        let _resting = (first.rest(), second.rest());
+        assert!(last.is_behind() && !first.is_behind());
+        second.stir();
+        let mut turn = last.turn().boxed();
+        assert!((&mut turn).now_or_never().is_none());
+        drop(first);
+        assert!((&mut turn).now_or_never().is_none());
+        assert!(second.rest().now_or_never().is_some(), "it is asked to try");
+        assert!((&mut turn).now_or_never().is_none(), "its last try began too early");
+        second.stir();
+        let _resting = second.rest();
+        assert!(turn.now_or_never().is_some());
     }
 }

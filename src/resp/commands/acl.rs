@@ -136,6 +136,7 @@ mod tests {
                 "client|kill",
                 "client|list",
                 "client|no-evict",
+                "client|unblock",
                 "chainring|join",
                 "chainring|leave",
                 "chainring|forceremove",

@@ -3,6 +3,7 @@
 //! `CLIENT REPLY` is not here, because it changes what becomes of the commands behind it:
 //! [`group`](crate::resp::group) looks at it before the table does.
 
+use crate::resp::chains::Unblock;
 use crate::resp::client::{Choice, client_name};
 use crate::resp::command::{ADMIN, Call, Command, Does, Done, HELP, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
@@ -17,7 +18,9 @@ pub(super) const CLIENT: Command = Command {
     group: "connection",
     since: "2.4.0",
     summary: "Inspects and manages the connections of this node.",
-    subcommands: &[GETNAME, ID, INFO, KILL, LIST, NO_EVICT, NO_TOUCH, SETINFO, SETNAME, HELP],
+    subcommands: &[
+        GETNAME, ID, INFO, KILL, LIST, NO_EVICT, NO_TOUCH, SETINFO, SETNAME, UNBLOCK, HELP,
+    ],
     run: HELP.run,
     ..Command::NEW
 };
@@ -166,6 +169,26 @@ const SETNAME: Command = Command {
     ..Command::NEW
 };
 
+const UNBLOCK: Command = Command {
+    name: "UNBLOCK",
+    arity: -3,
+    flags: ADMIN,
+    group: "connection",
+    since: "5.0.0",
+    summary: "Ends the blocking command of a connection of this node, as if its time were up or \
+        with an error. Returns 1 if the connection was blocked.",
+    arguments: &[
+        Argument::new("client-id", Kind::Integer),
+        Argument::new(
+            "unblock-type",
+            Kind::OneOf(&[Argument::word("timeout", "TIMEOUT"), Argument::word("error", "ERROR")]),
+        )
+        .optional(),
+    ],
+    run: unblock,
+    ..Command::NEW
+};
+
 const CLIENT_TYPE: Argument = Argument::new(
     "client-type",
     Kind::OneOf(&[
@@ -210,6 +233,20 @@ fn kill(call: &mut Call<'_>) -> Done {
         (false, killed) => integer(killed as u64),
     };
     Ok(if itself { Does::LastReply(reply) } else { Does::Reply(reply) })
+}
+
+fn unblock(call: &mut Call<'_>) -> Done {
+    let how = match &call.words[3..] {
+        [] => Unblock::Timeout,
+        [how] if how.eq_ignore_ascii_case(b"timeout") => Unblock::Timeout,
+        [how] if how.eq_ignore_ascii_case(b"error") => Unblock::Error,
+        [_] => return Err(Reply::error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")),
+        _ => return Err(SYNTAX),
+    };
+    let client = u64::try_from(call.integer(2)?).ok();
+    let found = call.shared.chains.as_ref().zip(client);
+    let was_blocked = found.is_some_and(|(chains, it)| chains.events().waiters.unblock(it, how));
+    Ok(Does::Reply(Reply::Integer(was_blocked.into())))
 }
 
 fn on_or_off(call: &Call<'_>) -> Result<bool, Reply> {

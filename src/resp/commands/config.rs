@@ -1,6 +1,6 @@
 //! `CONFIG`: the settings of this connection, and a few more to read.
 
-use crate::resp::chains::{Chains, encoded};
+use crate::resp::chains::{Chains, MemoryLimit, encoded};
 use crate::resp::command::{Call, Command, Does, Done, HELP, LOCAL};
 use crate::resp::item::{Item, content};
 use crate::resp::shared::Shared;
@@ -22,7 +22,8 @@ pub(super) const CONFIG: Command = Command {
     summary: "Settings.",
     differs: Some((
         "CONFIG",
-        "only `read-policy`, `notify-keyspace-events`, and a few read-only settings",
+        "only `read-policy`, `notify-keyspace-events`, `maxmemory`, and a few read-only settings; \
+         data is on disk, so `maxmemory` does not bound it and nothing is evicted",
     )),
     subcommands: &[GET, SET, HELP],
     run: HELP.run,
@@ -47,8 +48,9 @@ const SET: Command = Command {
     flags: LOCAL,
     group: "server",
     since: "2.0.0",
-    summary: "Changes read-policy (tail, any, eventual) for this connection; or, for an `admin` of \
-        one chain, notify-keyspace-events for the cluster.",
+    summary: "Changes read-policy (tail, any, eventual) for this connection. An `admin` can \
+        change notify-keyspace-events for a cluster of one chain, and maxmemory for a node of a \
+        chain until it restarts.",
     arguments: &[Argument::new(
         "data",
         Kind::Block(&[Argument::new("parameter", Kind::Text), Argument::new("value", Kind::Text)]),
@@ -68,8 +70,10 @@ enum Parameter {
     Databases,
     /// The most connections.
     MaxClients,
-    /// Memory is not what bounds the store.
+    /// Above it, the node refuses commands that add data.
     MaxMemory,
+    /// Nothing is evicted.
+    MaxMemoryPolicy,
     /// The longest command.
     MaxBulk,
     /// Which replica may answer the reads of this connection.
@@ -85,11 +89,12 @@ const POLICIES: [(&str, Reads); 3] =
     [("tail", Reads::Tail), ("any", Reads::Any), ("eventual", Reads::Eventual)];
 
 impl Parameter {
-    const ALL: [Parameter; 8] = [
+    const ALL: [Parameter; 9] = [
         Parameter::AppendOnly,
         Parameter::Databases,
         Parameter::MaxClients,
         Parameter::MaxMemory,
+        Parameter::MaxMemoryPolicy,
         Parameter::MaxBulk,
         Parameter::ReadPolicy,
         Parameter::Save,
@@ -102,6 +107,7 @@ impl Parameter {
             Parameter::Databases => "databases",
             Parameter::MaxClients => "maxclients",
             Parameter::MaxMemory => "maxmemory",
+            Parameter::MaxMemoryPolicy => "maxmemory-policy",
             Parameter::MaxBulk => "proto-max-bulk-len",
             Parameter::ReadPolicy => "read-policy",
             Parameter::Save => "save",
@@ -120,7 +126,11 @@ impl Parameter {
                 let name = POLICIES.iter().find(|(_, policy)| *policy == reads);
                 name.map(|(name, _)| name.to_string()).unwrap_or_default()
             }
-            Parameter::MaxMemory | Parameter::Timeout => "0".to_string(),
+            Parameter::MaxMemory => {
+                shared.chains.as_ref().map_or(0, |chains| chains.memory().get()).to_string()
+            }
+            Parameter::MaxMemoryPolicy => "noeviction".to_string(),
+            Parameter::Timeout => "0".to_string(),
             Parameter::Save => String::new(),
         }
     }
@@ -168,7 +178,7 @@ async fn notifications(chains: &Chains) -> Option<Reply> {
     Some(Reply::Text(content(reply)?.to_vec()))
 }
 
-/// Changes settings of this connection: all that are named, or none.
+/// Changes settings: all that are named, or none.
 fn set(call: &mut Call<'_>) -> Done {
     // A name without a value is found before any name is looked at, as with Redis.
     let (settings, []) = call.words[2..].as_chunks::<2>() else {
@@ -183,6 +193,7 @@ fn set(call: &mut Call<'_>) -> Done {
         return Ok(Does::Run(Item::new(0, None, |run| run.notifications(Some(flags)))));
     }
     let (mut reads, mut is_set) = (call.settings.reads, false);
+    let mut memory = None;
     for [name, value] in settings {
         let is = |known: &str| known.as_bytes().eq_ignore_ascii_case(name);
         let Some(parameter) = Parameter::ALL.iter().find(|known| is(known.name())) else {
@@ -197,11 +208,25 @@ fn set(call: &mut Call<'_>) -> Done {
                 }
                 None => "argument must be one of tail, any, eventual",
             },
+            Parameter::MaxMemory if memory.is_some() => "duplicate parameter",
+            Parameter::MaxMemory if call.shared.chains.is_some() => {
+                call.needs(Rights::ADMIN)?;
+                match MemoryLimit::parse(value) {
+                    Ok(bytes) => {
+                        memory = Some(bytes);
+                        continue;
+                    }
+                    Err(why) => why,
+                }
+            }
             _ => "can't set immutable config",
         };
         let name = parameter.name();
         let text = format!("ERR CONFIG SET failed (possibly related to argument '{name}') - {why}");
         return Err(Reply::Error(text.into()));
+    }
+    if let Some(bytes) = memory {
+        call.chains()?.memory().set(bytes);
     }
     call.settings.reads = reads;
     Ok(Does::Reply(Reply::OK))

@@ -4,7 +4,7 @@
 //! and becomes an [`Item`] for the chain of its keys.
 
 use super::{del, exists, mget, script};
-use crate::resp::chains::Chains;
+use crate::resp::chains::{Chains, OVER_MEMORY};
 use crate::resp::command::{Call, Command, Does, Done, Flags};
 use crate::resp::fold::Fold;
 use crate::resp::item::{Item, TOO_LARGE, Then};
@@ -13,7 +13,7 @@ use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::{Refusal, Rights};
 use crate::resp::wire::Reply;
 use chainring_commands::limits::{ENTRY_BYTES, VALUE_BYTES};
-use chainring_commands::{MessageKind, Spec};
+use chainring_commands::{MessageKind, Spec, main_row};
 use chainring_model::chain::Reads;
 use chainring_model::kv::Key;
 
@@ -50,11 +50,12 @@ pub(super) fn step(name: &[u8]) -> Option<&'static Spec> {
 }
 
 fn is_the_nodes(spec: &Spec) -> bool {
-    matches!(spec.name(), "ping" | "echo" | "select" | "scan" | "keys") || is_no_step(spec)
+    matches!(spec.name(), "ping" | "echo" | "select" | "scan" | "keys" | "flushall" | "flushdb")
+        || is_no_step(spec)
 }
 
 fn is_no_step(spec: &Spec) -> bool {
-    matches!(spec.name(), "flushall" | "flushdb" | "wait" | "waitaof")
+    matches!(spec.name(), "wait" | "waitaof")
 }
 
 /// What is to come of a command. `None` if it is to be split by keys.
@@ -89,6 +90,11 @@ pub(in crate::resp) fn route(
             item.then = Then::Block(spec, db, keys());
         } else if let Some(fold) = fold(spec).filter(|_| is_splittable) {
             item.then = Then::Split(fold, db, keys());
+        } else if chains.events().waiters.blocked() > 0
+            && matches!(spec.name(), "lpush" | "rpush")
+            && let Some(moves) = chains.events().waiters.moves_from(main_row(db, words[1]))
+        {
+            item.then = Then::Feed(moves);
         }
         Ok(Does::Run(Item { stored, ..item }))
     }))
@@ -141,15 +147,20 @@ pub(super) fn admit(
     if let Some(long) = words.iter().find(|word| word.len() > VALUE_BYTES) {
         return Err(too_large("value", long.len(), VALUE_BYTES));
     }
-    if spec.group() == "pubsub" && chains.node().count() > 1 {
+    if (spec.group() == "pubsub" || spec.needs_admin()) && chains.node().count() > 1 {
         return Err(SEVERAL_CHAINS);
+    }
+    if spec.denies_oom() && chains.memory().is_exceeded() {
+        return Err(OVER_MEMORY);
     }
     Ok(spec)
 }
 
 fn needs(spec: &Spec, words: &[&[u8]]) -> Rights {
     let right = |is_needed, right| if is_needed { right } else { Rights::ENTER };
-    right(spec.needs_read(words), Rights::READ).and(right(spec.needs_write(), Rights::WRITE))
+    right(spec.needs_read(words), Rights::READ)
+        .and(right(spec.needs_write(), Rights::WRITE))
+        .and(right(spec.needs_admin(), Rights::ADMIN.and(Rights::EVERY_KEY)))
 }
 
 /// The chain that has all of these keys; `None` if there are no keys.

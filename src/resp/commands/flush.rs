@@ -27,6 +27,11 @@ pub(super) const FLUSHALL: Command = Command {
     group: "server",
     summary: "Deletes all existing keys, a slice at a time. It is not atomic: a key written \
         meanwhile may remain. ASYNC and SYNC are the same.",
+    differs: Some((
+        "FLUSHALL, FLUSHDB",
+        "atomic only in a transaction or a script, which is refused whole if the keys exceed the \
+         limits of one command",
+    )),
     arguments: &[FLUSH_HOW],
     run: start,
     ..Command::NEW

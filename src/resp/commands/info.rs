@@ -163,7 +163,7 @@ fn reply(
     let sections: [(&str, &dyn Fn() -> Lines); 11] = [
         ("Server", &|| server(shared, local)),
         ("Clients", &|| clients(shared)),
-        ("Memory", &memory),
+        ("Memory", &|| [memory(), memory_settings(shared)].concat()),
         ("Persistence", &persistence),
         ("Stats", &|| stats(shared)),
         ("Replication", &|| replication(shared, service.is_cut_off())),
@@ -228,6 +228,11 @@ fn clients(shared: &Shared) -> Lines {
     all.push(line("mem_clients", shared.budget.used()));
     let events = shared.chains.as_ref().map(Chains::events);
     all.push(line("blocked_clients", events.map_or(0, |events| events.waiters.blocked())));
+    let (keys, in_groups) = events.map_or((0, 0), |events| events.waiters.keys());
+    all.extend([
+        line("total_blocking_keys", keys),
+        line("total_blocking_keys_on_nokey", in_groups),
+    ]);
     all.push(line("tracking_clients", 0));
     all.push(line("pubsub_clients", subscribers(shared)[0]));
     all.push(line("watching_clients", 0));
@@ -256,7 +261,14 @@ fn memory() -> Lines {
         let Some(bytes) = bytes else { continue };
         all.extend([line(name, bytes), line(&format!("{name}_human"), people(bytes))]);
     }
-    all.extend(lines(&[("maxmemory", "0"), ("maxmemory_human", "0B")]));
+    all
+}
+
+fn memory_settings(shared: &Shared) -> Lines {
+    let chains = shared.chains.as_ref();
+    let limit = chains.map_or(0, |chains| chains.memory().get());
+    let mut all = vec![line("maxmemory", limit), line("maxmemory_human", people(limit))];
+    all.push(line("number_of_cached_scripts", chains.map_or(0, |it| it.scripts().count())));
     all.extend(lines(&[("maxmemory_policy", "noeviction"), ("mem_allocator", "mimalloc")]));
     all
 }

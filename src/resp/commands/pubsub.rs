@@ -1,7 +1,8 @@
-//! `PUBSUB`: what the connections of this node have subscribed to.
+//! `PUBSUB`: what clients have subscribed to.
 
 use crate::resp::chains::Topic;
 use crate::resp::command::{Call, Command, Does, Done, Flags, HELP, LOCAL};
+use crate::resp::item::{TOO_LARGE, failed};
 use crate::resp::syntax::{Argument, Kind, PATTERN};
 use crate::resp::users::Rights;
 use crate::resp::wire::Reply;
@@ -18,8 +19,12 @@ const ROW: Command = Command {
 pub(super) const PUBSUB: Command = Command {
     name: "PUBSUB",
     flags: LOCAL,
-    summary: "The subscriptions at this node.",
-    differs: Some(("PUBSUB", "counts the subscribers of this node only, as in a Redis Cluster")),
+    summary: "Describes the subscriptions.",
+    differs: Some((
+        "PUBSUB",
+        "NUMSUB and SHARDNUMSUB ask all members through the log, except in a transaction; the \
+         other subcommands describe this node only",
+    )),
     subcommands: &[CHANNELS, NUMSUB, NUMPAT, SHARDCHANNELS, SHARDNUMSUB, HELP],
     ..ROW
 };
@@ -67,6 +72,9 @@ const NUMPAT: Command = Command {
     ..ROW
 };
 
+/// The most bytes of channel names that the other nodes are asked about at once.
+const ASKED_BYTES: usize = 1 << 20;
+
 fn channels(call: &Call<'_>, topic: Topic) -> Done {
     let wanted = match &call.words[2..] {
         [] => None,
@@ -79,9 +87,24 @@ fn channels(call: &Call<'_>, topic: Topic) -> Done {
 }
 
 fn counts(call: &Call<'_>, topic: Topic) -> Done {
-    let subscribers = &call.chains()?.events().subscribers;
-    let pairs = call.words[2..].iter().flat_map(|name| {
-        [Reply::Text(name.to_vec()), Reply::count(subscribers.count(topic, name))]
-    });
-    Ok(Does::Reply(Reply::Array(pairs.collect())))
+    let chains = call.chains()?.clone();
+    let names: Vec<_> = call.words[2..].iter().map(|name| name.to_vec()).collect();
+    let has_others = chains.node().count() == 1 && chains.node().members() > 1;
+    if !has_others || names.is_empty() || call.settings.transaction.is_running {
+        return Ok(Does::Reply(pairs(chains.subscribers_here(topic, &names), names)));
+    }
+    if names.iter().map(|name| name.len() + 8).sum::<usize>() > ASKED_BYTES {
+        return Err(TOO_LARGE);
+    }
+    Does::alone(move |_, _| async move {
+        match chains.subscribers(topic, &names).await {
+            Ok(counts) => pairs(counts, names),
+            Err(failure) => failed(failure, false),
+        }
+    })
+}
+
+fn pairs(counts: Vec<u64>, names: Vec<Vec<u8>>) -> Reply {
+    let pair = |(name, count)| [Reply::Text(name), Reply::count(count as usize)];
+    Reply::Array(names.into_iter().zip(counts).flat_map(pair).collect())
 }

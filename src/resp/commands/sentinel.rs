@@ -5,21 +5,20 @@
 //! every key; so each is its own sentinel, and the master is the node that was asked: a node that
 //! answers lives. A client that lists all nodes as its sentinels therefore moves on to another node
 //! by itself when the one that it talks to dies. Whatever the master is called, the answer is the
-//! same; a client that asks for a list of all masters gets this node under each of [`NAMES`].
+//! same; a client that asks for a list of all masters gets this node under each of [`MASTERS`](memo::MASTERS).
 //!
 //! A node that is [cut off](crate::resp::Service::is_cut_off) knows no master, so that the library
 //! asks the next sentinel.
 //!
 //! Addresses are those of the cluster file, which clients have to be able to reach; where that says
-//! *any address of this machine*, it is the one at which the client is connected. Nothing is
-//! pushed: a library may [subscribe](super::subscribe) to `+switch-master`, and finds out by its
-//! connection instead.
+//! *any address of this machine*, it is the one at which the client is connected. A library that
+//! [subscribes](super::subscribe) to `+switch-master` hears when a node is gone.
 
-use crate::resp::Doors;
 use crate::resp::command::{Call, Command, Does, Done, HELP, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::wire::Reply;
 use crate::resp::words::printable;
+use crate::resp::{Doors, memo};
 use std::net::SocketAddr;
 
 pub(super) const SENTINEL: Command = Command {
@@ -32,7 +31,8 @@ pub(super) const SENTINEL: Command = Command {
         itself as the master, for any master name.",
     differs: Some((
         "SENTINEL",
-        "every node is a sentinel whose master is itself; nothing is published",
+        "every node is a sentinel whose master is itself; `+switch-master` announces a switch to it \
+         from each node that is gone",
     )),
     subcommands: &[CKQUORUM, GET_MASTER, MASTER, MASTERS, MYID, REPLICAS, SENTINELS, SLAVES, HELP],
     run: HELP.run,
@@ -72,9 +72,12 @@ const MASTER: Command = Command {
     since: "2.8.4",
     summary: "Describes this node as a master.",
     arguments: &[MASTER_NAME],
-    run: |call| match call.service.is_cut_off() {
-        true => Err(Reply::error("ERR No such master with that name")),
-        false => Ok(Does::Reply(master(call, &call.words[2]))),
+    run: |call| {
+        note(call);
+        match call.service.is_cut_off() {
+            true => Err(Reply::error("ERR No such master with that name")),
+            false => Ok(Does::Reply(master(call, &call.words[2]))),
+        }
     },
     ..Command::NEW
 };
@@ -139,9 +142,6 @@ const SLAVES: Command = Command {
 
 const MASTER_NAME: Argument = Argument::new("master-name", Kind::Text);
 
-/// What the master is called in lists: Redis' own example of a name, and ours.
-const NAMES: [&str; 2] = ["mymaster", "chainring"];
-
 /// The address of the node that was asked.
 pub(super) fn own(doors: &Doors, call: &Call<'_>) -> SocketAddr {
     match doors.own {
@@ -151,7 +151,16 @@ pub(super) fn own(doors: &Doors, call: &Call<'_>) -> SocketAddr {
     }
 }
 
+/// The connection is one to a sentinel, and may have named its master.
+fn note(call: &mut Call<'_>) {
+    call.settings.is_of_sentinel = true;
+    if let Some(name) = call.words.get(2) {
+        call.shared.memo.note_master(printable(name, 128).to_string());
+    }
+}
+
 fn address(call: &mut Call<'_>) -> Done {
+    note(call);
     if call.service.is_cut_off() {
         return Ok(Does::Reply(Reply::Nil));
     }
@@ -161,10 +170,11 @@ fn address(call: &mut Call<'_>) -> Done {
 }
 
 fn masters(call: &mut Call<'_>) -> Done {
+    note(call);
     if call.service.is_cut_off() {
         return Ok(Does::Reply(Reply::Array(Vec::new())));
     }
-    Ok(Does::Reply(Reply::Array(NAMES.map(|name| master(call, name.as_bytes())).into())))
+    Ok(Does::Reply(Reply::Array(memo::MASTERS.map(|name| master(call, name.as_bytes())).into())))
 }
 
 /// This node, by the name that the client has for its master.
@@ -188,6 +198,7 @@ fn master(call: &Call<'_>, name: &[u8]) -> Reply {
 
 /// The other nodes.
 fn sentinels(call: &mut Call<'_>) -> Done {
+    note(call);
     let others = call.service.doors().others.into_iter();
     let others = others.filter(|(_, address)| !address.ip().is_unspecified());
     let each = |(node, address): (u32, SocketAddr)| {

@@ -4,9 +4,8 @@
 //! subscription is refused, since its client would wait in vain.
 //!
 //! The channels on which a sentinel tells of failovers are accepted everywhere. Clients of
-//! sentinels subscribe to these, and some connect anew every few seconds if that fails. Nothing is
-//! published there: each node names itself as the master, so its clients learn of a failure by
-//! their connections.
+//! sentinels subscribe to these, and some connect anew every few seconds if that fails. Only
+//! `+switch-master` has messages, which the [connection](crate::resp::connection) makes by itself.
 
 use super::executed::SEVERAL_CHAINS;
 use crate::resp::chains::Topic;
@@ -29,7 +28,7 @@ pub(super) const SUBSCRIBE: Command = Command {
         "SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE",
         "need a cluster of one chain, and the right to read; a node that loses its lease closes \
          its subscribers' connections; other commands remain allowed in RESP2; Sentinel event \
-         channels are accepted everywhere, and nothing is published there",
+         channels are accepted everywhere, and only `+switch-master` has messages",
     )),
     arguments: &[CHANNEL.many()],
     run: |call| subscribe(call, Topic::Channel),
@@ -198,8 +197,9 @@ fn unsubscribe(call: &mut Call<'_>, topic: Topic) -> Done {
     if confirmations.is_empty() {
         confirmations.push(confirmation(call, topic, Reply::Nil));
     }
-    // What has come until now goes first.
-    let listener = call.settings.subscriptions.listener();
+    // What has come until now goes first, unless the confirmations are a part of `EXEC`'s reply.
+    let is_step = call.settings.transaction.is_running;
+    let listener = call.settings.subscriptions.listener().filter(|_| !is_step);
     let pushes = std::iter::from_fn(|| listener?.take()).chain(confirmations).collect();
     call.settings.subscriptions.stop_if_empty();
     Ok(Does::Reply(Reply::Pushes(pushes)))

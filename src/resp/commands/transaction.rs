@@ -13,8 +13,8 @@ use crate::resp::syntax::KEYS;
 use crate::resp::users::Rights;
 use crate::resp::wire::{Protocol, Reply, Words};
 use crate::resp::words::number;
-use chainring_commands::RunWriter;
 use chainring_commands::limits::{DATABASES, ENTRY_BYTES};
+use chainring_commands::{OVER_MEMORY, RunWriter};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Value};
 use std::borrow::Cow;
@@ -27,8 +27,8 @@ pub(super) const MULTI: Command = Command {
     summary: "Begins a transaction: the commands up to EXEC are queued.",
     differs: Some((
         "MULTI",
-        "FLUSHALL, FLUSHDB, AUTH, HELLO and the commands that subscribe are refused inside; a \
-         command that the node answers by itself, such as CLIENT, runs even if WATCH aborts the rest",
+        "AUTH, HELLO and the commands that subscribe are refused inside; a command that the node \
+         answers by itself, such as CLIENT or UNSUBSCRIBE, runs even if WATCH aborts the rest",
     )),
     run: |call| match &mut call.settings.transaction.steps {
         Some(_) => Err(Reply::error("ERR MULTI calls can not be nested")),
@@ -124,8 +124,8 @@ fn check(call: &Call<'_>, chains: &Chains) -> Result<(), Reply> {
         return executed::admit(call, chains, spec, &words).map(drop);
     }
     let Resolved { command, found } = resolve(call.words, true)?;
-    let is_refused = command.name.ends_with("SUBSCRIBE")
-        || ["FLUSHALL", "FLUSHDB", "AUTH", "HELLO"].contains(&command.name);
+    let is_refused =
+        ["SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "AUTH", "HELLO"].contains(&command.name);
     if is_refused { Err(NOT_INSIDE) } else { call.permit(command, found) }
 }
 
@@ -167,10 +167,14 @@ fn exec(call: &mut Call<'_>) -> Done {
     let (chains, steps) = (call.chains()?, steps.unwrap_or_default());
     let steps: Vec<Vec<&[u8]>> =
         steps.iter().map(|words| words.iter().map(Vec::as_slice).collect()).collect();
-    let keys = steps.iter().flat_map(|words| {
-        let spec = executed::step(words[0]).and_then(|spec| spec.resolve(words).ok());
-        spec.into_iter().flat_map(|spec| spec.keys(words)).map(|at| words[at])
+    let specs = steps.iter().filter_map(|words| {
+        executed::step(words[0]).and_then(|spec| spec.resolve(words).ok()).zip(Some(words))
     });
+    if chains.memory().is_exceeded() && specs.clone().any(|(spec, _)| spec.denies_oom()) {
+        let text = format!("EXECABORT Transaction discarded because of: {OVER_MEMORY}");
+        return Err(Reply::Error(text.into()));
+    }
+    let keys = specs.flat_map(|(spec, words)| spec.keys(words).map(|at| words[at]));
     let chain = executed::place(chains, keys.chain(watched.keys().map(|(_, key)| &key[..])))?;
     let mut made = Made { db: call.settings.db, scripts: Vec::new(), writes: false };
     call.settings.transaction.is_running = true;

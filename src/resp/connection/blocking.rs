@@ -3,21 +3,30 @@
 //! One try is under way at a time, and a timeout waits for it. Otherwise an element could be popped
 //! for a client that was already told "nothing". Each try begins as a read, so an idle worker
 //! causes no write. A try that fails ends the command.
+//!
+//! If that read finds an element for which other clients of the node have waited longer, they get a
+//! try first. The first in line skips the read when a write wakes it.
 
 use super::{Connection, Finished};
 use crate::resp::Service;
-use crate::resp::chains::{Waiter, encoded};
+use crate::resp::chains::{Moves, Purpose, Unblock, Waiter, encoded};
 use crate::resp::item::{Item, Then};
 use crate::resp::wire::Reply;
 use chainring_commands::{Blocked, main_row};
 use std::time::Duration;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// How often a command is tried without a wake-up, where the node's replica would give one.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// The same, where it would not: it is of another chain, or no member.
 const POLL: Duration = Duration::from_millis(100);
+
+/// How often in a row a command lets earlier waiters try. What it still finds then is not for them:
+/// it is in another of its keys, or of another type.
+const TURNS: u8 = 3;
+
+const UNBLOCKED: Reply = Reply::error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
 
 /// The blocking command of a connection.
 pub(super) struct Blocking {
@@ -31,23 +40,59 @@ pub(super) struct Blocking {
     end: Option<(Option<Instant>, Reply)>,
     /// Whether no try is under way.
     is_resting: bool,
+    /// How often it has let earlier waiters try since it has last found nothing.
+    turns: u8,
 }
 
 impl<S: Service> Connection<S> {
     /// A blocking command is among the waiters before its first try, so that it misses no write.
-    pub(super) fn prepare_to_block(&mut self, item: &Item) {
+    /// Returns whether others have waited longer for one of its keys.
+    pub(super) fn prepare_to_block(&mut self, item: &Item) -> bool {
         let (Then::Block(spec, db, keys), Some(chains)) = (&item.then, &self.shared.chains) else {
-            return;
+            return false;
         };
-        let rows = keys.iter().map(|key| main_row(*db, key)).collect();
+        let is_move = matches!(spec.name(), "blmove" | "brpoplpush");
+        let purpose = match spec.name() {
+            "xread" => Purpose::Read,
+            "xreadgroup" => Purpose::ReadInGroup,
+            _ => Purpose::Pop,
+        };
+        // A move does not wait for its destination.
+        let mut rows: Vec<_> = keys.iter().map(|key| main_row(*db, key)).collect();
+        let destination = rows.pop_if(|_| is_move);
+        let waiter = chains.events().waiters.enter(self.seat.number, rows, purpose, destination);
+        let is_behind = waiter.is_behind();
         self.blocking = Some(Blocking {
-            waiter: chains.events().waiters.enter(rows, spec.group() == "stream"),
+            waiter,
             chain: item.chain,
             db: *db,
-            outlasts_types: !matches!(spec.name(), "blmove" | "brpoplpush" | "xreadgroup"),
+            outlasts_types: !is_move && purpose != Purpose::ReadInGroup,
             end: None,
             is_resting: false,
+            turns: 0,
         });
+        is_behind
+    }
+
+    /// The read of the blocking command has found something. Returns whether it lets earlier
+    /// waiters try first, and then reads again.
+    pub(super) fn lets_others_try(&mut self) -> bool {
+        let yields = |it: &&mut Blocking| it.turns < TURNS && it.waiter.is_behind();
+        let Some(blocking) = self.blocking.as_mut().filter(yields) else { return false };
+        blocking.turns += 1;
+        let turn = blocking.waiter.turn();
+        self.pause(None, INTERVAL, turn);
+        true
+    }
+
+    /// Holds the reply to a push back until blocked moves have taken the element to its
+    /// destination. So whoever learns of the push finds it there, as in Redis.
+    pub(super) fn feed(&mut self, moves: Moves, slot: u64, reply: Reply) {
+        self.running.push(Box::pin(async move {
+            // A client that is stuck must not hold up others.
+            let _ = timeout(INTERVAL, moves.made()).await;
+            Finished::Reply(slot, reply)
+        }));
     }
 
     /// A try has found nothing.
@@ -78,11 +123,23 @@ impl<S: Service> Connection<S> {
             return;
         };
         let is_told = chains.node().follows(blocking.chain).is_some();
-        let next = Instant::now() + if is_told { INTERVAL } else { POLL };
-        let end = blocking.end.as_ref().and_then(|(end, _)| *end);
+        blocking.turns = 0;
+        let woken = blocking.waiter.rest();
+        self.pause(again, if is_told { INTERVAL } else { POLL }, woken);
+    }
+
+    /// No try is made until `woken` ends, or the command's time is up, or `longest` has passed.
+    fn pause(
+        &mut self,
+        again: Option<Vec<u8>>,
+        longest: Duration,
+        woken: impl Future<Output = ()> + Send + 'static,
+    ) {
+        let Some(blocking) = &mut self.blocking else { return };
+        let (next, end) = (Instant::now() + longest, blocking.end.as_ref().and_then(|it| it.0));
         blocking.is_resting = true;
         self.runs.hold(blocking.chain, again);
-        let woken = timeout_at(end.map_or(next, |end| end.min(next)), blocking.waiter.rest());
+        let woken = timeout_at(end.map_or(next, |end| end.min(next)), woken);
         self.running.push(Box::pin(async move {
             // Woken or not, it is time to look.
             let _ = woken.await;
@@ -90,14 +147,18 @@ impl<S: Service> Connection<S> {
         }));
     }
 
-    /// A command that rests is tried again, unless its time is up.
+    /// A command that rests is tried again, unless its time is up or it was unblocked.
     pub(super) fn wake(&mut self) {
         let Some(blocking) = self.blocking.as_mut().filter(|it| it.is_resting) else { return };
         blocking.is_resting = false;
         self.runs.release(blocking.chain);
-        match blocking.end.take_if(|(end, _)| end.is_some_and(|end| end <= Instant::now())) {
-            Some((_, on_timeout)) => self.stop_blocking(on_timeout),
-            None => blocking.waiter.stir(),
+        let unblocked = blocking.waiter.unblocked();
+        let is_up = |end: Option<Instant>| end.is_some_and(|end| end <= Instant::now());
+        match (blocking.end.take_if(|(end, _)| unblocked.is_some() || is_up(*end)), unblocked) {
+            (Some(_), Some(Unblock::Error)) => self.stop_blocking(UNBLOCKED),
+            (Some((_, on_timeout)), _) => self.stop_blocking(on_timeout),
+            (None, _) if blocking.waiter.stir() => self.runs.skip_read(blocking.chain),
+            (None, _) => {}
         }
     }
 

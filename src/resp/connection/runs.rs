@@ -54,6 +54,8 @@ pub(super) struct Queued {
     protocol: Protocol,
     /// Whether a replica has said that its next try has to go through the log.
     needs_write: bool,
+    /// Whether it is a pop behind other waiters, which must not follow a write through the log.
+    reads_first: bool,
 }
 
 impl Runs {
@@ -90,6 +92,13 @@ impl Runs {
         self.queues[chain].under_way = 0;
     }
 
+    /// The next try of the first command of a chain goes through the log.
+    pub(super) fn skip_read(&mut self, chain: usize) {
+        if let Some(first) = self.queues[chain].commands.front_mut() {
+            first.needs_write = true;
+        }
+    }
+
     fn pop(&mut self, chain: usize) -> Option<Queued> {
         let first = self.queues[chain].commands.pop_front()?;
         self.count -= 1;
@@ -105,12 +114,12 @@ impl Queue {
         let first = self.commands.front().filter(|it| self.under_way == 0 && it.slot < before)?;
         let reads = first.item.reads.filter(|_| !first.needs_write);
         let (mut user, mut bytes, mut count) = (None, 0, 0);
-        for Queued { slot, item, protocol, .. } in &self.commands {
+        for Queued { slot, item, protocol, reads_first, .. } in &self.commands {
             let its = item.inner.as_ref().and_then(|inner| inner.0.as_ref());
             let fits = bytes + item.size() + item.stored <= RUN_BYTES
                 && *slot < before
                 && *protocol == first.protocol
-                && (reads.is_none() || item.reads == reads)
+                && (if reads.is_none() { !reads_first } else { item.reads == reads })
                 && user.zip(its).is_none_or(|(user, its)| Arc::ptr_eq(user, its));
             if count > 0 && !fits {
                 break;
@@ -127,7 +136,7 @@ impl<S: Service> Connection<S> {
     /// Queues a command for its chain.
     pub(super) fn enqueue(&mut self, item: Item) {
         let slot = self.queue(SlotState::Executing, item.writes);
-        self.prepare_to_block(&item);
+        let reads_first = self.prepare_to_block(&item);
         let (runs, protocol) = (&mut self.runs, self.seat.protocol());
         if runs.queues.len() <= item.chain {
             runs.queues.resize_with(item.chain + 1, Queue::default);
@@ -135,7 +144,7 @@ impl<S: Service> Connection<S> {
         (runs.count, runs.bytes) = (runs.count + 1, runs.bytes + item.size());
         runs.is_held_up = item.holds_up();
         let commands = &mut runs.queues[item.chain].commands;
-        commands.push_back(Queued { slot, item, protocol, needs_write: false });
+        commands.push_back(Queued { slot, item, protocol, needs_write: false, reads_first });
     }
 
     /// Sends a run to each chain that has none under way; whether there was any.
@@ -222,7 +231,11 @@ impl<S: Service> Connection<S> {
                         self.answer(chain, item::reply(&answers, bytes));
                     }
                 }
-                Answer::NeedsWrite => first.needs_write = true,
+                Answer::NeedsWrite => {
+                    if !(matches!(first.item.then, Then::Block(..)) && self.lets_others_try()) {
+                        self.runs.skip_read(chain);
+                    }
+                }
                 Answer::Watched(versions) => {
                     if let Then::Watch(db, keys) = &first.item.then {
                         self.settings.transaction.watch(*db, keys, versions);
@@ -247,6 +260,7 @@ impl<S: Service> Connection<S> {
             {
                 self.settings.select(&self.seat, db);
             }
+            (Then::Feed(moves), Reply::Encoded(..)) => return self.feed(moves, slot, reply),
             (Then::Block(..), _) => self.blocking = None,
             _ => {}
         }

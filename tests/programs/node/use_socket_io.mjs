@@ -33,11 +33,9 @@ async function check(adapter, urls) {
   one.server.emit("news", Buffer.from([0, 255]));
   await until(() => heard.length >= 2);
   assert.deepEqual(heard, ["for the room", Buffer.from([0, 255])]);
-  // The adapter counts the servers with PUBSUB NUMSUB, which knows only the node that is asked.
-  if (urls[0] === urls[1]) {
-    const sockets = await one.server.in("room").fetchSockets();
-    assert.deepEqual(sockets.map(({ id }) => id), [client.id]);
-  }
+  // The adapter counts the servers with PUBSUB NUMSUB.
+  const sockets = await one.server.in("room").fetchSockets();
+  assert.deepEqual(sockets.map(({ id }) => id), [client.id]);
 
   client.close();
   for (const { server, clients } of [one, other]) {

@@ -44,6 +44,7 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
     });
     let chains = Chains::new(node.clone(), Arc::clone(&events));
     tasks.spawn(sweep(node.clone(), chains.clone()));
+    tasks.spawn(chains.clone().tell_subscribers());
     tasks.spawn(async move {
         let mut look = interval(LOOK);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -1,0 +1,161 @@
+//! The commands of Redis 7.2 that are left out on purpose, and why.
+//!
+//! A client or a script that sends one of these gets an error that says so, and where to read on.
+
+use crate::args::is;
+
+/// Commands that are left out for one reason.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Group {
+    /// What they are, as the subject of a sentence.
+    pub what: &'static str,
+    /// Why, or what to do instead.
+    pub instead: &'static str,
+    /// Their names in upper case. That of a subcommand is like `ACL|LOG`.
+    pub names: &'static [&'static str],
+}
+
+/// All commands that are left out.
+pub const GROUPS: &[Group] = &[
+    Group {
+        what: "geospatial indexes",
+        instead: "Keep coordinates in a hash, or a geohash as the score of a sorted set.",
+        names: &[
+            "GEOADD",
+            "GEODIST",
+            "GEOHASH",
+            "GEOPOS",
+            "GEORADIUS",
+            "GEORADIUSBYMEMBER",
+            "GEORADIUS_RO",
+            "GEORADIUSBYMEMBER_RO",
+            "GEOSEARCH",
+            "GEOSEARCHSTORE",
+        ],
+    },
+    Group {
+        what: "HyperLogLogs",
+        instead: "A set counts exactly, and lives on disk.",
+        names: &["PFADD", "PFCOUNT", "PFMERGE", "PFDEBUG", "PFSELFTEST"],
+    },
+    Group {
+        what: "commands that sort",
+        instead: "Use a sorted set, or sort in the client.",
+        names: &["SORT", "SORT_RO"],
+    },
+    Group {
+        what: "serialized values",
+        instead: "`chainring export` and `chainring import` move data.",
+        names: &["DUMP", "RESTORE", "RESTORE-ASKING", "MIGRATE"],
+    },
+    Group {
+        what: "monitoring and tracking of other clients",
+        instead: "Keyspace notifications tell of writes.",
+        names: &[
+            "MONITOR",
+            "CLIENT|TRACKING",
+            "CLIENT|TRACKINGINFO",
+            "CLIENT|CACHING",
+            "CLIENT|GETREDIR",
+        ],
+    },
+    Group {
+        what: "functions and modules",
+        instead: "Use scripts, with EVAL or EVALSHA.",
+        names: &[
+            "FUNCTION",
+            "FCALL",
+            "FCALL_RO",
+            "MODULE|LOAD",
+            "MODULE|LOADEX",
+            "MODULE|UNLOAD",
+            "SCRIPT|DEBUG",
+        ],
+    },
+    Group {
+        what: "commands that manage users",
+        instead: "Users are defined in the cluster file, which running nodes reload. `chainring \
+            passwd` adds one.",
+        names: &[
+            "ACL|DELUSER",
+            "ACL|DRYRUN",
+            "ACL|GENPASS",
+            "ACL|GETUSER",
+            "ACL|LOAD",
+            "ACL|LOG",
+            "ACL|SAVE",
+            "ACL|SETUSER",
+        ],
+    },
+    Group {
+        what: "Redis' replication, persistence and debugging commands",
+        instead: "Nodes replicate, persist and fail over automatically: see `CHAINRING STATUS`, \
+            `INFO` and `SENTINEL`. Settings are in the cluster file.",
+        names: &[
+            "REPLICAOF",
+            "SLAVEOF",
+            "FAILOVER",
+            "PSYNC",
+            "SYNC",
+            "REPLCONF",
+            "ASKING",
+            "SAVE",
+            "BGSAVE",
+            "BGREWRITEAOF",
+            "LASTSAVE",
+            "SHUTDOWN",
+            "DEBUG",
+            "SLOWLOG",
+            "LATENCY",
+            "MEMORY",
+            "LOLWUT",
+            "CONFIG|REWRITE",
+            "CONFIG|RESETSTAT",
+            "CLUSTER|ADDSLOTS",
+            "CLUSTER|ADDSLOTSRANGE",
+            "CLUSTER|BUMPEPOCH",
+            "CLUSTER|COUNT-FAILURE-REPORTS",
+            "CLUSTER|COUNTKEYSINSLOT",
+            "CLUSTER|DELSLOTS",
+            "CLUSTER|DELSLOTSRANGE",
+            "CLUSTER|FAILOVER",
+            "CLUSTER|FLUSHSLOTS",
+            "CLUSTER|FORGET",
+            "CLUSTER|GETKEYSINSLOT",
+            "CLUSTER|LINKS",
+            "CLUSTER|MEET",
+            "CLUSTER|NODES",
+            "CLUSTER|MYSHARDID",
+            "CLUSTER|REPLICAS",
+            "CLUSTER|REPLICATE",
+            "CLUSTER|RESET",
+            "CLUSTER|SAVECONFIG",
+            "CLUSTER|SET-CONFIG-EPOCH",
+            "CLUSTER|SETSLOT",
+            "CLUSTER|SLAVES",
+            "CLIENT|PAUSE",
+            "CLIENT|UNPAUSE",
+        ],
+    },
+];
+
+/// The commands that only a node answers, so that scripts cannot call them.
+const OF_THE_NODE: &str = "ACL AUTH CHAINRING CLIENT CLUSTER COMMAND CONFIG DISCARD EXEC HELLO \
+    INFO MODULE MULTI PSUBSCRIBE PUBSUB PUNSUBSCRIBE QUIT READONLY READWRITE RESET ROLE SCRIPT \
+    SENTINEL SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE UNSUBSCRIBE UNWATCH WATCH";
+
+/// The text of the error reply to a command that is left out. `name` is in any case, and that of a
+/// subcommand is like `acl|log`.
+pub fn refusal(name: &[u8]) -> Option<String> {
+    GROUPS.iter().find_map(|Group { what, names, .. }| {
+        let name = names.iter().find(|known| is(name, known))?.replace('|', " ");
+        Some(format!(
+            "ERR {what} are not supported: {name} is left out on purpose, see docs/commands.md"
+        ))
+    })
+}
+
+pub(crate) fn is_of_the_node(name: &[u8]) -> bool {
+    OF_THE_NODE.split(' ').any(|known| is(name, known))
+}

@@ -1,0 +1,134 @@
+//! Counts the subscribers of channels at all members of a chain.
+//!
+//! A node puts a question into the log as a signal. Each other member hears it when the entry
+//! commits, and puts its own counts there. Nothing is stored, so a node that fails leaves no counts
+//! behind.
+
+use super::{Chains, Failure, Topic, encoded};
+use chainring_runtime::codec::{decode, encode};
+use serde::{Deserialize, Serialize};
+use std::collections::HashMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::{Notify, mpsc};
+
+/// How long a member may take to answer, after the question has committed.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// How many bytes of questions may wait for this node's answer. Further ones get none.
+const WAITING_BYTES: usize = 8 << 20;
+
+/// A question and its answers have the same random number.
+#[derive(Deserialize, Serialize)]
+enum Signal {
+    Question { number: u64, is_sharded: bool, channels: Vec<Vec<u8>> },
+    Counts { number: u64, counts: Vec<u64> },
+}
+
+#[derive(Default)]
+pub(super) struct Census {
+    state: Mutex<State>,
+    has_questions: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    /// Where the answers to this node's questions go.
+    asked: HashMap<u64, mpsc::UnboundedSender<Vec<u64>>>,
+    /// The questions of other nodes, and their size.
+    questions: Vec<(u64, Topic, Vec<Vec<u8>>)>,
+    bytes: usize,
+}
+
+impl Census {
+    /// An entry with this signal has committed.
+    pub(super) fn hear(&self, signal: &[u8]) {
+        let (decoded, mut state) = (decode(signal), self.state());
+        match decoded {
+            Ok(Signal::Counts { number, counts }) => {
+                // Its client may have gone.
+                let _ = state.asked.get(&number).map(|answers| answers.send(counts));
+            }
+            Ok(Signal::Question { number, is_sharded, channels })
+                if !state.asked.contains_key(&number) && state.bytes < WAITING_BYTES =>
+            {
+                let topic = if is_sharded { Topic::Shard } else { Topic::Channel };
+                state.questions.push((number, topic, channels));
+                state.bytes += signal.len();
+                self.has_questions.notify_one();
+            }
+            _ => {}
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        // No code that holds this lock can panic half way through a change.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Chains {
+    /// How many connections of this node have subscribed to each channel.
+    pub(in crate::resp) fn subscribers_here(&self, topic: Topic, channels: &[Vec<u8>]) -> Vec<u64> {
+        channels.iter().map(|name| self.events().subscribers.count(topic, name) as u64).collect()
+    }
+
+    /// The same for all members of a cluster's one chain.
+    pub(in crate::resp) async fn subscribers(
+        &self,
+        topic: Topic,
+        channels: &[Vec<u8>],
+    ) -> Result<Vec<u64>, Failure> {
+        // Only a member hears the answers.
+        self.node().follows(0).ok_or(Failure::Unavailable)?;
+        let (number, (sender, mut answers)) = (fastrand::u64(..), mpsc::unbounded_channel());
+        {
+            let asked = &mut self.events().census.state().asked;
+            asked.retain(|_, answers| !answers.is_closed());
+            asked.insert(number, sender);
+        }
+        let is_sharded = topic == Topic::Shard;
+        self.signal(&Signal::Question { number, is_sharded, channels: channels.to_vec() }).await?;
+        let (mut sums, mut heard) = (self.subscribers_here(topic, channels), 1);
+        let end = tokio::time::Instant::now() + PATIENCE;
+        // The chain may lose a member meanwhile.
+        while heard < self.node().members() {
+            match tokio::time::timeout(PATIENCE / 50, answers.recv()).await {
+                Ok(Some(counts)) => {
+                    sums.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
+                    heard += 1;
+                }
+                Err(_) if tokio::time::Instant::now() < end => {}
+                _ => return Err(Failure::Unavailable),
+            }
+        }
+        Ok(sums)
+    }
+
+    /// Answers the questions of other nodes, for as long as the node runs.
+    pub(crate) async fn tell_subscribers(self) {
+        loop {
+            self.events().census.has_questions.notified().await;
+            let questions = {
+                let mut state = self.events().census.state();
+                state.bytes = 0;
+                std::mem::take(&mut state.questions)
+            };
+            if self.node().follows(0).is_none() {
+                continue;
+            }
+            let chains = &self;
+            let answers = questions.into_iter().map(|(number, topic, channels)| async move {
+                let counts = chains.subscribers_here(topic, &channels);
+                // The node that has asked tells its client of a missing answer.
+                let _ = chains.signal(&Signal::Counts { number, counts }).await;
+            });
+            futures_util::future::join_all(answers).await;
+        }
+    }
+
+    async fn signal(&self, signal: &Signal) -> Result<(), Failure> {
+        let content = encode(signal).map_err(|_| Failure::TooLarge)?;
+        self.ask(0, None, &encoded(|run| run.signal(&content))).await.map(drop)
+    }
+}

@@ -1,0 +1,84 @@
+//! `maxmemory`: while a node uses more memory, it refuses its clients' commands that add data.
+
+use crate::resp::wire::Reply;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+/// The reply to such a command.
+pub(in crate::resp) const OVER_MEMORY: Reply = Reply::error(chainring_commands::OVER_MEMORY);
+
+/// For how long a measurement is used.
+const FRESH: Duration = Duration::from_millis(20);
+
+/// The limit of a node, which lasts until it restarts.
+#[derive(Default)]
+pub(in crate::resp) struct MemoryLimit {
+    /// 0 if there is none.
+    bytes: AtomicU64,
+    measured: Mutex<Option<(Instant, u64)>>,
+}
+
+impl MemoryLimit {
+    /// The limit in bytes, or 0.
+    pub fn get(&self) -> u64 {
+        self.bytes.load(Relaxed)
+    }
+
+    pub fn set(&self, bytes: u64) {
+        self.bytes.store(bytes, Relaxed);
+    }
+
+    /// The limit that a word such as `512mb` stands for.
+    ///
+    /// # Errors
+    /// Why it cannot be set.
+    pub fn parse(word: &[u8]) -> Result<u64, &'static str> {
+        let bytes = bytes(word).ok_or("argument must be a memory value")?;
+        used().map(|_| bytes).ok_or("this system does not report the memory of a process")
+    }
+
+    pub fn is_exceeded(&self) -> bool {
+        let limit @ 1.. = self.get() else { return false };
+        // It is replaced as a whole.
+        let mut measured = self.measured.lock().unwrap_or_else(PoisonError::into_inner);
+        measured.take_if(|(at, _)| at.elapsed() > FRESH);
+        measured.get_or_insert_with(|| (Instant::now(), used().unwrap_or(0))).1 > limit
+    }
+}
+
+/// `used_memory`: the resident memory of the process, without the pages of files.
+fn used() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;
+    Some(line.strip_suffix("kB")?.trim().parse::<u64>().ok()? * 1024)
+}
+
+/// A size in Redis's units.
+fn bytes(word: &[u8]) -> Option<u64> {
+    let text = str::from_utf8(word).ok()?.to_ascii_lowercase();
+    let (digits, unit) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
+    let unit = match unit {
+        "" | "b" => 1,
+        "k" => 1000,
+        "kb" => 1 << 10,
+        "m" => 1_000_000,
+        "mb" => 1 << 20,
+        "g" => 1_000_000_000,
+        "gb" => 1 << 30,
+        _ => return None,
+    };
+    digits.parse::<u64>().ok()?.checked_mul(unit)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sizes_have_the_units_of_redis() {
+        let sizes = ["0", "2k", "2KB", "1gb", "mb", "-1", "1.5g", "99999999999999gb"];
+        let expected = [Some(0), Some(2000), Some(2048), Some(1 << 30), None, None, None, None];
+        assert_eq!(sizes.map(|size| bytes(size.as_bytes())), expected);
+    }
+}

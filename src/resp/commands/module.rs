@@ -1,0 +1,26 @@
+//! `MODULE LIST`, which tools send to find out what a server has.
+
+use crate::resp::command::{Command, Does, HELP, LOCAL};
+use crate::resp::wire::Reply;
+
+pub(super) const MODULE: Command = Command {
+    name: "MODULE",
+    arity: -2,
+    flags: LOCAL,
+    group: "server",
+    since: "4.0.0",
+    summary: "Modules, of which there are none.",
+    subcommands: &[LIST, HELP],
+    ..Command::NEW
+};
+
+const LIST: Command = Command {
+    name: "LIST",
+    arity: 2,
+    flags: LOCAL,
+    group: "server",
+    since: "4.0.0",
+    summary: "Returns an empty list.",
+    run: |_| Ok(Does::Reply(Reply::Array(Vec::new()))),
+    ..Command::NEW
+};

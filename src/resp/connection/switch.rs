@@ -1,0 +1,91 @@
+//! `+switch-master`, for a connection that has subscribed to it.
+//!
+//! Each node names itself as the master. So when another node is gone, the master switches from
+//! that node to this one, which moves clients whose connection to it only hangs. A node that misses
+//! half of the cluster announces nothing, since it may be the one that is cut off.
+
+use super::{Connection, Finished};
+use crate::resp::chains::Topic;
+use crate::resp::wire::Reply;
+use crate::resp::words::pattern;
+use crate::resp::{Doors, Service};
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+const CHANNEL: &str = "+switch-master";
+
+/// How often the node's view of the others is looked at.
+const INTERVAL: Duration = Duration::from_millis(250);
+
+/// The address of the old master, and that of the new one.
+pub(in crate::resp) type Switch = [SocketAddr; 2];
+
+impl<S: Service> Connection<S> {
+    /// Begins to watch the nodes if the connection has subscribed to the channel.
+    pub(super) fn watch_switches(&mut self) {
+        if std::mem::take(&mut self.settings.subscriptions.has_new)
+            && !self.awaits_switch
+            && !self.headings().is_empty()
+        {
+            self.watch_from(self.service.gone());
+        }
+    }
+
+    /// Tells the client, and goes on watching for as long as it has subscribed.
+    pub(super) fn tell_switches(&mut self, switches: &[Switch], gone: BTreeSet<u32>) {
+        let (headings, names) = (self.headings(), self.shared.memo.masters());
+        self.awaits_switch = false;
+        if headings.is_empty() || self.closing {
+            return;
+        }
+        let mut messages = Vec::new();
+        for ([old, new], name) in switches.iter().flat_map(|it| names.iter().map(move |n| (it, n)))
+        {
+            let text = format!("{name} {} {} {} {}", old.ip(), old.port(), new.ip(), new.port());
+            for heading in &headings {
+                let rest = [Reply::text(CHANNEL), Reply::text(&text)];
+                messages.push(Reply::Array([&heading[..], &rest].concat()));
+            }
+        }
+        if !messages.is_empty() {
+            self.push(Reply::Pushes(messages));
+        }
+        self.watch_from(gone);
+    }
+
+    fn watch_from(&mut self, before: BTreeSet<u32>) {
+        let (service, local) = (self.service.clone(), self.seat.local);
+        self.awaits_switch = true;
+        self.running.push(Box::pin(async move {
+            let mut gone = before.clone();
+            while gone == before {
+                tokio::time::sleep(INTERVAL).await;
+                gone = service.gone();
+            }
+            let Doors { own, others } = service.doors();
+            let own = own.filter(|own| !own.ip().is_unspecified()).unwrap_or(local);
+            let is_well = 2 * gone.len() <= others.len() && !service.is_cut_off();
+            let has_left = |node: &u32| is_well && gone.contains(node) && !before.contains(node);
+            let left = others.iter().filter(|(node, _)| has_left(node));
+            let switches = left.map(|(_, address)| [*address, own]).collect();
+            Finished::Switched(switches, gone)
+        }));
+    }
+
+    /// For each subscription that covers the channel, the words of a message before the channel.
+    fn headings(&self) -> Vec<Vec<Reply>> {
+        let names = |topic| self.settings.subscriptions.names(topic);
+        let covers = |text: &&Vec<u8>| pattern(text).is_ok_and(|it| it.matches(CHANNEL.as_bytes()));
+        // A pattern such as `*` may be meant for a user's channels, unless the connection has asked
+        // a sentinel's question, or the pattern names the event.
+        let is_meant = |text: &&Vec<u8>| self.settings.is_of_sentinel || text.starts_with(b"+s");
+        let patterns = names(Topic::Pattern).iter().filter(is_meant).filter(covers);
+        let mut all: Vec<_> =
+            patterns.map(|text| vec![Reply::text("pmessage"), Reply::Text(text.clone())]).collect();
+        if names(Topic::Channel).contains(CHANNEL.as_bytes()) {
+            all.push(vec![Reply::text("message")]);
+        }
+        all
+    }
+}
