@@ -32,5 +32,6 @@ pub mod plan;
 pub mod reform;
 pub mod shell;
 pub mod status;
+pub mod upkeep;
 
 pub use chainring::status::me;

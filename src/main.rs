@@ -16,6 +16,7 @@ use cli::common::{arguments, log, output};
 use cli::node::{NodeArgs, run as run_node};
 use cli::{
     cluster, export, forget, import, join, keygen, node, passwd, plan, reform, shell, status,
+    upkeep,
 };
 #[cfg(feature = "mutants")]
 use lab::faulty::{NodeArgs, run as run_node};
@@ -109,6 +110,21 @@ enum Command {
     ///
     /// The password is read from the terminal or from standard input.
     Passwd(passwd::PasswdArgs),
+    /// Write a backup of a running cluster.
+    ///
+    /// Each chain is saved as of one log index. A ring is saved key by key. If the cluster has
+    /// users, this needs the `admin` permission.
+    Backup(Connecting<export::backup::BackupArgs>),
+    /// Create a new cluster from a backup.
+    ///
+    /// A backup that was cut short or changed is refused, and nothing is written.
+    Restore(Connecting<import::restore::RestoreArgs>),
+    /// Check a backup, or the stores of a stopped node.
+    Verify(upkeep::VerifyArgs),
+    /// Give the space of deleted data back to the file system.
+    ///
+    /// Stop one node, compact it, start it, and wait until the cluster is healthy before the next.
+    Compact(upkeep::CompactArgs),
     /// Write all keys to a file.
     ///
     /// The keys come from a running cluster, a Redis-compatible server (--from), or the disk of a
@@ -179,6 +195,10 @@ fn main() -> ExitCode {
         Command::Forget(args) => forget::run(&args.apply()),
         Command::Reform(args) => reform::run(&args.apply()),
         Command::Passwd(args) => passwd::run(&args),
+        Command::Backup(args) => export::backup::run(&args.apply()),
+        Command::Restore(args) => import::restore::run(&args.apply()),
+        Command::Verify(args) => upkeep::verify(&args),
+        Command::Compact(args) => upkeep::compact(&args),
         Command::Export(args) => export::run(&args.apply()),
         Command::Import(args) => import::run(&args.apply()),
         Command::Status(args) => status::run(&args.apply()),

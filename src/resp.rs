@@ -99,7 +99,7 @@ mod wire;
 mod words;
 
 pub use chains::Chains;
-pub(crate) use chains::{Backend, Events, Failure, Run};
+pub(crate) use chains::{Backend, Events, Failure, Frozen, Run};
 pub use guard::Guard;
 pub use manual::commands_md;
 pub use password::PasswordHash;

@@ -298,7 +298,7 @@ fn the_parts_of_a_node_import_downward_only() {
 fn commands_share_only_what_is_common_and_the_status() {
     let commands = [
         "cluster", "export", "forget", "import", "join", "keygen", "node", "passwd", "plan",
-        "reform", "shell",
+        "reform", "shell", "upkeep",
     ];
     assert_layered(&["cli"], &[&["common"], &["status"], &commands]);
 }

@@ -240,6 +240,11 @@ where
         start::look(dir, store)
     }
 
+    /// The identities of the stores that the journal in `dir` is in front of. Nothing is written.
+    pub fn stores(dir: &Path) -> Result<Vec<Identity>, DiskError> {
+        start::stores(dir)
+    }
+
     /// How long it is, now and later.
     pub fn length(&self) -> Length {
         self.length.clone()

@@ -1,5 +1,6 @@
 //! What the commands share: finding and locking the cluster file, logging in, and output.
 
+pub mod archive;
 pub mod arguments;
 pub mod failure;
 pub mod file;

@@ -1,6 +1,7 @@
 //! `chainring export`: all keys of a running cluster, or of another store, as a file; or those on
 //! the disk of one node, where the cluster is lost.
 
+pub mod backup;
 mod collection;
 mod other;
 mod rescue;
@@ -18,7 +19,7 @@ use other::Server;
 use pages::PATIENCE;
 use redis::RedisError;
 use std::collections::BTreeSet;
-use std::io::{self, IsTerminal};
+use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -76,8 +77,8 @@ pub fn run(args: &ExportArgs) -> Result<ExitCode, String> {
 }
 
 /// An export under way.
-struct Export {
-    to: Writer<output::File>,
+struct Export<W> {
+    to: Writer<W>,
     /// When a person at a terminal was last told how many keys there are.
     shown: Instant,
     deleted: u64,
@@ -109,8 +110,8 @@ impl Failure {
     }
 }
 
-impl Export {
-    fn new(file: output::File) -> Self {
+impl<W: Write> Export<W> {
+    fn new(file: W) -> Self {
         Export {
             to: Writer::new(file),
             shown: Instant::now(),
@@ -199,7 +200,9 @@ impl Export {
         }
         self.to.write(words)
     }
+}
 
+impl Export<output::File> {
     /// Puts the file in its place, and says so; what it lacks.
     fn finish(mut self, file: &Path) -> Result<Vec<String>, String> {
         let keys = self.to.keys();

@@ -2,6 +2,7 @@
 
 mod backup;
 mod fit;
+pub mod restore;
 mod writes;
 
 use crate::cli::common::pages::{PATIENCE, explain, page};

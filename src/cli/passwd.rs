@@ -28,6 +28,13 @@ pub struct PasswdArgs {
     /// Write the user into the cluster file instead of printing it.
     #[arg(long)]
     write: bool,
+    /// Keep the user's current password valid beside the new one, while clients change over.
+    #[arg(long, requires = "write")]
+    add: bool,
+    /// Remove the older of the user's two passwords, and close the connections that used it. No
+    /// password is read.
+    #[arg(long, requires = "write", conflicts_with_all = ["add", "may", "keys"])]
+    retire: bool,
     #[command(flatten)]
     cluster: Where,
 }
@@ -55,15 +62,9 @@ impl From<Right> for May {
 
 /// Reads a password, and makes the user's table.
 pub fn run(args: &PasswdArgs) -> Result<ExitCode, String> {
-    let password = password(&args.name)?;
-    if let Some(odd) = secret::oddity(&password) {
-        tell::complain(format_args!(
-            "note: the password {odd}, and clients must send it exactly that way"
-        ));
-    }
     let mut user = UserConfig {
         name: args.name.clone(),
-        password: Some(PasswordHash::of(password.as_bytes())?),
+        password: if args.retire { None } else { Some(new_password(&args.name)?) },
         may: vec![May::Read, May::Write],
         keys: None,
     };
@@ -79,7 +80,12 @@ pub fn run(args: &PasswdArgs) -> Result<ExitCode, String> {
     let file = args.cluster.file();
     let _lock = lock(&file)?;
     let (text, cluster) = read_text(&file)?;
-    if let Some(known) = cluster.users.into_iter().find(|known| known.name == user.name) {
+    let known = cluster.users.into_iter().find(|known| known.name == user.name);
+    if args.add || args.retire {
+        let current = known.as_ref().and_then(|known| known.password.as_ref());
+        user.password = Some(rotated(&args.name, current, user.password)?);
+    }
+    if let Some(known) = known {
         user = UserConfig { password: user.password, ..known };
     }
     change(&mut user, args);
@@ -95,6 +101,34 @@ pub fn run(args: &PasswdArgs) -> Result<ExitCode, String> {
         say!("{note}");
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn new_password(name: &str) -> Result<PasswordHash, String> {
+    let password = password(name)?;
+    if let Some(odd) = secret::oddity(&password) {
+        tell::complain(format_args!(
+            "note: the password {odd}, and clients must send it exactly that way"
+        ));
+    }
+    PasswordHash::of(password.as_bytes())
+}
+
+/// A user's passwords with a new one added, or without one, with the older one removed.
+fn rotated(
+    name: &str,
+    current: Option<&PasswordHash>,
+    new: Option<PasswordHash>,
+) -> Result<PasswordHash, String> {
+    let (rotated, why) = match (current, new) {
+        (None, _) => {
+            (None, "has no password in the cluster file: set one without --add or --retire")
+        }
+        (Some(current), Some(new)) => {
+            (current.and(&new), "already has two passwords: remove the older one with --retire")
+        }
+        (Some(current), None) => (current.newer(), "has only one password: --add gives it another"),
+    };
+    rotated.ok_or_else(|| format!("nothing was changed: user {name} {why}"))
 }
 
 /// What to do where every user of this machine can read the hashes. The file stays as readable as

@@ -1,8 +1,10 @@
 //! A node's stores: made once in its life, and opened only if they are what the cluster file says.
 
 mod rescue;
+mod upkeep;
 
 pub use rescue::{History, Rescue};
+pub use upkeep::{compact, verify};
 
 use crate::config::{self, Cluster, NodeConfig, Tuning};
 use crate::node::chain::ChainProtocol;

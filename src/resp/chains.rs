@@ -4,12 +4,15 @@
 //! runs of all connections into batches. What the node's replica commits comes back as [`Events`],
 //! which wake blocked clients and reach subscribers.
 
+mod backup;
 mod census;
 mod memory;
 mod scripts;
 mod subscribers;
 mod waiters;
 
+pub(crate) use backup::Frozen;
+pub(super) use backup::Pages;
 pub(super) use memory::{MemoryLimit, OVER_MEMORY};
 pub(super) use scripts::Scripts;
 pub(super) use subscribers::{Listener, Topic};
@@ -20,6 +23,7 @@ use census::Census;
 use chainring_commands::{Answer, Answers, Header, Message, Placement, RunWriter, decode_signal};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Effects, Table, Value};
+use futures_util::future::BoxFuture;
 use std::fmt;
 use std::iter::once;
 use std::sync::Arc;
@@ -54,6 +58,12 @@ pub(crate) trait Backend: Send + Sync {
     fn follows(&self, chain: usize) -> Option<u64>;
     /// Puts a run into the next batch. Its `tell` is used or dropped by the deadline.
     fn submit(&self, chain: usize, run: Run);
+
+    /// The rows of the node's replica, with every write that has been acknowledged so far. `None`
+    /// if it is no member with a lease. It waits for as long as entries do not commit.
+    fn freeze(&self) -> BoxFuture<'_, Option<Frozen>> {
+        Box::pin(std::future::ready(None))
+    }
 
     /// How many chains there are.
     fn count(&self) -> usize {
@@ -106,6 +116,7 @@ pub(crate) struct Events {
     pub(super) waiters: Waiters,
     pub(super) subscribers: Subscribers,
     census: Census,
+    backup: backup::Meter,
 }
 
 impl Events {
@@ -115,6 +126,7 @@ impl Events {
         self.waiters.wake(rows.map(|(key, value)| (&key[..], value.is_some())));
         let messages = effects.messages.iter().filter_map(|bytes| Message::decode(bytes));
         self.subscribers.deliver(index, messages);
+        self.backup.note(effects);
         let signals = effects.messages.iter().filter_map(|bytes| decode_signal(bytes));
         signals.for_each(|signal| self.census.hear(signal));
     }

@@ -232,6 +232,11 @@ impl Client {
         self.rights.store(rights.bits(), Ordering::Relaxed);
     }
 
+    /// It has these rights too, until it logs in again or the users change.
+    pub(super) fn grant(&self, rights: Rights) {
+        self.rights.fetch_or(rights.bits(), Ordering::Relaxed);
+    }
+
     /// Its user.
     pub(super) fn user(&self) -> Option<Arc<User>> {
         self.says().user.clone()

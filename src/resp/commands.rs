@@ -10,6 +10,7 @@
 
 mod acl;
 mod auth;
+mod backup;
 mod chainring;
 mod client;
 mod cluster;

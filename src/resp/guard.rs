@@ -12,8 +12,9 @@
 //! wrong password holds up few others of its machine, and an address that makes names up gets no
 //! more guesses.
 //!
-//! Users can change while clients are connected: those whose user is gone, or has another password,
-//! are cut off; others may do from then on what the new file says.
+//! Users can change while clients are connected: those whose user or password is gone are cut off;
+//! others may do from then on what the new file says. A user with two passwords is known twice,
+//! once with each.
 
 use super::client::{Client, Clients};
 use super::password::{Printer, of_each_cost};
@@ -155,8 +156,8 @@ impl Guard {
         }
         self.0.clients.each(|client| {
             let Some(user) = client.user() else { return };
-            let same = newer.iter().find(|newer| newer.name() == user.name());
-            match same.filter(|newer| newer.password() == user.password()) {
+            let mut same = named(&newer, user.name().as_bytes());
+            match same.find(|newer| newer.password() == user.password()) {
                 Some(newer) => client.is(Some(Arc::clone(newer))),
                 None => client.kill(),
             }
@@ -176,12 +177,17 @@ impl Guard {
 
     /// The users, by their lines in `ACL LIST`.
     pub(super) fn rules(&self) -> Vec<String> {
-        self.users().iter().map(|user| user.rules()).collect()
+        self.of_each_user(User::rules)
     }
 
     /// The names of the users.
     pub(super) fn names(&self) -> Vec<String> {
-        self.users().iter().map(|user| user.name().to_string()).collect()
+        self.of_each_user(|user| user.name().to_string())
+    }
+
+    fn of_each_user(&self, text: impl Fn(&User) -> String) -> Vec<String> {
+        let users = self.users();
+        users.chunk_by(|one, next| one.name() == next.name()).map(|it| text(&it[0])).collect()
     }
 
     /// Makes a client the user that it is as long as it says nothing: `default`, or none.
@@ -202,11 +208,11 @@ impl Guard {
             return Look::Unsure;
         }
         let users = self.users();
-        match find(&users, name) {
-            Some(user) if user.password().is_none() || user.known.is(password, &self.0.printer) => {
-                Look::Known(Arc::clone(user))
-            }
-            _ => {
+        let fits =
+            |it: &&Arc<User>| it.password().is_none() || it.known.is(password, &self.0.printer);
+        match named(&users, name).find(fits) {
+            Some(user) => Look::Known(Arc::clone(user)),
+            None => {
                 self.has_guessed(address, true);
                 Look::Unsure
             }
@@ -258,7 +264,7 @@ impl Guard {
         name: &[u8],
         password: Vec<u8>,
     ) -> Result<(), Reply> {
-        let user = find(&self.users(), name).cloned();
+        let own: Vec<_> = named(&self.users(), name).cloned().collect();
         let origin = self.origin(client.peer.ip(), name);
         let tries = self.tries(origin);
         let turn = async {
@@ -272,10 +278,14 @@ impl Guard {
         // What has begun goes on where its client does not wait for it, and counts.
         let guard = self.clone();
         let judged = tokio::task::spawn_blocking(move || {
-            let right = guard.is_right(user.as_deref(), &password);
+            // A wrong password takes as long for every name, however many passwords that has.
+            let are_two = guard.users().windows(2).any(|pair| pair[0].name() == pair[1].name());
+            let mut tried =
+                (0..own.len().max(1 + usize::from(are_two))).map(|place| own.get(place));
+            let right = tried.find(|user| guard.is_right(user.map(|user| &**user), &password));
             drop(turn);
-            guard.count(origin.0, user.as_deref(), &mut tries, right);
-            user.filter(|_| right)
+            guard.count(origin.0, own.first().map(|user| &**user), &mut tries, right.is_some());
+            right.flatten().cloned()
         });
         match judged.await {
             Ok(Some(user)) => self.admit(client, &user),
@@ -364,16 +374,17 @@ impl Guard {
 
 fn or_anybody(users: Vec<User>) -> Vec<Arc<User>> {
     let anybody = users.is_empty().then(User::anybody);
-    users.into_iter().chain(anybody).map(Arc::new).collect()
+    users.into_iter().chain(anybody).flat_map(User::by_password).map(Arc::new).collect()
 }
 
-fn find<'a>(users: &'a [Arc<User>], name: &[u8]) -> Option<&'a Arc<User>> {
-    users.iter().find(|user| user.name().as_bytes() == name)
+/// The user of this name, once for each of its passwords.
+fn named<'a>(users: &'a [Arc<User>], name: &'a [u8]) -> impl Iterator<Item = &'a Arc<User>> {
+    users.iter().filter(move |user| user.name().as_bytes() == name)
 }
 
 /// The user of clients that say nothing.
 fn open_to_all(users: &[Arc<User>]) -> Option<&Arc<User>> {
-    find(users, DEFAULT.as_bytes()).filter(|user| user.password().is_none())
+    named(users, DEFAULT.as_bytes()).find(|user| user.password().is_none())
 }
 
 /// An address, or the network that one machine may choose its addresses from.

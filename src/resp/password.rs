@@ -13,12 +13,39 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Debug, Formatter};
 use std::sync::OnceLock;
 
-/// The hash of a password, in the PHC format: `$argon2id$v=19$m=…,t=…,p=…$salt$hash`.
+/// The hash of a password, in the PHC format: `$argon2id$v=19$m=…,t=…,p=…$salt$hash`. Or the
+/// hashes of an old and a new password, which are both valid, and are a list in the cluster file.
 ///
 /// It is in no log and no status: with it, passwords can be tried on any machine.
 #[derive(Clone, Deserialize, Eq, PartialEq, Serialize)]
-#[serde(transparent)]
-pub struct PasswordHash(String);
+#[serde(from = "Written", into = "Written")]
+pub struct PasswordHash(String, Option<String>);
+
+#[derive(Deserialize, Serialize)]
+#[serde(untagged, expecting = "a password is a hash in quotes, or a list of one or two hashes")]
+enum Written {
+    One(String),
+    Listed([String; 1]),
+    Two([String; 2]),
+}
+
+impl From<Written> for PasswordHash {
+    fn from(written: Written) -> Self {
+        match written {
+            Written::One(hash) | Written::Listed([hash]) => PasswordHash(hash, None),
+            Written::Two([older, newer]) => PasswordHash(older, Some(newer)),
+        }
+    }
+}
+
+impl From<PasswordHash> for Written {
+    fn from(PasswordHash(first, second): PasswordHash) -> Self {
+        match second {
+            Some(second) => Written::Two([first, second]),
+            None => Written::One(first),
+        }
+    }
+}
 
 impl Debug for PasswordHash {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
@@ -45,8 +72,24 @@ impl PasswordHash {
             return Err(format!("a password must have 1 to {LONGEST} bytes"));
         }
         let hash = Argon2::default().hash_password(password);
-        hash.map(|hash| PasswordHash(hash.to_string()))
+        hash.map(|hash| PasswordHash(hash.to_string(), None))
             .map_err(|error| format!("the password cannot be hashed: {error}"))
+    }
+
+    /// This password and a newer one, both valid. `None` if that makes more than two.
+    pub fn and(&self, newer: &Self) -> Option<Self> {
+        let are_two = self.1.is_none() && newer.1.is_none();
+        are_two.then(|| PasswordHash(self.0.clone(), Some(newer.0.clone())))
+    }
+
+    /// The newer password alone. `None` if there is only one.
+    pub fn newer(&self) -> Option<Self> {
+        self.1.clone().map(|newer| PasswordHash(newer, None))
+    }
+
+    /// Each password alone, the older one first. The methods below are for these.
+    pub(super) fn each(&self) -> impl Iterator<Item = Self> + use<> {
+        [PasswordHash(self.0.clone(), None)].into_iter().chain(self.newer())
     }
 
     /// Whether this is the password. It takes its time.
@@ -158,9 +201,10 @@ mod tests {
     #[test]
     fn a_guess_costs_the_same_for_every_user_and_for_none() {
         let of = |cost: &str, salt: &str| {
-            PasswordHash(format!(
-                "$argon2id$v=19${cost}${salt}$MTIzNDU2Nzg5MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTI"
-            ))
+            PasswordHash(
+                format!("$argon2id$v=19${cost}${salt}$MTIzNDU2Nzg5MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTI"),
+                None,
+            )
         };
         let (cheap, dear) = ("m=4096,t=3,p=1", "m=19456,t=2,p=1");
         let all = [of(cheap, "c29tZXNhbHQ"), of(dear, "c29tZXNhbHQ"), of(dear, "b3RoZXJzYWx0")];
@@ -185,9 +229,12 @@ mod tests {
             (format!("$argon2id$v=19$m=4194304,t=1,p=1{end}"), "4194304 KiB"),
             (format!("$argon2id$v=19$m=262144,t=64,p=1{end}"), "64 passes"),
         ] {
-            let said = check(&PasswordHash(text.clone())).expect_err(&text);
+            let said = check(&PasswordHash(text.clone(), None)).expect_err(&text);
             assert!(said.contains(why), "{text}: {said}");
         }
-        assert_eq!(check(&PasswordHash(format!("$argon2id$v=19$m=4096,t=3,p=1{end}"))), Ok(()));
+        assert_eq!(
+            check(&PasswordHash(format!("$argon2id$v=19$m=4096,t=3,p=1{end}"), None)),
+            Ok(())
+        );
     }
 }

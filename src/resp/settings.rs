@@ -1,12 +1,13 @@
 //! What a client has set of its connection. `RESET` drops all of it.
 
-use super::chains::{Listener, Topic};
+use super::chains::{Listener, Pages, Topic};
 use super::client::Client;
 use chainring_commands::Version;
 use chainring_commands::glob::Pattern;
 use chainring_model::chain::Reads;
 use chainring_model::kv::Key;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// What a subscription or a watched key counts for, beside its name.
 const OVERHEAD: usize = 128;
@@ -22,6 +23,8 @@ pub(super) struct Settings {
     pub(super) is_of_sentinel: bool,
     pub(super) subscriptions: Subscriptions,
     pub(super) transaction: Transaction,
+    /// The backup that it reads.
+    pub(super) backup: Option<Arc<tokio::sync::Mutex<Option<Pages>>>>,
 }
 
 /// What a connection has subscribed to.

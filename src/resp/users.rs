@@ -103,7 +103,7 @@ impl User {
             ));
         }
         if let Some(password) = password {
-            password::check(password)
+            (password.each().try_for_each(|hash| password::check(&hash)))
                 .map_err(|why| format!("the password of user {name} {why}"))?;
         } else if name != DEFAULT {
             return Err(format!(
@@ -139,6 +139,19 @@ impl User {
             keys: Vec::new(),
             known: Known::default(),
         }
+    }
+
+    /// This user once for each of its passwords. A client is the one whose password it gave.
+    pub(super) fn by_password(self) -> Vec<User> {
+        let Some(passwords) = &self.password else { return vec![self] };
+        let with = |password| User {
+            name: self.name.clone(),
+            password: Some(password),
+            rights: self.rights,
+            keys: self.keys.clone(),
+            known: Known::default(),
+        };
+        passwords.each().map(with).collect()
     }
 
     /// Whether this is the user of every client where the file has none.

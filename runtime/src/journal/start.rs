@@ -217,6 +217,16 @@ where
     replay(disk, 0, &turns, dir).map(|(store, _)| store)
 }
 
+/// The stores that a journal is in front of. Nothing is written.
+pub(super) fn stores(dir: &Path) -> Result<Vec<Identity>, DiskError> {
+    let (mut older, mut newer) = open(dir)?;
+    let turn = match Turn::read(&mut newer)? {
+        Some(turn) => turn,
+        None => Turn::read(&mut older)?.ok_or_else(|| nothing_in(&older))?,
+    };
+    Ok(turn.names.iter().map(|named| named.identity).collect())
+}
+
 /// Reads what the files of a journal hold and these stores may lack: at least one turn, the older
 /// one first.
 fn read<K, V>(

@@ -1,5 +1,6 @@
 //! Making, opening and committing to the store of one actor.
 
+mod compact;
 mod write;
 
 use std::collections::VecDeque;

@@ -236,6 +236,10 @@ impl Newest {
         Ok(true)
     }
 
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
     /// Notes a commit, which is durable. Syncs nothing.
     pub fn note(&mut self, commit: u64) {
         (self.is_ahead, self.is_busy) = (true, true);

@@ -6,10 +6,10 @@ use std::fmt::Write;
 /// The headings, each with its commands.
 const GROUPS: &[(&str, &[&str])] = &[
     ("Get started", &["demo", "cluster"]),
-    ("Run a cluster", &["node", "status", "plan", "init"]),
+    ("Run a cluster", &["node", "status", "plan", "init", "compact"]),
     ("Change membership", &["join", "leave", "forget", "force-remove"]),
     ("Manage users and keys", &["passwd", "keygen"]),
-    ("Back up and restore", &["export", "import"]),
+    ("Back up and restore", &["backup", "restore", "verify", "export", "import"]),
     ("Check the protocols", &["check", "explore", "draw", "verify-certificate"]),
     ("Test and measure", &["torture", "bench", "replay", "reproduce"]),
     ("Set up your shell", &["completions", "man"]),

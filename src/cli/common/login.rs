@@ -10,6 +10,7 @@ use chainring_client::Login;
 use redis::RedisError;
 use std::path::Path;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// The user; `default`, if it is not there.
 const USER: &str = "CHAINRING_USER";
@@ -18,11 +19,22 @@ const PASSWORD: &str = "CHAINRING_PASSWORD";
 /// Or a file with it.
 const PASSWORD_FILE: &str = "CHAINRING_PASSWORD_FILE";
 
+/// Whether the environment's login is ignored.
+static IS_IGNORED: AtomicBool = AtomicBool::new(false);
+
+/// From here on this program logs in nowhere.
+pub fn go_without() {
+    IS_IGNORED.store(true, Relaxed);
+}
+
 /// The user and the password, if one is given.
 ///
 /// # Errors
 /// When the password cannot be read: a sentence.
 pub fn of(cluster: &Cluster) -> Result<Option<Login>, String> {
+    if IS_IGNORED.load(Relaxed) {
+        return Ok(None);
+    }
     let (user, password) = (secret::word(USER)?, password()?);
     if password.is_none()
         && !cluster.users.is_empty()

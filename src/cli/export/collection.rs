@@ -5,6 +5,7 @@ use crate::cli::common::keys::Word;
 use crate::cli::common::pages;
 use chainring_client::Connection;
 use redis::{Cmd, RedisResult, Value, from_redis_value};
+use std::io::Write;
 
 /// The most elements of one command in the file.
 const PIECE: usize = 1000;
@@ -80,7 +81,7 @@ impl Kind {
 /// [first page](Kind::first_page).
 pub(super) fn copy(
     connection: &mut Connection,
-    export: &mut Export,
+    export: &mut Export<impl Write>,
     kind: Kind,
     key: &[u8],
     first: Value,
@@ -115,14 +116,14 @@ pub(super) fn copy(
 }
 
 /// The commands that rebuild one collection.
-struct Pieces<'a> {
-    export: &'a mut Export,
+struct Pieces<'a, W> {
+    export: &'a mut Export<W>,
     kind: Kind,
     key: &'a [u8],
     has_begun: bool,
 }
 
-impl Pieces<'_> {
+impl<W: Write> Pieces<'_, W> {
     fn write(&mut self, mut words: Vec<Word>) -> Result<(), Failure> {
         if !words.is_empty() && !std::mem::replace(&mut self.has_begun, true) {
             self.export.write(&[&b"DEL"[..], self.key])?;

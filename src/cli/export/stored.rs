@@ -3,28 +3,32 @@
 use super::Export;
 use crate::cli::common::keys::Word;
 use chainring::node::stores::Rescue;
-use std::io;
+use std::io::{self, Write};
 use std::path::Path;
 
 /// Writes them all, and returns what is known of the node.
-pub(super) fn copy(dir: &Path, export: &mut Export) -> Result<Rescue, String> {
-    let mut keys = Keys { export, current: None, string: Vec::new() };
+pub(super) fn copy(dir: &Path, export: &mut Export<impl Write>) -> Result<Rescue, String> {
+    let mut keys = Keys::new(export);
     let found = Rescue::recreate(dir, |db, key, words| keys.take(db, key, words));
     found.and_then(|found| keys.end_string().map(|()| found)).map_err(|error| error.to_string())
 }
 
 /// Gives the commands of a store the form that they have in a file: a string is one command, and a
 /// collection begins with `DEL`.
-struct Keys<'a> {
-    export: &'a mut Export,
+pub(super) struct Keys<'a, W> {
+    export: &'a mut Export<W>,
     /// The database and the name of the newest key.
     current: Option<(u8, Word)>,
     /// Its `SET`, which waits for a deadline; empty if it is a collection.
     string: Vec<Word>,
 }
 
-impl Keys<'_> {
-    fn take(&mut self, db: u8, key: &[u8], words: &[&[u8]]) -> io::Result<()> {
+impl<'a, W: Write> Keys<'a, W> {
+    pub fn new(export: &'a mut Export<W>) -> Self {
+        Keys { export, current: None, string: Vec::new() }
+    }
+
+    pub fn take(&mut self, db: u8, key: &[u8], words: &[&[u8]]) -> io::Result<()> {
         if self.current.as_ref().is_none_or(|(of, name)| (*of, &name[..]) != (db, key)) {
             self.end_string()?;
             (self.current, self.export.to.db) = (Some((db, key.to_vec())), db.into());
@@ -42,7 +46,7 @@ impl Keys<'_> {
         Ok(())
     }
 
-    fn end_string(&mut self) -> io::Result<()> {
+    pub fn end_string(&mut self) -> io::Result<()> {
         let string = std::mem::take(&mut self.string);
         if string.is_empty() { Ok(()) } else { self.export.put(&string) }
     }

@@ -7,6 +7,7 @@ use crate::cli::common::pages;
 use chainring_client::Connection;
 use redis::{Cmd, FromRedisValue, RedisResult, Value, from_redis_value, from_redis_value_ref};
 use std::collections::HashMap;
+use std::io::Write;
 
 /// How many entries are asked for at once.
 const PAGE: u64 = 1000;
@@ -20,7 +21,7 @@ type Info = HashMap<String, Value>;
 /// import, and none is passed over.
 pub(super) fn copy(
     connection: &mut Connection,
-    export: &mut Export,
+    export: &mut Export<impl Write>,
     key: &[u8],
 ) -> Result<bool, Failure> {
     let mut stream = Stream { connection, export, key };
@@ -40,13 +41,13 @@ pub(super) fn copy(
     Ok(true)
 }
 
-struct Stream<'a> {
+struct Stream<'a, W> {
     connection: &'a mut Connection,
-    export: &'a mut Export,
+    export: &'a mut Export<W>,
     key: &'a [u8],
 }
 
-impl Stream<'_> {
+impl<W: Write> Stream<'_, W> {
     /// The reply to `XINFO`, unless the stream or the group is gone.
     fn info<T: FromRedisValue>(
         &mut self,
@@ -101,7 +102,7 @@ impl Stream<'_> {
     fn each(
         &mut self,
         page: impl Fn(&str, u64) -> Cmd,
-        mut take: impl FnMut(&mut Export, Value) -> Result<Word, Failure>,
+        mut take: impl FnMut(&mut Export<W>, Value) -> Result<Word, Failure>,
     ) -> Result<(), Failure> {
         let (mut from, mut count) = (Some("-".to_string()), PAGE);
         while let Some(first) = from.take() {

@@ -6,6 +6,7 @@ use crate::cli::common::keys::Word;
 use crate::cli::common::pages;
 use chainring_client::Connection;
 use redis::{Cmd, Value, from_redis_value};
+use std::io::Write;
 
 /// How many keys are asked for at once. All of their values may be as long as values can be.
 const KEYS: usize = 32;
@@ -14,7 +15,10 @@ const KEYS: usize = 32;
 const DEADLINES: [&str; 2] = ["PEXPIRETIME", "PTTL"];
 
 /// Writes the keys of the connection's database.
-pub(super) fn database(connection: &mut Connection, export: &mut Export) -> Result<(), Failure> {
+pub(super) fn database(
+    connection: &mut Connection,
+    export: &mut Export<impl Write>,
+) -> Result<(), Failure> {
     let mut walk = Walk { connection, export, deadlines: &DEADLINES };
     let mut cursor = 0;
     loop {
@@ -27,9 +31,9 @@ pub(super) fn database(connection: &mut Connection, export: &mut Export) -> Resu
     }
 }
 
-struct Walk<'a> {
+struct Walk<'a, W> {
     connection: &'a mut Connection,
-    export: &'a mut Export,
+    export: &'a mut Export<W>,
     /// What is left of [`DEADLINES`] that the server may know.
     deadlines: &'static [&'static str],
 }
@@ -37,7 +41,7 @@ struct Walk<'a> {
 /// A key with its deadline, in milliseconds since 1970.
 type Dated<'a> = (&'a Word, Option<i64>);
 
-impl Walk<'_> {
+impl<W: Write> Walk<'_, W> {
     fn copy(&mut self, keys: &[Word]) -> Result<(), Failure> {
         let mut others = Vec::new();
         for (key, (value, deadline)) in keys.iter().zip(self.strings(keys)?) {

@@ -221,9 +221,10 @@ fn user(_: &Cluster) -> Table {
         key("name", "string", "required")
             .rules(Should, Live)
             .means("The name for `AUTH`. `default` is the user of clients that give none."),
-        key("password", "string", "none")
-            .rules(Should, Live)
-            .means("An argon2id hash. Only `default` may have none, and then needs no login."),
+        key("password", "string or list", "none").rules(Should, Live).means(
+            "An argon2id hash, or two while clients change over. Only `default` may have none, \
+                 and then needs no login.",
+        ),
         key("permissions", "list of strings", "`[]`")
             .rules(Should, Live)
             .means("Any of `\"read\"`, `\"write\"` and `\"admin\"`."),

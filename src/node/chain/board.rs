@@ -11,7 +11,7 @@ use crate::node::protocol::{Protocol, Role};
 use crate::status::Learning;
 use chainring_model::chain::{ChainState, Msg, Place as Progress, Report, Transfer, View};
 use chainring_runtime::driver::{Event, Step};
-use lookout::Lookout;
+pub(super) use lookout::Lookout;
 use stateright::actor::Id;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -59,7 +59,7 @@ impl commands::Rows for Stored<'_> {
     }
 }
 
-fn table(table: commands::Table) -> Table {
+pub(super) fn table(table: commands::Table) -> Table {
     match table {
         commands::Table::Strings => Table::Plain,
         commands::Table::Keys => Table::Keys,

@@ -4,6 +4,7 @@ mod aloud;
 mod audit;
 mod chains;
 mod digests;
+mod frozen;
 mod handover;
 mod reform;
 mod status;

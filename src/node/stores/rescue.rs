@@ -109,7 +109,7 @@ impl Rescue {
     }
 
     /// The keys of a ring are its pairs. Those of a chain are in the state.
-    fn look(dir: &Path) -> Result<(Self, Option<ChainState>), StoresError> {
+    pub(super) fn look(dir: &Path) -> Result<(Self, Option<ChainState>), StoresError> {
         let of_ring = |dir| Ok((of_ring(dir)?, None));
         // Only a ring's nodes have members, and nearly all of them do.
         if dir.join(Role::Member.name()).exists() {

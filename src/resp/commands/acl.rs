@@ -137,6 +137,7 @@ mod tests {
                 "client|list",
                 "client|no-evict",
                 "client|unblock",
+                "chainring|backup",
                 "chainring|join",
                 "chainring|leave",
                 "chainring|forceremove",

@@ -1,6 +1,7 @@
 //! `CHAINRING`: what only Chainring has. `STATUS` tells of the node; the others are an operator's
 //! orders.
 
+use super::backup::BACKUP;
 use crate::resp::Order;
 use crate::resp::command::{ADMIN, Call, Command, Does, Done, HELP, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
@@ -13,7 +14,7 @@ pub(super) const CHAINRING: Command = Command {
     flags: LOCAL,
     group: "server",
     summary: "Commands specific to Chainring.",
-    subcommands: &[STATUS, JOIN, LEAVE, FORCEREMOVE, REFORM, REBOOTSTRAP, BEGINANEW, HELP],
+    subcommands: &[STATUS, BACKUP, JOIN, LEAVE, FORCEREMOVE, REFORM, REBOOTSTRAP, BEGINANEW, HELP],
     run: HELP.run,
     ..Command::NEW
 };

@@ -5,7 +5,8 @@
 //! every key; so each is its own sentinel, and the master is the node that was asked: a node that
 //! answers lives. A client that lists all nodes as its sentinels therefore moves on to another node
 //! by itself when the one that it talks to dies. Whatever the master is called, the answer is the
-//! same; a client that asks for a list of all masters gets this node under each of [`MASTERS`](memo::MASTERS).
+//! same; a client that asks for a list of all masters gets this node under each of
+//! [`memo::MASTERS`].
 //!
 //! A node that is [cut off](crate::resp::Service::is_cut_off) knows no master, so that the library
 //! asks the next sentinel.
@@ -31,8 +32,8 @@ pub(super) const SENTINEL: Command = Command {
         itself as the master, for any master name.",
     differs: Some((
         "SENTINEL",
-        "every node is a sentinel whose master is itself; `+switch-master` announces a switch to it \
-         from each node that is gone",
+        "every node is a sentinel whose master is itself; `+switch-master` announces a switch to \
+         it from each node that is gone",
     )),
     subcommands: &[CKQUORUM, GET_MASTER, MASTER, MASTERS, MYID, REPLICAS, SENTINELS, SLAVES, HELP],
     run: HELP.run,

@@ -12,13 +12,16 @@ use tokio::sync::{oneshot, watch};
 pub(crate) struct Snapshot {
     pub store: StoreOf<ChainProtocol>,
     pub committed: u64,
+    /// The last entry that it has received, and how many keys the committed ones leave.
+    pub last: u64,
+    pub keys: u64,
     pub view: View,
 }
 
 /// Shared by the observer of a replica and the tasks that wait for it.
 #[derive(Debug, Default)]
 pub(crate) struct Lookout {
-    wanted: Mutex<Option<oneshot::Sender<Box<Snapshot>>>>,
+    wanted: Mutex<Vec<oneshot::Sender<Box<Snapshot>>>>,
     /// The member whose message has stopped the replica.
     stopped_by: watch::Sender<Option<Id>>,
 }
@@ -33,7 +36,8 @@ impl Lookout {
     /// The replica's rows after its next step; `None` if it is no member then, or has diverged.
     pub async fn snapshot(&self) -> Option<Box<Snapshot>> {
         let (sender, receiver) = oneshot::channel();
-        *self.wanted() = Some(sender);
+        self.wanted().retain(|other| !other.is_closed());
+        self.wanted().push(sender);
         receiver.await.ok()
     }
 
@@ -51,11 +55,12 @@ impl Lookout {
 
     /// The replica has taken a step.
     pub(super) fn look(&self, id: Id, replica: &ReplicaState<StoreOf<ChainProtocol>>) {
-        let Some(wanted) = self.wanted().take() else { return };
-        if replica.view.chain.contains(&id) && !replica.has_diverged() {
+        let is_member = || replica.view.chain.contains(&id) && !replica.has_diverged();
+        for wanted in self.wanted().drain(..).filter(|_| is_member()) {
             let (store, view) = (replica.store.clone(), replica.view.clone());
+            let (committed, last, keys) = (replica.committed, replica.last(), replica.keys);
             // The task may have stopped waiting.
-            let _ = wanted.send(Box::new(Snapshot { store, committed: replica.committed, view }));
+            let _ = wanted.send(Box::new(Snapshot { store, committed, last, keys, view }));
         }
     }
 
@@ -64,7 +69,7 @@ impl Lookout {
         self.stopped_by.send_modify(|member| _ = member.get_or_insert(src));
     }
 
-    fn wanted(&self) -> MutexGuard<'_, Option<oneshot::Sender<Box<Snapshot>>>> {
+    fn wanted(&self) -> MutexGuard<'_, Vec<oneshot::Sender<Box<Snapshot>>>> {
         self.wanted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -4,10 +4,11 @@ use crate::node::chain::ChainProtocol;
 use crate::node::operate::Context;
 use crate::node::protocol::Role;
 use crate::node::session::batches::gather;
-use crate::resp::{Backend, Chains, Events, Run};
+use crate::resp::{Backend, Chains, Events, Frozen, Run};
 use crate::status::nearly_full;
 use chainring_commands::Placement;
 use chainring_model::kv::Table;
+use futures_util::future::BoxFuture;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -106,6 +107,14 @@ impl Backend for Node {
         let (view, status) = (replica.view().filter(|_| chain == self.own())?, replica.status());
         let has_lease = status.lease || view.coordinators.is_empty();
         (has_lease && view.chain.contains(&replica.config.id)).then_some(status.committed)
+    }
+
+    fn freeze(&self) -> BoxFuture<'_, Option<Frozen>> {
+        Box::pin(async {
+            let lookout = self.context.board.with_role(Role::Replica).next()?.status().lookout;
+            let rows = super::frozen::take(&lookout, || self.follows(self.own()).is_some()).await?;
+            Some(Frozen { chain: self.context.node.chain, index: rows.committed, rows })
+        })
     }
 
     fn submit(&self, chain: usize, run: Run) {

@@ -1,0 +1,137 @@
+//! Copies a store into a smaller file. LMDB reuses free pages, but never gives them back.
+
+use std::fs::{self, File};
+use std::os::unix::fs::{MetadataExt, chown};
+use std::path::Path;
+
+use chainring_store::OrderedKey;
+use heed::types::Bytes;
+use heed::{CommitOrAbort, Database, MdbError};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::{AHEAD, About, Check, DATA, LmdbDisk, LmdbOptions, UNFINISHED};
+use super::{apply, engine_error, environment, grain, inspect, length, reserve, whose};
+use crate::disk::DiskError;
+use crate::filesystem::sync_names;
+use crate::store::identity::IDENTITY;
+use crate::store::pages::{ABOUT, RECORD, ROWS};
+use crate::store::proof::{Newest, Record};
+use crate::store::rows::seal;
+use crate::store::table::Frame;
+
+/// After how many bytes of rows a transaction of the copy takes no more.
+const PART: usize = 16 << 20;
+
+/// The pages that the tables of a store take beside its rows.
+const SPARE: usize = 1 << 20;
+
+impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
+    /// Gives the free space of a store that no process has open back to the file system. Returns
+    /// the length of its file before and after.
+    ///
+    /// The rows are copied into a new file, of at least `options.map_size` bytes, which is verified
+    /// and then takes the place of the old one if it is smaller. So the disk needs space for the
+    /// rows once more, and a crash leaves one of the two files. The store keeps its identity and
+    /// its place in its journal.
+    pub fn compact(dir: &Path, options: LmdbOptions) -> Result<(u64, u64), DiskError> {
+        let (cluster, kind) = whose(dir)?;
+        let disk = Self::open(dir, cluster, &kind, options)?;
+        if disk.outdated.is_some() {
+            let what = "it has an older format. Start its node once with this program".to_string();
+            return Err(DiskError::Foreign { path: disk.path().into(), what });
+        }
+        let (aside, before) = (dir.join(UNFINISHED), length(disk.path())?);
+        if aside.exists() {
+            fs::remove_dir_all(&aside).map_err(|why| DiskError::io("remove", &aside, why))?;
+        }
+        fs::create_dir(&aside).map_err(|why| DiskError::io("create", &aside, why))?;
+        let about = About { id: disk.identity, cluster, kind: &kind };
+        let after = disk.copy(&aside, &about, grain(options.map_size)).and_then(|size| {
+            if size as u64 >= before {
+                return Ok(before);
+            }
+            reserve(&aside.join(DATA), size, size)?;
+            disk.replace_by(dir, &aside.join(DATA), &about).map(|()| size as u64)
+        });
+        let removed =
+            fs::remove_dir_all(&aside).map_err(|why| DiskError::io("remove", &aside, why));
+        after.and_then(|after| removed.map(|()| (before, after)))
+    }
+
+    /// Writes all rows and the store's records into a new file. Returns the length of its map.
+    fn copy(&self, to: &Path, about: &About<'_>, mut size: usize) -> Result<usize, DiskError> {
+        let path = to.join(DATA);
+        let store = self.store();
+        let mut rows = store.dump().peekable();
+        while rows.peek().is_some() {
+            let (mut part, mut bytes) = (Vec::new(), 0);
+            while let Some((key, row)) = rows.next_if(|_| bytes < PART) {
+                bytes += key.len() + row.len() + size_of::<Frame<'_>>();
+                part.push((key, row));
+            }
+            let frames: Vec<_> = (part.iter())
+                .map(|(key, row)| Frame { key, row: Some(row), seal: seal(key, Some(row)) })
+                .collect();
+            // A map cannot shrink, so it grows in small steps.
+            loop {
+                let env = environment(to, Some(size))?;
+                let written = env.create_databases_and_commit(
+                    env.write_txn().map_err(|why| engine_error("write", &path, why))?,
+                    |opener, txn| {
+                        // Opening a store expects both tables in its last two commits.
+                        let _: Database<'_, Bytes, Bytes> =
+                            opener.create_database(txn, Some(ABOUT))?;
+                        let table = opener.create_database(txn, Some(ROWS))?;
+                        apply(txn, table, &frames).map(|()| CommitOrAbort::<_, ()>::Commit(()))
+                    },
+                );
+                match written {
+                    Err(heed::Error::Mdb(MdbError::MapFull)) => size = grain(size + PART),
+                    written => {
+                        break drop(written.map_err(|why| engine_error("write", &path, why))?);
+                    }
+                }
+            }
+        }
+        // With this much free, the store does not grow again at its next start.
+        let used = fs::metadata(&path).map_or(0, |file| file.len() as usize);
+        size = grain(size.max(used + (used / 2).min(2 * AHEAD as usize) + SPARE));
+        self.finish_copy(to, about, size).map(|()| size)
+    }
+
+    fn finish_copy(&self, to: &Path, about: &About<'_>, size: usize) -> Result<(), DiskError> {
+        let env = environment(to, Some(size))?;
+        let written = env.write_txn().and_then(|txn| {
+            env.create_databases_and_commit(txn, |opener, txn| {
+                let _: Database<'_, Bytes, Bytes> = opener.create_database(txn, Some(ROWS))?;
+                let table: Database<'_, Bytes, Bytes> = opener.create_database(txn, Some(ABOUT))?;
+                let main: Database<'_, Bytes, Bytes> = opener.create_database(txn, None)?;
+                table.put(txn, IDENTITY, &about.to_bytes())?;
+                let (commit, map_size) = (txn.id() as u64, env.info().map_size as u64);
+                // The old file's sum, so that a row which the copy lacks is found.
+                let record = Record { commit, map_size, sum: self.sum, recorded: self.recorded };
+                main.put(txn, RECORD, &record.to_bytes(about.id.0))?;
+                Ok::<_, heed::Error>(CommitOrAbort::<_, ()>::Commit(()))
+            })
+        });
+        written.map(drop).map_err(|why| engine_error("write", &to.join(DATA), why))
+    }
+
+    /// Verifies the copy, and moves it to the place of the store's file.
+    fn replace_by(&self, dir: &Path, copy: &Path, about: &About<'_>) -> Result<(), DiskError> {
+        let file = File::open(copy).map_err(|why| DiskError::io("open", copy, why))?;
+        let seen = inspect::<K, V>(copy, &file, about.cluster, about.kind, Check::Rows)?;
+        let old = fs::metadata(self.path()).map_err(|why| DiskError::io("inspect", dir, why))?;
+        let keep_owner = |path: &Path| {
+            chown(path, Some(old.uid()), Some(old.gid()))
+                .map_err(|why| DiskError::io("set the owner of", path, why))
+        };
+        keep_owner(copy)?;
+        // The copy counts its commits from the beginning. The lower number fits both files.
+        let lower = seen.commit.min(self.engine.env.info().last_txn_id as u64);
+        keep_owner(Newest::make(dir, self.identity, lower)?.path())?;
+        fs::rename(copy, self.path()).map_err(|why| DiskError::io("rename", copy, why))?;
+        sync_names(dir)
+    }
+}

@@ -1,0 +1,163 @@
+//! `chainring backup`: each chain as of one log index, from a snapshot at one of its members; or a
+//! ring, key by key.
+
+use super::stored::Keys;
+use super::{Export, Failure, now};
+use crate::cli::common::archive::{Manifest, Moment, Packer};
+use crate::cli::common::keys::Word;
+use crate::cli::common::pages::PATIENCE;
+use crate::cli::common::{Where, failure, login, output, way};
+use chainring::config::{Cluster, NodeConfig, Protocol};
+use chainring::files::Access;
+use chainring_client::Connection;
+use clap::Args;
+use redis::{Cmd, RedisError};
+use std::io::Write;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+/// What to back up, and where to.
+#[derive(Args, Debug)]
+pub struct BackupArgs {
+    /// The file to create, which must not exist; `-` is standard output.
+    file: PathBuf,
+    #[command(flatten)]
+    cluster: Where,
+    /// Read the chain of this node from this node. [default: the last node of each chain in the
+    /// cluster file that can give a snapshot]
+    #[arg(long, value_name = "ID")]
+    node: Option<u32>,
+}
+
+/// For how long the members of a chain are asked again, as they may be changing their view.
+const RETRYING: Duration = Duration::from_secs(10);
+
+/// Writes the file, which has its name when it is complete.
+pub fn run(args: &BackupArgs) -> Result<ExitCode, String> {
+    let cluster = args.cluster.read()?;
+    let chosen = args.node.map(|id| cluster.node(id)).transpose().map_err(|it| it.to_string())?;
+    let mut export =
+        Export::new(Packer::new(output::File::with(&args.file, Access::PrivateAndNew)?));
+    let mut manifest = Manifest { cluster: cluster.cluster, began: time(), ..Manifest::default() };
+    if cluster.protocol == Protocol::Ring {
+        let mut connection = match chosen {
+            Some(node) => connect(&cluster, node)?,
+            None => way::connect_to_any(&cluster, PATIENCE)?,
+        };
+        request().exec(&mut connection).map_err(|error| explain(&error))?;
+        export.databases(&mut connection, None).map_err(|it| it.explain(explain))?;
+    } else {
+        for chain in cluster.chains() {
+            let is_meant = |node: &&NodeConfig| {
+                chosen.is_none_or(|chosen| chosen.chain != chain || chosen.id == node.id)
+            };
+            let nodes: Vec<_> = cluster.nodes_of(chain).filter(is_meant).collect();
+            let (mut connection, index) = begin(&cluster, chain, &nodes)?;
+            manifest.chains.push(Moment { chain, index, at: time() });
+            if cluster.chains().count() == 1 {
+                manifest.notifications = notifications(&mut connection)?;
+            }
+            copy(&mut connection, &mut export).map_err(|it| it.explain(explain))?;
+        }
+    }
+    (manifest.ended, manifest.keys) = (time(), export.to.keys());
+    let file = export.to.finish().and_then(|packer| packer.finish(&manifest));
+    file.map_err(|error| error.to_string())?.finish()?;
+    say!("{} has {}", args.file.display(), manifest.describe());
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Has one of these nodes take a snapshot. Returns the connection to it, and the log index.
+fn begin(
+    cluster: &Cluster,
+    chain: u32,
+    nodes: &[&NodeConfig],
+) -> Result<(Connection, u64), String> {
+    let began = Instant::now();
+    loop {
+        let (mut reasons, mut may_pass) = (String::new(), false);
+        // The first ones are usually nearer to the head, which has most to do.
+        for node in nodes.iter().rev() {
+            let begun = connect(cluster, node).and_then(|mut connection| {
+                let (_, index): (u32, u64) = request().query(&mut connection).map_err(|error| {
+                    may_pass |= error.code() == Some("TRYAGAIN");
+                    format!("node {}: {}", node.id, explain(&error))
+                })?;
+                Ok((connection, index))
+            });
+            match begun {
+                Ok(begun) => return Ok(begun),
+                Err(why) => reasons += &format!("\n  {why}"),
+            }
+        }
+        if !may_pass || began.elapsed() > RETRYING {
+            return Err(format!("no node of chain {chain} has begun a backup:{reasons}"));
+        }
+        std::thread::sleep(RETRYING / 50);
+    }
+}
+
+/// Connects to a node, and makes sure that it is this one.
+fn connect(cluster: &Cluster, node: &NodeConfig) -> Result<Connection, String> {
+    let failed = |failure: failure::Failure| format!("node {}: {}", node.id, failure.why);
+    let refused = |error| failed(failure::Failure::of(cluster, node, &error));
+    let mut connection = way::connect(cluster, node, PATIENCE)?.map_err(refused)?;
+    let said = redis::cmd("CHAINRING").arg("STATUS").query::<String>(&mut connection);
+    way::said_by(cluster, node, &said.map_err(refused)?).map_err(failed)?;
+    Ok(connection)
+}
+
+/// Writes the keys of the connection's snapshot.
+fn copy(connection: &mut Connection, export: &mut Export<impl Write>) -> Result<(), Failure> {
+    let mut keys = Keys::new(export);
+    while let Some(page) = request().arg("NEXT").query::<Option<Vec<Vec<Word>>>>(connection)? {
+        for command in &page {
+            let words: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
+            let ([db, b"XGROUP", _, key, ..] | [db, _, key, ..]) = words[..] else {
+                return Err(strange());
+            };
+            let db = String::from_utf8_lossy(db).parse().map_err(|_| strange())?;
+            keys.take(db, key, &words[1..]).map_err(Failure::File)?;
+        }
+    }
+    keys.end_string().map_err(Failure::File)
+}
+
+fn strange() -> Failure {
+    RedisError::from((redis::ErrorKind::Client, "a page of the backup cannot be read")).into()
+}
+
+/// The one setting that a chain stores. `CONFIG GET` leaves it out if the chain is slow to answer.
+fn notifications(connection: &mut Connection) -> Result<String, String> {
+    let began = Instant::now();
+    while began.elapsed() < RETRYING {
+        let pairs = redis::cmd("CONFIG").arg("GET").arg("notify-keyspace-events").query(connection);
+        let mut pairs: Vec<String> = pairs.map_err(|error| explain(&error))?;
+        if let Some(flags) = pairs.pop() {
+            return Ok(flags);
+        }
+        std::thread::sleep(RETRYING / 50);
+    }
+    Err("no backup was written, because the chain answers no reads: see `status`".to_string())
+}
+
+fn request() -> Cmd {
+    redis::cmd("CHAINRING").arg("BACKUP").take()
+}
+
+fn time() -> u64 {
+    now().unsigned_abs()
+}
+
+fn explain(error: &RedisError) -> String {
+    match (error.code(), error.detail()) {
+        (Some("NOPERM"), _) => {
+            "a backup needs a user with the `admin` permission and no key patterns".to_string()
+        }
+        (Some("ERR" | "TRYAGAIN"), Some(why)) => why.to_string(),
+        _ => login::explain(error).unwrap_or_else(|| {
+            format!("the node stopped answering, and no backup was written: {error}")
+        }),
+    }
+}

@@ -1,0 +1,169 @@
+//! `chainring restore`: a new cluster with the keys of a backup.
+//!
+//! The keys go in as ordinary writes, so the new cluster may have another size or protocol. A
+//! cluster on this machine is built beside its directory, and gets that name when it is complete.
+
+use super::backup::Backup;
+use super::fit::Contents;
+use super::writes::Writes;
+use super::{has_keys, write};
+use crate::cli::common::archive::Archive;
+use crate::cli::common::file::{CLUSTER_FILE, USUAL_DIR, find, read};
+use crate::cli::common::keys::DATABASES;
+use crate::cli::common::pages::{self, PATIENCE, explain};
+use crate::cli::common::plan::{Plan, ProtocolName};
+use crate::cli::common::plural::count;
+use crate::cli::common::{login, way};
+use crate::cli::me;
+use chainring::config::{Cluster, Protocol};
+use chainring::local::processes::{How, Processes};
+use clap::Args;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::{fs, io};
+
+/// What to restore, and where.
+#[derive(Args, Debug)]
+pub struct RestoreArgs {
+    /// A file written by `chainring backup`; `-` is standard input.
+    file: PathBuf,
+    /// The directory of the new cluster on this machine, which must be empty or not exist.
+    #[arg(long, default_value = USUAL_DIR)]
+    dir: PathBuf,
+    /// The new cluster's protocol. [default: that of the backup]
+    #[arg(long)]
+    protocol: Option<ProtocolName>,
+    /// Number of nodes. [default: 3 for each chain]
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100))]
+    nodes: Option<u32>,
+    /// Number of chains. [default: as many as the backup has]
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100))]
+    chains: Option<u32>,
+    /// Redis port of the first node; the others use the following ports. 0 picks free ports.
+    /// [default: 6380]
+    #[arg(long)]
+    resp_port: Option<u16>,
+    /// Fill the new cluster of this cluster file instead. It must be running, and have no keys.
+    #[arg(long, value_name = "CLUSTER_FILE")]
+    #[arg(conflicts_with_all = ["dir", "protocol", "nodes", "chains", "resp_port"])]
+    into: Option<PathBuf>,
+}
+
+/// A backup that is whole, and that a cluster of some protocol can hold.
+struct Source {
+    archive: Archive,
+    backup: Backup,
+    contents: Contents,
+}
+
+/// Checks all of the backup before it creates or writes anything.
+pub fn run(args: &RestoreArgs) -> Result<ExitCode, String> {
+    let archive = Archive::open(&args.file).map_err(nothing)?;
+    let description = archive.manifest.describe();
+    if let Some(file) = &args.into {
+        let cluster = read(&find(Some(file), None))?;
+        Source::of(archive, cluster.protocol)?.fill(&cluster, true)?;
+        say!("Restored {description}");
+        return Ok(ExitCode::SUCCESS);
+    }
+    let had = archive.manifest.chains.len() as u32;
+    let usual = if had == 0 { Protocol::Ring } else { Protocol::Chain };
+    let protocol = args.protocol.map_or(usual, Protocol::from);
+    let chains = args.chains.unwrap_or(if protocol == Protocol::Chain { had.max(1) } else { 1 });
+    let (nodes, resp_port) = (args.nodes.or(Some(3 * chains)), args.resp_port);
+    let plan = Plan { protocol, nodes, chains: Some(chains), resp_port, ..Plan::default() };
+    create(&args.dir, &plan, archive)?;
+    say!("Restored {description}");
+    say!("Start it with `{} cluster {} --dir {}`.", me(), protocol.name(), args.dir.display());
+    Ok(ExitCode::SUCCESS)
+}
+
+fn nothing(why: String) -> String {
+    format!("nothing was restored: {why}")
+}
+
+/// Makes a cluster on this machine, runs it until it has all keys, and moves it to `dir`.
+fn create(dir: &Path, plan: &Plan, archive: Archive) -> Result<(), String> {
+    let failed = |error: io::Error| nothing(format!("cannot create {}: {error}", dir.display()));
+    if dir.exists() && fs::read_dir(dir).map_err(failed)?.next().is_some() {
+        return Err(nothing(format!("{} is not empty: choose another --dir", dir.display())));
+    }
+    let draft = plan.draft(dir).map_err(nothing)?;
+    let mut source = Source::of(archive, plan.protocol)?;
+    // A directory that exists may be a mount point, which cannot be replaced.
+    let (exists, whole) = (dir.exists(), std::path::absolute(dir).map_err(failed)?);
+    let parent = whole.parent().filter(|_| !exists).unwrap_or(&whole);
+    fs::create_dir_all(parent).map_err(failed)?;
+    let aside = tempfile::TempDir::with_prefix_in(".chainring-restoring-", parent);
+    let aside = aside.map_err(failed)?;
+    let built = aside.path().join("cluster");
+    let cluster = draft.settle(&built).map_err(nothing)?;
+    let mut processes = Processes::new(&built, How::default());
+    // The new cluster has no users, whichever the environment names for the old one.
+    login::go_without();
+    let ids = cluster.nodes.iter().map(|node| node.id);
+    let filled = processes.start(ids).and_then(|()| source.fill(&cluster, false));
+    let has_stopped = processes.stop();
+    filled.map_err(nothing)?;
+    if !has_stopped {
+        return Err(nothing("a node of the new cluster has failed".to_string()));
+    }
+    if exists { move_contents(&built, dir) } else { fs::rename(&built, dir) }.map_err(failed)?;
+    fs::File::open(parent).and_then(|parent| parent.sync_all()).map_err(failed)
+}
+
+/// The cluster file goes last, so that a directory with one has all its stores.
+fn move_contents(from: &Path, to: &Path) -> io::Result<()> {
+    let names = fs::read_dir(from)?.map(|entry| Ok(entry?.file_name()));
+    let mut names = names.collect::<io::Result<Vec<_>>>()?;
+    names.sort_by_key(|name| name == CLUSTER_FILE);
+    names.iter().try_for_each(|name| fs::rename(from.join(name), to.join(name)))
+}
+
+impl Source {
+    fn of(archive: Archive, protocol: Protocol) -> Result<Self, String> {
+        let mut contents = Contents::new(protocol);
+        let backup = Backup::check(&archive.path, |command| contents.add(command));
+        let backup = backup.map_err(nothing)?;
+        match contents.misfits() {
+            Some(misfits) => Err(nothing(format!("{misfits}. Restore it as a chain"))),
+            None => Ok(Source { archive, backup, contents }),
+        }
+    }
+
+    /// Writes all keys into a running cluster. Only one that `stays` is left half filled.
+    fn fill(&mut self, cluster: &Cluster, stays: bool) -> Result<(), String> {
+        let mut connection = way::connect_to_any(cluster, PATIENCE)?;
+        let databases = match cluster.protocol {
+            Protocol::Chain => (0..DATABASES).collect(),
+            Protocol::Ring => self.contents.databases.clone(),
+        };
+        if has_keys(&mut connection, &databases).map_err(|error| explain(&error))? {
+            return Err(nothing("the cluster has keys, so it is not a new one".to_string()));
+        }
+        let mut writes = Writes::new(cluster.clone(), connection);
+        let written = write(&mut self.backup, &self.contents, &mut writes);
+        let written = written.and_then(|()| match writes.refused() {
+            0 => self.set_notifications(cluster),
+            refused => Err(count(refused, "key was", "keys were") + " refused"),
+        });
+        let rest = if stays { ". Empty the cluster with FLUSHALL, and restore again" } else { "" };
+        written.map_err(|why| format!("the restore is incomplete: {why}{rest}"))
+    }
+
+    /// Only a cluster of one chain has the setting.
+    fn set_notifications(&self, cluster: &Cluster) -> Result<(), String> {
+        let flags = &self.archive.manifest.notifications;
+        if flags.is_empty() {
+            return Ok(());
+        }
+        if cluster.protocol == Protocol::Ring || cluster.chains().count() > 1 {
+            say!("note: notify-keyspace-events was {flags:?}, and needs a cluster of one chain.");
+            return Ok(());
+        }
+        let set = redis::cmd("CONFIG").arg("SET").arg("notify-keyspace-events").arg(flags).take();
+        let replies = pages::all(&mut way::connect_to_any(cluster, PATIENCE)?, [set]);
+        let done = replies.and_then(|replies| redis::Value::Array(replies).extract_error());
+        done.map(drop).map_err(|error| format!("cannot set notify-keyspace-events: {error}"))
+    }
+}

@@ -1,0 +1,67 @@
+//! A snapshot of a replica for a backup.
+
+use crate::node::chain::board::{Lookout, Snapshot};
+use chainring_commands::{Bytes, Order, Row, Rows, Table};
+use chainring_model::chain::{self, Key};
+use chainring_model::store::Store;
+use chainring_model::{coordinator, kv};
+use std::ops::Bound::{self, Excluded, Included, Unbounded};
+
+/// The rows as of an index that covers every write acknowledged before this call. A member with a
+/// lease has received all of these, but may not know yet that they are committed.
+pub(super) async fn take(lookout: &Lookout, has_lease: impl Fn() -> bool) -> Option<Box<Snapshot>> {
+    let mut snapshot = lookout.snapshot().await.filter(|_| has_lease())?;
+    let received = snapshot.last;
+    while snapshot.committed < received.min(snapshot.last) {
+        snapshot = lookout.snapshot().await?;
+    }
+    Some(snapshot)
+}
+
+fn place(table: Table, key: &[u8]) -> Key {
+    Key::Data(kv::Key::of(crate::node::chain::machine::table(table), key.into()))
+}
+
+fn data(row: chain::Row) -> Option<Row> {
+    let chain::Row::Data { index, value } = row else { return None };
+    Some(Row { index, value: value.into_shared() })
+}
+
+impl Rows for Snapshot {
+    fn get(&self, table: Table, key: &[u8]) -> Option<Row> {
+        self.store.get(&place(table, key)).and_then(data)
+    }
+
+    fn scan(
+        &self,
+        table: Table,
+        from: Bound<&[u8]>,
+        to: Bound<&[u8]>,
+        order: Order,
+        limit: usize,
+    ) -> Vec<(Bytes, Row)> {
+        let from = if from == Unbounded { Included(&[][..]) } else { from };
+        let from = from.map(|key| place(table, key));
+        let to = match (to, table) {
+            (Unbounded, Table::Strings) => Excluded(Key::Views(coordinator::Key::Decided)),
+            (Unbounded, Table::Keys) => Excluded(place(Table::Parts, &[])),
+            (Unbounded, Table::Parts) => {
+                Excluded(Key::Tombstone(kv::Key::of(kv::Table::Keys, Bytes::default())))
+            }
+            (to, _) => to.map(|key| place(table, key)),
+        };
+        let rows = match order {
+            Order::Ascending => self.store.scan(from.as_ref(), to.as_ref(), limit),
+            Order::Descending => self.store.scan_back(from.as_ref(), to.as_ref(), limit),
+        };
+        let row = |(key, row)| match key {
+            Key::Data(key) => Some((key.into_shared(), data(row)?)),
+            _ => None,
+        };
+        rows.into_iter().filter_map(row).collect()
+    }
+
+    fn keys(&self) -> u64 {
+        self.keys
+    }
+}
