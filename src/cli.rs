@@ -30,6 +30,7 @@ pub mod node;
 pub mod passwd;
 pub mod plan;
 pub mod reform;
+pub mod relocate;
 pub mod shell;
 pub mod status;
 pub mod upkeep;

@@ -40,6 +40,7 @@ mod names;
 mod reference;
 mod ring;
 mod settings;
+mod table;
 mod timeouts;
 mod tls;
 mod tuning;
@@ -49,9 +50,11 @@ mod user;
 pub use door::DoorConfig;
 pub use file::write;
 pub use grow::Changes;
-pub use keys::{KEY_FILE, KeysError, write as write_keys};
+pub use keys::{KEY_FILE, KeysError, read as read_keys, write as write_keys};
 pub use ring::{OnQuorumLoss, RingConfig};
 pub use settings::Settings;
+pub(crate) use table::NodeTable;
+pub use table::{Addresses, UNRESOLVED};
 pub use timeouts::TimeoutsConfig;
 pub use tls::TlsConfig;
 pub use tuning::Tuning;
@@ -142,9 +145,9 @@ pub struct NodeConfig {
     /// The chain that its replica is in, from 1.
     #[serde(default = "first_chain", skip_serializing_if = "is_first_chain")]
     pub chain: u32,
-    /// Where its actors hear those of other nodes.
+    /// Where its actors hear those of other nodes; [`UNRESOLVED`] if the file has a host name.
     pub udp: SocketAddr,
-    /// Where Redis clients connect.
+    /// Where Redis clients connect; [`UNRESOLVED`] if the file has a host name.
     pub resp: SocketAddr,
     /// The `Id` of its replica.
     pub replica: u32,
@@ -244,7 +247,7 @@ struct File {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     user: Vec<Spanned<UserConfig>>,
     #[serde(default)]
-    node: Vec<Spanned<NodeConfig>>,
+    node: Vec<Spanned<NodeTable>>,
 }
 
 fn default_mtu() -> Spanned<usize> {
@@ -315,7 +318,7 @@ impl Cluster {
             door: file.door.map(Spanned::into_inner).unwrap_or_default(),
             tls: file.tls,
             users: file.user.into_iter().map(Spanned::into_inner).collect(),
-            nodes: file.node.into_iter().map(Spanned::into_inner).collect(),
+            nodes: file.node.into_iter().map(|table| table.into_inner().node).collect(),
         })
     }
 
@@ -348,7 +351,8 @@ impl Cluster {
                 .map(|user| Spanned::new(unspanned.clone(), user.clone()))
                 .collect(),
             node: (self.nodes.iter())
-                .map(|node| Spanned::new(unspanned.clone(), node.clone()))
+                .map(|node| NodeTable::new(node, tuning.addresses(node)))
+                .map(|table| Spanned::new(unspanned.clone(), table))
                 .collect(),
         };
         // Numbers, addresses and short words: all have a TOML form.
@@ -672,7 +676,7 @@ door = 5
             ),
             ("udp = \"127.0.0.1:7002\"", "udp = \"0.0.0.0:7002\"", 12, "not an address that other"),
             ("gateway = 3", "gatewy = 3", 17, "unknown field `gatewy`"),
-            ("\"127.0.0.1:6381\"", "\"localhost\"", 15, "invalid socket address syntax"),
+            ("\"127.0.0.1:6381\"", "\"localhost\"", 15, "invalid address: write a host name"),
             ("protocol = \"chain\"", "protocol = \"raft\"", 2, "unknown variant `raft`"),
             ("cluster = 42", "cluster = 42\nmtu = 9", 2, "mtu = 9 is not between"),
             ("cluster = 42", "cluster = 42\nloops = 0", 2, "loops = 0 is not between 1 and 64"),

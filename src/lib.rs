@@ -41,10 +41,12 @@
 //! on another machine gets its stores by [`node::stores::init`], once in its life, and never
 //! because they are missing.
 
+pub mod address;
 pub mod compat;
 pub mod config;
 pub mod files;
 pub mod local;
+pub mod members;
 pub mod node;
 pub mod resp;
 pub mod status;

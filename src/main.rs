@@ -15,8 +15,8 @@ use cli::common::{arguments, log, output};
 #[cfg(not(feature = "mutants"))]
 use cli::node::{NodeArgs, run as run_node};
 use cli::{
-    cluster, export, forget, import, join, keygen, node, passwd, plan, reform, shell, status,
-    upkeep,
+    cluster, export, forget, import, join, keygen, node, passwd, plan, reform, relocate, shell,
+    status, upkeep,
 };
 #[cfg(feature = "mutants")]
 use lab::faulty::{NodeArgs, run as run_node};
@@ -84,10 +84,16 @@ enum Command {
     Init(node::StoresArgs),
     /// Run one node of a cluster.
     Node(NodeArgs),
-    /// Add a node to the cluster file and create its stores.
+    /// Add a node to the cluster and create its stores.
     ///
-    /// The cluster may be running. The new node joins when you start it.
+    /// Run it on the new node's machine, which needs cluster.key, and either the cluster file or
+    /// --from. The running nodes are told, and the new node joins when you start it.
     Join(Connecting<join::JoinArgs>),
+    /// Give a node other addresses.
+    ///
+    /// Stop the node, run this where its cluster file and cluster.key are, and start it again. The
+    /// other nodes need no restart.
+    Move(relocate::MoveArgs),
     /// Create or rotate the key that encrypts traffic between nodes.
     ///
     /// If a key exists, this adds a new one. Copy the key file to all machines, then finish the
@@ -190,6 +196,7 @@ fn main() -> ExitCode {
         Command::Init(args) => node::init(&args),
         Command::Node(args) => run_node(&args),
         Command::Join(args) => join::run(&args.apply()),
+        Command::Move(args) => relocate::run(&args),
         Command::Keygen(args) => keygen::run(&args.apply()),
         Command::Leave(args) => join::leave(&args.apply()),
         Command::Forget(args) => forget::run(&args.apply()),

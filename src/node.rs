@@ -20,6 +20,7 @@
 //! | `session` | carries a client's operation to a gateway, and its outcome back |
 //! | `shaper` | which messages are dropped or delayed on purpose |
 //! | `board` | the status that each actor publishes after its steps |
+//! | `members`, `level` | which nodes there are and where; which feature level all of them support |
 //! | `operate` | answers operators' commands, and listings of keys |
 //! | `chain`, `ring` | each protocol's implementation of `protocol`, `board` and `operate` |
 //! | [`stores`], [`trace`] | create and open a node's stores; replay its recorded steps |
@@ -33,8 +34,10 @@ mod chain;
 mod descriptors;
 mod follow;
 mod keys;
+mod level;
 mod links;
 mod loops;
+mod members;
 mod operate;
 mod placement;
 mod protocol;
@@ -62,12 +65,14 @@ use chainring_runtime::driver::{
 };
 use chainring_runtime::trace::TraceFile;
 use chainring_runtime::transport::{
-    AddressBook, Endpoint, Key, Post, Transport, TransportConfig, TransportCounters, TransportError,
+    Endpoint, Key, Post, Transport, TransportConfig, TransportCounters, TransportError,
 };
 use futures_util::future::{BoxFuture, join};
+use level::Level;
 use loops::Loops;
+use members::Membership;
 use operate::{Access, AuditLink, Context, Operate, greeting, watch_contact, watch_disks};
-use operate::{Clocks, Stopping, hear_clocks, watch_clocks};
+use operate::{Clocks, Stopping, hear_clocks, watch_clocks, watch_levels};
 #[cfg(feature = "mutants")]
 pub use protocol::lack;
 use protocol::{ActorConfig, Protocol, Role, actors_with};
@@ -81,7 +86,7 @@ use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 use stores::{DisksOf, StoresError};
 use thiserror::Error;
@@ -120,8 +125,8 @@ pub enum NodeError {
     /// When the threads for connections cannot be had.
     #[error("could not start the node's threads: {0}. Lower `threads` in the cluster file")]
     Loops(#[source] io::Error),
-    /// When the file has no users and needs some, the certificate cannot be used, or `hash-tags` is
-    /// not what the stores were created with.
+    /// When the file has no users and needs some, the certificate cannot be used, `hash-tags` is
+    /// not what the stores were created with, the node's name has no address, or it was forgotten.
     #[error("{0}")]
     Door(String),
     /// When another node has seen more of this one's disk than there is.
@@ -259,13 +264,13 @@ impl Node {
         options: NodeOptions,
     ) -> BoxFuture<'a, Result<Self, NodeError>> {
         Box::pin(async move {
+            let members = Membership::open(cluster, tuning, node, base).await;
+            let members = members.map_err(NodeError::Door)?;
             Ok(Node(match cluster.protocol {
                 config::Protocol::Chain => {
-                    Kind::Chain(Running::start(cluster, tuning, node, base, options).await?)
+                    Kind::Chain(Running::start(members, base, options).await?)
                 }
-                config::Protocol::Ring => {
-                    Kind::Ring(Running::start(cluster, tuning, node, base, options).await?)
-                }
+                config::Protocol::Ring => Kind::Ring(Running::start(members, base, options).await?),
             }))
         })
     }
@@ -275,6 +280,14 @@ impl Node {
         match &self.0 {
             Kind::Chain(running) => running.resp,
             Kind::Ring(running) => running.resp,
+        }
+    }
+
+    /// Where it listens for other nodes.
+    pub fn udp(&self) -> SocketAddr {
+        match &self.0 {
+            Kind::Chain(running) => running.context.node.udp,
+            Kind::Ring(running) => running.context.node.udp,
         }
     }
 
@@ -323,12 +336,12 @@ impl Node {
 
 impl<P: Operate> Running<P> {
     async fn start(
-        cluster: &Cluster,
-        tuning: &Tuning,
-        node: &NodeConfig,
+        members: Arc<Membership>,
         base: &Path,
         options: NodeOptions,
     ) -> Result<Self, NodeError> {
+        let (cluster, tuning, node) = (&members.cluster(), &members.tuning, &members.own);
+        let level = Level::open(&node.directory(base)).map_err(StoresError::Disk)?;
         let deadline = tuning.deadline(cluster);
         let configs = actors_with::<P>(cluster, node, deadline);
         let mut terms = terms::of(cluster, node, base, configs.len())?;
@@ -337,12 +350,11 @@ impl<P: Operate> Running<P> {
         let (configs, disks) = open_stores::<P>(cluster, hash_tags, node, configs, base).await?;
         let (length, room) = (disks.length(), disks.room());
         let witness = witness::Prepared::new(cluster, node, base, length)?;
-        let trace =
-            options.trace.map(|path| open_trace(path, cluster, node.id, deadline)).transpose()?;
+        let trace = options.trace.map(|path| open_trace(path, &members, deadline)).transpose()?;
         let keys = cluster.keys(base)?;
         let endpoint = Endpoint::bind(node.udp, transport_config(cluster, hash_tags, keys))?;
 
-        let roster = Arc::new(RwLock::new(cluster.clone()));
+        let roster = Arc::clone(&members.roster);
         let board = Board::of(&configs, &roster);
         let heartbeats = Heartbeats::new();
         let driver = driver::<P>(configs, disks, &board, trace);
@@ -365,36 +377,26 @@ impl<P: Operate> Running<P> {
         // Actors that are led must not lose a message.
         let routes = Arc::new(if is_led { routes } else { routes.filter(witness.filter()) });
 
-        let book = cluster.nodes.iter();
-        let book = book.flat_map(|node| node.actors().map(|id| (id, node.udp)));
-        let (attached, mut receiver) =
-            endpoint.attach(book.collect::<AddressBook>(), Arc::clone(&routes));
+        let (attached, mut receiver) = endpoint.attach(members.book.clone(), Arc::clone(&routes));
         let transport: Arc<OnceLock<Transport>> = Arc::default();
         let transport_ref = transport.get_or_init(|| attached);
         post.get_or_init(|| Mutex::new(Router::new(Arc::clone(&routes), transport_ref.post())));
+        let mut beside = members.run(&transport);
         let witness = witness.start(transport_ref.post())?;
         witness.judge(&mut receiver).await?;
         let turns = driver.start(Router::new(routes, transport_ref.post()))?;
         let (mut actors, farewell) = (JoinSet::new(), witness.farewell());
         actors.spawn(async { Ok(turns::turn(turns, receiver).await?) });
         actors.spawn(async { Err(witness.attend().await) });
-        let mut beside = JoinSet::new();
-        let access = Arc::new(Access::new(terms.tls.clone(), cluster.users_fingerprint()));
-        if let Some(file) = options.follow {
-            let (roster, book) = (Arc::clone(&roster), transport_ref.book().clone());
-            let follower = terms::Follower::new(cluster, node, base, &terms, &access);
-            beside.spawn(follow::follow(file, roster, book, follower));
-            beside.spawn(keys::follow(cluster.clone(), base.to_path_buf(), Arc::clone(&transport)));
-        }
-        if let Some(tls) = &terms.tls {
-            beside.spawn(terms::renew(tls.clone(), Arc::clone(&access)));
-        }
+        let access = follow_files(options.follow, base, &members, &terms, &transport, &mut beside);
         let context = Arc::new(Context {
             node: node.clone(),
             dir: node.directory(base),
             doors,
             hash_tags,
             roster,
+            members: Arc::clone(&members),
+            level,
             board,
             transport: Arc::clone(&transport),
             access,
@@ -491,6 +493,28 @@ impl<P: Operate> Running<P> {
 /// The actors of a node that runs a protocol, before they run.
 type ActorsOf<P> = Vec<(ActorConfig, <P as Protocol>::Actor)>;
 
+/// Starts the tasks that follow the cluster file, the key file and the certificate.
+fn follow_files(
+    file: Option<PathBuf>,
+    base: &Path,
+    members: &Arc<Membership>,
+    terms: &Terms,
+    transport: &Arc<OnceLock<Transport>>,
+    beside: &mut JoinSet<()>,
+) -> Arc<Access> {
+    let cluster = members.cluster();
+    let access = Arc::new(Access::new(terms.tls.clone(), cluster.users_fingerprint()));
+    if let Some(file) = file {
+        let follower = terms::Follower::new(&cluster, &members.own, base, terms, &access);
+        beside.spawn(follow::follow(file, Arc::clone(members), follower));
+        beside.spawn(keys::follow(cluster, base.to_path_buf(), Arc::clone(transport)));
+    }
+    if let Some(tls) = &terms.tls {
+        beside.spawn(terms::renew(tls.clone(), Arc::clone(&access)));
+    }
+    access
+}
+
 /// Opens a node's stores on a thread beside its own: with many keys that takes seconds, in which
 /// the node may be told to end.
 async fn open_stores<P: Protocol>(
@@ -512,7 +536,8 @@ async fn open_stores<P: Protocol>(
     }
 }
 
-/// Audits the node's replica, until another node's shows that this one's disk went back.
+/// Audits the node's replica, until another node's shows that this one's disk went back, or the
+/// cluster uses a feature level that this release does not support.
 fn audit<P: Operate>(
     context: Arc<Context<P>>,
     inboxes: &[(Id, Inbox<P::Msg>)],
@@ -521,8 +546,19 @@ fn audit<P: Operate>(
     let replica = inboxes.iter().find(|(id, _)| *id == context.node.replica());
     let link = replica.map(|(_, replica)| AuditLink { replica: replica.clone(), heard });
     async move {
-        let (node, link) = (context.node.id, link.ok_or(NodeError::EndedEarly)?);
-        Err(NodeError::WentBack { node, witness: P::audit(context, link).await })
+        let (node, mut link) = (context.node.id, link.ok_or(NodeError::EndedEarly)?);
+        let audit = async {
+            while context.level.get().supported < level::AUDIT && link.heard.recv().await.is_some()
+            {
+                tracing::error!("another node has sent a message that this version does not know");
+            }
+            context.level.reached(level::AUDIT).await;
+            P::audit(Arc::clone(&context), link).await
+        };
+        Err(tokio::select! {
+            witness = audit => NodeError::WentBack { node, witness },
+            error = watch_levels(Arc::clone(&context)) => StoresError::Disk(error).into(),
+        })
     }
 }
 
@@ -536,12 +572,14 @@ async fn ended(actors: &mut JoinSet<Result<(), NodeError>>) -> Result<(), NodeEr
 
 fn open_trace(
     path: PathBuf,
-    cluster: &Cluster,
-    node: u32,
+    members: &Membership,
     deadline: Duration,
 ) -> Result<TraceFile, NodeError> {
-    let tuning = Tuning::default().with_deadline(deadline);
-    TraceFile::append(&path, node, &cluster.without_secrets().to_text_with(&tuning))
+    let (cluster, mut tuning) = (members.cluster(), Tuning::default().with_deadline(deadline));
+    for node in &cluster.nodes {
+        tuning = tuning.with_addresses(node.id, members.tuning.addresses(node));
+    }
+    TraceFile::append(&path, members.own.id, &cluster.without_secrets().to_text_with(&tuning))
         .map_err(|source| NodeError::Trace { path, source })
 }
 

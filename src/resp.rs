@@ -109,6 +109,7 @@ pub use tls::{Tls, TlsFiles};
 pub use users::{May, User};
 pub(crate) use window::{LARGE, Share, Window};
 
+use crate::address::Address;
 use chainring_model::chain::Reads;
 use chainring_model::kv::{self, Key, Op, Outcome};
 use std::collections::BTreeSet;
@@ -189,6 +190,13 @@ pub trait Service: Clone + Send + Sync + 'static {
     /// Where clients find the nodes, as `SENTINEL` tells it. Nothing where there is no node.
     fn doors(&self) -> Doors {
         Doors::default()
+    }
+
+    /// The address that clients are told for another node, or for this one (`None`), in place of
+    /// the one in [`doors`](Self::doors). It may have a host name.
+    fn announced(&self, node: Option<u32>) -> Option<Address> {
+        let _ = node;
+        None
     }
 
     /// The numbers of the other nodes that are gone, or no members, as far as this one knows.

@@ -32,6 +32,7 @@ Bytes have no names in them: a variant's place in its enum is its tag, and the f
 order.
 - If a variant or a field moved, went, or changed its type by mistake: put it back.
 - A new variant goes to the END of its enum: then the lines there were stay, and new ones come.
+  Use it only from a new feature level on: see docs/internals/contributing.md.
 - If bytes must change, nodes of two versions cannot understand each other, and stores from before
   mean something else. Raise the version that says so. Messages: `VERSION` in transport/wire.rs; a
   datagram of another version is dropped. Rows and keys: `FORMAT` in store/disk.rs; a store of

@@ -2,6 +2,7 @@
 //! directory, none of which outlives the test.
 
 pub mod browser;
+pub mod hosts;
 pub mod keys;
 
 use chainring::local::processes::{How, Processes};

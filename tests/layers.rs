@@ -275,7 +275,18 @@ fn assert_layered(parent: &[&str], layers: &[&[&str]]) {
 #[test]
 fn the_library_and_the_program_import_downward_only() {
     let base = ["resp", "status", "tell"];
-    assert_layered(&[], &[&["files"], &base, &["config"], &["local", "node"], &["cli"], &["lab"]]);
+    assert_layered(
+        &[],
+        &[
+            &["address", "files"],
+            &base,
+            &["config"],
+            &["members"],
+            &["local", "node"],
+            &["cli"],
+            &["lab"],
+        ],
+    );
 }
 
 #[test]
@@ -286,6 +297,7 @@ fn the_parts_of_a_node_import_downward_only() {
             &["protocol", "shard"],
             &["session", "shaper"],
             &["board"],
+            &["level", "members"],
             &["operate"],
             &["chain", "ring"],
             &["stores", "trace", "service"],
@@ -298,7 +310,7 @@ fn the_parts_of_a_node_import_downward_only() {
 fn commands_share_only_what_is_common_and_the_status() {
     let commands = [
         "cluster", "export", "forget", "import", "join", "keygen", "node", "passwd", "plan",
-        "reform", "shell", "upkeep",
+        "reform", "relocate", "shell", "upkeep",
     ];
     assert_layered(&["cli"], &[&["common"], &["status"], &commands]);
 }

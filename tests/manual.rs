@@ -14,6 +14,10 @@
 //! Servers such as `chainring node` keep running in the background. Addresses and ports are
 //! replaced by free ones on loopback, clusters get longer timeouts, and every prompt is answered
 //! with the same password.
+//!
+//! A page that names `a.example` runs as it is written, on [hosts](crate::harness::hosts) of its
+//! own: `a.example` at 10.0.0.1 to `d.example` at 10.0.0.4. There the hidden step `b$ address IP`
+//! gives a host and its name another address.
 
 mod page;
 mod shell;
@@ -52,6 +56,7 @@ macro_rules! pages {
 
 pages! {
     readme: "README.md",
+    addresses: "docs/operating/addresses.md",
     backups: "docs/operating/backups.md",
     deploy: "docs/operating/deploy.md",
     files: "docs/operating/files.md",
@@ -71,7 +76,8 @@ fn run(path: &str) {
     if TOOLS.iter().any(|(tool, version)| uses(tool) && !has_tool(tool, &[version])) {
         return;
     }
-    let mut shell = Shell::new();
+    let shell = if uses("a.example") { Shell::on_hosts() } else { Some(Shell::new()) };
+    let Some(mut shell) = shell else { return };
     for step in &steps {
         shell.take(step);
     }

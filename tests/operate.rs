@@ -180,7 +180,7 @@ fn what_a_wrong_join_wrote_can_be_taken_back() {
     eventually("every node knows", || {
         (0..3).all(|node| {
             let log = std::fs::read_to_string(cluster.log_file(node)).unwrap();
-            log.contains("was removed from the cluster file") && log.contains("node=6")
+            log.contains("was removed from the cluster") && log.contains("node=6")
         })
     });
 }

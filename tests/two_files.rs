@@ -15,20 +15,19 @@ fn two_nodes_of_one_number(protocol: Protocol) {
     let mut connection = cluster.connect(0);
     eventually("it is written", || connection.set::<_, _, ()>("key", "value").is_ok());
 
-    // Node 3 follows a copy of the file, to which another `join` adds a node 4 of its own.
-    cluster.kill(2);
-    cluster.give_file(2, |text| text);
-    cluster.restart(2);
+    // Node 3 follows a copy of the file, to which another `join` adds a node 4 of its own. Running
+    // nodes would give the second one another number.
+    cluster.stop();
     let elsewhere = tempfile::tempdir().expect("a directory can be made");
     let copy = elsewhere.path().join("cluster.toml");
     fs::copy(cluster.file(), &copy).unwrap();
     fs::copy(cluster.dir.path().join("cluster.key"), elsewhere.path().join("cluster.key")).unwrap();
     let join = |file: &Path| run(&["join", "--config", file.to_str().unwrap()]);
     assert!(join(&cluster.file()).status.success() && join(&copy).status.success());
-    fs::copy(&copy, cluster.file_of(2)).unwrap();
+    cluster.give_file(2, |_| fs::read_to_string(&copy).unwrap());
 
     cluster.add();
-    cluster.restart(3);
+    cluster.restart_all();
     let mut other = chainring();
     other.arg("node").arg("--config").arg(&copy).args(["--id", "4", "--with-parent"]);
     let _other = start(&mut other, &cluster.dir.path().join("log-4-of-the-copy"));
@@ -67,23 +66,22 @@ fn two_nodes_of_one_number_are_two_nodes_to_a_ring() {
 }
 
 /// The views that node 3 has stored name a node that its file lacks: it starts all the same, also
-/// where all have stopped, and says what to do.
+/// where all have stopped, and learns of that node from the others.
 #[test]
-fn a_node_starts_with_a_file_from_before_a_join_and_says_so() {
+fn a_node_starts_with_a_file_from_before_a_join() {
     let mut cluster = Cluster::start(3);
     let before = fs::read_to_string(cluster.file()).unwrap();
     assert!(run(&["join", "--config", cluster.file().to_str().unwrap()]).status.success());
     let log = cluster.log_file(2);
     let says = |what: &str| fs::read_to_string(&log).unwrap().contains(what);
-    eventually("node 3 has read it", || says("a node was added to the cluster file"));
+    eventually("node 3 has read it", || says("a node was added to the cluster"));
     cluster.add();
     cluster.restart(3);
     eventually("node 3 has stored a view of it", || says("a new view: node 4 joins"));
     cluster.stop();
 
     cluster.give_file(2, |_| before);
+    fs::remove_file(cluster.dir.path().join("node-3/members.toml")).unwrap();
     cluster.restart_all();
-    eventually("it says so", || says("copy the newest file to this machine"));
-    fs::copy(cluster.file(), cluster.file_of(2)).unwrap();
     eventually("all hear each other", || cluster.words().contains("4 of 4 copies"));
 }

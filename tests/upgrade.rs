@@ -134,9 +134,21 @@ fn a_ring_of_format_2_opens_whole() {
     opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, 2));
 }
 
+/// The rest of the full stop in docs/operating/upgrading.md. From then on the cluster can be
+/// upgraded one node at a time.
+fn ends_the_full_stop(cluster: &Cluster) {
+    let file = cluster.file();
+    let status = run(&["status", "--wait", "healthy", "--config", file.to_str().unwrap()]);
+    let versions = format!("all run version {} (wire {WIRE_VERSION}, ", env!("CARGO_PKG_VERSION"));
+    assert!(status.status.success() && String::from_utf8_lossy(&status.stdout).contains(&versions));
+    let health = cluster.report()["health"].take();
+    assert!(["1", "2", "3"].iter().all(|node| health[node]["feature_level"] == 1), "{health}");
+}
+
+/// Format 3 is that of 8f49a4a, the first release.
 #[test]
 fn a_chain_of_format_3_opens_whole() {
-    opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, 3));
+    ends_the_full_stop(&opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, 3)));
 }
 
 /// So the test above also opens operations of a release that knew no batches.
@@ -151,7 +163,7 @@ fn the_chain_of_format_3_has_entries_in_doubt() {
 
 #[test]
 fn a_ring_of_format_3_opens_whole() {
-    opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, 3));
+    ends_the_full_stop(&opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, 3)));
 }
 
 #[test]

@@ -283,7 +283,7 @@ fn a_node_is_added_to_a_running_cluster() {
     for node in 0..3 {
         assert_eq!(get(&mut cluster.connect(node), "key"), 2);
         let log = || std::fs::read_to_string(cluster.log_file(node)).unwrap();
-        eventually("it says so", || log().contains("a node was added to the cluster file"));
+        eventually("it says so", || log().contains("a node was added to the cluster"));
     }
     let keys: Vec<String> = connection.keys("*").unwrap();
     assert_eq!(keys, ["key"], "it lists what a member holds");

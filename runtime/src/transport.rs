@@ -26,6 +26,8 @@
 //!   and at once where it is new, and kept there. No actor depends on it. A greeting of another
 //!   cluster's number is taken from a known address, too, since it may say why the number is
 //!   another one.
+//! - **Requests.** A program that has the key can ask a node something from any address, and gets
+//!   one datagram back (`request` says how). No actor sees them.
 //!
 //! One socket serves all actors of a node; each sender has a [`Post`]. A [`Receiver`] takes what
 //! arrives, on a thread of its own ([`Endpoint::start`]) or on one that has other work, too
@@ -41,6 +43,7 @@ mod path;
 mod post;
 mod probe;
 mod reassembly;
+mod request;
 mod seal;
 mod troubles;
 mod wire;
@@ -65,6 +68,7 @@ pub use self::book::AddressBook;
 pub use self::counters::TransportCounters;
 pub use self::lossy::{Faults, LossyLink};
 pub use self::post::Post;
+pub use self::request::{LONGEST_REPLY, Request, Requester};
 pub use self::seal::Key;
 pub use self::troubles::{Trouble, Troubled};
 pub use self::wire::VERSION as WIRE_VERSION;
@@ -290,6 +294,7 @@ impl Endpoint {
             troubles: Default::default(),
             greetings: Default::default(),
             news: Default::default(),
+            listener: Default::default(),
             large: Mutex::new(Large::new(limits, fastrand::u64(..))),
         });
         let has_greeting = (1..=LONGEST_GREETING).contains(&config.greeting.len());
@@ -393,7 +398,32 @@ impl Transport {
 
     /// The names of the keys that links are sealed with, the newest first.
     pub fn keys(&self) -> Vec<String> {
-        self.carrier.seals.keys()
+        self.carrier.seals.keys().iter().map(Key::name).collect()
+    }
+
+    /// The peers that have never answered a handshake, or not for about two seconds. Where links
+    /// are not sealed there are no handshakes, and no peer is silent.
+    pub fn silent(&self) -> Vec<SocketAddr> {
+        self.carrier.seals.silent()
+    }
+
+    /// Sends requests with this transport's keys, and from its IP address.
+    pub fn requester(&self) -> Requester {
+        Requester { keys: self.carrier.seals.keys(), local: Some(self.address.ip()) }
+    }
+
+    /// Passes each request from now on to this function, which runs on the thread that receives
+    /// and must not block. Only the first function that is given counts.
+    pub fn on_request(&self, listener: impl Fn(Request) + Send + Sync + 'static) {
+        self.carrier.listener.get_or_init(|| Box::new(listener));
+    }
+
+    /// Answers a request. More than [`LONGEST_REPLY`] bytes are lost, and counted.
+    pub fn reply(&self, request: &Request, bytes: &[u8]) {
+        match request.reply(bytes) {
+            Some(datagram) => self.carrier.send_sealed(&datagram, request.from),
+            None => add(&self.carrier.counters.not_sendable, 1),
+        }
     }
 
     /// The link that misbehaves, if [`TransportConfig::faults`] asked for one.
@@ -578,6 +608,17 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
     }
 
     fn datagram(&mut self, from: SocketAddr, datagram: &mut [u8]) -> Result<(), Refusal> {
+        if wire::is_of(Kind::Request, datagram) {
+            // Peers with another key send them too, and their calls are trouble enough.
+            let request = Request::open(&self.carrier.seals.keys(), datagram, from);
+            let request = request.ok_or(Refusal::Exchanged)?;
+            if let Some(listener) = self.carrier.listener.get() {
+                listener(request);
+            }
+            return Ok(());
+        } else if wire::is_of(Kind::Reply, datagram) {
+            return Err(Refusal::Late); // requests leave by other sockets
+        }
         let (kind, body) = self.carrier.seals.open(datagram, from)?;
         if let Some(probe) = Probe::read(kind, body) {
             self.probed(from, &probe);
@@ -620,14 +661,17 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
                     }
                     if is_new {
                         self.carrier.large().begin_anew(from);
+                        self.carrier.greetings().remove(&plain(from));
                     }
                     if is_made {
                         // What came before both knew the same key and each other's start is over.
                         self.carrier.troubles.settle(from, &[Trouble::OtherKey, Trouble::NoLink]);
+                        self.greet_one(from);
                     }
                 }
                 Ok(())
             }
+            Kind::Request | Kind::Reply => Err(Refusal::Damaged), // taken above
         }
     }
 
@@ -668,17 +712,20 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         if let Some(greeting) = news {
             (self.greeting, count) = (greeting, self.peers.len());
         }
-        if self.greeting.is_empty() {
-            return;
-        }
         for _ in 0..count {
             let next = self.next_greeting.0 % self.peers.len();
             self.next_greeting = (next + 1, now + GREET / self.peers.len() as u32);
+            self.greet_one(self.peers[next]);
+        }
+    }
+
+    fn greet_one(&mut self, peer: SocketAddr) {
+        if !self.greeting.is_empty() {
             let datagram = &mut self.datagram;
             datagram.clear();
             wire::begin(datagram, Kind::Greeting, self.carrier.cluster);
             datagram.extend_from_slice(&self.greeting);
-            self.carrier.send(datagram, self.peers[next]);
+            self.carrier.send(datagram, peer);
         }
     }
 

@@ -1,5 +1,6 @@
 //! What the commands share: finding and locking the cluster file, logging in, and output.
 
+pub mod addresses;
 pub mod archive;
 pub mod arguments;
 pub mod failure;
@@ -9,6 +10,8 @@ pub mod identity;
 pub mod keys;
 pub mod log;
 pub mod login;
+pub mod members;
+pub mod newcomer;
 pub mod output;
 pub mod pages;
 pub mod plan;
@@ -16,9 +19,9 @@ pub mod plural;
 pub mod secret;
 pub mod way;
 
-use chainring::config::Cluster;
+use chainring::config::{Cluster, KEY_FILE};
 use clap::Args;
-use file::{find, read};
+use file::{CLUSTER_FILE, find};
 use std::path::PathBuf;
 
 /// Which cluster.
@@ -39,8 +42,15 @@ impl Where {
         find(self.config.as_deref(), self.dir.as_deref())
     }
 
-    /// What is in it.
+    /// The same where there may be none yet: it belongs next to the key.
+    pub fn file_beside_key(&self) -> PathBuf {
+        let (file, is_named) = (self.file(), self.config.is_some() || self.dir.is_some());
+        let has_key = is_named || file.with_file_name(KEY_FILE).exists();
+        if has_key { file } else { PathBuf::from(CLUSTER_FILE) }
+    }
+
+    /// What is in it, with the nodes that the running ones know beyond it.
     pub fn read(&self) -> Result<Cluster, String> {
-        read(&self.file())
+        members::current(&self.file())
     }
 }

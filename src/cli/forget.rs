@@ -1,11 +1,12 @@
 //! `chainring forget`: removes from the cluster file what a wrong `join` has put there.
 
-use crate::cli::common::Where;
 use crate::cli::common::failure::Cause;
-use crate::cli::common::file::{base_of, lock, read_text};
+use crate::cli::common::file::base_of;
+use crate::cli::common::members::{Change, spread};
+use crate::cli::common::{Where, addresses};
 use crate::cli::me;
 use crate::cli::status::{self, Answer, Report};
-use chainring::config::{self, Cluster, NodeConfig, Protocol};
+use chainring::config::{Cluster, NodeConfig, Protocol};
 use clap::Args;
 use serde_json::Value;
 use std::process::ExitCode;
@@ -23,18 +24,13 @@ pub struct ForgetArgs {
 pub fn run(args: &ForgetArgs) -> Result<ExitCode, String> {
     let (file, id) = (args.cluster.file(), args.id);
     let base = base_of(&file);
-    let _lock = lock(&file)?;
-    let (text, cluster) = read_text(&file)?;
-    let node = cluster.node(id).map_err(|error| error.to_string())?;
-    let without = Cluster::forget(&text, id)?;
-    is_no_member(&cluster, node)?;
-    config::write(&file, &without)
-        .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+    let change = Change::begin(&file)?;
+    let node = change.cluster.node(id).map_err(|error| error.to_string())?;
+    let without = Cluster::forget(&change.text, id)?;
+    is_no_member(&change.cluster, node)?;
+    let told = change.commit(&without)?;
     say!("node {id} was removed from {}; its ids will not be reused.", file.display());
-    say!(
-        "Running nodes reload this file within a second. Copy it to machines that have their own \
-         copy."
-    );
+    say!("{}", spread(told));
     let directory = node.directory(base);
     if directory.exists() {
         say!("The data in {} is unused: you can delete it.", directory.display());
@@ -50,7 +46,7 @@ fn is_no_member(cluster: &Cluster, node: &NodeConfig) -> Result<(), String> {
         return Err(format!(
             "node {id} is running at {}: stop it first, and wait until `{} status` shows that it \
              is not a member",
-            node.resp,
+            addresses::resp(node),
             me()
         ));
     }

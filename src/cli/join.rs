@@ -1,15 +1,14 @@
 //! `chainring join`: adds a node to a cluster that may be running. `chainring leave`: takes one out
 //! of a ring.
 
-use crate::cli::common::file::{base_of, explain, lock, read_text, read_tuning};
+use crate::cli::common::members::{Change, fetch, spread};
+use crate::cli::common::newcomer::{Added, Listen, Newcomer};
 use crate::cli::common::plural::count;
 use crate::cli::common::{Where, arguments};
 use crate::cli::status::{self, NodeOfRing, RingReport};
-use chainring::config::{self, Cluster, NodeConfig, Protocol};
-use chainring::local::ports::somewhere;
-use chainring::node::stores;
+use chainring::address::Address;
+use chainring::config::{Cluster, NodeConfig, Protocol};
 use clap::Args;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -19,19 +18,25 @@ use std::time::{Duration, Instant};
 pub struct JoinArgs {
     #[command(flatten)]
     cluster: Where,
+    /// The `udp` address of any running node. If there is no cluster file yet, it is fetched from
+    /// there, and written next to cluster.key.
+    #[arg(long, value_name = "HOST:PORT")]
+    from: Option<Address>,
     /// The chain to join. [default: the one with the fewest nodes]
     #[arg(long)]
     chain: Option<u32>,
     /// Address for Redis clients. [default: a free port on the --udp address]
-    #[arg(long, value_name = "ADDRESS:PORT")]
-    resp: Option<SocketAddr>,
+    #[arg(long, value_name = "HOST:PORT")]
+    resp: Option<Address>,
     /// Address for traffic between nodes. [default: a free loopback port, if all nodes are on
     /// loopback]
-    #[arg(long, value_name = "ADDRESS:PORT")]
-    udp: Option<SocketAddr>,
+    #[arg(long, value_name = "HOST:PORT")]
+    udp: Option<Address>,
+    #[command(flatten)]
+    listen: Listen,
     /// Ring only: instead of adding a node, bring back this one after `leave`, or cancel its
     /// pending `leave`.
-    #[arg(long, conflicts_with_all = ["chain", "resp", "udp"])]
+    #[arg(long, conflicts_with_all = ["from", "chain", "resp", "udp", "udp_listen", "resp_listen"])]
     id: Option<u32>,
 }
 
@@ -207,9 +212,8 @@ pub fn belong(cluster: &Cluster, id: u32, word: &str) -> Result<(), String> {
 
 /// Makes a node's stores, and then adds it to the cluster file; or brings one back.
 pub fn run(args: &JoinArgs) -> Result<ExitCode, String> {
-    let file = &args.cluster.file();
     if let Some(id) = args.id {
-        belong(&read_text(file)?.1, id, "JOIN")?;
+        belong(&args.cluster.read()?, id, "JOIN")?;
         say!(
             "node {id} will be in the ring. If it has not left yet, it stays; otherwise it \
              fetches its data again, and `{} status` shows the progress.",
@@ -217,83 +221,29 @@ pub fn run(args: &JoinArgs) -> Result<ExitCode, String> {
         );
         return Ok(ExitCode::SUCCESS);
     }
-    let (grown, node) = add(file, args.chain, args.udp, args.resp)?;
-    say!("node {} is in {}, to join {}", node.id, file.display(), grown.name_of(node.chain));
-    say!(
-        "Running nodes reload this file within a second. Copy it to machines that have their own \
-         copy."
-    );
+    let file = &match &args.from {
+        Some(from) => fetch(&args.cluster.file_beside_key(), from)?,
+        None => args.cluster.file(),
+    };
+    let (udp, resp) = (args.udp.clone(), args.resp.clone());
+    let newcomer = Newcomer { chain: args.chain, udp, resp, listen: args.listen };
+    let change = Change::begin(file)?;
+    let Added { cluster, node, told } = newcomer.add(file, &change, &change.text)?;
+    say!("node {} is in {}, to join {}", node.id, file.display(), cluster.name_of(node.chain));
+    say!("{}", spread(told));
     say!("Start it: {} node --config {} --id {}", crate::cli::me(), file.display(), node.id);
     say!("To undo this: {} forget {} --config {}", crate::cli::me(), node.id, file.display());
     Ok(ExitCode::SUCCESS)
 }
 
-/// Of how many gaps before the `Id`s of a newcomer one is drawn. There is room for a thousand of
-/// the longest.
-const GAPS: u32 = 1 << 22;
-
-/// Makes the stores of a new node, and adds it to the cluster file.
+/// Makes the stores of a new node, and adds it to the cluster.
 pub fn add(
     file: &Path,
     chain: Option<u32>,
-    udp: Option<SocketAddr>,
-    resp: Option<SocketAddr>,
+    udp: Option<Address>,
+    resp: Option<Address>,
 ) -> Result<(Cluster, NodeConfig), String> {
-    let base = base_of(file);
-    let _lock = lock(file)?;
-    let (text, cluster) = read_text(file)?;
-    let wrong = |error| explain(&error, file);
-    let (udp, resp) = addresses(udp, resp, &cluster)?;
-    let mut node = cluster.newcomer(chain, udp, resp, base, fastrand::u32(..GAPS))?;
-    let (grown, _) = Cluster::append(&text, &node).map_err(wrong)?;
-    // The file is written last, so that every node in it has stores.
-    let identity = stores::init_with(&grown, &read_tuning(file)?, &node, base)
-        .map_err(|error| error.to_string())?;
-    node.store = Some(identity.to_string());
-    let (grown, text) = Cluster::append(&text, &node).map_err(wrong)?;
-    config::write(file, &text).map_err(|error| {
-        format!(
-            "cannot write {}: {error}. The new node's stores in {} are unused: delete them",
-            file.display(),
-            node.directory(base).display()
-        )
-    })?;
-    Ok((grown, node))
-}
-
-/// The node's addresses: those that were asked for, or free ones that the others can reach.
-fn addresses(
-    udp: Option<SocketAddr>,
-    resp: Option<SocketAddr>,
-    cluster: &Cluster,
-) -> Result<(SocketAddr, SocketAddr), String> {
-    let all_local = cluster.nodes.iter().all(|node| node.udp.ip().is_loopback());
-    let udp = match udp {
-        Some(udp) => udp,
-        None if all_local => SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0),
-        None => {
-            return Err(
-                "not all nodes are on loopback addresses, so the new node needs an address that \
-                 the others can reach: give --udp"
-                    .to_string(),
-            );
-        }
-    };
-    let resp = resp.unwrap_or(SocketAddr::new(udp.ip(), 0));
-    let none = |error| format!("there is no free port: {error}");
-    // Both are held until both are chosen.
-    let (mut chosen, mut held) = ((udp, resp), None);
-    if udp.port() == 0 {
-        let at = |port| SocketAddr::new(udp.ip(), port);
-        let socket = somewhere(|port| UdpSocket::bind(at(port))).map_err(none)?;
-        chosen.0 = socket.local_addr().map_err(none)?;
-        held = Some(socket);
-    }
-    if resp.port() == 0 {
-        let at = |port| SocketAddr::new(resp.ip(), port);
-        let listener = somewhere(|port| TcpListener::bind(at(port))).map_err(none)?;
-        chosen.1 = listener.local_addr().map_err(none)?;
-    }
-    drop(held);
-    Ok(chosen)
+    let change = Change::begin(file)?;
+    let newcomer = Newcomer { chain, udp, resp, ..Newcomer::default() };
+    newcomer.add(file, &change, &change.text).map(|added| (added.cluster, added.node))
 }

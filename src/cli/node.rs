@@ -6,7 +6,9 @@ mod refused;
 
 use crate::cli::common::Where;
 use crate::cli::common::file::{self, lock};
+use crate::cli::common::members::Known;
 use chainring::config::{self, Cluster, KEY_FILE, NodeConfig};
+use chainring::members::Members;
 use chainring::node::{Node, NodeError, NodeOptions, stores, trace};
 use chainring::tell;
 use clap::Args;
@@ -21,8 +23,28 @@ pub struct InitArgs {
     #[command(flatten)]
     cluster: Where,
     /// The node's `id` in the cluster file.
-    #[arg(long)]
-    id: u32,
+    #[arg(long, required_unless_present = "host")]
+    id: Option<u32>,
+    /// Instead of --id: the node whose `udp` address has this host name or IP address.
+    #[arg(long, conflicts_with = "id")]
+    host: Option<String>,
+}
+
+impl InitArgs {
+    /// The node that is meant.
+    fn of<'a>(&self, cluster: &'a Cluster, config: &Path) -> Result<&'a NodeConfig, String> {
+        let Some(host) = &self.host else {
+            return cluster.node(self.id.unwrap_or(0)).map_err(|error| error.to_string());
+        };
+        let tuning = file::read_tuning(config)?;
+        let is_there =
+            |it: &&NodeConfig| tuning.addresses(it).udp.host().eq_ignore_ascii_case(host);
+        match cluster.nodes.iter().filter(is_there).collect::<Vec<_>>()[..] {
+            [node] => Ok(node),
+            [] => Err(format!("{} has no node whose `udp` is at {host}", config.display())),
+            _ => Err(format!("{} has several nodes at {host}: give --id", config.display())),
+        }
+    }
 }
 
 /// Which node's stores to make.
@@ -30,9 +52,14 @@ pub struct InitArgs {
 pub struct StoresArgs {
     #[command(flatten)]
     node: InitArgs,
-    /// Write the store's identity into the cluster file instead of printing it.
+    /// Also write the store's identity into the cluster file, so that `init` refuses to run again
+    /// after the disk is lost.
     #[arg(long)]
     write: bool,
+    /// For a step that runs before every start: do nothing if the node has stores, and refuse if a
+    /// running node knows that it had some.
+    #[arg(long)]
+    if_new: bool,
 }
 
 /// Which node to run, and how.
@@ -73,23 +100,33 @@ fn read(config: &Path) -> Result<(Cluster, PathBuf), String> {
 
 /// Makes a node's stores.
 pub fn init(args: &StoresArgs) -> Result<ExitCode, String> {
-    let StoresArgs { node: InitArgs { cluster, id }, write } = args;
-    let config = &cluster.file();
+    let StoresArgs { node: which, write, if_new } = args;
+    let config = &which.cluster.file();
     // The stores of several nodes of one file may be made at the same time.
     let _lock = if *write { Some(lock(config)?) } else { None };
     let (cluster, base) = read(config)?;
-    let node = cluster.node(*id).map_err(|error| error.to_string())?;
-    if node.store.is_some() && !stores::is_initialised(&cluster, node, &base) {
-        return Err(lost(config, node, &base));
+    let node = which.of(&cluster, config)?;
+    let (dir, has_stores) = (node.directory(&base), stores::is_initialised(&cluster, node, &base));
+    if node.store.is_some() && !has_stores {
+        return Err(lost(config, &config.display().to_string(), node, &base));
+    } else if *if_new && has_stores {
+        say!("node {} has its stores in {}", node.id, dir.display());
+        return Ok(ExitCode::SUCCESS);
+    } else if *if_new {
+        let known = Known::ask(config, &file::read_text(config)?.0)?.members;
+        if known.store_of(node).is_some() || known.has_forgotten(node) {
+            return Err(lost(config, "the cluster", node, &base));
+        }
     }
     make_key(&cluster, node, &base)?;
     let tuning = file::read_tuning(config)?;
     let identity =
         stores::init_with(&cluster, &tuning, node, &base).map_err(|error| error.to_string())?;
-    say!("node {} has its stores in {}", node.id, node.directory(&base).display());
+    Members::of(&cluster, &tuning).record_store(node.id, &identity.to_string(), &dir)?;
+    say!("node {} has its stores in {}", node.id, dir.display());
     if *write {
         let (text, _) = file::read_text(config)?;
-        let text = Cluster::with_store(&text, *id, &identity.to_string())?;
+        let text = Cluster::with_store(&text, node.id, &identity.to_string())?;
         config::write(config, &text).map_err(|error| {
             format!(
                 "cannot write {}: {error}. Add this to the node's [[node]] table yourself: store \
@@ -97,29 +134,20 @@ pub fn init(args: &StoresArgs) -> Result<ExitCode, String> {
                 config.display()
             )
         })?;
-        say!(
-            "Recorded the store's identity in {}; copy it to machines that have their own copy.",
-            config.display()
-        );
-        return Ok(ExitCode::SUCCESS);
+        say!("Recorded the store's identity in {}.", config.display());
     }
-    say!(
-        "Add this to its [[node]] table in every copy of the cluster file, so that the node \
-         refuses"
-    );
-    say!("any other store: store = \"{identity}\"");
+    say!("The node tells the others of it when it starts: store = \"{identity}\"");
     Ok(ExitCode::SUCCESS)
 }
 
-/// What to do about a node whose stores the cluster file names, and which are not there.
-fn lost(config: &Path, node: &NodeConfig, base: &Path) -> String {
+/// What to do about a node whose stores are not there, though `witness` records that it had some.
+fn lost(config: &Path, witness: &str, node: &NodeConfig, base: &Path) -> String {
     format!(
-        "node {} has no stores in {}, although {} records that it had: its disk is lost, and it \
-         must not start empty. Restore the directory, or leave the node stopped and add a \
+        "node {} has no stores in {}, although {witness} records that it had: its disk is lost, \
+         and it must not start empty. Restore the directory, or leave the node stopped and add a \
          replacement: `{} join --config {}`",
         node.id,
         node.directory(base).display(),
-        config.display(),
         crate::cli::me(),
         config.display()
     )
@@ -167,10 +195,10 @@ pub fn run_with(
     }
     let config = &args.node.cluster.file();
     let (cluster, base) = read(config)?;
-    let node = cluster.node(args.node.id).map_err(|error| error.to_string())?;
+    let node = args.node.of(&cluster, config)?;
     if !stores::is_initialised(&cluster, node, &base) {
         if node.store.is_some() {
-            return Err(lost(config, node, &base));
+            return Err(lost(config, &config.display().to_string(), node, &base));
         }
         return Err(format!(
             "node {} has no stores in {}. If it is new, create them: `{} init --config {} --id \
@@ -212,7 +240,7 @@ pub fn run_with(
         };
         // A parent that waits for this line may have gone, or may not read.
         tell::say(format_args!("node {} serves {}", node.id, running.resp()));
-        tracing::info!(node = node.id, resp = %running.resp(), udp = %node.udp, "serving");
+        tracing::info!(node = node.id, resp = %running.resp(), udp = %running.udp(), "serving");
         tell_service_manager("READY=1");
         let shutdown = async {
             let signal = signals.end().await;

@@ -6,7 +6,8 @@
 
 use crate::cli::common::file::CLUSTER_FILE;
 use crate::cli::common::plan::{Plan, ProtocolName, copies, tuning_of_new};
-use chainring::config::{Cluster, KEY_FILE};
+use chainring::address::Address;
+use chainring::config::{Addresses, Cluster, KEY_FILE};
 use chainring::tell;
 use clap::Args;
 use std::net::{IpAddr, SocketAddr};
@@ -18,9 +19,9 @@ use std::process::ExitCode;
 pub struct PlanArgs {
     /// The replication protocol.
     protocol: ProtocolName,
-    /// A machine's name and the IP address at which the others reach it. Repeat for each machine,
-    /// in chain order.
-    #[arg(long = "host", value_name = "NAME=ADDRESS", value_parser = host, required = true)]
+    /// A machine's host name, or NAME=ADDRESS with a label and the host name or IP address at which
+    /// the others reach it. Repeat for each machine, in chain order.
+    #[arg(long = "host", value_name = "HOST", value_parser = host, required = true)]
     hosts: Vec<Host>,
     /// Number of chains to shard the keys over. [default: 1]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100))]
@@ -41,6 +42,9 @@ pub struct PlanArgs {
     /// UDP port for traffic between nodes, on every machine.
     #[arg(long, default_value_t = 7000)]
     udp_port: u16,
+    /// Listen on this IP address on every machine, such as 0.0.0.0. [default: its own address]
+    #[arg(long, value_name = "IP")]
+    listen: Option<IpAddr>,
     /// Largest datagram, in bytes. Nodes send smaller ones if the network drops these.
     #[arg(long, default_value_t = 1400)]
     mtu: usize,
@@ -57,38 +61,39 @@ pub struct PlanArgs {
 #[derive(Clone, Debug)]
 struct Host {
     name: String,
-    address: IpAddr,
+    /// Without a port yet.
+    address: Address,
 }
 
 fn host(text: &str) -> Result<Host, String> {
-    let (name, address) = text.split_once('=').ok_or("write NAME=ADDRESS, as in a=10.0.0.1")?;
+    let (name, address) = text.split_once('=').unwrap_or((text, text));
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
     if name.is_empty() || !name.chars().all(is_plain) {
         return Err(format!(
             "`{name}` is not a valid machine name: use letters, digits, -, _ and ."
         ));
     }
-    if address.parse::<SocketAddr>().is_ok() {
+    if address.parse::<Address>().is_ok() {
         return Err(format!(
             "`{address}` has a port: set the ports for all machines with --udp-port and \
              --resp-port"
         ));
     }
-    let address: IpAddr = address
-        .parse()
-        .map_err(|_| format!("`{address}` is not an IP address; host names are not resolved"))?;
-    if address.is_unspecified() {
-        return Err(format!("the others cannot send to {address}: give the machine's own address"));
-    }
+    let address = match address.parse::<IpAddr>() {
+        Ok(ip) if ip.is_unspecified() => {
+            return Err(format!("the others cannot send to {ip}: give the machine's own address"));
+        }
+        Ok(ip) => SocketAddr::new(ip, 0).into(),
+        Err(_) => format!("{address}:0")
+            .parse()
+            .map_err(|_| format!("`{address}` is neither a host name nor an IP address"))?,
+    };
     Ok(Host { name: name.to_string(), address })
 }
 
 /// Prints the file, and to standard error what to do with it.
 pub fn run(args: &PlanArgs) -> Result<ExitCode, String> {
-    let cluster = plan(args)?;
-    let text = cluster.to_text_with(&tuning_of_new(&cluster));
-    // What is printed is what every node will read.
-    Cluster::parse(&text).map_err(|error| error.to_string())?;
+    let (cluster, text) = plan(args)?;
     say!("{}", describe(args, &text).trim_end());
     if let Some(note) = copies(&cluster) {
         tell::complain(format_args!("note: {note}"));
@@ -99,7 +104,8 @@ pub fn run(args: &PlanArgs) -> Result<ExitCode, String> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn plan(args: &PlanArgs) -> Result<Cluster, String> {
+/// The cluster, and the text of its file.
+fn plan(args: &PlanArgs) -> Result<(Cluster, String), String> {
     for (place, host) in args.hosts.iter().enumerate() {
         if args.hosts[..place].iter().any(|other| other.name == host.name) {
             return Err(format!("two machines are called {}: give each its own name", host.name));
@@ -117,12 +123,19 @@ fn plan(args: &PlanArgs) -> Result<Cluster, String> {
     let mut cluster = plan.make()?;
     cluster.mtu = args.mtu;
     cluster.door.without_passwords = args.without_passwords;
+    let mut tuning = tuning_of_new(&cluster);
     for (node, host) in cluster.nodes.iter_mut().zip(&args.hosts) {
-        node.udp = SocketAddr::new(host.address, args.udp_port);
-        node.resp = SocketAddr::new(host.address, args.resp_port);
+        let ports = [args.udp_port, args.resp_port];
+        let [udp, resp] = ports.map(|port| host.address.clone().with_port(port));
+        let mut addresses = Addresses::new(udp, resp);
+        [addresses.udp_listen, addresses.resp_listen] =
+            ports.map(|port| Some(SocketAddr::new(args.listen?, port)));
+        tuning = tuning.with_addresses(node.id, addresses);
         node.dir = args.data.as_ref().map(|data| data.join(format!("node-{}", node.id)));
     }
-    Ok(cluster)
+    let text = cluster.to_text_with(&tuning);
+    // What is printed is what every node will read.
+    Ok((Cluster::parse(&text).map_err(|error| error.to_string())?, text))
 }
 
 /// The file with what a reader of it wants to know.
@@ -138,7 +151,7 @@ fn describe(args: &PlanArgs, text: &str) -> String {
     for (place, host) in args.hosts.iter().enumerate() {
         let id = place + 1;
         said += &format!(
-            "# on {}, once: {me} init --write --config {CLUSTER_FILE} --id {id}; then: {me} node --config {CLUSTER_FILE} --id \
+            "# on {}, once: {me} init --config {CLUSTER_FILE} --id {id}; then: {me} node --config {CLUSTER_FILE} --id \
              {id}\n",
             host.name
         );
@@ -174,9 +187,8 @@ mod tests {
     fn planned(options: &str) -> Result<(Cluster, String), String> {
         let words = std::iter::once("plan").chain(options.split_whitespace());
         let args = Cli::try_parse_from(words).map_err(|error| error.to_string())?.plan;
-        let cluster = plan(&args)?;
-        let text = describe(&args, &cluster.to_text());
-        Ok((cluster, text))
+        let (cluster, text) = plan(&args)?;
+        Ok((cluster, describe(&args, &text)))
     }
 
     #[test]
@@ -197,8 +209,8 @@ mod tests {
         let (ring, _) = planned(&format!("ring {hosts} --replicas 2")).expect("a plan");
         assert_eq!(ring.ring.replicas, 2);
         for (wrong, why) in [
-            ("chain --host a", "write NAME=ADDRESS"),
-            ("chain --host a=b", "`b` is not an IP address"),
+            ("chain --host a=10.0.0.256", "neither a host name nor an IP address"),
+            ("chain --host a=b:7000", "has a port"),
             ("chain --host a=0.0.0.0", "cannot send to 0.0.0.0"),
             ("chain --host a=10.0.0.1:7000", "has a port"),
             ("chain --host a=10.0.0.1 --host a=10.0.0.2", "two machines are called a"),

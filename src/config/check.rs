@@ -1,7 +1,8 @@
 //! What a cluster file must be to make sense: each mistake with where it is and what to do.
 
 use super::names::Names;
-use super::{File, MOST_LOOPS, NodeConfig, Protocol};
+use super::{Addresses, File, MOST_LOOPS, NodeConfig, NodeTable, Protocol};
+use crate::address::Address;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::ops::Range;
@@ -51,7 +52,7 @@ pub(super) fn file(file: &File, length: usize, names: &Names) -> Result<(), Mist
         && !sealed.get_ref()
         && let Some(node) = file.node.iter().find(|node| !node.get_ref().udp.ip().is_loopback())
     {
-        let NodeConfig { id, udp, .. } = node.get_ref();
+        let (id, udp) = (node.get_ref().id, &node.get_ref().addresses.udp);
         let what = format!(
             "{} = false is allowed only on loopback addresses, and node {id} is at {udp}: traffic \
              over a network is always encrypted. Remove the line",
@@ -139,11 +140,11 @@ fn one_ring(protocol: Protocol, node: &NodeConfig, names: &Names) -> Result<(), 
 struct Seen {
     ids: BTreeSet<u32>,
     actors: BTreeMap<u32, (&'static str, u32)>,
-    addresses: BTreeMap<(&'static str, SocketAddr), u32>,
+    addresses: BTreeMap<(&'static str, Address), u32>,
 }
 
 impl Seen {
-    fn node(&mut self, node: &NodeConfig, names: &Names) -> Result<(), String> {
+    fn node(&mut self, node: &NodeTable, names: &Names) -> Result<(), String> {
         if !self.ids.insert(node.id) {
             return Err(format!(
                 "an earlier node already has id = {}: give each node its own id",
@@ -166,22 +167,7 @@ impl Seen {
                 ));
             }
         }
-        if node.udp.port() == 0 || node.udp.ip().is_unspecified() {
-            return Err(format!(
-                "udp = \"{}\" is not an address that other nodes can send to; give the node's own \
-                 address and a port",
-                node.udp
-            ));
-        }
-        for (kind, address) in [("udp", node.udp), ("resp", node.resp)] {
-            let taken = self.addresses.insert((kind, address), node.id);
-            if let Some(owner) = taken.filter(|_| address.port() != 0) {
-                let instead = instead(address, node.udp);
-                return Err(format!(
-                    "{kind} = \"{address}\" is already used by node {owner}: {instead}"
-                ));
-            }
-        }
+        self.addresses(node.id, &node.addresses)?;
         if node.joins && node.coordinator.is_some() {
             return Err(format!(
                 "node {} has `joins = true`, so it cannot have a coordinator: the coordinators \
@@ -191,15 +177,40 @@ impl Seen {
         }
         Ok(())
     }
+
+    fn addresses(&mut self, id: u32, addresses: &Addresses) -> Result<(), String> {
+        let Addresses { udp, resp, udp_listen, resp_listen, .. } = addresses;
+        if udp.port() == 0 || !udp.is_specified() {
+            return Err(format!(
+                "udp = \"{udp}\" is not an address that other nodes can send to; give the node's \
+                 own address and a port. To listen on every interface, add `udp-listen`"
+            ));
+        }
+        let is_announced = resp.socket().is_none() || resp_listen.is_some();
+        let ports = [udp_listen, resp_listen].map(|listen| listen.map(|it| it.port()));
+        if ports.contains(&Some(0)) || is_announced && resp.port() == 0 {
+            return Err(format!("an address of node {id} has port 0, and needs a port"));
+        }
+        for (kind, address) in [("udp", udp), ("resp", resp)] {
+            let taken = self.addresses.insert((kind, address.clone()), id);
+            if let Some(owner) = taken.filter(|_| address.port() != 0) {
+                let instead = instead(address, udp);
+                return Err(format!(
+                    "{kind} = \"{address}\" is already used by node {owner}: {instead}"
+                ));
+            }
+        }
+        Ok(())
+    }
 }
 
 /// What to write for an address that another node has. Nodes on different machines could all listen
 /// at their loopback address, or at every address. But clients, other nodes and the command line
 /// look for each node where the file says, and would all find the one on their own machine.
-fn instead(address: SocketAddr, udp: SocketAddr) -> String {
-    let is_everywhere = address.ip().is_loopback() || address.ip().is_unspecified();
-    if is_everywhere && !udp.ip().is_loopback() {
-        let own = SocketAddr::new(udp.ip(), address.port());
+fn instead(address: &Address, udp: &Address) -> String {
+    let is_everywhere = |at: SocketAddr| at.ip().is_loopback() || at.ip().is_unspecified();
+    if address.socket().is_some_and(is_everywhere) && !udp.socket().is_some_and(is_everywhere) {
+        let own = udp.clone().with_port(address.port());
         return format!(
             "clients and other machines connect to each node at the address in this file. Write \
              its own address, as in \"{own}\""
@@ -209,10 +220,10 @@ fn instead(address: SocketAddr, udp: SocketAddr) -> String {
 }
 
 /// Checks what the nodes are together.
-fn chains(nodes: &[Spanned<NodeConfig>], names: &Names) -> Result<(), Mistake> {
+fn chains(nodes: &[Spanned<NodeTable>], names: &Names) -> Result<(), Mistake> {
     let chains = nodes.iter().map(|node| node.get_ref().chain).max().unwrap_or(0);
     for node in nodes {
-        let NodeConfig { id, chain, gateway, door, .. } = node.get_ref();
+        let NodeConfig { id, chain, gateway, door, .. } = &node.get_ref().node;
         if *chain == 0 {
             let what = format!("node {id} has chain = 0; chains are numbered from 1");
             return Err((node.span(), what));

@@ -81,8 +81,7 @@ fn of_meaning(line: &str, message: &str, names: &Names) -> Option<String> {
         return message.starts_with("invalid type").then(|| of_table(line)).flatten();
     }
     let hint = if message.contains("socket address") {
-        "write an IP address and a port, such as \"10.0.0.1:6380\" or \"[fd00::1]:6380\": host \
-         names are not resolved"
+        "a node listens at an IP address and a port, such as \"0.0.0.0:6380\" or \"[::]:6380\""
     } else if message.ends_with("expected a sequence") {
         "write a list, such as [\"one\", \"another\"]"
     } else if message.ends_with("expected a boolean") {
@@ -163,7 +162,7 @@ mod tests {
             (file("", "[user]\nname = 'default'"), 11, "write [[user]]"),
             (file("", "[[user]]\nname = 'default'\nmay = 'read'"), 13, "write a list"),
             (file("", "[[user]]\npassword = secret"), 12, "password = \"…\""),
-            (file("", "").replace("127.0.0.1:2", "localhost:2"), 7, "names are not resolved"),
+            (file("", "").replace("127.0.0.1:2", "localhost"), 7, "a host name or an IP"),
         ] {
             let said = Cluster::parse(&text).unwrap_err().to_string();
             assert!(said.contains(&format!("line {line}: ")) && said.contains(hint), "{said}");

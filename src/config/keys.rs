@@ -100,7 +100,11 @@ impl Cluster {
     }
 }
 
-fn read(base: &Path) -> Result<Vec<Key>, KeysError> {
+/// Reads the key file in this directory.
+///
+/// # Errors
+/// When there is none, or it cannot be right.
+pub fn read(base: &Path) -> Result<Vec<Key>, KeysError> {
     let path = base.join(KEY_FILE);
     let failed = |source: io::Error| match source.kind() {
         ErrorKind::NotFound => KeysError::Missing { path: path.clone() },

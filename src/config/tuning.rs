@@ -1,8 +1,9 @@
 //! The settings of a cluster file that a [`Cluster`] does not hold.
 
-use super::{Cluster, ConfigError, File, Protocol, TimeoutsConfig, units};
+use super::{Addresses, Cluster, ConfigError, File, NodeConfig, Protocol, TimeoutsConfig, units};
 use crate::resp::DEADLINE;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -37,6 +38,8 @@ pub struct Tuning {
     /// In milliseconds.
     deadline: Option<u32>,
     hash_tags: Option<bool>,
+    /// Of the nodes whose [`NodeConfig`] does not say all.
+    addresses: BTreeMap<u32, Addresses>,
 }
 
 impl Tuning {
@@ -45,9 +48,24 @@ impl Tuning {
     /// # Errors
     /// As of [`Cluster::parse`].
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
-        let File { timeouts, hash_tags, .. } = File::parse(text)?;
+        let File { timeouts, hash_tags, node, .. } = File::parse(text)?;
         let deadline = timeouts.and_then(|table| table.into_inner().deadline);
-        Ok(Tuning { deadline, hash_tags: hash_tags.map(toml::Spanned::into_inner) })
+        let tables = node.into_iter().map(toml::Spanned::into_inner);
+        let tables = tables.filter(|table| table.addresses != Addresses::of(table));
+        let addresses = tables.map(|table| (table.id, table.addresses)).collect();
+        Ok(Tuning { deadline, hash_tags: hash_tags.map(toml::Spanned::into_inner), addresses })
+    }
+
+    /// A node's addresses as the file has them, host names included.
+    pub fn addresses(&self, node: &NodeConfig) -> Addresses {
+        self.addresses.get(&node.id).cloned().unwrap_or_else(|| Addresses::of(node))
+    }
+
+    /// The same with these [addresses](Self::addresses) for the node of this number.
+    #[must_use]
+    pub fn with_addresses(mut self, id: u32, addresses: Addresses) -> Self {
+        self.addresses.insert(id, addresses);
+        self
     }
 
     /// Whether several chains place a key by its [hash tag](crate::node::shard):

@@ -1,6 +1,6 @@
 //! What the cluster file says of users: the tables `[[user]]`.
 
-use super::{Cluster, NodeConfig};
+use super::{Cluster, NodeConfig, UNRESOLVED};
 use crate::resp::{May, PasswordHash, User};
 use crate::status::me;
 use ring::digest::{SHA256, digest};
@@ -55,11 +55,12 @@ impl Cluster {
     pub fn users_at(&self, node: &NodeConfig) -> Result<Vec<User>, String> {
         let is_local = node.resp.ip().is_loopback();
         if self.users.is_empty() && !is_local && !self.door.without_passwords {
+            let is_named = node.resp == UNRESOLVED;
+            let at = if is_named { format!("node {}", node.id) } else { node.resp.to_string() };
             return Err(format!(
-                "anyone who can reach {} could read, write and delete all data, because the \
+                "anyone who can reach {at} could read, write and delete all data, because the \
                  cluster file has no [[user]]. Add one (`{} passwd NAME`), or allow this with \
                  `without-passwords = true` under [clients] (older name: [door])",
-                node.resp,
                 me()
             ));
         }

@@ -1,13 +1,12 @@
-//! Notices nodes that are added to the cluster file, or forgotten in it, while this one runs.
+//! Notices changes of the cluster file while the node runs.
 
 use super::terms::Follower;
-use crate::config::{Changes, Cluster, NodeConfig};
+use crate::config::Cluster;
 use crate::files;
-use crate::node::board::Roster;
+use crate::node::members::Membership;
 use crate::node::operate::Unapplied;
-use chainring_runtime::transport::AddressBook;
 use std::path::{Path, PathBuf};
-use std::sync::PoisonError;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -18,14 +17,9 @@ const LOOK: Duration = Duration::from_secs(1);
 /// user whose patterns are still missing may use every key.
 const SETTLES: Duration = Duration::from_millis(50);
 
-/// Looks at the file again and again, and learns the addresses of nodes that were added to it, or
-/// are gone from it, and its users. A change of anything else is refused, and reported.
-pub(super) async fn follow(
-    path: PathBuf,
-    roster: Roster,
-    book: AddressBook,
-    mut clients: Follower,
-) {
+/// Looks at the file again and again, and takes its users, the nodes that it adds or forgets, and
+/// their addresses. A change of anything else is refused, and reported.
+pub(super) async fn follow(path: PathBuf, members: Arc<Membership>, mut clients: Follower) {
     let mut look = interval(LOOK);
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut seen, mut newest, mut was_unread) = (None, None, false);
@@ -59,7 +53,7 @@ pub(super) async fn follow(
             look.reset_after(SETTLES);
             continue;
         }
-        let refused = apply(&text, &path, (&roster, &book), &mut clients).err();
+        let refused = apply(&text, &path, &members, &mut clients).err();
         clients.access.set_unapplied(Unapplied::File, refused);
         seen = Some(text);
     }
@@ -72,7 +66,7 @@ pub(super) async fn follow(
 fn apply(
     text: &str,
     path: &Path,
-    (roster, book): (&Roster, &AddressBook),
+    members: &Membership,
     clients: &mut Follower,
 ) -> Result<(), String> {
     let file = path.display();
@@ -84,35 +78,10 @@ fn apply(
     })?;
     // Also where the rest of it is refused.
     clients.follow(&newer);
-    let Changes { added, forgotten } = learn(newer, roster, book).map_err(|why| {
+    members.follow(text).map_err(|why| {
         format!(
-            "cluster file change ignored: only users and joining nodes can change without a \
-             restart, but {why}"
+            "cluster file change ignored: only users, joining nodes and addresses can change \
+             without a restart, but {why}"
         )
-    })?;
-    for NodeConfig { id, .. } in added {
-        tracing::info!(node = id, %file, "a node was added to the cluster file");
-    }
-    for NodeConfig { id, .. } in forgotten {
-        tracing::info!(node = id, %file, "a node was removed from the cluster file");
-    }
-    Ok(())
-}
-
-/// Learns what nodes a newer file adds, and which it has no more.
-fn learn(newer: Cluster, roster: &Roster, book: &AddressBook) -> Result<Changes, String> {
-    let mut known = roster.write().unwrap_or_else(PoisonError::into_inner);
-    let changes = known.changes(&newer)?;
-    for node in &changes.forgotten {
-        for id in node.actors() {
-            book.remove(id);
-        }
-    }
-    for node in &changes.added {
-        for id in node.actors() {
-            book.insert(id, node.udp);
-        }
-    }
-    *known = newer;
-    Ok(changes)
+    })
 }

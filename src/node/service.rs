@@ -4,6 +4,7 @@
 //! Operations go to the door of their key's chain ([`Context::place`]); how keys are listed is the
 //! protocol's business.
 
+use crate::address::Address;
 use crate::node::operate::{Context, Operate};
 use crate::node::session::door::Door;
 use crate::resp::{Chains, DEADLINE, Doors, Lines, Order, Position, ScanPage, Service};
@@ -80,6 +81,10 @@ impl<P: Operate> Service for Front<P> {
             let others = others.map(|node| (node.id, node.resp)).collect();
             Doors { own: Some(own.resp), others }
         })
+    }
+
+    fn announced(&self, node: Option<u32>) -> Option<Address> {
+        Some(self.0.members.addresses(node.unwrap_or(self.0.node.id))?.resp)
     }
 
     fn gone(&self) -> BTreeSet<u32> {

@@ -1,6 +1,7 @@
 //! The cluster as a command sees it.
 
 use super::{Doors, Lines, Order, Position, ScanPage, Service};
+use crate::address::Address;
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Op, Outcome};
 use futures_util::future::BoxFuture;
@@ -22,6 +23,8 @@ pub(super) trait DynService: Send + Sync {
     fn info(&self) -> Vec<(String, Lines)>;
     /// See [`Service::doors`].
     fn doors(&self) -> Doors;
+    /// See [`Service::announced`].
+    fn announced(&self, node: Option<u32>) -> Option<Address>;
     /// See [`Service::gone`].
     fn gone(&self) -> BTreeSet<u32>;
     /// See [`Service::is_cut_off`].
@@ -51,6 +54,10 @@ impl<S: Service> DynService for S {
 
     fn doors(&self) -> Doors {
         Service::doors(self)
+    }
+
+    fn announced(&self, node: Option<u32>) -> Option<Address> {
+        Service::announced(self, node)
     }
 
     fn gone(&self) -> BTreeSet<u32> {

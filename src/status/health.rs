@@ -19,6 +19,10 @@ pub struct NodeHealth {
     pub wire_version: Option<u32>,
     /// The version of the format of its stores.
     pub store_version: Option<u32>,
+    /// The feature level that it uses.
+    pub feature_level: Option<u32>,
+    /// The highest feature level that its release supports.
+    pub supported_feature_level: Option<u32>,
     /// The fingerprint of the users that it lets in; empty if its cluster file has none.
     pub users: Option<String>,
 }

@@ -1,6 +1,7 @@
 //! Takes the steps of a page as a reader would, in a temporary directory and on free ports.
 
 use super::page::Step;
+use crate::harness::hosts::Hosts;
 use crate::harness::{self, PATIENCE, PATIENT, Process, eventually};
 use chainring::config::Cluster;
 use chainring::local::ports;
@@ -58,6 +59,8 @@ const SCP: &str = r#"scp() {
 pub struct Shell {
     /// The servers that run, by their commands. They end before their directory is removed.
     servers: Vec<(String, Process)>,
+    /// The machines, if they are hosts of their own.
+    hosts: Option<Hosts>,
     root: TempDir,
     /// The port that stands for each port of the page.
     ports: BTreeMap<u16, u16>,
@@ -71,7 +74,18 @@ impl Shell {
         let root = TempDir::new().unwrap();
         fs::write(root.path().join("input"), "a password\n").unwrap();
         let ports = PORTS.map(|port| (port, free_port())).into();
-        Shell { servers: Vec::new(), root, ports, exports: BTreeMap::new(), logs: Vec::new() }
+        let (servers, exports, logs) = Default::default();
+        Shell { servers, hosts: None, root, ports, exports, logs }
+    }
+
+    /// One whose machines are hosts of their own; `None` if this machine cannot have any.
+    pub fn on_hosts() -> Option<Self> {
+        let (mut shell, mut hosts) = (Shell::new(), Hosts::new()?);
+        for (machine, number) in ["a", "b", "c", "d"].into_iter().zip(1..) {
+            hosts.add(&format!("{machine}.example"), &format!("10.0.0.{number}"));
+        }
+        shell.hosts = Some(hosts);
+        Some(shell)
     }
 
     /// Takes a step, and panics if it does not go as the page says.
@@ -82,6 +96,10 @@ impl Shell {
             ("reset", "") => *self = Shell::new(),
             ("stop", server) => self.end(server, Signal::INT),
             ("kill", server) => self.end(server, Signal::KILL),
+            ("address", address) => {
+                let hosts = self.hosts.as_mut().expect("the page runs on hosts");
+                hosts.set_address(&format!("{}.example", step.machine), address);
+            }
             ("export", _) => {
                 self.exports.entry(step.machine.clone()).or_default().extend([command, "\n"]);
             }
@@ -139,6 +157,9 @@ impl Shell {
 
     /// The command with this test's addresses, ports and directories.
     fn localize(&self, command: &str) -> String {
+        if self.hosts.is_some() {
+            return command.to_string();
+        }
         let is_digit = |c: char| c.is_ascii_digit();
         let port = |piece: &str| {
             let digits = piece.trim_end_matches(|c| !is_digit(c));
@@ -164,8 +185,10 @@ impl Shell {
         let program = Path::new(env!("CARGO_BIN_EXE_chainring"));
         let path = std::env::var("PATH").unwrap_or_default();
         let exports = self.exports.get(&step.machine).map_or("", String::as_str);
-        let mut bash = Command::new("bash");
-        bash.args(["-e", "-o", "pipefail", "-c", &format!("{SCP}\n{exports}{command}")])
+        let host = format!("{}.example", step.machine);
+        let on_host = |hosts: &Hosts| hosts.command(&host, &self.directory(step));
+        let mut bash = self.hosts.as_ref().map_or_else(|| Command::new("env"), on_host);
+        bash.args(["bash", "-e", "-o", "pipefail", "-c", &format!("{SCP}\n{exports}{command}")])
             .current_dir(self.directory(step))
             .env("PATH", format!("{}:{path}", program.parent().unwrap().display()))
             .env("MACHINES", self.root.path().join("machines"))

@@ -5,7 +5,7 @@ use std::io;
 use std::marker::PhantomData;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Instant;
 
 use serde::Serialize;
@@ -18,6 +18,7 @@ use super::large::Large;
 use super::lossy::LossyLink;
 use super::path::{Admitted, Path, Paths, Sender};
 use super::probe::Probe;
+use super::request::Request;
 use super::seal::Seals;
 use super::troubles::{Trouble, Troubles};
 use super::wire::{self, HEADER, Kind, Refusal};
@@ -44,6 +45,8 @@ pub(super) struct Carrier {
     /// What the node says of itself from now on, until its receiver takes it.
     pub news: Mutex<Option<Vec<u8>>>,
     pub large: Mutex<Large>,
+    /// What takes requests.
+    pub listener: OnceLock<Box<dyn Fn(Request) + Send + Sync>>,
 }
 
 impl Sender for Carrier {

@@ -58,8 +58,9 @@
 //! # What it costs to refuse
 //!
 //! Wrong magic, version, cluster, link or key: a comparison. Only what names a link of its sender's
-//! address is deciphered, and only a call that names a known key is hashed. An observer can copy
-//! those names, and then costs a node what a genuine datagram of that length does.
+//! address is deciphered, and only a call or a request that names a known key is hashed. An
+//! observer can copy those names, and then costs a node what a genuine datagram of that length
+//! does.
 
 mod handshake;
 mod key;
@@ -74,9 +75,9 @@ use ring::hmac;
 use stateright::actor::Id;
 
 pub use self::key::Key;
+pub(super) use self::key::Way;
 
 use self::handshake::Side;
-use self::key::Way;
 use super::troubles::plain;
 use super::wire::{self, Call, HEADER, Kind, Refusal};
 
@@ -248,9 +249,16 @@ impl Seals {
         *known = keys.iter().map(Known::from).collect();
     }
 
-    /// The names of the keys, the newest first.
-    pub fn keys(&self) -> Vec<String> {
-        self.read().keys.iter().map(|known| known.key.name()).collect()
+    /// The keys, the newest first.
+    pub fn keys(&self) -> Vec<Key> {
+        self.read().keys.iter().map(|known| known.key.clone()).collect()
+    }
+
+    /// The peers that have not answered lately, under any key.
+    pub fn silent(&self) -> Vec<SocketAddr> {
+        let state = self.read();
+        let is_silent = |links: &[Link]| !links.is_empty() && !links.iter().any(Link::answers);
+        state.peers.iter().filter(|(_, links)| is_silent(links)).map(|(peer, _)| *peer).collect()
     }
 
     /// When the next peer is to be asked, if there is any.

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | 4 | `CHRG` |
 //! | 1 | version of this layout: [`VERSION`] |
-//! | 1 | kind: 1 messages, 2 fragment, 3 acknowledgement, 4 greeting, 5 call |
+//! | 1 | kind: 1 messages, 2 fragment, 3 acknowledgement, 4 greeting, 5 call, 6 request, 7 reply |
 //! | 8 | cluster |
 //! | 4 | name of the link that it is sealed for; 0 where links are not sealed |
 //! | 8 | number of the datagram among those that its sender has sealed |
@@ -48,6 +48,10 @@
 //! | 16 | start of the sender |
 //! | 8 | question that it asks; 0 for none |
 //! | 16, 8 | start of the node whose question it answers, and that question; 0 for none |
+//!
+//! *Request* and *reply*: see [`request`](super::request). In place of the cluster the header has
+//! the name of the key, and its number is 0. A request has a length (2 bytes), that many bytes, and
+//! padding; a reply has only its bytes. Both end in a salt of 16 bytes, which is not sealed.
 
 use stateright::actor::Id;
 
@@ -65,7 +69,7 @@ pub(super) const BITMAP: usize = 128;
 
 const MAGIC: [u8; 4] = *b"CHRG";
 /// The version of what nodes send each other. Nodes of different versions ignore each other.
-pub const VERSION: u8 = 5;
+pub const VERSION: u8 = 6;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Kind {
@@ -74,6 +78,8 @@ pub(super) enum Kind {
     Acknowledgement = 3,
     Greeting = 4,
     Call = 5,
+    Request = 6,
+    Reply = 7,
 }
 
 /// Why bytes are not taken for a datagram of this cluster.
@@ -140,6 +146,8 @@ pub(super) fn header(datagram: &[u8], cluster: u64) -> Result<Header, Refusal> {
         3 => Kind::Acknowledgement,
         4 => Kind::Greeting,
         5 => Kind::Call,
+        6 => Kind::Request,
+        7 => Kind::Reply,
         _ => return Err(Refusal::Damaged),
     };
     let mut fields = Fields(&header[6..]);
@@ -148,6 +156,11 @@ pub(super) fn header(datagram: &[u8], cluster: u64) -> Result<Header, Refusal> {
         return Err(Refusal::OtherCluster);
     }
     Ok(Header { kind, link: fields.u32()?, number: fields.u64()?, tag: fields.array()? })
+}
+
+/// Whether a datagram says that it is of this kind. That proves nothing.
+pub(super) fn is_of(kind: Kind, datagram: &[u8]) -> bool {
+    datagram.strip_prefix(&MAGIC).is_some_and(|rest| rest.starts_with(&[VERSION, kind as u8]))
 }
 
 /// The tag of a datagram that is not sealed. It finds damage, and proves nothing.

@@ -2,7 +2,7 @@
 
 mod tls;
 
-use crate::cli::common::login;
+use crate::cli::common::{addresses, login};
 use chainring::config::{Cluster, NodeConfig};
 use redis::RedisError;
 use serde::Serialize;
@@ -63,7 +63,7 @@ impl Cause {
 impl Failure {
     /// What it means that connecting to a node, or asking it for its status, ended in this error.
     pub fn of(cluster: &Cluster, node: &NodeConfig, error: &RedisError) -> Self {
-        let at = node.resp;
+        let at = addresses::resp(node);
         let Some(io) = io_error(error) else { return Self::of_reply(cluster, node, error) };
         if let Some(failure) = tls::failure(cluster, node, io) {
             return failure;
@@ -90,7 +90,7 @@ impl Failure {
 
     /// The same, of an error that the other side has sent, or of a reply that makes no sense.
     fn of_reply(cluster: &Cluster, node: &NodeConfig, error: &RedisError) -> Self {
-        let (at, detail) = (node.resp, error.detail().unwrap_or_default());
+        let (at, detail) = (addresses::resp(node), error.detail().unwrap_or_default());
         if let Some(mut why) = login::explain(error) {
             if cluster.users.is_empty() {
                 why += ". This cluster file has no [[user]]. A node whose last user was removed \
@@ -125,7 +125,7 @@ impl Failure {
         Cause::OtherProgram.because(format!(
             "another program answers at {} ({evidence}): free that port, or correct `resp` in the \
              cluster file",
-            node.resp
+            addresses::resp(node)
         ))
     }
 }

@@ -1,5 +1,6 @@
 //! The cluster file as commands read it: what is wrong with it is said in the same words by all.
 
+use super::addresses;
 use chainring::config::{Cluster, ConfigError, Tuning};
 use chainring::files;
 use std::fs::File;
@@ -42,7 +43,14 @@ pub fn lock(file: &Path) -> Result<File, String> {
 
 /// Reads a cluster file.
 pub fn read(file: &Path) -> Result<Cluster, String> {
-    Cluster::read(file).map(|cluster| placed(cluster, file)).map_err(|error| explain(&error, file))
+    read_text(file).map(|(_, cluster)| cluster)
+}
+
+/// Checks a text for this cluster file.
+pub fn parse(text: &str, file: &Path) -> Result<Cluster, String> {
+    let cluster = Cluster::parse(text).map_err(|error| explain(&error, file))?;
+    addresses::remember(&cluster, &Tuning::parse(text).map_err(|error| explain(&error, file))?);
+    Ok(placed(cluster, file))
 }
 
 /// The same cluster with paths of certificates that can be opened from anywhere.
@@ -52,12 +60,11 @@ fn placed(cluster: Cluster, file: &Path) -> Cluster {
     Cluster { tls: cluster.tls.map(|tls| tls.at(&base)), ..cluster }
 }
 
-/// The same, and its text.
+/// Reads a cluster file, and its text.
 pub fn read_text(file: &Path) -> Result<(String, Cluster), String> {
     let failed = |source| ConfigError::Read { path: file.to_path_buf(), source };
     let text = files::read_text(file).map_err(|error| explain(&failed(error), file))?;
-    let cluster = Cluster::parse(&text).map_err(|error| explain(&error, file))?;
-    Ok((text, placed(cluster, file)))
+    parse(&text, file).map(|cluster| (text, cluster))
 }
 
 /// Reads the settings of a cluster file that its [`Cluster`] does not hold.

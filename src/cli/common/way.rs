@@ -3,21 +3,36 @@
 //! [`login`] has the user, and [`identity`] what TLS needs.
 
 use crate::cli::common::failure::{Cause, Failure};
-use crate::cli::common::{identity, login};
+use crate::cli::common::{addresses, identity, login};
 use chainring::config::{Cluster, NodeConfig};
 use chainring_client::{Connection, Way};
 use redis::{RedisError, RedisResult};
 use serde_json::Value;
 use std::time::Duration;
 
-/// Connects to a node's front door.
+/// Connects to a node's front door. A host name is resolved, and is what its certificate must name.
 pub fn connect(
     cluster: &Cluster,
     node: &NodeConfig,
     patience: Duration,
 ) -> Result<RedisResult<Connection>, String> {
-    let way = to(cluster)?;
-    Ok(chainring_client::connect_by(&way, node.resp, patience))
+    let address = addresses::resp(node);
+    let mut cluster = cluster.clone();
+    if let Some(tls) = cluster.tls.as_mut().filter(|_| address.socket().is_none()) {
+        tls.name.get_or_insert(address.host());
+    }
+    let way = to(&cluster)?;
+    let all = match address.resolve() {
+        Ok(all) => all,
+        Err(error) => return Ok(Err(error.into())),
+    };
+    let mut connected = chainring_client::connect_by(&way, all[0], patience);
+    for other in &all[1..] {
+        if connected.as_ref().is_err_and(RedisError::is_io_error) {
+            connected = chainring_client::connect_by(&way, *other, patience).or(connected);
+        }
+    }
+    Ok(connected)
 }
 
 /// Connects to the front door of a node of this cluster: the first that can read keys, or else the
@@ -80,7 +95,11 @@ pub fn said_by(cluster: &Cluster, node: &NodeConfig, said: &str) -> Result<Value
         return Err(Cause::OtherNode.because(format!(
             "the address {} is used by node {} of cluster {}, not by node {} of cluster {}: check \
              that this is the right cluster file, and `resp` in it",
-            node.resp, status["node"], status["cluster"], node.id, cluster.cluster
+            addresses::resp(node),
+            status["node"],
+            status["cluster"],
+            node.id,
+            cluster.cluster
         )));
     }
     Ok(status)

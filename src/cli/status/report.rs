@@ -1,11 +1,12 @@
 //! What the nodes of a cluster know together.
 
 use super::links::Links;
+use crate::cli::common::addresses;
+use chainring::address::Address;
 use chainring::config::{Cluster, NodeConfig};
 use chainring::status::{Learning, NodeStatus, ViewStatus};
 use serde::Serialize;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 
 /// A cluster, chain by chain.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -47,7 +48,7 @@ pub struct NodeOfChain {
     /// The `Id` of its replica.
     pub actor: u32,
     /// Where Redis clients connect.
-    pub resp: Option<SocketAddr>,
+    pub resp: Option<Address>,
     /// Its part in the newest view.
     pub role: Role,
     /// Why it cannot be asked; `None` if it was.
@@ -275,7 +276,7 @@ impl Known {
             version: answered.map(|answer| answer.version.clone()),
             node: node.map(|node| node.id),
             actor,
-            resp: node.map(|node| node.resp),
+            resp: node.map(addresses::resp),
             role,
             unreachable,
             replica,

@@ -4,7 +4,9 @@ use super::Answer;
 use super::links::Links;
 use super::report::Coordinator;
 use super::words::{Row, unheard, write_rows};
+use crate::cli::common::addresses;
 use crate::cli::common::plural::count;
+use chainring::address::Address;
 use chainring::config::{Cluster, NodeConfig};
 use chainring::status::{
     RingCoordinatorStatus, RingCopiesStatus, RingLostStatus, RingMember, RingNodeStatus,
@@ -13,7 +15,6 @@ use chainring::status::{
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Formatter};
-use std::net::SocketAddr;
 
 /// A ring.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -67,7 +68,7 @@ pub struct NodeOfRing {
     /// The `Id` of its replica.
     pub actor: u32,
     /// Where Redis clients connect.
-    pub resp: Option<SocketAddr>,
+    pub resp: Option<Address>,
     /// Its part in the newest view.
     pub role: Role,
     /// Why it cannot be asked; `None` if it was.
@@ -328,7 +329,7 @@ impl Known<'_> {
             version: answered.map(|answer| answer.version.clone()),
             node: node.map(|node| node.id),
             actor,
-            resp: node.map(|node| node.resp),
+            resp: node.map(addresses::resp),
             role,
             unreachable,
             epoch: replica.map(|replica| replica.view.epoch),
@@ -426,7 +427,7 @@ impl NodeOfRing {
         let mut said = Vec::new();
         match &self.unreachable {
             Some(why) => said.push(format!("unreachable: {why}")),
-            None => said.extend(self.resp.map(|resp| format!("serves {resp}"))),
+            None => said.extend(self.resp.as_ref().map(|resp| format!("serves {resp}"))),
         }
         if self.tokens > 0 {
             said.push(format!(

@@ -122,7 +122,7 @@ impl NodeOfChain {
             return format!("unreachable: {why}");
         }
         let mut said = Vec::new();
-        said.extend(self.resp.map(|resp| format!("serves {resp}")));
+        said.extend(self.resp.as_ref().map(|resp| format!("serves {resp}")));
         if let Some(replica) = &self.replica {
             said.extend(replica.says(self.role, epoch));
         }

@@ -238,8 +238,8 @@ fn user(_: &Cluster) -> Table {
 fn node(cluster: &Cluster) -> Table {
     let node = &cluster.nodes[0];
     let about = "One table for each node, in the initial order of its chain. `plan`, `cluster` and `join` write them.\n\
-        Running nodes pick up the tables that `join` adds and `forget` removes. Actor ids are unique in the\n\
-        cluster, and appear in traces.";
+        Nodes [tell each other](operating/membership.md) of added, moved and forgotten nodes. Actor\n\
+        ids are unique in the cluster, and appear in traces.";
     let keys = vec![
         key("id", "integer", "required")
             .rules(Must, Never)
@@ -247,12 +247,23 @@ fn node(cluster: &Cluster) -> Table {
         key("chain", "integer", node.chain)
             .rules(Must, Never)
             .means("The chain of the node's replica, from 1. Keys are sharded over the chains."),
-        key("udp", "IP address and port", "required")
-            .rules(Must, RestartFirst)
-            .means("The address for traffic between nodes. Host names are not resolved."),
-        key("resp", "IP address and port", "required")
-            .rules(Must, RestartFirst)
-            .means("The address for Redis clients."),
+        key("udp", "host and port", "required").rules(Must, Restart).means(
+            "Where other nodes reach the node: a [host name](operating/addresses.md) or an IP \
+             address. Only the node itself needs the restart.",
+        ),
+        key("resp", "host and port", "required")
+            .rules(Must, Restart)
+            .means("Where Redis clients reach it. `SENTINEL` and `CLUSTER` announce this."),
+        key("udp-listen", "IP address and port", "`udp`")
+            .rules(No, Restart)
+            .means("Where it listens for other nodes, such as `0.0.0.0:7000`."),
+        key("resp-listen", "IP address and port", "`resp`")
+            .rules(No, Restart)
+            .means("Where it listens for Redis clients."),
+        key("moves", "integer", 0).rules(No, Live).means(
+            "How often `chainring move` has changed these four keys. A table with more moves \
+             overrides them on all nodes.",
+        ),
         key("replica", "actor id", "required")
             .rules(Must, Never)
             .means("The actor that stores data."),

@@ -3,6 +3,8 @@
 use super::{Access, Clocks, Operate};
 use crate::config::{Cluster, NodeConfig};
 use crate::node::board::{ActorStatus, Board, Roster};
+use crate::node::level::Level;
+use crate::node::members::Membership;
 use crate::node::protocol::Role;
 use crate::node::session::door::Door;
 use crate::resp::Lines;
@@ -17,6 +19,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 /// A node that runs.
 pub(crate) struct Context<P: Operate> {
+    /// With the addresses that it listens on.
     pub node: NodeConfig,
     /// Where its stores are.
     pub dir: PathBuf,
@@ -25,6 +28,8 @@ pub(crate) struct Context<P: Operate> {
     /// See [`Context::placement`].
     pub hash_tags: bool,
     pub roster: Roster,
+    pub members: Arc<Membership>,
+    pub level: Level,
     pub board: Board<P>,
     pub transport: Arc<OnceLock<Transport>>,
     /// Its users and its certificate.

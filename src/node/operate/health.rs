@@ -17,6 +17,8 @@ impl<P: Operate> Context<P> {
         };
         self.access.report(&mut health);
         health.problems.extend(self.minority().is_some().then(|| CUT_OFF.to_string()));
+        self.members.report(&mut health);
+        self.level.report(&mut health);
         self.clocks.report(&mut health);
         P::health(self, &mut health);
         health

@@ -82,12 +82,13 @@ fn remedy(of: Trouble) -> &'static str {
         }
         Trouble::WrongSource => {
             "it does not send from the `udp` address that this node's cluster file has for it: \
-             write the same addresses into all files, and restart the nodes whose file was \
-             wrong. NAT between nodes is not supported"
+             write the same addresses into all files, or use `chainring move`. A NAT between \
+             nodes has to keep the source port"
         }
         Trouble::Unreachable => {
             "this machine has no route from its own `udp` address to that node's: check both in \
-             the cluster file, and the network"
+             the cluster file, and the network. If its own name resolves to loopback, set \
+             `udp-listen`"
         }
         Trouble::Forbidden => "a firewall on this machine blocks them: allow UDP to that address",
         Trouble::TooLong => "lower `mtu` in the cluster file",
@@ -109,7 +110,7 @@ impl<P: Operate> Context<P> {
         let node = troubled.peer.and_then(|peer| self.node_at(peer));
         let is_unknown = node.is_none() && troubled.trouble == Trouble::WrongSource;
         let remedy = if is_unknown {
-            "if a node was added there, copy the newest cluster file to this machine"
+            "if a node was added or moved there, and this goes on, check its `udp` address"
         } else {
             remedy(troubled.trouble)
         };
@@ -195,8 +196,8 @@ impl Notes {
         for member in self.lacking(node.strangers()) {
             tracing::warn!(
                 actor = usize::from(member),
-                "a member is missing from this node's cluster file, and cannot be heard: copy the \
-                 newest file to this machine. The node reloads it without a restart"
+                "a member is missing from this node's cluster file, and cannot be heard, and no \
+                 other node has told of it: copy the newest file to this machine"
             );
         }
     }

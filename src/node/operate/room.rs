@@ -6,7 +6,8 @@
 //! a member says so. Reads and deletes go on: the room for them is kept. No actor knows of it, as
 //! with other bounds of a front door: what is refused there never was an operation.
 
-use super::{Context, Operate, greeting};
+use super::greeting::DISK;
+use super::{Context, Operate};
 use crate::config::Settings;
 use crate::node::board::ActorStatus;
 use crate::status::{ENOUGH_ROOM, nearly_full};
@@ -27,21 +28,15 @@ const LOOK: Duration = Duration::from_millis(250);
 /// afterwards what deletes need.
 const LEAST: u64 = 256 << 20;
 
-/// What a greeting has beside the settings of a node whose disk is nearly full.
-const DISK: (&str, &str) = ("disk", "nearly full");
-
 /// Looks at the disks again and again; ends with the node.
 pub(crate) async fn watch_disks<P: Operate>(node: Arc<Context<P>>) {
     let mut look = interval(LOOK);
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut is_full = false;
+    let (mut is_full, mut said) = (false, None);
     loop {
         look.tick().await;
-        let was_full = is_full;
-        is_full = is_nearly_full(node.room.bytes(), was_full);
-        if is_full != was_full {
-            node.tell_others(is_full);
-        }
+        is_full = is_nearly_full(node.room.bytes(), is_full);
+        node.greet(is_full, &mut said);
         node.look_at_disks(is_full);
     }
 }
@@ -70,16 +65,6 @@ impl<P: Operate> Context<P> {
     /// The nodes whose disks are nearly full, so that this node refuses what adds.
     pub fn full_disks(&self) -> BTreeSet<u32> {
         self.lock_full().iter().flatten().copied().collect()
-    }
-
-    fn tell_others(&self, is_full: bool) {
-        let mut said = self.with_roster(|cluster| cluster.settings_with(self.hash_tags));
-        if is_full {
-            said.insert(DISK.0.to_string(), DISK.1.to_string());
-        }
-        if let Some(transport) = self.transport.get() {
-            transport.greet(greeting(&said));
-        }
     }
 
     /// Keeps which disks are nearly full, and says in the log when others are than before.
@@ -133,6 +118,7 @@ impl<P: Operate> Context<P> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::node::operate::greeting;
 
     #[test]
     fn a_disk_is_not_full_again_at_once() {

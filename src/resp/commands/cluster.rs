@@ -19,15 +19,16 @@
 //! Addresses are those that [`SENTINEL`](super::sentinel) tells. `INFO` goes on saying
 //! `cluster_enabled:0`, for programs that are to work with slots only where it says 1.
 
-use super::sentinel::own;
-use crate::resp::Doors;
+use super::sentinel::{others, own};
+use crate::address::Address;
 use crate::resp::command::{Call, Command, Does, HELP, LOCAL};
 use crate::resp::fold::refused;
 use crate::resp::syntax::{Argument, Kind, map};
 use crate::resp::wire::Reply;
 use chainring_model::kv::{MAX_KEY_BYTES, Refusal};
 use std::collections::BTreeSet;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
+use xxhash_rust::xxh3::xxh3_128;
 
 pub(super) const CLUSTER: Command = Command {
     name: "CLUSTER",
@@ -80,7 +81,7 @@ const MYID: Command = Command {
     group: "cluster",
     since: "3.0.0",
     summary: "Returns this node's 40-digit id.",
-    run: |call| Ok(Does::Reply(Reply::text(&id(Nodes::of(call).own)))),
+    run: |call| Ok(Does::Reply(Reply::text(&id(&own(call))))),
     ..Command::NEW
 };
 
@@ -133,16 +134,15 @@ const SLOT_COUNT: u16 = 16_384;
 #[derive(Clone, Debug, Eq, PartialEq)]
 struct Nodes {
     /// The node that was asked.
-    own: SocketAddr,
+    own: Address,
     /// All that are there, as far as it knows. The first one is the master.
-    all: Vec<SocketAddr>,
+    all: Vec<Address>,
     is_cut_off: bool,
 }
 
 impl Nodes {
     fn of(call: &Call<'_>) -> Self {
-        let doors = call.service.doors();
-        let mut nodes = Nodes::there(own(&doors, call), &doors, &call.service.gone());
+        let mut nodes = Nodes::there(own(call), others(call), &call.service.gone());
         if call.service.is_cut_off() {
             nodes.is_cut_off = true;
             nodes.all.retain(|node| *node != nodes.own);
@@ -151,11 +151,9 @@ impl Nodes {
     }
 
     /// The node that was asked, and those of the others that are not gone.
-    fn there(own: SocketAddr, doors: &Doors, gone: &BTreeSet<u32>) -> Self {
-        let others = doors.others.iter().filter(|(node, _)| !gone.contains(node));
-        let others = others.map(|(_, address)| *address);
-        let others = others.filter(|address| !address.ip().is_unspecified());
-        let mut all: Vec<_> = others.chain([own]).collect();
+    fn there(own: Address, others: Vec<(u32, Address)>, gone: &BTreeSet<u32>) -> Self {
+        let others = others.into_iter().filter(|(node, _)| !gone.contains(node));
+        let mut all: Vec<_> = others.map(|(_, address)| address).chain([own.clone()]).collect();
         all.sort_unstable();
         Nodes { own, all, is_cut_off: false }
     }
@@ -165,9 +163,9 @@ impl Nodes {
         if self.all.is_empty() {
             return Reply::Array(Vec::new());
         }
-        let node = |node: &SocketAddr| {
+        let node = |node: &Address| {
             let nothing_more = Reply::Map(Vec::new());
-            Reply::Array(vec![ip(*node), port(*node), Reply::text(&id(*node)), nothing_more])
+            Reply::Array(vec![ip(node), port(node), Reply::text(&id(node)), nothing_more])
         };
         let range = range().into_iter().chain(self.all.iter().map(node));
         Reply::Array(vec![Reply::Array(range.collect())])
@@ -175,12 +173,12 @@ impl Nodes {
 
     /// The reply to `CLUSTER SHARDS`.
     fn shards(&self) -> Reply {
-        let node = |(number, node): (usize, &SocketAddr)| {
+        let node = |(number, node): (usize, &Address)| {
             map(vec![
-                ("id", Reply::text(&id(*node))),
-                ("port", port(*node)),
-                ("ip", ip(*node)),
-                ("endpoint", ip(*node)),
+                ("id", Reply::text(&id(node))),
+                ("port", port(node)),
+                ("ip", ip(node)),
+                ("endpoint", ip(node)),
                 ("role", Reply::text(if number == 0 { "master" } else { "replica" })),
                 ("replication-offset", Reply::Integer(0)),
                 ("health", Reply::text("online")),
@@ -212,21 +210,22 @@ fn range() -> [Reply; 2] {
     [Reply::Integer(0), Reply::Integer((SLOT_COUNT - 1).into())]
 }
 
-fn ip(node: SocketAddr) -> Reply {
-    Reply::text(&node.ip().to_string())
+fn ip(node: &Address) -> Reply {
+    Reply::text(&node.host())
 }
 
-fn port(node: SocketAddr) -> Reply {
+fn port(node: &Address) -> Reply {
     Reply::Integer(node.port().into())
 }
 
 /// What all nodes call a node, by 40 hexadecimal digits: its address.
-fn id(node: SocketAddr) -> String {
-    let ip = match node.ip() {
-        IpAddr::V4(ip) => ip.to_ipv6_mapped(),
-        IpAddr::V6(ip) => ip,
+fn id(node: &Address) -> String {
+    let host = match node.socket().map(|socket| socket.ip()) {
+        Some(IpAddr::V4(ip)) => ip.to_ipv6_mapped().into(),
+        Some(IpAddr::V6(ip)) => ip.into(),
+        None => xxh3_128(node.host().as_bytes()),
     };
-    format!("{:032x}{:08x}", u128::from(ip), node.port())
+    format!("{host:032x}{:08x}", node.port())
 }
 
 /// Redis' slot of a key: a checksum (CRC-16/XMODEM) of what stands in its first braces, or of the
@@ -248,23 +247,21 @@ mod tests {
     use super::*;
     use crate::resp::commands::tests::said;
 
-    fn address(text: &str) -> SocketAddr {
+    fn address(text: &str) -> Address {
         text.parse().expect("an address")
     }
 
-    /// What node 2 of four tells, of which these are gone.
+    /// What node 2 of three tells, of which these are gone.
     fn told(gone: &[u32]) -> Nodes {
-        let others = [(1, "10.0.0.1:6379"), (3, "10.0.0.3:6379"), (4, "0.0.0.0:6379")];
+        let others = [(1, "10.0.0.1:6379"), (3, "10.0.0.3:6379")];
         let others = others.map(|(node, at)| (node, address(at))).to_vec();
-        let doors = Doors { own: Some(address("10.0.0.2:6379")), others };
-        Nodes::there(address("10.0.0.2:6379"), &doors, &gone.iter().copied().collect())
+        Nodes::there(address("10.0.0.2:6379"), others, &gone.iter().copied().collect())
     }
 
     #[test]
     fn the_lowest_address_is_the_master_until_it_is_gone() {
-        let all = |gone: &[u32]| -> Vec<String> {
-            told(gone).all.iter().map(|at| at.ip().to_string()).collect()
-        };
+        let all =
+            |gone: &[u32]| -> Vec<String> { told(gone).all.iter().map(|at| at.host()).collect() };
         assert_eq!(all(&[]), ["10.0.0.1", "10.0.0.2", "10.0.0.3"]);
         assert_eq!(all(&[1]), ["10.0.0.2", "10.0.0.3"]);
         assert_eq!(all(&[1, 3]), ["10.0.0.2"]);

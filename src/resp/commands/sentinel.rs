@@ -11,16 +11,17 @@
 //! A node that is [cut off](crate::resp::Service::is_cut_off) knows no master, so that the library
 //! asks the next sentinel.
 //!
-//! Addresses are those of the cluster file, which clients have to be able to reach; where that says
-//! *any address of this machine*, it is the one at which the client is connected. A library that
-//! [subscribes](super::subscribe) to `+switch-master` hears when a node is gone.
+//! Addresses are those of the cluster file, host names included, which clients have to be able to
+//! reach; where that says *any address of this machine*, it is the one at which the client is
+//! connected. A library that [subscribes](super::subscribe) to `+switch-master` hears when a node
+//! is gone.
 
+use crate::address::Address;
 use crate::resp::command::{Call, Command, Does, Done, HELP, LOCAL};
+use crate::resp::memo;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::wire::Reply;
 use crate::resp::words::printable;
-use crate::resp::{Doors, memo};
-use std::net::SocketAddr;
 
 pub(super) const SENTINEL: Command = Command {
     name: "SENTINEL",
@@ -144,12 +145,18 @@ const SLAVES: Command = Command {
 const MASTER_NAME: Argument = Argument::new("master-name", Kind::Text);
 
 /// The address of the node that was asked.
-pub(super) fn own(doors: &Doors, call: &Call<'_>) -> SocketAddr {
-    match doors.own {
-        Some(own) if !own.ip().is_unspecified() => own,
-        // The port is the listener's own.
-        _ => call.client.local,
-    }
+pub(super) fn own(call: &Call<'_>) -> Address {
+    let own = call.service.announced(None).or_else(|| call.service.doors().own.map(Address::from));
+    // The port is the listener's own.
+    own.filter(Address::is_specified).unwrap_or_else(|| call.client.local.into())
+}
+
+/// The other nodes that have an address to tell, by number.
+pub(super) fn others(call: &Call<'_>) -> Vec<(u32, Address)> {
+    let told = |node, at| call.service.announced(Some(node)).unwrap_or(at);
+    let others = call.service.doors().others.into_iter();
+    let others = others.map(|(node, at)| (node, told(node, at.into())));
+    others.filter(|(_, address)| address.is_specified()).collect()
 }
 
 /// The connection is one to a sentinel, and may have named its master.
@@ -165,8 +172,8 @@ fn address(call: &mut Call<'_>) -> Done {
     if call.service.is_cut_off() {
         return Ok(Does::Reply(Reply::Nil));
     }
-    let own = own(&call.service.doors(), call);
-    let (ip, port) = (own.ip().to_string(), own.port().to_string());
+    let own = own(call);
+    let (ip, port) = (own.host(), own.port().to_string());
     Ok(Does::Reply(Reply::Array(vec![Reply::text(&ip), Reply::text(&port)])))
 }
 
@@ -180,11 +187,10 @@ fn masters(call: &mut Call<'_>) -> Done {
 
 /// This node, by the name that the client has for its master.
 fn master(call: &Call<'_>, name: &[u8]) -> Reply {
-    let doors = call.service.doors();
-    let others = doors.others.len().to_string();
+    let others = call.service.doors().others.len().to_string();
     let quorum = "1";
     let name = printable(name, 128);
-    let mut fields = instance(&name, own(&doors, call), call.shared.memo.run(), "master");
+    let mut fields = instance(&name, &own(call), call.shared.memo.run(), "master");
     fields.extend([
         field("role-reported", "master"),
         field("config-epoch", "0"),
@@ -200,12 +206,11 @@ fn master(call: &Call<'_>, name: &[u8]) -> Reply {
 /// The other nodes.
 fn sentinels(call: &mut Call<'_>) -> Done {
     note(call);
-    let others = call.service.doors().others.into_iter();
-    let others = others.filter(|(_, address)| !address.ip().is_unspecified());
-    let each = |(node, address): (u32, SocketAddr)| {
+    let others = others(call).into_iter();
+    let each = |(node, address): (u32, Address)| {
         let run = format!("{node:040x}");
         let name = format!("node-{node}");
-        Reply::Map(instance(&name, address, &run, "sentinel"))
+        Reply::Map(instance(&name, &address, &run, "sentinel"))
     };
     Ok(Does::Reply(Reply::Array(others.map(each).collect())))
 }
@@ -223,10 +228,10 @@ fn field(name: &str, value: &str) -> (Reply, Reply) {
     (Reply::text(name), Reply::text(value))
 }
 
-fn instance(name: &str, address: SocketAddr, run: &str, flags: &str) -> Vec<(Reply, Reply)> {
+fn instance(name: &str, address: &Address, run: &str, flags: &str) -> Vec<(Reply, Reply)> {
     vec![
         field("name", name),
-        field("ip", &address.ip().to_string()),
+        field("ip", &address.host()),
         field("port", &address.port().to_string()),
         field("runid", run),
         field("flags", flags),

@@ -5,12 +5,12 @@
 //! half of the cluster announces nothing, since it may be the one that is cut off.
 
 use super::{Connection, Finished};
+use crate::address::Address;
 use crate::resp::chains::Topic;
 use crate::resp::wire::Reply;
 use crate::resp::words::pattern;
 use crate::resp::{Doors, Service};
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 const CHANNEL: &str = "+switch-master";
@@ -19,7 +19,7 @@ const CHANNEL: &str = "+switch-master";
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// The address of the old master, and that of the new one.
-pub(in crate::resp) type Switch = [SocketAddr; 2];
+pub(in crate::resp) type Switch = [Address; 2];
 
 impl<S: Service> Connection<S> {
     /// Begins to watch the nodes if the connection has subscribed to the channel.
@@ -42,7 +42,8 @@ impl<S: Service> Connection<S> {
         let mut messages = Vec::new();
         for ([old, new], name) in switches.iter().flat_map(|it| names.iter().map(move |n| (it, n)))
         {
-            let text = format!("{name} {} {} {} {}", old.ip(), old.port(), new.ip(), new.port());
+            let text =
+                format!("{name} {} {} {} {}", old.host(), old.port(), new.host(), new.port());
             for heading in &headings {
                 let rest = [Reply::text(CHANNEL), Reply::text(&text)];
                 messages.push(Reply::Array([&heading[..], &rest].concat()));
@@ -64,11 +65,14 @@ impl<S: Service> Connection<S> {
                 gone = service.gone();
             }
             let Doors { own, others } = service.doors();
-            let own = own.filter(|own| !own.ip().is_unspecified()).unwrap_or(local);
+            let own = service.announced(None).or(own.map(Address::from));
+            let own = own.filter(Address::is_specified).unwrap_or_else(|| local.into());
             let is_well = 2 * gone.len() <= others.len() && !service.is_cut_off();
             let has_left = |node: &u32| is_well && gone.contains(node) && !before.contains(node);
             let left = others.iter().filter(|(node, _)| has_left(node));
-            let switches = left.map(|(_, address)| [*address, own]).collect();
+            let told =
+                left.map(|(node, at)| service.announced(Some(*node)).unwrap_or((*at).into()));
+            let switches = told.map(|old| [old, own.clone()]).collect();
             Finished::Switched(switches, gone)
         }));
     }

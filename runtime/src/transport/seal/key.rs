@@ -41,7 +41,7 @@ impl Key {
         format!("{:08x}", self.number())
     }
 
-    pub(super) fn number(&self) -> u32 {
+    pub(in crate::transport) fn number(&self) -> u32 {
         u32::from_le_bytes(self.derive(&[b"chainring name"]))
     }
 
@@ -75,7 +75,7 @@ impl hkdf::KeyType for Length {
 }
 
 /// One direction of a link: what its sender seals with, and its receiver opens with.
-pub(super) struct Way {
+pub(in crate::transport) struct Way {
     /// What datagrams call it. Never 0, which stands for links that are not sealed.
     pub name: u32,
     key: LessSafeKey,
@@ -84,7 +84,16 @@ pub(super) struct Way {
 impl Way {
     /// The way from the node with one start to the node with another.
     pub fn new(key: &Key, from: u128, to: u128) -> Self {
-        let info: [&[u8]; 3] = [b"chainring link", &from.to_le_bytes(), &to.to_le_bytes()];
+        Self::derived(key, b"chainring link", from, to)
+    }
+
+    /// The way of one request, or of a reply to the request with the salt `answered`.
+    pub fn once(key: &Key, salt: u128, answered: u128) -> Self {
+        Self::derived(key, b"chainring once", salt, answered)
+    }
+
+    fn derived(key: &Key, purpose: &[u8], from: u128, to: u128) -> Self {
+        let info: [&[u8]; 3] = [purpose, &from.to_le_bytes(), &to.to_le_bytes()];
         let derived = key.derive::<36>(&info);
         let (secret, name) = derived.split_at(32);
         let name = name.iter().fold(0, |name, byte| name << 8 | u32::from(*byte));

@@ -1,6 +1,7 @@
 //! Why a TLS handshake with a node failed.
 
 use super::{Cause, Failure, is_closed};
+use crate::cli::common::addresses;
 use crate::cli::common::identity::{self, GIVE_CERTIFICATE};
 use chainring::config::{Cluster, NodeConfig};
 use redis::RedisResult;
@@ -33,12 +34,13 @@ pub(super) fn failure(cluster: &Cluster, node: &NodeConfig, error: &io::Error) -
             _ => return None,
         },
     };
-    Some(Cause::Tls.because(format!("the TLS handshake at {} fails: {why}", node.resp)))
+    Some(Cause::Tls.because(format!("the TLS handshake at {} fails: {why}", addresses::resp(node))))
 }
 
 /// Asks without TLS, and so without a password.
 fn ping(node: &NodeConfig) -> RedisResult<()> {
-    redis::cmd("PING").exec(&mut chainring_client::connect(node.resp, PATIENCE)?)
+    let address = addresses::resp(node).resolve()?[0];
+    redis::cmd("PING").exec(&mut chainring_client::connect(address, PATIENCE)?)
 }
 
 /// What answers in another protocol than TLS: a node at its connection limit does, too.
@@ -52,7 +54,7 @@ fn without_tls(cluster: &Cluster, node: &NodeConfig) -> Failure {
         _ => Cause::Tls.because(format!(
             "it does not speak TLS at {}, but this cluster file has [tls]: restart the node to \
              apply that table",
-            node.resp
+            addresses::resp(node)
         )),
     }
 }

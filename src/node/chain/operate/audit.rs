@@ -140,6 +140,7 @@ impl Audit<'_> {
     }
 
     async fn hear(&mut self, src: Id, wire: Wire) {
+        tracing::debug!(from = usize::from(src), "a message of the audit");
         match wire {
             Wire::Question { epoch, range } => _ = self.answer(src, epoch, range).await,
             Wire::Answer { number, digests } if digests.len() == BUCKETS => {

@@ -1,0 +1,61 @@
+//! `chainring move`: gives a node other addresses, in the cluster file and in all running nodes.
+
+use crate::cli::common::Where;
+use crate::cli::common::file::explain;
+use crate::cli::common::members::{Change, spread};
+use crate::cli::common::newcomer::Listen;
+use crate::cli::me;
+use chainring::address::Address;
+use chainring::config::Tuning;
+use clap::{ArgGroup, Args};
+use std::process::ExitCode;
+
+/// The flags of which one has to be given.
+const TO: [&str; 4] = ["udp", "resp", "udp_listen", "resp_listen"];
+
+/// Which node moves, and where to.
+#[derive(Args, Debug)]
+#[command(group = ArgGroup::new("to").args(TO).required(true).multiple(true))]
+pub struct MoveArgs {
+    /// The node's id.
+    id: u32,
+    /// New address at which other nodes reach it.
+    #[arg(long, value_name = "HOST:PORT")]
+    udp: Option<Address>,
+    /// New address at which Redis clients reach it.
+    #[arg(long, value_name = "HOST:PORT")]
+    resp: Option<Address>,
+    #[command(flatten)]
+    listen: Listen,
+    #[command(flatten)]
+    cluster: Where,
+}
+
+/// Changes a node's addresses.
+pub fn run(args: &MoveArgs) -> Result<ExitCode, String> {
+    let (file, id) = (&args.cluster.file(), args.id);
+    let change = Change::begin(file)?;
+    let node = change.cluster.node(id).map_err(|error| error.to_string())?;
+    let old = Tuning::parse(&change.text).map_err(|error| explain(&error, file))?.addresses(node);
+    let mut new = old.clone();
+    // Where it listened belongs to the address that it had.
+    if let Some(udp) = &args.udp {
+        (new.udp, new.udp_listen) = (udp.clone(), None);
+    }
+    if let Some(resp) = &args.resp {
+        (new.resp, new.resp_listen) = (resp.clone(), None);
+    }
+    new.udp_listen = args.listen.udp_listen.or(new.udp_listen);
+    new.resp_listen = args.listen.resp_listen.or(new.resp_listen);
+    if new.udp != old.udp && change.known.answering.iter().any(|(other, _)| *other == id) {
+        return Err(format!("node {id} is running at {}: stop it first", old.udp));
+    }
+    let mut members = change.known.members.clone();
+    members.move_node(id, new.clone());
+    let text = members.apply(&change.text).map_err(|why| format!("node {id} stays: {why}"))?;
+    let told = change.commit(&text)?;
+    say!("node {id} is at {} for other nodes, and at {} for clients.", new.udp, new.resp);
+    say!("{}", spread(told));
+    say!("Start it with this file: {} node --config {} --id {id}", me(), file.display());
+    Ok(ExitCode::SUCCESS)
+}

@@ -1,0 +1,259 @@
+//! Which nodes a cluster has, and where they are, as its nodes tell each other.
+//!
+//! A cluster file says what was known when it was written. [`Members`] is the part of it that
+//! changes, in a form that can be merged in any order: a node that is added stays until it is
+//! forgotten, one that is forgotten stays so, and of two addresses the later one counts. Nodes
+//! [exchange](Remote) it, keep it in their directories, and [apply](Members::apply) it to their
+//! cluster files when they read them.
+//!
+//! This is an address book. Which of its nodes hold data, and which decide, the coordinators'
+//! views say.
+
+mod remote;
+
+pub use remote::Remote;
+pub(crate) use remote::{Answer, Question};
+
+use crate::address::Address;
+use crate::config::{self, Addresses, Cluster, GivenOut, NodeConfig, NodeTable, Tuning};
+use crate::files;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::fmt::Display;
+use std::io;
+use std::path::Path;
+use toml_edit::{DocumentMut, Item, Table, value};
+use xxhash_rust::xxh3::xxh3_64;
+
+/// The file in a node's directory.
+const FILE: &str = "members.toml";
+
+/// The nodes of a cluster, as far as one program knows them.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Members {
+    cluster: u64,
+    /// The replicas of the nodes that are forgotten. Two copies of a file may give one number to
+    /// two nodes, but not one replica.
+    forgotten: BTreeSet<u32>,
+    highest_ids: GivenOut,
+    /// In the order of their numbers; none is forgotten.
+    #[serde(default, rename = "node")]
+    nodes: Vec<NodeTable>,
+}
+
+impl Members {
+    /// Those of a cluster file.
+    pub fn of(cluster: &Cluster, tuning: &Tuning) -> Self {
+        let table = |node| NodeTable::new(node, tuning.addresses(node));
+        let mut nodes: Vec<_> = cluster.nodes.iter().map(table).collect();
+        nodes.sort_by_key(|node| node.id);
+        let (forgotten, highest_ids) = (BTreeSet::new(), cluster.given_out);
+        Members { cluster: cluster.cluster, forgotten, highest_ids, nodes }
+    }
+
+    /// The same, of its text.
+    ///
+    /// # Errors
+    /// When the text cannot be right: a sentence.
+    pub fn of_file(text: &str) -> Result<Self, String> {
+        Ok(Self::of(&Cluster::parse(text).map_err(said)?, &Tuning::parse(text).map_err(said)?))
+    }
+
+    /// The identity of a node's store, if the node is known to have one.
+    pub fn store_of(&self, node: &NodeConfig) -> Option<&str> {
+        self.node(node.id).filter(|known| known.replica == node.replica)?.store.as_deref()
+    }
+
+    /// The addresses of the node of this number.
+    pub fn addresses(&self, id: u32) -> Option<&Addresses> {
+        self.node(id).map(|node| &node.addresses)
+    }
+
+    /// Whether this node is forgotten.
+    pub fn has_forgotten(&self, node: &NodeConfig) -> bool {
+        self.forgotten.contains(&node.replica)
+    }
+
+    /// Forgets a node for good.
+    pub fn forget(&mut self, node: &NodeConfig) {
+        self.forgotten.insert(node.replica);
+        self.nodes.retain(|known| known.replica != node.replica);
+    }
+
+    /// Gives a node other addresses, which count as later than all that are known here.
+    pub fn move_node(&mut self, id: u32, mut addresses: Addresses) {
+        if let Some(known) = self.nodes.iter_mut().find(|known| known.id == id) {
+            addresses.moves = known.addresses.moves.saturating_add(1);
+            *known = NodeTable::new(&known.node, addresses);
+        }
+    }
+
+    /// Adds what another program knows. Where neither is later, what is known here stays. Those of
+    /// another cluster change nothing.
+    pub fn merge(&mut self, other: &Members) {
+        if other.cluster != self.cluster {
+            return;
+        }
+        self.forgotten.extend(&other.forgotten);
+        self.highest_ids = highest(self.highest_ids, other.highest_ids);
+        self.nodes.retain(|node| !self.forgotten.contains(&node.replica));
+        for node in other.nodes.iter().filter(|node| !self.forgotten.contains(&node.replica)) {
+            match self.nodes.binary_search_by_key(&node.id, |known| known.id) {
+                Err(place) => self.nodes.insert(place, node.clone()),
+                Ok(place) if self.nodes[place].replica == node.replica => {
+                    let known = &mut self.nodes[place];
+                    if node.addresses.moves > known.addresses.moves {
+                        *known = NodeTable::new(&known.node, node.addresses.clone());
+                    }
+                    known.node.store = known.node.store.take().or_else(|| node.store.clone());
+                }
+                Ok(_) => {}
+            }
+        }
+    }
+
+    /// The text of a cluster file with what it lacks of these members. The rest of it stays as it
+    /// is, and so does a node that the file itself has forgotten.
+    ///
+    /// # Errors
+    /// When the result cannot be right, as where two nodes have one address: a sentence.
+    pub fn apply(&self, text: &str) -> Result<String, String> {
+        let file = Self::of_file(text)?;
+        let mut all = file.clone();
+        all.merge(self);
+        let is_new = |node: &NodeTable| node.joins && node.id > file.highest_ids.node;
+        all.nodes.retain(|node| file.has(node) || is_new(node));
+        if (&all.nodes, all.highest_ids) == (&file.nodes, file.highest_ids) {
+            return Ok(text.to_string());
+        }
+        let mut text = text.to_string();
+        for node in all.nodes.iter().filter(|node| file.node(node.id).is_none()) {
+            // It may have the addresses of a node that is still to be removed.
+            let nowhere = format!("node-{}.invalid:1", node.id).parse::<Address>()?;
+            text =
+                NodeTable::new(node, Addresses::new(nowhere.clone(), nowhere)).appended_to(&text);
+        }
+        for node in file.nodes.iter().filter(|node| self.has_forgotten(node)) {
+            text = Cluster::forget(&text, node.id)?;
+        }
+        let text = all.edit(&text)?;
+        Cluster::parse(&text).map_err(said)?;
+        Ok(text)
+    }
+
+    /// Writes addresses, stores and the highest ids into a text, where it says otherwise.
+    fn edit(&self, text: &str) -> Result<String, String> {
+        let file = Self::of_file(text)?;
+        let mut document: DocumentMut = text.parse().map_err(said)?;
+        let tables = document.get_mut("node").and_then(Item::as_array_of_tables_mut);
+        let tables = tables.ok_or("the cluster file must list its nodes as [[node]] tables")?;
+        for table in tables.iter_mut() {
+            let id = table.get("id").and_then(Item::as_integer).and_then(|id| id.try_into().ok());
+            let Some((old, new)) = id.and_then(|id| file.node(id).zip(self.node(id))) else {
+                continue;
+            };
+            if new.addresses != old.addresses {
+                new.addresses.write(table);
+            }
+            if let (None, Some(store)) = (&old.store, &new.store) {
+                table.insert("store", value(store));
+            }
+        }
+        let GivenOut { node, actor } = highest(file.highest_ids, self.highest_ids);
+        if (GivenOut { node, actor }) != file.highest_ids {
+            let ids = [("node", node), ("actor", actor)];
+            let table: Table = ids.into_iter().map(|(key, id)| (key, i64::from(id))).collect();
+            let is_plain = document.contains_key("highest-ids");
+            document.insert(if is_plain { "highest-ids" } else { "given-out" }, Item::Table(table));
+        }
+        Ok(document.to_string())
+    }
+
+    /// What another program does not know yet, if there is anything.
+    fn news_for(&self, other: &Members) -> Option<Members> {
+        let mut merged = other.clone();
+        merged.merge(self);
+        (merged != *other).then(|| {
+            merged.nodes.retain(|node| other.node(node.id) != Some(node));
+            merged.forgotten.retain(|replica| !other.forgotten.contains(replica));
+            merged
+        })
+    }
+
+    /// A number that is one node here, and another one there.
+    pub fn conflict(&self, other: &Members) -> Option<u32> {
+        let differs = |node: &&NodeTable| {
+            let there = other.node(node.id).filter(|there| !self.has_forgotten(there));
+            !other.has_forgotten(node) && there.is_some_and(|there| there.replica != node.replica)
+        };
+        self.nodes.iter().find(differs).map(|node| node.id)
+    }
+
+    /// A number that is the same for two programs that have nothing to tell each other.
+    pub(crate) fn digest(&self) -> u64 {
+        let essence = |it: &NodeTable| (it.id, it.replica, it.addresses.moves, it.store.is_some());
+        let nodes: Vec<_> = self.nodes.iter().map(essence).collect();
+        xxh3_64(format!("{nodes:?} {:?} {:?}", self.forgotten, self.highest_ids).as_bytes())
+    }
+
+    fn node(&self, id: u32) -> Option<&NodeTable> {
+        self.nodes.iter().find(|node| node.id == id)
+    }
+
+    fn has(&self, node: &NodeConfig) -> bool {
+        self.node(node.id).is_some_and(|known| known.replica == node.replica)
+    }
+
+    /// As nodes store and send it.
+    pub(crate) fn to_text(&self) -> String {
+        // Numbers, addresses and short words: all have a TOML form.
+        toml::to_string(self).unwrap_or_default()
+    }
+
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        let mut members: Members = toml::from_str(text).map_err(|it| it.message().to_string())?;
+        members.nodes.sort_by_key(|node| node.id);
+        members.nodes.dedup_by_key(|node| node.id);
+        Ok(members)
+    }
+
+    /// What a node has kept in this directory, if anything.
+    pub(crate) fn load(dir: &Path) -> Result<Option<Self>, String> {
+        let path = dir.join(FILE);
+        let read = match files::read_text(&path) {
+            Ok(text) => Self::parse(&text).map(Some),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error.to_string()),
+        };
+        read.map_err(|why| format!("cannot read {}: {why}", path.display()))
+    }
+
+    pub(crate) fn save(&self, dir: &Path) -> Result<(), String> {
+        let head = "# What this node has learned of the cluster's nodes. It rewrites this file.\n";
+        let path = dir.join(FILE);
+        config::write(&path, &format!("{head}{}", self.to_text()))
+            .map_err(|error| format!("cannot write {}: {error}", path.display()))
+    }
+
+    /// Notes the identity of a node's new store in its directory. The node tells the others.
+    ///
+    /// # Errors
+    /// When that cannot be written: a sentence.
+    pub fn record_store(mut self, id: u32, identity: &str, dir: &Path) -> Result<(), String> {
+        self.nodes.retain(|node| node.id == id);
+        self.nodes.iter_mut().for_each(|table| table.node.store = Some(identity.to_string()));
+        self.save(dir)
+    }
+}
+
+fn highest(one: GivenOut, other: GivenOut) -> GivenOut {
+    GivenOut { node: one.node.max(other.node), actor: one.actor.max(other.actor) }
+}
+
+fn said(error: impl Display) -> String {
+    error.to_string()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,287 @@
+//! The nodes that this one knows, and where they are: its cluster file, with the [`Members`] that
+//! it has learned applied to it, and with host names resolved.
+//!
+//! Three things change that while it runs: its file, [`gossip`] and the [`resolver`]. Each goes
+//! through [`Membership`], which keeps the roster and the address book in step.
+
+mod gossip;
+mod resolver;
+
+pub(crate) use gossip::DIGEST;
+
+use crate::address::Address;
+use crate::config::{Addresses, Changes, Cluster, NodeConfig, Tuning, UNRESOLVED};
+use crate::members::Members;
+use crate::node::board::Roster;
+use crate::status::{NodeHealth, me};
+use chainring_runtime::transport::{AddressBook, Transport};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
+use tokio::sync::Notify;
+use tokio::task::{JoinSet, spawn_blocking};
+
+/// What a node knows of the nodes of its cluster.
+pub(crate) struct Membership {
+    /// This node, with the addresses that it listens on.
+    pub own: NodeConfig,
+    /// The tuning that it started with, and its addresses there.
+    pub tuning: Tuning,
+    announced: Addresses,
+    dir: PathBuf,
+    pub roster: Roster,
+    pub book: AddressBook,
+    state: Mutex<State>,
+    /// What is in the node's directory. It is locked while that is written.
+    saved: tokio::sync::Mutex<Option<Members>>,
+    /// Wakes the resolver when there may be a new name.
+    renamed: Notify,
+}
+
+struct State {
+    /// The last text of the cluster file that could be applied.
+    file: String,
+    /// All that the node knows, from that text too.
+    known: Members,
+    /// The file with what is known applied to it.
+    text: String,
+    /// What the resolver has found for the `udp` of other nodes, or why it has found nothing.
+    resolved: BTreeMap<Address, Result<SocketAddr, String>>,
+    /// Why the node could not take what another one knows, and why it could not save.
+    unlearned: Option<String>,
+    unsaved: Option<String>,
+}
+
+impl Membership {
+    /// Applies what the node has kept to its cluster file, and finds the addresses to listen on.
+    ///
+    /// # Errors
+    /// When the node was forgotten, or its own name has no address: a sentence.
+    pub async fn open(
+        cluster: &Cluster,
+        tuning: &Tuning,
+        node: &NodeConfig,
+        base: &Path,
+    ) -> Result<Arc<Self>, String> {
+        let (dir, file) = (node.directory(base), cluster.to_text_with(tuning));
+        let (known, resolved) = (Members::of(cluster, tuning), BTreeMap::new());
+        let (text, unlearned, unsaved) = (file.clone(), None, None);
+        let mut state = State { file, known, text, resolved, unlearned, unsaved };
+        let (mut cluster, mut tuning) = (cluster.clone(), tuning.clone());
+        let saved = state.recall(&dir, &mut cluster, &mut tuning).unwrap_or_else(|why| {
+            tracing::warn!("this node starts with the nodes of its cluster file alone: {why}");
+            None
+        });
+        if state.known.has_forgotten(node) {
+            return Err(format!(
+                "the cluster has forgotten this node, so it cannot come back. Delete {}, and add a \
+                 new node (`{} join`)",
+                dir.display(),
+                me()
+            ));
+        }
+        let announced = tuning.addresses(node);
+        let own = NodeConfig {
+            udp: listen(&announced.udp, announced.udp_listen, "udp-listen").await?,
+            resp: listen(&announced.resp, announced.resp_listen, "resp-listen").await?,
+            store: node.store.clone().or_else(|| state.known.store_of(node).map(String::from)),
+            ..node.clone()
+        };
+        let (roster, book) = (Arc::new(RwLock::new(cluster.clone())), AddressBook::new());
+        let (state, saved, renamed) = (Mutex::new(state), saved.into(), Notify::new());
+        let this = Membership { own, tuning, announced, dir, roster, book, state, saved, renamed };
+        this.enter(&this.lock(), cluster);
+        Ok(Arc::new(this))
+    }
+
+    /// Starts the tasks that exchange members with other nodes, and resolve their names. A cluster
+    /// without a key is on one machine, and has no use for either.
+    pub fn run(self: &Arc<Self>, transport: &Arc<OnceLock<Transport>>) -> JoinSet<()> {
+        let mut tasks = JoinSet::new();
+        if self.cluster().sealed {
+            tasks.spawn(resolver::run(Arc::clone(self), Arc::clone(transport)));
+            tasks.spawn(gossip::answer(Arc::clone(self), Arc::clone(transport)));
+            tasks.spawn(gossip::ask(Arc::clone(self), Arc::clone(transport)));
+        }
+        tasks
+    }
+
+    /// The cluster as it is known at this moment.
+    pub fn cluster(&self) -> Cluster {
+        self.roster.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Where others reach a node.
+    pub fn addresses(&self, id: u32) -> Option<Addresses> {
+        if id == self.own.id {
+            return Some(self.announced.clone());
+        }
+        self.lock().known.addresses(id).cloned()
+    }
+
+    /// See [`Members::digest`].
+    pub fn digest(&self) -> u64 {
+        self.lock().known.digest()
+    }
+
+    /// Takes a newer text of the cluster file.
+    ///
+    /// # Errors
+    /// When it has a change that needs a restart: a sentence. Then nothing of it is taken.
+    pub fn follow(&self, file: &str) -> Result<(), String> {
+        let mut state = self.lock();
+        let newer = Cluster::parse(file).map_err(|error| error.to_string())?;
+        let mut known = Members::of_file(file)?;
+        let older = Cluster::parse(&state.file).map(|older| older.nodes).unwrap_or_default();
+        for node in older.iter().filter(|node| node.id <= newer.given_out.node) {
+            if newer.node(node.id).is_err() {
+                known.forget(node);
+            }
+        }
+        known.merge(&state.known);
+        self.take(&mut state, file.to_string(), known)
+    }
+
+    /// Takes what another program knows.
+    ///
+    /// # Errors
+    /// When it does not fit with what is known here: a sentence. Then nothing of it is taken.
+    fn learn(&self, other: &Members) -> Result<(), String> {
+        let mut state = self.lock();
+        let (file, mut known) = (state.file.clone(), state.known.clone());
+        known.merge(other);
+        if known == state.known { Ok(()) } else { self.take(&mut state, file, known) }
+    }
+
+    fn take(&self, state: &mut State, file: String, known: Members) -> Result<(), String> {
+        let text = known.apply(&file)?;
+        let newer = Cluster::parse(&text).map_err(|error| error.to_string())?;
+        let older = self.cluster();
+        let Changes { added, forgotten } = comparable(&older).changes(&comparable(&newer))?;
+        for node in &forgotten {
+            node.actors().for_each(|actor| self.book.remove(actor));
+            tracing::info!(node = node.id, "a node was removed from the cluster");
+        }
+        for node in &added {
+            tracing::info!(node = node.id, "a node was added to the cluster");
+        }
+        for node in newer.nodes.iter().filter(|node| node.id != self.own.id) {
+            let [old, new] = [&state.known, &known].map(|it| Some(&it.addresses(node.id)?.udp));
+            if let Some((_, udp)) = old.zip(new).filter(|(old, new)| old != new) {
+                tracing::info!(node = node.id, %udp, "a node has moved to another address");
+            }
+        }
+        (state.file, state.known, state.text) = (file, known, text);
+        state.unlearned = None;
+        self.enter(state, newer);
+        self.renamed.notify_one();
+        Ok(())
+    }
+
+    /// Makes this the roster, and enters into it and into the book where each node is.
+    fn enter(&self, state: &State, mut cluster: Cluster) {
+        for node in &mut cluster.nodes {
+            let written = state.known.addresses(node.id).map(|addresses| &addresses.udp);
+            let resolved = || state.resolved.get(written?)?.clone().ok();
+            let own = (node.id == self.own.id).then_some(self.own.udp);
+            let udp = own.or_else(|| written?.socket()).or_else(resolved);
+            for actor in node.actors().filter(|actor| self.book.address(*actor) != udp) {
+                match udp {
+                    Some(udp) => self.book.insert(actor, udp),
+                    None => self.book.remove(actor),
+                }
+            }
+            node.udp = udp.unwrap_or(UNRESOLVED);
+        }
+        *self.roster.write().unwrap_or_else(PoisonError::into_inner) = cluster;
+    }
+
+    /// Writes what is known into the node's directory, if that has changed. A node that cannot
+    /// goes on, and learns the same again after a restart.
+    async fn save(&self) {
+        let mut saved = self.saved.lock().await;
+        let (known, dir) = (self.lock().known.clone(), self.dir.clone());
+        if saved.as_ref() == Some(&known) {
+            return;
+        }
+        let Ok(done) = spawn_blocking(move || known.save(&dir).map(|()| known)).await else {
+            return;
+        };
+        note(&mut self.lock().unsaved, done.as_ref().err().cloned());
+        *saved = done.ok();
+    }
+
+    /// Adds what an operator should know.
+    pub fn report(&self, health: &mut NodeHealth) {
+        let state = self.lock();
+        health.warnings.extend(state.resolved.values().filter_map(|found| found.clone().err()));
+        health.warnings.extend(state.unlearned.iter().chain(&state.unsaved).cloned());
+        if let Some(mut written) = state.known.addresses(self.own.id).cloned() {
+            written.moves = self.announced.moves;
+            if written != self.announced {
+                let why = "its addresses have changed, which takes effect when it is restarted";
+                health.warnings.push(why.to_string());
+            }
+        }
+    }
+
+    /// Nothing panics half-way through a change, so a poisoned lock is sound.
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    /// Adds what a node has kept in its directory, and returns that.
+    fn recall(
+        &mut self,
+        dir: &Path,
+        cluster: &mut Cluster,
+        tuning: &mut Tuning,
+    ) -> Result<Option<Members>, String> {
+        let Some(saved) = Members::load(dir)? else { return Ok(None) };
+        let mut known = self.known.clone();
+        known.merge(&saved);
+        if known != self.known {
+            let text = known.apply(&self.file)?;
+            *tuning = Tuning::parse(&text).map_err(|error| error.to_string())?;
+            *cluster = Cluster::parse(&text).map_err(|error| error.to_string())?;
+            (self.known, self.text) = (known, text);
+        }
+        Ok(Some(saved))
+    }
+}
+
+/// Where to listen for what is sent to `announced`.
+async fn listen(
+    announced: &Address,
+    given: Option<SocketAddr>,
+    key: &str,
+) -> Result<SocketAddr, String> {
+    if let Some(socket) = given.or(announced.socket()) {
+        return Ok(socket);
+    }
+    let name = announced.clone();
+    let found = spawn_blocking(move || name.resolve()).await.map_err(|error| error.to_string())?;
+    found.map(|all| all[0]).map_err(|error| {
+        format!("{error}. Correct the name, or say with `{key}` where this node is to listen")
+    })
+}
+
+/// A cluster without what may differ while nodes run, and [`Cluster::changes`] would refuse:
+/// addresses, and the order in which the node has learned of those that joined.
+fn comparable(cluster: &Cluster) -> Cluster {
+    let mut cluster = cluster.clone();
+    cluster.nodes.iter_mut().for_each(|node| (node.udp, node.resp) = (UNRESOLVED, UNRESOLVED));
+    cluster.nodes.sort_by_key(|node| node.joins.then_some(node.id));
+    cluster
+}
+
+/// Keeps a warning, and logs it if it is new.
+fn note(kept: &mut Option<String>, why: Option<String>) {
+    if let Some(why) = why.as_ref().filter(|why| kept.as_ref() != Some(why)) {
+        tracing::warn!("{why}");
+    }
+    *kept = why;
+}

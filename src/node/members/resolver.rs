@@ -1,0 +1,114 @@
+//! Resolves the host names of other nodes: at first, and again for as long as a node is silent.
+//!
+//! Each lookup has a thread of its own, so a slow resolver holds up neither the node nor another
+//! name. A node that answers keeps its address, whatever has become of its name.
+
+use super::Membership;
+use crate::address::Address;
+use chainring_runtime::transport::Transport;
+use std::collections::BTreeSet;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::{MissedTickBehavior, interval};
+
+/// How often the name of a silent node is resolved.
+const LOOK: Duration = Duration::from_secs(1);
+
+/// Keeps the addresses of names up to date; ends with the node.
+pub(super) async fn run(members: Arc<Membership>, transport: Arc<OnceLock<Transport>>) {
+    let Some(transport) = transport.get() else { return };
+    let mut look = interval(LOOK);
+    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (mut lookups, mut under_way) = (JoinSet::new(), BTreeSet::new());
+    loop {
+        tokio::select! {
+            _ = look.tick() => {}
+            () = members.renamed.notified() => {}
+            Some(Ok((name, found))) = lookups.join_next() => {
+                under_way.remove(&name);
+                members.found(name, found, &transport.silent());
+                continue;
+            }
+        }
+        for name in members.doubtful(&transport.silent()) {
+            if under_way.insert(name.clone()) {
+                lookups.spawn_blocking(move || {
+                    let found = name.resolve();
+                    (name, found)
+                });
+            }
+        }
+    }
+}
+
+impl Membership {
+    /// The names to resolve: those without an address, with a silent one, or with one that another
+    /// node has too. In the last case it may be the other one that answers there.
+    fn doubtful(&self, silent: &[SocketAddr]) -> Vec<Address> {
+        let (mut state, cluster) = (self.lock(), self.cluster());
+        let others = cluster.nodes.iter().filter(|node| node.id != self.own.id);
+        let written = others.filter_map(|node| Some(state.known.addresses(node.id)?.udp.clone()));
+        let mut names: Vec<_> = written.filter(|udp| udp.socket().is_none()).collect();
+        state.resolved.retain(|name, _| names.contains(name));
+        let is_shared = |at| cluster.nodes.iter().filter(|node| node.udp == at).count() > 1;
+        names.retain(|name| match state.resolved.get(name) {
+            Some(Ok(at)) => silent.contains(at) || is_shared(*at),
+            Some(Err(_)) | None => true,
+        });
+        names
+    }
+
+    /// Takes the result of a lookup. A name that has lost its address keeps the last one.
+    fn found(&self, name: Address, found: io::Result<Vec<SocketAddr>>, silent: &[SocketAddr]) {
+        let mut state = self.lock();
+        let before = state.resolved.get(&name).cloned();
+        let last = before.clone().and_then(Result::ok);
+        let chosen = found.map_err(|error| error.to_string()).and_then(|all| {
+            let chosen = choose(&all, self.own.udp, last, silent);
+            chosen.ok_or_else(|| format!("{name} has no address of this node's IP version"))
+        });
+        if before.as_ref() == Some(&chosen) || last.is_some() && chosen.is_err() {
+            return;
+        }
+        match &chosen {
+            Ok(address) => tracing::info!(%name, %address, "resolved the name of a node"),
+            Err(why) => tracing::warn!("{why}; this node keeps trying"),
+        }
+        state.resolved.insert(name, chosen);
+        self.enter(&state, self.cluster());
+    }
+}
+
+/// Which of a name's addresses, in ascending order, a socket at `own` is to use: the last one if
+/// that answers, and otherwise the next.
+fn choose(
+    all: &[SocketAddr],
+    own: SocketAddr,
+    last: Option<SocketAddr>,
+    silent: &[SocketAddr],
+) -> Option<SocketAddr> {
+    let usable = || all.iter().copied().filter(|address| address.is_ipv4() == own.is_ipv4());
+    let stays = last.filter(|last| all.contains(last) && !silent.contains(last));
+    stays.or_else(|| usable().find(|address| Some(*address) > last)).or_else(|| usable().next())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_addresses_of_a_name_take_turns_until_one_answers() {
+        let all = ["10.0.0.1:7", "10.0.0.2:7", "[fd00::1]:7"].map(|it| it.parse().unwrap());
+        let [first, second, six]: [SocketAddr; 3] = all;
+        assert_eq!(choose(&all, first, None, &[]), Some(first));
+        assert_eq!(choose(&all, first, Some(first), &[first]), Some(second));
+        assert_eq!(choose(&all, first, Some(second), &[second]), Some(first));
+        assert_eq!(choose(&all, first, Some(second), &[]), Some(second));
+        assert_eq!(choose(&all[..1], first, Some(second), &[]), Some(first));
+        assert_eq!(choose(&all, six, None, &[]), Some(six));
+        assert_eq!(choose(&all[..2], six, None, &[]), None);
+    }
+}

@@ -1,0 +1,60 @@
+//! What a node's greeting says beside its settings, and what it makes of the levels in others'.
+
+use super::links::greeting;
+use super::{Context, Operate};
+use crate::node::level::Levels;
+use crate::node::members::DIGEST;
+use chainring_runtime::disk::DiskError;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{MissedTickBehavior, interval};
+
+/// How often the levels of the other nodes are looked at.
+const LOOK: Duration = Duration::from_secs(1);
+
+/// What a greeting has beside the settings of a node whose disk is nearly full.
+pub(super) const DISK: (&str, &str) = ("disk", "nearly full");
+
+/// The part of a greeting that changes.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) struct News {
+    is_full: bool,
+    members: u64,
+    levels: Levels,
+}
+
+impl<P: Operate> Context<P> {
+    /// Greets the other nodes at once if there is something new since `last`.
+    pub(super) fn greet(&self, is_full: bool, last: &mut Option<News>) {
+        let news = News { is_full, members: self.members.digest(), levels: self.level.get() };
+        let Some(transport) = self.transport.get().filter(|_| last.replace(news) != Some(news))
+        else {
+            return;
+        };
+        let mut said = self.with_roster(|cluster| cluster.settings_with(self.hash_tags));
+        said.insert(DIGEST.to_string(), news.members.to_string());
+        said.extend(news.levels.said());
+        said.extend(is_full.then(|| (DISK.0.to_string(), DISK.1.to_string())));
+        transport.greet(greeting(&said));
+    }
+}
+
+/// Raises the node's feature level when it may. Ends only if the cluster uses one that this release
+/// does not support.
+pub(crate) async fn watch_levels<P: Operate>(node: Arc<Context<P>>) -> DiskError {
+    let mut look = interval(LOOK);
+    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        look.tick().await;
+        let Some(transport) = node.transport.get() else { continue };
+        let (greetings, silent) = (transport.greetings(), transport.silent());
+        let others: Vec<_> = node.with_roster(|cluster| {
+            let others = cluster.nodes.iter().filter(|other| other.id != node.node.id);
+            let said = |at| greetings.get(&at).filter(|_| !silent.contains(&at));
+            others.map(|other| Levels::of(said(other.udp)?)).collect()
+        });
+        if let Err(error) = node.level.follow(&others).await {
+            return error;
+        }
+    }
+}

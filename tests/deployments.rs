@@ -1,0 +1,165 @@
+//! The files of `examples/deploy`, without a container engine or a service manager: their own
+//! commands, names, ports and mounts, on [hosts](crate::harness::hosts) in network namespaces. The
+//! image is not built, and all runs as one user.
+
+use crate::harness::hosts::Hosts;
+use crate::harness::{self, Process, eventually, has_tool, output};
+use chainring::config::{Cluster, Tuning};
+use rustix::process::Signal;
+use serde_json::Value;
+use std::fs;
+use std::os::unix::net::UnixDatagram;
+use std::path::Path;
+use std::process::Command;
+
+fn read(name: &str) -> String {
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/deploy").join(name);
+    fs::read_to_string(file).unwrap()
+}
+
+/// The documents of a YAML file; `None` if a tool that the tests need is missing.
+fn yaml(name: &str) -> Option<Vec<Value>> {
+    let convert =
+        "import json, sys, yaml; print(json.dumps(list(yaml.safe_load_all(sys.argv[1]))))";
+    (has_tool("python3", &["-c", "import yaml"]) && has_tool("redis-cli", &["--version"])).then(
+        || {
+            let out = Command::new("python3").args(["-c", convert, &read(name)]).output().unwrap();
+            serde_json::from_slice(&out.stdout).expect("it is YAML")
+        },
+    )
+}
+
+/// The commands in the comment at the top of a file.
+fn steps(name: &str) -> Vec<String> {
+    let text = read(name);
+    let lines: Vec<_> = text.lines().filter_map(|line| line.strip_prefix("#   ")).collect();
+    lines.join("\n").replace("\\\n", "").lines().map(String::from).collect()
+}
+
+fn all(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().expect("a list").iter()
+}
+
+fn words(list: &Value) -> Vec<String> {
+    all(list).map(|word| word.as_str().expect("text").to_string()).collect()
+}
+
+/// What the image runs with these arguments, on a host.
+fn container(hosts: &Hosts, host: &str, args: &[String]) -> Command {
+    let image = read("Dockerfile");
+    let entry = image.lines().find_map(|line| line.strip_prefix("ENTRYPOINT ")).unwrap();
+    let mut command = hosts.command(host, Path::new("/"));
+    command.args(words(&serde_json::from_str(entry).unwrap())).args(args);
+    command
+}
+
+fn start(hosts: &Hosts, host: &str, mut command: Command) -> Process {
+    harness::start(&mut command, &hosts.dir(host).join("log-node"))
+}
+
+fn stop(node: &mut Process) {
+    node.signal(Signal::TERM);
+    assert!(node.0.wait().unwrap().success());
+}
+
+fn until_prints(hosts: &Hosts, host: &str, line: &str, text: &str) {
+    eventually(&format!("`{line}` prints {text}"), || {
+        hosts.try_sh(host, line).is_some_and(|printed| printed.contains(text))
+    });
+}
+
+#[test]
+fn the_compose_file_runs_and_a_container_may_get_another_address() {
+    let (Some(compose), Some(mut hosts)) = (yaml("compose.yaml"), Hosts::new()) else { return };
+    let (services, steps) = (compose[0]["services"].as_object().unwrap(), steps("compose.yaml"));
+    let step = |start| steps.iter().find_map(|step| step.strip_prefix(start)).expect(start);
+    hosts.add("host", "172.18.0.1");
+    let project = hosts.dir("host");
+    hosts.sh(
+        "host",
+        &format!("mkdir cluster; chainring {}", step("docker run --rm chainring:local ")),
+    );
+    let parse = |text: &str| (Cluster::parse(text).unwrap().nodes, Tuning::parse(text).unwrap());
+    let planned = fs::read_to_string(project.join("cluster/cluster.toml")).unwrap();
+    assert_eq!(parse(&planned), parse(&read("cluster/cluster.toml")));
+
+    for (name, service) in services {
+        // node-2 is at 172.18.0.12, and init-2 at 172.18.0.22.
+        let number = name.replace("node-", "1").replace("init-", "2");
+        hosts.add(name, &format!("172.18.0.{number}"));
+        for volume in words(&service["volumes"]) {
+            let (source, target) = volume.split_once(':').unwrap();
+            assert!(source.starts_with("./") || compose[0]["volumes"].get(source).is_some());
+            let source = project.join(source).display().to_string();
+            hosts.sh(name, &format!("mkdir -p {source}; mount --bind {source} {target}"));
+        }
+    }
+    let run =
+        |hosts: &Hosts, name: &str| container(hosts, name, &words(&services[name]["command"]));
+    for name in step("docker compose --profile init up ").split(' ') {
+        assert!(output(&mut run(&hosts, name)).status.success());
+    }
+    let names = services.keys().filter(|name| services[*name]["profiles"].is_null());
+    let mut nodes: Vec<_> = names.map(|name| start(&hosts, name, run(&hosts, name))).collect();
+    let (first, status) = step("docker compose exec ").split_once(' ').unwrap();
+    until_prints(&hosts, first, status, "HEALTHY: 3 of 3 copies");
+    let image = read("Dockerfile");
+    let health = image.lines().find_map(|line| line.trim().strip_prefix("CMD ")).unwrap();
+    let health = format!("set +e; {health}");
+    hosts.sh("node-3", &health);
+    // A published port leads to this port of the container.
+    let client = |name: &str| {
+        let published = words(&services[name]["ports"]).remove(0);
+        format!("redis-cli -h {name} -p {}", published.rsplit(':').next().unwrap())
+    };
+    until_prints(&hosts, "host", &format!("{} set greeting hello", client("node-1")), "OK");
+
+    // Two containers are created anew, and each gets the address that the other one had.
+    nodes[1..].iter_mut().for_each(stop);
+    assert!(hosts.try_sh(first, &health).is_none(), "one node of three is not healthy");
+    hosts.set_address("node-2", "172.18.0.13");
+    hosts.set_address("node-3", "172.18.0.12");
+    let _again = ["node-2", "node-3"].map(|name| start(&hosts, name, run(&hosts, name)));
+    until_prints(&hosts, first, status, "HEALTHY: 3 of 3 copies");
+    until_prints(&hosts, "host", &format!("{} get greeting", client("node-3")), "hello");
+}
+
+#[test]
+fn the_units_commands_set_up_a_cluster_and_run_it() {
+    let Some(mut hosts) = Hosts::new() else { return };
+    let names = ["a.example", "b.example", "c.example"];
+    names.iter().zip(1..).for_each(|(name, at)| hosts.add(name, &format!("10.0.0.{at}")));
+    let steps = steps("chainring@.service");
+    let steps = steps.iter().map(|step| step.trim_start_matches("sudo -u chainring "));
+    let steps: Vec<_> = steps.filter(|step| step.starts_with("chainring ")).collect();
+    let (init, once) = steps.split_last().unwrap();
+    once.iter().for_each(|step| drop(hosts.sh(names[0], &format!("echo secret | {step}"))));
+    let unit = read("chainring@.service");
+    let run = unit.lines().find_map(|line| line.strip_prefix("ExecStart=/usr/local/bin/")).unwrap();
+    let started = [0, 1, 2].map(|at| {
+        let (name, id) = (names[at], (at + 1).to_string());
+        if at > 0 {
+            hosts.sh(name, &format!("cp -p ../{}/etc/* /etc/chainring", names[0]));
+        }
+        hosts.sh(name, "mount -o remount,bind,ro /etc/chainring"); // ProtectSystem=strict
+        hosts.sh(name, &init.replace("--id 1", &format!("--id {id}")));
+        let (socket, mut node) =
+            (hosts.dir(name).join("notify"), hosts.command(name, Path::new("/")));
+        node.args(run.replace("%i", &id).split(' ')).env("NOTIFY_SOCKET", &socket);
+        (UnixDatagram::bind(socket).unwrap(), start(&hosts, name, node))
+    });
+    let hear = |manager: &UnixDatagram| {
+        let mut said = [0; 64];
+        manager.set_nonblocking(true).unwrap();
+        eventually("the node tells its manager", || manager.recv(&mut said).is_ok());
+        String::from_utf8_lossy(&said).trim_end_matches(['\0', '\n']).to_string()
+    };
+    started.iter().for_each(|(manager, _)| assert_eq!(hear(manager), "READY=1"));
+    let login = "CHAINRING_USER=operator CHAINRING_PASSWORD=secret";
+    let status = format!("{login} chainring status --config /etc/chainring/cluster.toml");
+    until_prints(&hosts, names[1], &status, "HEALTHY: 3 of 3 copies");
+    for (manager, mut node) in started {
+        stop(&mut node);
+        assert_eq!(hear(&manager), "STOPPING=1");
+    }
+}
