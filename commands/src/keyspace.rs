@@ -3,7 +3,7 @@
 use crate::codec::Reader;
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::layout::{COUNTS, Kind, MainRow, PLAIN_KEY_BYTES, Value};
+use crate::layout::{COUNTS, EXPIRED_ROW, Kind, MainRow, PLAIN_KEY_BYTES, Value};
 use crate::layout::{deadline_row, deleted_row, main_row};
 use crate::limits::{DATABASES, KEY_BYTES, VALUE_BYTES};
 use crate::notify::Class;
@@ -77,6 +77,9 @@ impl Context<'_> {
     pub fn expire(&mut self, key: &[u8], old: &Value) -> Result<()> {
         self.remove(key, old)?;
         self.expired.push((self.db, key.to_vec()));
+        let row = self.buffer.get(Table::Parts, EXPIRED_ROW)?;
+        let count = row.and_then(|row| Reader(&row.value).u64()).unwrap_or(0).wrapping_add(1);
+        self.buffer.write(Table::Parts, EXPIRED_ROW, Some(count.to_be_bytes().into()))?;
         self.notify(Class::Expired, "expired", key)
     }
 

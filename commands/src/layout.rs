@@ -27,6 +27,7 @@
 //! | `g`, object number, prefix | empty; its elements with that prefix remain to be deleted |
 //! | `n` | the flags of keyspace notifications (2); absent if there are none |
 //! | `w`, bucket (2) | empty; rewritten when a key of that hash bucket is deleted, for `WATCH` |
+//! | `x` | the number of keys that have expired (8); absent if none has |
 //!
 //! The value of a `g` row is empty if the collection is deleted. Otherwise it is the range of
 //! suffixes that stay: the first one and the one after the last, each behind its length (4).
@@ -55,6 +56,10 @@ pub(crate) const ELEMENT: u8 = b'e';
 pub(crate) const GARBAGE: u8 = b'g';
 pub(crate) const NOTIFICATIONS: u8 = b'n';
 const DELETED: u8 = b'w';
+
+/// The row of [`Table::Parts`](crate::Table::Parts) that counts the keys that have expired. Its
+/// value has 8 bytes, big-endian.
+pub const EXPIRED_ROW: &[u8] = b"x";
 
 const DELETE_BUCKETS: u64 = 1 << 14;
 const HAS_DEADLINE: u8 = 1;

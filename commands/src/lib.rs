@@ -55,6 +55,7 @@ mod expiry;
 mod hashes;
 mod keys;
 mod lists;
+mod memory;
 mod scripts;
 mod server;
 mod sets;
@@ -64,7 +65,7 @@ mod strings;
 
 pub use answer::{Answer, Answers, Blocked, Page};
 pub use entry::{Executed, execute, read};
-pub use layout::main_row;
+pub use layout::{EXPIRED_ROW, main_row};
 pub use message::{Message, MessageKind, decode_signal};
 pub use placement::{Placement, hash_tag};
 pub use recreate::recreate;

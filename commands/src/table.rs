@@ -2,7 +2,7 @@
 
 use crate::spec::Spec;
 use crate::{
-    bits, expiry, hashes, keys, lists, scripts, server, sets, sorted_sets, streams, strings,
+    bits, expiry, hashes, keys, lists, memory, scripts, server, sets, sorted_sets, streams, strings,
 };
 use std::sync::LazyLock;
 
@@ -17,6 +17,7 @@ pub fn all() -> impl Iterator<Item = &'static Spec> {
         keys::COMMANDS,
         expiry::COMMANDS,
         server::COMMANDS,
+        memory::COMMANDS,
         lists::COMMANDS,
         hashes::COMMANDS,
         sets::COMMANDS,

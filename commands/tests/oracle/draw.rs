@@ -9,7 +9,7 @@ pub type Words = Vec<Vec<u8>>;
 
 /// Commands that a node answers itself, that differ on purpose, or that are drawn in another way.
 const LEFT_OUT: &str = "flushdb flushall swapdb select wait waitaof publish spublish dbsize \
-    object|encoding object|refcount object|idletime object|freq";
+    object|encoding object|refcount object|idletime object|freq memory|usage";
 
 /// Syntax lines that lead to more replies that are no errors, or avoid what depends on the clock or
 /// on the nodes of Redis's streams.

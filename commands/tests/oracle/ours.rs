@@ -97,7 +97,7 @@ impl Ours {
         }
         while self.reply(RunWriter::sweep).and_then(|more| more.integer()) == Some(1) {}
         let rows = self.rows.scan(Table::Parts, Unbounded, Unbounded, Order::Ascending, usize::MAX);
-        let left = rows.iter().filter(|(key, _)| !b"nw".contains(&key[0]));
+        let left = rows.iter().filter(|(key, _)| !b"nwx".contains(&key[0]));
         left.map(|(key, _)| key.escape_ascii().to_string()).collect()
     }
 }
