@@ -34,8 +34,11 @@ mod door;
 mod file;
 mod grow;
 mod hints;
+mod http;
 mod keys;
 mod names;
+#[cfg(feature = "otlp")]
+mod otlp;
 #[cfg(test)]
 mod reference;
 mod ring;
@@ -50,7 +53,10 @@ mod user;
 pub use door::DoorConfig;
 pub use file::write;
 pub use grow::Changes;
+pub(crate) use http::Http;
 pub use keys::{KEY_FILE, KeysError, read as read_keys, write as write_keys};
+#[cfg(feature = "otlp")]
+pub(crate) use otlp::Otlp;
 pub use ring::{OnQuorumLoss, RingConfig};
 pub use settings::Settings;
 pub(crate) use table::NodeTable;
@@ -234,6 +240,8 @@ struct File {
     #[serde(default, alias = "encrypted", skip_serializing_if = "Option::is_none")]
     sealed: Option<Spanned<bool>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    http: Option<Http>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     timeouts: Option<Spanned<TimeoutsTable>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     ring: Option<Spanned<RingConfig>>,
@@ -343,6 +351,7 @@ impl Cluster {
             retain_bytes: self.retain_bytes.map(|bytes| Spanned::new(unspanned.clone(), bytes)),
             hash_tags: tuning.hash_tags().map(|tags| Spanned::new(unspanned.clone(), tags)),
             sealed: (!self.sealed).then(|| Spanned::new(unspanned.clone(), false)),
+            http: tuning.http,
             ring: ring.map(|ring| Spanned::new(unspanned.clone(), ring)),
             given_out: (self.given_out != GivenOut::default()).then_some(self.given_out),
             door: door.map(|door| Spanned::new(unspanned.clone(), door)),

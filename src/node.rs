@@ -25,6 +25,7 @@
 //! | `chain`, `ring` | each protocol's implementation of `protocol`, `board` and `operate` |
 //! | [`stores`], [`trace`] | create and open a node's stores; replay its recorded steps |
 //! | `service` | the node as the Redis server sees it |
+//! | `http` | metrics, health probes and the live page |
 //!
 //! [`Store`]: chainring_model::store::Store
 
@@ -33,6 +34,7 @@ mod board;
 mod chain;
 mod descriptors;
 mod follow;
+mod http;
 mod keys;
 mod level;
 mod links;
@@ -47,13 +49,14 @@ mod session;
 mod shaper;
 pub mod shard;
 pub mod stores;
+mod syncs;
 mod terms;
 pub mod trace;
 mod turns;
 mod witness;
 
 use crate::config::{self, Cluster, KeysError, NodeConfig, Tuning};
-use crate::resp::{Server, Terms};
+use crate::resp::{Chains, Server, Terms};
 use crate::status::me;
 use board::{ActorStatus, Board, Watches};
 use chain::ChainProtocol;
@@ -61,7 +64,7 @@ use chainring_model::release::Release;
 #[cfg(feature = "mutants")]
 use chainring_runtime::driver::Lead;
 use chainring_runtime::driver::{
-    Driver, DriverConfig, DriverError, Inbox, Outbox, Releases, Router, Routes,
+    Driver, DriverConfig, DriverError, Inbox, Observer, Outbox, Releases, Router, Routes,
 };
 use chainring_runtime::trace::TraceFile;
 use chainring_runtime::transport::{
@@ -89,6 +92,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 use stores::{DisksOf, StoresError};
+use syncs::Timed;
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -126,7 +130,8 @@ pub enum NodeError {
     #[error("could not start the node's threads: {0}. Lower `threads` in the cluster file")]
     Loops(#[source] io::Error),
     /// When the file has no users and needs some, the certificate cannot be used, `hash-tags` is
-    /// not what the stores were created with, the node's name has no address, or it was forgotten.
+    /// not what the stores were created with, the node's name has no address, it was forgotten, or
+    /// the address in `http` cannot be bound.
     #[error("{0}")]
     Door(String),
     /// When another node has seen more of this one's disk than there is.
@@ -209,7 +214,6 @@ struct Running<P: Operate> {
     actors: JoinSet<Result<(), NodeError>>,
     /// The ways in to the actors.
     inboxes: Vec<(Id, Inbox<P::Msg>)>,
-    coordinator: Option<Id>,
     context: Arc<Context<P>>,
     stopping: Stopping,
     farewell: witness::Farewell,
@@ -218,6 +222,7 @@ struct Running<P: Operate> {
     /// Tasks beside the actors; they end with the node.
     beside: JoinSet<()>,
     resp: SocketAddr,
+    http: http::Port,
 }
 
 impl Node {
@@ -347,6 +352,7 @@ impl<P: Operate> Running<P> {
         let mut terms = terms::of(cluster, node, base, configs.len())?;
         terms.limits.exchange_time = deadline;
         let hash_tags = placement::hash_tags(cluster, tuning, node, base)?;
+        let http = http::Port::open(tuning.http.unwrap_or_default(), node.id).await?;
         let (configs, disks) = open_stores::<P>(cluster, hash_tags, node, configs, base).await?;
         let (length, room) = (disks.length(), disks.room());
         let witness = witness::Prepared::new(cluster, node, base, length)?;
@@ -356,8 +362,11 @@ impl<P: Operate> Running<P> {
 
         let roster = Arc::clone(&members.roster);
         let board = Board::of(&configs, &roster);
+        let watches = Watches::of(&board, trace.is_some());
+        #[cfg(feature = "otlp")]
+        let watches = board::spans::WithSpans::new(watches, tuning, cluster.cluster, node.id);
+        let driver = driver::<P>(configs, Timed(disks, http.syncs()), watches, trace);
         let heartbeats = Heartbeats::new();
-        let driver = driver::<P>(configs, disks, &board, trace);
         let driver = driver.shaped(NodeShaper::<P>::new(heartbeats.clone()));
         #[cfg(feature = "mutants")]
         let (is_led, driver) = match options.lead {
@@ -373,6 +382,7 @@ impl<P: Operate> Running<P> {
         let (auditor, heard) = mpsc::channel(AUDIT_QUEUE);
         let (listener, clocks) = hear_clocks(witness.listener(auditor));
         let (listener, stopping) = Stopping::hear(heartbeats, listener);
+        let (listener, peers) = http::hear_peers(listener);
         let routes = routes.beside(node.witness(), listener);
         // Actors that are led must not lose a message.
         let routes = Arc::new(if is_led { routes } else { routes.filter(witness.filter()) });
@@ -404,38 +414,26 @@ impl<P: Operate> Running<P> {
             full: Mutex::default(),
             cut_off: Mutex::default(),
             clocks: Clocks::default(),
+            http: http.address(),
         });
         beside.spawn(watch_clocks(Arc::clone(&context), clocks));
-        beside.spawn(links::tell(Arc::clone(&context)));
-        beside.spawn(watch_disks(Arc::clone(&context)));
-        // Actors that are led take the steps of a model of operations, and answer when told to.
-        let chains = if is_led { None } else { P::chains(&context, &mut beside) };
-        if !is_led {
-            beside.spawn(watch_contact(Arc::clone(&context)));
-        }
-        beside.spawn(P::attend(Arc::clone(&context)));
+        let chains = start_tasks(&context, &mut beside, is_led);
         actors.spawn(audit(Arc::clone(&context), &inboxes, heard));
-        let (coordinator, server, resp) = (node.coordinator(), None, node.resp);
+        let (server, resp) = (None, node.resp);
         let loops = Loops::start(cluster.loops).map_err(NodeError::Loops)?;
         let front = Front::of(Arc::clone(&context), chains);
-        Running {
-            actors,
-            inboxes,
-            coordinator,
-            context,
-            stopping,
-            farewell,
-            server,
-            loops,
-            beside,
-            resp,
-        }
-        .open(front, terms)
-        .await
+        Running { actors, inboxes, context, stopping, farewell, server, loops, beside, resp, http }
+            .open(front, terms, peers)
+            .await
     }
 
     /// Waits until the actors have started, and opens the front door.
-    async fn open(mut self, front: Front<P>, terms: Terms) -> Result<Self, NodeError> {
+    async fn open(
+        mut self,
+        front: Front<P>,
+        terms: Terms,
+        peers: http::Heard,
+    ) -> Result<Self, NodeError> {
         let context = &self.context;
         let opened = async {
             for door in &context.doors {
@@ -453,13 +451,15 @@ impl<P: Operate> Running<P> {
         let failed = |source| NodeError::Resp { address, source };
         let server = Server::bind(address, front, terms).await.map_err(failed)?;
         self.resp = server.local_addr().map_err(failed)?;
+        self.http.attach(Arc::clone(context), server.monitor(), peers);
         self.server = Some(server.on(self.loops.handles.clone()));
         Ok(self)
     }
 
     async fn serve(mut self, shutdown: impl Future<Output = ()>) -> Result<(), NodeError> {
         if let Some(server) = self.server.take() {
-            let coordinator = self.inboxes.iter().find(|(id, _)| Some(*id) == self.coordinator);
+            let coordinator = self.context.node.coordinator();
+            let coordinator = self.inboxes.iter().find(|(id, _)| Some(*id) == coordinator);
             let (stop, stopped) = oneshot::channel::<()>();
             let serves = server.serve(async { stopped.await.unwrap_or_default() });
             let hands_over = async {
@@ -536,6 +536,23 @@ async fn open_stores<P: Protocol>(
     }
 }
 
+/// Starts the tasks that need only the node's context. Returns the chains, if there are any.
+fn start_tasks<P: Operate>(
+    context: &Arc<Context<P>>,
+    beside: &mut JoinSet<()>,
+    is_led: bool,
+) -> Option<Chains> {
+    beside.spawn(links::tell(Arc::clone(context)));
+    beside.spawn(watch_disks(Arc::clone(context)));
+    // Actors that are led take the steps of a model of operations, and answer when told to.
+    let chains = if is_led { None } else { P::chains(context, beside) };
+    if !is_led {
+        beside.spawn(watch_contact(Arc::clone(context)));
+    }
+    beside.spawn(P::attend(Arc::clone(context)));
+    chains
+}
+
 /// Audits the node's replica, until another node's shows that this one's disk went back, or the
 /// cluster uses a feature level that this release does not support.
 fn audit<P: Operate>(
@@ -589,13 +606,13 @@ fn transport_config(cluster: &Cluster, hash_tags: bool, keys: Vec<Key>) -> Trans
     TransportConfig { cluster: number, keys, mtu, greeting, ..TransportConfig::default() }
 }
 
-type DriverOf<P> = Driver<<P as Protocol>::Actor, DisksOf<P>>;
+type DriverOf<P> = Driver<<P as Protocol>::Actor, Timed<DisksOf<P>>>;
 
 /// The driver of a node's actors, which keeps what they show.
 fn driver<P: Operate>(
     actors: ActorsOf<P>,
-    disks: DisksOf<P>,
-    board: &Board<P>,
+    disks: Timed<DisksOf<P>>,
+    watches: impl Observer<P::Actor> + 'static,
     trace: Option<TraceFile>,
 ) -> DriverOf<P> {
     let actors = actors.into_iter().map(|(config, actor)| (config.id, actor)).collect();
@@ -606,7 +623,6 @@ fn driver<P: Operate>(
         waits_for_company: |actor, timer| actor.waits_for_company(timer),
     };
     let driver = Driver::of(actors, disks, DriverConfig::default()).releases(releases);
-    let watches = Watches::of(board, trace.is_some());
     match trace {
         Some(file) => driver.observed(watches, file),
         None => driver.observed(watches, io::sink()),

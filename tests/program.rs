@@ -33,6 +33,7 @@ mod lost_member;
 mod manual;
 mod members;
 mod min_copies;
+mod monitoring;
 mod moves;
 mod operate;
 mod outage;

@@ -106,12 +106,9 @@ pub const GROUPS: &[Group] = &[
             "LASTSAVE",
             "SHUTDOWN",
             "DEBUG",
-            "SLOWLOG",
             "LATENCY",
-            "MEMORY",
             "LOLWUT",
             "CONFIG|REWRITE",
-            "CONFIG|RESETSTAT",
             "CLUSTER|ADDSLOTS",
             "CLUSTER|ADDSLOTSRANGE",
             "CLUSTER|BUMPEPOCH",
@@ -143,7 +140,7 @@ pub const GROUPS: &[Group] = &[
 /// The commands that only a node answers, so that scripts cannot call them.
 const OF_THE_NODE: &str = "ACL AUTH CHAINRING CLIENT CLUSTER COMMAND CONFIG DISCARD EXEC HELLO \
     INFO MODULE MULTI PSUBSCRIBE PUBSUB PUNSUBSCRIBE QUIT READONLY READWRITE RESET ROLE SCRIPT \
-    SENTINEL SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE UNSUBSCRIBE UNWATCH WATCH";
+    SENTINEL SLOWLOG SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE UNSUBSCRIBE UNWATCH WATCH";
 
 /// The text of the error reply to a command that is left out. `name` is in any case, and that of a
 /// subcommand is like `acl|log`.

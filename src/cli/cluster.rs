@@ -46,6 +46,9 @@ pub struct ClusterArgs {
     /// Record each node's steps in `trace-N` in the directory, for `chainring replay`.
     #[arg(long)]
     trace: bool,
+    #[cfg(feature = "otlp")]
+    #[command(flatten)]
+    spans: crate::cli::common::otlp::OtlpArgs,
     /// Create the cluster file and the stores, but start no nodes.
     #[arg(long)]
     pub only_init: bool,
@@ -62,6 +65,9 @@ pub fn run(args: &ClusterArgs) -> Result<ExitCode, String> {
         coordinators: args.coordinators.as_ref().and_then(|number| number.parse().ok()),
         resp_port: args.resp_port,
     };
+    let how = How { trace: args.trace, ..How::default() };
+    #[cfg(feature = "otlp")]
+    let how = How { options: args.spans.for_nodes()?, ..how };
     let draft = plan.draft(&args.dir)?;
     let _lock = lock(&args.dir)?;
     let cluster = draft.settle(&args.dir)?;
@@ -73,8 +79,9 @@ pub fn run(args: &ClusterArgs) -> Result<ExitCode, String> {
         return Ok(ExitCode::SUCCESS);
     }
     let nodes = with_stores(&cluster, &args.dir)?;
-    let mut processes = Processes::new(&args.dir, How { trace: args.trace, ..How::default() });
+    let mut processes = Processes::new(&args.dir, how);
     let nodes = start(&mut processes, nodes)?;
+    let page = page(&cluster, nodes[0], &processes);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot wait for signals: {error}"))?;
     runtime.block_on(async {
@@ -89,6 +96,7 @@ pub fn run(args: &ClusterArgs) -> Result<ExitCode, String> {
             let (id, resp) = (node.id, node.resp);
             tell::say(format_args!("  node {id} at {resp}: redis-cli -p {}", resp.port()));
         }
+        page.into_iter().for_each(tell::say);
         tell::say(format_args!("data in {}; Ctrl-C stops the cluster", args.dir.display()));
         let mut look = tokio::time::interval(Duration::from_millis(100));
         loop {
@@ -138,6 +146,16 @@ fn start<'a>(
     }
     failed.iter().for_each(|why| say!("{why}"));
     Ok(serving)
+}
+
+/// Says where a node's live page is, unless its HTTP port is off.
+fn page(cluster: &Cluster, node: &NodeConfig, processes: &Processes) -> Option<String> {
+    let Ok(text) = status::tell::<String>(cluster, node, &["STATUS"]) else {
+        // It may want a password.
+        return Some(format!("live page: see {}", processes.log(node.id).display()));
+    };
+    let said: serde_json::Value = serde_json::from_str(&text).ok()?;
+    Some(format!("live page: http://{}/", said["health"]["http"].as_str()?))
 }
 
 /// The nodes that can start. One whose disk is lost must not begin from nothing, and is no reason

@@ -12,6 +12,8 @@ pub mod log;
 pub mod login;
 pub mod members;
 pub mod newcomer;
+#[cfg(feature = "otlp")]
+pub mod otlp;
 pub mod output;
 pub mod pages;
 pub mod plan;

@@ -74,6 +74,9 @@ pub struct NodeArgs {
     /// cluster. A restart cannot fix these, so a service manager should not retry.
     #[arg(long, value_name = "CODE", value_parser = clap::value_parser!(u8).range(1..))]
     refused_exit_code: Option<u8>,
+    #[cfg(feature = "otlp")]
+    #[command(flatten)]
+    spans: crate::cli::common::otlp::OtlpArgs,
     /// End when the process that started this one does.
     #[arg(long, hide = true)]
     with_parent: bool,
@@ -217,6 +220,9 @@ pub fn run_with(
     let mut options = options(&cluster, node.id)?;
     options.trace.clone_from(&args.trace);
     options.follow = Some(config.clone());
+    let tuning = file::read_tuning(config)?;
+    #[cfg(feature = "otlp")]
+    let tuning = args.spans.tune(tuning)?;
     let failed = |error: NodeError| match args.refused_exit_code {
         Some(code) if refused::are_stores_refused(&error) => {
             tell::complain(format_args!("chainring: node {}: {error}", node.id));
@@ -227,7 +233,7 @@ pub fn run_with(
     let done = runtime.block_on(async {
         let mut signals = Signals::new()?;
         let running = tokio::select! {
-            running = Node::start(&cluster, node, &base, options) => running,
+            running = Node::start_with(&cluster, &tuning, node, &base, options) => running,
             // Nothing of a start has to be finished: a crash may cut it off at any moment.
             signal = signals.end() => {
                 tracing::info!(node = node.id, "{signal}: stopped during startup");

@@ -1,6 +1,8 @@
 //! The settings of a cluster file that a [`Cluster`] does not hold.
 
-use super::{Addresses, Cluster, ConfigError, File, NodeConfig, Protocol, TimeoutsConfig, units};
+use super::{
+    Addresses, Cluster, ConfigError, File, Http, NodeConfig, Protocol, TimeoutsConfig, units,
+};
 use crate::resp::DEADLINE;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -40,6 +42,10 @@ pub struct Tuning {
     hash_tags: Option<bool>,
     /// Of the nodes whose [`NodeConfig`] does not say all.
     addresses: BTreeMap<u32, Addresses>,
+    pub(crate) http: Option<Http>,
+    /// From the command line, not from the file.
+    #[cfg(feature = "otlp")]
+    pub(crate) otlp: Option<super::Otlp>,
 }
 
 impl Tuning {
@@ -48,12 +54,27 @@ impl Tuning {
     /// # Errors
     /// As of [`Cluster::parse`].
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
-        let File { timeouts, hash_tags, node, .. } = File::parse(text)?;
+        let File { timeouts, hash_tags, http, node, .. } = File::parse(text)?;
         let deadline = timeouts.and_then(|table| table.into_inner().deadline);
         let tables = node.into_iter().map(toml::Spanned::into_inner);
         let tables = tables.filter(|table| table.addresses != Addresses::of(table));
         let addresses = tables.map(|table| (table.id, table.addresses)).collect();
-        Ok(Tuning { deadline, hash_tags: hash_tags.map(toml::Spanned::into_inner), addresses })
+        Ok(Tuning {
+            deadline,
+            hash_tags: hash_tags.map(toml::Spanned::into_inner),
+            addresses,
+            http,
+            #[cfg(feature = "otlp")]
+            otlp: None,
+        })
+    }
+
+    /// The settings of another text, and what this tuning has from the command line.
+    pub(crate) fn reparse(&self, text: &str) -> Result<Self, ConfigError> {
+        let parsed = Tuning::parse(text)?;
+        #[cfg(feature = "otlp")]
+        let parsed = Tuning { otlp: self.otlp.clone(), ..parsed };
+        Ok(parsed)
     }
 
     /// A node's addresses as the file has them, host names included.
@@ -80,6 +101,17 @@ impl Tuning {
     pub fn with_hash_tags(mut self, hash_tags: bool) -> Self {
         self.hash_tags = Some(hash_tags);
         self
+    }
+
+    /// The same for a node that sends spans of one operation in `one_in` to the OpenTelemetry
+    /// collector at `url`, as OTLP over HTTP. No cluster file says this.
+    ///
+    /// # Errors
+    /// A sentence, if the URL is not like `http://localhost:4318`.
+    #[cfg(feature = "otlp")]
+    pub fn with_otlp(mut self, url: &str, one_in: std::num::NonZeroU32) -> Result<Self, String> {
+        self.otlp = Some(super::Otlp::parse(url, one_in)?);
+        Ok(self)
     }
 
     /// The same with this deadline, in whole milliseconds from 0.1 s to 10 minutes.

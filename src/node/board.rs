@@ -6,8 +6,14 @@
 
 pub(super) mod hearing;
 mod sizes;
+#[cfg(feature = "otlp")]
+pub(super) mod spans;
+mod views;
+
+pub(crate) use views::SeenView;
 
 use self::sizes::Survey;
+use self::views::Views;
 use crate::config::Cluster;
 use crate::node::protocol::{ActorConfig, Role, Trace, Traffic};
 use crate::node::session::sizes::Sizes;
@@ -30,6 +36,10 @@ pub(crate) trait Observe: Traffic {
     /// What an observer of an actor remembers from one step to the next.
     type Notes: Default + Send + 'static;
 
+    /// How its steps become spans.
+    #[cfg(feature = "otlp")]
+    const SPANS: spans::Rules<Self>;
+
     /// A view as the log says it, which names nodes.
     fn words(view: &Self::View, nodes: &dyn Fn(&[Id]) -> String) -> String;
 
@@ -51,6 +61,7 @@ pub(crate) trait Observe: Traffic {
 pub(crate) struct Board<P: Observe> {
     actors: Vec<Arc<ActorStatus<P>>>,
     sizes: Arc<Sizes>,
+    views: Arc<Views>,
 }
 
 /// What is known of one actor.
@@ -64,12 +75,13 @@ pub(crate) struct ActorStatus<P: Observe> {
     /// Of each chain, the newest view that any actor of this node has logged: one line a node is
     /// enough.
     told: Arc<Mutex<BTreeMap<u32, u64>>>,
+    views: Arc<Views>,
 }
 
 impl<P: Observe> Board<P> {
     /// A board with an empty status for each actor.
     pub fn of(actors: &[(ActorConfig, P::Actor)], roster: &Roster) -> Self {
-        let told = Arc::default();
+        let (told, views) = (Arc::default(), Arc::default());
         let actor = |(config, _): &(ActorConfig, P::Actor)| {
             Arc::new(ActorStatus {
                 config: *config,
@@ -77,14 +89,20 @@ impl<P: Observe> Board<P> {
                 view: Mutex::new(None),
                 roster: Arc::clone(roster),
                 told: Arc::clone(&told),
+                views: Arc::clone(&views),
             })
         };
-        Board { actors: actors.iter().map(actor).collect(), sizes: Arc::default() }
+        Board { actors: actors.iter().map(actor).collect(), sizes: Arc::default(), views }
     }
 
     /// Which keys hold large values.
     pub fn sizes(&self) -> &Arc<Sizes> {
         &self.sizes
+    }
+
+    /// The last views that any of the actors has known.
+    pub fn views(&self) -> &Views {
+        &self.views
     }
 
     /// All actors.
@@ -199,13 +217,14 @@ impl<P: Observe> Watch<P> {
         self.epoch = Some(epoch);
         let before = self.actor.lock().replace(view.clone());
         let ActorConfig { role, chain, .. } = self.actor.config;
+        let words = || P::words(view, &|ids| self.actor.names(ids.iter().copied()));
+        self.actor.views.note(chain, epoch, words);
         let Some(before) = before.filter(|_| role != Role::Gateway) else {
             return;
         };
         if self.actor.is_news(chain, epoch) {
             let what = self.what_changes(&before, view);
-            let view = P::words(view, &|ids| self.actor.names(ids.iter().copied()));
-            tracing::info!(chain, epoch, view, "a new view: {what}");
+            tracing::info!(chain, epoch, view = words(), "a new view: {what}");
         }
     }
 

@@ -245,7 +245,7 @@ impl State {
         known.merge(&saved);
         if known != self.known {
             let text = known.apply(&self.file)?;
-            *tuning = Tuning::parse(&text).map_err(|error| error.to_string())?;
+            *tuning = tuning.reparse(&text).map_err(|error| error.to_string())?;
             *cluster = Cluster::parse(&text).map_err(|error| error.to_string())?;
             (self.known, self.text) = (known, text);
         }

@@ -62,6 +62,11 @@ pub(crate) trait Operate: Observe {
     /// The replicas that this node's actors suspect, or hold to be gone.
     fn gone(node: &Context<Self>) -> BTreeSet<Id>;
 
+    /// Of a ring: the first replica at each of so many evenly spaced positions.
+    fn owners(_node: &Context<Self>, _positions: u64) -> Vec<Id> {
+        Vec::new()
+    }
+
     /// What an operator wants of the node, beyond its status.
     ///
     /// # Errors

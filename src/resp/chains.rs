@@ -56,6 +56,8 @@ pub(crate) trait Backend: Send + Sync {
     fn members(&self) -> usize;
     /// How far the node's replica has committed, if it is a member of this chain with a lease.
     fn follows(&self, chain: usize) -> Option<u64>;
+    /// How many keys have expired in the chain of the node's replica since the node started.
+    fn expired(&self) -> u64;
     /// Puts a run into the next batch. Its `tell` is used or dropped by the deadline.
     fn submit(&self, chain: usize, run: Run);
 
@@ -194,6 +196,11 @@ impl Chains {
             return Ok(answers);
         }
         self.send(chain, Manner::default(), &mut once(item), Vec::new()).await
+    }
+
+    /// Has a chain commit an entry that writes nothing, and says whether it did.
+    pub(crate) async fn commit_nothing(&self, chain: usize) -> bool {
+        self.ask(chain, None, &encoded(|run| run.literal(b"+OK\r\n"))).await.is_ok()
     }
 
     /// Deletes a slice of the keys that are due, and of what deleted collections have left. Returns

@@ -39,6 +39,7 @@ mod script;
 mod select;
 mod sentinel;
 mod set;
+mod slowlog;
 mod strlen;
 mod subscribe;
 pub(super) mod transaction;
@@ -110,6 +111,7 @@ pub(super) const COMMANDS: &[&Command] = &[
     &command::COMMAND,
     &config::CONFIG,
     &module::MODULE,
+    &slowlog::SLOWLOG,
 ];
 
 /// Those that a node has beside them where there are chains.
@@ -180,7 +182,7 @@ pub(super) fn are_open(words: &Words<'_>) -> bool {
 }
 
 /// The row by which the node carries a command out.
-fn find(name: &[u8], has_chains: bool) -> Option<&'static Command> {
+pub(super) fn find(name: &[u8], has_chains: bool) -> Option<&'static Command> {
     let more = if has_chains { WITH_CHAINS } else { &[] };
     more.iter().chain(COMMANDS).copied().find(|command| command.is_called(name))
 }

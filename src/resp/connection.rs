@@ -32,6 +32,7 @@ mod queues;
 mod running;
 mod runs;
 mod switch;
+mod timing;
 
 use self::blocking::Blocking;
 use self::intake::Intake;
@@ -40,6 +41,7 @@ use self::queues::{Size, Waiting};
 use self::running::Running;
 use self::runs::Runs;
 use self::switch::Switch;
+use self::timing::{Timing, id_of_row, id_of_spec};
 use super::budget::{BULK, Grant, ReadWindow};
 use super::chains::{Failure, Ran};
 use super::client::{Client, Seat};
@@ -49,6 +51,7 @@ use super::group::{Group, Verdict};
 use super::job::Answer;
 use super::settings::Settings;
 use super::shared::Shared;
+use super::stats::CommandId;
 use super::tally::Tally;
 use super::users::Rights;
 use super::wire::{Bounds, Protocol, Reader, Reply, WireError, Words};
@@ -170,6 +173,7 @@ pub(super) struct Connection<S> {
     window: ReadWindow,
     intake: Intake,
     pipeline: Pipeline,
+    timing: Timing,
     turn: Turn,
     /// About how many bytes the pieces hold that wait or run.
     pending: usize,
@@ -225,6 +229,7 @@ impl<S: Service> Connection<S> {
             window: ReadWindow::new(),
             intake: Intake::default(),
             pipeline: Pipeline::new(),
+            timing: Timing::default(),
             turn: Turn::None,
             pending: 0,
             held: 0,
@@ -354,6 +359,7 @@ impl<S: Service> Connection<S> {
     pub(super) fn weight(&self) -> usize {
         let bytes = self.reader.capacity() + self.out.capacity() + self.pending + self.held;
         let bytes = bytes + self.runs.bytes + self.settings.weight() + self.mail();
+        let bytes = bytes + self.timing.weight();
         // Small changes are not worth counting.
         bytes / 4096 * 4096
     }
@@ -400,7 +406,10 @@ impl<S: Service> Connection<S> {
                 }
                 self.room = room;
             }
-            Finished::Woken => self.wake(),
+            Finished::Woken => {
+                self.timing.wake();
+                self.wake();
+            }
             Finished::Mail => self.awaits_mail = false,
             Finished::Switched(switches, gone) => self.tell_switches(&switches, gone),
             Finished::Turn(permit) => self.take_turn(permit),
@@ -577,6 +586,9 @@ impl<S: Service> Connection<S> {
                 SlotState::Ready(reply) => {
                     self.pipeline.has_written |= has_written;
                     self.held -= reply.weight();
+                    if let Reply::Error(error) = reply {
+                        self.timing.fail(self.first, error, &self.shared.stats);
+                    }
                     if !*silent {
                         reply.encode(*protocol, &mut self.out);
                     }
@@ -597,6 +609,7 @@ impl<S: Service> Connection<S> {
             }
             any = true;
         }
+        self.timing.finish(self.first, &self.shared.stats, &self.seat);
         self.emit_mail(most) || any
     }
 
@@ -636,7 +649,12 @@ impl<S: Service> Connection<S> {
             service: &self.service,
             shared: &self.shared,
         };
-        let done = for_chains(&mut call, self.began).unwrap_or_else(|| run(&mut call, self.began));
+        let (began, mut id) = (self.began, None);
+        let done = for_chains(&mut call, began, &mut id);
+        let done = done.unwrap_or_else(|| run(&mut call, began, &mut id));
+        if let Some(id) = id {
+            self.timing.begin(self.first + self.slots.len() as u64, id, began, words);
+        }
         let writes = call.command.flags.needs.has(Rights::WRITE);
         match done {
             Ok(Does::Reply(reply)) | Err(reply) => self.push(reply),
@@ -655,7 +673,8 @@ impl<S: Service> Connection<S> {
 }
 
 /// What is to come of a command that is queued in a transaction, or that a chain executes whole.
-fn for_chains(call: &mut Call<'_>, now: Instant) -> Option<Done> {
+/// Sets `id` if the command counts in the statistics.
+fn for_chains(call: &mut Call<'_>, now: Instant, id: &mut Option<CommandId>) -> Option<Done> {
     /// Most commands have no more words, and need no list on the heap.
     const FEW: usize = 8;
     let chains = call.shared.chains.as_ref()?;
@@ -664,6 +683,7 @@ fn for_chains(call: &mut Call<'_>, now: Instant) -> Option<Done> {
     }
     let spec = executed::find(&call.words[0], chains)?;
     call.client.asks(spec.name(), None, now);
+    *id = id_of_spec(&call.shared.stats, spec, call.words);
     if call.words.len() > FEW {
         return executed::route(
             call,
@@ -677,8 +697,14 @@ fn for_chains(call: &mut Call<'_>, now: Instant) -> Option<Done> {
 }
 
 /// What is to come of a command by its row in the node's own table.
-fn run(call: &mut Call<'_>, now: Instant) -> Done {
-    let Resolved { command, found } = commands::resolve(call.words, call.shared.chains.is_some())?;
+fn run(call: &mut Call<'_>, now: Instant, id: &mut Option<CommandId>) -> Done {
+    let (stats, has_chains) = (&call.shared.stats, call.shared.chains.is_some());
+    let resolved = commands::resolve(call.words, has_chains);
+    let Resolved { command, found } = resolved.inspect_err(|_| {
+        let command = commands::find(&call.words[0], has_chains);
+        *id = command.and_then(|command| id_of_row(stats, command, command));
+    })?;
+    *id = id_of_row(stats, command, found);
     let is_sub = !std::ptr::eq(command, found);
     call.client.asks(command.name, is_sub.then_some(found.name), now);
     call.command = command;

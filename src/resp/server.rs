@@ -2,6 +2,7 @@
 
 use super::Service;
 use super::connection::Connection;
+use super::monitor::Monitor;
 use super::shared::{Shared, Terms};
 use super::socket::{LINGER, converse};
 use super::tls::Veil;
@@ -71,6 +72,11 @@ impl<S: Service> Server<S> {
         Server { elsewhere: runtimes, ..self }
     }
 
+    /// Reads its figures, also while it serves.
+    pub(crate) fn monitor(&self) -> Monitor {
+        Monitor(Arc::clone(&self.shared))
+    }
+
     /// Where it listens; tells the port if 0 was asked for.
     ///
     /// # Errors
@@ -128,6 +134,7 @@ impl<S: Service> Server<S> {
                 }
             }
         }
+        shared.is_stopping.store(true, Ordering::Relaxed);
         drop(listener);
         drop(stop);
         let all = async { while connections.join_next().await.is_some() {} };

@@ -7,9 +7,10 @@ use super::cursor::Cursors;
 use super::guard::Guard;
 use super::job::Patience;
 use super::memo::Memo;
+use super::stats::Stats;
 use super::tls::Tls;
 use super::wire::Bounds;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
@@ -101,6 +102,9 @@ pub(super) struct Shared {
     pub(super) clients: Arc<Clients>,
     /// What `INFO` remembers.
     pub(super) memo: Memo,
+    pub(super) stats: Stats,
+    /// Whether the server has been told to shut down.
+    pub(super) is_stopping: AtomicBool,
     /// What all connections hold.
     pub(super) budget: Arc<Budget>,
     pub(super) places: Arc<Semaphore>,
@@ -162,6 +166,8 @@ impl Shared {
             guard,
             tls,
             memo: Memo::default(),
+            stats: Stats::default(),
+            is_stopping: AtomicBool::new(false),
             budget: Arc::new(Budget::new(limits.memory_bytes, limits.reply_bytes)),
             places: Arc::new(Semaphore::new(limits.connections)),
             cursors: Mutex::new(Cursors::new(limits.cursors)),

@@ -2,6 +2,7 @@
 //! `CHAINRING STATUS`.
 
 use serde::{Deserialize, Serialize};
+use std::net::SocketAddr;
 
 /// What a node reports beside the state of its actors.
 ///
@@ -25,4 +26,6 @@ pub struct NodeHealth {
     pub supported_feature_level: Option<u32>,
     /// The fingerprint of the users that it lets in; empty if its cluster file has none.
     pub users: Option<String>,
+    /// Where it serves its live page, metrics and health probes, unless that port is off.
+    pub http: Option<SocketAddr>,
 }

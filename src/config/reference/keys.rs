@@ -78,6 +78,11 @@ fn top(cluster: &Cluster) -> Table {
                 "Encrypts and authenticates traffic between nodes with `cluster.key`. `false` is \
                  allowed only if all nodes are on loopback addresses.",
             ),
+        key("http", "string", "`\"127.0.0.1\"`").tried_with("'off'").means(
+            "Where a node serves [its page, metrics and probes](operating/monitoring.md): an IP \
+             address, with or without a port, or `\"off\"`. The default port is 9379 plus the \
+             node's id, or a free one if that is taken.",
+        ),
     ];
     Table { header: "", about, keys }
 }

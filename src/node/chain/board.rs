@@ -1,6 +1,9 @@
 //! What is seen of the actors of a chain.
 
+mod expired;
 mod lookout;
+#[cfg(feature = "otlp")]
+mod spans;
 
 pub(crate) use lookout::Snapshot;
 
@@ -30,6 +33,8 @@ pub(crate) struct Status {
     pub received: u64,
     /// Of a replica: how many keys it holds.
     pub keys: u64,
+    /// Of a replica: how many keys have expired in its chain since its start.
+    pub expired: u64,
     /// Of a replica: from which index on it retains what it has committed.
     pub retained: u64,
     /// Of a replica: how many bytes that is.
@@ -73,6 +78,8 @@ pub(crate) struct Notes {
     learning: Option<Learning>,
     /// Of a replica that learns: up to which index it had everything when it went on where it was.
     from: Option<u64>,
+    /// Of a replica: its chain's count of expired keys.
+    expired: expired::Count,
     /// Of a coordinator: the members that it has heard.
     hearing: Hearing,
     /// Of a coordinator: the replicas that it hears, and that have to wait because another one does
@@ -174,6 +181,9 @@ impl Observe for ChainProtocol {
     type Status = Status;
     type Notes = Notes;
 
+    #[cfg(feature = "otlp")]
+    const SPANS: crate::node::board::spans::Rules<Self> = spans::RULES;
+
     fn words(view: &View, nodes: &dyn Fn(&[Id]) -> String) -> String {
         let learner = view.learner().map(|learner| format!(", learner {}", nodes(&[learner])));
         let word = |copies| match copies {
@@ -194,7 +204,9 @@ impl Observe for ChainProtocol {
             ChainState::Replica(replica) => {
                 let has_diverged = replica.has_diverged();
                 let learning = learning(replica.transfer.as_ref()).filter(|_| !has_diverged);
+                let expired = notes.expired.look(replica, learning.is_none() && !has_diverged);
                 actor.update(|status| {
+                    status.expired += expired;
                     status.committed = replica.committed;
                     status.received = replica.last();
                     status.keys = replica.keys;

@@ -14,6 +14,7 @@ use chainring_runtime::journal::Room;
 use chainring_runtime::transport::Transport;
 use stateright::actor::Id;
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
@@ -42,6 +43,8 @@ pub(crate) struct Context<P: Operate> {
     pub cut_off: Mutex<Option<BTreeSet<u32>>>,
     /// See [`Context::now`].
     pub clocks: Clocks,
+    /// Its HTTP port, unless that is off.
+    pub http: Option<SocketAddr>,
 }
 
 impl<P: Operate> Context<P> {
@@ -55,6 +58,7 @@ impl<P: Operate> Context<P> {
             line("ready", yes_or_no(self.minority().is_none()).to_string()),
             line("operations_under_way", under_way.to_string()),
             line("log_lines_lost", tell::lost().to_string()),
+            line("http_address", self.http.map(|it| it.to_string()).unwrap_or_default()),
         ];
         chainring.extend(P::info(self));
         let (links, differences) = (self.links(), self.differences());

@@ -13,6 +13,7 @@ impl<P: Operate> Context<P> {
         let mut health = NodeHealth {
             wire_version: Some(WIRE_VERSION.into()),
             store_version: Some(FORMAT),
+            http: self.http,
             ..NodeHealth::default()
         };
         self.access.report(&mut health);

@@ -3,6 +3,8 @@
 mod log;
 mod repairs;
 mod rewrites;
+#[cfg(feature = "otlp")]
+mod spans;
 mod tombstones;
 
 pub(crate) use repairs::Repairs;
@@ -82,6 +84,9 @@ impl Notes {
 impl Observe for RingProtocol {
     type Status = Status;
     type Notes = Notes;
+
+    #[cfg(feature = "otlp")]
+    const SPANS: crate::node::board::spans::Rules<Self> = spans::RULES;
 
     fn words(view: &View, nodes: &dyn Fn(&[Id]) -> String) -> String {
         let named = |ids: BTreeSet<Id>| nodes(&ids.into_iter().collect::<Vec<_>>());

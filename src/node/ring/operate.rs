@@ -31,6 +31,12 @@ impl Operate for RingProtocol {
         members.flat_map(|member| member.status().gone).collect()
     }
 
+    fn owners(node: &Context<Self>, positions: u64) -> Vec<Id> {
+        let Some(view) = node.gateway(0).and_then(ActorStatus::view) else { return Vec::new() };
+        let owner = |at: u64| view.old.replicas(at * (u64::MAX / positions)).first().copied();
+        (0..positions).filter_map(owner).collect()
+    }
+
     fn order(node: &Context<Self>, order: Order) -> Result<(), String> {
         let door = node.doors.first().ok_or("the node has no gateway")?; // every node has one
         let view = node.gateway(0).and_then(ActorStatus::view);

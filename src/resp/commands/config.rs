@@ -1,16 +1,18 @@
 //! `CONFIG`: the settings of this connection, and a few more to read.
 
 use crate::resp::chains::{Chains, MemoryLimit, encoded};
-use crate::resp::command::{Call, Command, Does, Done, HELP, LOCAL};
+use crate::resp::command::{ADMIN, Call, Command, Does, Done, HELP, LOCAL};
 use crate::resp::item::{Item, content};
 use crate::resp::shared::Shared;
+use crate::resp::stats::SlowLog;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
 use crate::resp::wire::Reply;
-use crate::resp::words::{SYNTAX, few, pattern, printable};
+use crate::resp::words::{SYNTAX, few, number, pattern, printable};
 use chainring_commands::glob::Pattern;
 use chainring_commands::{Answer, Answers};
 use chainring_model::chain::Reads;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 pub(super) const CONFIG: Command = Command {
@@ -22,10 +24,11 @@ pub(super) const CONFIG: Command = Command {
     summary: "Settings.",
     differs: Some((
         "CONFIG",
-        "only `read-policy`, `notify-keyspace-events`, `maxmemory`, and a few read-only settings; \
-         data is on disk, so `maxmemory` does not bound it and nothing is evicted",
+        "only `read-policy`, `notify-keyspace-events`, `maxmemory`, the slow log's settings, and a \
+         few read-only ones; data is on disk, so `maxmemory` does not bound it and nothing is \
+         evicted",
     )),
-    subcommands: &[GET, SET, HELP],
+    subcommands: &[GET, SET, RESETSTAT, HELP],
     run: HELP.run,
     ..Command::NEW
 };
@@ -49,8 +52,8 @@ const SET: Command = Command {
     group: "server",
     since: "2.0.0",
     summary: "Changes read-policy (tail, any, eventual) for this connection. An `admin` can \
-        change notify-keyspace-events for a cluster of one chain, and maxmemory for a node of a \
-        chain until it restarts.",
+        change notify-keyspace-events for a cluster of one chain; and for a node until it \
+        restarts, slowlog-log-slower-than, slowlog-max-len, and on a chain maxmemory.",
     arguments: &[Argument::new(
         "data",
         Kind::Block(&[Argument::new("parameter", Kind::Text), Argument::new("value", Kind::Text)]),
@@ -60,8 +63,24 @@ const SET: Command = Command {
     ..Command::NEW
 };
 
+const RESETSTAT: Command = Command {
+    name: "RESETSTAT",
+    arity: 2,
+    flags: ADMIN,
+    group: "server",
+    since: "2.0.0",
+    summary: "Sets the counters in the Redis sections of this node's INFO to 0. Its Prometheus \
+        metrics go on counting.",
+    run: |call| {
+        super::info::reset(call.shared);
+        Ok(Does::Reply(Reply::OK))
+    },
+    ..Command::NEW
+};
+
 /// The settings that `CONFIG` knows. One that a connection chooses for itself is a field of
-/// [`Settings`](crate::resp::settings::Settings); the others cannot be changed.
+/// [`Settings`](crate::resp::settings::Settings). Those of the slow log are the node's, and the
+/// others cannot be changed.
 #[derive(Clone, Copy, Debug)]
 enum Parameter {
     /// Redis' append-only file. Every acknowledged write is on disk here, so it is on.
@@ -80,6 +99,10 @@ enum Parameter {
     ReadPolicy,
     /// Redis' snapshots, which there are none of.
     Save,
+    /// From how many microseconds on a command is slow.
+    SlowerThan,
+    /// How many slow commands are kept.
+    SlowLogLength,
     /// Idle connections stay.
     Timeout,
 }
@@ -89,7 +112,7 @@ const POLICIES: [(&str, Reads); 3] =
     [("tail", Reads::Tail), ("any", Reads::Any), ("eventual", Reads::Eventual)];
 
 impl Parameter {
-    const ALL: [Parameter; 9] = [
+    const ALL: [Parameter; 11] = [
         Parameter::AppendOnly,
         Parameter::Databases,
         Parameter::MaxClients,
@@ -98,6 +121,8 @@ impl Parameter {
         Parameter::MaxBulk,
         Parameter::ReadPolicy,
         Parameter::Save,
+        Parameter::SlowerThan,
+        Parameter::SlowLogLength,
         Parameter::Timeout,
     ];
 
@@ -111,6 +136,8 @@ impl Parameter {
             Parameter::MaxBulk => "proto-max-bulk-len",
             Parameter::ReadPolicy => "read-policy",
             Parameter::Save => "save",
+            Parameter::SlowerThan => "slowlog-log-slower-than",
+            Parameter::SlowLogLength => "slowlog-max-len",
             Parameter::Timeout => "timeout",
         }
     }
@@ -132,6 +159,8 @@ impl Parameter {
             Parameter::MaxMemoryPolicy => "noeviction".to_string(),
             Parameter::Timeout => "0".to_string(),
             Parameter::Save => String::new(),
+            Parameter::SlowerThan => shared.stats.slow_log.slower_than.load(Relaxed).to_string(),
+            Parameter::SlowLogLength => shared.stats.slow_log.max_len().to_string(),
         }
     }
 }
@@ -194,6 +223,7 @@ fn set(call: &mut Call<'_>) -> Done {
     }
     let (mut reads, mut is_set) = (call.settings.reads, false);
     let mut memory = None;
+    let (mut slower_than, mut length) = (None, None);
     for [name, value] in settings {
         let is = |known: &str| known.as_bytes().eq_ignore_ascii_case(name);
         let Some(parameter) = Parameter::ALL.iter().find(|known| is(known.name())) else {
@@ -219,12 +249,31 @@ fn set(call: &mut Call<'_>) -> Done {
                     Err(why) => why,
                 }
             }
+            Parameter::SlowerThan => match number(value).filter(|micros| *micros >= -1) {
+                Some(micros) if slower_than.replace(micros).is_none() => continue,
+                Some(_) => "duplicate parameter",
+                None => "argument must be a number of microseconds, or -1",
+            },
+            Parameter::SlowLogLength => match number(value).map(usize::try_from) {
+                Some(Ok(most @ 0..=SlowLog::LONGEST)) if length.is_none() => {
+                    length = Some(most);
+                    continue;
+                }
+                Some(Ok(0..=SlowLog::LONGEST)) => "duplicate parameter",
+                _ => "argument must be between 0 and 10000 inclusive",
+            },
             _ => "can't set immutable config",
         };
         let name = parameter.name();
         let text = format!("ERR CONFIG SET failed (possibly related to argument '{name}') - {why}");
         return Err(Reply::Error(text.into()));
     }
+    if slower_than.is_some() || length.is_some() {
+        call.needs(Rights::ADMIN)?;
+    }
+    let slow_log = &call.shared.stats.slow_log;
+    slower_than.inspect(|micros| slow_log.slower_than.store(*micros, Relaxed));
+    length.inspect(|most| slow_log.set_max_len(*most));
     if let Some(bytes) = memory {
         call.chains()?.memory().set(bytes);
     }

@@ -10,9 +10,12 @@
 //! older than a second, and older than twenty times the time that it took. A count that has begun
 //! goes on if its client leaves.
 
+mod counters;
+
+pub(super) use counters::reset;
+
 use crate::resp::chains::Chains;
 use crate::resp::command::{Call, Command, Does, Done, LOCAL};
-use crate::resp::guard::Denied;
 use crate::resp::memo::Count;
 use crate::resp::service::DynService;
 use crate::resp::shared::Shared;
@@ -31,13 +34,13 @@ pub(super) const INFO: Command = Command {
     flags: LOCAL,
     group: "server",
     summary: "Returns statistics of this node in sections: those of Redis (Server, Clients, \
-        Memory, Persistence, Stats, Replication, CPU, Cluster, Keyspace), Chainring and \
-        Transport. `all`, `everything` and `default` select all sections. Keyspace has a recent \
-        count of the keys in the whole cluster.",
+        Memory, Persistence, Stats, Replication, CPU, Errorstats, Cluster, Keyspace), Chainring \
+        and Transport. `all` and `everything` add Commandstats and Latencystats. Keyspace has a \
+        recent count of the keys in the whole cluster.",
     differs: Some((
         "INFO",
-        "`role:master` on every node; fields that are not measured are omitted, but `expired_keys` \
-         is always 0",
+        "`role:master` on every node; fields that are not measured are omitted; latencies include \
+         replication; steps of transactions and scripts are not counted as commands",
     )),
     arguments: &[Argument::new("section", Kind::Text).optional().many()],
     run: info,
@@ -59,12 +62,15 @@ const TIMES: u32 = 20;
 /// Which sections are wanted.
 #[derive(Clone, Debug)]
 struct Wanted {
-    /// In lower case; empty for all.
+    /// In lower case.
     names: Vec<String>,
 }
 
 /// How much of a name is looked at.
 const LONGEST: usize = 64;
+
+/// The sections that `INFO` without arguments leaves out, as in Redis.
+const NOT_BY_DEFAULT: [&str; 2] = ["Commandstats", "Latencystats"];
 
 /// How many sections may be named.
 const MOST: usize = 100;
@@ -93,12 +99,15 @@ impl Wanted {
         let kept = words.iter().map(|word| &word[..word.len().min(LONGEST)]);
         let names: Vec<_> =
             kept.map(|word| String::from_utf8_lossy(word).to_ascii_lowercase()).collect();
-        let is_all = |name: &String| ["all", "everything", "default"].contains(&&name[..]);
-        Wanted { names: if names.iter().any(is_all) { Vec::new() } else { names } }
+        Wanted { names }
     }
 
     fn has(&self, section: &str) -> bool {
-        self.names.is_empty() || self.names.iter().any(|name| name.eq_ignore_ascii_case(section))
+        let is_named =
+            |wanted: &str| self.names.iter().any(|name| name.eq_ignore_ascii_case(wanted));
+        let has_default = self.names.is_empty() || is_named("default");
+        [section, "all", "everything"].into_iter().any(is_named)
+            || has_default && !NOT_BY_DEFAULT.contains(&section)
     }
 }
 
@@ -160,7 +169,7 @@ fn reply(
     keys: &Lines,
 ) -> Reply {
     // Only what is wanted is found out: some of it is in files of the kernel.
-    let sections: [(&str, &dyn Fn() -> Lines); 11] = [
+    let sections: [(&str, &dyn Fn() -> Lines); 13] = [
         ("Server", &|| server(shared, local)),
         ("Clients", &|| clients(shared)),
         ("Memory", &|| [memory(), memory_settings(shared)].concat()),
@@ -169,7 +178,9 @@ fn reply(
         ("Replication", &|| replication(shared, service.is_cut_off())),
         ("CPU", &cpu),
         ("Modules", &Vec::new),
-        ("Errorstats", &Vec::new),
+        ("Commandstats", &|| counters::commands(shared)),
+        ("Errorstats", &|| counters::errors(shared)),
+        ("Latencystats", &|| counters::latencies(shared)),
         ("Cluster", &|| lines(&[("cluster_enabled", "0")])),
         ("Keyspace", &|| keys.clone()),
     ];
@@ -188,6 +199,16 @@ fn reply(
         }
     }
     Reply::Verbatim(text)
+}
+
+/// The fields that metrics and the live page are made of. Counters are totals since the start.
+pub(in crate::resp) fn figures(shared: &Shared) -> Lines {
+    let process = vec![
+        line("chainring_version", env!("CARGO_PKG_VERSION")),
+        line("uptime_in_seconds", shared.started.elapsed().as_secs()),
+    ];
+    let totals = counters::totals(shared).map(|(name, total)| line(name, total));
+    [process, clients(shared), memory(), cpu(), totals.into()].concat()
 }
 
 fn lines(of: &[(&str, &str)]) -> Lines {
@@ -299,25 +320,9 @@ fn persistence() -> Lines {
 }
 
 fn stats(shared: &Shared) -> Lines {
-    let load = |counter: &std::sync::atomic::AtomicU64| counter.load(Ordering::Relaxed);
-    let commands = load(&shared.commands);
-    let mut all = vec![
-        line("total_connections_received", load(&shared.connections)),
-        line("total_commands_processed", commands),
-        line("instantaneous_ops_per_sec", shared.memo.commands_a_second(commands)),
-        line("total_net_input_bytes", load(&shared.bytes_in)),
-        line("total_net_output_bytes", load(&shared.bytes_out)),
-        line("rejected_connections", load(&shared.rejected)),
-        line("evicted_clients", shared.budget.closed()),
-    ];
-    let Denied { passwords, commands, keys } = shared.guard.denied();
-    all.extend([
-        line("acl_access_denied_auth", load(passwords)),
-        line("acl_access_denied_cmd", load(commands)),
-        line("acl_access_denied_key", load(keys)),
-    ]);
-    // No key is evicted, and those that expire are not counted.
-    all.extend(["expired_keys", "evicted_keys"].map(|name| line(name, 0)));
+    let mut all = counters::stats(shared);
+    let commands = shared.commands.load(Ordering::Relaxed);
+    all.push(line("instantaneous_ops_per_sec", shared.memo.commands_a_second(commands)));
     let [_, channels, patterns] = subscribers(shared);
     all.extend([line("pubsub_channels", channels), line("pubsub_patterns", patterns)]);
     all
@@ -391,6 +396,7 @@ mod tests {
         let two = wanted(&["cpu", "Replication"]);
         assert!(two.has("CPU") && two.has("Replication") && !two.has("Server"));
         assert!(!two.has("keyspace"));
+        assert!(!wanted(&["default"]).has("Commandstats") && wanted(&["all"]).has("Commandstats"));
     }
 
     #[test]

@@ -109,6 +109,10 @@ impl Backend for Node {
         (has_lease && view.chain.contains(&replica.config.id)).then_some(status.committed)
     }
 
+    fn expired(&self) -> u64 {
+        self.context.board.with_role(Role::Replica).map(|replica| replica.status().expired).sum()
+    }
+
     fn freeze(&self) -> BoxFuture<'_, Option<Frozen>> {
         Box::pin(async {
             let lookout = self.context.board.with_role(Role::Replica).next()?.status().lookout;

@@ -125,7 +125,7 @@ pub(super) fn is_on_for_nodes() -> bool {
 }
 
 /// What an operation is called.
-fn word(op: &Op) -> &'static str {
+pub(super) fn word(op: &Op) -> &'static str {
     match op {
         Op::Get => "read",
         Op::Put(_) => "write",

@@ -1,0 +1,154 @@
+//! Turns the steps of sampled operations into OpenTelemetry spans.
+//!
+//! No message carries a trace context. Each names its operation, and every node derives from that
+//! name whether it is sampled, its trace id, and the id of the gateway's span, which is the parent
+//! of the replicas' spans. So the actors know nothing of it. No span has a key or a value in it.
+
+mod export;
+
+use super::{Observe, Watches};
+use crate::config::Tuning;
+use chainring_model::kv::{OpId, Outcome, Refusal};
+use chainring_runtime::clock::{BootClock, Clock};
+use chainring_runtime::driver::{Observer, Step};
+use export::Exporter;
+use std::time::{Duration, SystemTime};
+use xxhash_rust::xxh3::xxh3_128_with_seed;
+
+/// How many spans may be open. Beyond that the oldest is dropped: it may never end.
+const OPEN: usize = 1024;
+
+/// How a protocol's steps become spans.
+pub(crate) struct Rules<P: Observe> {
+    /// The operation that a message is about, if a span may begin or end with it.
+    pub operation: fn(&P::Msg) -> Option<OpId>,
+    /// Begins and ends spans.
+    pub look: fn(&mut Spans, &Step<'_, P::Actor>),
+}
+
+/// A span that has begun.
+pub(crate) struct Span {
+    operation: OpId,
+    name: String,
+    /// Whether it is the gateway's.
+    is_root: bool,
+    /// The index of the log entry that it waits for.
+    index: Option<u64>,
+    start: SystemTime,
+    error: Option<&'static str>,
+}
+
+/// The open spans of a node.
+pub(crate) struct Spans {
+    cluster: u64,
+    one_in: u32,
+    open: Vec<Span>,
+    exporter: Exporter,
+    /// The driver's reading of the clock before the step that is looked at.
+    now: Duration,
+}
+
+/// An observer, and beside it the spans if they are wanted.
+pub(crate) struct WithSpans<P: Observe> {
+    observer: Watches<P>,
+    spans: Option<Spans>,
+}
+
+impl<P: Observe> WithSpans<P> {
+    /// Adds the spans of a node, if its tuning names a collector.
+    pub fn new(observer: Watches<P>, tuning: &Tuning, cluster: u64, node: u32) -> Self {
+        let spans = tuning.otlp.as_ref().map(|otlp| {
+            let (one_in, exporter) = (otlp.one_in.get(), Exporter::start(otlp.clone(), node));
+            Spans { cluster, one_in, open: Vec::new(), exporter, now: Duration::ZERO }
+        });
+        WithSpans { observer, spans }
+    }
+}
+
+impl<P: Observe> Observer<P::Actor> for WithSpans<P> {
+    fn wants(&self, msg: &P::Msg) -> bool {
+        let is_sampled =
+            |spans: &Spans| (P::SPANS.operation)(msg).is_some_and(|id| spans.samples(id));
+        self.observer.wants(msg) || self.spans.as_ref().is_some_and(is_sampled)
+    }
+
+    fn step(&mut self, step: Step<'_, P::Actor>, trace: &mut Vec<u8>) {
+        if let Some(spans) = &mut self.spans {
+            spans.now = step.now;
+            (P::SPANS.look)(spans, &step);
+        }
+        self.observer.step(step, trace);
+    }
+}
+
+impl Spans {
+    /// Whether an operation is traced. All nodes with the same rate agree on that.
+    pub fn samples(&self, operation: OpId) -> bool {
+        ((self.trace_id(operation) >> 64) as u64).is_multiple_of(self.one_in.into())
+    }
+
+    /// The gateway has taken an operation from a client.
+    pub fn invoke(&mut self, operation: OpId, name: &str) {
+        self.begin(Span { is_root: true, ..self.span(operation, name) });
+    }
+
+    /// The gateway has given an operation's outcome to its client.
+    pub fn give_back(&mut self, operation: OpId, outcome: &Outcome) {
+        let is_its = |span: &Span| span.is_root && span.operation == operation;
+        let Some(place) = self.open.iter().position(is_its) else { return };
+        let error = match outcome {
+            Outcome::Unknown => Some("the outcome was not known before the deadline"),
+            Outcome::Refused(Refusal::Unavailable) => Some("no replica answered in time"),
+            _ => None,
+        };
+        let span = self.open.remove(place);
+        self.end(Span { error, ..span });
+    }
+
+    /// The replica has done something for an operation in this step.
+    pub fn step(&mut self, operation: OpId, name: &str) {
+        self.end(self.span(operation, name));
+    }
+
+    /// The replica has logged an operation at `index`. Each name is a span that ends when it is
+    /// [reached](Self::reach). An entry that arrives again begins no further span.
+    pub fn wait(&mut self, operation: OpId, index: u64, names: &[&str]) {
+        if !self.open.iter().any(|span| span.operation == operation && span.index == Some(index)) {
+            for name in names {
+                self.begin(Span { index: Some(index), ..self.span(operation, name) });
+            }
+        }
+    }
+
+    /// Ends the spans that wait for an index up to this one: all, or those of one name.
+    pub fn reach(&mut self, index: u64, name: Option<&str>) {
+        let is_due = |span: &mut Span| {
+            span.index.is_some_and(|its| its <= index) && name.is_none_or(|name| name == span.name)
+        };
+        for span in self.open.extract_if(.., is_due).collect::<Vec<_>>() {
+            self.end(span);
+        }
+    }
+
+    /// A span that began with this step. An observer is called when the handler has run.
+    fn span(&self, operation: OpId, name: &str) -> Span {
+        let start = SystemTime::now() - BootClock.now().saturating_sub(self.now);
+        Span { operation, name: name.to_string(), is_root: false, index: None, start, error: None }
+    }
+
+    fn begin(&mut self, span: Span) {
+        if self.open.len() >= OPEN {
+            self.open.remove(0);
+        }
+        self.open.push(span);
+    }
+
+    fn end(&self, span: Span) {
+        self.exporter.send(self.trace_id(span.operation), span);
+    }
+
+    fn trace_id(&self, OpId { gateway, incarnation, lane, seq }: OpId) -> u128 {
+        let numbers = [usize::from(gateway) as u64, incarnation.into(), lane.into(), seq];
+        xxh3_128_with_seed(numbers.map(u64::to_le_bytes).as_flattened(), self.cluster)
+    }
+}

@@ -1,0 +1,59 @@
+//! The last views that a node's actors have known, for the live page.
+
+use serde::Serialize;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+/// How many views are kept.
+const KEPT: usize = 50;
+
+/// A view, and when this node learned of it.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct SeenView {
+    pub chain: u32,
+    pub epoch: u64,
+    /// Milliseconds since 1970.
+    pub at_ms: u64,
+    pub words: String,
+}
+
+/// The last views of all chains, the newest first.
+#[derive(Default)]
+pub(crate) struct Views(Mutex<Seen>);
+
+#[derive(Default)]
+struct Seen {
+    views: VecDeque<SeenView>,
+    /// The newest epoch of each chain.
+    epochs: BTreeMap<u32, u64>,
+}
+
+impl Views {
+    /// Keeps a view, unless another actor has known this one or a newer one.
+    pub(super) fn note(&self, chain: u32, epoch: u64, words: impl FnOnce() -> String) {
+        let mut seen = self.lock();
+        if seen.epochs.get(&chain).is_some_and(|newest| *newest >= epoch) {
+            return;
+        }
+        seen.epochs.insert(chain, epoch);
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        seen.views.push_front(SeenView {
+            chain,
+            epoch,
+            at_ms: now.as_millis() as u64,
+            words: words(),
+        });
+        seen.views.truncate(KEPT);
+    }
+
+    /// All that are kept, the newest first.
+    pub fn all(&self) -> Vec<SeenView> {
+        self.lock().views.iter().cloned().collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Seen> {
+        // At worst a view is missing.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

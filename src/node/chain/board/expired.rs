@@ -1,0 +1,34 @@
+//! How many keys have expired, for `INFO`. The commands count them in a row, which is replicated.
+
+use crate::node::chain::ChainProtocol;
+use crate::node::protocol::StoreOf;
+use chainring_commands::EXPIRED_ROW;
+use chainring_model::chain::{Key, ReplicaState, Row};
+use chainring_model::kv::{self, Table};
+use chainring_model::store::Store;
+
+/// The commit index at which the row was last read, and its value.
+#[derive(Debug, Default)]
+pub(super) struct Count(Option<(u64, u64)>);
+
+impl Count {
+    /// How many keys have expired since the last look. Nothing is counted while the replica does
+    /// not have all rows.
+    pub(super) fn look(
+        &mut self,
+        replica: &ReplicaState<StoreOf<ChainProtocol>>,
+        is_whole: bool,
+    ) -> u64 {
+        self.0.take_if(|_| !is_whole);
+        if !is_whole || self.0.is_some_and(|(committed, _)| committed == replica.committed) {
+            return 0;
+        }
+        let count =
+            match replica.store.get(&Key::Data(kv::Key::of(Table::Parts, EXPIRED_ROW.into()))) {
+                Some(Row::Data { value, .. }) => value[..].try_into().map_or(0, u64::from_be_bytes),
+                _ => 0,
+            };
+        let before = self.0.replace((replica.committed, count));
+        before.map_or(0, |(_, before)| count.saturating_sub(before))
+    }
+}

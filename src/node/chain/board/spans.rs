@@ -1,0 +1,67 @@
+//! The spans of a batch in a chain: one at the gateway, named after its first command; for a write,
+//! `replicate` and `sync` at each member; and for a read, `read` at each replica that is asked.
+
+use crate::node::board::spans::{Rules, Spans};
+use crate::node::chain::ChainProtocol;
+use crate::node::protocol::Protocol;
+use chainring_model::chain::{ChainState, Msg};
+use chainring_model::kv::{Op, OpId};
+use chainring_runtime::driver::{Event, Step};
+use stateright::actor::Command;
+
+pub(super) const RULES: Rules<ChainProtocol> = Rules { operation, look };
+
+fn operation(msg: &Msg) -> Option<OpId> {
+    match msg {
+        Msg::Invoke(invoke) => Some(invoke.id),
+        Msg::Request(request) => Some(request.id),
+        Msg::Update(update) => Some(update.entry.id),
+        Msg::Reply(reply) => Some(reply.id),
+        _ => None,
+    }
+}
+
+fn look(spans: &mut Spans, step: &Step<'_, <ChainProtocol as Protocol>::Actor>) {
+    let heard = if let Event::Deliver { src, msg } = step.event { Some((*src, msg)) } else { None };
+    let sampled = heard.and_then(|(_, msg)| Some((operation(msg)?, msg)));
+    let sampled = sampled.filter(|(id, _)| spans.samples(*id));
+    if let ChainState::Replica(replica) = step.state {
+        match sampled {
+            Some((id, Msg::Request(request))) if request.op.is_read() => {
+                name(&request.op).into_iter().for_each(|_| spans.step(id, "read"));
+            }
+            Some((id, _)) => {
+                if let Some((index, _)) = replica.window.iter().find(|(_, entry)| entry.id == id) {
+                    spans.wait(id, index, &["replicate", "sync"]);
+                }
+            }
+            None => {}
+        }
+        // A replica tells itself how far its own disk is.
+        if let Some((_, Msg::Durable(durable))) = heard.filter(|(src, _)| *src == step.id) {
+            spans.reach(durable.index, Some("sync"));
+        }
+        return spans.reach(replica.committed, None);
+    }
+    if let Some((id, Msg::Invoke(invoke))) = sampled
+        && let Some(name) = name(&invoke.op)
+    {
+        spans.invoke(id, &name);
+    }
+    for command in step.out {
+        if let Command::Send(_, Msg::Return(returned)) = command {
+            spans.give_back(returned.id, &returned.outcome);
+        }
+    }
+}
+
+/// The name of a batch's first command. `None` for a read that the node makes for itself, as the
+/// head does several times a second to find expired keys.
+fn name(op: &Op) -> Option<String> {
+    let run = op.batch().and_then(|batch| batch.runs.first());
+    let commands = run.and_then(|run| chainring_commands::describe(run)).unwrap_or_default();
+    match commands.split(|byte| b" ;".contains(byte)).next() {
+        Some([b'(', ..] | []) | None => (!op.is_read()).then(|| "internal write".to_string()),
+        Some(first) => Some(String::from_utf8_lossy(first).to_uppercase()),
+    }
+}

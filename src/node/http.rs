@@ -1,0 +1,166 @@
+//! A node's HTTP port: metrics, health probes and a live page of the cluster.
+//!
+//! It has no timer and does no work until a request comes. All figures are read then, from the same
+//! places as those of `INFO`. The port opens before the stores do, so that a node with a large
+//! store is seen to be alive while it starts.
+
+mod metrics;
+mod page;
+mod peers;
+mod ready;
+mod server;
+mod source;
+
+pub(super) use peers::{Heard, hear_peers};
+
+use super::NodeError;
+use super::operate::{Context, Operate};
+use crate::config::Http;
+use crate::resp::{Histogram, Monitor};
+use peers::Peers;
+use ready::Readiness;
+use server::Response;
+use source::Source;
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+
+/// The longest that a request waits because of the one before it.
+const LONGEST_REST: Duration = Duration::from_millis(100);
+
+/// A node's HTTP port. Dropping it closes the port and its connections.
+pub(super) struct Port {
+    address: Option<SocketAddr>,
+    syncs: Arc<Histogram>,
+    site: Arc<Site>,
+    tasks: JoinSet<()>,
+}
+
+/// What the requests share.
+#[derive(Default)]
+struct Site {
+    /// There once the node serves clients.
+    running: OnceLock<Arc<Running>>,
+    /// From when on the next metrics or state may be put together.
+    next_turn: tokio::sync::Mutex<Option<Instant>>,
+}
+
+/// A node that serves clients.
+struct Running {
+    source: Arc<Source>,
+    peers: Peers,
+    readiness: Readiness,
+}
+
+impl Port {
+    /// Listens where the cluster file says.
+    pub async fn open(http: Http, node: u32) -> Result<Self, NodeError> {
+        let listener = listen(http, node).await?;
+        let address = listener.as_ref().and_then(|listener| listener.local_addr().ok());
+        let (site, mut tasks) = (Arc::<Site>::default(), JoinSet::new());
+        if let Some((listener, address)) = listener.zip(address) {
+            tracing::info!("the live page, metrics and health probes are at http://{address}/");
+            let site = Arc::clone(&site);
+            tasks.spawn(server::serve(listener, move |path| respond(Arc::clone(&site), path)));
+        }
+        Ok(Port { address, syncs: Arc::default(), site, tasks })
+    }
+
+    /// Where it listens, unless it is off.
+    pub fn address(&self) -> Option<SocketAddr> {
+        self.address
+    }
+
+    /// Where the durations of the node's syncs are to be counted.
+    pub fn syncs(&self) -> Arc<Histogram> {
+        Arc::clone(&self.syncs)
+    }
+
+    /// The node has started. It answers the pages of other nodes even if its own port is off.
+    pub fn attach<P: Operate>(&mut self, node: Arc<Context<P>>, server: Monitor, heard: Heard) {
+        let source = Arc::new(Source::new(node, server, self.syncs()));
+        let peers = Peers::new(Arc::clone(&source));
+        let running = Arc::new(Running { source, peers, readiness: Readiness::default() });
+        self.site.running.get_or_init(|| Arc::clone(&running));
+        self.tasks.spawn(async move { running.peers.attend(heard).await });
+    }
+}
+
+async fn listen(http: Http, node: u32) -> Result<Option<TcpListener>, NodeError> {
+    let ip = match http {
+        Http::Off => return Ok(None),
+        Http::Host(ip) => ip,
+        Http::Exactly(address) => {
+            return TcpListener::bind(address)
+                .await
+                .map(Some)
+                .map_err(|error| refusal(address, &error));
+        }
+    };
+    let usual = SocketAddr::new(ip, Http::default_port(node));
+    let error = match TcpListener::bind(usual).await {
+        Ok(listener) => return Ok(Some(listener)),
+        Err(error) => error,
+    };
+    tracing::info!("cannot listen for HTTP at {usual}, so a free port is used: {error}");
+    match TcpListener::bind((ip, 0)).await {
+        Ok(listener) => Ok(Some(listener)),
+        // A cluster file that does not ask for the port must not keep its node from starting.
+        Err(error) if http == Http::default() => {
+            tracing::warn!("this node has no HTTP port: cannot listen at {ip}: {error}");
+            Ok(None)
+        }
+        Err(error) => Err(refusal(usual, &error)),
+    }
+}
+
+fn refusal(address: SocketAddr, error: &std::io::Error) -> NodeError {
+    NodeError::Door(format!(
+        "could not listen for HTTP at {address}: {error}. Change `http` in the cluster file; \
+         without a port in it, each node finds one of its own"
+    ))
+}
+
+async fn respond(site: Arc<Site>, path: String) -> Response {
+    if let Some(file) = page::file(&path) {
+        return file;
+    }
+    match (&*path, site.running.get()) {
+        ("/health/live", _) => Response::text(200, "live"),
+        ("/health/ready" | "/metrics" | "/state.json", None) => {
+            Response::text(503, "not ready: the node is starting")
+        }
+        ("/health/ready", Some(node)) => {
+            match node.readiness.check(&node.source, &node.peers).await {
+                Ok(()) => Response::text(200, "ready"),
+                Err(why) => Response::text(503, &format!("not ready: {why}")),
+            }
+        }
+        ("/metrics", Some(node)) => site.in_turn(|| metrics::render(&node.source)).await,
+        ("/state.json", Some(node)) => {
+            page::refresh(&node.peers).await;
+            site.in_turn(|| page::state(&node.source, &node.peers)).await
+        }
+        _ => {
+            Response::text(404, "not found: there are /, /metrics, /health/live and /health/ready")
+        }
+    }
+}
+
+impl Site {
+    /// Does work on the thread of the node's actors. However many requests come, such work gets a
+    /// tenth of that thread at the most.
+    async fn in_turn(&self, work: impl FnOnce() -> Response) -> Response {
+        let mut next_turn = self.next_turn.lock().await;
+        if let Some(next_turn) = next_turn.filter(|next| *next > Instant::now()) {
+            tokio::time::sleep_until(next_turn.into()).await;
+        }
+        let began = Instant::now();
+        let response = work();
+        // A pause of the process is not multiplied.
+        *next_turn = Some(Instant::now() + (began.elapsed() * 9).min(LONGEST_REST));
+        response
+    }
+}

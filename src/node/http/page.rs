@@ -1,0 +1,50 @@
+//! The live page: its files, and the state of the cluster that its script asks for.
+
+use super::peers::Peers;
+use super::server::Response;
+use super::source::Source;
+use serde_json::json;
+use std::time::Duration;
+
+/// How long a request for the state waits for the other nodes' answers.
+const PATIENCE: Duration = Duration::from_millis(60);
+
+/// At how many positions the page is told who owns a ring.
+const POSITIONS: u64 = 720;
+
+/// A file of the page.
+pub(super) fn file(path: &str) -> Option<Response> {
+    let (content_type, body) = match path {
+        "/" => ("text/html; charset=utf-8", include_str!("page/index.html")),
+        "/page.css" => ("text/css; charset=utf-8", include_str!("page/page.css")),
+        "/page.js" => ("text/javascript; charset=utf-8", include_str!("page/page.js")),
+        "/draw.js" => ("text/javascript; charset=utf-8", include_str!("page/draw.js")),
+        "/icon.svg" => ("image/svg+xml", include_str!("page/icon.svg")),
+        _ => return None,
+    };
+    Some(Response { status: 200, content_type, body: body.into() })
+}
+
+/// Asks the other nodes for their figures.
+pub(super) async fn refresh(peers: &Peers) {
+    peers.ask(PATIENCE, |others| others.values().all(|peer| peer.silent_since.is_none())).await;
+}
+
+/// `/state.json`. Only the page reads it, so it may change with the page.
+pub(super) fn state(source: &Source, peers: &Peers) -> Response {
+    let (own, mut others) = (source.node.config().id, peers.others());
+    let nodes = source.node.nodes().into_iter().map(|(id, chain)| {
+        let peer = others.remove(&id).unwrap_or_default();
+        let silent_ms = peer.silent_since.map_or(0, |since| since.elapsed().as_millis() as u64);
+        let fields = if id == own { peers.own() } else { peer.fields };
+        json!({ "id": id, "chain": chain, "silent_ms": silent_ms, "fields": fields })
+    });
+    let state = json!({
+        "protocol": if source.server.chains().is_some() { "chain" } else { "ring" },
+        "node": own,
+        "nodes": nodes.collect::<Vec<_>>(),
+        "views": source.node.views(),
+        "owners": source.node.owners(POSITIONS),
+    });
+    Response { status: 200, content_type: "application/json", body: state.to_string().into() }
+}

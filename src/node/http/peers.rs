@@ -1,0 +1,212 @@
+//! The figures of the other nodes, for the live page.
+//!
+//! Their HTTP ports may be on their own loopback addresses, so nodes ask each other over their
+//! encrypted UDP links. They ask only while a page is open or a ring's readiness is probed. An
+//! answer is a JSON object of `INFO` fields, so that nodes of different versions can read it.
+
+use super::source::{Fields, Source};
+use crate::config::NodeConfig;
+use crate::resp::Latencies;
+use chainring_runtime::codec;
+use stateright::actor::Id;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+use tokio::sync::{mpsc, watch};
+
+/// The first byte of each message. These go to the address of a node's witness, and no other
+/// message there begins so. After it comes an answer, or no bytes for a question.
+const TAG: u8 = 210;
+
+/// How many messages may wait for the task, and how long one may be.
+const QUEUE: usize = 256;
+const MESSAGE_BYTES: usize = 8 << 10;
+
+/// How many characters of a field are sent.
+const FIELD_CHARS: usize = 400;
+
+/// However many pages are open, the others are asked at most so often, and a node puts its answer
+/// together at most so often.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Over how long rates and percentiles are taken, at least and at most.
+const SHORTEST_WINDOW: Duration = Duration::from_secs(1);
+const LONGEST_WINDOW: Duration = Duration::from_secs(5);
+
+/// The fields of `INFO` that the page shows. None of them has a key or a value in it.
+const SHOWN: [&str; 22] = [
+    "chain",
+    "chain_role",
+    "chainring_version",
+    "committed",
+    "connected_clients",
+    "coordinator_epoch",
+    "epoch",
+    "http_address",
+    "keys",
+    "keys_behind",
+    "lease",
+    "member",
+    "members",
+    "next_members",
+    "problems",
+    "ranges_to_fetch",
+    "ready",
+    "received",
+    "room_bytes",
+    "tombstones",
+    "uptime_in_seconds",
+    "warnings",
+];
+
+/// The messages of other nodes, each with its sender.
+pub(in crate::node) struct Heard(mpsc::Receiver<(u32, Vec<u8>)>);
+
+/// What this node knows of the others, and tells them.
+pub(super) struct Peers {
+    source: Arc<Source>,
+    others: watch::Sender<BTreeMap<u32, Peer>>,
+    asked: Mutex<Option<Instant>>,
+    own: Mutex<Own>,
+}
+
+/// Another node.
+#[derive(Clone, Default)]
+pub(super) struct Peer {
+    /// Its last answer.
+    pub fields: Fields,
+    /// When it was first asked since that answer.
+    pub silent_since: Option<Instant>,
+}
+
+/// This node's last answer, and what its rates are taken from.
+#[derive(Default)]
+struct Own {
+    answer: Option<(Instant, Fields)>,
+    totals: Option<Totals>,
+    rates: Fields,
+}
+
+struct Totals {
+    at: Instant,
+    commands: Latencies,
+    syncs: Latencies,
+}
+
+/// Takes these messages out of what comes for the node's witness.
+pub(in crate::node) fn hear_peers(
+    others: impl Fn(Id, &[u8]) + Send + Sync,
+) -> (impl Fn(Id, &[u8]) + Send + Sync, Heard) {
+    let (queue, heard) = mpsc::channel(QUEUE);
+    let listener = move |src, bytes: &[u8]| {
+        if bytes.first() != Some(&TAG) {
+            others(src, bytes);
+        } else if bytes.len() <= MESSAGE_BYTES
+            && let Ok(((_, message), _)) = codec::decode_message::<(u8, Vec<u8>)>(bytes)
+        {
+            // What finds the queue full is lost, as any other message may be.
+            _ = queue.try_send((NodeConfig::of_witness(src), message));
+        }
+    };
+    (listener, Heard(heard))
+}
+
+impl Peers {
+    pub fn new(source: Arc<Source>) -> Self {
+        let (others, asked, own) = Default::default();
+        Peers { source, others, asked, own }
+    }
+
+    /// Answers questions and keeps answers, until the node ends.
+    pub async fn attend(&self, Heard(mut heard): Heard) {
+        while let Some((other, message)) = heard.recv().await {
+            if message.is_empty() {
+                // A map of strings always has a JSON form.
+                let answer = serde_json::to_vec(&self.own()).unwrap_or_default();
+                self.source.node.send(&[other], TAG, &answer);
+            } else if let Ok(fields) = serde_json::from_slice(&message) {
+                self.others.send_modify(|others| {
+                    if let Some(peer) = others.get_mut(&other) {
+                        *peer = Peer { fields, silent_since: None };
+                    }
+                });
+            }
+        }
+    }
+
+    /// Asks the others, unless that has just been done. Waits until `is_enough` holds for them, or
+    /// until `patience` has passed, and says whether it holds.
+    pub async fn ask(
+        &self,
+        patience: Duration,
+        is_enough: impl FnMut(&BTreeMap<u32, Peer>) -> bool,
+    ) -> bool {
+        self.send_questions();
+        let mut others = self.others.subscribe();
+        tokio::time::timeout(patience, others.wait_for(is_enough)).await.is_ok()
+    }
+
+    /// The other nodes, as of their last answers.
+    pub fn others(&self) -> BTreeMap<u32, Peer> {
+        self.others.borrow().clone()
+    }
+
+    /// What this node answers.
+    pub fn own(&self) -> Fields {
+        // At worst a rate is wrong once.
+        let mut own = self.own.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, answer)) = own.answer.as_ref().filter(|(at, _)| at.elapsed() < PAUSE) {
+            return answer.clone();
+        }
+        let fields = self.source.fields().into_iter().filter(|(name, _)| SHOWN.contains(&&**name));
+        let cut = |(name, text): (_, String)| (name, text.chars().take(FIELD_CHARS).collect());
+        let mut answer: Fields = fields.map(cut).collect();
+        own.follow_rates(&self.source);
+        answer.extend(own.rates.clone());
+        own.answer = Some((Instant::now(), answer.clone()));
+        answer
+    }
+
+    fn send_questions(&self) {
+        let now = Instant::now();
+        let mut asked = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
+        if asked.is_some_and(|asked| now - asked < PAUSE) {
+            return;
+        }
+        *asked = Some(now);
+        let node = &self.source.node;
+        let ids = node.nodes().into_iter().map(|(id, _)| id);
+        let ids: Vec<_> = ids.filter(|id| *id != node.config().id).collect();
+        self.others.send_modify(|others| {
+            others.retain(|id, _| ids.contains(id));
+            for id in &ids {
+                others.entry(*id).or_default().silent_since.get_or_insert(now);
+            }
+        });
+        node.send(&ids, TAG, &[]);
+    }
+}
+
+impl Own {
+    /// Takes the rates again if a window has passed. There are none if nobody has asked lately.
+    fn follow_rates(&mut self, source: &Source) {
+        if self.totals.as_ref().is_some_and(|totals| totals.at.elapsed() < SHORTEST_WINDOW) {
+            return;
+        }
+        let mut commands = Latencies::default();
+        source.server.commands().values().for_each(|command| commands.add(&command.latencies));
+        let now = Totals { at: Instant::now(), commands, syncs: source.syncs.snapshot() };
+        self.rates.clear();
+        if let Some(before) = self.totals.take().filter(|it| now.at - it.at <= LONGEST_WINDOW) {
+            let commands = now.commands.since(&before.commands);
+            let rate = commands.count() as f64 / (now.at - before.at).as_secs_f64();
+            self.rates.insert("commands_per_second".to_string(), format!("{rate:.1}"));
+            let syncs = now.syncs.since(&before.syncs);
+            for (name, latencies) in [("p99_us", commands), ("sync_p99_us", syncs)] {
+                let p99 = latencies.percentile(99.0);
+                self.rates.extend(p99.map(|p99| (name.to_string(), p99.as_micros().to_string())));
+            }
+        }
+        self.totals = Some(now);
+    }
+}

@@ -1,0 +1,79 @@
+//! `/health/ready`: whether this node is a full member, and can commit a write.
+//!
+//! A chain is simply asked to commit an entry that writes nothing. A ring has no such operation: a
+//! write needs a majority of its key's replicas, so a majority of the members has to answer.
+
+use super::peers::{Peer, Peers};
+use super::source::{Fields, Source};
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+use tokio::sync::Mutex;
+
+/// How long a check waits. Probes commonly give up after a second.
+const PATIENCE: Duration = Duration::from_millis(800);
+
+/// For how long the result of a check is given to later probes too.
+const FRESH: Duration = Duration::from_millis(100);
+
+/// Why a node is not ready.
+type Checked = Result<(), &'static str>;
+
+/// The last check, and when it ended.
+#[derive(Default)]
+pub(super) struct Readiness(Mutex<Option<(Instant, Checked)>>);
+
+impl Readiness {
+    /// Checks the node. Probes that come at the same time share one check.
+    pub async fn check(&self, source: &Source, peers: &Peers) -> Checked {
+        if source.server.is_stopping() {
+            return Err("the node is shutting down");
+        }
+        let mut last = self.0.lock().await;
+        if let Some((_, checked)) = last.filter(|(at, _)| at.elapsed() < FRESH) {
+            return checked;
+        }
+        let fields = source.node.fields();
+        let config = source.node.config();
+        let checked = match source.server.chains() {
+            Some(chains) => {
+                check_chain(&fields, chains.commit_nothing(config.chain as usize - 1)).await
+            }
+            None => check_ring(&fields, config.id, peers).await,
+        };
+        *last = Some((Instant::now(), checked));
+        checked
+    }
+}
+
+async fn check_chain(fields: &Fields, commit: impl Future<Output = bool>) -> Checked {
+    match field(fields, "chain_role") {
+        "learner" => Err("the node is still copying the data of its chain"),
+        "not a member" => Err("the node is not a member of its chain"),
+        _ if tokio::time::timeout(PATIENCE, commit).await == Ok(true) => Ok(()),
+        _ => Err("its chain did not commit an entry in time"),
+    }
+}
+
+async fn check_ring(fields: &Fields, own: u32, peers: &Peers) -> Checked {
+    if field(fields, "member") != "yes" {
+        return Err("the node is not a member of the ring");
+    }
+    if field(fields, "ranges_to_fetch") != "0" {
+        return Err("the node is still fetching its token ranges");
+    }
+    let members: Vec<_> = field(fields, "members").split(' ').map(str::parse::<u32>).collect();
+    let is_majority = |others: &BTreeMap<u32, Peer>| {
+        let answers = |id: &&u32| {
+            **id == own || others.get(id).is_some_and(|peer| peer.silent_since.is_none())
+        };
+        members.iter().flatten().filter(answers).count() > members.len() / 2
+    };
+    match peers.ask(PATIENCE, is_majority).await {
+        true => Ok(()),
+        false => Err("no majority of the ring's members answered in time"),
+    }
+}
+
+fn field<'a>(fields: &'a Fields, name: &str) -> &'a str {
+    fields.get(name).map_or("", String::as_str)
+}

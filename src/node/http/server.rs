@@ -1,0 +1,154 @@
+//! As much of HTTP/1.1 as browsers, probes and Prometheus need: one `GET` or `HEAD` a connection.
+//!
+//! The size of a request, the life of a connection and the number of connections are bounded.
+
+use std::borrow::Cow;
+use std::collections::VecDeque;
+use std::io;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{sleep, timeout};
+
+/// The longest request line and headers. Browsers send the cookies of all ports of a host.
+const REQUEST_BYTES: usize = 32 << 10;
+
+/// The most headers of a request.
+const HEADERS: usize = 100;
+
+/// The most connections. One more closes the oldest, so that idle ones cannot keep a probe out.
+const CONNECTIONS: usize = 32;
+
+/// How long a connection may take to send its request and to read the response.
+const LIFETIME: Duration = Duration::from_secs(10);
+
+/// How long the rest of a request is read after the response. Closing a socket with unread bytes
+/// can make its client lose the response.
+const LINGER: Duration = Duration::from_millis(500);
+
+/// The page loads only its own files, and no other page may frame it.
+const POLICY: &str =
+    "default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+
+/// What a request is answered with.
+pub(super) struct Response {
+    pub status: u16,
+    pub content_type: &'static str,
+    pub body: Cow<'static, str>,
+}
+
+impl Response {
+    /// A line of plain text.
+    pub fn text(status: u16, line: &str) -> Self {
+        Response {
+            status,
+            content_type: "text/plain; charset=utf-8",
+            body: format!("{line}\n").into(),
+        }
+    }
+
+    fn encode(&self, with_body: bool) -> String {
+        let Response { status, content_type, body } = self;
+        let reason = match status {
+            200 => "OK",
+            400 => "Bad Request",
+            404 => "Not Found",
+            405 => "Method Not Allowed",
+            431 => "Request Header Fields Too Large",
+            503 => "Service Unavailable",
+            _ => "Internal Server Error",
+        };
+        format!(
+            "HTTP/1.1 {status} {reason}\r\nContent-Type: {content_type}\r\nContent-Length: {}\r\n\
+             Allow: GET, HEAD\r\nCache-Control: no-store\r\nConnection: close\r\n\
+             Content-Security-Policy: {POLICY}\r\nX-Content-Type-Options: nosniff\r\n\r\n{}",
+            body.len(),
+            if with_body { body } else { "" }
+        )
+    }
+}
+
+/// Answers each request with the response to its path, until it is dropped.
+pub(super) async fn serve<R>(
+    listener: TcpListener,
+    respond: impl Fn(String) -> R + Clone + Send + 'static,
+) where
+    R: Future<Output = Response> + Send + 'static,
+{
+    let (mut tasks, mut open) = (JoinSet::new(), VecDeque::<AbortHandle>::new());
+    loop {
+        let Ok((stream, _)) = listener.accept().await else {
+            // The process may be out of descriptors, which the Redis listener logs.
+            sleep(Duration::from_millis(50)).await;
+            continue;
+        };
+        while tasks.try_join_next().is_some() {}
+        open.retain(|task| !task.is_finished());
+        if open.len() >= CONNECTIONS
+            && let Some(oldest) = open.pop_front()
+        {
+            oldest.abort();
+        }
+        let exchange = timeout(LIFETIME, exchange(stream, respond.clone()));
+        // A client that has gone, or is too slow, is of no interest.
+        open.push_back(tasks.spawn(async { drop(exchange.await) }));
+        // The closed connection gives its descriptor back, and the new one gets its turn.
+        tokio::task::yield_now().await;
+    }
+}
+
+async fn exchange<R>(mut stream: TcpStream, respond: impl FnOnce(String) -> R) -> io::Result<()>
+where
+    R: Future<Output = Response>,
+{
+    let mut request = Vec::with_capacity(1024);
+    let parsed = loop {
+        let room = (REQUEST_BYTES - request.len()) as u64;
+        let before = request.len();
+        if (&mut stream).take(room).read_buf(&mut request).await? == 0 {
+            return Ok(());
+        }
+        // A request that comes byte by byte is not parsed again for each.
+        if request[before..].contains(&b'\n')
+            && let Some(parsed) = parse(&request).transpose()
+        {
+            break parsed;
+        }
+        if request.len() == REQUEST_BYTES {
+            break Err(Response::text(431, "the request is too large"));
+        }
+    };
+    let response = match parsed {
+        Ok((path, with_body)) => respond(path).await.encode(with_body),
+        Err(refusal) => refusal.encode(true),
+    };
+    stream.write_all(response.as_bytes()).await?;
+    stream.shutdown().await?;
+    let (mut rest, mut nowhere) = (stream.take(1 << 20), tokio::io::sink());
+    timeout(LINGER, tokio::io::copy(&mut rest, &mut nowhere)).await?.map(drop)
+}
+
+/// The path of a request, and whether its response has a body. `None` if it is not complete.
+fn parse(bytes: &[u8]) -> Result<Option<(String, bool)>, Response> {
+    let mut headers = [httparse::EMPTY_HEADER; HEADERS];
+    let mut request = httparse::Request::new(&mut headers);
+    match request.parse(bytes) {
+        Ok(httparse::Status::Complete(_)) => {}
+        Ok(httparse::Status::Partial) => return Ok(None),
+        Err(httparse::Error::TooManyHeaders) => {
+            return Err(Response::text(431, "the request has too many headers"));
+        }
+        Err(_) => {
+            return Err(Response::text(
+                400,
+                "this port speaks HTTP; Redis clients use the `resp` port",
+            ));
+        }
+    }
+    let path = request.path.and_then(|target| target.split('?').next()).unwrap_or_default();
+    match request.method {
+        Some(method @ ("GET" | "HEAD")) => Ok(Some((path.to_string(), method == "GET"))),
+        _ => Err(Response::text(405, "this port changes nothing: use GET")),
+    }
+}

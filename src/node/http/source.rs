@@ -1,0 +1,85 @@
+//! Where the HTTP port gets its figures.
+
+use crate::config::NodeConfig;
+use crate::node::board::SeenView;
+use crate::node::operate::{Context, Operate};
+use crate::resp::{Histogram, Monitor};
+use chainring_runtime::driver::Outbox;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Fields of `INFO`, by name.
+pub(super) type Fields = BTreeMap<String, String>;
+
+/// A node, its Redis server and its disk.
+pub(super) struct Source {
+    pub node: Arc<dyn Watched>,
+    pub server: Monitor,
+    pub syncs: Arc<Histogram>,
+}
+
+/// A node of either protocol.
+pub(super) trait Watched: Send + Sync {
+    fn config(&self) -> &NodeConfig;
+    /// The fields of `INFO` that are not Redis's.
+    fn fields(&self) -> Fields;
+    /// The id and the chain of each node of the cluster.
+    fn nodes(&self) -> Vec<(u32, u32)>;
+    /// The last views, the newest first.
+    fn views(&self) -> Vec<SeenView>;
+    /// See [`Operate::owners`].
+    fn owners(&self, positions: u64) -> Vec<u32>;
+    /// Sends a tag and some bytes to each of these nodes. They may be lost.
+    fn send(&self, others: &[u32], tag: u8, bytes: &[u8]);
+}
+
+impl Source {
+    pub fn new<P: Operate>(node: Arc<Context<P>>, server: Monitor, syncs: Arc<Histogram>) -> Self {
+        Source { node, server, syncs }
+    }
+
+    /// The fields of the node and of its server.
+    pub fn fields(&self) -> Fields {
+        let mut fields = self.node.fields();
+        fields.extend(self.server.fields());
+        fields
+    }
+}
+
+impl<P: Operate> Watched for Context<P> {
+    fn config(&self) -> &NodeConfig {
+        &self.node
+    }
+
+    fn fields(&self) -> Fields {
+        self.sections().into_iter().flat_map(|(_, lines)| lines).collect()
+    }
+
+    fn nodes(&self) -> Vec<(u32, u32)> {
+        self.with_roster(|cluster| cluster.nodes.iter().map(|node| (node.id, node.chain)).collect())
+    }
+
+    fn views(&self) -> Vec<SeenView> {
+        self.board.views().all()
+    }
+
+    fn owners(&self, positions: u64) -> Vec<u32> {
+        let replicas = P::owners(self, positions);
+        let nodes: BTreeMap<_, _> =
+            self.with_roster(|it| it.nodes.iter().map(|node| (node.replica(), node.id)).collect());
+        replicas.iter().map(|replica| nodes.get(replica).copied().unwrap_or(0)).collect()
+    }
+
+    fn send(&self, others: &[u32], tag: u8, bytes: &[u8]) {
+        let Some(transport) = self.transport.get() else { return };
+        let witnesses: Vec<_> = self.with_roster(|cluster| {
+            let others = cluster.nodes.iter().filter(|node| others.contains(&node.id));
+            others.map(NodeConfig::witness).collect()
+        });
+        let mut post = transport.post();
+        for witness in witnesses {
+            post.send(self.node.witness(), witness, (tag, bytes.to_vec()));
+        }
+        post.flush();
+    }
+}

@@ -1,0 +1,45 @@
+//! The spans of an operation in a ring: one at the gateway, and one for each `read`, `prepare` and
+//! `accept` that a replica handles.
+
+use super::StepOf;
+use super::log::word;
+use crate::node::board::spans::{Rules, Spans};
+use crate::node::ring::RingProtocol;
+use chainring_model::kv::OpId;
+use chainring_model::ring::Msg;
+use chainring_runtime::driver::Event;
+use stateright::actor::Command;
+
+pub(super) const RULES: Rules<RingProtocol> = Rules { operation, look };
+
+fn operation(msg: &Msg) -> Option<OpId> {
+    match msg {
+        Msg::Invoke(invoke) => Some(invoke.id),
+        Msg::Read(read) => Some(read.id),
+        Msg::Vote(vote) => Some(vote.id),
+        Msg::Prepare(prepare) => Some(prepare.id),
+        Msg::Promise(promise) => Some(promise.id),
+        Msg::Accept(accept) => Some(accept.id),
+        Msg::Accepted(accepted) => Some(accepted.id),
+        _ => None,
+    }
+}
+
+fn look(spans: &mut Spans, step: &StepOf<'_>) {
+    if let Event::Deliver { msg, .. } = step.event
+        && let Some(id) = operation(msg).filter(|id| spans.samples(*id))
+    {
+        match msg {
+            Msg::Invoke(invoke) => spans.invoke(id, word(&invoke.op)),
+            Msg::Read(_) => spans.step(id, "read"),
+            Msg::Prepare(_) => spans.step(id, "prepare"),
+            Msg::Accept(_) => spans.step(id, "accept"),
+            _ => {}
+        }
+    }
+    for command in step.out {
+        if let Command::Send(_, Msg::Return(returned)) = command {
+            spans.give_back(returned.id, &returned.outcome);
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! Times the commands of a connection, for the server's statistics and its slow log.
+//!
+//! A command's latency runs from when it was read until its reply is written to the output buffer.
+//! This is on the path of every command, so it takes no lock, allocates nothing and reads no clock
+//! for a single one: commands that are read together share one reading of the clock, and so do
+//! replies that are written together. Neighbours with the same name and latency are counted at
+//! once.
+
+use crate::resp::client::Client;
+use crate::resp::command::Command;
+use crate::resp::stats::{CommandId, SlowCommand, Stats, pack};
+use crate::resp::wire::Words;
+use chainring_commands::Spec;
+use std::collections::VecDeque;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Instant, SystemTime};
+
+/// How the errors begin with which a command is refused before it runs.
+const REJECTIONS: [&str; 3] = ["ERR wrong number of arguments", "NOPERM ", "OOM "];
+
+/// How many bytes of buffer for words an idle connection keeps.
+const IDLE_BYTES: usize = 4 << 10;
+
+/// The commands of a connection that have no reply yet.
+#[derive(Default)]
+pub(super) struct Timing {
+    /// In the order of their slots.
+    commands: VecDeque<Timed>,
+    /// Their words one after the other, from `start` on, in case they turn out to be slow.
+    words: Vec<u8>,
+    start: usize,
+}
+
+struct Timed {
+    slot: u64,
+    id: CommandId,
+    since: Instant,
+    /// How many bytes of `words` are its own.
+    bytes: u32,
+    is_rejected: bool,
+}
+
+/// The id of a command that a chain executes, or of its subcommand.
+#[inline]
+pub(super) fn id_of_spec(
+    stats: &Stats,
+    spec: &'static Spec,
+    words: &Words<'_>,
+) -> Option<CommandId> {
+    let is_named = |sub: &&Spec| {
+        let name = &sub.name().as_bytes()[spec.name().len() + 1..];
+        words.get(1).is_some_and(|word| word.eq_ignore_ascii_case(name))
+    };
+    let spec = spec.subcommands().iter().find(is_named).unwrap_or(spec);
+    stats.id(spec, || spec.name().to_string())
+}
+
+/// The id of a command of the node's own table. `found` is the command itself, or its subcommand.
+pub(super) fn id_of_row(
+    stats: &Stats,
+    command: &Command,
+    found: &'static Command,
+) -> Option<CommandId> {
+    stats.id(found, || found.full_name((!std::ptr::eq(command, found)).then_some(command.name)))
+}
+
+impl Timing {
+    /// The command in this slot was read at `since`.
+    #[inline]
+    pub(super) fn begin(&mut self, slot: u64, id: CommandId, since: Instant, words: &Words<'_>) {
+        let before = self.words.len();
+        pack(words, &mut self.words);
+        let bytes = (self.words.len() - before) as u32; // a few KiB at the most
+        self.commands.push_back(Timed { slot, id, since, bytes, is_rejected: false });
+    }
+
+    /// A blocked command, which is the last one, has stopped waiting. The wait is no latency.
+    pub(super) fn wake(&mut self) {
+        if let Some(last) = self.commands.back_mut() {
+            last.since = Instant::now();
+        }
+    }
+
+    /// The reply in this slot is an error.
+    #[cold]
+    pub(super) fn fail(&mut self, slot: u64, error: &str, stats: &Stats) {
+        stats.count_error(error);
+        let Ok(at) = self.commands.binary_search_by_key(&slot, |timed| timed.slot) else { return };
+        let timed = &mut self.commands[at];
+        timed.is_rejected = REJECTIONS.iter().any(|start| error.starts_with(start));
+        if let Some(counters) = stats.counters(timed.id) {
+            let counter = if timed.is_rejected { &counters.rejected } else { &counters.failed };
+            counter.fetch_add(1, Relaxed);
+        }
+    }
+
+    /// The replies in the slots before `end` have just been written.
+    pub(super) fn finish(&mut self, end: u64, stats: &Stats, client: &Client) {
+        if self.commands.front().is_none_or(|first| first.slot >= end) {
+            return;
+        }
+        let (now, threshold) = (Instant::now(), stats.slow_log.threshold());
+        let (mut alike, mut last_since) = (0, None);
+        while let Some(timed) = self.pop_before(end) {
+            let words = self.start..self.start + timed.bytes as usize;
+            self.start = words.end;
+            if timed.is_rejected {
+                continue;
+            }
+            // Commands that were read and answered together have one latency, and get one entry.
+            let is_first = last_since.replace(timed.since) != Some(timed.since);
+            if threshold.is_some_and(|it| it.is_zero() || is_first && now - timed.since >= it) {
+                stats.slow_log.push(SlowCommand {
+                    at: SystemTime::now(),
+                    took: now - timed.since,
+                    packed: self.words[words].to_vec(),
+                    peer: client.peer,
+                    client: client.name(),
+                });
+            }
+            alike += 1;
+            let is_next_alike = self.commands.front().is_some_and(|next| {
+                next.slot < end
+                    && !next.is_rejected
+                    && (next.id, next.since) == (timed.id, timed.since)
+            });
+            if !is_next_alike && let Some(counters) = stats.counters(timed.id) {
+                counters.latency.add(now - timed.since, std::mem::take(&mut alike));
+            }
+        }
+        if self.start > self.words.len() / 2 {
+            self.words.drain(..std::mem::take(&mut self.start));
+        }
+        if self.commands.is_empty() {
+            self.words.shrink_to(IDLE_BYTES);
+        }
+    }
+
+    /// About how many bytes it holds beyond those of an idle connection.
+    pub(super) fn weight(&self) -> usize {
+        self.words.capacity().saturating_sub(IDLE_BYTES)
+    }
+
+    fn pop_before(&mut self, end: u64) -> Option<Timed> {
+        self.commands.front().filter(|first| first.slot < end)?;
+        self.commands.pop_front()
+    }
+}

@@ -1,0 +1,40 @@
+//! A server's figures, for the node's HTTP port.
+
+use super::commands::info;
+use super::shared::Shared;
+use super::stats::CommandStats;
+use super::{Chains, Lines};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+/// Reads the figures of a server. All counters are totals since its start.
+#[derive(Clone)]
+pub(crate) struct Monitor(pub(super) Arc<Shared>);
+
+impl Monitor {
+    /// The fields of `INFO` about connections, commands and the process.
+    pub fn fields(&self) -> Lines {
+        info::figures(&self.0)
+    }
+
+    /// Each command that has been called, by name.
+    pub fn commands(&self) -> BTreeMap<String, CommandStats> {
+        self.0.stats.commands()
+    }
+
+    /// The number of error replies, by code.
+    pub fn errors(&self) -> BTreeMap<String, u64> {
+        self.0.stats.errors()
+    }
+
+    /// Whether the server has been told to shut down.
+    pub fn is_stopping(&self) -> bool {
+        self.0.is_stopping.load(Ordering::Relaxed)
+    }
+
+    /// The chains behind the server, if it has any.
+    pub fn chains(&self) -> Option<&Chains> {
+        self.0.chains.as_ref()
+    }
+}

@@ -1,0 +1,194 @@
+//! Counts and latencies of the commands that a server has answered, and its errors.
+//!
+//! Connections add to these without a lock, and nothing here is ever set back: Prometheus reads the
+//! totals, and `CONFIG RESETSTAT` only moves the [`Baseline`] that `INFO` subtracts.
+
+mod latency;
+mod slow_log;
+
+pub(crate) use latency::{Histogram, Latencies};
+pub(super) use slow_log::{SlowCommand, SlowLog, pack};
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+
+/// The size of the hash table of commands, which is several times their number.
+const SLOTS: usize = 1024;
+
+/// How many error codes are counted apart. Scripts can make up any number of them.
+const ERROR_CODES: usize = 128;
+
+/// The longest error code.
+const CODE_BYTES: usize = 32;
+
+/// Stands for the error codes that are not counted apart.
+const OTHER: &str = "OTHER";
+
+/// The statistics of a server.
+#[derive(Debug)]
+pub(super) struct Stats {
+    /// A hash table by the address of a command's row. An entry is made at the first call.
+    commands: Box<[OnceLock<Box<Counters>>]>,
+    errors: Mutex<BTreeMap<String, u64>>,
+    baseline: Mutex<Baseline>,
+    pub(super) slow_log: SlowLog,
+}
+
+/// A command or subcommand: the place of its counters.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) struct CommandId(u16);
+
+/// The counters of one command.
+#[derive(Debug)]
+pub(super) struct Counters {
+    row: usize,
+    name: String,
+    pub(super) latency: Histogram,
+    pub(super) rejected: AtomicU64,
+    pub(super) failed: AtomicU64,
+}
+
+/// The counters of one command at one moment.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct CommandStats {
+    /// Of the calls that were not rejected.
+    pub latencies: Latencies,
+    /// Calls that were refused for their number of arguments, their user or a full disk.
+    pub rejected: u64,
+    /// Other calls that were answered with an error.
+    pub failed: u64,
+}
+
+/// The totals at the last `CONFIG RESETSTAT`.
+#[derive(Debug, Default)]
+pub(super) struct Baseline {
+    /// The counters of `INFO stats`, by name.
+    pub(super) counters: BTreeMap<&'static str, u64>,
+    pub(super) commands: BTreeMap<String, CommandStats>,
+    pub(super) errors: BTreeMap<String, u64>,
+}
+
+impl Default for Stats {
+    fn default() -> Self {
+        Stats {
+            commands: (0..SLOTS).map(|_| OnceLock::new()).collect(),
+            errors: Mutex::default(),
+            baseline: Mutex::default(),
+            slow_log: SlowLog::default(),
+        }
+    }
+}
+
+impl Stats {
+    /// The id of the command with this row in a table of commands. Only the first call for a row
+    /// asks for the name.
+    #[inline]
+    pub(super) fn id<T>(&self, row: &'static T, name: impl Fn() -> String) -> Option<CommandId> {
+        let row = std::ptr::from_ref(row).addr();
+        let first = row / size_of::<T>();
+        let mut slots = (0..SLOTS).map(|probe| (first + probe) % SLOTS);
+        let slot = slots.find(|slot| {
+            self.commands[*slot].get_or_init(|| Counters::new(row, name())).row == row
+        });
+        slot.map(|slot| CommandId(slot as u16))
+    }
+
+    /// The counters of a command.
+    #[inline]
+    pub(super) fn counters(&self, id: CommandId) -> Option<&Counters> {
+        self.commands[usize::from(id.0)].get().map(|counters| &**counters)
+    }
+
+    /// The totals of each command that has been called, by its name in lower case.
+    pub(super) fn commands(&self) -> BTreeMap<String, CommandStats> {
+        let mut all = BTreeMap::<String, CommandStats>::new();
+        for counters in self.commands.iter().filter_map(OnceLock::get) {
+            // A command may have two rows: one for a chain, and one for when it is split by keys.
+            let sum = all.entry(counters.name.clone()).or_default();
+            sum.latencies.add(&counters.latency.snapshot());
+            sum.rejected += counters.rejected.load(Relaxed);
+            sum.failed += counters.failed.load(Relaxed);
+        }
+        all
+    }
+
+    /// Counts an error reply under its first word.
+    pub(super) fn count_error(&self, text: &str) {
+        let is_code = |word: &&str| {
+            let is_allowed = |byte: u8| byte.is_ascii_uppercase() || b"0123456789_".contains(&byte);
+            (1..=CODE_BYTES).contains(&word.len()) && word.bytes().all(is_allowed)
+        };
+        let code = text.split(' ').next().filter(is_code).unwrap_or(OTHER);
+        let mut errors = lock(&self.errors);
+        if let Some(count) = errors.get_mut(code) {
+            *count += 1;
+        } else {
+            let code = if errors.len() < ERROR_CODES { code } else { OTHER };
+            *errors.entry(code.to_string()).or_default() += 1;
+        }
+    }
+
+    /// How many error replies there were, by code.
+    pub(super) fn errors(&self) -> BTreeMap<String, u64> {
+        lock(&self.errors).clone()
+    }
+
+    pub(super) fn baseline(&self) -> MutexGuard<'_, Baseline> {
+        lock(&self.baseline)
+    }
+}
+
+impl Counters {
+    #[cold]
+    fn new(row: usize, name: String) -> Box<Self> {
+        let (latency, rejected, failed) = Default::default();
+        Box::new(Counters { row, name, latency, rejected, failed })
+    }
+}
+
+impl CommandStats {
+    /// What has been added since an earlier moment.
+    pub(super) fn since(&self, earlier: &CommandStats) -> CommandStats {
+        CommandStats {
+            latencies: self.latencies.since(&earlier.latencies),
+            rejected: self.rejected.saturating_sub(earlier.rejected),
+            failed: self.failed.saturating_sub(earlier.failed),
+        }
+    }
+}
+
+/// Each change is one assignment, so a poisoned lock is sound.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    #[test]
+    fn rows_that_collide_are_counted_apart_and_rows_of_one_name_together() {
+        static ROWS: [u64; SLOTS + 1] = [0; SLOTS + 1];
+        let stats = Stats::default();
+        for (row, name) in [(0, "get"), (SLOTS, "set"), (1, "get"), (0, "not asked for")] {
+            let id = stats.id(&ROWS[row], || name.to_string()).unwrap();
+            stats.counters(id).unwrap().latency.add(Duration::from_millis(1), 1);
+        }
+        let counts = stats.commands().into_iter().map(|(name, it)| (name, it.latencies.count()));
+        assert_eq!(counts.collect::<Vec<_>>(), [("get".to_string(), 3), ("set".to_string(), 1)]);
+    }
+
+    #[test]
+    fn scripts_cannot_fill_the_table_of_errors_or_put_text_into_it() {
+        let stats = Stats::default();
+        for text in ["ERR one", "ERR two", "a:secret\r\nvalue", "", &"X".repeat(CODE_BYTES + 1)] {
+            stats.count_error(text);
+        }
+        assert_eq!(stats.errors(), [("ERR".to_string(), 2), (OTHER.to_string(), 3)].into());
+        (0..1000).for_each(|number| stats.count_error(&format!("E{number} text")));
+        assert_eq!(stats.errors().len(), ERROR_CODES);
+        assert_eq!(stats.errors().values().sum::<u64>(), 1005);
+    }
+}

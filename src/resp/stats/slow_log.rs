@@ -1,0 +1,171 @@
+//! The newest commands that took long, for `SLOWLOG`.
+
+use crate::resp::wire::Words;
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime};
+
+/// How many words of a command are kept, and how many bytes of each: as many as in Redis.
+const WORDS: usize = 32;
+const WORD_BYTES: usize = 128;
+
+/// The slow log of a server.
+#[derive(Debug)]
+pub(in crate::resp) struct SlowLog {
+    /// `slowlog-log-slower-than`, in microseconds. If it is negative, nothing is logged.
+    pub(in crate::resp) slower_than: AtomicI64,
+    entries: Mutex<Entries>,
+}
+
+#[derive(Debug)]
+struct Entries {
+    /// With their ids, the newest first.
+    commands: VecDeque<(u64, SlowCommand)>,
+    next_id: u64,
+    most: usize,
+}
+
+/// A command that took long.
+#[derive(Clone, Debug)]
+pub(in crate::resp) struct SlowCommand {
+    pub(in crate::resp) at: SystemTime,
+    pub(in crate::resp) took: Duration,
+    /// As [`pack`] wrote them.
+    pub(in crate::resp) packed: Vec<u8>,
+    pub(in crate::resp) peer: SocketAddr,
+    pub(in crate::resp) client: String,
+}
+
+impl Default for SlowLog {
+    fn default() -> Self {
+        let entries = Entries { commands: VecDeque::new(), next_id: 0, most: 128 };
+        SlowLog { slower_than: AtomicI64::new(10_000), entries: Mutex::new(entries) }
+    }
+}
+
+impl SlowLog {
+    /// The largest `slowlog-max-len`. An entry holds up to about 4 KiB.
+    pub(in crate::resp) const LONGEST: usize = 10_000;
+
+    /// From which duration on a command is logged, unless the log is off.
+    #[inline]
+    pub(in crate::resp) fn threshold(&self) -> Option<Duration> {
+        u64::try_from(self.slower_than.load(Relaxed)).ok().map(Duration::from_micros)
+    }
+
+    pub(in crate::resp) fn push(&self, command: SlowCommand) {
+        let Entries { commands, next_id, most } = &mut *self.entries();
+        commands.push_front((*next_id, command));
+        commands.truncate(*most);
+        *next_id += 1;
+    }
+
+    /// The newest entries, with their ids.
+    pub(in crate::resp) fn newest(&self, count: usize) -> Vec<(u64, SlowCommand)> {
+        self.entries().commands.iter().take(count).cloned().collect()
+    }
+
+    pub(in crate::resp) fn len(&self) -> usize {
+        self.entries().commands.len()
+    }
+
+    pub(in crate::resp) fn clear(&self) {
+        self.entries().commands.clear();
+    }
+
+    /// `slowlog-max-len`.
+    pub(in crate::resp) fn max_len(&self) -> usize {
+        self.entries().most
+    }
+
+    pub(in crate::resp) fn set_max_len(&self, most: usize) {
+        let mut entries = self.entries();
+        entries.most = most;
+        entries.commands.truncate(most);
+    }
+
+    fn entries(&self) -> MutexGuard<'_, Entries> {
+        // An entry is there whole, or not at all.
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Appends as much of a command as the log would keep: the number of words, and then of each its
+/// length and its first bytes.
+#[inline]
+pub(in crate::resp) fn pack(words: &Words<'_>, out: &mut Vec<u8>) {
+    // A command has far less than 4 GiB.
+    out.extend_from_slice(&(words.len() as u32).to_ne_bytes());
+    for word in words.iter().take(kept_words(words.len())) {
+        out.extend_from_slice(&(word.len() as u32).to_ne_bytes());
+        out.extend_from_slice(&word[..word.len().min(WORD_BYTES)]);
+    }
+}
+
+/// If some words are left out, the last place says how many.
+fn kept_words(all: usize) -> usize {
+    if all > WORDS { WORDS - 1 } else { all }
+}
+
+impl SlowCommand {
+    /// The words as Redis shows them, without passwords.
+    pub(in crate::resp) fn words(&self) -> Vec<Vec<u8>> {
+        let mut rest = &self.packed[..];
+        let number = |rest: &mut &[u8]| {
+            let bytes = rest.split_off(..4).and_then(|bytes| bytes.try_into().ok());
+            bytes.map_or(0, u32::from_ne_bytes) as usize
+        };
+        let (all, mut words) = (number(&mut rest), Vec::new());
+        for _ in 0..kept_words(all) {
+            let length = number(&mut rest);
+            let mut word = rest.split_off(..length.min(WORD_BYTES)).unwrap_or_default().to_vec();
+            if length > WORD_BYTES {
+                word.extend(format!("... ({} more bytes)", length - WORD_BYTES).bytes());
+            }
+            words.push(word);
+        }
+        if all > WORDS {
+            words.push(format!("... ({} more arguments)", all - words.len()).into());
+        }
+        if let [name, arguments @ ..] = &mut words[..]
+            && (name.eq_ignore_ascii_case(b"auth") || name.eq_ignore_ascii_case(b"hello"))
+        {
+            arguments.fill(b"(redacted)".to_vec());
+        }
+        words
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::borrow::Cow;
+
+    fn shown(line: &str) -> Vec<String> {
+        let words: Vec<_> = line.split(' ').map(|word| Cow::Borrowed(word.as_bytes())).collect();
+        let mut packed = Vec::new();
+        pack(&words, &mut packed);
+        let (at, took, peer) = (SystemTime::now(), Duration::ZERO, ([127, 0, 0, 1], 1).into());
+        let words = SlowCommand { at, took, packed, peer, client: String::new() }.words();
+        words.into_iter().map(|word| String::from_utf8(word).unwrap()).collect()
+    }
+
+    #[test]
+    fn long_commands_are_cut_and_passwords_are_hidden() {
+        assert_eq!(shown("SET  v"), ["SET", "", "v"]);
+        let long = "x".repeat(WORD_BYTES);
+        assert_eq!(
+            shown(&format!("{long} {long}yz")),
+            [&*long, &format!("{long}... (2 more bytes)")]
+        );
+        assert_eq!(shown(&format!("DEL{}", " k".repeat(31)))[31], "k");
+        assert_eq!(
+            shown(&format!("DEL{}", " k".repeat(32)))[30..],
+            ["k", "... (2 more arguments)"]
+        );
+        assert_eq!(shown("auth ann secret"), ["auth", "(redacted)", "(redacted)"]);
+        assert!(!shown("HELLO 3 AUTH ann secret").contains(&"secret".to_string()));
+    }
+}

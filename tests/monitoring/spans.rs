@@ -1,0 +1,85 @@
+//! `--otlp`: a collector reads back the spans of one write.
+
+use super::send;
+use crate::harness::{self, Cluster, PATIENCE, Protocol, answer, eventually};
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+
+/// Takes one request, and returns its spans, each with the id of its node.
+fn collect(stream: TcpStream) -> Vec<(u32, Value)> {
+    stream.set_nonblocking(false).unwrap();
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    let mut stream = BufReader::new(stream);
+    let lines = stream.by_ref().lines().map(Result::unwrap);
+    let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
+    assert_eq!(head[0], "POST /v1/traces HTTP/1.1");
+    let length = head.iter().find_map(|line| line.strip_prefix("Content-Length: ")).unwrap();
+    let mut body = vec![0; length.parse().unwrap()];
+    stream.read_exact(&mut body).unwrap();
+    stream.get_mut().write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}").unwrap();
+    assert!(!String::from_utf8_lossy(&body).contains("private"));
+    let request: Value = serde_json::from_slice(&body).unwrap();
+    let of_node = &request["resourceSpans"][0];
+    let mut attributes = of_node["resource"]["attributes"].as_array().unwrap().iter();
+    let node = attributes.find(|it| it["key"] == "service.instance.id").unwrap();
+    let node = node["value"]["stringValue"].as_str().unwrap().parse().unwrap();
+    let spans = of_node["scopeSpans"][0]["spans"].as_array().unwrap();
+    spans.iter().map(|span| (node, span.clone())).collect()
+}
+
+fn nanos(span: &Value, name: &str) -> u128 {
+    span[name].as_str().unwrap().parse().unwrap()
+}
+
+#[test]
+fn a_collector_gets_the_spans_of_one_write_from_three_nodes() {
+    for (protocol, root, children) in [
+        (Protocol::Chain, "SET", ["replicate", "sync"]),
+        (Protocol::Ring, "write", ["prepare", "accept"]),
+    ] {
+        let collector = TcpListener::bind("127.0.0.1:0").unwrap();
+        collector.set_nonblocking(true).unwrap();
+        let url = format!("http://{}", collector.local_addr().unwrap());
+        let mut cluster = Cluster::of(protocol, 3);
+        cluster.stop();
+        let _nodes = [0, 1, 2].map(|node| {
+            let mut command = cluster.command(node);
+            command.args(["--otlp", &url, "--otlp-sample", "1"]);
+            harness::start(&mut command, &cluster.log_file(node))
+        });
+        eventually("all are healthy", || cluster.words().starts_with("HEALTHY"));
+        answer(|| send::<()>(&mut cluster.connect(1), "set private-key private-value"));
+
+        let wanted: BTreeSet<_> = (1..=3).flat_map(|node| children.map(|it| (node, it))).collect();
+        let mut spans = Vec::new();
+        eventually("one trace has the spans of all nodes", || {
+            spans.extend(collector.accept().into_iter().flat_map(|(stream, _)| collect(stream)));
+            let mut roots = spans.iter().filter(|(node, span)| *node == 2 && span["name"] == root);
+            roots.any(|(_, root)| {
+                let is_child = |span: &Value| {
+                    span["traceId"] == root["traceId"] && span["parentSpanId"] == root["spanId"]
+                };
+                let found = spans.iter().filter(|(_, span)| is_child(span));
+                let found = found.map(|(node, span)| (*node, span["name"].as_str().unwrap()));
+                found.collect::<BTreeSet<_>>() == wanted && root["parentSpanId"] == ""
+            })
+        });
+        for (_, span) in &spans {
+            assert!(nanos(span, "startTimeUnixNano") < nanos(span, "endTimeUnixNano"), "{span}");
+            let lengths = ["traceId", "spanId"].map(|id| span[id].as_str().unwrap().len());
+            assert_eq!(lengths, [32, 16]);
+        }
+    }
+}
+
+#[test]
+fn a_wrong_url_is_refused_before_a_cluster_is_created() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("data");
+    let out =
+        harness::run(&["cluster", "chain", "--otlp", "no-url", "--dir", data.to_str().unwrap()]);
+    assert!(!out.status.success() && !data.exists());
+    assert!(String::from_utf8_lossy(&out.stderr).contains("only http:// is supported"));
+}
