@@ -137,11 +137,29 @@
 //! counts when a majority of the coordinators say so. A coordinator that is not configured so says
 //! nothing, which counts as a no.
 //!
-//! # What is left out
+//! # Changing the coordinators
 //!
-//! The coordinators themselves do not change. A coordinator that lost its disk must not come back.
+//! A view names the acceptors of the next epoch, so the set changes by consensus like everything
+//! else (Lamport, "Paxos Made Simple", section 3, with α = 1). On an operator's
+//! [request](View::request), [reconfigurable](Coordinator::reconfigurable) coordinators decide a
+//! view that adds, removes or replaces one of them, and changes nothing else. A coordinator that
+//! its newest view does not name is a *standby*: it follows views, tells them to those that ask,
+//! and proposes nothing. One that lost its disk must not come back under the same `Id`.
+//!
+//! A majority of the old set need not meet one of the new set, so leases need more rules:
+//!
+//! - a coordinator that has voted for a change grants nothing until the epoch is decided;
+//! - a coordinator grants nothing for a heartbeat of an older epoch than its own;
+//! - a member that installs a view with other coordinators forgets the heartbeats that still wait
+//!   for grants, and keeps the lease that it holds;
+//! - a coordinator that installs such a view, or skips an epoch, assumes that it granted every
+//!   member a lease at that moment.
+//!
+//! By the first three, every lease of the old set counts from before the change was decided. By the
+//! last, the new set waits for those leases before it leaves a member out. Reads go on meanwhile.
 
 mod bounds;
+mod changes;
 mod consensus;
 mod leases;
 pub mod msg;
@@ -151,13 +169,15 @@ mod suspicion;
 mod timeouts;
 mod view;
 
+pub(crate) use changes::REQUEST;
+pub use changes::{RECOVERY_GAP, changed, recovered};
 pub use consensus::Proposal;
 pub use msg::{Ballot, Msg, MsgOf};
 pub use suspicion::Doubt;
 pub use timeouts::{RATES, Timeouts, Timer};
 pub use view::View;
 
-use crate::mechanism::{Intact, Mechanism, Mechanisms};
+use crate::mechanism::{Intact, Mechanism, Mechanisms, Rules};
 use crate::nested::with_some;
 use crate::release::Release;
 use crate::store::Store;
@@ -176,7 +196,9 @@ pub struct Coordinator<V, S, M = Intact> {
     copies: usize,
     usual: usize,
     beside: Option<Id>,
+    is_reconfigurable: bool,
     mechanisms: M,
+    rules: Rules,
     types: PhantomData<(V, S)>,
 }
 
@@ -269,8 +291,17 @@ impl<V: View, S: Store<Key, Row<V>>> Coordinator<V, S> {
 impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     /// A coordinator that has these mechanisms.
     pub fn with(followers: Vec<Id>, timeouts: Timeouts, mechanisms: M) -> Self {
-        let (copies, usual, beside, types) = (1, 1, None, PhantomData);
-        Coordinator { followers, timeouts, copies, usual, beside, mechanisms, types }
+        Coordinator {
+            followers,
+            timeouts,
+            copies: 1,
+            usual: 1,
+            beside: None,
+            is_reconfigurable: false,
+            mechanisms,
+            rules: Rules::default(),
+            types: PhantomData,
+        }
     }
 
     /// The same, keeping at least so many copies: it wishes for no view that leaves fewer members,
@@ -350,7 +381,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         msg: MsgOf<V>,
         out: &mut Out<Self>,
     ) {
-        if !is_believable(&state.decided, src, &msg) {
+        if !is_believable(&state.decided, src, &msg) && !self.tells_of_view(src, &msg) {
             return;
         }
         match msg {
@@ -377,6 +408,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         out: &mut Out<Self>,
     ) {
         match timer {
+            Timer::Suspect(_) | Timer::GiveUp | Timer::Drive if self.is_standby(id, state) => {}
             // It was left out.
             Timer::Suspect(member) if !state.decided.members().contains(member) => {
                 if self.timeouts.pause > 0 {

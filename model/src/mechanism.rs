@@ -163,6 +163,18 @@ mechanisms! {
     SweepChecksDeadline = "a sweep deletes a key that was renewed",
     /// A watch is the last command of its entry, so that the index of a row is a version.
     WatchEndsEntry = "a write behind a watch has the same version",
+    /// A coordinator that its newest view does not name proposes nothing.
+    StandbyAbstains = "a removed coordinator proposes",
+    /// A coordinator that has voted for other coordinators grants no lease.
+    ChangeEndsGrants = "grants go on after a vote for other coordinators",
+    /// Where coordinators may change, a heartbeat of an older epoch gets no grant.
+    GrantsInEpoch = "a heartbeat of an older epoch is granted",
+    /// After a change of the coordinators, each assumes that every member has a lease.
+    GrantsInherited = "new coordinators do not wait for old leases",
+    /// A coordinator that skips an epoch assumes that every member has a lease.
+    GrantsAfterGap = "a coordinator that missed two changes does not wait",
+    /// A member counts no grants of an earlier set of coordinators towards a majority of a new one.
+    GrantsOfOneSet = "grants of two sets of coordinators are added up",
 }
 
 mechanisms! {

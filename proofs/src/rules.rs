@@ -45,6 +45,12 @@ const CONTROLS: &[(Rule, &str, Claim, Option<&str>)] = &[
     (Rule::VoteSynced, "sync-votes", Claim::OneView, None),
     (Rule::PromiseSynced, "ring-sync-rivals", Claim::OneLineage, None),
     (Rule::FloorRaised, "ring-purge-twice", Claim::Linearizable, None),
+    (Rule::StandbyAbstains, "change-removed", Claim::OneView, None),
+    (Rule::ChangeEndsGrants, "change-leases", Claim::LeasesEnd, None),
+    (Rule::GrantsInEpoch, "change-leases", Claim::LeasesEnd, None),
+    (Rule::GrantsInherited, "change-only", Claim::Linearizable, None),
+    (Rule::GrantsAfterGap, "change-back", Claim::LeasesEnd, None),
+    (Rule::GrantsOfOneSet, "change-shrink", Claim::LeasesEnd, None),
 ];
 
 /// For each rule of batches: a model, the property that is violated in it, and the nearest claim.

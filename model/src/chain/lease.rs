@@ -97,6 +97,11 @@ impl Lease {
         self.held = self.held.take().filter(|held| held.slot != slot);
     }
 
+    /// No grant counts for the heartbeats that wait; these timers counted them.
+    pub(super) fn forget_asked(&mut self) -> Vec<u8> {
+        self.asked.drain(..).map(|heartbeat| heartbeat.slot).collect()
+    }
+
     /// Everything is over; these timers counted it.
     pub(super) fn end(&mut self) -> Vec<u8> {
         let slots = self.counted().map(|heartbeat| heartbeat.slot).collect();

@@ -52,6 +52,7 @@
 
 mod batches;
 mod learn;
+mod leave;
 mod mutants;
 mod outage;
 mod overlay;
@@ -64,6 +65,7 @@ mod updates;
 mod views;
 
 pub use learn::Place;
+pub use leave::belong;
 pub use reads::SCAN_KEYS;
 
 use super::bounds::is_believable;

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The members of the chain, in order, during one epoch.
 ///
 /// Invariants: `chain` is not empty and names no member twice; the learner is not in it; there is
-/// one view an epoch; `coordinators` is the same in every view.
+/// one view an epoch.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 #[serde(from = "Form", into = "Form")]
 pub struct View {
@@ -86,6 +86,7 @@ pub enum Report {
         epoch: u64,
     },
     /// When an operator says that some members will never come back, so that fewer copies suffice.
+    /// It also carries a [request](coordinator::View::request) for other coordinators.
     Reform {
         /// The epoch that the operator saw.
         epoch: u64,
@@ -270,6 +271,19 @@ impl coordinator::View for View {
 
     fn coordinators(&self) -> &[Id] {
         &self.coordinators
+    }
+
+    fn with_coordinators(&self, epoch: u64, coordinators: Vec<Id>) -> Option<View> {
+        Some(View { epoch, coordinators, ..self.clone() })
+    }
+
+    fn request(epoch: u64, coordinators: BTreeSet<Id>) -> Option<Report> {
+        Some(Report::Reform { epoch: epoch.checked_add(coordinator::REQUEST)?, lost: coordinators })
+    }
+
+    fn requested(report: &Report) -> Option<(u64, &BTreeSet<Id>)> {
+        let Report::Reform { epoch, lost } = report else { return None };
+        Some((epoch.checked_sub(coordinator::REQUEST)?, lost))
     }
 
     fn members(&self) -> Vec<Id> {

@@ -113,7 +113,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             let view = state.decided.clone();
             return out.send(src, Msg::Install(Install { view }));
         }
-        if !state.decided.permits(&view) && self.mechanisms.has(Mechanism::VotesInOrder)
+        if !self.permits(&state.decided, &view) && self.mechanisms.has(Mechanism::VotesInOrder)
             || !self.keeps_copies(state, &view)
             || !self.hears_none(state, &view)
             || Some(ballot) < state.promised
@@ -164,7 +164,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
 
     /// Proposes what it would like, unless something is under way already: then later.
     pub(super) fn propose(&self, id: Id, state: &mut StateOf<V, S>, out: &mut Out<Self>) {
-        if self.wishes(state).is_none() {
+        if self.wishes(state).is_none() || self.is_standby(id, state) {
             return;
         }
         if state.proposal.is_none() && state.accepted.is_none() {
@@ -310,8 +310,9 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         state.heard.retain(|member, _| members.contains(member));
         let remembered = self.mechanisms.has(Mechanism::GrantsRemembered);
         state.leases.retain(|member, _| members.contains(member) && remembered);
+        self.inherit(id, state, &view, out);
         if self.mechanisms.has(Mechanism::ReportsHeeded) {
-            state.reports.retain(|src, report| view.heeds(*src, report));
+            state.reports.retain(|src, report| self.heeds(&view, *src, report));
         }
         state.decided = view;
         missed.into_iter().for_each(|member| self.miss(id, state, member, out));

@@ -53,6 +53,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         if !state.decided.leased().contains(&src)
             || epoch > state.decided.epoch() && self.mechanisms.has(Mechanism::GrantsInView)
             || state.is_against(src, self.mechanisms.has(Mechanism::VoteEndsGrants))
+            || self.may_be_replaced(state, epoch)
         {
             return;
         }

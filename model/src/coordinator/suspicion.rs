@@ -43,7 +43,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         out: &mut Out<Self>,
     ) {
         if state.reports.get(&src) == Some(&report)
-            || !state.decided.heeds(src, &report) && self.mechanisms.has(Mechanism::ReportsHeeded)
+            || !self.heeds(&state.decided, src, &report)
+                && self.mechanisms.has(Mechanism::ReportsHeeded)
         {
             return;
         }
@@ -248,7 +249,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     /// The view that this coordinator would have next.
     pub(super) fn wishes(&self, state: &StateOf<V, S>) -> Option<V> {
         let copies = if self.mechanisms.has(Mechanism::CopiesKept) { self.copies } else { 1 };
-        state.decided.next_keeping(copies, &state.suspects, &state.reports)
+        self.next_view(copies, state)
     }
 
     /// Whether this coordinator may vote for a view that leaves everyone out: it hears none of

@@ -14,7 +14,7 @@ pub trait View: Clone + Debug + Eq + Hash + Ord {
     /// The number of this view.
     fn epoch(&self) -> u64;
 
-    /// The coordinators, which decide the next view; the same in every view.
+    /// The coordinators, which decide the next view.
     fn coordinators(&self) -> &[Id];
 
     /// All that serve, in whatever role.
@@ -38,7 +38,7 @@ pub trait View: Clone + Debug + Eq + Hash + Ord {
     /// name here, too.
     fn leased(&self) -> &[Id];
 
-    /// Whether `next` may follow this view.
+    /// Whether `next`, with the same coordinators, may follow this view.
     fn permits(&self, next: &Self) -> bool;
 
     /// The view to have next, if another one than this: a permitted one, a function of what is
@@ -85,6 +85,27 @@ pub trait View: Clone + Debug + Eq + Hash + Ord {
     /// What a coordinator says that would give these up; nothing where no node is ever given up.
     /// `alone`, it speaks for all, which only a mutant does.
     fn would_give_up(&self, _lost: BTreeSet<Id>, _alone: bool) -> Option<Self::Report> {
+        None
+    }
+
+    /// The same members in another epoch, with these coordinators; `None` if they cannot change.
+    fn with_coordinators(&self, _epoch: u64, _coordinators: Vec<Id>) -> Option<Self> {
+        None
+    }
+
+    /// Whether a new epoch with the same members would undo no work, so that the coordinators may
+    /// change.
+    fn is_settled(&self) -> bool {
+        true
+    }
+
+    /// The report that asks for these coordinators in the view after `epoch`.
+    fn request(_epoch: u64, _coordinators: BTreeSet<Id>) -> Option<Self::Report> {
+        None
+    }
+
+    /// The epoch and the coordinators of a report that is such a [request](Self::request).
+    fn requested(_report: &Self::Report) -> Option<(u64, &BTreeSet<Id>)> {
         None
     }
 }

@@ -63,9 +63,9 @@ use std::collections::BTreeSet;
 
 /// Two rings, during one epoch.
 ///
-/// Invariants: there is one view an epoch; `coordinators` is the same in every view; no lost node
-/// is in the new ring; of a stable view the rings are one in memory, too, so that
-/// [`is_stable`](View::is_stable), which every message leads to, compares two pointers.
+/// Invariants: there is one view an epoch; no lost node is in the new ring; of a stable view the
+/// rings are one in memory, too, so that [`is_stable`](View::is_stable), which every message leads
+/// to, compares two pointers.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 #[serde(from = "Written")]
 pub struct View {

@@ -71,6 +71,9 @@ pub(super) fn break_in_chain(model: ChainModel, rule: Rule) -> ChainModel {
             let broken = replica.clone().breaking(rule);
             *replica = machine::breaking(rule).into_iter().fold(broken, Replica::executing);
         }
+        if let ChainActor::Coordinator(coordinator) = actor {
+            *coordinator = coordinator.clone().breaking(rule);
+        }
     })
 }
 

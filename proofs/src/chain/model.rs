@@ -12,7 +12,7 @@ use crate::checker::run::{Options, Report, run};
 use crate::checker::state::Saves;
 use crate::claim::{Claim, without};
 use crate::history::{Decisions, History};
-use chainring_model::chain::Timer;
+use chainring_model::chain::{self, Timer};
 use chainring_model::{Mechanism, Mechanisms, Without};
 use stateright::actor::{ActorModelAction, Id};
 
@@ -34,7 +34,9 @@ impl Setup {
         if self.disks_lost {
             model = model.losing_disks(!mechanisms.has(Mechanism::StoreRequired));
         }
-        if !self.given_up.is_empty() {
+        if self.plan().is_some() {
+            model = self.with_plan(model);
+        } else if !self.given_up.is_empty() {
             model = model.in_flight(self.reform());
         }
         if self.anew {
@@ -77,7 +79,11 @@ impl Setup {
         }
         let (actors, stores): (Vec<_>, Vec<_>) = self.actors(mechanisms).into_iter().unzip();
         let senders = Senders::among(&actors);
-        model = model.equivalent_senders(move |it| equivalent_senders(senders, &it.msg));
+        let this = self.clone();
+        model = model.equivalent_senders(move |it| {
+            let is_told_apart = matches!(*it.msg, chain::Msg::Views(_)) && this.is_informed(it.dst);
+            equivalent_senders(senders, &it.msg).filter(|_| !is_told_apart)
+        });
         for (actor, store) in actors.into_iter().zip(stores) {
             model = model.actor(actor, store);
         }

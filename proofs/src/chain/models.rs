@@ -1,6 +1,7 @@
 //! The models of the chain, by name.
 
 mod batches;
+mod changes;
 mod disks;
 mod shipped;
 
@@ -42,6 +43,7 @@ pub fn all() -> Vec<Named> {
         learned(),
         removed(),
         returns_lossy(),
+        changes::models(),
         disks::models(),
         shipped::models(),
         batches::failures(),

@@ -134,6 +134,9 @@ impl Setup {
         system: &System,
         action: &ActorModelAction<Interned<Msg>, Timer, ()>,
     ) -> bool {
+        if !self.is_planned(system, action) {
+            return false;
+        }
         let state = |id: Id| &*system.actor_states[usize::from(id)];
         let (id, timer) = match action {
             ActorModelAction::Timeout(id, timer) => (id, timer),
@@ -180,7 +183,7 @@ impl Setup {
             (Timer::Heartbeat, ChainState::Replica(state)) => state.lease.n <= self.heartbeats,
             (Timer::Follow, _) => false,
             (Timer::Lapse(_), _) => {
-                self.view().coordinators.iter().any(|other| awaits_end(system, *other, *id))
+                self.all_coordinators().iter().any(|other| awaits_end(system, *other, *id))
             }
             (Timer::Views(timer), ChainState::Coordinator(state)) => match timer {
                 coordinator::Timer::Suspect(member) => {
@@ -204,7 +207,7 @@ impl Setup {
 
     /// Whether another view may follow this one.
     fn is_open(&self, view: &View) -> bool {
-        view.epoch < FIRST_EPOCH + self.views
+        view.epoch < FIRST_EPOCH + self.views + self.skipped(view)
     }
 
     /// Whether a coordinator may suspect a member, or begin a ballot, as far as views and its own

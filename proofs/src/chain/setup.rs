@@ -2,10 +2,12 @@
 
 mod actors;
 mod batches;
+mod changes;
 mod display;
 mod faults;
 mod stores;
 
+pub(super) use changes::Change;
 pub(super) use faults::Fault;
 
 use super::reached::Reached;
@@ -108,7 +110,8 @@ pub struct Setup {
     pub granted: bool,
     /// Whether it has begun a ballot, too; see [`Setup::overtaken`].
     pub overtaken: bool,
-    /// The members that an operator gives up at some time, in the first view.
+    /// The members that an operator gives up at some time, in the first view. A number from 65,536
+    /// on names no member, but one of the catalogue's plans for changing the coordinators.
     pub given_up: Vec<usize>,
     /// Whether an operator says, at any time, that the only member is lost, and that the chain
     /// begins anew from the joiner.
@@ -413,7 +416,7 @@ impl Setup {
 
     /// The actors whose disks take their time, where they may crash.
     pub(super) fn slow(&self) -> impl Iterator<Item = Id> {
-        let (replicas, council) = (self.all_replicas(), self.view().coordinators);
+        let (replicas, council) = (self.all_replicas(), self.all_coordinators());
         let is_slow =
             move |id: &Id| usize::from(*id) < replicas || self.slow_council && council.contains(id);
         self.mortal().into_iter().filter(is_slow)
@@ -468,6 +471,9 @@ impl Setup {
 
     /// The view that a coordinator knows at the start: the last one may be behind.
     fn known_to(&self, place: usize) -> View {
+        if let Some(plan) = self.plan() {
+            return self.planned_view(plan.known_to(place));
+        }
         let is_behind = self.behind && place + 1 == self.coordinators;
         let epoch = if is_behind { FIRST_EPOCH - 2 } else { FIRST_EPOCH };
         View { epoch, ..self.view() }
@@ -560,12 +566,19 @@ impl Setup {
         self.replicas + self.joiners
     }
 
-    /// The chain's first view.
-    pub(super) fn view(&self) -> View {
+    /// The coordinators, standbys included.
+    pub(super) fn all_coordinators(&self) -> Vec<Id> {
         let first = self.all_replicas() + 2 * self.clients.len();
-        let coordinators = (first..first + self.coordinators).map(Id::from).collect();
+        (first..first + self.coordinators).map(Id::from).collect()
+    }
+
+    /// The chain's first view: the one that its members start with.
+    pub(super) fn view(&self) -> View {
+        if let Some(plan) = self.plan() {
+            return self.planned_view(plan.known_to_members);
+        }
         let mut view = View::new(FIRST_EPOCH, (0..self.replicas).map(Id::from).collect())
-            .decided_by(coordinators);
+            .decided_by(self.all_coordinators());
         view.learner = self.taught.then(|| (Id::from(self.replicas), FIRST_EPOCH));
         view
     }

@@ -2,7 +2,7 @@
 
 use super::invariants::{leases_end, of_chain};
 use super::model::note_views;
-use super::setup::{Client, Mortal, Setup, Stored};
+use super::setup::{Change, Client, Mortal, Setup, Stored};
 use super::world::{ChainModel, ProofActor, ProofStore, Sight, World};
 use crate::checker::walk::{Invariant, Live, Walked};
 use crate::claim::Claim;
@@ -50,7 +50,9 @@ pub fn draw(dice: &mut Dice) -> Setup {
         reached: Vec::new(),
         ..setup.slow_leases(0).crashes(u8::MAX, dice.pick(&[Mortal::Whole, Mortal::All]))
     };
-    if dice.below(3) == 0 { with_batches(setup, dice) } else { setup }
+    let setup = if dice.below(3) == 0 { with_batches(setup, dice) } else { setup };
+    let changes = coordinators == 3 && given_up.is_none() && dice.below(2) == 0;
+    if changes { setup.changing(Change::Walk) } else { setup }
 }
 
 /// The same system, whose clients send as many batches as they had operations.

@@ -7,7 +7,7 @@ use super::reached::Reached;
 use super::world::{EPOCH, PLENTY};
 use crate::checker::schedule::OUTSIDE;
 use crate::history::History;
-use chainring_model::coordinator;
+use chainring_model::coordinator::{self, View as _};
 use chainring_model::kv::{Key as ClientKey, Op, OpId, Value};
 use chainring_model::ring::msg::{Accept, Belong, Copies};
 use chainring_model::ring::place::position;
@@ -473,7 +473,15 @@ impl Setup {
 
     /// The first view.
     pub(super) fn view(&self) -> View {
-        View::stable(EPOCH, self.ring(&self.ring)).decided_by(self.deciders())
+        let mut deciders = self.deciders();
+        deciders.truncate(deciders.len() - usize::from(self.has_standby()));
+        View::stable(EPOCH, self.ring(&self.ring)).decided_by(deciders)
+    }
+
+    /// Whether this is a walk whose fourth coordinator begins as a standby. An operator asks to
+    /// replace one coordinator in each of the first epochs.
+    fn has_standby(&self) -> bool {
+        self.is_unbounded() && self.deciders().len() == 4
     }
 
     /// The view in which clients list keys.
@@ -502,6 +510,14 @@ impl Setup {
             if self.reform {
                 let lost = self.gone.iter().flatten().copied().map(Id::from).collect();
                 report(outside(self.gone.len()), Report::Reform { epoch: EPOCH, lost });
+            }
+            for number in (0..4).filter(|_| self.has_standby()) {
+                let mut wanted = self.deciders();
+                wanted.remove(number);
+                let epoch = EPOCH + number as u64;
+                if let Some(request) = View::request(epoch, wanted.into_iter().collect()) {
+                    report(outside(self.gone.len() + 2 + number), request);
+                }
             }
         }
         if let Some(dst) = self.leaver.map(Id::from) {

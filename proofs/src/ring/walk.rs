@@ -50,7 +50,9 @@ pub fn draw(dice: &mut Dice) -> Setup {
     let nodes = 0..setup.nodes;
     let setup = setup.planted(holders, Planted::value(0, "1")).shipped(nodes);
     let mortal = dice.pick(&[Mortal::Whole, Mortal::All]);
-    Setup { reached: Vec::new(), ..setup.crashes(u8::MAX, mortal) }
+    let has_standby = setup.plan.is_empty() && setup.coordinators == 3 && dice.below(2) == 0;
+    let coordinators = setup.coordinators + usize::from(has_standby);
+    Setup { reached: Vec::new(), coordinators, ..setup.crashes(u8::MAX, mortal) }
 }
 
 /// An oracle replaces one node by another, once or twice. Its views are known beforehand, so

@@ -31,7 +31,7 @@ use super::{Held, Replica, ReplicaState, Transfer, mutants};
 use crate::chain::{ChainActor, Key, Msg, Report, Row, Timer, View};
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Mechanism, Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -54,7 +54,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if let coordinator::Msg::Report(Report::BeginAnew { epoch }) = msg {
             return self.on_word(id, state, epoch, out);
         }
-        if !state.view.coordinators.contains(&src) {
+        if let coordinator::Msg::Report(report) = &msg {
+            return Self::on_belong(state.to_mut(), report, out);
+        }
+        // All coordinators that this replica knows may have been replaced.
+        let is_new = matches!(&msg, coordinator::Msg::Install(Install { view })
+            if view.coordinators.contains(&src));
+        if !state.view.coordinators.contains(&src) && !is_new {
             return;
         }
         match msg {
@@ -127,6 +133,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let goes_on = teaching(&view).is_some()
             && teaching(&view) == teaching(&state.view)
             && self.mechanisms.has(Mechanism::TeachingGoesOn);
+        if view.coordinators != state.view.coordinators && !self.rules.lacks(Rule::GrantsOfOneSet) {
+            for slot in state.lease.forget_asked() {
+                out.cancel_timer(Timer::Lapse(slot));
+            }
+        }
         state.store.put(Key::View, Row::View(view.clone()));
         state.view = view;
         (state.early, state.resent, state.unheard) = (0, 0, 0); // they were about another neighbour
@@ -230,8 +241,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if !is_out || self.mechanisms.has(Mechanism::JoinsAgain) {
             out.set_timer(Timer::Heartbeat, self.timeouts.views.heartbeat.clone());
         }
+        let ask = Msg::Views(coordinator::Msg::Ask(Ask { epoch }));
+        if state.is_leaving() {
+            return out.broadcast(&coordinators, &ask);
+        }
         if is_out {
-            out.broadcast(&coordinators, &Msg::Views(coordinator::Msg::Ask(Ask { epoch })));
+            out.broadcast(&coordinators, &ask);
             let join = Msg::Views(coordinator::Msg::Report(Report::Join));
             return out.broadcast(&coordinators, &join);
         }

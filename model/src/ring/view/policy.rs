@@ -81,6 +81,24 @@ impl coordinator::View for View {
         &self.coordinators
     }
 
+    fn with_coordinators(&self, epoch: u64, coordinators: Vec<Id>) -> Option<View> {
+        Some(View { epoch, coordinators, ..self.clone() })
+    }
+
+    /// In a joint view, newcomers would have to fetch everything again.
+    fn is_settled(&self) -> bool {
+        self.is_stable()
+    }
+
+    fn request(epoch: u64, coordinators: BTreeSet<Id>) -> Option<Report> {
+        Some(Report::Reform { epoch: epoch.checked_add(coordinator::REQUEST)?, lost: coordinators })
+    }
+
+    fn requested(report: &Report) -> Option<(u64, &BTreeSet<Id>)> {
+        let Report::Reform { epoch, lost } = report else { return None };
+        Some((epoch.checked_sub(coordinator::REQUEST)?, lost))
+    }
+
     fn members(&self) -> Vec<Id> {
         View::members(self).into_iter().collect()
     }

@@ -114,12 +114,16 @@ impl Setup {
             if self.voted && place == 1 {
                 store.put(coordinator::Key::Vote, self.vote());
             }
-            let is_lost = self.voted && place == 0 || self.granted && place == 1;
+            let is_lost =
+                self.voted && place == 0 || self.granted && place == 1 || self.is_lost(place);
             let followers = (0..clients).map(gateway).collect();
             let copies = if self.lax && place == 0 { 1 } else { self.copies };
             let beside = (self.is_shipped() && place < self.all_replicas()).then(|| place.into());
             let builder = self.builder(mechanisms, copies, None);
-            let coordinator = builder.coordinator(followers, beside, self.copies);
+            let mut coordinator = builder.coordinator(followers, beside, self.copies);
+            if self.plan().is_some() {
+                coordinator = coordinator.reconfigurable();
+            }
             (ProofActor::Coordinator(coordinator), (!is_lost).then_some(store.0))
         });
         replicas.chain(gateways).chain(scripts).chain(coordinators).collect()

@@ -81,7 +81,7 @@ impl Display for Setup {
         if self.overtaken {
             f.write_str(", and its ballot, too")?;
         }
-        if !self.given_up.is_empty() {
+        if !self.given_up.is_empty() && self.plan().is_none() {
             write!(f, ", {:?} given up by an operator at any time", self.given_up)?;
         }
         if self.complaints {
@@ -171,6 +171,9 @@ impl Setup {
     fn fmt_views(&self, f: &mut Formatter<'_>) -> fmt::Result {
         if self.coordinators == 0 {
             return Ok(());
+        }
+        if let Some(plan) = self.plan() {
+            return write!(f, ", {}", plan.words);
         }
         let (count, views) = (self.coordinators, self.views);
         if self.is_unbounded() {

@@ -116,7 +116,10 @@ impl Setup {
             Coordinator::init(&mut store, view.clone());
             let followers = (0..self.gateways()).map(gateway).collect();
             let give_up = self.gives_up.contains(&number).then_some(Duration::ZERO);
-            let coordinator = builder.coordinator(followers, give_up);
+            let mut coordinator = builder.coordinator(followers, give_up);
+            if self.has_standby() {
+                coordinator = coordinator.reconfigurable();
+            }
             actors.push((RingActor::Coordinator(coordinator), Some(store.0)));
         }
         actors

@@ -45,6 +45,7 @@ impl Display for Setup {
         if !self.gives_up.is_empty() {
             write!(f, ", coordinators {:?} give up at any time", self.gives_up)?;
         }
+        f.write_str(if self.has_standby() { ", coordinators replaced by a standby" } else { "" })?;
         if self.reform {
             f.write_str(", reformed at any time")?;
         }

@@ -1,0 +1,86 @@
+//! A replica that an operator takes out of its chain.
+//!
+//! It sends no heartbeats and does not ask to join, also after a restart. To the coordinators that
+//! is the same as lost messages: they remove it when its lease has ended, if enough copies remain.
+
+use super::{Replica, ReplicaState};
+use crate::chain::{ChainActor, Key, Msg, Report, Row};
+use crate::coordinator;
+use crate::mechanism::Mechanisms;
+use crate::store::Store;
+use stateright::actor::Out;
+
+/// The report that tells a replica to leave. No view has this epoch.
+const LEAVE: Report = Report::Silent { epoch: u64::MAX };
+
+/// Where a replica notes that it leaves. Only a coordinator's store has a vote at this key.
+const LEAVING: Key = Key::Views(coordinator::Key::Vote);
+
+/// The message that tells a replica to be in its chain, or to leave it.
+pub fn belong(wanted: bool) -> Msg {
+    Msg::Views(coordinator::Msg::Report(if wanted { Report::Join } else { LEAVE }))
+}
+
+impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
+    /// Notes what an operator wants, if this report says that.
+    pub(super) fn on_belong(
+        state: &mut ReplicaState<S>,
+        report: &Report,
+        out: &mut Out<ChainActor<S, M>>,
+    ) {
+        if *report == LEAVE {
+            state.store.put(LEAVING, Row::Incarnation(state.lease.boot));
+        } else if *report == Report::Join {
+            state.store.delete(&LEAVING);
+        } else {
+            return;
+        }
+        out.save(state.store.clone());
+    }
+}
+
+impl<S: Store<Key, Row>> ReplicaState<S> {
+    /// Whether an operator has told this replica to leave its chain.
+    pub fn is_leaving(&self) -> bool {
+        self.store.get(&LEAVING).is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::chain::Timer;
+    use crate::chain::replica::tests::*;
+    use crate::coordinator::msg::{Ask, Install};
+    use stateright::actor::Id;
+
+    #[test]
+    fn a_replica_that_leaves_only_asks_for_views_until_it_is_wanted_again() {
+        let asks = |epoch| [(COORDINATOR, Msg::Views(coordinator::Msg::Ask(Ask { epoch })))];
+        let mut this = started(replica(), 1, view(5, &[0, 1], None), []);
+        let silent = Msg::Views(coordinator::Msg::Report(Report::Silent { epoch: 5 }));
+        assert!(this.ignores(GATEWAY, silent));
+        this.hears(GATEWAY, belong(false));
+        assert_eq!(this.fires(Timer::Heartbeat), asks(5));
+        assert_eq!(this.installs(view(6, &[0], None)), asks(6));
+        assert_eq!(this.restart(), asks(6));
+        this.hears(GATEWAY, belong(true));
+        assert!(this.restart().contains(&(COORDINATOR, belong(true))));
+    }
+
+    #[test]
+    fn a_view_of_new_coordinators_is_believed_of_one_of_them() {
+        let mut this = started(replica(), 1, view(5, &[0, 1], None), []);
+        this.gets_grant_of(COORDINATOR);
+        this.fires(Timer::Heartbeat);
+        this.installs(view(6, &[0, 1], None));
+        assert_eq!(this.knows().lease.asked.len(), 1);
+        let view = view(7, &[0, 1], None).decided_by(vec![Id::from(STRANGER)]);
+        let install = Msg::Views(coordinator::Msg::Install(Install { view }));
+        assert!(this.ignores(GATEWAY, install.clone()));
+        this.hears(STRANGER, install);
+        let lease = &this.knows().lease;
+        assert!(this.knows().view.epoch == 7 && lease.is_live() && lease.asked.is_empty());
+        assert_eq!(this.timer(&Timer::Lapse(1)), None);
+    }
+}

@@ -1,0 +1,140 @@
+//! How the set of coordinators changes: see the [module](super), "Changing the coordinators".
+
+use super::{Coordinator, Key, Msg, MsgOf, Row, StateOf, Timer, View};
+use crate::coordinator::msg::{Install, Prepare};
+use crate::mechanism::{Mechanisms, Rule, Rules};
+use crate::store::Store;
+use stateright::actor::{Id, Out};
+use std::collections::BTreeSet;
+
+/// Added to the epoch of a `Reform` report, this makes it a request for other coordinators. No view
+/// has such an epoch.
+pub(crate) const REQUEST: u64 = 1 << 63;
+
+/// How many epochs a [`recovered`] view skips, so that it is newer than any view that only the lost
+/// nodes knew.
+pub const RECOVERY_GAP: u64 = 1000;
+
+/// The view that an operator imposes when a majority of the coordinators is gone for good: the same
+/// members with these coordinators. No consensus decides it. It is safe only if `newest` is the
+/// newest view that was decided, and if the lost coordinators stay off.
+pub fn recovered<V: View>(newest: &V, coordinators: &BTreeSet<Id>) -> Option<V> {
+    coordinators.first()?;
+    newest.with_coordinators(newest.epoch() + RECOVERY_GAP, coordinators.iter().copied().collect())
+}
+
+/// The view after this one that has these coordinators, if that is one change: one of them is
+/// added, removed, or replaced by another.
+pub fn changed<V: View>(view: &V, wanted: &BTreeSet<Id>) -> Option<V> {
+    let old = view.coordinators();
+    let (kept, removed): (Vec<Id>, Vec<Id>) = old.iter().partition(|id| wanted.contains(id));
+    let added: Vec<Id> = wanted.iter().copied().filter(|id| !old.contains(id)).collect();
+    if removed.len().max(added.len()) != 1 || wanted.is_empty() || !view.is_settled() {
+        return None;
+    }
+    view.with_coordinators(view.epoch() + 1, [kept, added].concat())
+}
+
+impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
+    /// The same, where the set of coordinators may change. All coordinators of a cluster must be
+    /// configured alike in this.
+    pub fn reconfigurable(mut self) -> Self {
+        self.is_reconfigurable = true;
+        self
+    }
+
+    /// The mutant that breaks this rule.
+    pub fn breaking(mut self, rule: Rule) -> Self {
+        self.rules = Rules::without(rule);
+        self
+    }
+
+    /// Whether its newest view does not name it, so that it only follows views.
+    pub(super) fn is_standby(&self, id: Id, state: &StateOf<V, S>) -> bool {
+        !state.decided.coordinators().contains(&id) && !self.rules.lacks(Rule::StandbyAbstains)
+    }
+
+    /// Whether this message tells of a decided view. All coordinators that the receiver knows may
+    /// have been replaced since, so the sender need not be one of them.
+    pub(super) fn tells_of_view(&self, src: Id, msg: &MsgOf<V>) -> bool {
+        let view = match msg {
+            Msg::Install(Install { view }) => Some(view),
+            Msg::Prepare(Prepare { decided, .. }) => {
+                decided.coordinators().contains(&src).then_some(decided)
+            }
+            Msg::Heartbeat(_)
+            | Msg::Lease(_)
+            | Msg::Ask(_)
+            | Msg::Report(_)
+            | Msg::Promise(_)
+            | Msg::Accept(_)
+            | Msg::Accepted(_)
+            | Msg::Unheard(_) => None,
+        };
+        self.is_reconfigurable && view.is_some_and(|view| view.epoch() < u64::MAX / 2)
+    }
+
+    /// Whether a report bears on what follows this view. A request for other coordinators is kept
+    /// until its epoch has passed.
+    pub(super) fn heeds(&self, view: &V, src: Id, report: &V::Report) -> bool {
+        match V::requested(report) {
+            Some((epoch, _)) => self.is_reconfigurable && epoch >= view.epoch(),
+            None => view.heeds(src, report),
+        }
+    }
+
+    /// The view to have next. A change of the members goes before one of the coordinators.
+    pub(super) fn next_view(&self, copies: usize, state: &StateOf<V, S>) -> Option<V> {
+        let view = &state.decided;
+        let mut of_members = state.reports.clone();
+        of_members.retain(|_, report| V::requested(report).is_none());
+        view.next_keeping(copies, &state.suspects, &of_members).or_else(|| {
+            let requests = state.reports.values().filter_map(V::requested);
+            let mut current = requests.filter(|(epoch, _)| *epoch == view.epoch());
+            current.find_map(|(_, wanted)| changed(view, wanted))
+        })
+    }
+
+    /// Whether `next` may follow `view`: it changes the members, or the coordinators.
+    pub(super) fn permits(&self, view: &V, next: &V) -> bool {
+        let is_change = || changed(view, &next.coordinators().iter().copied().collect());
+        view.permits(next) || self.is_reconfigurable && is_change().as_ref() == Some(next)
+    }
+
+    /// Whether a grant for a heartbeat of this epoch could be counted towards a majority of
+    /// coordinators that are replaced.
+    pub(super) fn may_be_replaced(&self, state: &StateOf<V, S>, epoch: u64) -> bool {
+        let is_older = epoch < state.decided.epoch() && !self.rules.lacks(Rule::GrantsInEpoch);
+        let is_change = |(_, view): &(_, V)| view.coordinators() != state.decided.coordinators();
+        let has_voted = state.accepted.as_ref().is_some_and(is_change)
+            && !self.rules.lacks(Rule::ChangeEndsGrants);
+        self.is_reconfigurable && (is_older || has_voted)
+    }
+
+    /// Prepares for a view before which other coordinators may have granted leases.
+    pub(super) fn inherit(&self, id: Id, state: &mut StateOf<V, S>, view: &V, out: &mut Out<Self>) {
+        if !self.is_reconfigurable {
+            return;
+        }
+        let differs = view.coordinators() != state.decided.coordinators()
+            && !self.rules.lacks(Rule::GrantsInherited);
+        let skips =
+            view.epoch() > state.decided.epoch() + 1 && !self.rules.lacks(Rule::GrantsAfterGap);
+        if differs || skips {
+            for member in view.leased() {
+                state.leases.insert(*member, true);
+                out.set_timer(Timer::Expire(*member), self.grant());
+            }
+        }
+        // A standby gets no heartbeats, so the silence of members begins now.
+        if self.is_standby(id, state) {
+            state.suspects.clear();
+            for member in view.watched() {
+                out.set_timer(Timer::Suspect(member), self.first_heartbeat(view, id));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,282 @@
+//! Systems whose coordinators change. [`Setup`] cannot take a new field, so `given_up` names the
+//! plan.
+
+use super::Setup;
+use crate::chain::world::{ChainModel, FIRST_EPOCH, ProofActor, System, replicas, views};
+use crate::checker::checked::ActionOf;
+use crate::checker::state::CheckedState;
+use crate::history::History;
+use chainring_model::chain::{Msg, Timer, View};
+use chainring_model::coordinator::msg::Install;
+use chainring_model::coordinator::{self, RECOVERY_GAP, View as _};
+use stateright::Property;
+use stateright::actor::{ActorModelAction, Envelope, Id};
+use std::collections::BTreeSet;
+
+type State = CheckedState<ProofActor, History>;
+
+/// The number in `given_up` that names the first plan.
+const FIRST_PLAN: usize = 1 << 16;
+
+/// Some coordinators, by their places.
+type Places = &'static [usize];
+
+/// The plans, in the order of [`PLANS`].
+#[derive(Clone, Copy)]
+pub(in crate::chain) enum Change {
+    Only,
+    Leases,
+    Rivals,
+    Removed,
+    Shrink,
+    Back,
+    Recovery,
+    Walk,
+}
+
+/// How the coordinators of a model change. Views are numbered from 0.
+pub(in crate::chain) struct Plan {
+    /// The coordinators of each view. After the last change, a member may be removed.
+    sets: &'static [Places],
+    /// Which coordinators propose the successor of each view.
+    proposers: &'static [Places],
+    /// What the last proposer of the first change asks for instead.
+    rival: Option<Places>,
+    /// The view that each coordinator starts with; the first, where this is too short.
+    known: &'static [usize],
+    /// The view that the members start with.
+    pub known_to_members: usize,
+    /// The coordinators that receive nothing but heartbeats.
+    cut_off: Places,
+    /// The coordinators that receive no heartbeat of the tail.
+    deaf: Places,
+    /// The members that hear of views.
+    informed: Places,
+    /// The coordinators whose disks are lost. An operator then imposes the second set.
+    lost: Places,
+    /// All this in words.
+    pub words: &'static str,
+}
+
+const PLAIN: Plan = Plan {
+    sets: &[],
+    proposers: &[],
+    rival: None,
+    known: &[],
+    known_to_members: 0,
+    cut_off: &[],
+    deaf: &[],
+    informed: &[0, 1],
+    lost: &[],
+    words: "",
+};
+
+const PLANS: [Plan; 8] = [
+    Plan {
+        sets: &[&[0], &[1]],
+        proposers: &[&[0], &[1]],
+        words: "the only coordinator is replaced, and the new one removes the tail",
+        ..PLAIN
+    },
+    Plan {
+        sets: &[&[0, 1, 2], &[0, 1, 3]],
+        proposers: &[&[0], &[0]],
+        cut_off: &[2],
+        deaf: &[0],
+        informed: &[],
+        words: "coordinator 2 of three hears only heartbeats and is replaced, then 0, which \
+                does not hear the tail, removes it; one ballot each, members hear of no view, only \
+                the tail's second heartbeat arrives",
+        ..PLAIN
+    },
+    Plan {
+        sets: &[&[0, 1, 2], &[0, 1, 3]],
+        proposers: &[&[0, 2], &[3]],
+        rival: Some(&[1, 2, 3]),
+        informed: &[],
+        words: "two of three coordinators each propose to replace the other, then the new one \
+                removes the tail; one round of ballots, members hear of no view",
+        ..PLAIN
+    },
+    Plan {
+        sets: &[&[0, 1], &[1]],
+        proposers: &[&[0, 1], &[0, 1]],
+        informed: &[],
+        words: "one of two coordinators is removed, then both suspect any member; one round of \
+                ballots, members hear of no view",
+        ..PLAIN
+    },
+    Plan {
+        sets: &[&[0, 1, 2, 3, 4], &[0, 1, 2, 4], &[0, 1, 4]],
+        proposers: &[&[], &[], &[0]],
+        known: &[2, 2, 2],
+        cut_off: &[2, 3, 4],
+        deaf: &[2],
+        informed: &[1],
+        words: "five coordinators have become 0, 1 and 4, while 3 and 4 hear only heartbeats; 0 \
+                removes the tail in one ballot, the head hears of no view",
+        ..PLAIN
+    },
+    Plan {
+        sets: &[&[0, 1, 2], &[0, 1, 3], &[0, 1, 2]],
+        proposers: &[&[], &[0], &[1]],
+        known: &[1, 0, 0, 1],
+        known_to_members: 1,
+        informed: &[],
+        words: "a change that two of three coordinators have missed is undone, then one of these \
+                removes the tail; one ballot each, members hear of no later view",
+        ..PLAIN
+    },
+    Plan {
+        sets: &[&[0, 1, 2], &[2]],
+        proposers: &[&[], &[2]],
+        lost: &[0, 1],
+        words: "two of three coordinators are lost, an operator imposes the third alone, and that \
+                one may remove the tail",
+        ..PLAIN
+    },
+    Plan {
+        sets: &[&[0, 1, 2], &[0, 1, 3], &[1, 2, 3], &[0, 1, 2, 3], &[0, 2, 3], &[2, 3], &[0, 3]],
+        proposers: &[&[0, 1, 2, 3]],
+        words: "3 coordinators and a standby, a request to change them in each of 6 epochs, any \
+                number of view changes",
+        ..PLAIN
+    },
+];
+
+impl Plan {
+    /// The view that the coordinator at this place starts with.
+    pub fn known_to(&self, place: usize) -> usize {
+        self.known.get(place).copied().unwrap_or(0)
+    }
+
+    /// Which coordinators propose the successor of this view.
+    fn proposers_of(&self, view: usize) -> Places {
+        self.proposers[view.min(self.proposers.len() - 1)]
+    }
+}
+
+impl Setup {
+    /// With coordinators that change by this plan.
+    pub(in crate::chain) fn changing(mut self, change: Change) -> Self {
+        let plan = &PLANS[change as usize];
+        let places = plan.sets.iter().flat_map(|set| set.iter());
+        self.coordinators = places.max().map_or(0, |last| last + 1);
+        (self.given_up, self.proposers) = (vec![FIRST_PLAN + change as usize], self.coordinators);
+        if self.is_unbounded() {
+            return self;
+        }
+        Setup { views: plan.sets.len() as u64, ends_early: true, ..self.rounds(1) }
+    }
+
+    /// How its coordinators change, if they do.
+    pub(in crate::chain) fn plan(&self) -> Option<&'static Plan> {
+        PLANS.get(self.given_up.first()?.checked_sub(FIRST_PLAN)?)
+    }
+
+    /// Whether this is a member that hears of views with other coordinators. It believes some
+    /// senders of such a view, and not others.
+    pub(in crate::chain) fn is_informed(&self, id: Id) -> bool {
+        self.plan().is_some_and(|plan| plan.informed.contains(&usize::from(id)))
+    }
+
+    /// How many epochs before this view were skipped by a recovery.
+    pub(in crate::chain) fn skipped(&self, view: &View) -> u64 {
+        if self.plan().is_some() && view.epoch > RECOVERY_GAP { RECOVERY_GAP - 1 } else { 0 }
+    }
+
+    /// Whether the plan has the coordinator at this place lose its disk.
+    pub(super) fn is_lost(&self, place: usize) -> bool {
+        self.plan().is_some_and(|plan| plan.lost.contains(&place))
+    }
+
+    fn coordinator_at(&self, place: usize) -> Id {
+        Id::from(self.all_replicas() + 2 * self.clients.len() + place)
+    }
+
+    fn coordinators_at(&self, places: Places) -> BTreeSet<Id> {
+        places.iter().map(|place| self.coordinator_at(*place)).collect()
+    }
+
+    /// The view of this number in the plan.
+    pub(super) fn planned_view(&self, number: usize) -> View {
+        let set = self.plan().map_or(&[][..], |plan| plan.sets[number]);
+        let chain = (0..self.replicas).map(Id::from).collect();
+        View::new(FIRST_EPOCH + number as u64, chain)
+            .decided_by(self.coordinators_at(set).into_iter().collect())
+    }
+
+    /// What the operator says, each from an `Id` of its own that is no actor's.
+    fn requests(&self, plan: &Plan) -> Vec<Envelope<Msg>> {
+        let mut said = Vec::new();
+        for (number, set) in plan.sets[1..].iter().enumerate() {
+            let src = self.coordinator_at(self.coordinators + number);
+            let proposers = plan.proposers_of(number);
+            for place in proposers {
+                let rival = plan.rival.filter(|_| proposers.last() == Some(place));
+                let wanted = self.coordinators_at(rival.unwrap_or(set));
+                let request = View::request(FIRST_EPOCH + number as u64, wanted);
+                let msg = request.map(|report| Msg::Views(coordinator::Msg::Report(report)));
+                said.extend(msg.map(|msg| Envelope { src, dst: self.coordinator_at(*place), msg }));
+            }
+            let imposed = coordinator::recovered(&self.view(), &self.coordinators_at(set));
+            if let Some(view) = imposed.filter(|_| !plan.lost.is_empty()) {
+                let dst = view.coordinators[0];
+                let msg = Msg::Views(coordinator::Msg::Install(Install { view }));
+                said.push(Envelope { src, dst, msg });
+            }
+        }
+        said
+    }
+
+    /// Adds the operator's requests to a model, and what must be reachable in it.
+    pub(in crate::chain) fn with_plan(&self, model: ChainModel) -> ChainModel {
+        let Some(plan) = self.plan() else { return model };
+        let model = model.in_flight(self.requests(plan));
+        if self.is_unbounded() {
+            return model;
+        }
+        let removes = |_: &ChainModel, state: &State| {
+            views(&state.system).iter().any(|view| view.chain.len() == 1)
+        };
+        let is_leased = |_: &ChainModel, state: &State| {
+            replicas(&state.system).last().is_some_and(|(_, tail)| tail.lease.is_live())
+        };
+        model
+            .property(Property::sometimes("the new coordinators remove a member", removes))
+            .property(Property::sometimes("the tail has a lease", is_leased))
+    }
+
+    /// Whether the plan, if there is one, lets this happen.
+    pub(in crate::chain) fn is_planned(
+        &self,
+        system: &System,
+        action: &ActionOf<ProofActor>,
+    ) -> bool {
+        let Some(plan) = self.plan() else { return true };
+        let is_among = |places: Places, id| places.iter().any(|it| self.coordinator_at(*it) == id);
+        if let ActorModelAction::Deliver { dst, msg, .. } = action {
+            let Msg::Views(msg) = &**msg else { return true };
+            if let coordinator::Msg::Heartbeat(heartbeat) = msg {
+                let is_early = !self.swift_leases && heartbeat.n <= self.heartbeats;
+                return !is_early && !is_among(plan.deaf, *dst);
+            }
+            let is_unheard = matches!(msg, coordinator::Msg::Install(_))
+                && usize::from(*dst) < self.replicas
+                && !self.is_informed(*dst);
+            return !is_unheard && !is_among(plan.cut_off, *dst);
+        }
+        if let ActorModelAction::Timeout(id, Timer::Heartbeat) = action {
+            return usize::from(*id) + 1 == self.replicas; // only the tail's lease is at stake
+        }
+        let ActorModelAction::Timeout(id, Timer::Views(timer)) = action else { return true };
+        let Some(view) = system.actor_states[usize::from(*id)].view() else { return true };
+        let number = (view.epoch - FIRST_EPOCH) as usize;
+        let proposes = is_among(plan.proposers_of(number), *id);
+        match timer {
+            coordinator::Timer::Suspect(_) => proposes && number + 1 >= plan.sets.len(),
+            coordinator::Timer::Drive => proposes,
+            coordinator::Timer::Expire(_) | coordinator::Timer::GiveUp => true,
+        }
+    }
+}
