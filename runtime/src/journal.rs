@@ -52,7 +52,8 @@
 //!   written after each record, without a sync: it covers killed processes, and power cuts up to
 //!   some seconds.
 //!
-//! A store that never had a journal gets one when it is first opened with the others.
+//! A store that never had a journal gets one when it is first opened with the others. New stores
+//! may follow those that a journal names: its next record begins a file, which names them, too.
 //!
 //! # Errors
 //!
@@ -81,6 +82,7 @@ use crate::disk::{DiskError, Disks};
 use crate::store::{Identity, LmdbDisk, LmdbStore, Newest, Position, Published};
 use file::{BLOCK, HEAD, JournalFile};
 use follow::{Follower, Save, Shared};
+pub use start::stores_of;
 
 /// A file has room for the names of some thousand stores.
 const LEAST: usize = 64 << 10;
@@ -132,6 +134,8 @@ pub struct Journal<K, V> {
     follower: Option<JoinHandle<()>>,
     /// Whether a commit failed. Then no other is tried.
     failed: bool,
+    /// Whether the file in use lacks the name of a store.
+    lacks_name: bool,
     length: Length,
     room: Room,
 }
@@ -198,7 +202,7 @@ where
         options: JournalOptions,
     ) -> Result<Self, DiskError> {
         let options = options.in_blocks();
-        let start::Started { file, other, number, places, stores, journal } =
+        let start::Started { file, other, number, places, stores, journal, lacks_name } =
             start::start(dir, stores, options)?;
         let newest = Newest::open(dir, Identity(journal), number)?;
         let lacked = places.iter().map(|place| {
@@ -226,6 +230,7 @@ where
             shared,
             follower: Some(follower),
             failed: false,
+            lacks_name,
             length: Length { journal: Identity(journal), records: Arc::new(number.into()) },
             room,
         })
@@ -300,12 +305,13 @@ where
         self.record.shrink_to(USUAL);
         self.record.resize(HEAD, 0);
         let mut full = None;
-        if !self.file.fits(length) || self.share_of_writes() >= 1.0 {
+        if !self.file.fits(length) || self.share_of_writes() >= 1.0 || self.lacks_name {
             if length > self.most {
                 return Ok(false);
             }
             let next = self.shared.next()?;
             full = Some(std::mem::replace(&mut self.file, next));
+            self.lacks_name = false;
             self.stores.iter_mut().for_each(|place| place.turned = place.at.stamp);
             let places = self.stores.iter();
             start::name(places.map(|place| (place.identity, place.record)), &mut self.record);

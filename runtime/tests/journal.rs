@@ -9,7 +9,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use chainring_runtime::disk::{Disk, DiskError, Disks};
-use chainring_runtime::journal::{Journal, JournalOptions};
+use chainring_runtime::journal::{Journal, JournalOptions, stores_of};
 use chainring_runtime::store::{Check, FORMAT, LmdbDisk, LmdbOptions, LmdbStore, whose};
 use chainring_store::{OrderedKey, Store};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -684,4 +684,27 @@ fn damage_before_the_end_is_said_with_its_place() {
     {
         assert!(refused.contains(says), "{refused}");
     }
+}
+
+#[test]
+fn a_new_store_may_follow_those_of_a_journal_and_is_needed_from_then_on() {
+    let dir = quick_dir();
+    let (dir, journal_dir) = (dir.path(), dir.path().join("journal"));
+    init(dir);
+    let write = |count: usize, place: usize| {
+        let stores = stores(dir)?.into_iter().take(count).collect();
+        let mut journal = TheJournal::open(&journal_dir, stores, SMALL)?;
+        let mut store = journal.load(place)?.unwrap();
+        store.put(Key(1), format!("of {place}"));
+        journal.commit(&mut vec![(place, store)])
+    };
+    assert_eq!(stores_of(&journal_dir).unwrap(), 0);
+    write(2, 0).unwrap();
+    drop(open(dir).unwrap()); // a start that commits nothing
+    assert_eq!(stores_of(&journal_dir).unwrap(), 2);
+    write(3, 2).unwrap();
+    assert_eq!(stores_of(&journal_dir).unwrap(), 3);
+    let written: Vec<_> = all_rows(dir).iter().map(|rows| rows.get(&Key(1)).cloned()).collect();
+    assert_eq!(written, [Some("of 0".to_string()), None, Some("of 2".to_string())]);
+    assert!(write(2, 0).unwrap_err().to_string().contains("belongs to other stores"));
 }

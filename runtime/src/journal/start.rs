@@ -30,6 +30,8 @@ pub(super) struct Started<K, V> {
     pub number: u64,
     pub places: Vec<Place<K, V>>,
     pub stores: Vec<LmdbDisk<K, V>>,
+    /// Whether `file` lacks the name of a store.
+    pub lacks_name: bool,
 }
 
 /// What the first record of a file says of a store.
@@ -190,7 +192,21 @@ where
         let path = dir.display();
         tracing::info!(%path, bytes = lacked, "the journal had writes that its stores lacked");
     }
-    Ok(Started { journal, file, other, number, places, stores })
+    let lacks_name = turns.last().is_some_and(|turn| turn.names.len() < stores.len());
+    Ok(Started { journal, file, other, number, places, stores, lacks_name })
+}
+
+/// How many stores the journal in this directory names; 0 if there is no journal.
+pub fn stores_of(dir: &Path) -> Result<usize, DiskError> {
+    if !dir.exists() {
+        return Ok(0);
+    }
+    let (mut older, mut newer) = open(dir)?;
+    let turn = match Turn::read(&mut newer)? {
+        Some(turn) => turn,
+        None => Turn::read(&mut older)?.ok_or_else(|| nothing_in(&older))?,
+    };
+    Ok(turn.names.len())
 }
 
 /// What a store holds, with what its journal has beyond that. Nothing is written, and the other
@@ -317,8 +333,13 @@ fn belong<K, V>(stores: &[LmdbDisk<K, V>], journal: u128, dir: &Path) -> Result<
 /// Returns the number of its last record.
 fn check<K, V>(stores: &[LmdbDisk<K, V>], turns: &[Turn], dir: &Path) -> Result<u64, DiskError> {
     let (names, number) = (&turns[0].names, turns[turns.len() - 1].last);
-    let identities = stores.iter().map(LmdbDisk::identity);
-    if !identities.eq(names.iter().map(|named| named.identity)) {
+    let are_named = |Turn { names, .. }: &Turn| {
+        let identities = stores.iter().map(LmdbDisk::identity).take(names.len());
+        identities.eq(names.iter().map(|named| named.identity))
+    };
+    // A store that it does not name yet has none of its records.
+    let mut unnamed = stores.iter().skip(turns[turns.len() - 1].names.len());
+    if names.is_empty() || !turns.iter().all(are_named) || unnamed.any(|it| contains(it) > 0) {
         let what =
             "the journal belongs to other stores than this node's. Check which directory this \
              node was given"
@@ -356,7 +377,7 @@ where
     V: Serialize + DeserializeOwned + 'static,
 {
     let mut store = disk.store();
-    let mut record = turns[0].names[place].record.max(contains(disk));
+    let mut record = turns[0].names.get(place).map_or(0, |it| it.record).max(contains(disk));
     for turn in turns {
         let parts = turn.parts.iter().filter(|(number, at, _)| *at == place && *number > record);
         let parts: Vec<_> = parts.collect();
