@@ -21,16 +21,20 @@ macro_rules! show {
 
 pub mod cluster;
 pub mod common;
+pub mod coordinators;
 pub mod export;
 pub mod forget;
 pub mod import;
 pub mod join;
 pub mod keygen;
+pub mod leave;
 pub mod node;
 pub mod passwd;
 pub mod plan;
+pub mod recover;
 pub mod reform;
 pub mod relocate;
+pub mod replace;
 pub mod shell;
 pub mod status;
 pub mod upkeep;

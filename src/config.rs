@@ -11,7 +11,7 @@
 //! replica = 0             # the `Id`s of its actors, as traces and proofs print them
 //! gateway = 3             # with several chains a list, one for each: [3, 6]
 //! listener = 6            # the same
-//! coordinator = 9         # optional: it is one of those that decide its chain's views
+//! coordinator = 9         # optional: it is one of its chain's first coordinators
 //! ```
 //!
 //! `docs/configuration.md` lists every key. Some have two names, such as `listener` and `door`:
@@ -30,6 +30,7 @@
 //! A file that cannot be right is refused with a sentence that names the line.
 
 mod check;
+mod coordinators;
 mod door;
 mod file;
 mod grow;
@@ -405,7 +406,7 @@ impl Cluster {
         members.map(NodeConfig::replica).collect()
     }
 
-    /// The coordinators of a chain.
+    /// The coordinators that a chain begins with.
     pub fn coordinators(&self, chain: u32) -> Vec<Id> {
         self.nodes_of(chain).filter_map(NodeConfig::coordinator).collect()
     }
@@ -478,7 +479,7 @@ impl NodeConfig {
         self.door.iter().map(id)
     }
 
-    /// The `Id` of its coordinator.
+    /// The `Id` of its coordinator, if the first view names that.
     pub fn coordinator(&self) -> Option<Id> {
         self.coordinator.map(id)
     }
@@ -490,7 +491,7 @@ impl NodeConfig {
 
     /// The `Id`s of all that lives in the node.
     pub fn actors(&self) -> impl Iterator<Item = Id> {
-        let one = [Some(self.replica()), self.coordinator(), self.member()].into_iter().flatten();
+        let one = [self.replica(), self.coordinator_actor()].into_iter().chain(self.member());
         one.chain(self.gateways()).chain(self.doors()).chain([self.witness()])
     }
 

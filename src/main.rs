@@ -99,12 +99,26 @@ enum Command {
     /// If a key exists, this adds a new one. Copy the key file to all machines, then finish the
     /// rotation with --retire. The cluster keeps serving.
     Keygen(Connecting<keygen::KeygenArgs>),
-    /// Take a node out of a running ring.
+    /// Take a running node out of its chain or ring.
     ///
-    /// To take a node out of a chain, stop it instead.
+    /// If it is a coordinator, another member takes that role first.
     Leave(Connecting<join::LeaveArgs>),
     /// Delete a stopped former member from the cluster file.
     Forget(Connecting<forget::ForgetArgs>),
+    /// Put a new node in place of one whose disk is lost.
+    ///
+    /// Forgets the lost node, and creates the stores of a new one with a new id. When you start the
+    /// new node, it copies the data. If the lost node was a coordinator, its role is filled again.
+    Replace(Connecting<cli::replace::ReplaceArgs>),
+    /// Show or change the nodes that decide the membership.
+    ///
+    /// The coordinators change one at a time, while the cluster serves.
+    Coordinators(Connecting<cli::coordinators::CoordinatorsArgs>),
+    /// Continue with the surviving nodes when most coordinators are lost.
+    ///
+    /// This bypasses consensus, and can lose acknowledged writes. Start every node that still has
+    /// its disk first, and make sure that the lost nodes stay off.
+    Recover(Connecting<cli::recover::RecoverArgs>),
     /// Remove nodes that are lost for good.
     ///
     /// Use this when a chain has fewer than `min-copies` live members, or a token range of a ring
@@ -200,6 +214,9 @@ fn main() -> ExitCode {
         Command::Keygen(args) => keygen::run(&args.apply()),
         Command::Leave(args) => join::leave(&args.apply()),
         Command::Forget(args) => forget::run(&args.apply()),
+        Command::Replace(args) => cli::replace::run(&args.apply()),
+        Command::Coordinators(args) => cli::coordinators::run(&args.apply()),
+        Command::Recover(args) => cli::recover::run(&args.apply()),
         Command::Reform(args) => reform::run(&args.apply()),
         Command::Passwd(args) => passwd::run(&args),
         Command::Backup(args) => export::backup::run(&args.apply()),

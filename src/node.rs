@@ -9,7 +9,7 @@
 //! The actors are the values that the proofs check, over a [`Store`]; here the store is LMDB, the
 //! interpreter is the [driver](chainring_runtime::driver), and a gateway's client is a `Door`. A
 //! node has one replica, in one chain or in the ring; a gateway to each chain, so that it serves
-//! every key; and a coordinator if the cluster file says so, of its replica's chain. A node of a
+//! every key; and a coordinator of its replica's chain, which may be a standby. A node of a
 //! ring may also have a member, which takes part in detecting failures. This file puts the parts
 //! together. They are, lowest layer first:
 //!
@@ -75,7 +75,7 @@ use level::Level;
 use loops::Loops;
 use members::Membership;
 use operate::{Access, AuditLink, Context, Operate, greeting, watch_contact, watch_disks};
-use operate::{Clocks, Stopping, hear_clocks, watch_clocks, watch_levels};
+use operate::{Clocks, Stopping, hear_clocks, watch_clocks, watch_coordinators, watch_levels};
 #[cfg(feature = "mutants")]
 pub use protocol::lack;
 use protocol::{ActorConfig, Protocol, Role, actors_with};
@@ -138,7 +138,7 @@ pub enum NodeError {
     #[error(
         "node {node} refuses to serve: its disk was rolled back to an older copy, and node \
          {witness} has seen a newer one. An older copy lacks data that other nodes rely on. \
-         Restore the newest one; or leave the node stopped, and add a replacement (`{} join`)",
+         Restore the newest one; or leave the node stopped, and run `{} replace {node}`",
         me()
     )]
     WentBack {
@@ -151,7 +151,7 @@ pub enum NodeError {
     #[error(
         "node {node} refuses to serve: node {witness} knows it with other stores. Recreated \
          stores lack data that other nodes rely on. Restore the original ones; or leave the node \
-         stopped, and add a replacement (`{} join`)",
+         stopped, and run `{} replace {node}`",
         me()
     )]
     OtherStores {
@@ -458,8 +458,8 @@ impl<P: Operate> Running<P> {
 
     async fn serve(mut self, shutdown: impl Future<Output = ()>) -> Result<(), NodeError> {
         if let Some(server) = self.server.take() {
-            let coordinator = self.context.node.coordinator();
-            let coordinator = self.inboxes.iter().find(|(id, _)| Some(*id) == coordinator);
+            let coordinator = self.context.node.coordinator_actor();
+            let coordinator = self.inboxes.iter().find(|(id, _)| *id == coordinator);
             let (stop, stopped) = oneshot::channel::<()>();
             let serves = server.serve(async { stopped.await.unwrap_or_default() });
             let hands_over = async {
@@ -548,6 +548,7 @@ fn start_tasks<P: Operate>(
     let chains = if is_led { None } else { P::chains(context, beside) };
     if !is_led {
         beside.spawn(watch_contact(Arc::clone(context)));
+        beside.spawn(watch_coordinators(Arc::clone(context)));
     }
     beside.spawn(P::attend(Arc::clone(context)));
     chains

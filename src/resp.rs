@@ -223,6 +223,22 @@ pub trait Service: Clone + Send + Sync + 'static {
         let _ = order;
         Err("this server is not attached to a cluster node".to_string())
     }
+
+    /// Asks the coordinators of the view of this epoch to change their set to these actors.
+    ///
+    /// # Errors
+    /// Why it cannot be: a sentence.
+    fn change_coordinators(&self, _epoch: u64, _actors: &[u32]) -> Result<(), String> {
+        Err("this server is not attached to a cluster node".to_string())
+    }
+
+    /// Makes these actors the coordinators, although those of the view of this epoch do not agree.
+    ///
+    /// # Errors
+    /// Why it cannot be: a sentence.
+    fn impose_coordinators(&self, _epoch: u64, _actors: &[u32]) -> Result<(), String> {
+        Err("this server is not attached to a cluster node".to_string())
+    }
 }
 
 /// The lines of a section of `INFO`: names and values.

@@ -347,7 +347,7 @@ fn mistakes_on_the_command_line_get_a_sentence() {
         (vec!["node", "--config", "/no/such", "--id", "1"], "cannot read the cluster file"),
         (vec!["node", "--dir", nowhere, "--id", "1"], "nowhere/cluster.toml"),
         (vec!["node", "--config", leases, "--id", "1"], "lease = 400 is not less than grant = 300"),
-        (vec!["leave", "1", "--config", fixed], "a chain has no `leave`"),
+        (vec!["leave", "1", "--config", fixed], "its members are fixed"),
         (vec!["join", "--config", fixed], "no node can join it"),
         (
             vec!["cluster", "chain", "--nodes", "2", "--chains", "3", "--dir", nowhere],

@@ -307,12 +307,12 @@ fn the_parts_of_a_node_import_downward_only() {
 }
 
 #[test]
-fn commands_share_only_what_is_common_and_the_status() {
+fn commands_share_only_what_is_common_the_status_and_the_coordinators() {
     let commands = [
         "cluster", "export", "forget", "import", "join", "keygen", "node", "passwd", "plan",
-        "reform", "relocate", "shell", "upkeep",
+        "recover", "replace", "reform", "relocate", "shell", "upkeep",
     ];
-    assert_layered(&["cli"], &[&["common"], &["status"], &commands]);
+    assert_layered(&["cli"], &[&["common"], &["status"], &["coordinators"], &["leave"], &commands]);
 }
 
 #[test]

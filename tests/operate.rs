@@ -150,7 +150,7 @@ fn what_a_wrong_join_wrote_can_be_taken_back() {
     }
     cluster.add();
     let forget = |id: &str| run(&["forget", id, "--config", file]);
-    for (id, why) in [("1", "an initial member"), ("9", "has no node 9")] {
+    for (id, why) in [("1", "node 1 is running"), ("9", "has no node 9")] {
         let out = forget(id);
         assert!(!out.status.success() && said(&out).contains(why), "{}", said(&out));
     }
@@ -207,17 +207,6 @@ fn another_cluster_at_a_nodes_address_is_left_alone() {
         let out = run(&[command, &["--config", file]].concat());
         assert!(!out.status.success(), "{}", said(&out));
         assert!(said(&out).contains("is used by node 1 of cluster"), "{}", said(&out));
-    }
-}
-
-#[test]
-fn a_chain_has_no_leave_and_says_what_there_is() {
-    let cluster = Cluster::start(3);
-    let out = run(&["leave", "2", "--config", cluster.file().to_str().unwrap()]);
-    let said = said(&out);
-    assert!(!out.status.success(), "{said}");
-    for what in ["a chain has no `leave`", "stop node 2", "After 1200 ms", "also a coordinator"] {
-        assert!(said.contains(what), "{said}");
     }
 }
 

@@ -12,6 +12,7 @@ mod check;
 mod clients;
 mod clocks;
 mod cluster;
+mod coordinators;
 mod copies;
 mod deployments;
 mod disk;

@@ -172,11 +172,12 @@ fn with_stores<'a>(cluster: &'a Cluster, dir: &Path) -> Result<Vec<&'a NodeConfi
     }
     for node in lost {
         say!(
-            "node {} has lost its data, which was in {}: the others start without it. `{} join \
-             --config {}` adds a replacement",
+            "node {} has lost its data, which was in {}: the others start without it. `{} replace \
+             {} --config {}` adds a replacement",
             node.id,
             node.directory(dir).display(),
             crate::cli::me(),
+            node.id,
             dir.join(CLUSTER_FILE).display()
         );
     }

@@ -1,14 +1,14 @@
-//! `chainring forget`: removes from the cluster file what a wrong `join` has put there.
+//! `chainring forget`: removes a node that is no member from the cluster file.
 
-use crate::cli::common::failure::Cause;
 use crate::cli::common::file::base_of;
 use crate::cli::common::members::{Change, spread};
 use crate::cli::common::{Where, addresses};
+use crate::cli::coordinators::group::{Group, is_running};
+use crate::cli::coordinators::succeed;
 use crate::cli::me;
 use crate::cli::status::{self, Answer, Report};
 use chainring::config::{Cluster, NodeConfig, Protocol};
 use clap::Args;
-use serde_json::Value;
 use std::process::ExitCode;
 
 /// Which node.
@@ -28,6 +28,7 @@ pub fn run(args: &ForgetArgs) -> Result<ExitCode, String> {
     let node = change.cluster.node(id).map_err(|error| error.to_string())?;
     let without = Cluster::forget(&change.text, id)?;
     is_no_member(&change.cluster, node)?;
+    succeed(Group::look(&change.cluster, node.chain)?, id);
     let told = change.commit(&without)?;
     say!("node {id} was removed from {}; its ids will not be reused.", file.display());
     say!("{}", spread(told));
@@ -41,8 +42,7 @@ pub fn run(args: &ForgetArgs) -> Result<ExitCode, String> {
 /// Makes certain of it, by a majority of the coordinators, which would know.
 fn is_no_member(cluster: &Cluster, node: &NodeConfig) -> Result<(), String> {
     let id = node.id;
-    let cause = status::probe::<Value>(cluster, node).err().map(|failure| failure.cause);
-    if cause.is_none_or(|cause| cause == Cause::Silent) {
+    if is_running(cluster, node) {
         return Err(format!(
             "node {id} is running at {}: stop it first, and wait until `{} status` shows that it \
              is not a member",
@@ -58,8 +58,9 @@ fn is_no_member(cluster: &Cluster, node: &NodeConfig) -> Result<(), String> {
     if member {
         return Err(format!(
             "node {id} is a member of {}, or about to be one, so it cannot be forgotten. Wait \
-             until `{} status` shows that it is not a member",
+             until `{} status` shows that it is not a member, or run `{} replace {id}`",
             cluster.name_of(node.chain),
+            me(),
             me()
         ));
     }

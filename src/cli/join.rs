@@ -1,10 +1,11 @@
-//! `chainring join`: adds a node to a cluster that may be running. `chainring leave`: takes one out
-//! of a ring.
+//! `chainring join`: adds a node to a cluster that may be running. `chainring leave`: takes one
+//! out.
 
 use crate::cli::common::members::{Change, fetch, spread};
 use crate::cli::common::newcomer::{Added, Listen, Newcomer};
 use crate::cli::common::plural::count;
 use crate::cli::common::{Where, arguments};
+use crate::cli::coordinators::hand_over;
 use crate::cli::status::{self, NodeOfRing, RingReport};
 use chainring::address::Address;
 use chainring::config::{Cluster, NodeConfig, Protocol};
@@ -34,8 +35,7 @@ pub struct JoinArgs {
     udp: Option<Address>,
     #[command(flatten)]
     listen: Listen,
-    /// Ring only: instead of adding a node, bring back this one after `leave`, or cancel its
-    /// pending `leave`.
+    /// Instead of adding a node, bring back this one after `leave`, or cancel its pending `leave`.
     #[arg(long, conflicts_with_all = ["from", "chain", "resp", "udp", "udp_listen", "resp_listen"])]
     id: Option<u32>,
 }
@@ -45,7 +45,7 @@ pub struct JoinArgs {
 pub struct LeaveArgs {
     /// The node's id.
     id: u32,
-    /// Wait until the node has left, and print progress.
+    /// Wait until the node has left a ring, and print progress. On a chain, it always waits.
     #[arg(long)]
     wait: bool,
     /// Maximum number of seconds for --wait.
@@ -60,8 +60,9 @@ pub struct LeaveArgs {
 pub fn leave(args: &LeaveArgs) -> Result<ExitCode, String> {
     let (cluster, id) = (args.cluster.read()?, args.id);
     let node = cluster.node(id).map_err(|error| error.to_string())?;
+    let patience = if args.wait { Duration::from_secs(args.timeout.into()) } else { HAND_OVER };
     if cluster.protocol == Protocol::Chain {
-        return Err(of_a_chain(&cluster, id, node.joins, node.coordinator.is_some()));
+        return super::leave::chain(&cluster, node, patience);
     }
     let ring = look(args, &cluster)?;
     let is_outside = |place: &&NodeOfRing| place.node == Some(id) && !place.is_in_view();
@@ -74,6 +75,7 @@ pub fn leave(args: &LeaveArgs) -> Result<ExitCode, String> {
                 crate::cli::me()
             ));
         }
+        hand_over(&cluster, 1, id, patience)?;
         // It may ask to join, or be about to.
         belong(&cluster, id, "LEAVE")?;
         say!("node {id} is not in the ring, and stays outside: stop it if it is not needed.");
@@ -81,6 +83,9 @@ pub fn leave(args: &LeaveArgs) -> Result<ExitCode, String> {
     }
     if let Some(why) = smallest(&ring, id) {
         return Err(why);
+    }
+    if ring.nodes.iter().any(|place| place.node == Some(id) && place.unreachable.is_none()) {
+        hand_over(&cluster, 1, id, patience)?;
     }
     belong(&cluster, id, "LEAVE")?;
     let start = Instant::now();
@@ -114,32 +119,15 @@ pub fn leave(args: &LeaveArgs) -> Result<ExitCode, String> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// How long a change of the coordinators, or a chain's removal of a node, may take without
+/// `--wait`.
+const HAND_OVER: Duration = Duration::from_secs(30);
+
 /// How long it takes until there is something to be said of a node that leaves.
 const FIRST_LOOK: Duration = Duration::from_secs(2);
 
 fn look(args: &LeaveArgs, cluster: &Cluster) -> Result<RingReport, String> {
     Ok(RingReport::of(cluster, &status::ask_all(&args.cluster, cluster)?))
-}
-
-/// What there is instead for a chain.
-fn of_a_chain(cluster: &Cluster, id: u32, joins: bool, decides: bool) -> String {
-    let silence = cluster.timeouts.views().suspect.start.as_millis();
-    let mut why = format!(
-        "a chain has no `leave`: stop node {id} instead (SIGTERM or Ctrl-C). After {silence} ms \
-         the coordinators remove it from the chain, and writes continue. It rejoins \
-         automatically if it is started again"
-    );
-    if decides {
-        why += &format!(
-            ". Node {id} is also a coordinator, which cannot be changed: while it is down, the \
-             cluster tolerates fewer failures"
-        );
-    }
-    if joins {
-        why +=
-            &format!(". `{} forget {id}` then removes it from the cluster file", crate::cli::me());
-    }
-    why
 }
 
 /// Why a member cannot leave a ring that is as small as it may be.
@@ -215,7 +203,7 @@ pub fn run(args: &JoinArgs) -> Result<ExitCode, String> {
     if let Some(id) = args.id {
         belong(&args.cluster.read()?, id, "JOIN")?;
         say!(
-            "node {id} will be in the ring. If it has not left yet, it stays; otherwise it \
+            "node {id} will be a member. If it has not left yet, it stays; otherwise it \
              fetches its data again, and `{} status` shows the progress.",
             crate::cli::me()
         );

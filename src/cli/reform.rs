@@ -216,11 +216,7 @@ fn who_is_gone(ring: &RingReport, range: &str) -> Result<(Vec<u32>, Vec<String>)
 
 /// What is left to do where no majority of the coordinators will ever live again.
 fn if_they_are_lost() -> String {
-    format!(
-        "If that majority is lost permanently, move the keys to a new cluster from the disk of a \
-         stopped node: `{} export FILE --store DIRECTORY`",
-        me()
-    )
+    format!("If that majority is lost permanently, run `{} recover`", me())
 }
 
 fn look(place: &Where, cluster: &Cluster) -> Result<RingReport, String> {

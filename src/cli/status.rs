@@ -24,14 +24,14 @@ use std::time::{Duration, Instant};
 use verdict::State;
 
 pub use ask::{Answer, ask_all, ask_each, order, probe, tell};
-pub use report::{Chain, NodeOfChain, Report, Role};
 #[cfg(test)]
-pub use report::{Coordinator, Replica};
+pub use report::Replica;
+pub use report::{Chain, Coordinator, NodeOfChain, Report, Role};
 pub use ring::{NodeOfRing, RingReport};
 
 /// What is said of an actor in the view that the cluster file does not have.
-const NOT_HERE: &str =
-    "it is missing from this copy of the cluster file: give all machines the same file";
+const NOT_HERE: &str = "it is missing from this copy of the cluster file: unless it was replaced, give all machines \
+     the same file";
 
 /// Which cluster to ask, and how to say it.
 #[derive(Args, Debug)]

@@ -91,7 +91,7 @@ pub(super) fn file(file: &File, length: usize, names: &Names) -> Result<(), Mist
     for node in &file.node {
         one_ring(file.protocol, node.get_ref(), names).map_err(|what| (node.span(), what))?;
     }
-    chains(&file.node, names)
+    chains(&file.node, file.given_out.is_some(), names)
 }
 
 /// How many copies a chain is to keep: as many as it can have.
@@ -109,7 +109,8 @@ fn min_copies(copies: u32, file: &File) -> Result<(), String> {
         let of_chain = || nodes().filter(|node| node.chain == chain);
         let grows = of_chain().any(|node| node.coordinator.is_some());
         let members = of_chain().filter(|node| grows || !node.joins).count();
-        if (copies as usize) > members {
+        // Forgotten nodes may leave fewer, until others have joined.
+        if (copies as usize) > members && file.given_out.is_none() {
             return Err(format!(
                 "min-copies = {copies} is more than the number of members that chain {chain} can \
                  have ({members}), so it would never accept a write"
@@ -170,8 +171,8 @@ impl Seen {
         self.addresses(node.id, &node.addresses)?;
         if node.joins && node.coordinator.is_some() {
             return Err(format!(
-                "node {} has `joins = true`, so it cannot have a coordinator: the coordinators \
-                 are fixed when the cluster is created",
+                "node {} has `joins = true`, so it cannot have a coordinator in this file, which \
+                 names only the first ones: remove the line, and use `chainring coordinators`",
                 node.id
             ));
         }
@@ -220,7 +221,7 @@ fn instead(address: &Address, udp: &Address) -> String {
 }
 
 /// Checks what the nodes are together.
-fn chains(nodes: &[Spanned<NodeTable>], names: &Names) -> Result<(), Mistake> {
+fn chains(nodes: &[Spanned<NodeTable>], has_forgotten: bool, names: &Names) -> Result<(), Mistake> {
     let chains = nodes.iter().map(|node| node.get_ref().chain).max().unwrap_or(0);
     for node in nodes {
         let NodeConfig { id, chain, gateway, door, .. } = &node.get_ref().node;
@@ -240,6 +241,9 @@ fn chains(nodes: &[Spanned<NodeTable>], names: &Names) -> Result<(), Mistake> {
     }
     for chain in 1..=chains {
         let of_chain = || nodes.iter().filter(|node| node.get_ref().chain == chain);
+        if has_forgotten && of_chain().next().is_some() {
+            continue; // the file may lack a part of the first view
+        }
         let Some(first) = of_chain().find(|node| !node.get_ref().joins) else {
             let last = nodes.last().map_or(0..0, Spanned::span);
             let what = format!(

@@ -1,5 +1,5 @@
 //! How a cluster file may change while nodes run with it: by nodes that are added, by nodes that
-//! joined later and are forgotten, and in no other way.
+//! are forgotten, and in no other way.
 
 use super::{Cluster, ConfigError, GivenOut, NodeConfig, Protocol};
 use serde::Serialize;
@@ -41,7 +41,7 @@ impl Cluster {
         if !(1..=chains).contains(&chain) {
             return Err(format!("there is no chain {chain}; the cluster has {chains}"));
         }
-        if self.coordinators(chain).is_empty() {
+        if !self.has_coordinators(chain) {
             return Err(format!(
                 "{} has no coordinators, so its members are fixed and no node can join it",
                 self.name_of(chain)
@@ -117,8 +117,7 @@ impl Cluster {
         }
     }
 
-    /// How a newer file differs: the nodes that it adds, and the nodes that joined later and that
-    /// it forgets.
+    /// How a newer file differs: the nodes that it adds, and the nodes that it forgets.
     ///
     /// # Errors
     /// When it differs in anything else: a sentence.
@@ -126,9 +125,7 @@ impl Cluster {
         let known = |node: &&NodeConfig| self.nodes.iter().any(|known| known.id == node.id);
         let (kept, added): (Vec<_>, Vec<_>) = newer.nodes.iter().partition(known);
         let is_forgotten = |node: &&NodeConfig| {
-            node.joins
-                && node.id <= newer.given_out.node
-                && newer.nodes.iter().all(|kept| kept.id != node.id)
+            node.id <= newer.given_out.node && newer.nodes.iter().all(|kept| kept.id != node.id)
         };
         let (forgotten, stays): (Vec<_>, Vec<_>) = self.nodes.iter().partition(is_forgotten);
         // Each machine's copy may name the stores that were made there, and no others.
@@ -139,7 +136,9 @@ impl Cluster {
         };
         // Each node keeps its own loops and bounds of its front door, from its start on; its users
         // and certificates are its own business.
+        let keeps_copies = self.chains().all(|chain| self.copies(chain) == newer.copies(chain));
         let same = Cluster {
+            min_copies: if keeps_copies { self.min_copies } else { newer.min_copies },
             nodes: kept.into_iter().map(as_known).collect(),
             given_out: self.given_out,
             loops: self.loops,
@@ -179,22 +178,16 @@ impl Cluster {
         Ok(text)
     }
 
-    /// The text of a cluster file without a node that joined later, whose numbers are never given
-    /// out again. What else is in the text stays as it is.
+    /// The text of a cluster file without a node, whose numbers are never given out again. If the
+    /// default of `min-copies` would drop without that node, the text gets the setting. What else
+    /// is in the text stays as it is.
     ///
     /// # Errors
-    /// When there is no such node, it was there from the beginning, or the text cannot be right: a
-    /// sentence.
+    /// When there is no such node, its chain needs it, or the text cannot be right: a sentence.
     pub fn forget(text: &str, id: u32) -> Result<String, String> {
         let cluster = Self::parse(text).map_err(said)?;
         let node = cluster.node(id).map_err(said)?;
-        if !node.joins {
-            return Err(format!(
-                "node {id} is an initial member of {}, and the stores refer to it permanently, so \
-                 it cannot be forgotten. Stop it, and leave it in the file",
-                cluster.name_of(node.chain)
-            ));
-        }
+        let copies = cluster.copies_without(node)?;
         let mut file: toml_edit::DocumentMut = text.parse().map_err(said)?;
         let tables = file.get_mut("node").and_then(toml_edit::Item::as_array_of_tables_mut);
         let tables = tables.ok_or(
@@ -207,9 +200,40 @@ impl Cluster {
         given_out.insert("actor", toml_edit::value(i64::from(highest.actor)));
         let name = if file.contains_key("highest-ids") { "highest-ids" } else { "given-out" };
         file.insert(name, toml_edit::Item::Table(given_out));
+        if let Some(copies) = copies {
+            file.insert("min-copies", toml_edit::value(copies as i64));
+        }
         let text = file.to_string();
         Self::parse(&text).map_err(said)?;
         Ok(text)
+    }
+
+    /// The `min-copies` that the file must state once it has forgotten a node, if any.
+    ///
+    /// # Errors
+    /// When the node cannot be forgotten: a sentence.
+    fn copies_without(&self, node: &NodeConfig) -> Result<Option<usize>, String> {
+        let (id, name) = (node.id, self.name_of(node.chain));
+        if !node.joins && !self.has_coordinators(node.chain) {
+            return Err(format!("{name} has no coordinators, so its members are fixed"));
+        }
+        let mut rest = Cluster { given_out: self.highest(), ..self.clone() };
+        rest.nodes.retain(|other| other.id != id);
+        let needs_it = self.has_coordinators(node.chain) && !rest.has_coordinators(node.chain);
+        if needs_it || rest.nodes_of(node.chain).next().is_none() {
+            return Err(format!("node {id} cannot be forgotten until another has joined {name}"));
+        }
+        let copies = self.copies(node.chain);
+        if self.protocol == Protocol::Ring || rest.copies(node.chain) == copies {
+            return Ok(None);
+        }
+        if self.chains().any(|chain| self.copies(chain) != copies) {
+            return Err(format!(
+                "without node {id}, the default of min-copies would drop for {name}: set \
+                 min-copies in the cluster file first"
+            ));
+        }
+        Ok(Some(copies))
     }
 
     /// The text of a cluster file with a node behind what it says already.
@@ -332,8 +356,8 @@ suspect = 900
         let twice = Cluster::parse(&Cluster::forget(&text, 9).unwrap()).unwrap();
         assert_eq!(twice.given_out, GivenOut { node: 9, actor: 15 });
 
-        let refused = Cluster::forget(&text, 7).unwrap_err();
-        assert!(refused.contains("an initial member"), "{refused}");
+        let refused = Cluster::forget(&forgotten, 7).unwrap_err();
+        assert!(refused.contains("until another has joined"), "{refused}");
         let refused = Cluster::forget(&text, 8).unwrap_err();
         assert!(refused.contains("has no node 8"), "{refused}");
     }

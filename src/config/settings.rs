@@ -22,7 +22,7 @@ impl Cluster {
         };
         settings.insert("cluster".to_string(), self.cluster.to_string());
         settings.insert("protocol".to_string(), self.protocol.name().to_string());
-        for chain in self.chains() {
+        for chain in self.chains().filter(|_| !self.has_forgotten()) {
             let first = (self.first_members(chain), self.coordinators(chain));
             let print = format!("of fingerprint {:016x}", xxh3_64(format!("{first:?}").as_bytes()));
             settings.insert(of_chain(self, "first members and coordinators", chain), print);

@@ -242,6 +242,10 @@ impl<P: Observe> Watch<P> {
             let names = self.actor.names(ids.iter().copied());
             changes.extend((!ids.is_empty()).then(|| format!("{names} {verb}")));
         }
+        if before.coordinators() != now.coordinators() {
+            let names = self.actor.names(now.coordinators().iter().copied());
+            changes.push(format!("the coordinators change to {names}"));
+        }
         if changes.is_empty() { "the same nodes".to_string() } else { changes.join("; ") }
     }
 

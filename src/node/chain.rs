@@ -59,12 +59,13 @@ impl Protocol for ChainProtocol {
             }
             Role::Coordinator => {
                 let (followers, usual) = (followers(cluster, chain), cluster.usual_copies(chain));
-                ChainActor::Coordinator(actors.coordinator(followers, Some(node.replica()), usual))
+                let coordinator = actors.coordinator(followers, Some(node.replica()), usual);
+                ChainActor::Coordinator(coordinator.reconfigurable())
             }
             Role::Gateway => {
                 let nearest = (chain == node.chain).then(|| node.replica());
                 let client = of.door.unwrap_or(of.id);
-                ChainActor::Gateway(actors.gateway(client, nearest, cluster.first_view(chain)))
+                ChainActor::Gateway(actors.gateway(client, nearest, cluster.starting_view(chain)))
             }
         }
     }
@@ -74,7 +75,7 @@ impl Protocol for ChainProtocol {
     }
 
     fn first_view(cluster: &Cluster, chain: u32) -> View {
-        cluster.first_view(chain)
+        cluster.starting_view(chain)
     }
 
     fn init(role: Role, first: View, store: &mut StoreOf<Self>) {
@@ -102,9 +103,8 @@ impl Protocol for ChainProtocol {
         }
     }
 
-    fn can_follow(view: &View, first: &View, known: &dyn Fn(Id) -> bool) -> bool {
-        let mut members = view.chain.iter().copied().chain(view.learner());
-        view.coordinators == first.coordinators && members.all(known)
+    fn can_follow(view: &View, _: &View, known: &dyn Fn(Id) -> bool) -> bool {
+        view.chain.iter().copied().chain(view.learner()).all(known)
     }
 
     fn view(state: &Self::State) -> Option<&View> {
@@ -158,6 +158,10 @@ impl Protocol for ChainProtocol {
         let ChainState::Gateway(gateway) = state else { return None };
         let Msg::Invoke(Invoke { id, .. }) = msg else { return None };
         Some((gateway, *id))
+    }
+
+    fn of_views(msg: coordinator::MsgOf<View>) -> Msg {
+        Msg::Views(msg)
     }
 
     fn heard(msg: Msg) -> Option<Heard<Self::Page>> {

@@ -78,7 +78,7 @@ pub(crate) trait Protocol: Sized + Send + Sync + 'static {
     /// The state of an actor that does not run.
     fn stopped() -> Self::State;
 
-    /// The view that a chain begins with.
+    /// The view that a chain's new stores begin with.
     fn first_view(cluster: &Cluster, chain: u32) -> Self::View;
 
     /// Fills the new store of an actor with this role.
@@ -103,6 +103,9 @@ pub(crate) trait Protocol: Sized + Send + Sync + 'static {
 
     /// The operation that a message invokes, and what a gateway in this state keeps of sessions.
     fn invoked<'a>(state: &'a Self::State, msg: &Self::Msg) -> Option<(&'a dyn Sessions, OpId)>;
+
+    /// A message for coordinators or from one, as a message of this protocol.
+    fn of_views(msg: coordinator::MsgOf<Self::View>) -> Self::Msg;
 
     /// What a message to a door means.
     fn heard(msg: Self::Msg) -> Option<Heard<Self::Page>>;

@@ -54,14 +54,14 @@ impl Protocol for RingProtocol {
                 let seeds = cluster.nodes.iter();
                 let seeds = seeds.filter_map(|node| Some((node.member()?, node.replica())));
                 let (seeds, timeouts) = (seeds.collect(), membership::Timeouts::default());
-                let coordinator = node.coordinator();
+                let coordinator = cluster.has_coordinators(1).then(|| node.coordinator_actor());
                 let member = Member::with(node.replica(), seeds, coordinator, timeouts, has());
                 RingActor::Member(member)
             }
             Role::Coordinator => {
                 let followers = followers(cluster, of.chain);
                 let give_up = cluster.ring.gives_up_after();
-                RingActor::Coordinator(actors.coordinator(followers, give_up))
+                RingActor::Coordinator(actors.coordinator(followers, give_up).reconfigurable())
             }
             Role::Gateway => RingActor::Gateway(actors.gateway(of.door.into_iter().collect())),
         }
@@ -72,7 +72,7 @@ impl Protocol for RingProtocol {
     }
 
     fn first_view(cluster: &Cluster, _: u32) -> View {
-        cluster.first_ring()
+        cluster.starting_ring()
     }
 
     fn init(role: Role, first: View, store: &mut StoreOf<Self>) {
@@ -107,8 +107,7 @@ impl Protocol for RingProtocol {
     }
 
     fn can_follow(view: &View, first: &View, known: &dyn Fn(Id) -> bool) -> bool {
-        view.coordinators == first.coordinators
-            && [&view.old, &view.new].iter().all(|ring| ring.replicas == first.old.replicas)
+        [&view.old, &view.new].iter().all(|ring| ring.replicas == first.old.replicas)
             && view.members().into_iter().all(known)
     }
 
@@ -157,6 +156,10 @@ impl Protocol for RingProtocol {
         let RingState::Gateway(gateway) = state else { return None };
         let Msg::Invoke(Invoke { id, .. }) = msg else { return None };
         Some((gateway, *id))
+    }
+
+    fn of_views(msg: coordinator::MsgOf<View>) -> Msg {
+        Msg::Views(msg)
     }
 
     fn heard(msg: Msg) -> Option<Heard<Page>> {

@@ -119,4 +119,12 @@ impl<P: Operate> Service for Front<P> {
     fn order(&self, order: Order) -> Result<(), String> {
         P::order(&self.0, order)
     }
+
+    fn change_coordinators(&self, epoch: u64, actors: &[u32]) -> Result<(), String> {
+        self.0.change_coordinators(epoch, actors)
+    }
+
+    fn impose_coordinators(&self, epoch: u64, actors: &[u32]) -> Result<(), String> {
+        self.0.impose_coordinators(epoch, actors)
+    }
 }

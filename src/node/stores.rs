@@ -14,8 +14,8 @@ use crate::status::me;
 use chainring_model::coordinator::View as _;
 use chainring_model::ring::{self, SPANS};
 use chainring_runtime::disk::{DiskError, Disks};
-use chainring_runtime::journal::{Journal, JournalOptions};
-use chainring_runtime::store::{FORMAT, Identity, LmdbDisk, LmdbOptions, LmdbStore, whose};
+use chainring_runtime::journal::{self, Journal, JournalOptions};
+use chainring_runtime::store::{DATA, FORMAT, Identity, LmdbDisk, LmdbOptions, LmdbStore, whose};
 use std::path::{Path, PathBuf};
 use thiserror::Error;
 
@@ -46,8 +46,8 @@ pub enum StoresError {
     #[error(
         "the store in {} was created for a different {what} than the cluster file describes: the \
          initial members or the coordinators differ. A {what}'s initial members, their order and \
-         its coordinators are fixed when its stores are created: restore the file, including all \
-         nodes that have joined since",
+         its first coordinators are fixed when its stores are created: restore the file, including \
+         all nodes that have joined since",
         dir.display()
     )]
     OtherView {
@@ -60,7 +60,7 @@ pub enum StoresError {
     #[error(
         "the node's {lost} store is missing from {}, but its other stores exist. If this node has \
          run before, it must not start without that store: restore it, or leave the node stopped \
-         and add a replacement (`{} join`). If the node has never run, its `init` was \
+         and add a replacement (`{} replace`). If the node has never run, its `init` was \
          interrupted: delete {} and run `init` again",
         dir.display(),
         me(),
@@ -144,17 +144,43 @@ fn init_all<P: Protocol>(
     let actors = actors::<P>(cluster, node);
     are_all_or_none(&dir, actors.iter().map(|(actor, _)| actor.directory(cluster)))?;
     for (actor, _) in actors {
-        let place = dir.join(actor.directory(cluster));
-        let role = actor.role;
-        let first = P::first_view(cluster, actor.chain);
-        let fill = |store: &mut StoreOf<P>| P::init(role, first, store);
-        let kind = actor.kind(cluster, hash_tags);
-        let made = LmdbDisk::init(&place, cluster.cluster, &kind, options(role), fill)?;
-        if role == Role::Replica {
+        let made = init_one::<P>(cluster, hash_tags, &actor, &dir)?;
+        if actor.role == Role::Replica {
             identity = made;
         }
     }
     Ok(identity)
+}
+
+fn init_one<P: Protocol>(
+    cluster: &Cluster,
+    hash_tags: bool,
+    actor: &ActorConfig,
+    dir: &Path,
+) -> Result<Identity, DiskError> {
+    let (role, mut first) = (actor.role, P::first_view(cluster, actor.chain));
+    // A view of epoch 0 names all that may be coordinators, and must not make this one of them.
+    if role == Role::Coordinator && first.epoch() == 0 {
+        first = first.with_coordinators(0, Vec::new()).unwrap_or(first);
+    }
+    let fill = |store: &mut StoreOf<P>| P::init(role, first, store);
+    let (place, kind) = (dir.join(actor.directory(cluster)), actor.kind(cluster, hash_tags));
+    LmdbDisk::init(&place, cluster.cluster, &kind, options(role), fill)
+}
+
+/// Whether the last of these actors is a standby that has never had a store, because an earlier
+/// release made the others. The journal names every store that may hold a vote.
+fn lacks_standby<P: Protocol>(
+    cluster: &Cluster,
+    actors: &[(ActorConfig, P::Actor)],
+    dir: &Path,
+) -> Result<bool, DiskError> {
+    let Some(((last, _), others)) = actors.split_last() else { return Ok(false) };
+    let is_there = |actor: &ActorConfig| may_be_there(&dir.join(actor.directory(cluster)), DATA);
+    Ok(last.role == Role::Coordinator
+        && !is_there(last)
+        && others.iter().all(|(actor, _)| is_there(actor))
+        && journal::stores_of(&dir.join(JOURNAL))? <= others.len())
 }
 
 /// Whether any of a node's stores is there.
@@ -193,9 +219,15 @@ pub(crate) fn open<P: Protocol>(
     base: &Path,
 ) -> Result<DisksOf<P>, StoresError> {
     let dir = node.directory(base);
-    are_all_or_none(&dir, actors.iter().map(|(actor, _)| actor.directory(cluster)))?;
+    let is_new = lacks_standby::<P>(cluster, actors, &dir)?;
+    let old = &actors[..actors.len() - usize::from(is_new)];
+    are_all_or_none(&dir, old.iter().map(|(actor, _)| actor.directory(cluster)))?;
     let mut disks = Vec::new();
     for (actor, _) in actors {
+        // Only when all other stores have been found to be this node's.
+        if disks.len() == old.len() {
+            init_one::<P>(cluster, hash_tags, actor, &dir)?;
+        }
         let place = dir.join(actor.directory(cluster));
         let (role, kind) = (actor.role, actor.kind(cluster, hash_tags));
         let opened = LmdbDisk::open(&place, cluster.cluster, &kind, options(role));
@@ -290,12 +322,19 @@ fn other_protocol<P: Protocol>(
 /// says in its log what its file lacks.
 fn belongs<P: Protocol>(view: &P::View, cluster: &Cluster, chain: u32) -> bool {
     let first = P::first_view(cluster, chain);
+    // A starting view of epoch 0 says nothing of the cluster.
+    if view.epoch() == 0 {
+        return true;
+    }
     if view.epoch() <= first.epoch() || first.coordinators().is_empty() {
         return *view == first;
     }
-    P::can_follow(view, &first, &|member| {
-        cluster.knows(chain, member) || cluster.may_come_to_know(member)
-    })
+    let is_known = |actor| cluster.knows(chain, actor) || cluster.may_come_to_know(actor);
+    let is_coordinator =
+        |actor: &_| cluster.node_of_coordinator(*actor).is_some() || is_known(*actor);
+    !view.coordinators().is_empty()
+        && view.coordinators().iter().all(is_coordinator)
+        && P::can_follow(view, &first, &is_known)
 }
 
 #[cfg(test)]
@@ -346,7 +385,8 @@ mod tests {
             (view(2, &[2], &[31]), true),
             (view(9, &[2, 3], &[31]), true),
             (view(2, &[2], &[]), false),
-            (view(2, &[2], &[32]), false),
+            (view(2, &[2], &[30]), false),
+            (view(2, &[2], &[32]), true),
             // No newcomer has a number below those that there were at first.
             (view(2, &[2, 4], &[31]), false),
             (view(2, &[2, 32], &[31]), true),

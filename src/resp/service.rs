@@ -33,6 +33,10 @@ pub(super) trait DynService: Send + Sync {
     fn status(&self) -> Option<String>;
     /// See [`Service::order`].
     fn order(&self, order: Order) -> Result<(), String>;
+    /// See [`Service::change_coordinators`].
+    fn change_coordinators(&self, epoch: u64, actors: &[u32]) -> Result<(), String>;
+    /// See [`Service::impose_coordinators`].
+    fn impose_coordinators(&self, epoch: u64, actors: &[u32]) -> Result<(), String>;
 }
 
 impl<S: Service> DynService for S {
@@ -74,5 +78,13 @@ impl<S: Service> DynService for S {
 
     fn order(&self, order: Order) -> Result<(), String> {
         Service::order(self, order)
+    }
+
+    fn change_coordinators(&self, epoch: u64, actors: &[u32]) -> Result<(), String> {
+        Service::change_coordinators(self, epoch, actors)
+    }
+
+    fn impose_coordinators(&self, epoch: u64, actors: &[u32]) -> Result<(), String> {
+        Service::impose_coordinators(self, epoch, actors)
     }
 }

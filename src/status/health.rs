@@ -28,4 +28,6 @@ pub struct NodeHealth {
     pub users: Option<String>,
     /// Where it serves its live page, metrics and health probes, unless that port is off.
     pub http: Option<SocketAddr>,
+    /// Whether it was told to leave its chain.
+    pub is_leaving: bool,
 }

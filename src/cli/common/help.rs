@@ -7,7 +7,8 @@ use std::fmt::Write;
 const GROUPS: &[(&str, &[&str])] = &[
     ("Get started", &["demo", "cluster"]),
     ("Run a cluster", &["node", "status", "plan", "init", "compact"]),
-    ("Change membership", &["join", "move", "leave", "forget", "force-remove"]),
+    ("Change membership", &["join", "move", "leave", "forget", "coordinators"]),
+    ("Recover from lost disks", &["replace", "force-remove", "recover"]),
     ("Manage users and keys", &["passwd", "keygen"]),
     ("Back up and restore", &["backup", "restore", "verify", "export", "import"]),
     ("Check the protocols", &["check", "explore", "draw", "verify-certificate"]),

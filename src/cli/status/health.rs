@@ -63,6 +63,11 @@ impl Health {
         self.0.keys().next().copied()
     }
 
+    /// Whether a node was told to leave its chain.
+    pub fn is_leaving(&self, node: u32) -> bool {
+        self.0.get(&node).is_some_and(|said| said.health.is_leaving)
+    }
+
     /// Whether a node says that it has users.
     pub fn has_users(&self) -> bool {
         self.0.values().any(|said| said.health.users.as_ref().is_some_and(|it| !it.is_empty()))

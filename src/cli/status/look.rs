@@ -50,6 +50,9 @@ trait Survey: Display + Serialize {
 
     /// These chains have committed nothing for [`SETTLES`].
     fn stall(&mut self, _chains: Waiting) {}
+
+    /// Leaves out the nodes that have left: they are not missing. Each has a warning instead.
+    fn omit_leavers(&mut self, _health: &Health) {}
 }
 
 impl Survey for Report {
@@ -86,6 +89,13 @@ impl Survey for Report {
 
     fn stall(&mut self, chains: Waiting) {
         self.stalled = chains;
+    }
+
+    fn omit_leavers(&mut self, health: &Health) {
+        for chain in &mut self.chains {
+            let is_leaving = |node: Option<u32>| node.is_some_and(|node| health.is_leaving(node));
+            chain.nodes.retain(|place| place.role.is_in_view() || !is_leaving(place.node));
+        }
     }
 }
 
@@ -130,6 +140,7 @@ fn look_at<R: Survey>(cluster: &Cluster, base: Option<&Path>, json: bool) -> Res
         refusal(cluster, &replies)?;
         let (answers, health) = Health::split(cluster, &replies);
         let mut report = R::of(cluster, &answers);
+        report.omit_leavers(&health);
         let mut absent = Absences::default();
         for (node, reply) in cluster.nodes.iter().zip(&replies) {
             if let Err(failure) = reply {

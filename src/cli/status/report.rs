@@ -117,7 +117,7 @@ pub struct Replica {
 /// A coordinator, of a chain or of a ring.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Coordinator {
-    /// The number of its node.
+    /// The number of its node; 0 if the cluster file lacks that.
     pub node: u32,
     /// Its `Id`.
     pub actor: u32,
@@ -178,26 +178,46 @@ impl Chain {
             .collect();
         let others = nodes().filter(|(node, _)| !known.contains(node.replica));
         places.extend(others.map(|found| known.place(found.0.replica, Some(found))));
-        let coordinators = nodes().filter_map(|(node, answer)| {
-            let actor = node.coordinator?;
-            let status = answer.as_ref().ok().and_then(|node| node.coordinator.as_ref());
+        let coordinators = view.coordinators.iter().map(|&actor| {
+            let (node, answer) = seat(cluster, answers, actor);
+            let status = answer.and_then(|answer| answer.as_ref().ok()?.coordinator.as_ref());
             let suspects = status.map_or(&[][..], |status| &status.suspects);
             let suspects = suspects.iter().filter_map(|actor| Some(of_actor(*actor)?.0.id));
-            Some(Coordinator {
-                node: node.id,
+            Coordinator {
+                node,
                 actor,
                 reachable: status.is_some(),
                 epoch: status.map(|status| status.view.epoch),
                 suspects: suspects.collect(),
                 deciding: status.is_some_and(|status| status.deciding),
                 false_suspicions: status.map_or(0, |status| status.false_suspicions),
-            })
+            }
         });
         let coordinators = coordinators.collect();
         let said = nodes().filter_map(|(_, answer)| Some(answer.as_ref().ok()?.replica.min_copies));
         let (min_copies, allowed) = (said.max(), view.allowed);
         Chain { chain, epoch: view.epoch, min_copies, allowed, nodes: places, coordinators }
     }
+}
+
+/// The number of the node in which a coordinator runs, and its answer; 0 if the file lacks it.
+pub(super) fn seat<'a, T>(cluster: &Cluster, answers: &'a [T], actor: u32) -> (u32, Option<&'a T>) {
+    let mut all = cluster.nodes.iter().zip(answers);
+    let found = all.find(|(node, _)| usize::from(node.coordinator_actor()) == actor as usize);
+    found.map_or((0, None), |(node, answer)| (node.id, Some(answer)))
+}
+
+/// The cluster whose first views are shown if no node answers. Where all first coordinators of a
+/// chain are forgotten, each node may be one.
+pub(super) fn as_at_first(cluster: &Cluster) -> Cluster {
+    let mut assumed = cluster.clone();
+    for node in &mut assumed.nodes {
+        if cluster.has_coordinators(node.chain) && cluster.coordinators(node.chain).is_empty() {
+            node.coordinator = Some(usize::from(node.coordinator_actor()) as u32);
+            node.joins = false;
+        }
+    }
+    assumed
 }
 
 /// The newest view that any node knows of a chain; the first one, if no node can be asked.
@@ -213,7 +233,7 @@ fn newest_view(chain: u32, cluster: &Cluster, answers: &[Answer]) -> ViewStatus 
             .cloned()
     });
     let newest = views.max_by_key(|view| view.epoch);
-    newest.unwrap_or_else(|| ViewStatus::from(&cluster.first_view(chain)))
+    newest.unwrap_or_else(|| ViewStatus::from(&as_at_first(cluster).first_view(chain)))
 }
 
 /// What is known of a chain as a whole.

@@ -2,7 +2,7 @@
 
 use super::Answer;
 use super::links::Links;
-use super::report::Coordinator;
+use super::report::{Coordinator, as_at_first, seat};
 use super::words::{Row, unheard, write_rows};
 use crate::cli::common::addresses;
 use crate::cli::common::plural::count;
@@ -130,11 +130,12 @@ impl RingReport {
         let views = answered().map(|node| &node.replica.view);
         let newest = views.chain(deciding().map(|one| &one.view)).max_by_key(|view| view.epoch);
         let newest = newest.cloned();
-        let view = newest.unwrap_or_else(|| RingViewStatus::from(&cluster.first_ring()));
+        let view =
+            newest.unwrap_or_else(|| RingViewStatus::from(&as_at_first(cluster).first_ring()));
         let told = |of: fn(&chainring::status::RingCoordinatorStatus) -> &Vec<u32>| {
             deciding().flat_map(|one| of(one).iter().copied()).collect::<BTreeSet<_>>()
         };
-        let heard = Heard::of(cluster, answers);
+        let heard = Heard::of(cluster, answers, &view.coordinators);
         let (suspects, joining) = (heard.suspects(), told(|one| &one.joining));
         let known = Known { view: &view, suspects, joining, leaving: told(|one| &one.leaving) };
         let found =
@@ -145,19 +146,20 @@ impl RingReport {
         let others = others.filter(|actor| !actors.contains(actor));
         let all = actors.iter().copied().chain(others);
         let nodes: Vec<_> = all.map(|actor| known.place(actor, found(actor))).collect();
-        let coordinators = cluster.nodes.iter().zip(answers).filter_map(|(node, answer)| {
-            let status = answer.as_ref().ok().and_then(|node| node.coordinator.as_ref());
+        let coordinators = view.coordinators.iter().map(|&actor| {
+            let (node, answer) = seat(cluster, answers, actor);
+            let status = answer.and_then(|answer| answer.as_ref().ok()?.coordinator.as_ref());
             let suspects = status.map_or(&[][..], |status| &status.suspects);
             let suspects = suspects.iter().filter_map(|actor| Some(found(*actor)?.0.id));
-            Some(Coordinator {
-                node: node.id,
-                actor: node.coordinator?,
+            Coordinator {
+                node,
+                actor,
                 reachable: status.is_some(),
                 epoch: status.map(|status| status.view.epoch),
                 suspects: suspects.collect(),
                 deciding: status.is_some_and(|status| status.deciding),
                 false_suspicions: 0,
-            })
+            }
         });
         let missing = answered().map(|node| node.replica.copies.behind).sum();
         let holders = nodes.iter().filter(|place| place.is_holder()).count();
@@ -235,17 +237,17 @@ struct Heard<'a> {
 }
 
 impl<'a> Heard<'a> {
-    fn of(cluster: &Cluster, answers: &'a [Answer<RingNodeStatus>]) -> Self {
-        let all = cluster.nodes.iter().zip(answers);
+    fn of(cluster: &Cluster, answers: &'a [Answer<RingNodeStatus>], actors: &[u32]) -> Self {
         let (mut asked, mut unasked) = (Vec::new(), BTreeMap::new());
-        for (node, answer) in all.filter(|(node, _)| node.coordinator.is_some()) {
+        for (node, answer) in actors.iter().map(|actor| seat(cluster, answers, *actor)) {
             match answer {
-                Ok(RingNodeStatus { coordinator: Some(one), .. }) => asked.push(one),
-                Ok(_) => drop(unasked.insert(node.id, "it has no coordinator".to_string())),
-                Err(why) => drop(unasked.insert(node.id, why.clone())),
+                Some(Ok(RingNodeStatus { coordinator: Some(one), .. })) => asked.push(one),
+                Some(Ok(_)) => drop(unasked.insert(node, "it has an older view".to_string())),
+                Some(Err(why)) => drop(unasked.insert(node, why.clone())),
+                None => {}
             }
         }
-        let majority = (asked.len() + unasked.len()) / 2 + 1;
+        let majority = actors.len() / 2 + 1;
         Heard { majority, asked, unasked }
     }
 

@@ -172,7 +172,7 @@ impl Links {
 
 impl Chain {
     /// On how many disks it acknowledges nothing less than.
-    fn least_copies(&self, cluster: &Cluster) -> usize {
+    pub fn least_copies(&self, cluster: &Cluster) -> usize {
         let kept = self.min_copies.unwrap_or_else(|| cluster.copies(self.chain));
         self.allowed.map_or(kept, |allowed| kept.min(allowed as usize)).max(1)
     }
@@ -221,6 +221,7 @@ impl Chain {
             .filter_map(|place| place.node)
             .collect();
         let mut notes = absent.notes(&gone);
+        notes.extend(vacancy(&self.coordinators));
         for (who, one, several) in [
             (&learning, "is catching up", "are catching up"),
             (&waiting, "is waiting to join", "are waiting to join"),
@@ -247,6 +248,17 @@ impl Count {
             of => format!("{} of {}", self.live, coordinators(of)),
         }
     }
+}
+
+/// What to do if the node of a coordinator was forgotten.
+fn vacancy(coordinators: &[Coordinator]) -> Option<String> {
+    coordinators.iter().any(|one| one.node == 0 && !one.reachable).then(|| {
+        format!(
+            "a coordinator's node is not in the cluster file: if it was forgotten, the next member \
+             that joins takes its role, or run `{} coordinators --count N`",
+            crate::cli::me()
+        )
+    })
 }
 
 fn coordinators(number: usize) -> String {
@@ -334,6 +346,7 @@ impl RingReport {
             .filter_map(|place| place.node)
             .collect();
         let mut notes = absent.notes(&unasked);
+        notes.extend(vacancy(&self.coordinators));
         notes.extend(cut_off);
         notes.extend(note(&waiting, "is waiting to join", "are waiting to join"));
         if !self.stable {

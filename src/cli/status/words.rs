@@ -172,6 +172,9 @@ impl Replica {
 
 impl Display for Coordinator {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        if self.node == 0 && !self.reachable {
+            return f.write_str("a node that is not in the cluster file");
+        }
         write!(f, "node {}", self.node)?;
         if !self.reachable {
             return write!(f, " (unreachable)");

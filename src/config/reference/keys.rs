@@ -279,8 +279,8 @@ fn node(cluster: &Cluster) -> Table {
             .rules(Must, Never)
             .means("The client listener, as the gateway's caller."),
         key("coordinator", "actor id", "none").rules(Must, Never).means(
-            "Makes the node one of those that decide membership. A chain or ring has an odd \
-                 number of them, or none and fixed members.",
+            "Makes the node one of the first coordinators; `chainring coordinators` changes them \
+             later. A chain or ring begins with an odd number, or with none and fixed members.",
         ),
         key("failure-detector", "actor id", "none")
             .rules(Must, Never)

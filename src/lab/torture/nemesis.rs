@@ -31,7 +31,7 @@ pub enum Kind {
     Link,
     /// When a disk has no room.
     Disk,
-    /// When nodes join or leave.
+    /// When nodes join, leave or are replaced, or coordinators change.
     Members,
     /// When a node's clock is wrong.
     Clock,
@@ -124,6 +124,9 @@ impl Nemesis {
                 (next, left) = (Instant::now() + self.between(300, 1500), self.row());
             }
             if left > 0 && Instant::now() >= next {
+                if self.under_way.is_empty() {
+                    self.replace(nodes);
+                }
                 self.act(nodes);
                 left -= 1;
                 next = Instant::now() + self.between(50, 1000);
@@ -196,6 +199,11 @@ impl Nemesis {
             (84..90, _) => {
                 let all = others.iter().flat_map(|other| [(victim, *other), (*other, victim)]);
                 self.cut(nodes, all.collect(), format!("{victim} is cut off"));
+            }
+            (90..94, _) => {
+                if let Some(what) = nodes.move_role(victim, one as usize) {
+                    self.began(Kind::Members, 1, what, Duration::ZERO, Undo::Nothing);
+                }
             }
             _ => self.misbehave(nodes),
         }
@@ -282,6 +290,23 @@ impl Nemesis {
             Ok(None) => {}
             Ok(Some(id)) => {
                 let what = format!("{id} is new, and joins");
+                self.began(Kind::Members, 1, what, Duration::ZERO, Undo::Nothing);
+            }
+            Err(why) => self.complaints.push(why),
+        }
+    }
+
+    /// Now and then, a coordinator loses its disk while no other fault is under way.
+    fn replace(&mut self, nodes: &mut Nodes) {
+        let drawn = self.dice.below(60) as usize;
+        // A wrong clock is set right in the directory of its node.
+        if drawn >= 15 || self.clocks.as_ref().is_some_and(|clocks| clocks.wrong.is_some()) {
+            return;
+        }
+        match nodes.replace(drawn) {
+            Ok(None) => {}
+            Ok(Some((lost, new))) => {
+                let what = format!("coordinator {lost} loses its disk, and {new} replaces it");
                 self.began(Kind::Members, 1, what, Duration::ZERO, Undo::Nothing);
             }
             Err(why) => self.complaints.push(why),

@@ -2,8 +2,11 @@
 //! without room on their disks, and joined by others.
 
 use crate::cli::common::file::CLUSTER_FILE;
+use crate::cli::common::members::Change;
+use crate::cli::common::newcomer::{Added, Newcomer};
 use crate::cli::common::plan::Plan;
-use crate::cli::join;
+use crate::cli::coordinators::group::Group;
+use crate::cli::{join, replace, status};
 use chainring::config::{self, Cluster, Protocol, TimeoutsConfig};
 use chainring::local::links::Links;
 use chainring::local::processes::{How, Processes};
@@ -25,6 +28,10 @@ pub struct Nodes {
     states: BTreeMap<u32, State>,
     /// Those that have no room on their disks: they may end because of it.
     full: BTreeSet<u32>,
+    /// Those that have lost their disks, and were replaced.
+    replaced: Vec<u32>,
+    /// The newest epoch for which other coordinators were asked for.
+    requested: u64,
     /// With how many nodes it began.
     first: usize,
     /// Where nodes serve clients: an address of this run alone. The port of a node that is down is
@@ -97,6 +104,8 @@ impl Nodes {
             processes: Processes::new(dir, how),
             states: cluster.nodes.iter().map(|node| (node.id, State::Up)).collect(),
             full: BTreeSet::new(),
+            replaced: Vec::new(),
+            requested: 0,
             home: Ipv4Addr::new(127, two, three, four.clamp(1, 254)),
             cluster,
         };
@@ -201,6 +210,66 @@ impl Nodes {
         Ok(Some(node.id))
     }
 
+    /// Destroys a coordinator's disk and starts a replacement, if the cluster is healthy and can
+    /// bear that. `drawn` picks the coordinator. Returns the lost node and the new one.
+    pub fn replace(&mut self, drawn: usize) -> Result<Option<(u32, u32)>, String> {
+        if !status::is_healthy(&self.cluster).0 {
+            return Ok(None);
+        }
+        let group = Group::look(&self.cluster, 1).ok();
+        let group = group.filter(|it| it.coordinators.len() >= 3 && it.members.len() >= 3);
+        // A change that is still to be decided could make the lost one indispensable.
+        let group = group.filter(|it| it.epoch > self.requested);
+        let Some(Group { coordinators, .. }) = group else { return Ok(None) };
+        let id = coordinators[drawn % coordinators.len()].node;
+        let lost = self.cluster.node(id).map_err(|error| error.to_string())?.clone();
+        self.kill(id)?;
+        self.states.remove(&id);
+        self.replaced.push(id);
+        let removed = std::fs::remove_dir_all(lost.directory(&self.dir));
+        removed.map_err(|error| format!("cannot remove the data of node {id}: {error}"))?;
+        let file = self.dir.join(CLUSTER_FILE);
+        let added = replace::in_place_of(&file, &Change::begin(&file)?, &lost, Newcomer::default());
+        let Added { cluster, node, .. } = added?;
+        self.cluster = cluster;
+        self.connect()?;
+        self.restart(node.id)?;
+        Ok(Some((id, node.id)))
+    }
+
+    /// Asks through a node that it becomes a coordinator in place of another one, or that it gives
+    /// its role to a node that has none. Returns what was asked for, if the node took the request.
+    pub fn move_role(&mut self, id: u32, drawn: usize) -> Option<String> {
+        let asked = self.cluster.node(id).ok()?;
+        let status: serde_json::Value = status::probe(&self.cluster, asked).ok()?;
+        let view = &status["replica"]["view"];
+        let mut actors: Vec<usize> = serde_json::from_value(view["coordinators"].clone()).ok()?;
+        let all = self.cluster.nodes.iter().map(|it| (it.id, usize::from(it.coordinator_actor())));
+        let (seated, standbys): (Vec<_>, Vec<_>) = all.partition(|(_, it)| actors.contains(it));
+        // While a lost coordinator is not replaced, one more change could cost the majority.
+        let (from, old) =
+            *seated.get(drawn % actors.len()).filter(|_| seated.len() == actors.len())?;
+        let what = match standbys.get(drawn % standbys.len().max(1)) {
+            Some((to, new)) => {
+                actors.push(*new);
+                if actors.len() > 3 {
+                    format!("{to} is to be a coordinator for {from}")
+                } else {
+                    format!("{to} is to be a coordinator")
+                }
+            }
+            None => format!("{from} is to be no coordinator"),
+        };
+        if standbys.is_empty() || actors.len() > 3 {
+            actors.retain(|actor| *actor != old);
+        }
+        self.requested = self.requested.max(view["epoch"].as_u64()?);
+        let mut words = vec!["COORDINATORS".to_string(), view["epoch"].to_string()];
+        words.extend(actors.iter().map(usize::to_string));
+        let words: Vec<_> = words.iter().map(String::as_str).collect();
+        status::order(&self.cluster, asked, &words).ok().map(|()| what)
+    }
+
     /// Tells a node of a ring to leave it; whether it was told, and may do so.
     pub fn leave(&self, id: u32) -> bool {
         self.cluster.protocol == Protocol::Ring
@@ -238,7 +307,9 @@ impl Nodes {
 
     /// Replays the traces of all nodes, newcomers too. The nodes have to be stopped.
     pub fn replay(&self) -> Result<Replayed, String> {
-        let traces = self.cluster.nodes.iter().map(|node| self.processes.trace(node.id));
+        let ids =
+            self.cluster.nodes.iter().map(|node| node.id).chain(self.replaced.iter().copied());
+        let traces = ids.map(|id| self.processes.trace(id));
         trace::replay(&traces.collect::<Vec<_>>()).map_err(|error| {
             format!(
                 "the traces of the nodes do not replay: {error}\nthe same again: {} replay {}/trace-*",

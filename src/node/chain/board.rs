@@ -47,6 +47,8 @@ pub(crate) struct Status {
     pub missed: u64,
     /// Of a replica: whether it may answer reads.
     pub lease: bool,
+    /// Of a replica: whether it was told to leave, and has no lease.
+    pub is_leaving: bool,
     /// Of a replica: what it is doing while it is a learner.
     pub learning: Option<Learning>,
     /// Of a replica: whether its rows differ from the others', and are not replaced yet.
@@ -211,6 +213,8 @@ impl Observe for ChainProtocol {
                     status.received = replica.last();
                     status.keys = replica.keys;
                     status.lease = replica.lease.is_live();
+                    // A member in service is spared the look into its store.
+                    status.is_leaving = !status.lease && replica.is_leaving();
                     status.retained = replica.retained;
                     status.retained_bytes = replica.held.bytes as u64;
                     status.note_resync(has_diverged, learning.is_none());

@@ -6,6 +6,7 @@ mod chains;
 mod digests;
 mod frozen;
 mod handover;
+mod leave;
 mod reform;
 mod status;
 
@@ -54,15 +55,12 @@ impl Operate for ChainProtocol {
     }
 
     fn gone(node: &Context<Self>) -> BTreeSet<Id> {
-        let coordinators = node.board.with_role(Role::Coordinator);
-        coordinators.flat_map(|coordinator| coordinator.status().suspects).collect()
+        node.coordinator().into_iter().flat_map(|it| it.status().suspects).collect()
     }
 
     fn order(node: &Context<Self>, order: Order) -> Result<(), String> {
         match order {
-            Order::Belong(_) => {
-                Err("a chain has no JOIN or LEAVE: start or stop the node instead".to_string())
-            }
+            Order::Belong(wanted) => leave::order(node, wanted),
             Order::Reform(epoch, named) => reform::order(node, epoch, &named),
             Order::BeginAnew(epoch) => reform::begin_anew(node, epoch),
         }
@@ -82,6 +80,7 @@ impl Operate for ChainProtocol {
 
     fn health(node: &Context<Self>, health: &mut NodeHealth) {
         audit::health(node, health);
+        leave::health(node, health);
     }
 
     async fn audit(node: Arc<Context<Self>>, link: AuditLink<Msg>) -> u32 {

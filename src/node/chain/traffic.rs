@@ -45,7 +45,8 @@ impl Traffic for ChainProtocol {
 
     /// A coordinator tells its view to whoever knows an older one.
     fn probe(node: &NodeConfig, _: u64) -> Option<(Id, chain::Msg)> {
-        Some((node.coordinator()?, chain::Msg::Views(coordinator::Msg::Ask(Ask { epoch: 0 }))))
+        let ask = coordinator::Msg::Ask(Ask { epoch: 0 });
+        Some((node.coordinator_actor(), chain::Msg::Views(ask)))
     }
 
     fn is_heartbeat(msg: &chain::Msg) -> bool {

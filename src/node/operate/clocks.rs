@@ -230,7 +230,10 @@ impl<P: Operate> Poll<'_, P> {
                 // A member that the cluster file lacks counts, as one that does not answer.
                 let id = |member| nodes().find(|node| node.replica() == member).map(|it| it.id);
                 groups.push(members.into_iter().map(|it| id(it).unwrap_or(u32::MAX)).collect());
-                groups.push(nodes().filter_map(|it| it.coordinator.map(|_| it.id)).collect());
+                let first = || cluster.coordinators(chain);
+                let deciders = view.as_ref().map_or_else(first, |it| it.coordinators().to_vec());
+                let id = |actor| cluster.node_of_coordinator(actor).map_or(u32::MAX, |it| it.id);
+                groups.push(deciders.into_iter().map(id).collect());
             });
         }
         groups

@@ -12,6 +12,7 @@ use super::{Context, Operate};
 use crate::config::{Cluster, NodeConfig};
 use crate::node::board::ActorStatus;
 use chainring_model::coordinator::View as _;
+use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -68,8 +69,10 @@ struct Hearing {
     round: u64,
     /// When each node answered.
     answered: BTreeMap<u32, u64>,
-    /// When a write succeeded.
+    /// When a write succeeded, or the coordinators changed.
     written: u64,
+    /// The coordinators of each chain in the last round.
+    coordinators: BTreeMap<u32, Vec<Id>>,
 }
 
 impl Hearing {
@@ -88,6 +91,12 @@ impl Hearing {
             let epoch = view.as_ref().map_or(0, |view| view.epoch());
             let members: BTreeSet<_> = view.iter().flat_map(|view| view.members()).collect();
             let chain = gateway.map_or(1, |gateway| gateway.config.chain);
+            let coordinators = view.as_ref().map_or(&[][..], |view| view.coordinators());
+            let before = self.coordinators.insert(chain, coordinators.to_vec());
+            // New coordinators have not been asked yet.
+            if before.is_some_and(|before| before != coordinators) {
+                self.written = self.round;
+            }
             let probes = node.with_roster(|cluster| {
                 for other in cluster.nodes_of(chain) {
                     if other.actors().any(|actor| heard.contains(&actor)) {
@@ -95,7 +104,7 @@ impl Hearing {
                     }
                 }
                 let is_member = |other: &NodeConfig| members.contains(&other.replica());
-                let groups = groups::<P>(cluster, chain, is_member);
+                let groups = groups::<P>(cluster, chain, coordinators, is_member);
                 is_in_contact |= groups.is_empty();
                 let mut asked = BTreeMap::new();
                 for group in groups {
@@ -131,12 +140,13 @@ impl Hearing {
 
 /// The groups of nodes of which a majority is enough: those with coordinators, and the members of a
 /// ring. A chain without coordinators has none: it needs every member, so no node is better off.
-fn groups<P: Operate>(
-    cluster: &Cluster,
+fn groups<'a, P: Operate>(
+    cluster: &'a Cluster,
     chain: u32,
+    coordinators: &[Id],
     is_member: impl Fn(&NodeConfig) -> bool,
-) -> Vec<Vec<&NodeConfig>> {
-    let deciders = cluster.nodes_of(chain).filter(|node| node.coordinator.is_some());
+) -> Vec<Vec<&'a NodeConfig>> {
+    let deciders = coordinators.iter().filter_map(|id| cluster.node_of_coordinator(*id));
     let members = cluster.nodes_of(chain).filter(|node| P::SERVES_BY_QUORUM && is_member(node));
     let groups: [Vec<_>; 2] = [deciders.collect(), members.collect()];
     groups.into_iter().filter(|group| !group.is_empty()).collect()

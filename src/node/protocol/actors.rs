@@ -43,7 +43,8 @@ pub(crate) fn actors<P: Protocol>(
     actors_with::<P>(cluster, node, DEADLINE)
 }
 
-/// The actors of a node, the gateways last: what the driver runs, and what a replay runs again.
+/// The actors of a node, in the order of their stores in the journal: what the driver runs, and
+/// what a replay runs again.
 pub(crate) fn actors_with<P: Protocol>(
     cluster: &Cluster,
     node: &NodeConfig,
@@ -62,6 +63,10 @@ pub(crate) fn actors_with<P: Protocol>(
         door: Some(door),
         deadline,
     }));
+    // Last, because the journals of earlier releases lack its store.
+    if node.coordinator.is_none() && cluster.has_coordinators(chain) {
+        configs.push(config(node.coordinator_actor(), Role::Coordinator));
+    }
     configs.into_iter().map(|config| (config, P::actor(&config, cluster, node))).collect()
 }
 

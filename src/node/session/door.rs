@@ -151,6 +151,11 @@ impl<P: Traffic> Door<P> {
         (self.0.courier)(self.0.id, dst, msg);
     }
 
+    /// Sends a question in the name of an actor of this node, which gets the answer.
+    pub fn send_for(&self, src: Id, dst: Id, msg: P::Msg) {
+        (self.0.courier)(src, dst, msg);
+    }
+
     /// Has this called for each batch that the node's replica commits. The first call counts.
     pub fn on_commit(&self, tell: impl Fn(u64, &Effects) + Send + Sync + 'static) {
         self.0.committed.get_or_init(|| Box::new(tell));

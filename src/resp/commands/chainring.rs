@@ -14,7 +14,19 @@ pub(super) const CHAINRING: Command = Command {
     flags: LOCAL,
     group: "server",
     summary: "Commands specific to Chainring.",
-    subcommands: &[STATUS, BACKUP, JOIN, LEAVE, FORCEREMOVE, REFORM, REBOOTSTRAP, BEGINANEW, HELP],
+    subcommands: &[
+        STATUS,
+        BACKUP,
+        JOIN,
+        LEAVE,
+        FORCEREMOVE,
+        REFORM,
+        REBOOTSTRAP,
+        BEGINANEW,
+        COORDINATORS,
+        RECOVER,
+        HELP,
+    ],
     run: HELP.run,
     ..Command::NEW
 };
@@ -35,7 +47,7 @@ const JOIN: Command = Command {
     arity: 2,
     flags: ADMIN,
     group: "server",
-    summary: "Adds this node to the ring. It fetches the data of its token ranges.",
+    summary: "Brings this node back into its chain or the ring. It fetches the data that it lacks.",
     run: |call| order(call, Order::Belong(true)),
     ..Command::NEW
 };
@@ -45,7 +57,8 @@ const LEAVE: Command = Command {
     arity: 2,
     flags: ADMIN,
     group: "server",
-    summary: "Removes this node from the ring. Other nodes fetch its data first.",
+    summary: "Removes this node from its chain or the ring. `chainring leave` also hands its role as \
+              a coordinator on.",
     run: |call| order(call, Order::Belong(false)),
     ..Command::NEW
 };
@@ -85,17 +98,44 @@ const REBOOTSTRAP: Command = Command {
 const BEGINANEW: Command =
     Command { name: "BEGINANEW", summary: "The older name of REBOOTSTRAP.", ..REBOOTSTRAP };
 
+const COORDINATORS: Command = Command {
+    name: "COORDINATORS",
+    arity: -4,
+    flags: ADMIN,
+    group: "server",
+    summary: "Asks the coordinators of the view of this epoch to change their set to these actor \
+              ids, by adding, removing or replacing one. `chainring coordinators` does this with \
+              checks.",
+    arguments: &[
+        Argument::new("epoch", Kind::Integer),
+        Argument::new("coordinator", Kind::Integer).many(),
+    ],
+    run: |call| done(call.service.change_coordinators(epoch(call)?, &actors(call)?)),
+    ..Command::NEW
+};
+
+const RECOVER: Command = Command {
+    name: "RECOVER",
+    summary: "Makes these actor ids the coordinators without consensus, after most of those in the \
+              view of this epoch were lost. Acknowledged writes can be lost. `chainring recover` \
+              does this with checks.",
+    run: |call| done(call.service.impose_coordinators(epoch(call)?, &actors(call)?)),
+    ..COORDINATORS
+};
+
 fn status(call: &mut Call<'_>) -> Done {
     let status = call.service.status().ok_or(NO_NODE)?;
     Ok(Does::Reply(Reply::text(&status)))
 }
 
 fn reform(call: &mut Call<'_>) -> Done {
-    let wrong = |_| NOT_AN_INTEGER;
-    let epoch = epoch(call)?;
-    let named = (3..call.words.len())
-        .map(|at| call.integer(at).and_then(|id| u32::try_from(id).map_err(wrong)));
-    order(call, Order::Reform(epoch, named.collect::<Result<_, _>>()?))
+    order(call, Order::Reform(epoch(call)?, actors(call)?))
+}
+
+/// The ids of actors after the epoch.
+fn actors(call: &Call<'_>) -> Result<Vec<u32>, Reply> {
+    let actor = |at| u32::try_from(call.integer(at)?).map_err(|_| NOT_AN_INTEGER);
+    (3..call.words.len()).map(actor).collect()
 }
 
 fn epoch(call: &Call<'_>) -> Result<u64, Reply> {
@@ -104,7 +144,11 @@ fn epoch(call: &Call<'_>) -> Result<u64, Reply> {
 
 /// Passes on what an operator wants.
 fn order(call: &Call<'_>, order: Order) -> Done {
-    match call.service.order(order) {
+    done(call.service.order(order))
+}
+
+fn done(result: Result<(), String>) -> Done {
+    match result {
         Ok(()) => Ok(Does::Reply(Reply::OK)),
         Err(why) => Err(Reply::Error(format!("ERR {why}").into())),
     }
@@ -125,6 +169,8 @@ mod tests {
             "CHAINRING BEGINANEW 1",
             "CHAINRING FORCEREMOVE 1 2",
             "CHAINRING REBOOTSTRAP 1",
+            "CHAINRING COORDINATORS 1 2",
+            "CHAINRING RECOVER 1 2",
         ] {
             assert_eq!(said(line), no_node, "{line}");
         }

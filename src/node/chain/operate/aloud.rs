@@ -135,7 +135,7 @@ impl Notes {
     /// A coordinator whose suspicions are false again and again has timeouts that are too short for
     /// the machine.
     fn suspicions(&mut self, node: &Context<ChainProtocol>) {
-        let Some(actor) = node.board.with_role(Role::Coordinator).next() else { return };
+        let Some(actor) = node.coordinator() else { return };
         let (wrong, doubt) = {
             let status = actor.status();
             (status.wrong, status.doubt)
@@ -159,7 +159,7 @@ impl Notes {
 fn coordinators(node: &Context<ChainProtocol>, view: &View) -> String {
     let node_of = |id: &Id| {
         node.with_roster(|cluster| {
-            let node = cluster.nodes.iter().find(|node| node.coordinator() == Some(*id));
+            let node = cluster.node_of_coordinator(*id);
             node.map_or("?".to_string(), |node| format!("node {}", node.id))
         })
     };

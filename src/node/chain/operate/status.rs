@@ -37,7 +37,7 @@ pub(super) fn lines(node: &Context<ChainProtocol>) -> Lines {
             line("last_return_missed", status.missed.to_string()),
         ]);
     }
-    for actor in node.board.with_role(Role::Coordinator) {
+    if let Some(actor) = node.coordinator() {
         let status = actor.status();
         let suspects: Vec<_> = status.suspects.iter().map(|id| node.node_of(*id)).collect();
         lines.extend([
@@ -72,7 +72,7 @@ pub(super) fn status(node: &Context<ChainProtocol>) -> String {
         view: ViewStatus::from(&view(actor)),
         under_way: door.under_way(),
     });
-    let coordinator = node.board.with_role(Role::Coordinator).next().map(|actor| {
+    let coordinator = node.coordinator().map(|actor| {
         let status = actor.status();
         CoordinatorStatus {
             actor: number(actor.config.id),

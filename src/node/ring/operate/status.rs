@@ -52,7 +52,7 @@ pub(super) fn lines(node: &Context<RingProtocol>) -> Lines {
             line("tombstones", tombstones.to_string()),
         ]);
     }
-    for actor in node.board.with_role(Role::Coordinator) {
+    if let Some(actor) = node.coordinator() {
         let status = actor.status();
         lines.extend([
             line("coordinator_epoch", actor.view().map_or(0, |view| view.epoch).to_string()),
@@ -87,7 +87,7 @@ pub(super) fn status(node: &Context<RingProtocol>) -> String {
         let hottest = node.doors.iter().map(Door::hottest).max().unwrap_or(0);
         Some(RingGatewayStatus { actor: number(actor.config.id), epoch, under_way, hottest })
     });
-    let coordinator = node.board.with_role(Role::Coordinator).next().and_then(|actor| {
+    let coordinator = node.coordinator().and_then(|actor| {
         let (view, status): (View, _) = (view(actor)?, actor.status());
         let lost = view.without_majority(&status.gone);
         let of_lost = |span: &Span| {

@@ -1,0 +1,147 @@
+//! `chainring coordinators`: shows or changes the nodes that decide views.
+
+pub mod group;
+
+use crate::cli::common::plural::count;
+use crate::cli::common::{Where, arguments};
+use crate::cli::me;
+use chainring::config::Cluster;
+use clap::Args;
+use group::{Group, odd};
+use std::collections::BTreeSet;
+use std::process::ExitCode;
+use std::time::Duration;
+
+/// Which nodes are to be coordinators.
+#[derive(Args, Debug)]
+pub struct CoordinatorsArgs {
+    /// The ids of the nodes that are to be the coordinators: an odd number of nodes of one chain.
+    #[arg(value_name = "NODE")]
+    nodes: Vec<u32>,
+    /// Have this odd number of coordinators. Those that answer are kept, and members are added.
+    #[arg(long, conflicts_with = "nodes", value_name = "NUMBER")]
+    count: Option<usize>,
+    /// Only this chain. [default: every chain]
+    #[arg(long, conflicts_with = "nodes")]
+    chain: Option<u32>,
+    /// Maximum number of seconds to wait for the change.
+    #[arg(long, default_value_t = 60, value_parser = arguments::seconds)]
+    timeout: u32,
+    #[command(flatten)]
+    cluster: Where,
+}
+
+/// Changes the coordinators if that is asked for, and prints them.
+pub fn run(args: &CoordinatorsArgs) -> Result<ExitCode, String> {
+    let cluster = args.cluster.read()?;
+    let named: Vec<_> = args.nodes.iter().copied().collect::<BTreeSet<_>>().into_iter().collect();
+    let number = args.count.or((!named.is_empty()).then_some(named.len()));
+    if let Some(number) = number.filter(|number| number % 2 == 0) {
+        return Err(format!(
+            "choose an odd number of coordinators, not {number}: an even number tolerates no more \
+             failures than one fewer"
+        ));
+    }
+    let chains = match chain_of(&cluster, &named)?.or(args.chain) {
+        Some(chain) => vec![chain],
+        None => cluster.chains().collect(),
+    };
+    for chain in chains {
+        let mut group = Group::look(&cluster, chain)?;
+        if let Some(number) = number {
+            group.needs_majority()?;
+            let wanted = group.actors(&choose(&group, &named, number)?);
+            group = group.change_to(&wanted, Duration::from_secs(args.timeout.into()))?;
+        }
+        say!("coordinators of {}: {}", cluster.name_of(chain), group.names());
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The one chain that all these nodes are in.
+fn chain_of(cluster: &Cluster, nodes: &[u32]) -> Result<Option<u32>, String> {
+    let mut chains = BTreeSet::new();
+    for id in nodes {
+        chains.insert(cluster.node(*id).map_err(|error| error.to_string())?.chain);
+    }
+    if chains.len() > 1 {
+        return Err("each chain has its own coordinators: name nodes of one chain".to_string());
+    }
+    Ok(chains.pop_first())
+}
+
+/// The named nodes, or else so many.
+fn choose(group: &Group<'_>, named: &[u32], number: usize) -> Result<Vec<u32>, String> {
+    if let Some(node) = named.iter().find(|node| !group.live.contains(node)) {
+        return Err(format!("node {node} does not answer: start it, or name another node"));
+    }
+    let mut nodes = if named.is_empty() { group.candidates() } else { named.to_vec() };
+    if nodes.len() < number {
+        return Err(format!(
+            "{} has {} to choose from, too few for {number} coordinators: add nodes first (`{} \
+             join`)",
+            group.cluster.name_of(group.chain),
+            count(nodes.len(), "running node", "running nodes"),
+            me()
+        ));
+    }
+    nodes.truncate(number);
+    Ok(nodes)
+}
+
+/// Takes the role of a coordinator from a node that is to leave. Another member gets it; without
+/// one, the coordinators become fewer.
+pub fn hand_over(cluster: &Cluster, chain: u32, id: u32, patience: Duration) -> Result<(), String> {
+    let group = Group::look(cluster, chain)?;
+    if !group.is_coordinator(id) {
+        return Ok(());
+    }
+    group.needs_majority()?;
+    let before = group.coordinators.len();
+    let mut nodes = group.candidates();
+    nodes.retain(|node| *node != id);
+    let mut wanted = group.actors(&nodes[..odd(nodes.len().min(before))]);
+    if wanted.is_empty() {
+        return Err(format!("node {id} is a coordinator, and no other member can take its role"));
+    }
+    // A coordinator that is only down keeps its role, if the others are a majority without it.
+    let down = group.coordinators.iter().filter(|one| !group.live.contains(&one.node));
+    let down: Vec<_> = down.filter(|one| one.node != 0).map(|one| one.actor).collect();
+    if nodes.len() + down.len() >= before && nodes.len() * 2 > before {
+        wanted = group.actors(&nodes[..before - down.len()]);
+        wanted.extend(down);
+    }
+    let group = group.change_to(&wanted, patience)?;
+    say!("node {id} has handed its role on; the coordinators are {}.", group.names());
+    if wanted.len() < before {
+        say!("When more nodes have joined, run `{} coordinators --count {before}`.", me());
+    }
+    Ok(())
+}
+
+/// How long a command that removes a stopped node waits for a member to take its role.
+const SUCCESSION: Duration = Duration::from_secs(10);
+
+/// Gives the role of a stopped coordinator, which is about to be forgotten, to a member that has
+/// none. If that cannot be done now, the nodes do it later by themselves.
+pub fn succeed(group: Group<'_>, id: u32) {
+    if !group.is_coordinator(id) {
+        return;
+    }
+    let Some(free) = group.candidates().into_iter().find(|it| !group.is_coordinator(*it)) else {
+        return say!(
+            "node {id} is a coordinator, and no member is free to take its role: the next node \
+             that joins takes it."
+        );
+    };
+    let mut wanted = group.actors(&[free]);
+    wanted.extend(group.coordinators.iter().filter(|one| one.node != id).map(|one| one.actor));
+    match group.change_to(&wanted, SUCCESSION) {
+        Ok(_) => say!("node {free} has taken the role of node {id} as a coordinator."),
+        Err(_) => say!(
+            "node {id} is still a coordinator: a member takes its role when the data has been \
+             moved. `{} status` shows it.",
+            me()
+        ),
+    }
+}

@@ -1,0 +1,209 @@
+//! `chainring recover`: continues with the surviving nodes when most coordinators are lost.
+//!
+//! It imposes a view with new coordinators and the same members. These coordinators then remove the
+//! lost members as `force-remove` does.
+
+use crate::cli::common::Where;
+use crate::cli::coordinators::group::{AGAIN, Group, is_running, odd};
+use crate::cli::me;
+use crate::cli::status::{self, Report, RingReport};
+use chainring::config::{Cluster, Protocol};
+use clap::Args;
+use std::collections::BTreeSet;
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+/// Which cluster to recover.
+#[derive(Args, Debug)]
+pub struct RecoverArgs {
+    /// Do not ask for confirmation.
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    cluster: Where,
+}
+
+/// How long each of the two steps may take.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Recovers each chain, or the ring, that has no majority of its coordinators.
+pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
+    let cluster = args.cluster.read()?;
+    let chains = cluster.chains().filter(|chain| cluster.has_coordinators(*chain));
+    let mut groups: Vec<_> =
+        chains.map(|chain| Group::look(&cluster, chain)).collect::<Result<_, _>>()?;
+    groups.retain(|group| !group.has_majority());
+    if groups.is_empty() {
+        return Err(format!(
+            "nothing to recover: a majority of the coordinators answers. For lost nodes, use `{me} \
+             replace` or `{me} force-remove`",
+            me = me()
+        ));
+    }
+    for group in &groups {
+        is_lost(group)?;
+        say!(
+            "{}: surviving: {}; lost: {}; new coordinators: {}.",
+            cluster.name_of(group.chain),
+            names(group.live.iter().copied()),
+            names(lost(group)),
+            names(successors(group))
+        );
+    }
+    say!("If a lost node still has its disk, start it instead: this command bypasses consensus.");
+    say!("{}", risk(cluster.protocol));
+    say!(
+        "The lost nodes must stay off: together they could serve clients as a second cluster, \
+         whose writes would be LOST."
+    );
+    if !args.yes && !is_confirmed() {
+        return Err("nothing was changed".to_string());
+    }
+    for group in groups {
+        let (chain, lost, before) = (group.chain, lost(&group), group.coordinators.len());
+        let group = impose(group)?;
+        say!("the coordinators of {} are {}.", cluster.name_of(chain), group.names());
+        remove_members(&cluster, chain, &lost)?;
+        say!(
+            "{} serves again. Run `{me} replace` for each lost node, and then `{me} coordinators \
+             --count {before}`.",
+            cluster.name_of(chain),
+            me = me()
+        );
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn risk(protocol: Protocol) -> &'static str {
+    match protocol {
+        Protocol::Chain => {
+            "If the lost nodes had removed the surviving ones from the chain, the writes that were \
+             acknowledged since are LOST."
+        }
+        Protocol::Ring => {
+            "Each key keeps the write with the highest ballot on the surviving disks. Acknowledged \
+             writes that only the lost nodes had are LOST."
+        }
+    }
+}
+
+/// The nodes of the file that do not answer.
+fn lost(group: &Group<'_>) -> Vec<u32> {
+    let nodes = group.cluster.nodes_of(group.chain).map(|node| node.id);
+    nodes.filter(|node| !group.live.contains(node)).collect()
+}
+
+/// An error if there is a sign that the coordinators are not lost.
+fn is_lost(group: &Group<'_>) -> Result<(), String> {
+    let cluster = group.cluster;
+    let mut silent = cluster.nodes_of(group.chain).filter(|node| !group.live.contains(&node.id));
+    if let Some(node) = silent.find(|node| is_running(cluster, node)) {
+        return Err(format!(
+            "node {} is running, and does not answer: `{} status` shows why. Nothing was changed",
+            node.id,
+            me()
+        ));
+    }
+    if cluster.protocol == Protocol::Ring {
+        return Ok(());
+    }
+    let report = Report::of(cluster, &status::ask_each(cluster)?);
+    let mut members = report.chains[group.chain as usize - 1].members();
+    match members.find(|it| it.replica.as_ref().is_some_and(|it| it.lease == Some(true))) {
+        Some(_) => Err(format!(
+            "a member of {} has a lease, so most coordinators run, although they cannot be reached \
+             from here. Nothing was changed",
+            cluster.name_of(group.chain)
+        )),
+        None => Ok(()),
+    }
+}
+
+/// The nodes that become the coordinators: an odd number, and no more than there were.
+fn successors(group: &Group<'_>) -> Vec<u32> {
+    let mut nodes = group.candidates();
+    let others: Vec<_> = group.live.iter().copied().filter(|it| !nodes.contains(it)).collect();
+    nodes.extend(others);
+    nodes.truncate(odd(nodes.len().min(group.coordinators.len())));
+    nodes
+}
+
+/// Imposes the new coordinators, and waits until they know it.
+fn impose(mut group: Group<'_>) -> Result<Group<'_>, String> {
+    let (wanted, epoch) = (group.actors(&successors(&group)), group.epoch);
+    let start = Instant::now();
+    while !group.has(&wanted) {
+        // From the same epoch, every node makes the same view.
+        if group.epoch == epoch {
+            group.order("RECOVER", &wanted)?;
+        }
+        if start.elapsed() >= PATIENCE {
+            return Err(format!(
+                "the new coordinators have not taken over within {} s: check `{} status`",
+                PATIENCE.as_secs(),
+                me()
+            ));
+        }
+        std::thread::sleep(AGAIN);
+        group = Group::look(group.cluster, group.chain)?;
+    }
+    Ok(group)
+}
+
+/// Force-removes the lost members, as far as writes wait for them.
+fn remove_members(cluster: &Cluster, chain: u32, lost: &[u32]) -> Result<(), String> {
+    let start = Instant::now();
+    while let Some(replicas) = awaited(cluster, chain, lost)? {
+        if start.elapsed() >= PATIENCE {
+            return Err(format!(
+                "the lost members were not removed within {} s: run `{} force-remove --all`",
+                PATIENCE.as_secs(),
+                me()
+            ));
+        }
+        if !replicas.is_empty() {
+            // A node refuses while it knows another epoch, and is told again.
+            let _ = Group::look(cluster, chain)?.order("FORCEREMOVE", &replicas);
+        }
+        std::thread::sleep(AGAIN);
+    }
+    Ok(())
+}
+
+/// The replicas of lost nodes that writes wait for; an empty set if that is not known yet, and
+/// `None` if they wait for none.
+fn awaited(cluster: &Cluster, chain: u32, lost: &[u32]) -> Result<Option<BTreeSet<u32>>, String> {
+    // A member that the file lacks was forgotten.
+    let is_lost = |node: Option<u32>| node.is_none_or(|node| lost.contains(&node));
+    if cluster.protocol == Protocol::Ring {
+        let ring = RingReport::of(cluster, &status::ask_each(cluster)?);
+        let gone = || ring.nodes.iter().filter(|it| it.is_holder() && is_lost(it.node));
+        if !ring.judged || gone().any(|it| !it.suspected) {
+            return Ok(Some(BTreeSet::new()));
+        }
+        return Ok((ring.without_majority > 0).then(|| gone().map(|it| it.actor).collect()));
+    }
+    let report = Report::of(cluster, &status::ask_each(cluster)?);
+    let members = || report.chains[chain as usize - 1].members();
+    if members().all(|it| is_lost(it.node)) {
+        return Err(format!(
+            "no member of {} survives, only nodes with older data. To continue from one of them, \
+             see `{} help force-remove`",
+            cluster.name_of(chain),
+            me()
+        ));
+    }
+    let gone: BTreeSet<_> = members().filter(|it| is_lost(it.node)).map(|it| it.actor).collect();
+    Ok((!gone.is_empty()).then_some(gone))
+}
+
+fn names(nodes: impl IntoIterator<Item = u32>) -> String {
+    let nodes: Vec<_> = nodes.into_iter().map(|node| format!("node {node}")).collect();
+    if nodes.is_empty() { "only forgotten nodes".to_string() } else { nodes.join(", ") }
+}
+
+fn is_confirmed() -> bool {
+    say!("Type `recover` to continue:");
+    let mut line = String::new();
+    std::io::stdin().read_line(&mut line).is_ok() && line.trim() == "recover"
+}

@@ -1,0 +1,101 @@
+//! `chainring replace`: forgets a lost node, and adds a new one in its place.
+
+use crate::cli::common::members::{Change, fetch, spread};
+use crate::cli::common::newcomer::{Added, Listen, Newcomer};
+use crate::cli::common::{Where, addresses};
+use crate::cli::coordinators::group::{Group, is_running};
+use crate::cli::coordinators::succeed;
+use crate::cli::me;
+use chainring::address::Address;
+use chainring::config::{Cluster, NodeConfig, Protocol, Tuning};
+use clap::Args;
+use std::path::Path;
+use std::process::ExitCode;
+
+/// Which node is lost, and where the new one is.
+#[derive(Args, Debug)]
+pub struct ReplaceArgs {
+    /// The id of the lost node.
+    id: u32,
+    /// Get the cluster file from the running node with this `udp` address. The cluster's key must
+    /// be beside the file.
+    #[arg(long, value_name = "HOST:PORT")]
+    from: Option<Address>,
+    /// The new node's address for traffic between nodes. [default: the lost node's]
+    #[arg(long, value_name = "HOST:PORT")]
+    udp: Option<Address>,
+    /// The new node's address for Redis clients. [default: the lost node's port, on the host of
+    /// --udp if that is given]
+    #[arg(long, value_name = "HOST:PORT")]
+    resp: Option<Address>,
+    #[command(flatten)]
+    listen: Listen,
+    #[command(flatten)]
+    cluster: Where,
+}
+
+/// Replaces a node that does not run, if the cluster can take a new one in.
+pub fn run(args: &ReplaceArgs) -> Result<ExitCode, String> {
+    let file = match &args.from {
+        Some(from) => fetch(&args.cluster.file_beside_key(), from)?,
+        None => args.cluster.file(),
+    };
+    let id = args.id;
+    let change = Change::begin(&file)?;
+    let cluster = &change.cluster;
+    let lost = cluster.node(id).map_err(|error| error.to_string())?;
+    if is_running(cluster, lost) {
+        return Err(format!(
+            "node {id} is running at {}: stop it first. To replace a working node without losing \
+             a copy, run `{me} join` and then `{me} leave {id}`",
+            addresses::resp(lost),
+            me = me()
+        ));
+    }
+    let group = Group::look(cluster, lost.chain)?;
+    group.needs_majority()?;
+    if group.members.is_disjoint(&group.live) && cluster.protocol == Protocol::Chain {
+        return Err(format!(
+            "no member of {} answers, so a new node has nothing to copy: start one, or see `{} \
+             help force-remove`",
+            cluster.name_of(lost.chain),
+            me()
+        ));
+    }
+    succeed(group, id);
+    let Added { node, told, .. } =
+        in_place_of(&file, &change, lost, newcomer(args, &change, lost)?)?;
+    say!("node {} replaces node {id} in {}.", node.id, file.display());
+    say!("{}", spread(told));
+    say!("Start it: {} node --config {} --id {}", me(), file.display(), node.id);
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The addresses that were asked for, and the lost node's for the rest.
+fn newcomer(
+    args: &ReplaceArgs,
+    change: &Change<'_>,
+    lost: &NodeConfig,
+) -> Result<Newcomer, String> {
+    let old = Tuning::parse(&change.text).map_err(|error| error.to_string())?.addresses(lost);
+    let beside = args.udp.clone().map(|udp| udp.with_port(old.resp.port()));
+    let resp = args.resp.clone().or(beside);
+    // The lost node's listening addresses belong to its announced ones.
+    let listen = Listen {
+        udp_listen: args.listen.udp_listen.or(old.udp_listen.filter(|_| args.udp.is_none())),
+        resp_listen: args.listen.resp_listen.or(old.resp_listen.filter(|_| resp.is_none())),
+    };
+    let udp = args.udp.clone().or(Some(old.udp));
+    Ok(Newcomer { chain: None, udp, resp: resp.or(Some(old.resp)), listen })
+}
+
+/// Adds a node to the lost one's chain, and forgets the lost one, in one change of the file.
+pub fn in_place_of(
+    file: &Path,
+    change: &Change<'_>,
+    lost: &NodeConfig,
+    newcomer: Newcomer,
+) -> Result<Added, String> {
+    let text = Cluster::forget(&change.text, lost.id)?;
+    Newcomer { chain: Some(lost.chain), ..newcomer }.add(file, change, &text)
+}

@@ -1,0 +1,40 @@
+//! A node that an operator takes out of its chain, or brings back.
+
+use crate::node::chain::ChainProtocol;
+use crate::node::operate::Context;
+use crate::node::protocol::Role;
+use crate::status::{NodeHealth, me};
+use chainring_model::chain;
+
+/// Tells the node's replica to be in its chain, or to leave it.
+///
+/// # Errors
+/// When that cannot be: a sentence.
+pub(super) fn order(node: &Context<ChainProtocol>, wanted: bool) -> Result<(), String> {
+    let door = node.doors.first().ok_or("the node has no gateway")?; // every node has one
+    let view = node.board.with_role(Role::Replica).next().and_then(|actor| actor.view());
+    let (view, replica) = (view.ok_or("the node's replica has not started")?, node.node.replica());
+    if view.coordinators.is_empty() {
+        return Err("this chain has no coordinators, so its members are fixed".to_string());
+    }
+    let least = view.enough(node.with_roster(|cluster| cluster.copies(node.node.chain))).max(1);
+    if !wanted && view.chain.contains(&replica) && view.chain.len() <= least {
+        return Err(format!(
+            "the chain would have fewer members than min-copies ({least}): add another node first"
+        ));
+    }
+    door.send(replica, chain::belong(wanted));
+    Ok(())
+}
+
+/// Says that the node was told to leave.
+pub(super) fn health(node: &Context<ChainProtocol>, health: &mut NodeHealth) {
+    health.is_leaving = node.board.with_role(Role::Replica).any(|it| it.status().is_leaving);
+    if health.is_leaving {
+        let (me, id) = (me(), node.node.id);
+        health.warnings.push(format!(
+            "it was told to leave its chain: stop it and run `{me} forget {id}`, or bring it back \
+             with `{me} join --id {id}`"
+        ));
+    }
+}

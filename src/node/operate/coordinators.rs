@@ -1,0 +1,143 @@
+//! A node's part in changing the coordinators. It passes an operator's requests on, offers its
+//! standby in place of a coordinator whose node was forgotten, and helps its actors find
+//! coordinators that they do not know yet.
+
+use super::{Context, Operate};
+use crate::node::board::ActorStatus;
+use crate::node::protocol::Role;
+use chainring_model::coordinator::msg::{Ask, Install};
+use chainring_model::coordinator::{self, Msg, MsgOf, View};
+use stateright::actor::Id;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{MissedTickBehavior, interval};
+
+/// How often a node looks at its views.
+const ROUND: Duration = Duration::from_millis(500);
+
+impl<P: Operate> Context<P> {
+    /// The node's coordinator, unless it is a standby.
+    pub fn coordinator(&self) -> Option<&Arc<ActorStatus<P>>> {
+        let actor = self.board.with_role(Role::Coordinator).next()?;
+        actor.view()?.coordinators().contains(&actor.config.id).then_some(actor)
+    }
+
+    /// Asks the coordinators to change their set to these actors in the view after `epoch`.
+    pub fn change_coordinators(&self, epoch: u64, actors: &[u32]) -> Result<(), String> {
+        let (view, wanted) = self.requested(epoch, actors)?;
+        if !view.is_settled() {
+            return Err("the ring is moving data: try again when it has finished".to_string());
+        }
+        if coordinator::changed(&view, &wanted).is_none() {
+            return Err("one change adds, removes or replaces a single coordinator".to_string());
+        }
+        self.request(&view, wanted);
+        Ok(())
+    }
+
+    /// Makes these actors the coordinators without asking those of the view of `epoch`.
+    pub fn impose_coordinators(&self, epoch: u64, actors: &[u32]) -> Result<(), String> {
+        let (view, wanted) = self.requested(epoch, actors)?;
+        let view = coordinator::recovered(&view, &wanted).ok_or("name at least one coordinator")?;
+        tracing::warn!(
+            epoch,
+            "an operator is replacing the coordinators by force: the lost ones must stay off"
+        );
+        for coordinator in wanted {
+            self.tell(coordinator, Msg::Install(Install { view: view.clone() }));
+        }
+        Ok(())
+    }
+
+    /// The newest view if it has this epoch, and these actors if each is a coordinator that it
+    /// names or one in a node of this chain.
+    fn requested(&self, epoch: u64, actors: &[u32]) -> Result<(P::View, BTreeSet<Id>), String> {
+        let view = self.newest_view().ok_or("the node's actors have not started")?;
+        if view.coordinators().is_empty() {
+            return Err(format!("this {} has no coordinators, and cannot get any", P::NAME));
+        }
+        if epoch != view.epoch() {
+            let newest = view.epoch();
+            return Err(format!("the newest epoch that this node knows is {newest}, not {epoch}"));
+        }
+        let wanted: BTreeSet<_> = actors.iter().map(|id| Id::from(*id as usize)).collect();
+        let known = self.with_roster(|cluster| cluster.coordinator_actors(self.node.chain));
+        match wanted.iter().find(|id| !known.contains(id) && !view.coordinators().contains(id)) {
+            Some(id) => {
+                Err(format!("no node of this {} has coordinator {}", P::NAME, usize::from(*id)))
+            }
+            None => Ok((view, wanted)),
+        }
+    }
+
+    /// The newest view of its own chain that any actor of this node knows.
+    fn newest_view(&self) -> Option<P::View> {
+        let actors = self.board.actors().iter().filter(|it| it.config.chain == self.node.chain);
+        actors.filter_map(|actor| actor.view()).max_by_key(View::epoch)
+    }
+
+    fn request(&self, view: &P::View, wanted: BTreeSet<Id>) {
+        let Some(report) = P::View::request(view.epoch(), wanted) else { return };
+        for coordinator in view.coordinators() {
+            self.tell(*coordinator, Msg::Report(report.clone()));
+        }
+    }
+
+    fn tell(&self, coordinator: Id, msg: MsgOf<P::View>) {
+        if let Some(door) = self.doors.get(self.node.chain as usize - 1) {
+            door.send(coordinator, P::of_views(msg));
+        }
+    }
+
+    /// Offers the standby of a full member in place of a coordinator whose node was forgotten.
+    fn offer_standby(&self, view: &P::View) {
+        let (own, replica) = (self.node.coordinator_actor(), self.node.replica());
+        let mut wanted: BTreeSet<_> = view.coordinators().iter().copied().collect();
+        let forgotten = self.with_roster(|cluster| {
+            wanted.iter().copied().find(|id| cluster.has_forgotten_coordinator(*id))
+        });
+        let Some(forgotten) = forgotten else { return };
+        let is_member =
+            view.members().contains(&replica) && !view.on_probation().contains(&replica);
+        if is_member && wanted.insert(own) {
+            wanted.remove(&forgotten);
+            self.request(view, wanted);
+        }
+    }
+
+    /// An actor asks only the coordinators of its own view, which may all have been replaced. So
+    /// this asks one of the others in its name, each in turn.
+    fn ask_standbys(&self, round: usize) {
+        let asks = |role| matches!(role, Role::Replica | Role::Gateway);
+        for actor in self.board.actors().iter().filter(|actor| asks(actor.config.role)) {
+            let Some(view) = actor.view().filter(|it| !it.coordinators().is_empty()) else {
+                continue;
+            };
+            let mut others = self.with_roster(|it| it.coordinator_actors(actor.config.chain));
+            others.retain(|other| !view.coordinators().contains(other));
+            let other = round.checked_rem(others.len()).map(|place| others[place]);
+            if let Some((other, door)) = other.zip(self.doors.first()) {
+                let ask = P::of_views(Msg::Ask(Ask { epoch: view.epoch() }));
+                door.send_for(actor.config.id, other, ask);
+            }
+        }
+    }
+}
+
+/// Does a node's part, for as long as the node runs.
+pub(crate) async fn watch_coordinators<P: Operate>(node: Arc<Context<P>>) {
+    let mut tick = interval(ROUND);
+    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    for round in 0.. {
+        tick.tick().await;
+        node.ask_standbys(round);
+        let own = node.board.with_role(Role::Coordinator).next();
+        let Some((own, view)) = own.zip(node.newest_view()) else { continue };
+        node.offer_standby(&view);
+        // No other coordinator tells views to a standby.
+        if own.view().is_some_and(|known| known.epoch() < view.epoch()) {
+            node.tell(own.config.id, Msg::Install(Install { view }));
+        }
+    }
+}
