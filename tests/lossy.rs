@@ -26,6 +26,18 @@ fn relayed(mut cluster: Cluster, faults: &Faults) -> (Cluster, Links) {
     (cluster, links)
 }
 
+/// A ballot takes 0.6 s here, and a proposer waits 0.2 s at first.
+#[test]
+fn a_view_is_decided_over_slow_links() {
+    let (mut cluster, links) = linked(Protocol::Chain, &Faults::default());
+    answer(|| cluster.connect(0).set::<_, _, ()>("k", 1));
+    let delay_for = Duration::from_millis(150)..Duration::from_millis(151);
+    links.misbehave(&Faults { delay: 1.0, delay_for, ..Faults::default() });
+    cluster.kill(2);
+    cluster.until_role(1, 1, "tail");
+    answer(|| cluster.connect(0).set::<_, _, ()>("k", 2));
+}
+
 fn a_mebibyte_survives(protocol: Protocol) {
     let faults = Faults {
         drop: 0.02,

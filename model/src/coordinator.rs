@@ -158,6 +158,7 @@
 //! By the first three, every lease of the old set counts from before the change was decided. By the
 //! last, the new set waits for those leases before it leaves a member out. Reads go on meanwhile.
 
+mod backoff;
 mod bounds;
 mod changes;
 mod consensus;

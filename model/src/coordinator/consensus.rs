@@ -127,7 +127,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         {
             if !state.withheld.contains(&view) {
                 state.to_mut().withheld.insert(view);
-                out.set_timer(Timer::Drive, self.withholding());
+                out.set_timer(Timer::Drive, self.timeouts.withholding(ballot.round));
             }
             return;
         }
@@ -138,7 +138,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         state.save_vote(out);
         out.send(src, Msg::Accepted(Accepted { epoch, ballot }));
         if self.mechanisms.has(Mechanism::VotesFinished) {
-            out.set_timer(Timer::Drive, self.timeouts.drive.clone());
+            out.set_timer(Timer::Drive, self.timeouts.drive_in(ballot.round));
         }
     }
 
@@ -187,7 +187,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         state.proposal = Some(Proposal { ballot, promises, view: None, votes });
         let decided = state.decided.clone();
         self.broadcast(id, &state.decided, Msg::Prepare(Prepare { decided, ballot }), out);
-        out.set_timer(Timer::Drive, self.timeouts.drive.clone());
+        out.set_timer(Timer::Drive, self.timeouts.drive_in(round));
         let accepted = state.accepted.clone();
         self.note_promise(id, state, id, accepted, out);
     }

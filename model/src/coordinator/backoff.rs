@@ -1,0 +1,62 @@
+//! How long a coordinator gives a ballot before it begins another one.
+//!
+//! A ballot takes two round trips and four syncs. Where that is longer than the wait, every ballot
+//! would be cut short by the next, and no view would ever be decided. So the wait grows with the
+//! round, which begins again in each epoch.
+
+use super::Timeouts;
+use std::ops::Range;
+use std::time::Duration;
+
+/// The rounds that wait no longer than the first. Some rounds pass while a lease ends.
+const PROMPT_ROUNDS: u32 = 8;
+
+/// After how many further rounds the wait doubles.
+const ROUNDS_A_DOUBLING: u32 = 4;
+
+/// How often it doubles at the most.
+const DOUBLINGS: u32 = 4;
+
+impl Timeouts {
+    /// [`drive`](Self::drive) for a ballot of this round. Only the end of the range grows, which
+    /// also moves rival proposers apart.
+    pub(super) fn drive_in(&self, round: u32) -> Range<Duration> {
+        let doublings = round.saturating_sub(PROMPT_ROUNDS).div_ceil(ROUNDS_A_DOUBLING);
+        self.drive.start..self.drive.end * (1 << doublings.min(DOUBLINGS))
+    }
+
+    /// Long enough for a grant to end, and then for those that have voted to ask once more.
+    pub(super) fn withholding(&self, round: u32) -> Range<Duration> {
+        let again = self.drive_in(round).end;
+        let after = self.grant + again;
+        after..after + again
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::coordinator::Timer;
+    use crate::coordinator::tests::*;
+
+    #[test]
+    fn the_wait_doubles_every_four_rounds_after_the_eighth_and_is_bounded() {
+        let ends = [1, 8, 9, 12, 13, 21, 25, u32::MAX].map(|round| {
+            let wait = Timeouts::default().drive_in(round);
+            assert_eq!(wait.start.as_millis(), 100);
+            wait.end.as_millis()
+        });
+        assert_eq!(ends, [200, 200, 400, 400, 800, 3200, 3200, 3200]);
+    }
+
+    #[test]
+    fn a_voter_a_proposer_and_one_that_withholds_grants_all_wait_by_the_round() {
+        let (mut this, millis) = (coordinator(0, &ALL), Duration::from_millis);
+        this.hears(1, accept(ballot(12, 1), teaching(2, &ALL)));
+        assert_eq!(this.timer(&Timer::Drive), Some(millis(100)..millis(400)));
+        this.fires(Timer::Drive);
+        assert_eq!(this.timer(&Timer::Drive), Some(millis(100)..millis(800)));
+        this.hears(1, accept(ballot(14, 1), view(2, &[HEAD, MIDDLE])));
+        assert_eq!(this.timer(&Timer::Drive), Some(millis(1100)..millis(1900)));
+    }
+}
