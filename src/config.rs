@@ -229,6 +229,9 @@ struct File {
     protocol: Protocol,
     #[serde(default = "default_mtu", deserialize_with = "units::bytes")]
     mtu: Spanned<usize>,
+    #[serde(default, rename = "socket-buffer", skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "units::optional_bytes")]
+    socket_buffer: Option<Spanned<u32>>,
     #[serde(default, alias = "threads", skip_serializing_if = "Option::is_none")]
     loops: Option<Spanned<u32>>,
     #[serde(default, rename = "min-copies", skip_serializing_if = "Option::is_none")]
@@ -346,6 +349,7 @@ impl Cluster {
             cluster: self.cluster,
             protocol: self.protocol,
             mtu: Spanned::new(unspanned.clone(), self.mtu),
+            socket_buffer: tuning.socket_buffer().map(|it| Spanned::new(unspanned.clone(), it)),
             loops: (self.loops != 1).then(|| Spanned::new(unspanned.clone(), self.loops)),
             min_copies: self.min_copies.map(|copies| Spanned::new(unspanned.clone(), copies)),
             timeouts: timeouts.map(|timeouts| Spanned::new(unspanned.clone(), timeouts)),

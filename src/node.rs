@@ -358,7 +358,8 @@ impl<P: Operate> Running<P> {
         let witness = witness::Prepared::new(cluster, node, base, length)?;
         let trace = options.trace.map(|path| open_trace(path, &members, deadline)).transpose()?;
         let keys = cluster.keys(base)?;
-        let endpoint = Endpoint::bind(node.udp, transport_config(cluster, hash_tags, keys))?;
+        let endpoint =
+            Endpoint::bind(node.udp, transport_config(cluster, tuning, hash_tags, keys))?;
 
         let roster = Arc::clone(&members.roster);
         let board = Board::of(&configs, &roster);
@@ -601,10 +602,17 @@ fn open_trace(
         .map_err(|source| NodeError::Trace { path, source })
 }
 
-fn transport_config(cluster: &Cluster, hash_tags: bool, keys: Vec<Key>) -> TransportConfig {
+fn transport_config(
+    cluster: &Cluster,
+    tuning: &Tuning,
+    hash_tags: bool,
+    keys: Vec<Key>,
+) -> TransportConfig {
     let (number, mtu) = (cluster.wire_number_with(hash_tags), cluster.mtu);
     let greeting = greeting(&cluster.settings_with(hash_tags));
-    TransportConfig { cluster: number, keys, mtu, greeting, ..TransportConfig::default() }
+    let usual = TransportConfig::default();
+    let socket_buffer = tuning.socket_buffer().map_or(usual.socket_buffer, |bytes| bytes as usize);
+    TransportConfig { cluster: number, keys, mtu, greeting, socket_buffer, ..usual }
 }
 
 type DriverOf<P> = Driver<<P as Protocol>::Actor, Timed<DisksOf<P>>>;

@@ -23,6 +23,12 @@ pub(super) fn file(file: &File, length: usize, names: &Names) -> Result<(), Mist
     if !(256..=65_507).contains(&mtu) {
         return Err((file.mtu.span(), format!("mtu = {mtu} is not between 256 and 65507")));
     }
+    if let Some(bytes) = &file.socket_buffer
+        && !super::tuning::SOCKET_BUFFERS.contains(bytes.get_ref())
+    {
+        let what = format!("socket-buffer = {bytes} is not between 128 KiB and 1 GiB");
+        return Err((bytes.span(), what));
+    }
     if let Some(loops) = &file.loops
         && !(1..=MOST_LOOPS).contains(loops.get_ref())
     {

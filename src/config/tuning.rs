@@ -9,6 +9,9 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+/// What `socket-buffer` may be, in bytes.
+pub(super) const SOCKET_BUFFERS: RangeInclusive<u32> = 128 << 10..=1 << 30;
+
 /// What `deadline` may be, in milliseconds.
 const DEADLINES: RangeInclusive<u32> = 100..=600_000;
 
@@ -40,6 +43,8 @@ pub struct Tuning {
     /// In milliseconds.
     deadline: Option<u32>,
     hash_tags: Option<bool>,
+    /// In bytes.
+    socket_buffer: Option<u32>,
     /// Of the nodes whose [`NodeConfig`] does not say all.
     addresses: BTreeMap<u32, Addresses>,
     pub(crate) http: Option<Http>,
@@ -54,7 +59,7 @@ impl Tuning {
     /// # Errors
     /// As of [`Cluster::parse`].
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
-        let File { timeouts, hash_tags, http, node, .. } = File::parse(text)?;
+        let File { timeouts, hash_tags, socket_buffer, http, node, .. } = File::parse(text)?;
         let deadline = timeouts.and_then(|table| table.into_inner().deadline);
         let tables = node.into_iter().map(toml::Spanned::into_inner);
         let tables = tables.filter(|table| table.addresses != Addresses::of(table));
@@ -62,6 +67,7 @@ impl Tuning {
         Ok(Tuning {
             deadline,
             hash_tags: hash_tags.map(toml::Spanned::into_inner),
+            socket_buffer: socket_buffer.map(toml::Spanned::into_inner),
             addresses,
             http,
             #[cfg(feature = "otlp")]
@@ -75,6 +81,18 @@ impl Tuning {
         #[cfg(feature = "otlp")]
         let parsed = Tuning { otlp: self.otlp.clone(), ..parsed };
         Ok(parsed)
+    }
+
+    /// The same with UDP socket buffers of so many bytes, from 128 KiB to 1 GiB.
+    #[must_use]
+    pub fn with_socket_buffer(mut self, bytes: u32) -> Self {
+        self.socket_buffer = Some(bytes.clamp(*SOCKET_BUFFERS.start(), *SOCKET_BUFFERS.end()));
+        self
+    }
+
+    /// The size of the UDP socket buffers that a node asks for, if it is set.
+    pub(crate) fn socket_buffer(&self) -> Option<u32> {
+        self.socket_buffer
     }
 
     /// A node's addresses as the file has them, host names included.

@@ -60,8 +60,8 @@ pub struct BenchArgs {
     /// that has run for a while.
     #[arg(long, conflicts_with = "preset")]
     fill_log: bool,
-    /// Run Chainring's nodes with the `mtu` of Ethernet (1400), in place of the larger one for
-    /// loopback.
+    /// Run Chainring's nodes with the `mtu` of Ethernet (1400) and Linux's usual limit on socket
+    /// buffers (208 KiB), in place of the larger ones for loopback.
     #[arg(long, conflicts_with_all = ["preset", "before"])]
     ordinary_network: bool,
     /// Value size in bytes.

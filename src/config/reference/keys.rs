@@ -46,6 +46,10 @@ fn top(cluster: &Cluster) -> Table {
             "The largest UDP payload that a node sends, from 256 to 65507. Nodes probe each \
                  path, and send less where needed.",
         ),
+        key("socket-buffer", "size in bytes", 4 << 20).tried_with("212992").means(
+            "The size of the UDP socket buffers that a node asks for, from 128 KiB to 1 GiB. The \
+                 system may grant less.",
+        ),
         key("threads", "integer", cluster.loops).tried_with("2").means(
             "Event-loop threads, from 1 to 64. The first runs the protocol; any others serve \
                  client connections. More help only if the first is saturated and cores are idle.",

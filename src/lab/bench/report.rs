@@ -42,7 +42,7 @@ pub struct Settings {
     pub seconds: f64,
     /// Whether the chains' retained logs were filled first.
     pub fill_log: bool,
-    /// Whether our nodes had the `mtu` of an ordinary network.
+    /// Whether our nodes had the `mtu` and the socket buffers of an ordinary network.
     pub ordinary_network: bool,
 }
 
@@ -270,7 +270,7 @@ impl Report {
         let at_once = if pipeline == 1 { String::new() } else { format!(", {pipeline} at once") };
         let log = if self.settings.fill_log { " The chains' retained logs are full." } else { "" };
         let network = match self.settings.ordinary_network {
-            true => " Chainring has the mtu of an ordinary network.",
+            true => " Chainring has the mtu and the socket buffers of an ordinary network.",
             false => "",
         };
         format!(

@@ -9,7 +9,7 @@ use super::measure::{self, Round, Usage};
 use super::wire::{Grpc, Resp};
 use crate::cli::common::file::{self, CLUSTER_FILE};
 use crate::cli::common::plan::Plan;
-use chainring::config::{self, Cluster, Protocol};
+use chainring::config::{self, Cluster, Protocol, Tuning};
 use chainring::local::processes::{How, Processes};
 use clap::ValueEnum;
 use redis::{REDIS, VALKEY};
@@ -60,12 +60,12 @@ impl Other {
     }
 }
 
-/// The sizes of datagrams that our nodes use.
+/// The sizes of datagrams and socket buffers that our nodes use.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Network {
     /// Those of `chainring cluster`.
     Loopback,
-    /// Datagrams that fit into Ethernet frames.
+    /// Datagrams that fit into Ethernet frames, and Linux's usual `net.core.rmem_max`.
     Ordinary,
 }
 
@@ -296,13 +296,13 @@ fn prepare(
     dir: &Path,
 ) -> Result<Cluster, String> {
     let plan = Plan { protocol, nodes: Some(nodes), resp_port: Some(0), ..Plan::default() };
-    let mut cluster = plan.prepare(dir)?;
+    let (mut cluster, mut tuning) = (plan.prepare(dir)?, Tuning::default());
     change(&mut cluster);
     if network == Network::Ordinary {
-        cluster.mtu = 1400;
+        (cluster.mtu, tuning) = (1400, tuning.with_socket_buffer(208 << 10));
     }
     let file = dir.join(CLUSTER_FILE);
-    let written = config::write(&file, &cluster.to_text());
+    let written = config::write(&file, &cluster.to_text_with(&tuning));
     written.map_err(|error| format!("cannot write {}: {error}", file.display()))?;
     Ok(cluster)
 }
