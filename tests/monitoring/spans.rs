@@ -50,11 +50,15 @@ fn a_collector_gets_the_spans_of_one_write_from_three_nodes() {
             harness::start(&mut command, &cluster.log_file(node))
         });
         eventually("all are healthy", || cluster.words().starts_with("HEALTHY"));
-        answer(|| send::<()>(&mut cluster.connect(1), "set private-key private-value"));
 
         let wanted: BTreeSet<_> = (1..=3).flat_map(|node| children.map(|it| (node, it))).collect();
-        let mut spans = Vec::new();
+        let (mut spans, mut client, mut round) = (Vec::new(), cluster.connect(1), 0);
         eventually("one trace has the spans of all nodes", || {
+            // A ring does not repeat a message that one replica has missed, so a write may not do.
+            if round % 200 == 0 {
+                answer(|| send::<()>(&mut client, &format!("set private-{round} private-value")));
+            }
+            round += 1;
             spans.extend(collector.accept().into_iter().flat_map(|(stream, _)| collect(stream)));
             let mut roots = spans.iter().filter(|(node, span)| *node == 2 && span["name"] == root);
             roots.any(|(_, root)| {
