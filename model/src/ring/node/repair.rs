@@ -20,6 +20,10 @@
 //! shows that a replica is behind tells that replica so ([`Behind`](Msg::Behind)), and it goes on
 //! from step 3.
 //!
+//! A round reads every register three times, so its pace is most of what an idle node costs. After
+//! its first round in a view a node with many keys walks slowly, and at the usual pace again from
+//! the first copy that it gets to the end of that round.
+//!
 //! **A repaired register is a copy, never a vote**, like a register that a newcomer fetches. A copy
 //! with ballot b says that another node has accepted b. That is true whatever this node has
 //! promised meanwhile, so it may take the copy below a promise. A vote below a promise could break
@@ -51,7 +55,7 @@ use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 
 /// How many registers a slice has at the most.
 const SLICE_ROWS: usize = 512;
@@ -66,6 +70,12 @@ const LOOKED_AT: usize = 4096;
 /// missing this node must not keep it there.
 const AGAIN: u8 = 32;
 
+/// Stands in [`Walk::again`] while the node walks slowly.
+const SLOWLY: u8 = u8::MAX;
+
+/// How many times longer it then waits from one slice to the next, at the most.
+const SLOWER: u64 = 16;
+
 /// How far a node looks along the circle.
 struct Reach<'a> {
     /// It begins behind this point; `None` where the circle does.
@@ -79,6 +89,11 @@ struct Reach<'a> {
 }
 
 impl Walk {
+    /// Whether this is the first slice of a round, and is compared for the first time.
+    pub fn begins_round(&self) -> bool {
+        self.from.is_none() && matches!(self.again, 0 | SLOWLY)
+    }
+
     /// Whether a key is in the slice that is compared.
     fn has(&self, key: kv::Key) -> bool {
         let at = Some((position(&key), key));
@@ -99,8 +114,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             return out.set_timer(Timer::Repair, rest.clone());
         }
         let Walk { from, upto, copied, again } = state.walk.clone();
-        let is_again = copied && again < AGAIN;
-        let (after, again) = if is_again { (from, again + 1) } else { (upto, 0) };
+        // A round of one slice has no pace.
+        let is_round_over = from.is_some() && upto.is_none();
+        let (after, again) = match (copied, again) {
+            (true, SLOWLY) => (from, 1),
+            (true, ..AGAIN) => (from, again + 1),
+            (false, _) if again == SLOWLY || is_round_over => (upto, SLOWLY),
+            _ => (upto, 0),
+        };
         let mut digests = BTreeMap::new();
         let reach =
             Reach { after: after.as_ref(), upto: None, rows: SLICE_ROWS, bytes: SLICE_BYTES };
@@ -116,7 +137,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             out.send(other, Msg::Compare(Compare { epoch, slice, digest }));
         }
         let is_last = slice.upto.is_none();
-        let soon = self.timeouts.slice.clone();
+        let Range { start, end } = self.timeouts.slice;
+        let times = if again == SLOWLY { slower(&slice) } else { 1 };
+        let soon = start * times..end * times;
         out.set_timer(Timer::Repair, if is_last { rest.clone() } else { soon });
         let walk = Walk { from: slice.after, upto: slice.upto, copied: false, again };
         if state.walk != walk {
@@ -380,6 +403,14 @@ impl<S: Store<Key, Row>> NodeState<S> {
         neighbours.remove(&id);
         neighbours
     }
+}
+
+/// How many times longer a slow walk waits behind a slice: a quarter of the number of such slices
+/// on the circle. So a small store keeps the usual pace.
+fn slower(slice: &Slice) -> u32 {
+    let from = slice.after.as_ref().map_or(0, |(at, _)| *at);
+    let upto = slice.upto.as_ref().map_or(u64::MAX, |(at, _)| *at);
+    (u64::MAX / 4 / (upto - from).max(1)).clamp(1, SLOWER) as u32
 }
 
 #[cfg(test)]

@@ -55,8 +55,7 @@ impl Round {
     ) {
         match step.event {
             Event::Timeout { timer: Timer::Repair, .. } => {
-                let is_new = node.walk.from.is_none() && node.walk.again == 0;
-                if is_new {
+                if node.walk.begins_round() {
                     self.tell(known);
                     let began = node.view.is_stable().then(Instant::now);
                     *self = Round { began, ..Round::default() };

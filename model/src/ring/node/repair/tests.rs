@@ -272,6 +272,49 @@ fn only_copies_of_its_slice_keep_a_node_there() {
 }
 
 #[test]
+fn after_its_first_round_a_node_walks_slowly_until_a_copy_comes() {
+    const SLICES: usize = 16;
+    let keys = names((SLICES - 1) * SLICE_ROWS + 2);
+    let mut node = start(0, stable(2), written(&keys[1..]));
+    let usual = Timeouts::default().slice;
+    let round = |node: &mut Solo<Ours>, is_slow: bool, begins: bool| {
+        for number in 0..SLICES {
+            let times = slower(&next_slice(node));
+            assert_eq!(state(node).walk.begins_round(), begins && number == 0);
+            if number + 1 < SLICES {
+                let times = if is_slow { times } else { 1 };
+                assert_eq!(
+                    node.timer(&Timer::Repair),
+                    Some(usual.start * times..usual.end * times)
+                );
+                assert_eq!(times > 1, is_slow);
+            }
+        }
+    };
+    round(&mut node, false, true);
+    round(&mut node, true, true);
+    next_slice(&mut node);
+    node.hears(1, copies(&keys[..1], &[], None));
+    round(&mut node, false, false);
+    next_slice(&mut node);
+    state(&mut node).walk.copied = true;
+    next_slice(&mut node);
+    assert_eq!(state(&mut node).walk.again, 1);
+}
+
+#[test]
+fn a_slow_walk_is_the_slower_the_more_slices_there_are() {
+    let at = |at: u64| Some((at, name(0)));
+    let of = |slices: u64| {
+        slower(&Slice { after: at(1 << 62), upto: at((1 << 62) + u64::MAX / slices) })
+    };
+    assert_eq!([2, 7, 8, 12, 64, 1000].map(of), [1, 1, 2, 3, 16, 16]);
+    assert_eq!(slower(&CIRCLE), 1);
+    assert_eq!(slower(&Slice { after: None, upto: at(u64::MAX / 8) }), 2);
+    assert_eq!(slower(&Slice { after: at(5), upto: at(5) }), 16);
+}
+
+#[test]
 fn a_copy_cuts_the_rest_between_rounds_short() {
     let mut node = start(0, stable(2), []);
     assert_eq!(next_slice(&mut node), CIRCLE);
