@@ -7,13 +7,14 @@
 //! key only, and histories are checked key by key.
 //!
 //! A chain also takes a [`Batch`] of commands on any keys, which a
-//! [`Machine`](crate::machine::Machine) gives a meaning.
+//! [`Machine`](crate::machine::Machine) gives a meaning. A ring takes one on a single key.
 
+mod annotated;
 mod batch;
 mod wire;
 
 pub use batch::{Batch, Effects, MAX_BATCH_BYTES, MAX_ROW_BYTES, MAX_WRITES};
-pub(crate) use {batch::is_storable, wire::RowKey};
+pub(crate) use {annotated::held, batch::is_storable, wire::RowKey};
 
 use batch::Payload;
 use serde::{Deserialize, Serialize};
@@ -248,7 +249,9 @@ impl Value {
     pub fn into_shared(self) -> Arc<[u8]> {
         match self.0 {
             Content::Bytes(bytes) => bytes.0,
-            Content::Payload(_) => Arc::default(),
+            Content::Payload(_) => {
+                self.annotation().map_or_else(Arc::default, |it| it.bytes.clone().into_shared())
+            }
         }
     }
 
@@ -308,7 +311,7 @@ impl Deref for Value {
     fn deref(&self) -> &[u8] {
         match &self.0 {
             Content::Bytes(bytes) => &bytes.0,
-            Content::Payload(_) => &[],
+            Content::Payload(_) => self.annotation().map_or(&[], |it| &it.bytes),
         }
     }
 }

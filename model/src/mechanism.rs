@@ -175,6 +175,12 @@ mechanisms! {
     GrantsAfterGap = "a coordinator that missed two changes does not wait",
     /// A member counts no grants of an earlier set of coordinators towards a majority of a new one.
     GrantsOfOneSet = "grants of two sets of coordinators are added up",
+    /// Ring: a batch that a register remembers is not executed again.
+    BatchRecalled = "a batch that a rival built upon is executed again",
+    /// Ring: a batch is answered with the replies of the proposal that took effect.
+    RepliesOfProposal = "a batch gets the replies of its newest proposal",
+    /// Ring: a batch without writes is answered only when the content that it read is chosen.
+    UnchangedChosen = "a batch without writes is answered at once",
 }
 
 mechanisms! {

@@ -91,6 +91,12 @@
 //! the register unchanged. Until then the content may be a half-done write that no proposer will
 //! ever see again.
 //!
+//! # Batches
+//!
+//! An operation may be a batch of commands on its key, which the gateway executes by a [`Machine`]:
+//! see `gateway/batches.rs`. A value may then have a deadline. No node looks at a clock: a key is
+//! gone when a batch has deleted it.
+//!
 //! # Deletes
 //!
 //! A deleted key leaves a *tombstone*, a content without value, because a replica that missed the
@@ -140,6 +146,7 @@ mod actor;
 mod bounds;
 mod gateway;
 pub mod listing;
+mod machine;
 pub mod msg;
 mod node;
 mod obsolete;
@@ -154,6 +161,7 @@ pub mod view;
 pub use crate::nested::Nested;
 pub use actor::{RingActor, RingState};
 pub use gateway::{Gateway, GatewayState, Kept, Lane, Pending, Phase};
+pub use machine::{Executed, Machine};
 pub use msg::{Copied, Digest, Listed, Msg, Slice};
 pub use node::{Node, NodeState, SPANS, Walk};
 pub use oracle::{Oracle, OracleState};

@@ -107,6 +107,7 @@ pub mod chain {
 pub mod ring {
     pub(crate) mod invariants;
     pub mod liveness;
+    mod machine;
     mod model;
     pub mod models;
     pub mod mutants;

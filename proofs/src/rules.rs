@@ -51,6 +51,9 @@ const CONTROLS: &[(Rule, &str, Claim, Option<&str>)] = &[
     (Rule::GrantsInherited, "change-only", Claim::Linearizable, None),
     (Rule::GrantsAfterGap, "change-back", Claim::LeasesEnd, None),
     (Rule::GrantsOfOneSet, "change-shrink", Claim::LeasesEnd, None),
+    (Rule::BatchRecalled, "ring-batch", Claim::AtMostOnce, None),
+    (Rule::RepliesOfProposal, "ring-batch-replies", Claim::Linearizable, None),
+    (Rule::UnchangedChosen, "ring-batch-unchanged", Claim::Linearizable, None),
 ];
 
 /// For each rule of batches: a model, the property that is violated in it, and the nearest claim.

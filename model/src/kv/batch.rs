@@ -58,6 +58,19 @@ pub(super) enum Payload {
     Wrote(#[serde(with = "super::wire::keys")] Vec<Key>),
     /// In a reply.
     Replies(Vec<Option<Value>>),
+    /// In a register of a ring.
+    Annotated(Annotated),
+    /// In a gateway of a ring: a batch, and the outcome of each of its proposals.
+    #[serde(skip)]
+    Proposed(Op, Vec<Outcome>),
+}
+
+/// A string with what a machine keeps beside it: see [`Value::annotated`].
+#[derive(Debug, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
+pub(super) struct Annotated {
+    pub bytes: Value,
+    pub deadline: Option<i64>,
+    pub name: Option<Value>,
 }
 
 impl Batch {
@@ -136,6 +149,8 @@ impl Payload {
             Payload::Effects(effects) => effects.bytes(),
             Payload::Wrote(keys) => keys.iter().map(|key| key.len()).sum(),
             Payload::Replies(replies) => bytes(replies.iter().flatten()),
+            Payload::Annotated(annotated) => annotated.bytes.len(),
+            Payload::Proposed(op, _) => op.bytes(),
         }
     }
 }
@@ -185,6 +200,19 @@ impl Op {
     pub(crate) fn written(&self) -> Option<&[Key]> {
         let Payload::Wrote(keys) = self.payload()? else { return None };
         Some(keys)
+    }
+
+    /// The same batch, for which a ring's gateway keeps the outcome of one more proposal.
+    pub(crate) fn with_proposal(&self, outcome: Outcome) -> Self {
+        let (op, earlier) = self.proposals();
+        let outcomes = earlier.iter().cloned().chain([outcome]).collect();
+        Op::Put(Value::holding(Payload::Proposed(op.clone(), outcomes)))
+    }
+
+    /// The operation as it was invoked, and the outcomes that are kept with it.
+    pub(crate) fn proposals(&self) -> (&Op, &[Outcome]) {
+        let Some(Payload::Proposed(op, outcomes)) = self.payload() else { return (self, &[]) };
+        (op, outcomes)
     }
 
     /// Whether it is an operation on one key, and has nothing to do with batches.

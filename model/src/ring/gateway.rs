@@ -10,8 +10,10 @@
 //! ballots rise with contention, not with loss. Where values are large, replicas are given more
 //! time before that: each repetition is as much work for them as the first message.
 //!
-//! How a write can do without its `Prepare` is in `gateway/rider.rs`.
+//! How a write can do without its `Prepare` is in `gateway/rider.rs`, and how batches of commands
+//! are executed in `gateway/batches.rs`.
 
+mod batches;
 mod mutants;
 pub(super) mod rider;
 
@@ -20,13 +22,11 @@ pub use rider::Kept;
 use super::bounds::is_believable;
 use super::node::install;
 use super::place::position;
-use super::{
-    Ballot, Content, Key, MAX_KEY_BYTES, Msg, RingActor, RingState, Row, Timeouts, Timer, View,
-};
+use super::{Ballot, Content, Key, Machine, Msg, RingActor, RingState, Row, Timeouts, Timer, View};
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
 use crate::kv::{self, Op, OpId, Outcome, Refusal, Value};
-use crate::mechanism::{Intact, Mechanism, Mechanisms};
+use crate::mechanism::{Intact, Mechanism, Mechanisms, Rule, Rules};
 use crate::ring::msg::{
     Accept, Accepted, Behind, Invoke, Opened, Prepare, Promise, Read, Refuse, Return, Vote,
 };
@@ -53,7 +53,9 @@ pub struct Gateway<S, M = Intact> {
     recent: usize,
     attempts: Option<u32>,
     timeouts: Timeouts,
+    machine: Option<&'static dyn Machine>,
     pub(super) mechanisms: M,
+    rules: Rules,
     store: PhantomData<S>,
 }
 
@@ -171,7 +173,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         timeouts: Timeouts,
         mechanisms: M,
     ) -> Self {
-        Gateway { clients, recent, attempts, timeouts, mechanisms, store: PhantomData }
+        let (machine, rules, store) = (None, Rules::default(), PhantomData);
+        Gateway { clients, recent, attempts, timeouts, machine, mechanisms, rules, store }
     }
 
     /// Counts the start, durably, and tells the clients. A gateway without its store refuses to
@@ -281,8 +284,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             return;
         }
         let state = state.to_mut();
-        let too_long = if key.len() > MAX_KEY_BYTES { Err(Refusal::TooLarge) } else { Ok(()) };
-        if let Err(refusal) = op.check(&key).and(too_long) {
+        if let Err(refusal) = self.check(&key, &op) {
             state.lanes.insert(id.lane, Lane { seq: id.seq, pending: None, read: None });
             let outcome = Outcome::Refused(refusal);
             return out.send(client, Msg::Return(Return { id, outcome }));
@@ -338,8 +340,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             None
         };
         if let Some(value) = answer {
+            let outcome = self.answer(pending, value.as_ref());
             self.note_read(state, id, at, ballot, out);
-            let (_, outcome) = Op::Get.apply(value.as_ref());
             return self.end(state, id, outcome, out);
         }
         // A replica that has not answered yet may settle it without getting into a writer's way.
@@ -442,7 +444,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         out: &mut Out<RingActor<S, M>>,
     ) {
         let Some(pending) = state.pending_mut(&id) else { return };
-        let found = newest.outcome(&id).cloned();
+        let found = self.recall(pending, id, &newest);
         let (content, outcome) = if let Some(outcome) =
             found.filter(|_| self.mechanisms.has(Mechanism::Recent))
         {
@@ -460,22 +462,25 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             // What is chosen without the operation is settled: no attempt that saw less can make it
             // happen.
             pending.base = Some(if is_chosen { newest.version } else { base });
-            let (value, outcome) = pending.op.apply(newest.value.as_ref());
-            let is_refused = matches!(outcome, Outcome::Refused(_));
-            if pending.op.is_read() || is_refused {
-                let is_sure = self.mechanisms.has(Mechanism::RefusalAccepted);
+            let (next, outcome) = self.execute(pending, id, &newest);
+            if let Some(next) = next {
+                pending.proposed = true;
+                (next, outcome)
+            } else {
+                let is_rash = if matches!(outcome, Outcome::Refused(_)) {
+                    self.mechanisms.lacks(Mechanism::RefusalAccepted)
+                } else {
+                    self.rules.lacks(Rule::UnchangedChosen)
+                };
                 // An earlier attempt that saw more than this may still be built upon, until this is
                 // accepted.
                 let is_open = pending.proposed && self.mechanisms.has(Mechanism::RefusalOfAll);
                 // A tombstone below this promise could not be purged: it is accepted again.
                 let is_swept = newest.value.is_none() && self.timeouts.sweep.is_some();
-                if (is_chosen && !is_open && !is_swept) || (is_refused && !is_sure) {
+                if (is_chosen && !is_open && !is_swept) || is_rash {
                     return self.end(state, id, outcome, out);
                 }
                 (newest, outcome)
-            } else {
-                pending.proposed = true;
-                (newest.after(value, id, outcome.clone(), self.recent), outcome)
             }
         };
         let (accepted, rider, is_prepared) = (BTreeSet::new(), None, true);

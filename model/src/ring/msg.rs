@@ -145,6 +145,7 @@ pub struct Vote {
     /// Whether that counts for a quorum.
     pub voted: bool,
     /// What the key holds there.
+    #[serde(with = "kv::held")]
     pub value: Option<Value>,
 }
 
@@ -288,7 +289,8 @@ pub struct Scanned {
     pub epoch: u64,
     /// Of the `Scan`.
     pub ticket: u64,
-    /// In ascending order of position and key.
+    /// In ascending order of position and key. A key with a deadline has a second row: see
+    /// [`Listed::deadline`].
     pub rows: Vec<Listed>,
     /// How far it has looked; `None` for the end of the circle.
     pub upto: Option<(u64, kv::Key)>,
@@ -421,7 +423,8 @@ impl Digest {
     /// And this one.
     pub fn add(&mut self, row: &Listed) {
         let Ballot { epoch, n, gateway, incarnation } = row.accepted;
-        let mut bytes = row.key.to_vec();
+        let mut bytes = Vec::with_capacity(row.key.len() + size_of::<[u64; 4]>());
+        bytes.extend_from_slice(&row.key);
         for part in [epoch, n, usize::from(gateway) as u64, incarnation.into()] {
             bytes.extend(part.to_be_bytes());
         }

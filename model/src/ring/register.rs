@@ -34,6 +34,7 @@ pub struct Content {
     /// How many operations led here; more after a purge.
     pub version: u64,
     /// What the key holds, if anything.
+    #[serde(with = "crate::kv::held")]
     pub value: Option<Value>,
     /// The last of those operations, the newest at the end. Invariant: all different, K at the
     /// most.
@@ -96,7 +97,7 @@ impl Content {
             Outcome::Value(value) => 32 + value.len(),
             Outcome::Done | Outcome::Number(_) | Outcome::Refused(_) | Outcome::Unknown => 32,
         };
-        self.value.as_ref().map_or(0, |value| value.len())
+        self.value.as_ref().map_or(0, Value::weight)
             + self.recent.iter().map(outcome).sum::<usize>()
     }
 

@@ -93,6 +93,14 @@ impl OrderedKey for Key {
         }
     }
 
+    /// Each message of an operation looks a register up, so that allocates nothing.
+    fn write_bytes(&self, bytes: &mut Vec<u8>) {
+        let Key::Register(at, key) = self else { return bytes.extend(self.to_bytes()) };
+        bytes.push(7);
+        bytes.extend_from_slice(&at.to_be_bytes());
+        bytes.extend_from_slice(key);
+    }
+
     fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (table, rest) = bytes.split_first()?;
         Some(match (table, rest) {
@@ -144,6 +152,9 @@ mod tests {
         ];
         for key in &keys {
             assert_eq!(Key::from_bytes(&key.to_bytes()).as_ref(), Some(key));
+            let mut written = Vec::new();
+            key.write_bytes(&mut written);
+            assert_eq!(written, key.to_bytes());
         }
         let sorted = keys.clone();
         keys.reverse();

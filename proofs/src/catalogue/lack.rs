@@ -94,6 +94,9 @@ pub(super) fn break_in_ring(model: RingModel, rule: Rule) -> RingModel {
         if let RingActor::Node(node) = actor {
             *node = node.clone().breaking(rule);
         }
+        if let RingActor::Gateway(gateway) = actor {
+            *gateway = gateway.clone().breaking(rule);
+        }
         // Pages are merged by the client, which asks for this mechanism there and nowhere else.
         if let RingActor::Script(Script { lists: Some(lists), .. }) = actor
             && rule == Rule::ListedJointly

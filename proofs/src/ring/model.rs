@@ -102,6 +102,10 @@ impl Setup {
         if self.reached.contains(&Reached::WriteLost) {
             not_claimed.extend([Claim::Linearizable, Claim::OneLineage, Claim::Held]);
         }
+        // A history cannot tell which of the acknowledged batches have written.
+        if self.has_batches() {
+            not_claimed.push(Claim::Held);
+        }
         // A gateway that may not begin a ballot beyond the last round is at a dead end.
         if self.rounds.is_some() {
             not_claimed.push(Claim::NoDeadEnd);

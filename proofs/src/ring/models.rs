@@ -1,5 +1,6 @@
 //! The models of the ring, by name.
 
+mod batches;
 mod disks;
 mod shipped;
 
@@ -47,6 +48,7 @@ pub fn all() -> Vec<Named> {
         pairs_told(),
         coordinated(),
         reforms(),
+        batches::models(),
         disks::models(),
         shipped::models(),
     ];

@@ -445,6 +445,11 @@ impl Setup {
         self
     }
 
+    /// Whether its clients send batches.
+    pub(super) fn has_batches(&self) -> bool {
+        self.clients.iter().flat_map(|client| &client.ops).any(|(_, op)| op.batch().is_some())
+    }
+
     /// Whether nothing bounds this system.
     pub(crate) fn is_unbounded(&self) -> bool {
         self.crashes == u8::MAX
@@ -608,6 +613,7 @@ impl Setup {
     pub(super) fn history(&self) -> History {
         let newest = self.chosen().and_then(|planted| planted.value);
         let history = History::default();
+        let history = if self.has_batches() { history.of_one_object() } else { history };
         let history = newest.map_or(history.clone(), |value| history.holding(self.key, value));
         let last = self.crowd().pop();
         let history = last.map_or(history.clone(), |last| history.holding(last, "0"));

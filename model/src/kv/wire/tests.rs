@@ -71,3 +71,21 @@ fn what_would_come_back_as_something_else_is_not_serialized() {
     let Op::Put(payload) = Op::of_written(Vec::new()) else { panic!("a payload is in a put") };
     assert_eq!((encoded(&row(Table::Keys, "k")), encoded(&payload)), (None, None));
 }
+
+#[test]
+fn a_register_without_a_deadline_has_the_bytes_that_it_always_had() {
+    let content = |value| crate::ring::Content { version: 3, value, recent: Vec::new() };
+    assert_eq!(bytes(content(None)), [3, 0, 0]);
+    assert_eq!(bytes(content(Some("v".into()))), [3, 1, 1, b'v', 0]);
+    let annotated = Value::from("v").annotated(Some(1), Some("k".into()));
+    assert_eq!(bytes(content(Some(annotated.clone()))), [3, 2, 1, b'v', 1, 2, 1, 1, b'k', 0]);
+    assert_eq!(Op::Put(annotated).bytes(), 1);
+}
+
+#[test]
+fn the_proposals_of_a_batch_stay_in_their_gateway() {
+    let op = Op::of_batch(Batch::writing(vec!["run".into()], Vec::new()));
+    let proposed = op.with_proposal(Outcome::Done).with_proposal(Outcome::Unknown);
+    assert_eq!(proposed.proposals(), (&op, &[Outcome::Done, Outcome::Unknown][..]));
+    assert_eq!((proposed.bytes(), encoded(&proposed)), (3, None));
+}

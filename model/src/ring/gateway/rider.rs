@@ -38,7 +38,7 @@
 //! content, or for more than so many keys, so that the memory is bounded.
 
 use super::{Gateway, GatewayState, Pending, Phase, mutants, under_way};
-use crate::kv::{self, OpId, Outcome};
+use crate::kv::{self, OpId};
 use crate::mechanism::{Mechanism, Mechanisms};
 use crate::ring::msg::Outbid;
 use crate::ring::{Ballot, Content, Key, RingActor, Row, Timer};
@@ -80,17 +80,16 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let Some(Kept::Promised(ballot, newest)) = kept else {
             return self.attempt(id.gateway, state, id.lane, out);
         };
-        let (value, outcome) = pending.op.apply(newest.value.as_ref());
-        if matches!(outcome, Outcome::Refused(_)) {
+        let (next, outcome) = self.execute(pending, id, &newest);
+        let Some(content) = next else {
             if self.mechanisms.lacks(Mechanism::RiderRefusesNothing) {
                 return self.end(state, id, outcome, out);
             }
             return self.attempt(id.gateway, state, id.lane, out);
-        }
+        };
         pending.attempts = 1;
         pending.base = self.mechanisms.has(Mechanism::RiderBase).then_some(newest.version);
         pending.proposed = self.mechanisms.has(Mechanism::RiderProposed);
-        let content = newest.after(value, id, outcome.clone(), self.recent);
         let (accepted, rider, is_prepared) = (BTreeSet::new(), None, false);
         pending.phase = Phase::Accepting { ballot, accepted, content, outcome, rider, is_prepared };
         self.name_rider(state, id, out);

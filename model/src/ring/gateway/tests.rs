@@ -2,7 +2,7 @@
 //! of riders use these fixtures, too.
 
 use super::*;
-use crate::ring::Ring;
+use crate::ring::{MAX_KEY_BYTES, Ring};
 use crate::store::MapStore;
 use crate::tests::{Sent, Solo};
 

@@ -26,6 +26,7 @@
 
 use super::NodeState;
 use super::fetch::READ;
+use crate::kv;
 use crate::mechanism::{Mechanisms, Rule, Rules};
 use crate::ring::listing::At;
 use crate::ring::msg::{Scan, Scanned};
@@ -39,6 +40,20 @@ const LOOKED_AT: usize = 1024;
 
 /// How many bytes of keys and values that is at the most, beyond the first ones read.
 const LOOKED_AT_BYTES: usize = 256 << 10;
+
+impl Listed {
+    /// The deadline of the key, if that is what this row tells. The struct is closed, so a deadline
+    /// follows the key's own row as a ballot of epoch 0, which no merge prefers to a real one.
+    pub fn deadline(&self) -> Option<i64> {
+        let Ballot { epoch: 0, n, incarnation: 0, .. } = self.accepted else { return None };
+        Some(n.cast_signed())
+    }
+
+    fn of_deadline(key: kv::Key, deadline: i64) -> Self {
+        let accepted = Ballot { n: deadline.cast_unsigned(), ..Ballot::default() };
+        Listed { key, accepted, is_live: true }
+    }
+}
 
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     /// A client lists keys: those of which this is an old replica, tombstones included.
@@ -90,8 +105,10 @@ impl<S: Store<Key, Row>> NodeState<S> {
                     let accepted = Ballot { gateway, ..register.accepted };
                     let is_live = register.content.value.is_some();
                     rows.push(Listed { key: key.clone(), accepted, is_live });
+                    let deadline = register.content.value.and_then(|value| value.deadline());
+                    rows.extend(deadline.map(|it| Listed::of_deadline(key.clone(), it)));
                 }
-                if rows.len() == limit || looked_at == LOOKED_AT || bytes > LOOKED_AT_BYTES {
+                if rows.len() >= limit || looked_at == LOOKED_AT || bytes > LOOKED_AT_BYTES {
                     return (rows, Some((at, key)));
                 }
                 place = Some(Key::Register(at, key));
@@ -106,7 +123,7 @@ impl<S: Store<Key, Row>> NodeState<S> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kv::{self, Value};
+    use crate::kv::Value;
     use crate::mechanism::Intact;
     use crate::ring::listing::{Page, merge};
     use crate::ring::place::position;
@@ -203,6 +220,19 @@ mod tests {
         let (rows, _) = ask(1, 3 * READ, 1, (None, limit as u32)).expect("an answer");
         assert_eq!(rows.len(), limit);
         assert!(rows.is_sorted_by(|one, next| position(&one.key) < position(&next.key)));
+    }
+
+    #[test]
+    fn a_deadline_follows_its_key_and_changes_no_merge() {
+        let value = Some(Value::from("v").annotated(Some(77), None));
+        let content = Content { version: 1, value, recent: Vec::new() };
+        let held = Register { promised: ballot(1), accepted: ballot(1), voted: true, content };
+        let answers = BTreeMap::from([0, 1].map(|id| answer(id, held.clone())));
+        let rows = &answers[&Id::from(0)].rows;
+        assert_eq!(rows.iter().map(Listed::deadline).collect::<Vec<_>>(), [None, Some(77)]);
+        assert!(rows.iter().all(|row| *row.key == *b"k" && row.is_live));
+        let merged = merge(&three(), None, &answers, 9, &Intact);
+        assert_eq!(merged, Some((vec![("k".into(), true)], None)));
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The actors of a configuration: those of a node, with smaller sizes and some features off.
 
 use super::{KEY_BEFORE, Planted, Setup};
+use crate::ring::machine::OfRegister;
 use crate::ring::world::{ProofActor, ProofStore};
 use chainring_model::Without;
 use chainring_model::coordinator::{self, Coordinator};
@@ -91,7 +92,7 @@ impl Setup {
             let clients = self.clients.iter().enumerate();
             let own = clients.filter(|(_, client)| client.gateway == number);
             let gateway = builder.gateway(own.map(|(number, _)| script(number)).collect());
-            actors.push((RingActor::Gateway(gateway), Some(store)));
+            actors.push((RingActor::Gateway(gateway.executing(&OfRegister)), Some(store)));
         }
         for (number, client) in self.clients.iter().enumerate() {
             let before = &self.clients[..number];

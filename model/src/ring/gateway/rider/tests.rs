@@ -1,7 +1,7 @@
 //! A gateway that writes again what it has written, and a node that promises its riders.
 
 use super::*;
-use crate::kv::{self, Op, Refusal};
+use crate::kv::{self, Op, Outcome, Refusal};
 use crate::ring::gateway::STRIDE;
 use crate::ring::gateway::tests::*;
 use crate::ring::msg::{Accept, Accepted, Invoke, Prepare, Promise, Refuse, Return, Vote};

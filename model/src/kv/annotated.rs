@@ -1,0 +1,97 @@
+//! Values with a deadline or a name, as the registers of a ring hold them.
+//!
+//! A register's content is a closed struct, and a stored value is arbitrary bytes. So the deadline
+//! travels inside the [`Value`], and only the serialized form of an optional value has a new case.
+
+use super::Value;
+use super::batch::{Annotated, Payload};
+
+impl Value {
+    /// These bytes with a deadline in milliseconds since 1970, and with the whole name of a key
+    /// that is too long for a register. Only a machine gives either a meaning.
+    pub fn annotated(self, deadline: Option<i64>, name: Option<Value>) -> Self {
+        let bytes = self.annotation().map_or_else(|| self.clone(), |it| it.bytes.clone());
+        if deadline.is_none() && name.is_none() {
+            return bytes;
+        }
+        Value::holding(Payload::Annotated(Annotated { bytes, deadline, name }))
+    }
+
+    /// Its deadline: see [`annotated`](Self::annotated).
+    pub fn deadline(&self) -> Option<i64> {
+        self.annotation()?.deadline
+    }
+
+    /// The whole name of its key: see [`annotated`](Self::annotated).
+    pub fn name(&self) -> Option<&Value> {
+        self.annotation()?.name.as_ref()
+    }
+
+    /// How many bytes it has with its name.
+    pub(crate) fn weight(&self) -> usize {
+        self.len() + self.name().map_or(0, |name| name.len())
+    }
+
+    pub(super) fn annotation(&self) -> Option<&Annotated> {
+        let Payload::Annotated(annotated) = self.payload()? else { return None };
+        Some(annotated)
+    }
+}
+
+/// For what a register holds. The first two cases have the bytes of an `Option`, and a
+/// format such as JSON has only those.
+pub(crate) mod held {
+    use super::{Annotated, Payload, Value};
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    #[derive(Deserialize, Serialize)]
+    enum Held<V, A> {
+        Nothing,
+        Plain(V),
+        Annotated(A),
+    }
+
+    pub fn serialize<S: Serializer>(held: &Option<Value>, to: S) -> Result<S::Ok, S::Error> {
+        if to.is_human_readable() {
+            return held.serialize(to);
+        }
+        let wire: Held<&Value, &Annotated> = match held {
+            None => Held::Nothing,
+            Some(value) => value.annotation().map_or(Held::Plain(value), Held::Annotated),
+        };
+        wire.serialize(to)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Value>, D::Error> {
+        if from.is_human_readable() {
+            return Option::deserialize(from);
+        }
+        Ok(match Held::deserialize(from)? {
+            Held::Nothing => None,
+            Held::Plain(value) => Some(value),
+            Held::Annotated(annotated) => Some(Value::holding(Payload::Annotated(annotated))),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_annotated_value_has_its_bytes_and_differs_from_them() {
+        let plain = Value::from("abc");
+        for (deadline, name, weight) in
+            [(Some(7), None, 3), (None, Some("long"), 7), (Some(7), Some("long"), 7)]
+        {
+            let name = name.map(Value::from);
+            let value = plain.clone().annotated(deadline, name.clone());
+            assert_eq!((value.deadline(), value.name()), (deadline, name.as_ref()));
+            assert_eq!((&*value, value.weight()), (&b"abc"[..], weight));
+            assert_eq!(&*value.clone().into_shared(), b"abc");
+            assert_ne!(value, plain);
+            assert_eq!(value.annotated(None, None), plain);
+        }
+        assert_eq!((plain.deadline(), plain.name(), plain.weight()), (None, None, 3));
+    }
+}

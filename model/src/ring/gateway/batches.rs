@@ -1,0 +1,100 @@
+//! Batches: the commands that wait for one key are one operation, which a [`Machine`] executes.
+//!
+//! Each attempt executes the batch anew, on the content that it has found. So two attempts may have
+//! different replies, and either may be the one that takes effect. Replies can be large, so the
+//! register remembers only the *number* of the proposal, and the gateway keeps the replies of each
+//! proposal until the operation ends. An attempt that finds its batch among the recent operations
+//! answers with the replies of that number.
+//!
+//! A batch that writes nothing follows the rules of a refused operation: its replies count when the
+//! content that it has read is chosen. A batch of reads is a read.
+
+use super::{Gateway, Pending};
+use crate::kv::{self, Op, OpId, Outcome, Refusal, Value};
+use crate::mechanism::{Mechanisms, Rule, Rules, Without};
+use crate::ring::machine::{Executed, Machine};
+use crate::ring::{Content, Key, MAX_KEY_BYTES, Row};
+use crate::store::Store;
+
+impl<S> Gateway<S, Without> {
+    /// The mutant of this gateway that breaks a rule.
+    pub fn breaking(self, rule: Rule) -> Self {
+        Gateway { rules: Rules::without(rule), ..self }
+    }
+}
+
+impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
+    /// The same, executing batches by this machine. Without one it refuses them.
+    pub fn executing(self, machine: &'static dyn Machine) -> Self {
+        Gateway { machine: Some(machine), ..self }
+    }
+
+    /// Refuses what no register takes.
+    pub(super) fn check(&self, key: &kv::Key, op: &Op) -> Result<(), Refusal> {
+        match op.batch().filter(|_| self.machine.is_some()) {
+            _ if key.len() > MAX_KEY_BYTES => Err(Refusal::TooLarge),
+            Some(batch) if batch.fits() => Op::Get.check(key),
+            Some(_) | None => op.check(key),
+        }
+    }
+
+    /// What a read makes of a value.
+    pub(super) fn answer(&self, pending: &Pending, value: Option<&Value>) -> Outcome {
+        match pending.op.batch().zip(self.machine) {
+            Some((batch, machine)) => outcome(machine.read(batch, &pending.key, value)),
+            None => Op::Get.apply(value).1,
+        }
+    }
+
+    /// Executes an operation on a content. Returns the content to propose, unless it changes
+    /// nothing, and the outcome if that is chosen.
+    pub(super) fn execute(
+        &self,
+        pending: &mut Pending,
+        id: OpId,
+        newest: &Content,
+    ) -> (Option<Content>, Outcome) {
+        let held = newest.value.as_ref();
+        if pending.op.is_read() {
+            return (None, self.answer(pending, held));
+        }
+        let (op, earlier) = pending.op.proposals();
+        let Some((batch, machine)) = op.batch().zip(self.machine) else {
+            let (value, outcome) = op.apply(held);
+            let writes = !matches!(outcome, Outcome::Refused(_));
+            return (
+                writes.then(|| newest.after(value, id, outcome.clone(), self.recent)),
+                outcome,
+            );
+        };
+        let Executed { write, replies } =
+            machine.execute(batch, &pending.key, newest.version, held);
+        let outcome = outcome(replies);
+        let Some(value) = write else { return (None, outcome) };
+        let number = Outcome::Number(earlier.len() as i64);
+        pending.op = pending.op.with_proposal(outcome.clone());
+        (Some(newest.after(value, id, number, self.recent)), outcome)
+    }
+
+    /// The outcome of an operation that a content remembers.
+    pub(super) fn recall(&self, pending: &Pending, id: OpId, newest: &Content) -> Option<Outcome> {
+        let (remembered, (_, proposals)) = (newest.outcome(&id)?, pending.op.proposals());
+        let (Outcome::Number(number), [.., last]) = (remembered, proposals) else {
+            return Some(remembered.clone());
+        };
+        if self.rules.lacks(Rule::BatchRecalled) {
+            return None;
+        }
+        if self.rules.lacks(Rule::RepliesOfProposal) {
+            return Some(last.clone());
+        }
+        Some(proposals.get(*number as usize).cloned().unwrap_or(Outcome::Unknown))
+    }
+}
+
+fn outcome(replies: Vec<Value>) -> Outcome {
+    Outcome::of_runs(replies.into_iter().map(Some).collect())
+}
+
+#[cfg(test)]
+mod tests;

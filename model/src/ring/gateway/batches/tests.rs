@@ -1,0 +1,148 @@
+use super::super::tests::*;
+use super::*;
+use crate::kv::{Batch, MAX_BATCH_BYTES, Table};
+use crate::mechanism::Intact;
+use crate::ring::msg::{Accepted, Invoke, Promise, Refuse, Return};
+use crate::ring::{Ballot, Msg, RingActor, Timeouts, Timer};
+use crate::store::MapStore;
+use crate::tests::{Sent, Solo};
+
+/// The run `write` stores `new`. Each run is answered with the key, the version and the value.
+#[derive(Debug)]
+struct Echo;
+
+impl Machine for Echo {
+    fn execute(
+        &self,
+        batch: &Batch,
+        key: &kv::Key,
+        version: u64,
+        held: Option<&Value>,
+    ) -> Executed {
+        let write = (*batch.runs[0] == *b"write").then(|| Some("new".into()));
+        Executed::new(write, vec![format!("{key:?} {version} {held:?}").as_str().into()])
+    }
+
+    fn read(&self, _: &Batch, key: &kv::Key, held: Option<&Value>) -> Vec<Value> {
+        vec![format!("{key:?} {held:?}").as_str().into()]
+    }
+}
+
+fn executing() -> Solo<Actor> {
+    let mut store = MapStore::default();
+    Gateway::init(&mut store, view(1));
+    let gateway = Gateway::with(vec![CLIENT.into()], 4, None, Timeouts::default(), Intact);
+    Solo::start(RingActor::Gateway(gateway.executing(&Echo)), OWN, store)
+}
+
+fn batch(run: impl Into<Value>) -> Op {
+    Op::of_batch(Batch::writing(vec![run.into()], Vec::new()))
+}
+
+fn invoke(key: kv::Key, op: Op) -> Msg {
+    Msg::Invoke(Invoke { id: id(), key, op })
+}
+
+fn returns(outcome: Outcome) -> Sent<Actor> {
+    vec![(CLIENT, Msg::Return(Return { id: id(), outcome }))]
+}
+
+fn replies(reply: &str) -> Sent<Actor> {
+    returns(outcome(vec![reply.into()]))
+}
+
+/// Nodes 0 and 1 promise. Both have voted for the content if it is chosen.
+fn promise(gateway: &mut Solo<Actor>, ballot: Ballot, held: Content, chosen: bool) -> Sent<Actor> {
+    let promise = |accepted, content| Promise { id: id(), ballot, accepted, voted: true, content };
+    gateway.hears(0, Msg::Promise(promise(rival(2), held.clone())));
+    let other = if chosen { promise(rival(2), held) } else { promise(rival(1), old(1)) };
+    gateway.hears(1, Msg::Promise(other))
+}
+
+fn accept(gateway: &mut Solo<Actor>, ballot: Ballot) -> Sent<Actor> {
+    gateway.hears(0, Msg::Accepted(Accepted { id: id(), ballot }));
+    gateway.hears(1, Msg::Accepted(Accepted { id: id(), ballot }))
+}
+
+fn proposed(sent: &Sent<Actor>) -> Content {
+    let [(_, Msg::Accept(accept)), ..] = &sent[..] else { panic!("no proposal: {sent:?}") };
+    accept.content.clone()
+}
+
+/// A node refuses the attempt of this ballot. Returns the ballot of the next one.
+fn refuse(gateway: &mut Solo<Actor>, ballot: Ballot) -> Ballot {
+    gateway.hears(2, Msg::Refuse(Refuse { id: id(), ballot, promised: rival(ballot.n + 9) }));
+    let sent = gateway.fires(Timer::Backoff(0));
+    let [(_, Msg::Prepare(prepare)), ..] = &sent[..] else { panic!("no attempt: {sent:?}") };
+    prepare.ballot
+}
+
+#[test]
+fn a_register_remembers_the_number_of_a_proposal_and_not_its_replies() {
+    let mut gateway = executing();
+    gateway.hears(CLIENT, invoke("k".into(), batch("write")));
+    let content = proposed(&promise(&mut gateway, own(1), old(3), true));
+    assert_eq!(content, old(3).after(Some("new".into()), id(), Outcome::Number(0), 4));
+    assert_eq!(accept(&mut gateway, own(1)), replies(r#""k" 3 Some("old")"#));
+}
+
+#[test]
+fn a_batch_that_a_rival_has_built_upon_gets_the_replies_of_that_proposal() {
+    for (number, told) in [
+        (0, replies(r#""k" 3 Some("old")"#)),
+        (1, replies(r#""k" 4 Some("old")"#)),
+        (2, returns(Outcome::Unknown)),
+    ] {
+        let mut gateway = executing();
+        gateway.hears(CLIENT, invoke("k".into(), batch("write")));
+        promise(&mut gateway, own(1), old(3), false);
+        let second = refuse(&mut gateway, own(1));
+        let content = proposed(&promise(&mut gateway, second, old(4), false));
+        assert_eq!(content.outcome(&id()), Some(&Outcome::Number(1)));
+        let third = refuse(&mut gateway, second);
+        let adopted = old(4).after(None, id(), Outcome::Number(number), 4);
+        assert_eq!(promise(&mut gateway, third, adopted, true), told);
+    }
+}
+
+#[test]
+fn a_batch_without_writes_is_answered_when_what_it_read_is_chosen() {
+    let told = replies(r#""k" 3 Some("old")"#);
+    let mut gateway = executing();
+    gateway.hears(CLIENT, invoke("k".into(), batch("look")));
+    assert_eq!(promise(&mut gateway, own(1), old(3), true), told);
+    let mut gateway = executing();
+    gateway.hears(CLIENT, invoke("k".into(), batch("look")));
+    assert_eq!(proposed(&promise(&mut gateway, own(1), old(3), false)), old(3));
+    assert_eq!(accept(&mut gateway, own(1)), told);
+}
+
+#[test]
+fn a_batch_of_reads_takes_one_round_and_completes_a_write_that_is_half_done() {
+    let reads = || invoke("k".into(), Op::of_batch(Batch::reading(vec!["write".into()])));
+    let mut gateway = executing();
+    gateway.hears(CLIENT, reads());
+    gateway.hears(0, Msg::Vote(vote(1)));
+    assert_eq!(gateway.hears(1, Msg::Vote(vote(1))), replies(r#""k" Some("old")"#));
+    let mut gateway = executing();
+    gateway.hears(CLIENT, reads());
+    (0..3).for_each(|node| drop(gateway.hears(node, Msg::Vote(vote(node as u64)))));
+    assert_eq!(proposed(&promise(&mut gateway, own(1), old(3), false)), old(3));
+    assert_eq!(accept(&mut gateway, own(1)), replies(r#""k" Some("old")"#));
+}
+
+#[test]
+fn a_batch_is_refused_without_a_machine_or_beyond_the_limits() {
+    let refusal = returns(Outcome::Refused(Refusal::TooLarge));
+    let key = |bytes| kv::Key::from(vec![b'k'; bytes]);
+    assert_eq!(started().hears(CLIENT, invoke(key(1), batch("write"))), refusal);
+    for (key, bytes, is_refused) in [
+        (key(MAX_KEY_BYTES), MAX_BATCH_BYTES, false),
+        (key(MAX_KEY_BYTES + 1), 1, true),
+        (key(1), MAX_BATCH_BYTES + 1, true),
+        (kv::Key::of(Table::Keys, b"k"[..].into()), 1, true),
+    ] {
+        let sent = executing().hears(CLIENT, invoke(key, batch(vec![0; bytes])));
+        assert_eq!(sent == refusal, is_refused);
+    }
+}

@@ -1,0 +1,39 @@
+//! The [small machine](crate::machine) on one register, which holds its key `y`.
+
+use crate::machine::{INTACT, Snapshot};
+use chainring_model::kv::{Batch, Key, Table, Value};
+use chainring_model::ring::{Executed, Machine};
+
+/// The machine of the gateways of a model.
+#[derive(Debug)]
+pub(super) struct OfRegister;
+
+impl Machine for OfRegister {
+    fn execute(&self, batch: &Batch, _: &Key, version: u64, value: Option<&Value>) -> Executed {
+        let effects = INTACT.execute(batch, version + 1, &rows(version, value));
+        let write = effects.write(&y()).map(|row| {
+            row.map(|row| match row.strip_suffix(b"!") {
+                Some(digits) => Value::from(digits).annotated(Some(0), None),
+                None => row.clone(),
+            })
+        });
+        Executed::new(write, effects.replies)
+    }
+
+    fn read(&self, batch: &Batch, _: &Key, value: Option<&Value>) -> Vec<Value> {
+        batch.runs.iter().map(|run| INTACT.read(run, usize::MAX, &rows(0, value))).collect()
+    }
+}
+
+fn y() -> Key {
+    Key::of(Table::Keys, b"y".as_slice().into())
+}
+
+/// The rows that stand for a register. In a row, `!` marks a deadline.
+fn rows(version: u64, value: Option<&Value>) -> Snapshot {
+    let row = |value: &Value| {
+        let mark: &[u8] = if value.deadline().is_some() { b"!" } else { b"" };
+        (y(), (version, [value, mark].concat().into()))
+    };
+    Snapshot(value.map(row).into_iter().collect())
+}
