@@ -3,10 +3,11 @@
 
 pub mod client;
 mod needs;
+mod ring;
 mod waiting;
 
 use crate::harness::keys::{PASSWORD, user};
-use crate::harness::{Cluster, Protocol, Stop, eventually};
+use crate::harness::{Cluster, Stop, eventually};
 use client::Client;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
@@ -169,11 +170,4 @@ fn several_chains_split_plain_commands_and_refuse_atomic_work_across_them() {
     assert_eq!(ask("RENAME a {a}b; EVAL return(redis.call('GET','{a}b')) 1 a"), "OK; 1");
     assert_eq!(ask("EXISTS {a}b @ a; DEL {a}b @ a"), "2; 2");
     assert!(ask("SUBSCRIBE news").contains("one chain"));
-}
-
-#[test]
-fn a_ring_says_that_a_command_needs_a_chain() {
-    let cluster = Cluster::of(Protocol::Ring, 3);
-    let refused = Client::of(&cluster, 0).ask("LPUSH jobs a");
-    assert!(refused.starts_with("-ERR LPUSH") && refused.contains("needs a chain"), "{refused}");
 }

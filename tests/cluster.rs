@@ -414,7 +414,7 @@ fn the_python_client_does_a_round(protocol: Protocol) {
     }
     let cluster = Cluster::of(protocol, 3);
     let script = r#"
-import os, redis, sys
+import redis, sys
 for port in map(int, sys.argv[1:]):
     for protocol in (2, 3):
         r = redis.Redis(port=port, protocol=protocol)
@@ -426,17 +426,10 @@ for port in map(int, sys.argv[1:]):
         assert r.exists("k", "n", "x") == 2 and r.delete("k", "n", "a", "b", "x") == 4
         assert r.get("k") is None
         assert r.dbsize() == 0
-        if os.environ["PROTOCOL"] == "chain":
-            assert r.set("k", "v", ex=1000) and 900 < r.ttl("k") <= 1000 and r.delete("k")
-            continue
-        try:
-            r.set("k", "v", ex=1)
-            raise SystemExit("expiry was accepted")
-        except redis.ResponseError as error:
-            assert "expire" in str(error), error
+        assert r.set("k", "v", ex=1000) and 900 < r.ttl("k") <= 1000 and r.delete("k")
 "#;
     let mut python = Command::new("python3");
-    python.args(["-c", script]).env("PROTOCOL", protocol.name());
+    python.args(["-c", script]);
     let out = output(python.args(cluster.resp.iter().map(|a| a.port().to_string())));
     assert!(out.status.success(), "{out:?}");
 }

@@ -66,18 +66,13 @@ fn idle_connections_leave_descriptors_for_the_store() {
 }
 
 #[test]
-fn what_stands_behind_a_refused_multi_is_not_carried_out_and_the_client_goes_on() {
+fn a_transaction_that_a_ring_refuses_is_not_carried_out_and_the_client_goes_on() {
     let cluster = Cluster::of(crate::harness::Protocol::Ring, 3);
     let mut client = connect(cluster.resp[0]);
     let mut transaction = redis::pipe();
-    transaction.atomic().set("m", 1).ignore().incr("m", 1);
+    transaction.atomic().set("m", 1).ignore().incr("n", 1);
     // This library reads all replies and shows the last of the errors in words of its own.
     assert!(transaction.query::<()>(&mut client).is_err());
-    let error = redis::cmd("MULTI").query::<()>(&mut client).unwrap_err().to_string();
-    assert!(error.contains("transactions are not supported"), "{error}");
-    let error = redis::cmd("GET").arg("m").query::<()>(&mut client).unwrap_err().to_string();
-    assert!(error.contains("follows MULTI"), "{error}");
-    let _: () = redis::cmd("DISCARD").query(&mut client).unwrap();
     assert_eq!(client.get::<_, Option<String>>("m").unwrap(), None);
     let _: () = client.set("m", 2).unwrap();
     assert_eq!(client.get::<_, i64>("m").unwrap(), 2);

@@ -78,15 +78,17 @@ fn a_cluster_gets_the_keys_of_another_by_a_file() {
 
 #[test]
 fn a_key_that_does_not_fit_keeps_no_other_out() {
-    let (chain, longest) = (Cluster::start(1), "x".repeat(510));
-    for key in ["a", &longest, "z"] {
-        redis::cmd("SET").arg(key).arg("1").exec(&mut chain.connect(0)).unwrap();
+    if !has_tool("redis-server", &["--version"]) {
+        return;
     }
-    let file = chain.dir.path().join("keys");
-    let (file, chain_file) = (file.to_str().unwrap(), chain.file());
-    assert!(run(&["export", file, "--config", chain_file.to_str().unwrap()]).status.success());
-    let ring = Cluster::of(Protocol::Ring, 1); // whose keys are shorter
-    let ring_file = ring.file();
+    let ring = Cluster::of(Protocol::Ring, 1);
+    let mut redis = crate::outputs::Redis::start(ring.dir.path(), &[]);
+    for key in ["a", &"x".repeat(70_000), "z"] {
+        redis.ask::<()>(&format!("SET {key} 1")).unwrap();
+    }
+    let file = ring.dir.path().join("keys");
+    let (file, ring_file) = (file.to_str().unwrap(), ring.file());
+    assert!(run(&["export", file, "--from", &redis.address.to_string()]).status.success());
     let said = complaint(&run(&["import", file, "--config", ring_file.to_str().unwrap()]));
     assert!(said.contains("xxx: ") && said.contains("1 key was refused"), "{said}");
     let there: Vec<_> = read(&mut ring.connect(0)).into_keys().collect();

@@ -163,18 +163,18 @@ fn an_export_of_a_redis_goes_back_into_a_redis() {
 
 #[test]
 fn a_ring_refuses_what_it_cannot_hold_before_it_writes() {
-    let Some((mut redis, dir)) = filled() else { return };
-    redis.ask::<()>(&format!("DEL {}", "k".repeat(3000))).unwrap();
+    let Some((redis, dir)) = filled() else { return };
     let (file, ring) = (dir.path().join("keys"), Cluster::of(Protocol::Ring, 1));
     export(&file, &["--from", &redis.address.to_string()]);
     let out = import(&file, &ring, &[]);
     let said = String::from_utf8_lossy(&out.stderr);
-    let parts = ["nothing was imported", "8 keys are collections", "`session`", "5 keys are in"];
+    let parts = ["nothing was imported", "12 keys are collections"];
     assert!(!out.status.success() && parts.iter().all(|part| said.contains(part)));
     assert_eq!(ask::<Vec<String>>(&mut ring.connect(0), "KEYS *"), [""; 0]);
 
     assert!(import(&file, &ring, &["--partial"]).status.success());
-    assert_eq!(ask::<u32>(&mut ring.connect(0), "DBSIZE"), 2);
+    assert_eq!(ask::<u32>(&mut ring.connect(0), "DBSIZE"), 3);
+    assert_eq!(ask::<String>(&mut ring.connect(0), "PEXPIRETIME session"), DEADLINE);
     assert_eq!(ask::<Vec<String>>(&mut ring.connect(0), "MGET plain session"), ["1", "\r\n\0"]);
 }
 

@@ -1,5 +1,5 @@
 //! Programs that others wrote for Redis, unchanged and at pinned versions, on a chain: caches,
-//! sessions, locks, rate limiters and job queues.
+//! sessions, locks, rate limiters and job queues. Three of them also run on a ring.
 //!
 //! Each script `use_NAME` in `programs/` takes the URLs of two nodes, and passes on Redis too.
 //! `programs/faults.py` runs a queue while nodes fail. Packages are installed into a temporary
@@ -7,7 +7,7 @@
 //! for it.
 
 use crate::clients::installs;
-use crate::harness::{Cluster, answer, chainring, has_tool, output};
+use crate::harness::{Cluster, Protocol, answer, chainring, has_tool, output};
 use chainring::local::links::Links;
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -59,9 +59,9 @@ fn script(name: &str, packages: &Path) -> Command {
     command
 }
 
-/// A chain on which no command misses its deadline because the machine is busy.
-fn patient_chain() -> Cluster {
-    let mut cluster = Cluster::start(3);
+/// A cluster on which no command misses its deadline because the machine is busy.
+fn patient(protocol: Protocol) -> Cluster {
+    let mut cluster = Cluster::of(protocol, 3);
     cluster.stop();
     let text = fs::read_to_string(cluster.file()).expect("a file of ours");
     let text = text.replace("deadline = 5000", "deadline = 30000");
@@ -71,7 +71,11 @@ fn patient_chain() -> Cluster {
 
 /// Runs scripts one after the other, each with an empty store.
 fn all_pass(scripts: &[&str], packages: &Path) {
-    let mut cluster = patient_chain();
+    all_pass_on(Protocol::Chain, scripts, packages);
+}
+
+fn all_pass_on(protocol: Protocol, scripts: &[&str], packages: &Path) {
+    let mut cluster = patient(protocol);
     cluster.restart_all();
     let urls = [0, 2].map(|node| format!("redis://{}", cluster.resp[node]));
     for name in scripts {
@@ -94,7 +98,7 @@ fn cut_as_told(links: &Links, orders: TcpStream) {
 }
 
 fn loses_no_job(queue: &str, packages: &Path) {
-    let cluster = patient_chain();
+    let cluster = patient(Protocol::Chain);
     let jobs = std::env::var("CHAINRING_JOBS").unwrap_or_else(|_| JOBS.to_string());
     let layout = chainring::config::Cluster::read(&cluster.file()).expect("a file of ours");
     let links = Links::new(1).expect("a thread");
@@ -148,6 +152,17 @@ fn programs_of_node_run_and_bullmq_loses_no_job() {
     all_pass(&scripts, packages.path());
     if has_tool("python3", &["--version"]) {
         loses_no_job("bullmq", packages.path());
+    }
+}
+
+#[test]
+fn a_lock_a_rate_limit_and_sessions_run_on_a_ring() {
+    if let Some(packages) = python_packages("python/requirements-redis5.txt") {
+        all_pass_on(Protocol::Ring, &["python/use_lock.py"], packages.path());
+    }
+    if let Some(packages) = node_packages() {
+        let scripts = ["node/use_rate_limiter.mjs", "node/use_connect_redis.mjs"];
+        all_pass_on(Protocol::Ring, &scripts, packages.path());
     }
 }
 

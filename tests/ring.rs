@@ -141,11 +141,12 @@ fn ten_nodes_serve_every_key_through_any_node() {
     assert_eq!(deleted, 2);
     assert_eq!(size(&mut nodes[1]), all.len() - 2);
 
-    // A key that is too long for a ring is refused with its limit, and nothing else happens.
+    // Keys on both sides of the longest that a register has.
     let longest = "k".repeat(chainring_model::ring::MAX_KEY_BYTES);
-    let _: () = nodes[0].set(&longest, "v").unwrap();
-    let error = nodes[0].set::<_, _, ()>(longest + "k", "v").unwrap_err().to_string();
-    assert!(error.contains("longer than the limit of 502 bytes"), "{error}");
+    for key in [longest.clone(), longest + "k"] {
+        let _: () = nodes[0].set(&key, key.len()).unwrap();
+        assert_eq!(nodes[1].get::<_, usize>(&key).unwrap(), key.len());
+    }
 
     let mut words = String::new();
     eventually("the ring is healthy", || {

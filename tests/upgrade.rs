@@ -180,6 +180,18 @@ fn a_ring_of_format_4_opens_whole() {
 }
 
 #[test]
+fn a_chain_of_format_5_opens_whole() {
+    let cluster = opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, 5));
+    assert!(read_types(&cluster, 1, cluster.dir.path()) > 15);
+}
+
+#[test]
+fn a_ring_of_format_5_opens_whole() {
+    let cluster = opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, 5));
+    assert!(read_types(&cluster, 1, cluster.dir.path()) > 8);
+}
+
+#[test]
 fn every_store_format_has_its_archives() {
     for protocol in [Protocol::Chain, Protocol::Ring] {
         for archive in (1..=FORMAT).map(|format| archive(protocol, format)) {

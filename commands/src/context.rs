@@ -7,6 +7,7 @@ use crate::glob::Pattern;
 use crate::left_out;
 use crate::limits::VALUE_BYTES;
 use crate::message::{Message, MessageKind};
+use crate::register;
 use crate::reply::Reply;
 use crate::run::Header;
 use crate::scripts::Stopwatch;
@@ -18,6 +19,8 @@ pub(crate) struct Context<'a> {
     pub buffer: Buffer<'a>,
     pub header: &'a Header<'a>,
     scripts: &'a [&'a [u8]],
+    /// On a ring: the key of the one register that commands may use, if there is one.
+    pub register: Option<Option<&'a [u8]>>,
     /// The selected database.
     pub db: u8,
     /// Whether the caller of the running command speaks RESP3.
@@ -57,6 +60,7 @@ impl<'a> Context<'a> {
             buffer,
             header,
             scripts,
+            register: None,
             db: 0,
             resp3: false,
             may_block: false,
@@ -230,6 +234,9 @@ impl<'a> Context<'a> {
     }
 
     fn invoke(&mut self, spec: &Spec, words: &[&[u8]], allow_oom: bool) -> Result {
+        if self.register.is_some() && !register::takes(spec) {
+            return Ok(Reply::Error(register::refusal(spec).into()));
+        }
         if spec.denies_oom()
             && !allow_oom
             && let Some(text) = self.header.out_of_space()

@@ -31,9 +31,21 @@ pub struct Executed {
 /// Each of `scripts` is 40 hex digits of a SHA-1 and then the script's body. The first item always
 /// gets an answer. A run that cannot be decoded gets none.
 pub fn execute(runs: &[&[u8]], scripts: &[&[u8]], index: u64, rows: &dyn Rows) -> Executed {
+    execute_in(runs, scripts, index, rows, None)
+}
+
+/// The same, perhaps on a register: see [`Context::register`].
+pub(crate) fn execute_in(
+    runs: &[&[u8]],
+    scripts: &[&[u8]],
+    index: u64,
+    rows: &dyn Rows,
+    register: Option<Option<&[u8]>>,
+) -> Executed {
     let runs: Vec<_> = runs.iter().map(|run| Run::decode(run)).collect();
     let header = Header::default();
     let mut context = Context::new(Buffer::new(rows, Some(index)), &header, scripts);
+    context.register = register;
     let mut replies = vec![Vec::new(); runs.len()];
     // The bytes of the replies to earlier runs.
     let mut replied = 0;
@@ -84,9 +96,20 @@ pub fn execute(runs: &[&[u8]], scripts: &[&[u8]], index: u64, rows: &dyn Rows) -
 /// No further item is answered once the answers have `room` bytes. One answer has at most
 /// [`READ_REPLY_BYTES`].
 pub fn read(run: &[u8], rows: &dyn Rows, room: usize) -> Vec<u8> {
+    read_in(run, rows, room, None)
+}
+
+/// The same, perhaps on a register.
+pub(crate) fn read_in(
+    run: &[u8],
+    rows: &dyn Rows,
+    room: usize,
+    register: Option<Option<&[u8]>>,
+) -> Vec<u8> {
     let mut out = Vec::new();
     let Some(run) = Run::decode(run) else { return out };
     let mut context = Context::new(Buffer::new(rows, None), &run.header, &[]);
+    context.register = register;
     context.start_run(&run.header);
     for item in &run.items {
         let start = out.len();

@@ -91,6 +91,9 @@ impl Context<'_> {
         if key.len() > KEY_BYTES {
             return Err(Error::too_long("key", key.len(), KEY_BYTES));
         }
+        if self.register.is_some() {
+            return self.stored_in_register(key);
+        }
         if self.may_be_plain(key)
             && let Some(row) = self.buffer.get(Table::Strings, key)?
         {
@@ -116,6 +119,9 @@ impl Context<'_> {
         old: Option<&Value>,
         new: Option<&Value>,
     ) -> Result<()> {
+        if self.register.is_some() {
+            return self.write_register(key, new);
+        }
         let may_be_plain = self.may_be_plain(key);
         let is_plain =
             |it: &&Value| may_be_plain && it.kind == Kind::String && it.deadline.is_none();

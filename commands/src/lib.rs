@@ -39,6 +39,7 @@ mod message;
 mod notify;
 mod placement;
 mod recreate;
+pub mod register;
 mod reply;
 mod rows;
 mod run;

@@ -11,6 +11,9 @@ use crate::run::{Item, Version};
 /// A present key's version is the index of its row. An absent key's is that of the last delete in
 /// its hash bucket, so that a key that is created and deleted again has another version.
 pub(crate) fn version(context: &mut Context, key: &[u8]) -> Result<Version> {
+    if context.register.is_some() {
+        return context.version_in_register(key);
+    }
     if let Some(stored) = context.stored(key)? {
         if !context.is_due(stored.value.deadline) {
             return Ok(Version(stored.index << 1 | 1));

@@ -28,8 +28,8 @@ pub struct ImportArgs {
     /// Import even if the cluster is not empty, overwriting keys with the same names.
     #[arg(long)]
     replace: bool,
-    /// Import even if the cluster cannot hold all of the file. A ring then gets the strings of
-    /// database 0, without their expiry times, and a chain gets databases 0 to 15.
+    /// Import even if the cluster cannot hold all of the file. It then gets databases 0 to 15, and
+    /// a ring only their strings.
     #[arg(long)]
     partial: bool,
 }

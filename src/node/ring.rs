@@ -1,8 +1,11 @@
 //! The ring, as a node sees it.
 
 mod board;
+mod machine;
 mod operate;
 mod traffic;
+
+pub(crate) use machine::named;
 
 use crate::config::{Cluster, NodeConfig};
 use crate::node::protocol::followers;
@@ -63,7 +66,10 @@ impl Protocol for RingProtocol {
                 let give_up = cluster.ring.gives_up_after();
                 RingActor::Coordinator(actors.coordinator(followers, give_up).reconfigurable())
             }
-            Role::Gateway => RingActor::Gateway(actors.gateway(of.door.into_iter().collect())),
+            Role::Gateway => {
+                let gateway = actors.gateway(of.door.into_iter().collect());
+                RingActor::Gateway(gateway.executing(&machine::Redis))
+            }
         }
     }
 

@@ -3,6 +3,8 @@
 //! A run is what one connection has ready, encoded for [`chainring_commands`]. The node gathers the
 //! runs of all connections into batches. What the node's replica commits comes back as [`Events`],
 //! which wake blocked clients and reach subscribers.
+//!
+//! A ring takes runs in the same way, each for the register of one key: see [`ring`](super::ring).
 
 mod backup;
 mod census;
@@ -18,11 +20,12 @@ pub(super) use scripts::Scripts;
 pub(super) use subscribers::{Listener, Topic};
 pub(super) use waiters::{Moves, Purpose, Unblock, Waiter};
 
+use super::Registers;
 use super::users::User;
 use census::Census;
 use chainring_commands::{Answer, Answers, Header, Message, Placement, RunWriter, decode_signal};
 use chainring_model::chain::Reads;
-use chainring_model::kv::{Effects, Table, Value};
+use chainring_model::kv::{Effects, Key, Table, Value};
 use futures_util::future::BoxFuture;
 use std::fmt;
 use std::iter::once;
@@ -31,7 +34,7 @@ use subscribers::Subscribers;
 use tokio::sync::oneshot;
 use waiters::Waiters;
 
-/// The chains of a cluster, which execute batches of commands. Only a node makes one.
+/// The chains of a cluster, or its ring, which execute batches of commands. Only a node makes one.
 #[derive(Clone)]
 pub struct Chains(Arc<Inner>);
 
@@ -67,6 +70,11 @@ pub(crate) trait Backend: Send + Sync {
         Box::pin(std::future::ready(None))
     }
 
+    /// What a ring offers beside runs; `None` in a cluster of chains.
+    fn registers(&self) -> Option<&dyn Registers> {
+        None
+    }
+
     /// How many chains there are.
     fn count(&self) -> usize {
         self.placement().chains as usize
@@ -81,6 +89,8 @@ pub(crate) trait Backend: Send + Sync {
 /// A run on its way to a batch.
 pub(crate) struct Run {
     pub bytes: Value,
+    /// On a ring: its register, unless it has no keys.
+    pub key: Option<Key>,
     /// The scripts that it calls.
     pub scripts: Vec<Value>,
     /// Which replica may answer it; `None` if it goes through the log.
@@ -108,6 +118,8 @@ pub(super) struct Manner<'a> {
     pub(super) resp3: bool,
     /// As [`Run::reads`].
     pub(super) reads: Option<Reads>,
+    /// As [`Run::key`].
+    pub(super) key: Option<&'a Key>,
     /// Whose rights hold inside scripts and transactions.
     pub(super) user: Option<&'a User>,
 }
@@ -170,7 +182,9 @@ impl Chains {
         items: &mut dyn Iterator<Item = &[u8]>,
         scripts: Vec<Value>,
     ) -> impl Future<Output = Ran> + use<> {
-        let Manner { resp3, reads, user } = manner;
+        let Manner { resp3, reads, key, user } = manner;
+        // Every read of a ring is a quorum's.
+        let reads = if key.is_some() { reads.and(Some(Reads::Any)) } else { reads };
         let full = if reads.is_none() { self.node().full(chain) } else { None };
         let mut header = Header::default();
         (header.now, header.resp3, header.seed) = (self.node().now(), resp3, fastrand::u64(..));
@@ -182,7 +196,8 @@ impl Chains {
         let mut run = RunWriter::new(&header);
         items.for_each(|item| run.append(item));
         let (tell, told) = oneshot::channel();
-        self.node().submit(chain, Run { bytes: run.as_bytes().into(), scripts, reads, tell });
+        let (bytes, key) = (run.as_bytes().into(), key.cloned());
+        self.node().submit(chain, Run { bytes, key, scripts, reads, tell });
         let dropped = if reads.is_some() { Failure::Unavailable } else { Failure::Unknown };
         async move { told.await.unwrap_or(Err(dropped)) }
     }
@@ -190,12 +205,16 @@ impl Chains {
     /// Executes one item: as a read if `reads` allows that and it needs no write, and otherwise
     /// through the log.
     pub(super) async fn ask(&self, chain: usize, reads: Option<Reads>, item: &[u8]) -> Ran {
-        let manner = Manner { reads, ..Manner::default() };
+        self.ask_as(chain, Manner { reads, ..Manner::default() }, item).await
+    }
+
+    /// The same, in any manner.
+    pub(super) async fn ask_as(&self, chain: usize, manner: Manner<'_>, item: &[u8]) -> Ran {
         let answers = self.send(chain, manner, &mut once(item), Vec::new()).await?;
         if Answers::new(&answers).next() != Some(Answer::NeedsWrite) {
             return Ok(answers);
         }
-        self.send(chain, Manner::default(), &mut once(item), Vec::new()).await
+        self.send(chain, Manner { reads: None, ..manner }, &mut once(item), Vec::new()).await
     }
 
     /// Has a chain commit an entry that writes nothing, and says whether it did.

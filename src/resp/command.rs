@@ -225,9 +225,12 @@ impl Command {
 }
 
 impl<'a> Call<'a> {
-    /// The chains, for a command that is in the table only where there are some.
+    /// The chains, or the ring, for a command that is in the table only where there are some.
     pub(super) fn chains(&self) -> Result<&'a Chains, Reply> {
-        self.shared.chains.as_ref().ok_or(words::NO_NODE)
+        if self.shared.ring.is_some() && self.command.group == "pubsub" {
+            return Err(super::left_out::needs_chain(self.command.name));
+        }
+        self.shared.executor().ok_or(words::NO_NODE)
     }
 
     /// Refuses a command, or its subcommand, that the client may not say.

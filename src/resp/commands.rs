@@ -5,8 +5,8 @@
 //! cluster, how its reply is made, its tests. `COMMAND` and docs/commands.md read the table.
 //!
 //! The commands that a chain executes are not here, but in [`chainring_commands`]: see
-//! [`executed`]. The rows here for `GET`, `SET` and the like serve a ring, and commands that are
-//! split by keys.
+//! [`executed`]. The rows here for `GET`, `SET` and the like serve a service without batches,
+//! and commands that are split by keys.
 
 mod acl;
 mod auth;
@@ -47,8 +47,8 @@ mod r#type;
 mod wait;
 
 /// Every command and subcommand, by its full name.
-fn every(has_chains: bool) -> impl Iterator<Item = (String, &'static Command)> {
-    table(has_chains).iter().copied().flat_map(|command| {
+fn every(table: &'static [&'static Command]) -> impl Iterator<Item = (String, &'static Command)> {
+    table.iter().copied().flat_map(|command| {
         let subs = command.subcommands.iter();
         let subs = subs.map(|sub| (sub.full_name(Some(command.name)), sub));
         std::iter::once((command.full_name(None), command)).chain(subs)
@@ -60,6 +60,7 @@ mod tests;
 
 use super::command::Command;
 use super::left_out;
+use super::shared::Shared;
 use super::users::Rights;
 use super::wire::{Reply, Words};
 use super::words::printable;
@@ -138,6 +139,24 @@ pub(super) fn table(has_chains: bool) -> &'static [&'static Command] {
         rows.iter().chain(own).collect()
     });
     if has_chains { &OF_CHAINS } else { COMMANDS }
+}
+
+/// The commands of a ring.
+pub(super) fn of_ring() -> &'static [&'static Command] {
+    static OF_RING: LazyLock<Vec<&Command>> = LazyLock::new(|| {
+        let has = |command: &&Command| {
+            let spec = chainring_commands::lookup(command.name.as_bytes());
+            COMMANDS.iter().any(|own| own.name == command.name)
+                || spec.map_or(command.group != "pubsub", chainring_commands::register::takes)
+        };
+        table(true).iter().copied().filter(has).collect()
+    });
+    &OF_RING
+}
+
+/// The commands that a server has.
+fn offered(shared: &Shared) -> &'static [&'static Command] {
+    if shared.ring.is_some() { of_ring() } else { table(shared.chains.is_some()) }
 }
 
 /// What a connection asked for, found in the table.

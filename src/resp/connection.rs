@@ -2,7 +2,7 @@
 //!
 //! [`Connection`] is all of it but the socket: bytes are put into its [`Reader`], and bytes
 //! are taken from its `out`. It spawns no tasks. A command has a *slot*, and slots stand in the
-//! order of commands. A command for a chain goes in a [run](runs).
+//! order of commands. A command for a chain or a ring goes in a [run](runs).
 //!
 //! Any other command on keys is split. What it asks of one of its keys is a *piece*. Pieces go into
 //! the *queue* of their key; the first in a queue runs, as one of the futures in [`Running`], and
@@ -151,8 +151,6 @@ pub(super) struct Connection<S> {
     /// The number of the first slot.
     first: u64,
     runs: Runs,
-    /// Room for the answers of the next run.
-    room: Option<Share>,
     blocking: Option<Blocking>,
     /// Whether a future waits for published messages.
     awaits_mail: bool,
@@ -208,14 +206,13 @@ impl<S: Service> Connection<S> {
             settings: Settings::default(),
             began: Instant::now(),
             reader: Reader::new(shared.limits.bounds()),
-            group: Group::new(shared.chains.is_some()),
+            group: Group::new(shared.executor().is_some()),
             shared,
             out: Vec::new(),
             running: Running::default(),
             slots: VecDeque::new(),
             first: 0,
             runs: Runs::default(),
-            room: None,
             blocking: None,
             awaits_mail: false,
             mail_behind: None,
@@ -400,11 +397,9 @@ impl<S: Service> Connection<S> {
             }
             Finished::Run(chain, ran, began) => self.take_run(chain, ran, began),
             Finished::Room(chain, room) => {
-                self.runs.release(chain);
-                if room.is_none() {
+                if !self.runs.give_room(chain, room) {
                     self.fail(chain, usize::MAX, Failure::Unavailable);
                 }
-                self.room = room;
             }
             Finished::Woken => {
                 self.timing.wake();
@@ -677,7 +672,7 @@ impl<S: Service> Connection<S> {
 fn for_chains(call: &mut Call<'_>, now: Instant, id: &mut Option<CommandId>) -> Option<Done> {
     /// Most commands have no more words, and need no list on the heap.
     const FEW: usize = 8;
-    let chains = call.shared.chains.as_ref()?;
+    let chains = call.shared.executor()?;
     if let Some(reply) = transaction::queue(call, chains) {
         return Some(Ok(Does::Reply(reply)));
     }
@@ -698,7 +693,7 @@ fn for_chains(call: &mut Call<'_>, now: Instant, id: &mut Option<CommandId>) -> 
 
 /// What is to come of a command by its row in the node's own table.
 fn run(call: &mut Call<'_>, now: Instant, id: &mut Option<CommandId>) -> Done {
-    let (stats, has_chains) = (&call.shared.stats, call.shared.chains.is_some());
+    let (stats, has_chains) = (&call.shared.stats, call.shared.executor().is_some());
     let resolved = commands::resolve(call.words, has_chains);
     let Resolved { command, found } = resolved.inspect_err(|_| {
         let command = commands::find(&call.words[0], has_chains);

@@ -1,18 +1,22 @@
 //! A command for a chain, from when it is read until it is answered.
 
-use super::chains::{Chains, Failure, Moves, encoded};
+use super::chains::{Chains, Failure, Manner, Moves, encoded};
 use super::fold::{self, Fold, Many};
 use super::job::Job;
+use super::ring;
 use super::users::User;
 use super::wire::Reply;
 use chainring_commands::{Answer, Answers, RunWriter, Spec};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Op, Outcome, Refusal, Value};
+use std::iter::once;
 use std::sync::Arc;
 
 /// A command, or a transaction, encoded for a run.
 pub(super) struct Item {
     pub(super) chain: usize,
+    /// On a ring: its register, unless it has no keys.
+    pub(super) key: Option<Key>,
     pub(super) bytes: Vec<u8>,
     /// Which replica may answer it; `None` if it has to go through the log.
     pub(super) reads: Option<Reads>,
@@ -56,7 +60,7 @@ impl Item {
         write: impl FnOnce(&mut RunWriter),
     ) -> Self {
         let (bytes, writes) = (encoded(write), reads.is_none());
-        Item { chain, bytes, reads, writes, stored: 0, inner: None, then: Then::Nothing }
+        Item { chain, key: None, bytes, reads, writes, stored: 0, inner: None, then: Then::Nothing }
     }
 
     /// Whether the commands behind it depend on its answer, and are not read before.
@@ -119,7 +123,10 @@ pub(super) async fn piece(
         _ => vec![b"EXISTS", key],
     };
     let item = encoded(|run| run.command(db, words, false, 0));
-    let answers = chains.ask(chains.node().place(key), fold.is_read.then_some(reads), &item).await;
+    let register = ring::register(chains, once((db, &key[..]))).unwrap_or_default();
+    let reads = fold.is_read.then_some(reads);
+    let manner = Manner { reads, key: register.as_ref(), ..Manner::default() };
+    let answers = chains.ask_as(chains.node().place(key), manner, &item).await;
     match answers.as_ref().map(|answers| Answers::new(answers).next()) {
         Ok(Some(Answer::Reply(b":0\r\n" | b"*1\r\n$-1\r\n"))) => Outcome::Refused(Refusal::Absent),
         Ok(Some(Answer::Reply([b'+' | b':', ..]))) if !fold.is_read => Outcome::Done,

@@ -1,10 +1,11 @@
-//! All keys of a database, a page at a time: from the chains, or from a service without batches.
+//! All keys of a database, a page at a time: from the chains, the ring, or a service without
+//! batches.
 
 use super::chains::{Chains, Failure, encoded};
 use super::item::content;
 use super::service::DynService;
 use super::words::number;
-use super::{Position, ScanPage};
+use super::{Position, ScanPage, ring};
 use chainring_commands::{Answer, Answers, RunWriter};
 use chainring_model::chain::Reads;
 use chainring_model::kv::Key;
@@ -13,6 +14,7 @@ use std::collections::BTreeMap;
 /// The keys of a database that a listing is about.
 pub(super) struct Listed<'a> {
     pub(super) service: &'a dyn DynService,
+    /// The chains, or the ring.
     pub(super) chains: Option<&'a Chains>,
     pub(super) db: u8,
     /// Only keys of the type with this name.
@@ -22,8 +24,11 @@ pub(super) struct Listed<'a> {
 impl Listed<'_> {
     /// See [`Service::scan`](super::Service::scan).
     pub(super) async fn page(&self, from: Position, limit: usize) -> Option<ScanPage> {
-        let Some(chains) = self.chains else {
-            let mut page = self.service.scan(from, limit).await?;
+        let Some(chains) = self.chains.filter(|chains| !chains.is_ring()) else {
+            let mut page = match self.chains {
+                Some(ring) => ring::page((self.service, ring), self.db, from, limit).await?,
+                None => self.service.scan(from, limit).await?,
+            };
             page.keys.retain(|_| self.kind.is_none_or(|kind| kind.eq_ignore_ascii_case(b"string")));
             return Some(page);
         };
@@ -62,8 +67,11 @@ async fn slice(
     Ok(ScanPage { keys: page.names.into_iter().map(Key::from).collect(), next })
 }
 
-/// How many keys a database has in all chains.
+/// How many keys a database has in all chains, or in the ring.
 pub(super) async fn size(chains: &Chains, db: u8) -> Option<u64> {
+    if chains.is_ring() {
+        return Some(ring::counts(chains).await?[usize::from(db)][0]);
+    }
     let replies = of_each(chains, |run| run.command(db, ["DBSIZE"], false, 0)).await?;
     replies.iter().map(|reply| u64::try_from(number(reply)?).ok()).sum()
 }
@@ -71,6 +79,12 @@ pub(super) async fn size(chains: &Chains, db: u8) -> Option<u64> {
 /// For each database that has keys, by its name in `INFO`: how many, and how many with a deadline.
 pub(super) async fn counts(chains: &Chains) -> Option<BTreeMap<String, [u64; 2]>> {
     let mut counts = BTreeMap::<String, [u64; 2]>::new();
+    if chains.is_ring() {
+        let all = ring::counts(chains).await?.into_iter().enumerate();
+        return Some(
+            all.filter(|(_, it)| it[0] > 0).map(|(db, it)| (format!("db{db}"), it)).collect(),
+        );
+    }
     for reply in of_each(chains, RunWriter::keyspace).await? {
         for (db, fields) in str::from_utf8(&reply).ok()?.lines().filter_map(|it| it.split_once(':'))
         {

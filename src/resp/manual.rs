@@ -4,7 +4,7 @@
 //! with `UPDATE=1` in its environment.
 
 use super::command::Command;
-use super::commands::{COMMANDS, table};
+use super::commands::{of_ring, table};
 use super::left_out;
 use super::syntax;
 use std::fmt::Write;
@@ -27,7 +27,7 @@ const EVERYWHERE: &[(&str, &str)] = &[
     ),
     (
         "other commands on several keys, transactions, scripts",
-        "`CROSSSLOT` unless all keys are in one chain",
+        "`CROSSSLOT` unless all keys are in one chain; a ring takes one key at a time",
     ),
     (
         "pipelines",
@@ -52,10 +52,7 @@ const EVERYWHERE: &[(&str, &str)] = &[
          not name it as a master",
     ),
     ("patterns", "up to 1,024 bytes long"),
-    (
-        "keys and values",
-        "keys up to 64 KiB (of a ring 502 bytes); values, fields and members up to 1 MiB",
-    ),
+    ("keys and values", "keys up to 64 KiB; values, fields and members up to 1 MiB"),
     ("an unsupported command", "an error that says so"),
 ];
 
@@ -82,7 +79,7 @@ fn commands() -> String {
         let arguments = syntax::join(command.arguments, " ");
         let syntax = format!("{name} {arguments}").trim_end().replace('|', "\\|");
         let first = name.split(' ').next().unwrap_or_default();
-        let ring = if COMMANDS.iter().any(|command| command.name == first) { "yes" } else { "" };
+        let ring = if of_ring().iter().any(|command| command.name == first) { "yes" } else { "" };
         let _ = writeln!(table, "| `{syntax}` | {} | {ring} |", command.summary);
     }
     table

@@ -83,8 +83,10 @@ impl From<Limits> for Terms {
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) limits: Limits,
-    /// See [`Service::chains`](super::Service::chains).
+    /// See [`Service::chains`](super::Service::chains). Not a ring.
     pub(super) chains: Option<Chains>,
+    /// The same, if it is a ring.
+    pub(super) ring: Option<Chains>,
     pub(super) started: Instant,
     /// How many connections there have been.
     pub(super) connections: AtomicU64,
@@ -155,7 +157,8 @@ impl Shared {
         limits.scan_page = limits.scan_page.max(1);
         limits.connections = limits.connections.clamp(1, Semaphore::MAX_PERMITS);
         Shared {
-            chains,
+            ring: chains.clone().filter(Chains::is_ring),
+            chains: chains.filter(|chains| !chains.is_ring()),
             started: Instant::now(),
             connections: AtomicU64::new(0),
             rejected: AtomicU64::new(0),
@@ -175,9 +178,14 @@ impl Shared {
         }
     }
 
+    /// What executes runs of commands: the chains, or the ring.
+    pub(super) fn executor(&self) -> Option<&Chains> {
+        self.chains.as_ref().or(self.ring.as_ref())
+    }
+
     /// How many databases there are.
     pub(super) fn databases(&self) -> u8 {
-        if self.chains.is_some() { chainring_commands::limits::DATABASES } else { 1 }
+        if self.executor().is_some() { chainring_commands::limits::DATABASES } else { 1 }
     }
 
     pub(super) fn connected(&self) -> usize {

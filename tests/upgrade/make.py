@@ -3,8 +3,8 @@
     python3 tests/upgrade/make.py PROGRAM FORMAT
 
 PROGRAM is the `chainring` of that release, and FORMAT is its store format. The archives here were
-written by commits cd87285 (format 1), ea617ef (2), 8f49a4a (3) and 8c1894e with the export of all
-types (4). Never make one again with a later program: add archives for a new format instead. Needs
+written by commits cd87285 (format 1), ea617ef (2), 8f49a4a (3), 8c1894e with the export of all
+types (4), and the one that added format 5. Never make one again with a later program: add archives for a new format instead. Needs
 redis-py, GNU tar and xz.
 
 An archive is the directory of `chainring cluster`, and `keys.json`. That file maps each key to the
@@ -12,7 +12,8 @@ values that it may have (null: absent): two where a write was in flight at the k
 strings hold one byte a character. If the release can export, `backup` has the keys of `settled()`.
 
 From format 4 on, a chain also has the keys of `TYPED`, in its stores and in `backup`. `reads.json`
-lists commands that read them, each with the words of its reply.
+lists commands that read them, each with the words of its reply. From format 5 on, a ring has those
+of `STRINGS` in the same way.
 """
 
 import json
@@ -76,6 +77,20 @@ TYPED: list[tuple[str, str | None]] = [
     ("GET typed:session", "second"),
     ("RPUSH typed:list other", None),
     ("LRANGE typed:list 0 -1", "other"),
+    ("DBSIZE", "2"),
+    ("SELECT 0", "OK"),
+]
+
+STRINGS: list[tuple[str, str | None]] = [
+    *TYPED[:5],
+    ("SET typed:expired gone PX 1", None),
+    ("EXISTS typed:expired", "0"),
+    ("SELECT 1", "OK"),
+    ("SET typed:session second", None),
+    ("GET typed:session", "second"),
+    (f"SET typed:{LONG} other PXAT {LATE}", None),
+    (f"PEXPIRETIME typed:{LONG}", LATE),
+    ("KEYS typed:x*", f"typed:{LONG}"),
     ("DBSIZE", "2"),
     ("SELECT 0", "OK"),
 ]
@@ -172,24 +187,24 @@ class Cluster:
             process.wait()
 
 
-def write_typed(cluster: Cluster) -> None:
-    """Writes the keys of `TYPED`, and `reads.json`."""
+def write_typed(cluster: Cluster, typed: list[tuple[str, str | None]]) -> None:
+    """Writes the keys of these commands, and `reads.json`."""
     connection = redis.Connection(host="127.0.0.1", port=cluster.ports[0], protocol=2)
-    for line, _ in TYPED:
+    for line, _ in typed:
         connection.send_command(*line.split(" "))
         connection.read_response()
-    reads = [(line, reply) for line, reply in TYPED if reply is not None]
+    reads = [(line, reply) for line, reply in typed if reply is not None]
     cluster.file.with_name("reads.json").write_text(json.dumps(reads, indent=0))
 
 
-def write(cluster: Cluster, has_types: bool) -> Expected:
+def write(cluster: Cluster, typed: list[tuple[str, str | None]]) -> Expected:
     """Loads the cluster, kills and restarts one node meanwhile, and kills all nodes at the end."""
     cluster.start(1, 2, 3)
     client = connect(cluster.ports[0])
     for key, value in settled().items():
         client.set(key, value)
-    if has_types:
-        write_typed(cluster)
+    if typed:
+        write_typed(cluster, typed)
     export = [cluster.program, "export"]
     if subprocess.run([*export, "--help"], capture_output=True, check=False).returncode == 0:
         backup = cluster.file.with_name("backup")
@@ -222,7 +237,8 @@ def make(program: str, protocol: str, number: int) -> None:
         directory = Path(name)
         cluster = Cluster(program, protocol, directory)
         try:
-            expected = write(cluster, has_types=protocol == "chain" and number >= 4)
+            since, typed = (4, TYPED) if protocol == "chain" else (5, STRINGS)
+            expected = write(cluster, typed if number >= since else [])
         finally:
             cluster.kill(*cluster.nodes)
         keys = {

@@ -41,7 +41,7 @@ const UNFINISHED: &str = "init.tmp";
 
 /// The version of what this module writes. Older stores are opened, and become this version with
 /// their first commit, or when their journal is opened. Newer ones are refused.
-pub const FORMAT: u32 = 4;
+pub const FORMAT: u32 = 5;
 /// The version without a [`Record`] of each commit. (That of version 2 says nothing of a journal.)
 const UNPROVED: u32 = 1;
 

@@ -1,5 +1,4 @@
-//! Which keys of an export a cluster can hold. A ring has only strings without a deadline, in
-//! database 0.
+//! Which keys of an export a cluster can hold. A ring has only strings.
 
 use crate::cli::common::keys::{Command, Counted, DATABASES};
 use chainring::config::Protocol;
@@ -15,7 +14,6 @@ pub struct Contents {
     pub databases: BTreeSet<u32>,
     elsewhere: Counted,
     collections: Counted,
-    expiring: Counted,
 }
 
 impl Contents {
@@ -23,46 +21,35 @@ impl Contents {
         Contents { is_ring: protocol == Protocol::Ring, databases: [0].into(), ..Self::default() }
     }
 
-    fn has_database(&self, db: u32) -> bool {
-        db < if self.is_ring { 1 } else { DATABASES }
-    }
-
     /// Counts one more command of the file.
     pub fn add(&mut self, command: &Command) {
         if !command.is_first() {
             return;
         }
-        if !self.has_database(command.db) {
+        if command.db >= DATABASES {
             return self.elsewhere.add(command.key());
         }
         if self.is_ring && !command.is_string() {
             return self.collections.add(command.key());
         }
-        if self.is_ring && command.words.len() > 3 {
-            self.expiring.add(command.key());
-        }
         self.keys += 1;
         self.databases.insert(command.db);
     }
 
-    /// As much of a command as the cluster can hold.
-    pub fn fitted(&self, mut command: Command) -> Option<Command> {
-        if self.is_ring {
-            command.words.truncate(3);
-        }
-        (self.has_database(command.db) && (!self.is_ring || command.is_string())).then_some(command)
+    /// The command, if the cluster can hold its key.
+    pub fn fitted(&self, command: Command) -> Option<Command> {
+        (command.db < DATABASES && (!self.is_ring || command.is_string())).then_some(command)
     }
 
     /// What the cluster cannot hold, in a sentence, if there is any.
     pub fn misfits(&self) -> Option<String> {
         let each = [
             self.collections.said("key is a collection", "keys are collections"),
-            self.expiring.said("key has an expiry time", "keys have expiry times"),
             self.elsewhere.said("key is in another database", "keys are in other databases"),
         ];
         let each: Vec<_> = each.into_iter().flatten().collect();
         let holds = match self.is_ring {
-            true => "a ring holds only strings without an expiry time, in database 0",
+            true => "a ring holds only strings, in databases 0 to 15",
             false => "a chain has databases 0 to 15",
         };
         (!each.is_empty()).then(|| format!("{holds}, but {}", each.join("; ")))

@@ -1,8 +1,8 @@
 //! The cluster's time, by which keys expire.
 //!
-//! An expiry cannot be undone, so no single clock decides it. Once a second each node of a cluster
-//! of chains asks the others for their wall clocks. [`vote`] turns the answers into one time, which
-//! is kept as an offset from the monotonic clock. An answer carries the time of its question, so
+//! An expiry cannot be undone, so no single clock decides it. Once a second each node asks the
+//! others for their wall clocks, on a ring only a few. [`vote`] turns the answers into one time,
+//! kept as an offset from the monotonic clock. An answer carries the time of its question, so
 //! one that was delayed, or waited while the process was paused, is not taken for a wrong clock.
 
 mod vote;
@@ -37,6 +37,9 @@ const FIRST_ROUNDS: u64 = 20;
 /// For how many rounds an answer counts. They are counted and not timed, so that a node does not
 /// take its own pause for the silence of others.
 const FRESH: u64 = 10;
+
+/// How many clocks a node of a ring compares, its own among them.
+const PANEL: usize = 7;
 
 /// An answer that takes longer says too little.
 const SLOWEST: Micros = 2_000_000;
@@ -117,11 +120,6 @@ pub(crate) fn hear_clocks(
 
 /// Compares the clocks, and answers other nodes; ends with the node.
 pub(crate) async fn watch_clocks<P: Operate>(node: Arc<Context<P>>, Heard(mut heard): Heard) {
-    if node.with_roster(|cluster| cluster.protocol == Protocol::Ring) {
-        // Its keys have no deadlines.
-        node.clocks.outcome.send_replace(Some(Outcome::default()));
-        return;
-    }
     let (others, asked_back, logged) = Default::default();
     let mut poll = Poll { node: &node, round: 0, shift: 0, own: 0, others, asked_back, logged };
     let mut next = Instant::now();
@@ -170,9 +168,8 @@ impl<P: Operate> Poll<'_, P> {
         self.shift = shift(&self.node.dir);
         let (before, wall) = (monotonic(), self.wall());
         self.own = nearest(self.own, wall, before, monotonic());
-        let mut asked = self.node.with_roster(|cluster| {
-            cluster.nodes.iter().map(|node| node.id).collect::<BTreeSet<_>>()
-        });
+        let all = || self.node.with_roster(|it| it.nodes.iter().map(|node| node.id).collect());
+        let mut asked = BTreeSet::from_iter(self.panel().unwrap_or_else(all));
         asked.remove(&self.node.node.id);
         self.others.retain(|id, (_, round)| asked.contains(id) && self.round - *round <= FRESH);
         for other in &asked {
@@ -186,7 +183,10 @@ impl<P: Operate> Poll<'_, P> {
             Wire::Question { sent } => {
                 self.send(other, Wire::Answer { sent, wall: self.wall() });
                 // It may have just started, and be all that a majority lacks.
-                if !self.others.contains_key(&other) && self.asked_back.insert(other) {
+                if !self.others.contains_key(&other)
+                    && self.panel().is_none_or(|panel| panel.contains(&other))
+                    && self.asked_back.insert(other)
+                {
                     self.send(other, Wire::Question { sent: monotonic() });
                 }
             }
@@ -217,9 +217,29 @@ impl<P: Operate> Poll<'_, P> {
         }
     }
 
+    /// On a ring: the members whose clocks this node compares. They are itself and those that
+    /// follow it by number, so the cost does not grow with the ring.
+    fn panel(&self) -> Option<Vec<u32>> {
+        self.node.with_roster(|cluster| cluster.protocol == Protocol::Ring).then(|| {
+            let members = self.node.gateway(0).and_then(ActorStatus::view).map(|it| it.members());
+            let is_member = |node: &&NodeConfig| {
+                members.as_ref().map_or(!node.joins, |members| members.contains(&node.replica()))
+            };
+            let mut ids: Vec<_> = self
+                .node
+                .with_roster(|it| it.nodes.iter().filter(is_member).map(|it| it.id).collect());
+            ids.sort_by_key(|id| id.wrapping_sub(self.node.node.id));
+            ids.truncate(PANEL);
+            ids
+        })
+    }
+
     /// The groups of nodes of which a majority keeps a chain serving: of each chain, its members
-    /// and its coordinators.
+    /// and its coordinators. A ring has its panel.
     fn groups(&self) -> Vec<Vec<u32>> {
+        if let Some(panel) = self.panel() {
+            return vec![panel];
+        }
         let mut groups = Vec::new();
         for (door, chain) in (0..self.node.doors.len()).zip(1..) {
             let view = self.node.gateway(door).and_then(ActorStatus::view);

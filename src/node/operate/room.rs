@@ -12,7 +12,6 @@ use crate::config::Settings;
 use crate::node::board::ActorStatus;
 use crate::status::{ENOUGH_ROOM, nearly_full};
 use chainring_model::coordinator::View as _;
-use chainring_model::kv::Key;
 use chainring_runtime::codec;
 use chainring_runtime::transport::Transport;
 use std::collections::BTreeSet;
@@ -55,7 +54,7 @@ fn says_so(greeting: &[u8]) -> bool {
 
 impl<P: Operate> Context<P> {
     /// Why nothing can be added under this key: see [`Service::full`](crate::resp::Service::full).
-    pub fn full(&self, key: &Key) -> Option<String> {
+    pub fn full(&self, key: &[u8]) -> Option<String> {
         let full = self.lock_full();
         // Mostly none is, and then no key has to be hashed.
         let nodes = if full.is_empty() { None } else { full.get(self.place(key)) };

@@ -1,5 +1,6 @@
 //! What is seen of the actors of a ring.
 
+mod deadlines;
 mod log;
 mod repairs;
 mod rewrites;
@@ -16,6 +17,7 @@ use crate::node::ring::RingProtocol;
 use chainring_model::coordinator;
 use chainring_model::ring::{Msg, Report, RingState, Timer, View};
 use chainring_runtime::driver::{Event, Step};
+use deadlines::Deadlines;
 use rewrites::Rewrites;
 use stateright::actor::{Command, Id};
 use std::collections::BTreeSet;
@@ -34,6 +36,8 @@ pub(crate) struct Status {
     pub tombstones: usize,
     /// Of a node: the keys that it has asked to have written again.
     pub rewrites: Rewrites,
+    /// Of a node: when its keys are due.
+    pub deadlines: Deadlines,
     /// Of a coordinator or a member: the replicas that are gone, as far as it was told, or knows.
     pub gone: BTreeSet<Id>,
     /// Of a member: how many it holds to be there.
@@ -54,6 +58,8 @@ pub(crate) struct Notes {
     operations: log::Notes,
     round: repairs::Round,
     tombstones: tombstones::Count,
+    /// Of a node: those of its status.
+    deadlines: Option<Deadlines>,
     /// Of a coordinator: in which epoch it has said which nodes it would give up.
     gave_up_in: Option<u64>,
 }
@@ -106,6 +112,10 @@ impl Observe for RingProtocol {
     fn look(actor: &ActorStatus<Self>, notes: &mut Notes, step: &StepOf<'_>) {
         match step.state {
             RingState::Node(node) => {
+                let deadlines = notes.deadlines.get_or_insert_with(|| actor.status().deadlines);
+                let msg =
+                    if let Event::Deliver { msg, .. } = step.event { Some(msg) } else { None };
+                deadlines.look(step.id, &node.view, &node.store, msg);
                 // A node with coordinators has a timer twice a second.
                 let is_due = matches!(step.event, Event::Timeout { .. });
                 let tombstones = is_due.then(|| notes.tombstones.advance(&node.store)).flatten();
@@ -148,9 +158,11 @@ impl Observe for RingProtocol {
         }
     }
 
-    /// What is said for each operation changes no status. Only the log of operations needs it.
+    /// What is said for each operation changes no status, unless it brings a deadline. Only the
+    /// log of operations needs it.
     fn tells(msg: &Msg) -> bool {
         match msg {
+            Msg::Accept(_) if deadlines::brought(msg).next().is_some() => true,
             Msg::Read(_) | Msg::Prepare(_) | Msg::Accept(_) => log::is_on_for_nodes(),
             Msg::Invoke(_) | Msg::Vote(_) | Msg::Promise(_) | Msg::Accepted(_) => log::is_on(),
             _ => true,

@@ -1,6 +1,9 @@
 //! How a node of a ring answers.
 
+mod batches;
 mod lists;
+mod pace;
+mod registers;
 mod rewrites;
 mod status;
 
@@ -8,7 +11,7 @@ use crate::node::board::ActorStatus;
 use crate::node::operate::{Context, Operate};
 use crate::node::protocol::Role;
 use crate::node::ring::RingProtocol;
-use crate::resp::{Lines, Order, Position, ScanPage};
+use crate::resp::{Chains, Lines, Order, Position, ScanPage};
 use crate::status::me;
 use chainring_model::coordinator;
 use chainring_model::ring::msg::Belong;
@@ -16,6 +19,7 @@ use chainring_model::ring::{Msg, Report, View};
 use stateright::actor::Id;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use tokio::task::JoinSet;
 
 impl Operate for RingProtocol {
     async fn list(node: &Context<Self>, from: Position, limit: usize) -> Option<ScanPage> {
@@ -24,6 +28,10 @@ impl Operate for RingProtocol {
 
     async fn size(node: &Context<Self>) -> Option<u64> {
         lists::size(node).await
+    }
+
+    fn chains(node: &Arc<Context<Self>>, tasks: &mut JoinSet<()>) -> Option<Chains> {
+        Some(registers::start(node, tasks))
     }
 
     fn gone(node: &Context<Self>) -> BTreeSet<Id> {

@@ -24,7 +24,7 @@ use stateright::actor::Id;
 use std::collections::{BTreeSet, HashMap};
 use std::future::Future;
 use std::pin::pin;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
@@ -75,6 +75,8 @@ struct Inner<P: Protocol> {
     /// How many operations have failed for want of an answer.
     late: AtomicU64,
     turns: Turns,
+    /// How many runs wait for the batches of one key: of the hottest key.
+    hottest: AtomicUsize,
     committed: OnceLock<Box<Committed>>,
     /// Grows at each question.
     tickets: AtomicU64,
@@ -134,6 +136,7 @@ impl<P: Traffic> Door<P> {
             sizes,
             late: AtomicU64::new(0),
             turns: Turns::default(),
+            hottest: AtomicUsize::new(0),
             committed: OnceLock::new(),
             tickets: AtomicU64::new(0),
             state: Mutex::new(State {
@@ -238,7 +241,12 @@ impl<P: Traffic> Door<P> {
 
     /// How many operations take turns at one key: of the hottest key.
     pub fn hottest(&self) -> usize {
-        self.0.turns.longest()
+        self.0.turns.longest().max(self.0.hottest.load(Ordering::Relaxed))
+    }
+
+    /// Says how many runs wait for the hottest key. Batches have taken turns before they come here.
+    pub fn note_hottest(&self, runs: usize) {
+        self.0.hottest.store(runs, Ordering::Relaxed);
     }
 
     /// Carries out one operation: see [`Service::call`](crate::resp::Service::call).
@@ -248,7 +256,7 @@ impl<P: Traffic> Door<P> {
         let door = &self.0;
         let incarnation = self.opened().await;
         let is_write = !op.is_read();
-        let _turn = if P::IN_TURN {
+        let _turn = if P::IN_TURN && op.batch().is_none() {
             let Some(turn) = door.wait(door.turns.wait(key.clone(), !is_write)).await else {
                 return UNSENT;
             };

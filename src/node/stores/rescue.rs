@@ -11,7 +11,7 @@ use crate::config;
 use crate::node::chain::ChainProtocol;
 use crate::node::chain::machine::Stored;
 use crate::node::protocol::{Protocol, Role, StoreOf, read_kind};
-use crate::node::ring::RingProtocol;
+use crate::node::ring::{RingProtocol, named};
 use chainring_model::machine::{Order, Rows};
 use chainring_model::{chain, kv, ring};
 use chainring_runtime::disk::DiskError;
@@ -58,6 +58,12 @@ pub struct History {
 
 type ChainState = chain::ReplicaState<StoreOf<ChainProtocol>>;
 
+/// The state of a replica, which has its keys.
+pub(super) enum Keys {
+    Chain(Box<ChainState>),
+    Ring(Id, Box<ring::NodeState<StoreOf<RingProtocol>>>),
+}
+
 /// The store of a replica, and whose it is.
 struct Found<P: Protocol> {
     store: StoreOf<P>,
@@ -77,14 +83,26 @@ impl Rescue {
     /// reads those.
     pub fn open(dir: &Path) -> Result<Self, StoresError> {
         let (rescue, state) = Self::look(dir)?;
-        let Some(state) = state else { return Ok(rescue) };
-        if !state.scan((kv::Table::Keys, Unbounded, Unbounded), Order::Ascending, 1).is_empty() {
+        let (has_others, pairs): (_, Box<dyn Iterator<Item = _>>) = match state {
+            Keys::Chain(state) => {
+                let others =
+                    state.scan((kv::Table::Keys, Unbounded, Unbounded), Order::Ascending, 1);
+                (!others.is_empty(), Box::new(state.into_pairs()))
+            }
+            Keys::Ring(id, state) => {
+                let is_other = |(key, value): (kv::Key, kv::Value)| {
+                    value.deadline().is_some() || named(&key, &value) != (0, &key[..])
+                };
+                (state.clone().into_pairs(id).any(is_other), Box::new(state.into_pairs(id)))
+            }
+        };
+        if has_others {
             let what = "it has keys that are not plain strings. Read it with `chainring export \
                         --store`, or with `Rescue::recreate`";
             let path = dir.join(Role::Replica.name());
             return Err(DiskError::Foreign { path, what: what.to_string() }.into());
         }
-        Ok(Rescue { pairs: Box::new(state.into_pairs().map(bytes)), ..rescue })
+        Ok(Rescue { pairs: Box::new(pairs.map(bytes)), ..rescue })
     }
 
     /// Opens the same, and calls `emit` for each of the Redis commands that recreate all of its
@@ -98,19 +116,23 @@ impl Rescue {
         dir: &Path,
         mut emit: impl FnMut(u8, &[u8], &[&[u8]]) -> io::Result<()>,
     ) -> io::Result<Self> {
-        let (mut rescue, state) = Self::look(dir).map_err(io::Error::other)?;
+        let (rescue, state) = Self::look(dir).map_err(io::Error::other)?;
         match state {
-            Some(state) => chainring_commands::recreate(&Stored(&state), emit)?,
-            None => {
-                rescue.pairs.try_for_each(|(key, value)| emit(0, &key, &[b"SET", &key, &value]))?
+            Keys::Chain(state) => chainring_commands::recreate(&Stored(&*state), emit)?,
+            Keys::Ring(id, state) => {
+                for (key, value) in state.into_pairs(id) {
+                    let (db, name) = named(&key, &value);
+                    emit(db, name, &[b"SET", name, &value])?;
+                    if let Some(deadline) = value.deadline() {
+                        emit(db, name, &[b"PEXPIREAT", name, deadline.to_string().as_bytes()])?;
+                    }
+                }
             }
         }
         Ok(rescue)
     }
 
-    /// The keys of a ring are its pairs. Those of a chain are in the state.
-    pub(super) fn look(dir: &Path) -> Result<(Self, Option<ChainState>), StoresError> {
-        let of_ring = |dir| Ok((of_ring(dir)?, None));
+    pub(super) fn look(dir: &Path) -> Result<(Self, Keys), StoresError> {
         // Only a ring's nodes have members, and nearly all of them do.
         if dir.join(Role::Member.name()).exists() {
             return of_ring(dir);
@@ -120,7 +142,7 @@ impl Rescue {
             Err(error @ StoresError::Disk(DiskError::Damaged { .. })) => {
                 of_ring(dir).map_err(|_| error)
             }
-            opened => opened.map(|(rescue, state)| (rescue, Some(state))),
+            opened => opened.map(|(rescue, state)| (rescue, Keys::Chain(Box::new(state)))),
         }
     }
 }
@@ -143,11 +165,11 @@ fn of_chain(dir: &Path) -> Result<(Rescue, ChainState), StoresError> {
     Ok((rescue, state))
 }
 
-fn of_ring(dir: &Path) -> Result<Rescue, StoresError> {
+fn of_ring(dir: &Path) -> Result<(Rescue, Keys), StoresError> {
     let Found { store, cluster, id, chain, written } = find::<RingProtocol>(dir)?;
     let node = ring::Node::new(ring::RECENT, ring::Timeouts::default());
     let state = node.rescue(id, store).ok_or_else(|| without_view(dir))?;
-    Ok(Rescue {
+    let rescue = Rescue {
         cluster,
         protocol: config::Protocol::Ring,
         chain,
@@ -156,8 +178,9 @@ fn of_ring(dir: &Path) -> Result<Rescue, StoresError> {
         is_whole: state.transfers.is_empty(),
         history: None,
         written,
-        pairs: Box::new(state.into_pairs(id).map(bytes)),
-    })
+        pairs: Box::new(std::iter::empty()),
+    };
+    Ok((rescue, Keys::Ring(id, Box::new(state))))
 }
 
 fn bytes((key, value): (kv::Key, kv::Value)) -> (Vec<u8>, Vec<u8>) {

@@ -1,7 +1,7 @@
 //! `ACL`: the users. They stand in the cluster file, and no command changes them.
 
 use super::command::CATEGORIES;
-use super::every;
+use super::{every, offered};
 use crate::resp::command::{ADMIN, Call, Command, Does, Done, HELP, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::wire::Reply;
@@ -77,7 +77,7 @@ fn cat(call: &mut Call<'_>) -> Done {
                 let category = printable(category, 128);
                 return Err(Reply::Error(format!("ERR Unknown category '{category}'").into()));
             };
-            every(call.shared.chains.is_some())
+            every(offered(call.shared))
                 .filter(|(_, command)| command.categories().contains(known))
                 .map(|it| it.0)
                 .collect()
@@ -123,7 +123,8 @@ mod tests {
     #[test]
     fn what_only_operators_do_is_dangerous_and_the_rest_is_not() {
         let of = |category| {
-            let of = every(false).filter(|(_, command)| command.categories().contains(&category));
+            let of = every(crate::resp::commands::COMMANDS)
+                .filter(|(_, command)| command.categories().contains(&category));
             of.map(|(name, _)| name).collect::<Vec<_>>()
         };
         assert_eq!(

@@ -2,7 +2,7 @@
 //!
 //! `redis-cli` takes its hints from `COMMAND DOCS` while one types.
 
-use super::{every, table};
+use super::{every, offered};
 use crate::resp::command::{Call, Command, Does, Done, HELP, LOCAL};
 use crate::resp::syntax::{self, Argument, Kind, map, simple};
 use crate::resp::users::Rights;
@@ -125,7 +125,7 @@ type Table = &'static [&'static Command];
 
 /// The commands of this node.
 fn known(call: &Call<'_>) -> Table {
-    table(call.shared.chains.is_some())
+    offered(call.shared)
 }
 
 fn count(call: &mut Call<'_>) -> Done {
@@ -134,7 +134,7 @@ fn count(call: &mut Call<'_>) -> Done {
 
 /// `COMMAND LIST [FILTERBY …]`.
 fn list(call: &Call<'_>, filter: &Words<'_>) -> Result<Reply, Reply> {
-    let all = every(call.shared.chains.is_some());
+    let all = every(offered(call.shared));
     let chosen: Vec<_> = match filter {
         [] => all.collect(),
         [word, kind, value] if word.eq_ignore_ascii_case(b"filterby") => {

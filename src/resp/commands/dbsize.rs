@@ -11,11 +11,11 @@ pub(super) const DBSIZE: Command = Command {
     flags: READ,
     group: "server",
     summary: "Returns the number of keys. With one chain the count is linearizable; with several \
-        it is the sum of their counts; on a ring it is the number that a full scan would return.",
+        it is the sum of their counts; on a ring it takes a walk through all keys.",
     run: |call| {
         let db = call.settings.db;
         Does::alone(move |service, shared| async move {
-            let size = match &shared.chains {
+            let size = match shared.executor() {
                 Some(chains) => keyspace::size(chains, db).await,
                 None => service.size().await,
             };

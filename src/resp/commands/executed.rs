@@ -9,11 +9,12 @@ use crate::resp::command::{Call, Command, Does, Done, Flags};
 use crate::resp::fold::Fold;
 use crate::resp::item::{Item, TOO_LARGE, Then};
 use crate::resp::job::too_large;
+use crate::resp::ring;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::{Refusal, Rights};
 use crate::resp::wire::Reply;
 use chainring_commands::limits::{ENTRY_BYTES, VALUE_BYTES};
-use chainring_commands::{MessageKind, Spec, main_row};
+use chainring_commands::{MessageKind, Spec, main_row, register};
 use chainring_model::chain::Reads;
 use chainring_model::kv::Key;
 
@@ -35,7 +36,8 @@ pub(super) const SEVERAL_CHAINS: Reply =
 
 /// The command of this name, unless the node carries it out by itself outside of transactions.
 pub(in crate::resp) fn find(name: &[u8], chains: &Chains) -> Option<&'static Spec> {
-    let is_partial = |spec: &Spec| spec.name() == "dbsize" && chains.node().count() > 1;
+    let is_partial =
+        |spec: &Spec| spec.name() == "dbsize" && (chains.node().count() > 1 || chains.is_ring());
     chainring_commands::lookup(name).filter(|spec| !is_the_nodes(spec) && !is_partial(spec))
 }
 
@@ -70,7 +72,8 @@ pub(in crate::resp) fn route(
         Err(reply) => return Some(Err(reply)),
     };
     let keys = || spec.keys(words).map(|at| words[at]);
-    let chain = place(chains, keys());
+    let register = ring::register(chains, keys().map(|key| (call.settings.db, key)));
+    let chain = register.and_then(|key| Ok((place(chains, keys())?, key)));
     let bytes: usize = words.iter().map(|word| word.len()).sum();
     let fetches = matches!(spec.name(), "get" | "mget");
     let stored = if fetches { keys().map(|key| chains.node().size_hint(key)).sum() } else { 0 };
@@ -79,7 +82,7 @@ pub(in crate::resp) fn route(
     if is_splittable && (chain.is_err() || is_large()) {
         return None;
     }
-    Some(chain.and_then(|chain| {
+    Some(chain.and_then(|(chain, key)| {
         if bytes > ENTRY_BYTES {
             return Err(TOO_LARGE);
         }
@@ -96,7 +99,7 @@ pub(in crate::resp) fn route(
         {
             item.then = Then::Feed(moves);
         }
-        Ok(Does::Run(Item { stored, ..item }))
+        Ok(Does::Run(Item { stored, key, ..item }))
     }))
 }
 
@@ -131,6 +134,9 @@ pub(super) fn admit(
     spec: &'static Spec,
     words: &[&[u8]],
 ) -> Result<&'static Spec, Reply> {
+    if chains.is_ring() && !register::takes(spec) {
+        return Err(Reply::Error(register::refusal(spec).into()));
+    }
     let spec = spec.resolve(words).map_err(|text| Reply::Error(text.into()))?;
     let needs = needs(spec, words);
     // Where a user may use every key nothing more is asked.

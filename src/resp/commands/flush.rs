@@ -16,8 +16,9 @@ use crate::resp::users::Rights;
 use crate::resp::wire::{Reply, Words};
 use crate::resp::words::SYNTAX;
 use crate::resp::{Position, keyspace};
+use chainring_commands::register;
 use chainring_model::chain::Reads;
-use chainring_model::kv::{Op, Outcome, Refusal};
+use chainring_model::kv::{Key, Op, Outcome, Refusal};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 
 pub(super) const FLUSHALL: Command = Command {
@@ -84,7 +85,10 @@ fn start(call: &mut Call<'_>) -> Done {
     Does::alone(move |service, shared| async move {
         match &shared.chains {
             Some(chains) => flush_chains(chains, db).await,
-            None => flush(&*service, shared.limits.scan_page).await,
+            None => {
+                let db = db.filter(|_| shared.ring.is_some());
+                flush(&*service, db, shared.limits.scan_page).await
+            }
         }
     })
 }
@@ -103,14 +107,15 @@ async fn flush_chains(chains: &Chains, db: Option<u8>) -> Reply {
     }
 }
 
-/// Deletes every key that there is, page by page.
-async fn flush(service: &dyn DynService, page: usize) -> Reply {
+/// Deletes every key that there is, or those of one database of a ring, page by page.
+async fn flush(service: &dyn DynService, db: Option<u8>, page: usize) -> Reply {
     let (mut tally, mut from) = (Tally::default(), Position::default());
     loop {
         let Some(listed) = service.scan(from, page).await else {
             return tally.stopped();
         };
-        let mut keys = listed.keys.into_iter();
+        let is_meant = move |key: &Key| db.is_none_or(|db| register::name(key).0 == db);
+        let mut keys = listed.keys.into_iter().filter(is_meant);
         let delete = |key| service.call(key, Op::Delete, Reads::Any);
         let mut running: FuturesUnordered<_> =
             keys.by_ref().take(SIDE_BY_SIDE).map(delete).collect();

@@ -84,6 +84,10 @@ fn info(call: &mut Call<'_>) -> Done {
         return Does::alone(move |service, shared| async move {
             let keys = match &shared.chains {
                 Some(chains) => databases(chains, &shared).await,
+                None if shared.ring.is_some() => {
+                    count(&service, &shared).await;
+                    shared.memo.databases().clone()
+                }
                 None => keyspace(count(&service, &shared).await),
             };
             reply(&wanted, &*service, &shared, local, &keys)
@@ -113,13 +117,18 @@ impl Wanted {
 
 /// The lines of `# Keyspace` in a cluster of chains; the last ones if that takes too long.
 async fn databases(chains: &Chains, shared: &Shared) -> Lines {
-    if let Ok(Some(counts)) = tokio::time::timeout(COUNT_TIME, keyspace::counts(chains)).await {
-        let counts = counts.into_iter();
-        *shared.memo.databases() = counts
-            .map(|(db, [keys, expires])| (db, format!("keys={keys},expires={expires},avg_ttl=0")))
-            .collect();
-    }
+    let _ = tokio::time::timeout(COUNT_TIME, count_databases(chains, shared)).await;
     shared.memo.databases().clone()
+}
+
+/// Counts the keys of each database for `# Keyspace`. Returns their sum.
+async fn count_databases(chains: &Chains, shared: &Shared) -> Option<u64> {
+    let counts = keyspace::counts(chains).await?;
+    let lines = counts.iter().map(|(db, [keys, expires])| {
+        (db.clone(), format!("keys={keys},expires={expires},avg_ttl=0"))
+    });
+    *shared.memo.databases() = lines.collect();
+    Some(counts.values().map(|[keys, _]| keys).sum())
 }
 
 /// How many keys there are, as of a moment ago; `None` where that could not be found out yet.
@@ -143,7 +152,10 @@ async fn count(service: &Arc<dyn DynService>, shared: &Arc<Shared>) -> Option<u6
         let (service, shared) = (Arc::clone(service), Arc::clone(shared));
         tokio::spawn(async move {
             let at = Instant::now();
-            let keys = service.size().await;
+            let keys = match &shared.ring {
+                Some(ring) => count_databases(ring, &shared).await,
+                None => service.size().await,
+            };
             shared.memo.counted.send_modify(|count| {
                 let before = count.filter(|count| count.is_known && keys.is_none());
                 let (took, is_known) = (at.elapsed(), keys.is_some());

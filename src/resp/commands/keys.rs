@@ -33,7 +33,7 @@ async fn list(service: &dyn DynService, shared: &Shared, wanted: &Wanted) -> Rep
     };
     let mut keys = Vec::new();
     let mut from = Position::default();
-    let listed = Listed { service, chains: shared.chains.as_ref(), db: wanted.db, kind: None };
+    let listed = Listed { service, chains: shared.executor(), db: wanted.db, kind: None };
     loop {
         let Some(page) = listed.page(from, limits.scan_page).await else {
             return UNAVAILABLE;

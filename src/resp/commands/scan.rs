@@ -125,7 +125,7 @@ impl Page {
                 None => return NO_CURSOR,
             },
         };
-        let (chains, db, kind) = (shared.chains.as_ref(), self.wanted.db, self.kind.as_deref());
+        let (chains, db, kind) = (shared.executor(), self.wanted.db, self.kind.as_deref());
         let Some(page) = Listed { service, chains, db, kind }.page(from, self.count).await else {
             return UNAVAILABLE;
         };

@@ -8,13 +8,15 @@ use super::{Resolved, executed, resolve, script};
 use crate::resp::chains::Chains;
 use crate::resp::command::{ALL_KEYS, Call, Command, Does, Done, Flags, LOCAL};
 use crate::resp::item::{Item, TOO_LARGE, Then};
+use crate::resp::ring;
 use crate::resp::settings::Transaction;
 use crate::resp::syntax::KEYS;
 use crate::resp::users::Rights;
 use crate::resp::wire::{Protocol, Reply, Words};
 use crate::resp::words::number;
 use chainring_commands::limits::{DATABASES, ENTRY_BYTES};
-use chainring_commands::{OVER_MEMORY, RunWriter};
+use chainring_commands::register::SEVERAL_KEYS;
+use chainring_commands::{OVER_MEMORY, RunWriter, Spec};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Value};
 use std::borrow::Cow;
@@ -68,7 +70,8 @@ pub(super) const WATCH: Command = Command {
     summary: "Makes the next EXEC abort if one of the keys changes or expires until then.",
     differs: Some((
         "WATCH",
-        "the delete of another key may, rarely, abort a watch of an absent key",
+        "the delete of another key may, rarely, abort a watch of an absent key; on a ring such a \
+         watch promises only that the key is absent at EXEC",
     )),
     arguments: &[KEYS],
     run: watch,
@@ -146,9 +149,12 @@ fn watch(call: &mut Call<'_>) -> Done {
     let chain = executed::place(call.chains()?, keys.iter().map(|key| &**key));
     let chain = chain.and_then(|chain| chain.filter(|_| bytes <= ENTRY_BYTES).ok_or(TOO_LARGE));
     let chain = chain.inspect_err(|_| call.settings.transaction.fail_watch())?;
-    let item = Item::new(chain, Some(Reads::Any), |run| run.watch(db, keys));
+    let key = ring::register(call.chains()?, keys.iter().map(|key| (db, &**key)));
+    let key = key.inspect_err(|_| call.settings.transaction.fail_watch())?;
+    // Only a proposer sees the version of a register.
+    let item = Item::new(chain, key.is_none().then_some(Reads::Any), |run| run.watch(db, keys));
     let then = Then::Watch(db, keys.iter().map(|key| Key::from(&**key)).collect());
-    Ok(Does::Run(Item { then, ..item }))
+    Ok(Does::Run(Item { then, key, writes: false, ..item }))
 }
 
 fn exec(call: &mut Call<'_>) -> Done {
@@ -176,6 +182,12 @@ fn exec(call: &mut Call<'_>) -> Done {
     }
     let keys = specs.flat_map(|(spec, words)| spec.keys(words).map(|at| words[at]));
     let chain = executed::place(chains, keys.chain(watched.keys().map(|(_, key)| &key[..])))?;
+    let of_watches = watched.keys().map(|(db, key)| (*db, &key[..]));
+    let key = ring::register(chains, keys_in_databases(call.settings.db, &steps).chain(of_watches));
+    // Client libraries know this code word as the reply to `EXEC`.
+    let why = &SEVERAL_KEYS["ERR ".len()..];
+    let key =
+        key.map_err(|_| Reply::Error(format!("EXECABORT Transaction discarded: {why}").into()))?;
     let mut made = Made { db: call.settings.db, scripts: Vec::new(), writes: false };
     call.settings.transaction.is_running = true;
     let item = Item::new(chain.unwrap_or(0), None, |run| {
@@ -187,8 +199,27 @@ fn exec(call: &mut Call<'_>) -> Done {
     let Made { db, scripts, writes } = made;
     let then = if db == call.settings.db { Then::Nothing } else { Then::Select(db) };
     let (reads, inner) = ((!writes).then_some(Reads::Any), (call.client.user(), scripts));
-    let item = Item { reads, writes, inner: Some(Box::new(inner)), then, ..item };
+    let item = Item { key, reads, writes, inner: Some(Box::new(inner)), then, ..item };
     if item.size() > ENTRY_BYTES { Err(TOO_LARGE) } else { Ok(Does::Run(item)) }
+}
+
+/// The keys of the steps of a transaction that begins in `db`, each with its database.
+fn keys_in_databases<'a>(
+    mut db: u8,
+    steps: &'a [Vec<&'a [u8]>],
+) -> impl Iterator<Item = (u8, &'a [u8])> {
+    steps.iter().flat_map(move |words| {
+        let spec = executed::step(words[0]).and_then(|spec| spec.resolve(words).ok());
+        db = spec.and_then(|spec| selected(spec, words)).unwrap_or(db);
+        let db = db;
+        spec.into_iter().flat_map(|spec| spec.keys(words)).map(move |at| (db, words[at]))
+    })
+}
+
+/// The database that a step selects.
+fn selected(spec: &Spec, words: &[&[u8]]) -> Option<u8> {
+    let db = number(words.get(1).filter(|_| spec.name() == "select")?)?;
+    u8::try_from(db).ok().filter(|db| *db < DATABASES)
 }
 
 /// What the steps of a transaction have come to so far.
@@ -231,10 +262,7 @@ impl Made {
             return Ok(());
         }
         run.command(self.db, words, false, executed::receivers(chains, spec, words));
-        if spec.name() == "select" {
-            let db = number(words[1]).and_then(|db| u8::try_from(db).ok());
-            self.db = db.filter(|db| *db < DATABASES).unwrap_or(self.db);
-        }
+        self.db = selected(spec, words).unwrap_or(self.db);
         Ok(())
     }
 }

@@ -13,7 +13,8 @@ pub(super) const WAIT: Command = Command {
     flags: LOCAL,
     group: "generic",
     since: "3.0.0",
-    summary: "Returns the number of members beside the head, in the shortest chain.",
+    summary: "Returns the number of members beside the head, in the shortest chain. On a ring it \
+        is a majority of a key's replicas, less one.",
     differs: Some((
         "WAIT, WAITAOF",
         "answer at once, because a write is acknowledged only when it is on every member's disk",

@@ -64,7 +64,7 @@ impl<S: Service> Connection<S> {
     /// Queues a command on keys, unless one of them is too large, or there is no room for more.
     /// Then nothing of it is done.
     pub(super) fn submit(&mut self, fold: &'static Fold, jobs: Vec<(Key, Job)>) {
-        let longest = if self.shared.chains.is_some() { KEY_BYTES } else { S::LONGEST_KEY };
+        let longest = if self.shared.executor().is_some() { KEY_BYTES } else { S::LONGEST_KEY };
         let refusal = jobs.iter().find_map(|(key, job)| match job.check(key, longest) {
             Ok(()) if job.adds() => self.service.full(key).map(no_room),
             checked => checked.err(),
@@ -163,7 +163,7 @@ impl<S: Service> Connection<S> {
         let expects = if stored > 0 && job.fetches() { Some(stored) } else { lately };
         let shared = expects.map(|_| Arc::clone(&self.shared));
         let has_turn = matches!(self.turn, Turn::Had(..));
-        let chains = self.shared.chains.clone();
+        let chains = self.shared.executor().cloned();
         self.running.push_operation(Box::pin(async move {
             let run = async |key: &Key| match &chains {
                 Some(chains) => Answer::Outcome(Box::pin(item::piece(chains, of, key, job)).await),

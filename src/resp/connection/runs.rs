@@ -5,16 +5,19 @@
 //! which they were sent, across all keys of a chain. A run's answers may cover only its first
 //! commands: the others were not executed, and go again.
 //!
+//! On a ring there is a queue for each key that has commands, so the order holds for each key. The
+//! number of that queue stands where the number of a chain does.
+//!
 //! Reads at the front of a queue go to a replica as a run of their own. From the first write on,
 //! everything goes through the log.
 
 use super::{Connection, Finished, SlotState};
-use crate::resp::Service;
 use crate::resp::chains::{Chains, Failure, Manner, Ran};
 use crate::resp::item::{self, Item, TOO_LARGE, Then};
 use crate::resp::job::Job;
 use crate::resp::tally::Tally;
 use crate::resp::wire::{Protocol, Reply};
+use crate::resp::{Service, Share};
 use chainring_commands::{Answer, Answers};
 use chainring_model::kv::{Op, Value};
 use std::collections::VecDeque;
@@ -46,6 +49,8 @@ struct Queue {
     under_way: usize,
     /// Whether that run goes through the log.
     is_logged: bool,
+    /// Room for the answers of the next run.
+    room: Option<Share>,
 }
 
 pub(super) struct Queued {
@@ -99,6 +104,29 @@ impl Runs {
         }
     }
 
+    /// The next run of a chain has waited for room for its answers. Whether it has got any.
+    pub(super) fn give_room(&mut self, chain: usize, room: Option<Share>) -> bool {
+        let queue = &mut self.queues[chain];
+        (queue.under_way, queue.room) = (0, room);
+        queue.room.is_some()
+    }
+
+    /// On a ring: the queue that has the commands of an item's key, or else a free one.
+    fn queue_of_key(&mut self, item: &Item) -> usize {
+        if self.is_empty() {
+            self.queues.truncate(1);
+        }
+        let mut free = self.queues.len();
+        for (number, queue) in self.queues.iter().enumerate() {
+            match queue.commands.front() {
+                Some(first) if first.item.key == item.key => return number,
+                Some(_) => {}
+                None => free = free.min(number),
+            }
+        }
+        free
+    }
+
     fn pop(&mut self, chain: usize) -> Option<Queued> {
         let first = self.queues[chain].commands.pop_front()?;
         self.count -= 1;
@@ -128,13 +156,16 @@ impl Queue {
                 (user.or(its), bytes + item.bytes.len() + item.stored, count + 1);
         }
         let (resp3, user) = (first.protocol == Protocol::Resp3, user.map(|user| &**user));
-        Some((count, Manner { resp3, reads, user }))
+        Some((count, Manner { resp3, reads, key: first.item.key.as_ref(), user }))
     }
 }
 
 impl<S: Service> Connection<S> {
     /// Queues a command for its chain.
-    pub(super) fn enqueue(&mut self, item: Item) {
+    pub(super) fn enqueue(&mut self, mut item: Item) {
+        if self.shared.ring.is_some() {
+            item.chain = self.runs.queue_of_key(&item);
+        }
         let slot = self.queue(SlotState::Executing, item.writes);
         let reads_first = self.prepare_to_block(&item);
         let (runs, protocol) = (&mut self.runs, self.seat.protocol());
@@ -158,17 +189,27 @@ impl<S: Service> Connection<S> {
         let has_room = self.has_room_for_replies(self.reader.waiting());
         let before = if has_room { before } else { before.min(self.first + 1) };
         let (mut any, shared) = (false, Arc::clone(&self.shared));
-        let Some(chains) = &shared.chains else { return false };
+        let Some(chains) = shared.executor() else { return false };
+        // Each key of a ring has a run of its own, and any of them may bring a large value.
+        let width = if shared.ring.is_some() { self.window.width() } else { usize::MAX };
+        let is_reading = |queue: &Queue| queue.under_way > 0 && !queue.is_logged;
+        let mut reading = self.runs.queues.iter().filter(|queue| is_reading(queue)).count();
         for chain in 0..self.runs.queues.len() {
-            any |= self.send_run(chains, chain, before);
+            if self.send_run(chains, chain, before, reading < width) {
+                (any, reading) =
+                    (true, reading + usize::from(is_reading(&self.runs.queues[chain])));
+            }
         }
-        self.room = None;
         any
     }
 
-    fn send_run(&mut self, chains: &Chains, chain: usize, before: u64) -> bool {
+    fn send_run(&mut self, chains: &Chains, chain: usize, before: u64, may_read: bool) -> bool {
+        let room = self.runs.queues[chain].room.take();
         let queue = &self.runs.queues[chain];
-        let Some((count, manner)) = queue.next_run(before) else { return false };
+        let may_leave = |manner: &Manner| may_read || room.is_some() || manner.reads.is_none();
+        let Some((count, manner)) = queue.next_run(before).filter(|(_, it)| may_leave(it)) else {
+            return false;
+        };
         if self.pipeline.sheds() {
             self.fail(chain, count, Failure::Unavailable);
             return true;
@@ -183,7 +224,7 @@ impl<S: Service> Connection<S> {
             }
         }
         let (is_logged, began) = (manner.reads.is_none(), self.began);
-        let room = self.room.take().filter(|_| !is_logged);
+        let room = room.filter(|_| !is_logged);
         if let Some(bytes) = expects.filter(|_| !is_logged && room.is_none()) {
             // Large answers are asked for a few at a time.
             let shared = Arc::clone(&self.shared);
@@ -191,7 +232,8 @@ impl<S: Service> Connection<S> {
                 Finished::Room(chain, shared.budget.room(bytes, false).await)
             }));
         } else {
-            let ran = chains.send(chain, manner, &mut items.map(|item| &item.bytes[..]), scripts);
+            let of = if self.shared.ring.is_some() { 0 } else { chain };
+            let ran = chains.send(of, manner, &mut items.map(|item| &item.bytes[..]), scripts);
             let deadline = self.service.deadline();
             self.running.push_operation(Box::pin(async move {
                 let ran = ran.await;
@@ -211,6 +253,9 @@ impl<S: Service> Connection<S> {
             Ok(answers) => answers,
             Err(Failure::TooLarge) => return self.fail(chain, 1, Failure::TooLarge),
             Err(failure) => {
+                if !self.runs.queues[chain].is_logged && self.shared.ring.is_some() {
+                    self.window.note_failure();
+                }
                 self.fail(chain, count, failure);
                 if self.note_failure(began) {
                     self.fail(chain, usize::MAX, Failure::Unavailable);

@@ -10,6 +10,7 @@
 //! off it costs a look at a flag.
 
 use super::StepOf;
+use chainring_commands::{Answer, Answers, register};
 use chainring_model::kv::{Key, Op, Outcome, Refusal};
 use chainring_model::ring::msg::{Accept, Invoke, Prepare, Promise, Read, Return, Vote};
 use chainring_model::ring::{Ballot, Content, Msg};
@@ -28,7 +29,7 @@ const REMEMBERED: usize = 8192;
 #[derive(Default)]
 pub(crate) struct Notes {
     /// Of a gateway: what each lane is about.
-    invoked: HashMap<u32, (u64, Key, &'static str)>,
+    invoked: HashMap<u32, (u64, Key, Op)>,
     /// Of a node: whether the key was there when it promised a ballot.
     was_there: HashMap<Ballot, bool>,
 }
@@ -40,17 +41,19 @@ impl Notes {
             return;
         }
         if let Event::Deliver { msg: Msg::Invoke(Invoke { id, key, op }), .. } = step.event {
-            self.invoked.insert(id.lane, (id.seq, key.clone(), word(op)));
+            self.invoked.insert(id.lane, (id.seq, key.clone(), op.clone()));
         }
         for command in step.out {
             let Command::Send(_, Msg::Return(Return { id, outcome })) = command else { continue };
-            let Some((seq, key, what)) = self.invoked.remove(&id.lane) else { continue };
+            let Some((seq, key, op)) = self.invoked.remove(&id.lane) else { continue };
             if seq != id.seq {
                 continue;
             }
-            match reason(outcome) {
-                None => tracing::info!(target: TARGET, op = ?id, ?key, "{what} success"),
-                Some(why) => tracing::info!(target: TARGET, op = ?id, ?key, why, "{what} fail"),
+            for (what, why) in results(&op, outcome) {
+                match why {
+                    None => tracing::info!(target: TARGET, op = ?id, ?key, "{what} success"),
+                    Some(why) => tracing::info!(target: TARGET, op = ?id, ?key, why, "{what} fail"),
+                }
             }
         }
     }
@@ -124,10 +127,52 @@ pub(super) fn is_on_for_nodes() -> bool {
     tracing::enabled!(target: TARGET, Level::DEBUG)
 }
 
+/// What an operation, or each executed command of a batch, is called, and why it failed.
+fn results(op: &Op, outcome: &Outcome) -> Vec<(&'static str, Option<&'static str>)> {
+    let Some(batch) = op.batch() else { return vec![(word(op), reason(outcome))] };
+    let mut results = Vec::new();
+    for (place, run) in batch.runs.iter().enumerate() {
+        let commands = register::commands(run).into_iter().map(|words| command(&words));
+        let Some(replies) = outcome.replies() else {
+            results.extend(commands.map(|(what, _)| (what, reason(outcome))));
+            continue;
+        };
+        let reply = replies.get(place).and_then(Option::as_deref).unwrap_or_default();
+        for ((what, if_not), answer) in commands.zip(Answers::new(reply)) {
+            match answer {
+                Answer::Reply([b'-', ..]) => results.push((what, Some("an error reply"))),
+                Answer::Reply(b"$-1\r\n" | b"_\r\n" | b":0\r\n") => results.push((what, if_not)),
+                Answer::NeedsWrite => {}
+                _ => results.push((what, None)),
+            }
+        }
+    }
+    results
+}
+
+/// What a command is called, and why it has failed if its reply is nil or 0.
+fn command(words: &[&[u8]]) -> (&'static str, Option<&'static str>) {
+    let name = chainring_commands::lookup(words[0]).map_or("transaction", |spec| spec.name());
+    let has = |option: &[u8]| words.iter().skip(3).any(|word| word.eq_ignore_ascii_case(option));
+    match name {
+        "get" | "mget" | "exists" => ("read", Some("absent")),
+        "del" | "unlink" => ("delete", Some("absent")),
+        "setnx" => ("create", Some("exists")),
+        "set" | "getset" if name == "getset" || has(b"get") => ("write", None),
+        "set" if has(b"nx") => ("create", Some("exists")),
+        "set" if has(b"xx") => ("update", Some("absent")),
+        "set" if has(b"ifeq") => ("compare-and-swap", Some("mismatch")),
+        "set" | "mset" => ("write", None),
+        "incr" | "incrby" | "decr" | "decrby" => ("increment", None),
+        name => (name, None),
+    }
+}
+
 /// What an operation is called.
 pub(super) fn word(op: &Op) -> &'static str {
     match op {
         Op::Get => "read",
+        Op::Put(_) if op.is_read() => "read",
         Op::Put(_) => "write",
         Op::Create(_) => "create",
         Op::Update(_) => "update",

@@ -11,7 +11,7 @@ use crate::node::operate::Context;
 use crate::node::protocol::has;
 use crate::node::ring::RingProtocol;
 use crate::node::session::door::Enquiry;
-use crate::resp::{Position, ScanPage};
+use crate::resp::{Position, ScanPage, Stored};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Op, Outcome, Refusal};
 use chainring_model::ring::listing::{At, Found, Page, merge};
@@ -20,7 +20,7 @@ use chainring_model::ring::place::position;
 use chainring_model::ring::{Msg, View};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use stateright::actor::Id;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 /// The most keys on a page.
 const PAGE: usize = 1000;
@@ -31,33 +31,43 @@ const SPARE: usize = 8;
 /// How many keys on which replicas disagree are read side by side.
 const SIDE_BY_SIDE: usize = 64;
 
-/// A page of keys behind one of them.
+/// A page of the registers' keys behind one of them.
 pub(super) async fn list(
     node: &Context<RingProtocol>,
     from: Position,
     limit: usize,
 ) -> Option<ScanPage> {
+    let Stored { keys, next } = stored(node, from, limit).await?;
+    Some(ScanPage { keys: keys.into_iter().map(|(key, _)| key).collect(), next })
+}
+
+/// The same, with their deadlines.
+pub(super) async fn stored(
+    node: &Context<RingProtocol>,
+    from: Position,
+    limit: usize,
+) -> Option<Stored> {
     let (door, gateway) = (node.doors.first()?, node.gateway(0)?);
     let after = from.after.map(|key| (position(&key), key));
     let limit = limit.clamp(1, PAGE);
     let merge = Merge { gateway, after, limit, view: None, answers: BTreeMap::new() };
-    let (found, end) = door.enquire(merge).await?;
+    let ((found, end), deadlines) = door.enquire(merge).await?;
     // Whether each is there. The first that cannot be found out ends the page.
     let look = async |(key, is_agreed): (Key, bool)| {
         if is_agreed {
-            return Ok((key, true));
+            return Ok(Some((key.clone(), deadlines.get(&key).copied())));
         }
         match door.call(key.clone(), Op::Get, Reads::Any).await {
-            Outcome::Value(_) => Ok((key, true)),
-            Outcome::Refused(Refusal::Absent) => Ok((key, false)),
+            Outcome::Value(value) => Ok(Some((key, value.deadline()))),
+            Outcome::Refused(Refusal::Absent) => Ok(None),
             outcome => Err(outcome),
         }
     };
     let looked = stream::iter(found).map(look).buffered(SIDE_BY_SIDE).try_collect();
     let looked: Vec<_> = looked.await.ok()?;
-    let keys = looked.into_iter().filter_map(|(key, is_there)| is_there.then_some(key)).collect();
+    let keys = looked.into_iter().flatten().collect();
     let next = end.map(|key| Position { part: 0, after: Some(key) });
-    Some(ScanPage { keys, next })
+    Some(Stored { keys, next })
 }
 
 /// How many keys there are: it takes a walk through all of them, page by page.
@@ -85,7 +95,8 @@ struct Merge<'a> {
 }
 
 impl Enquiry<RingProtocol> for Merge<'_> {
-    type Answer = Found;
+    /// With the earliest deadline that was told of each key.
+    type Answer = (Found, HashMap<Key, i64>);
 
     fn ask(&mut self, ticket: u64) -> Vec<(Id, Msg)> {
         let Some(view) = self.gateway.view() else { return Vec::new() };
@@ -113,6 +124,14 @@ impl Enquiry<RingProtocol> for Merge<'_> {
             return None;
         }
         self.answers.insert(src, page);
-        merge(view, self.after.as_ref(), &self.answers, self.limit, &has())
+        let found = merge(view, self.after.as_ref(), &self.answers, self.limit, &has())?;
+        let mut deadlines = HashMap::new();
+        for row in self.answers.values().flat_map(|page| &page.rows) {
+            if let Some(deadline) = row.deadline() {
+                let earliest = deadlines.entry(row.key.clone()).or_insert(deadline);
+                *earliest = deadline.min(*earliest);
+            }
+        }
+        Some((found, deadlines))
     }
 }

@@ -5,10 +5,11 @@
 
 use crate::node::operate::Context;
 use crate::node::protocol::Role;
-use crate::node::ring::RingProtocol;
+use crate::node::ring::{RingProtocol, named};
 use crate::node::session::door::Door;
+use chainring_commands::{Header, RunWriter};
 use chainring_model::chain::Reads;
-use chainring_model::kv::{Key, Op, Outcome, Refusal, Value};
+use chainring_model::kv::{Batch, Key, Op, Outcome, Refusal, Value};
 use futures_util::stream::{self, StreamExt};
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,5 +39,13 @@ async fn rewrite(door: &Door<RingProtocol>, key: Key) {
         Outcome::Refused(Refusal::Absent) => Value::from(""),
         _ => return,
     };
-    door.call(key, Op::CompareAndSwap { expected: value.clone(), new: value }, Reads::Any).await;
+    let op = if value.deadline().is_some() || value.name().is_some() {
+        // Only a batch writes these. It has no time, so nothing expires by it.
+        let ((db, name), mut run) = (named(&key, &value), RunWriter::new(&Header::default()));
+        run.command(db, [b"SET", name, &value, b"IFEQ", &value, b"KEEPTTL"], false, 0);
+        Op::of_batch(Batch::writing(vec![run.into_bytes().into()], Vec::new()))
+    } else {
+        Op::CompareAndSwap { expected: value.clone(), new: value }
+    };
+    door.call(key, op, Reads::Any).await;
 }

@@ -1,0 +1,46 @@
+//! Redis's commands as the machine of a ring: the two crates' types for the same things.
+
+use chainring_commands::limits::ENTRY_TARGET_BYTES;
+use chainring_commands::register::{self, Held, Register};
+use chainring_model::kv::{Batch, Key, Value};
+use chainring_model::ring::{Executed, Machine};
+
+/// The machine of a node's gateway.
+#[derive(Debug)]
+pub(super) struct Redis;
+
+impl Machine for Redis {
+    fn execute(&self, batch: &Batch, key: &Key, version: u64, value: Option<&Value>) -> Executed {
+        let [runs, scripts] = [&batch.runs, &batch.shared]
+            .map(|parts| parts.iter().map(|part| &part[..]).collect::<Vec<_>>());
+        let register = Register::new(key, version, value.map(held));
+        let (write, replies) = register.execute(&runs, &scripts);
+        let replies = replies.into_iter().map(Value::from).collect();
+        Executed::new(write.map(|held| held.map(stored)), replies)
+    }
+
+    fn read(&self, batch: &Batch, key: &Key, value: Option<&Value>) -> Vec<Value> {
+        let (register, mut room) = (Register::new(key, 0, value.map(held)), ENTRY_TARGET_BYTES);
+        let reply = |run: &Value| {
+            let reply = register.read(run, room);
+            room = room.saturating_sub(reply.len());
+            reply.into()
+        };
+        batch.runs.iter().map(reply).collect()
+    }
+}
+
+/// The database and the name of the key whose register holds this value.
+pub(crate) fn named<'a>(key: &'a Key, value: &'a Value) -> (u8, &'a [u8]) {
+    let (db, name) = register::name(key);
+    (db, name.or(value.name().map(|name| &**name)).unwrap_or(key))
+}
+
+fn held(value: &Value) -> Held {
+    let name = value.name().cloned().map(Value::into_shared);
+    Held::new(value.clone().into_shared(), value.deadline(), name)
+}
+
+fn stored(held: Held) -> Value {
+    Value::of(held.value).annotated(held.deadline, held.name.map(Value::of))
+}

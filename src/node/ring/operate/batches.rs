@@ -1,0 +1,207 @@
+//! Gathers the runs of a node's connections into batches, one key at a time.
+//!
+//! A key has one batch under way, so the node's clients never outbid each other. A lone run leaves
+//! at once, and what arrives meanwhile forms the next batch. That is a read if all of its runs are.
+//! The batches of different keys leave together: see [`pace`](super::pace).
+
+use super::pace::Pace;
+use crate::node::ring::RingProtocol;
+use crate::node::session::door::Door;
+use crate::node::session::sizes::Sizes;
+use crate::resp::{Failure, LARGE, Run};
+use chainring_commands::{Answer, Answers};
+use chainring_model::chain::Reads;
+use chainring_model::kv::{Batch, Key, Op, Outcome, Value};
+use futures_util::future::OptionFuture;
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use std::collections::hash_map::Entry;
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, sleep_until};
+
+/// After how many bytes a batch takes no further run.
+const BATCH_BYTES: usize = 256 << 10;
+
+/// How long a key rests after a batch of several writers that took [`SLOW`]. Their next commands
+/// then join the next batch, and the gateways that compete for the key get a round undisturbed.
+const REST: Duration = Duration::from_micros(500);
+
+const SLOW: Duration = Duration::from_millis(2);
+
+/// Runs, each with the moment when it came.
+type Runs = VecDeque<(Run, Instant)>;
+
+/// The runs that wait, by the keys that are busy.
+struct Queues<'a> {
+    door: &'a Door<RingProtocol>,
+    sizes: &'a Sizes,
+    waiting: HashMap<Key, Runs>,
+    /// The keys whose next batch is to leave: those that begin with a write, and with a read.
+    paces: [Pace; 2],
+    /// The key with the longest queue, as far as that was seen, and its length.
+    hottest: Option<(Key, usize)>,
+}
+
+/// A batch that has its outcome.
+struct Ended {
+    key: Key,
+    batch: Runs,
+    outcome: Outcome,
+    pace: usize,
+    group: Instant,
+    may_rest: bool,
+}
+
+/// Takes runs until their senders are gone.
+pub(super) async fn gather(
+    door: Door<RingProtocol>,
+    sizes: Arc<Sizes>,
+    mut runs: mpsc::UnboundedReceiver<(Key, Run)>,
+) {
+    let (door, sizes) = (&door, &*sizes);
+    let (waiting, paces) = Default::default();
+    let mut queues = Queues { door, sizes, waiting, paces, hottest: None };
+    let (mut under_way, mut resting) = (FuturesUnordered::new(), FuturesUnordered::new());
+    let mut arrived = Vec::new();
+    loop {
+        let due = queues.paces.iter().filter_map(Pace::due).min();
+        tokio::select! {
+            biased;
+            Some(ended) = under_way.next() => {
+                let Ended { key, batch, outcome, pace, group, may_rest } = ended;
+                queues.paces[pace].end(group);
+                queues.settle(&key, batch, &outcome);
+                if may_rest && group.elapsed() > SLOW {
+                    resting.push(async move {
+                        sleep(REST).await;
+                        key
+                    });
+                } else {
+                    queues.go_on(key);
+                }
+            }
+            Some(key) = resting.next() => queues.go_on(key),
+            count = runs.recv_many(&mut arrived, usize::MAX) => if count == 0 { return },
+            Some(()) = OptionFuture::from(due.map(sleep_until)) => {}
+        }
+        let now = Instant::now();
+        for (key, run) in arrived.drain(..).chain(std::iter::from_fn(|| runs.try_recv().ok())) {
+            queues.add(key, (run, now));
+        }
+        for pace in 0..queues.paces.len() {
+            for key in queues.paces[pace].next_group(now) {
+                let Some((op, batch)) = queues.next_batch(&key) else { continue };
+                under_way.push(async move {
+                    let may_rest = batch.len() > 1 && !op.is_read();
+                    let outcome = door.call(key.clone(), op, Reads::Any).await;
+                    Ended { key, batch, outcome, pace, group: now, may_rest }
+                });
+            }
+        }
+    }
+}
+
+impl Queues<'_> {
+    fn add(&mut self, key: Key, run: (Run, Instant)) {
+        match self.waiting.entry(key) {
+            Entry::Vacant(free) => {
+                self.paces[usize::from(run.0.reads.is_some())].ready.push(free.key().clone());
+                free.insert(Runs::from([run]));
+            }
+            Entry::Occupied(mut busy) => {
+                busy.get_mut().push_back(run);
+                let length = busy.get().len() + 1;
+                if self.hottest.as_ref().is_none_or(|(_, longest)| length > *longest) {
+                    self.hottest = Some((busy.key().clone(), length));
+                    self.door.note_hottest(length);
+                }
+            }
+        }
+    }
+
+    /// A key has no batch under way any more. Without further runs it is free again.
+    fn go_on(&mut self, key: Key) {
+        let Entry::Occupied(busy) = self.waiting.entry(key) else { return };
+        if let Some((_, longest)) = self.hottest.as_mut().filter(|(key, _)| key == busy.key()) {
+            *longest = busy.get().len();
+            self.door.note_hottest(*longest);
+        }
+        match busy.get().front() {
+            Some((run, _)) => {
+                self.paces[usize::from(run.reads.is_some())].ready.push(busy.key().clone());
+            }
+            None => drop(busy.remove()),
+        }
+    }
+
+    /// The first runs of a key as a batch, in which a script travels once.
+    fn next_batch(&mut self, key: &Key) -> Option<(Op, Runs)> {
+        let waiting = self.waiting.get_mut(key)?;
+        let (mut runs, mut scripts, mut bytes) = (Vec::new(), Vec::<Value>::new(), 0);
+        for (run, _) in &*waiting {
+            let is_new = |script: &&Value| scripts.iter().all(|it| it.as_ptr() != script.as_ptr());
+            let new: Vec<_> = run.scripts.iter().filter(is_new).cloned().collect();
+            bytes += run.bytes.len() + new.iter().map(|script| script.len()).sum::<usize>();
+            if bytes > BATCH_BYTES && !runs.is_empty() {
+                break;
+            }
+            scripts.extend(new);
+            runs.push(run.bytes.clone());
+        }
+        let rest = waiting.split_off(runs.len());
+        let taken = std::mem::replace(waiting, rest);
+        let is_read = taken.iter().all(|(run, _)| run.reads.is_some());
+        let batch = if is_read { Batch::reading(runs) } else { Batch::writing(runs, scripts) };
+        Some((Op::of_batch(batch), taken))
+    }
+
+    /// Tells the runs of a batch what has become of them, and queues those that go again. In all
+    /// of these, the client may have gone.
+    fn settle(&mut self, key: &Key, batch: Runs, outcome: &Outcome) {
+        let (deadline, waiting) = (self.door.deadline(), self.waiting.get_mut(key));
+        let Some(waiting) = waiting else { return };
+        let Some(replies) = outcome.replies() else {
+            let failure =
+                if *outcome == Outcome::Unknown { Failure::Unknown } else { Failure::Unavailable };
+            batch.into_iter().for_each(|(run, _)| drop(run.tell.send(Err(failure))));
+            // Those that have waited for it would add a deadline of their own.
+            let late = waiting.iter().take_while(|(_, came)| came.elapsed() > deadline / 8).count();
+            for (run, _) in waiting.drain(..late) {
+                drop(run.tell.send(Err(Failure::Unavailable)));
+            }
+            return;
+        };
+        let mut again = 0;
+        for (place, (run, came)) in batch.into_iter().enumerate() {
+            let ran = match replies.get(place) {
+                Some(Some(reply)) if !reply.is_empty() => {
+                    note_size(self.sizes, key, &run, reply);
+                    Ok(reply.clone())
+                }
+                _ if place == 0 => Err(Failure::TooLarge),
+                _ if came.elapsed() > deadline * 4 => Err(Failure::Unavailable),
+                _ => {
+                    waiting.insert(again, (run, came));
+                    again += 1;
+                    continue;
+                }
+            };
+            drop(run.tell.send(ran));
+        }
+    }
+}
+
+/// Guesses from a run how large its key is. A node that is no replica has no other way to know.
+fn note_size(sizes: &Sizes, key: &Key, run: &Run, reply: &[u8]) {
+    let lengths = Answers::new(reply).map(|answer| match answer {
+        Answer::Reply(bytes) => bytes.len(),
+        _ => 0,
+    });
+    if run.reads.is_some() {
+        sizes.note(key, lengths.max().unwrap_or(0));
+    } else if run.bytes.len() > LARGE {
+        sizes.note(key, run.bytes.len() / lengths.count().max(1));
+    }
+}

@@ -1,0 +1,119 @@
+//! The ring as this node's connections see it, and the work that goes with that.
+
+use super::batches::gather;
+use super::lists;
+use crate::node::operate::Context;
+use crate::node::protocol::Role;
+use crate::node::ring::RingProtocol;
+use crate::resp::{Backend, Chains, Position, Registers, Run, Stored};
+use chainring_commands::Placement;
+use chainring_commands::register::Register;
+use chainring_model::coordinator::{self, msg::Ask};
+use chainring_model::kv::Key;
+use chainring_model::ring::Msg;
+use futures_util::future::BoxFuture;
+use futures_util::stream::{self, StreamExt};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+/// How often a node looks whether keys of its replica are due.
+const LOOK: Duration = Duration::from_millis(250);
+
+/// How many due keys it deletes side by side.
+const SIDE_BY_SIDE: usize = 32;
+
+struct Node {
+    context: Arc<Context<RingProtocol>>,
+    /// To the task that gathers batches. A connection has few runs under way, which bounds it.
+    runs: mpsc::UnboundedSender<(Key, Run)>,
+}
+
+/// Starts the tasks that batches need.
+pub(super) fn start(context: &Arc<Context<RingProtocol>>, tasks: &mut JoinSet<()>) -> Chains {
+    let (runs, gathered) = mpsc::unbounded_channel();
+    tasks.spawn(gather(context.doors[0].clone(), Arc::clone(context.board.sizes()), gathered));
+    let ring = Chains::new(Node { context: Arc::clone(context), runs }, Arc::default());
+    tasks.spawn(delete_due_keys(Arc::clone(context), ring.clone()));
+    ring
+}
+
+/// Has the due keys of the node's replica deleted, by ordinary commands: the deadline is judged
+/// again on what a quorum holds.
+async fn delete_due_keys(node: Arc<Context<RingProtocol>>, ring: Chains) {
+    let Some(replica) = node.board.with_role(Role::Replica).next() else {
+        return std::future::pending().await;
+    };
+    let deadlines = replica.status().deadlines;
+    loop {
+        sleep(LOOK).await;
+        while let Some(found) = node.now().and_then(|now| deadlines.ask(now)) {
+            // The store is read in a step of the replica, which ignores this question.
+            let question = Msg::Views(coordinator::Msg::Ask(Ask { epoch: u64::MAX }));
+            node.doors[0].send(node.node.replica(), question);
+            let Ok(Ok((keys, has_more))) = timeout(LOOK, found).await else { break };
+            let delete = async |(db, name): (u8, Key)| _ = ring.expire(db, &name).await;
+            stream::iter(keys).for_each_concurrent(SIDE_BY_SIDE, delete).await;
+            if !has_more {
+                break;
+            }
+            sleep(Duration::from_millis(2)).await;
+        }
+    }
+}
+
+impl Backend for Node {
+    fn placement(&self) -> Placement {
+        self.context.placement()
+    }
+
+    fn now(&self) -> Option<i64> {
+        self.context.now()
+    }
+
+    fn full(&self, _: usize) -> Option<String> {
+        self.context.full(&[])
+    }
+
+    fn size_hint(&self, key: &[u8]) -> usize {
+        self.context.board.sizes().of(key)
+    }
+
+    fn members(&self) -> usize {
+        let view = self.context.gateway(0).and_then(|gateway| gateway.view());
+        view.map_or(0, |view| view.old_replicas(0).len() / 2 + 1)
+    }
+
+    fn follows(&self, _: usize) -> Option<u64> {
+        None
+    }
+
+    /// A ring does not count them.
+    fn expired(&self) -> u64 {
+        0
+    }
+
+    fn submit(&self, _: usize, mut run: Run) {
+        if let Some(key) = run.key.take() {
+            // The task ends only with the node. Then the run is dropped, which its client hears.
+            let _ = self.runs.send((key, run));
+            return;
+        }
+        // Commands without a key need no other node.
+        let scripts: Vec<_> = run.scripts.iter().map(|script| &script[..]).collect();
+        let (_, replies) = Register::default().execute(&[&run.bytes], &scripts);
+        let _ = run.tell.send(Ok(replies.concat().into()));
+    }
+
+    fn registers(&self) -> Option<&dyn Registers> {
+        Some(self)
+    }
+}
+
+impl Registers for Node {
+    fn list(&self, from: Position, limit: usize) -> BoxFuture<'_, Option<Stored>> {
+        Box::pin(lists::stored(&self.context, from, limit))
+    }
+}

@@ -1,0 +1,102 @@
+//! What connections do differently on a ring, where a command works on the register of one key.
+
+use super::chains::{Chains, Manner, encoded};
+use super::service::DynService;
+use super::wire::Reply;
+use super::{Position, ScanPage};
+use chainring_commands::limits::DATABASES;
+use chainring_commands::register::{self, SEVERAL_KEYS};
+use chainring_commands::{Answer, Answers};
+use chainring_model::chain::Reads;
+use chainring_model::kv::{Key, Op, Outcome, Refusal};
+use futures_util::future::BoxFuture;
+use futures_util::stream::{self, StreamExt, TryStreamExt};
+
+/// How many keys of a page are looked at side by side.
+const SIDE_BY_SIDE: usize = 64;
+
+/// The most keys on a page that is only counted.
+const PAGE: usize = 1000;
+
+/// What connections need of a ring's node, beside a [`Backend`](super::Backend).
+pub(crate) trait Registers: Send + Sync {
+    /// As [`Service::scan`](super::Service::scan), with deadlines.
+    fn list(&self, from: Position, limit: usize) -> BoxFuture<'_, Option<Stored>>;
+}
+
+/// A page of the registers of all databases.
+pub(crate) struct Stored {
+    /// Each with the earliest deadline that a replica has told.
+    pub keys: Vec<(Key, Option<i64>)>,
+    pub next: Option<Position>,
+}
+
+/// The one register of these keys, each with its database. `None` without keys, and on chains.
+pub(super) fn register<'a>(
+    chains: &Chains,
+    mut keys: impl Iterator<Item = (u8, &'a [u8])>,
+) -> Result<Option<Key>, Reply> {
+    let Some(first) = keys.next().filter(|_| chains.is_ring()) else { return Ok(None) };
+    if keys.any(|other| other != first) {
+        return Err(Reply::error(SEVERAL_KEYS));
+    }
+    Ok(Some(Key::from(&*register::key(first.0, first.1))))
+}
+
+impl Chains {
+    /// Whether this is a ring.
+    pub(super) fn is_ring(&self) -> bool {
+        self.node().registers().is_some()
+    }
+
+    /// Deletes a key of a ring if it is due. Returns whether it exists, if that was found out.
+    pub(crate) async fn expire(&self, db: u8, name: &[u8]) -> Option<bool> {
+        let item = encoded(|run| run.command(db, [b"EXISTS", name], false, 0));
+        let key = Key::from(&*register::key(db, name));
+        let manner = Manner { key: Some(&key), ..Manner::default() };
+        let answers = self.ask_as(0, manner, &item).await.ok()?;
+        Some(Answers::new(&answers).next()? == Answer::Reply(b":1\r\n"))
+    }
+}
+
+/// A page of the keys of a database. A key that is due is deleted, and left out.
+pub(super) async fn page(
+    (service, ring): (&dyn DynService, &Chains),
+    db: u8,
+    from: Position,
+    limit: usize,
+) -> Option<ScanPage> {
+    let Stored { mut keys, next } = ring.node().registers()?.list(from, limit).await?;
+    keys.retain(|(key, _)| register::name(key).0 == db);
+    let now = ring.node().now();
+    let looked = stream::iter(keys).map(|(key, deadline)| async move {
+        let name = match register::name(&key).1 {
+            Some(name) => Key::from(name),
+            None => match service.call(key.clone(), Op::Get, Reads::Any).await {
+                Outcome::Value(value) => Key::from(&**value.name().ok_or(())?),
+                Outcome::Refused(Refusal::Absent) => return Ok(None),
+                _ => return Err(()),
+            },
+        };
+        let is_due = deadline.zip(now).is_some_and(|(deadline, now)| now > deadline);
+        Ok((!is_due || ring.expire(db, &name).await.ok_or(())?).then_some(name))
+    });
+    let names: Vec<_> = looked.buffered(SIDE_BY_SIDE).try_collect().await.ok()?;
+    Some(ScanPage { keys: names.into_iter().flatten().collect(), next })
+}
+
+/// For each database: how many keys it has, due ones too, and how many with a deadline. It takes a
+/// walk through all of them.
+pub(super) async fn counts(ring: &Chains) -> Option<[[u64; 2]; DATABASES as usize]> {
+    let (mut counts, mut from) = ([[0; 2]; DATABASES as usize], Some(Position::default()));
+    while let Some(position) = from {
+        let page = ring.node().registers()?.list(position, PAGE).await?;
+        for (key, deadline) in &page.keys {
+            if let Some([keys, expires]) = counts.get_mut(usize::from(register::name(key).0)) {
+                (*keys, *expires) = (*keys + 1, *expires + u64::from(deadline.is_some()));
+            }
+        }
+        from = page.next;
+    }
+    Some(counts)
+}
