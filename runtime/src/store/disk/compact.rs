@@ -88,9 +88,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                 );
                 match written {
                     Err(heed::Error::Mdb(MdbError::MapFull)) => size = grain(size + PART),
-                    written => {
-                        break drop(written.map_err(|why| engine_error("write", &path, why))?);
-                    }
+                    Err(why) => return Err(engine_error("write", &path, why)),
+                    Ok(_) => break,
                 }
             }
         }
