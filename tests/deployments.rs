@@ -8,6 +8,7 @@ use chainring::config::{Cluster, Tuning};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::Command;
@@ -122,6 +123,110 @@ fn the_compose_file_runs_and_a_container_may_get_another_address() {
     let _again = ["node-2", "node-3"].map(|name| start(&hosts, name, run(&hosts, name)));
     until_prints(&hosts, first, status, "HEALTHY: 3 of 3 copies");
     until_prints(&hosts, "host", &format!("{} get greeting", client("node-3")), "hello");
+}
+
+/// The pods of the StatefulSet.
+struct Pods {
+    hosts: Hosts,
+    set: Value,
+}
+
+impl Pods {
+    fn name(&self, pod: usize) -> String {
+        format!("{}-{pod}", self.set["metadata"]["name"].as_str().unwrap())
+    }
+
+    fn host(&self, pod: usize) -> String {
+        let service = self.set["spec"]["serviceName"].as_str().unwrap();
+        format!("{}.{service}.default.svc", self.name(pod))
+    }
+
+    /// The first of a pod's `containers` or `initContainers`, with its variables expanded.
+    fn container(&self, pod: usize, kind: &str) -> Command {
+        let spec = &self.set["spec"]["template"]["spec"][kind][0];
+        let mounts: Vec<_> = all(&spec["volumeMounts"]).map(|it| &it["mountPath"]).collect();
+        assert_eq!(mounts, ["/etc/chainring", "/var/lib/chainring"]);
+        let mut args = words(&spec["args"]);
+        // A variable may name those before it.
+        for variable in spec["env"].as_array().unwrap().iter().rev() {
+            let value = match variable["valueFrom"]["fieldRef"]["fieldPath"].as_str() {
+                Some("metadata.name") => self.name(pod),
+                Some("metadata.namespace") => "default".to_string(),
+                _ => variable["value"].as_str().unwrap().to_string(),
+            };
+            let name = format!("$({})", variable["name"].as_str().unwrap());
+            args.iter_mut().for_each(|word| *word = word.replace(&name, &value));
+        }
+        container(&self.hosts, &self.host(pod), &args)
+    }
+
+    fn start(&self, pod: usize) -> Process {
+        assert!(output(&mut self.container(pod, "initContainers")).status.success());
+        start(&self.hosts, &self.host(pod), self.container(pod, "containers"))
+    }
+
+    /// Waits until a probe, sent from outside the pod, gets this status.
+    fn until(&self, pod: usize, probe: &str, status: u16) {
+        let spec = &self.set["spec"]["template"]["spec"]["containers"][0];
+        let get = &spec[probe]["httpGet"];
+        let port = all(&spec["ports"]).find(|port| port["name"] == get["port"]).unwrap();
+        let (port, path) = (&port["containerPort"], get["path"].as_str().unwrap());
+        let line = format!(
+            "exec 3<>/dev/tcp/{}/{port}; \
+             printf 'GET {path} HTTP/1.1\\r\\nHost: 10.1.0.1{pod}:{port}\\r\\n\\r\\n' >&3; \
+             head -1 <&3",
+            self.host(pod)
+        );
+        until_prints(&self.hosts, "operator", &line, &format!(" {status} "));
+    }
+}
+
+#[test]
+fn the_statefulset_runs_with_its_names_and_probes() {
+    let (Some(documents), Some(hosts)) = (yaml("statefulset.yaml"), Hosts::new()) else { return };
+    let set = documents.iter().find(|it| it["kind"] == "StatefulSet").unwrap().clone();
+    let service = documents.iter().find(|it| it["metadata"]["name"] == set["spec"]["serviceName"]);
+    assert_eq!(service.unwrap()["spec"]["publishNotReadyAddresses"], true);
+    assert_eq!(set["spec"]["replicas"], 3);
+    let mode = set["spec"]["template"]["spec"]["volumes"][0]["secret"]["defaultMode"].as_u64();
+    let mut pods = Pods { hosts, set };
+    pods.hosts.add("operator", "10.1.0.1");
+    for step in steps("statefulset.yaml").iter().filter(|step| !step.starts_with("kubectl ")) {
+        pods.hosts.sh("operator", &format!("echo secret | {step}"));
+    }
+    let create = |pods: &mut Pods, pod: usize| {
+        let host = pods.host(pod);
+        pods.hosts.add(&host, &format!("10.1.0.1{pod}"));
+        for file in ["cluster.toml", "cluster.key"] {
+            let copy = pods.hosts.dir(&host).join("etc").join(file);
+            fs::copy(pods.hosts.dir("operator").join(file), &copy).unwrap();
+            fs::set_permissions(copy, fs::Permissions::from_mode(mode.unwrap() as u32)).unwrap();
+        }
+        pods.hosts.sh(&host, "mount -o remount,bind,ro /etc/chainring");
+        pods.start(pod)
+    };
+    // The names of the other pods do not resolve yet.
+    let mut nodes = vec![create(&mut pods, 0)];
+    pods.until(0, "livenessProbe", 200);
+    pods.until(0, "readinessProbe", 503);
+    nodes.extend([1, 2].map(|pod| create(&mut pods, pod)));
+    (0..3).for_each(|pod| pods.until(pod, "readinessProbe", 200));
+    let client = |host| format!("REDISCLI_AUTH=secret redis-cli --user app -p 6379 -h {host}");
+    until_prints(&pods.hosts, "operator", &format!("{} set k v", client(pods.host(0))), "OK");
+
+    // A pod is deleted, and comes back with its volume at another address.
+    let last = pods.host(2);
+    stop(&mut nodes[2]);
+    pods.hosts.set_address(&last, "10.1.0.22");
+    nodes[2] = pods.start(2);
+    pods.until(2, "readinessProbe", 200);
+    until_prints(&pods.hosts, "operator", &format!("{} get k", client(last.clone())), "v");
+
+    // Without its volume it does not.
+    stop(&mut nodes[2]);
+    pods.hosts.sh(&last, "rm -r /var/lib/chainring/*");
+    let init = output(&mut pods.container(2, "initContainers"));
+    assert!(!init.status.success() && String::from_utf8_lossy(&init.stderr).contains("is lost"));
 }
 
 #[test]

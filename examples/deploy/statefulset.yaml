@@ -1,0 +1,117 @@
+# A chain of three on Kubernetes, in the namespace `default`. Build the Dockerfile, push the image to
+# your registry, and write its name into both `image` lines. Then, in an empty directory:
+#
+#   echo 'http = "0.0.0.0:9380"' > cluster.toml
+#   chainring plan chain --data /var/lib/chainring --listen 0.0.0.0 \
+#       --host chainring-0.chainring.default.svc --host chainring-1.chainring.default.svc \
+#       --host chainring-2.chainring.default.svc >> cluster.toml
+#   chainring passwd app --write
+#   chainring keygen
+#   kubectl create secret generic chainring --from-file=cluster.toml --from-file=cluster.key
+#   kubectl apply -f statefulset.yaml
+#
+# Clients connect to the service `chainring-clients`, port 6379. Port 9380 has no login: close it
+# with a NetworkPolicy to all but your monitoring. `replicas` has to match the cluster file: scaling
+# alone neither adds nor removes a node.
+apiVersion: v1
+kind: Service
+metadata:
+  name: chainring
+spec:
+  # Gives each pod a name. A node is ready only with a majority, so names must resolve before that.
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: { app: chainring }
+  ports:
+    - { name: nodes, port: 7000, protocol: UDP }
+    - { name: redis, port: 6379 }
+    - { name: http, port: 9380 }
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: chainring-clients
+spec:
+  selector: { app: chainring }
+  ports:
+    - { name: redis, port: 6379 }
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: chainring
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app: chainring }
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: chainring
+spec:
+  serviceName: chainring
+  replicas: 3
+  # The first pod cannot become ready alone. Updates still go one pod at a time.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: { app: chainring }
+  template:
+    metadata:
+      labels: { app: chainring }
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: { app: chainring }
+      initContainers:
+        # Creates the stores at the first start, and fails if the volume of a node has been lost.
+        - name: init
+          image: chainring:local
+          args: [init, --if-new, --config, /etc/chainring/cluster.toml, --host, $(HOST)]
+          env: &env
+            - name: POD
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: NAMESPACE
+              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+            - name: HOST
+              value: $(POD).chainring.$(NAMESPACE).svc
+          volumeMounts: &mounts
+            - { name: cluster, mountPath: /etc/chainring, readOnly: true }
+            - { name: data, mountPath: /var/lib/chainring }
+      containers:
+        - name: node
+          image: chainring:local
+          args: [node, --config, /etc/chainring/cluster.toml, --host, $(HOST)]
+          env: *env
+          volumeMounts: *mounts
+          ports:
+            - { name: nodes, containerPort: 7000, protocol: UDP }
+            - { name: redis, containerPort: 6379 }
+            - { name: http, containerPort: 9380 }
+          livenessProbe:
+            httpGet: { path: /health/live, port: http }
+            timeoutSeconds: 2
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /health/ready, port: http }
+            periodSeconds: 2
+            timeoutSeconds: 2
+      volumes:
+        - name: cluster
+          secret: { secretName: chainring, defaultMode: 288 } # 0440
+  volumeClaimTemplates:
+    - metadata: { name: data }
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: { storage: 10Gi }
