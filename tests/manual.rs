@@ -17,7 +17,8 @@
 //!
 //! A page that names `a.example` runs as it is written, on [hosts](crate::harness::hosts) of its
 //! own: `a.example` at 10.0.0.1 to `d.example` at 10.0.0.4. There the hidden step `b$ address IP`
-//! gives a host and its name another address.
+//! gives a host and its name another address, `c$ lose-disk` empties a host's `/var/lib/chainring`,
+//! and a page may use `curl`.
 
 mod page;
 mod shell;
@@ -39,8 +40,12 @@ const NOT_RUN_HERE: [(&str, &str); 5] = [
 const RE_BOOTSTRAP: &str = "chainring force-remove --from ";
 
 /// Other programs that pages use, with an argument that makes each print its version.
-const TOOLS: [(&str, &str); 3] =
-    [("redis-cli", "--version"), ("redis-server", "--version"), ("openssl", "version")];
+const TOOLS: [(&str, &str); 4] = [
+    ("redis-cli", "--version"),
+    ("redis-server", "--version"),
+    ("openssl", "version"),
+    ("curl", "--version"),
+];
 
 macro_rules! pages {
     ($($test:ident: $path:literal,)+) => {
@@ -66,6 +71,7 @@ pages! {
     recovery: "docs/operating/recovery.md",
     security: "docs/operating/security.md",
     upgrading: "docs/operating/upgrading.md",
+    walkthrough: "docs/operating/walkthrough.md",
 }
 
 fn run(path: &str) {

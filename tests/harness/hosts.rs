@@ -35,6 +35,10 @@ impl Hosts {
         fs::create_dir(&bin).unwrap();
         symlink(env!("CARGO_BIN_EXE_chainring"), bin.join("chainring")).unwrap();
         fs::write(etc.join("nsswitch.conf"), "hosts: files\n").unwrap();
+        if let Ok(settings) = fs::read("/etc/ssl/openssl.cnf") {
+            fs::create_dir(etc.join("ssl")).unwrap();
+            fs::write(etc.join("ssl/openssl.cnf"), settings).unwrap();
+        }
         // The name service cache would answer through its socket in /run.
         let mounts = "mount --bind etc /etc && mount -t tmpfs none /run";
         let mut command = Command::new("unshare");
@@ -84,6 +88,7 @@ impl Hosts {
         let mut command = enter(&self.all[name].0, dir);
         let path = std::env::var("PATH").unwrap_or_default();
         command.env("PATH", format!("{}:{path}", self.dir.path().join("bin").display()));
+        command.env("no_proxy", "*");
         command
     }
 

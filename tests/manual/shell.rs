@@ -38,7 +38,8 @@ const SERVERS: [(&str, &str); 5] = [
 ];
 
 /// The commands that may fail until the nodes have noticed an earlier step. They are repeated.
-const REPEATED: [&str; 5] = [
+const REPEATED: [&str; 6] = [
+    "curl ",
     "redis-cli ",
     "chainring status",
     "chainring forget ",
@@ -100,6 +101,12 @@ impl Shell {
                 let hosts = self.hosts.as_mut().expect("the page runs on hosts");
                 hosts.set_address(&format!("{}.example", step.machine), address);
             }
+            ("lose-disk", "") => {
+                let hosts = self.hosts.as_ref().expect("the page runs on hosts");
+                let data = hosts.dir(&format!("{}.example", step.machine)).join("var/chainring");
+                fs::remove_dir_all(&data).and_then(|()| fs::create_dir(&data)).unwrap();
+            }
+            ("curl", _) if self.hosts.is_some() => self.execute(step),
             ("export", _) => {
                 self.exports.entry(step.machine.clone()).or_default().extend([command, "\n"]);
             }
