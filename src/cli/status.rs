@@ -30,8 +30,8 @@ pub use report::{Chain, Coordinator, NodeOfChain, Report, Role};
 pub use ring::{NodeOfRing, RingReport};
 
 /// What is said of an actor in the view that the cluster file does not have.
-const NOT_HERE: &str = "it is missing from this copy of the cluster file: unless it was replaced, give all machines \
-     the same file";
+const NOT_HERE: &str = "it is missing from this copy of the cluster file: unless it was replaced, \
+     give all machines the same file";
 
 /// Which cluster to ask, and how to say it.
 #[derive(Args, Debug)]

@@ -57,8 +57,8 @@ const LEAVE: Command = Command {
     arity: 2,
     flags: ADMIN,
     group: "server",
-    summary: "Removes this node from its chain or the ring. `chainring leave` also hands its role as \
-              a coordinator on.",
+    summary: "Removes this node from its chain or the ring. `chainring leave` also hands its role \
+              as a coordinator on.",
     run: |call| order(call, Order::Belong(false)),
     ..Command::NEW
 };
