@@ -318,7 +318,7 @@ fn a_node_that_has_lost_its_coordinators_store_is_told_so_by_both() {
             "{}",
             said(&out)
         );
-        assert!(said(&out).contains("chainring join"), "{}", said(&out));
+        assert!(said(&out).contains("chainring replace"), "{}", said(&out));
     }
 }
 

@@ -111,6 +111,12 @@ pub trait Traced: Sized {
     fn judge(_id: Id, _state: &Self::State, _msg: &Self::Msg) -> Result<bool, String> {
         Ok(false)
     }
+
+    /// Whether a process may send this message in the name of one of its actors, so that the
+    /// sender's trace need not have it. By default it may send none.
+    fn may_be_proxied(_msg: &Self::Msg) -> bool {
+        false
+    }
 }
 
 #[derive(Deserialize, Serialize)]

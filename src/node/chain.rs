@@ -164,6 +164,10 @@ impl Protocol for ChainProtocol {
         Msg::Views(msg)
     }
 
+    fn asks_for_view(msg: &Msg) -> bool {
+        matches!(msg, Msg::Views(coordinator::Msg::Ask(_)))
+    }
+
     fn heard(msg: Msg) -> Option<Heard<Self::Page>> {
         Some(match msg {
             Msg::Opened(Opened { incarnation }) => Heard::Opened(incarnation),

@@ -107,6 +107,9 @@ pub(crate) trait Protocol: Sized + Send + Sync + 'static {
     /// A message for coordinators or from one, as a message of this protocol.
     fn of_views(msg: coordinator::MsgOf<Self::View>) -> Self::Msg;
 
+    /// Whether a message asks for a newer view.
+    fn asks_for_view(msg: &Self::Msg) -> bool;
+
     /// What a message to a door means.
     fn heard(msg: Self::Msg) -> Option<Heard<Self::Page>>;
 }

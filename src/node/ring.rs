@@ -168,6 +168,10 @@ impl Protocol for RingProtocol {
         Msg::Views(msg)
     }
 
+    fn asks_for_view(msg: &Msg) -> bool {
+        matches!(msg, Msg::Views(coordinator::Msg::Ask(_)))
+    }
+
     fn heard(msg: Msg) -> Option<Heard<Page>> {
         Some(match msg {
             Msg::Opened(Opened { incarnation }) => Heard::Opened(incarnation),

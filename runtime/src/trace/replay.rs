@@ -294,6 +294,10 @@ impl Seen {
         }
         self.replayed.fired += u64::from(matches!(event, Cause::Timeout { .. }));
         if let Cause::Deliver { src, msg } = event {
+            if P::may_be_proxied(msg) {
+                self.replayed.from_elsewhere += 1;
+                return;
+            }
             self.received.entry((*src, id, digest_of(msg))).or_insert(at);
             *self.deliveries.entry(*src).or_default() += 1;
         }

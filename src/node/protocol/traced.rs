@@ -28,6 +28,11 @@ impl<P: Protocol> Traced for Trace<P> {
         P::stopped()
     }
 
+    /// A node asks standbys for views in the name of its actors. That changes no state.
+    fn may_be_proxied(msg: &P::Msg) -> bool {
+        P::asks_for_view(msg)
+    }
+
     fn actors(node: u32, file: &str) -> Result<Vec<Made<P::Actor>>, String> {
         let cluster = Cluster::parse(file).map_err(|error| error.to_string())?;
         if cluster.protocol.name() != P::NAME {
