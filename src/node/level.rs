@@ -84,7 +84,7 @@ impl Level {
                 write(&file, supported).map(|()| supported)?
             }
             Err(error) if error.kind() == ErrorKind::NotFound => OLDEST,
-            Err(error) => return Err(DiskError::io("read", &file, error)),
+            Err(error) => return Err(DiskError::io("inspect", &file, error)),
         };
         let level = Level { file, levels: watch::Sender::new(Levels { supported, in_use }) };
         level.check(in_use).map(|()| level)
