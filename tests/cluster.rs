@@ -219,7 +219,10 @@ fn a_lost_disk_keeps_no_other_node_from_starting(protocol: Protocol) {
     let said = BufReader::new(again.0.stdout.take().unwrap());
     let said = said.lines().map_while(Result::ok);
     let said: Vec<_> = said.take_while(|line| !line.starts_with("data in")).collect();
-    assert!(said[0].contains("node 2 has lost its data") && said[0].contains(" join "), "{said:?}");
+    assert!(
+        said[0].contains("node 2 has lost its data") && said[0].contains(" replace 2 "),
+        "{said:?}"
+    );
     assert_eq!(said.len(), 4, "{said:?}");
     let found: String = connect(resp[2]).get("key").unwrap();
     assert_eq!(found, "value");

@@ -145,6 +145,12 @@ mod tests {
                 "chainring|reform",
                 "chainring|rebootstrap",
                 "chainring|beginanew",
+                "chainring|coordinators",
+                "chainring|recover",
+                "config|resetstat",
+                "slowlog|get",
+                "slowlog|len",
+                "slowlog|reset",
             ]
         );
         assert!(of("read").contains(&"getset".to_string()), "it tells the value before");
