@@ -223,7 +223,7 @@ fn a_lost_disk_keeps_no_other_node_from_starting(protocol: Protocol) {
         said[0].contains("node 2 has lost its data") && said[0].contains(" replace 2 "),
         "{said:?}"
     );
-    assert_eq!(said.len(), 4, "{said:?}");
+    assert_eq!(said.len(), 5, "{said:?}");
     let found: String = connect(resp[2]).get("key").unwrap();
     assert_eq!(found, "value");
 }
