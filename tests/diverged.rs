@@ -15,7 +15,10 @@ fn diverged(nodes: usize, key: kv::Key) -> Cluster {
     answer(|| cluster.connect(0).set::<_, _, ()>("k", 100));
     cluster.stop();
     let node = cluster.dir.path().join(format!("node-{nodes}"));
-    let dirs = ["replica", "coordinator", "gateway"].map(|actor| node.join(actor));
+    let mut dirs = ["replica", "coordinator", "gateway"].map(|actor| node.join(actor));
+    if nodes == 2 {
+        dirs.swap(1, 2); // the journal names a standby coordinator last
+    }
     let disks = dirs.iter().filter(|dir| dir.exists()).map(|dir| {
         let (number, kind) = whose(dir).unwrap();
         LmdbDisk::<Key, Row>::open(dir, number, &kind, LmdbOptions::default()).unwrap()
