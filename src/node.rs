@@ -18,6 +18,7 @@
 //! | `protocol` | the types and pure functions that a node needs of a protocol |
 //! | [`shard`] | which chain a key belongs to |
 //! | `session` | carries a client's operation to a gateway, and its outcome back |
+//! | `topics` | what nodes say to each other outside their actors |
 //! | `shaper` | which messages are dropped or delayed on purpose |
 //! | `board` | the status that each actor publishes after its steps |
 //! | `members`, `level` | which nodes there are and where; which feature level all of them support |
@@ -51,6 +52,7 @@ pub mod shard;
 pub mod stores;
 mod syncs;
 mod terms;
+mod topics;
 pub mod trace;
 mod turns;
 mod witness;
@@ -71,6 +73,7 @@ use chainring_runtime::transport::{
     Endpoint, Key, Post, Transport, TransportConfig, TransportCounters, TransportError,
 };
 use futures_util::future::{BoxFuture, join};
+use http::hear_peers;
 use level::Level;
 use loops::Loops;
 use members::Membership;
@@ -96,9 +99,13 @@ use syncs::Timed;
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
+use topics::{AUDIT, CLOCKS, FIGURES, STOPPING, dispatch};
 
 /// How many messages may wait for a node's auditor. Each other member sends two a second.
 const AUDIT_QUEUE: usize = 32;
+
+/// How long a message for the auditor is at the most: two keys, or a digest of each bucket.
+const AUDIT_BYTES: usize = 4096;
 
 /// Why a node did not start, or ended.
 #[derive(Debug, Error)]
@@ -380,11 +387,11 @@ impl<P: Operate> Running<P> {
         let post: Arc<OnceLock<Mutex<Out<P::Msg>>>> = Arc::default();
         let doors = doors(node, &board, &inboxes, &courier(Arc::clone(&post)), deadline);
         let routes = routes(node, &inboxes, &doors);
-        let (auditor, heard) = mpsc::channel(AUDIT_QUEUE);
-        let (listener, clocks) = hear_clocks(witness.listener(auditor));
-        let (listener, stopping) = Stopping::hear(heartbeats, listener);
-        let (listener, peers) = http::hear_peers(listener);
-        let routes = routes.beside(node.witness(), listener);
+        let ((of_audit, heard), (of_clocks, clocks)) = (hear_audit(), hear_clocks());
+        let ((of_peers, peers), (of_stops, stopping)) = (hear_peers(), Stopping::hear(heartbeats));
+        let topics =
+            [(AUDIT, of_audit), (CLOCKS, of_clocks), (FIGURES, of_peers), (STOPPING, of_stops)];
+        let routes = routes.beside(node.witness(), dispatch(topics, witness.listener()));
         // Actors that are led must not lose a message.
         let routes = Arc::new(if is_led { routes } else { routes.filter(witness.filter()) });
 
@@ -553,6 +560,17 @@ fn start_tasks<P: Operate>(
     }
     beside.spawn(P::attend(Arc::clone(context)));
     chains
+}
+
+/// Queues the messages for the node's auditor.
+fn hear_audit() -> (topics::Listener, mpsc::Receiver<(Id, Vec<u8>)>) {
+    let (auditor, heard) = mpsc::channel(AUDIT_QUEUE);
+    let listener = move |src, bytes: &[u8]| {
+        if bytes.len() <= AUDIT_BYTES {
+            _ = auditor.try_send((src, bytes.to_vec()));
+        }
+    };
+    (Box::new(listener), heard)
 }
 
 /// Audits the node's replica, until another node's shows that this one's disk went back, or the

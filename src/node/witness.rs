@@ -29,7 +29,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 /// How often the witness is told how far the disk is.
@@ -44,9 +44,6 @@ const NAP: Duration = Duration::from_millis(1);
 
 /// The file, in the node's directory, with what its witness remembers.
 const FILE: &str = "past";
-
-/// How long a message for the auditor is at the most: two keys, or a digest of each bucket.
-const AUDIT_BYTES: usize = 4096;
 
 /// What a witness remembers, in a file. The rest of its [`Memory`] the journal knows.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -183,19 +180,14 @@ impl Prepared {
         Ok(Prepared { driver: Driver::new(id, witness.clone(), disk), witness, gate, journal, id })
     }
 
-    /// Takes what comes for it from the wire. What replicas send there is for the node's auditor.
-    pub fn listener(
-        &self,
-        auditor: mpsc::Sender<(Id, Vec<u8>)>,
-    ) -> impl Fn(Id, &[u8]) + Send + Sync + use<> {
+    /// Takes what comes for it from the wire.
+    pub fn listener(&self) -> impl Fn(Id, &[u8]) + Send + Sync + use<> {
         let (inbox, admits): (Inbox<Msg>, _) = (self.driver.inbox(), self.filter());
         // What cannot be taken is lost, as any other message may be.
         move |src, bytes| {
-            if !is_witness(src) {
-                if bytes.len() <= AUDIT_BYTES {
-                    let _ = auditor.try_send((src, bytes.to_vec()));
-                }
-            } else if let Ok((msg, _)) = codec::decode_message(bytes) {
+            if is_witness(src)
+                && let Ok((msg, _)) = codec::decode_message(bytes)
+            {
                 if matches!(msg, Msg::Ask(_)) {
                     admits(src); // a node that starts is asked before its actors speak
                 }

@@ -2,21 +2,18 @@
 //!
 //! Their HTTP ports may be on their own loopback addresses, so nodes ask each other over their
 //! encrypted UDP links. They ask only while a page is open or a ring's readiness is probed. An
-//! answer is a JSON object of `INFO` fields, so that nodes of different versions can read it.
+//! answer is a JSON object of `INFO` fields, so that nodes of different versions can read it. A
+//! question has no bytes.
 
 use super::source::{Fields, Source};
 use crate::config::NodeConfig;
+use crate::node::topics::{FIGURES, Listener};
 use crate::resp::Latencies;
 use chainring_runtime::codec;
-use stateright::actor::Id;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, watch};
-
-/// The first byte of each message. These go to the address of a node's witness, and no other
-/// message there begins so. After it comes an answer, or no bytes for a question.
-const TAG: u8 = 210;
 
 /// How many messages may wait for the task, and how long one may be.
 const QUEUE: usize = 256;
@@ -93,22 +90,17 @@ struct Totals {
     syncs: Latencies,
 }
 
-/// Takes these messages out of what comes for the node's witness.
-pub(in crate::node) fn hear_peers(
-    others: impl Fn(Id, &[u8]) + Send + Sync,
-) -> (impl Fn(Id, &[u8]) + Send + Sync, Heard) {
+/// Queues the questions and answers of other nodes.
+pub(in crate::node) fn hear_peers() -> (Listener, Heard) {
     let (queue, heard) = mpsc::channel(QUEUE);
     let listener = move |src, bytes: &[u8]| {
-        if bytes.first() != Some(&TAG) {
-            others(src, bytes);
-        } else if bytes.len() <= MESSAGE_BYTES
+        if bytes.len() <= MESSAGE_BYTES
             && let Ok(((_, message), _)) = codec::decode_message::<(u8, Vec<u8>)>(bytes)
         {
-            // What finds the queue full is lost, as any other message may be.
             _ = queue.try_send((NodeConfig::of_witness(src), message));
         }
     };
-    (listener, Heard(heard))
+    (Box::new(listener), Heard(heard))
 }
 
 impl Peers {
@@ -123,7 +115,7 @@ impl Peers {
             if message.is_empty() {
                 // A map of strings always has a JSON form.
                 let answer = serde_json::to_vec(&self.own()).unwrap_or_default();
-                self.source.node.send(&[other], TAG, &answer);
+                self.source.node.send(&[other], FIGURES, &answer);
             } else if let Ok(fields) = serde_json::from_slice(&message) {
                 self.others.send_modify(|others| {
                     if let Some(peer) = others.get_mut(&other) {
@@ -183,7 +175,7 @@ impl Peers {
                 others.entry(*id).or_default().silent_since.get_or_insert(now);
             }
         });
-        node.send(&ids, TAG, &[]);
+        node.send(&ids, FIGURES, &[]);
     }
 }
 

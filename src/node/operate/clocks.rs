@@ -10,13 +10,13 @@ mod vote;
 use super::{Context, Operate};
 use crate::config::{NodeConfig, Protocol};
 use crate::node::board::ActorStatus;
+use crate::node::topics::{CLOCKS, Listener};
 use crate::status::NodeHealth;
 use chainring_model::coordinator::View as _;
 use chainring_runtime::clock::{BootClock, Clock};
 use chainring_runtime::codec;
 use chainring_runtime::driver::Outbox;
 use serde::{Deserialize, Serialize};
-use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
@@ -46,10 +46,6 @@ const SLOWEST: Micros = 2_000_000;
 
 /// How many messages may wait for the task.
 const QUEUE: usize = 1024;
-
-/// Stands before each message. These go to the address of a node's witness, as those of the audit
-/// do, and no message of either begins so.
-const TAG: u8 = 201;
 
 /// In place of an offset while there is no time.
 const UNKNOWN: Micros = Micros::MIN;
@@ -103,19 +99,15 @@ impl<P: Operate> Context<P> {
     }
 }
 
-/// Takes the messages about clocks out of what comes for the node's witness.
-pub(crate) fn hear_clocks(
-    others: impl Fn(Id, &[u8]) + Send + Sync,
-) -> (impl Fn(Id, &[u8]) + Send + Sync, Heard) {
+/// Queues the messages about clocks, each with the time of its arrival.
+pub(crate) fn hear_clocks() -> (Listener, Heard) {
     let (queue, heard) = mpsc::channel(QUEUE);
-    let listener = move |src, bytes: &[u8]| match codec::decode_message(bytes) {
-        // What finds the queue full is lost, as any other message may be.
-        Ok(((TAG, wire), _)) => {
-            _ = queue.try_send((NodeConfig::of_witness(src), wire, monotonic()))
+    let listener = move |src, bytes: &[u8]| {
+        if let Ok(((CLOCKS, wire), _)) = codec::decode_message(bytes) {
+            _ = queue.try_send((NodeConfig::of_witness(src), wire, monotonic()));
         }
-        _ => others(src, bytes),
     };
-    (listener, Heard(heard))
+    (Box::new(listener), Heard(heard))
 }
 
 /// Compares the clocks, and answers other nodes; ends with the node.
@@ -275,7 +267,7 @@ impl<P: Operate> Poll<'_, P> {
         let witness = self.node.with_roster(|it| it.node(other).ok().map(NodeConfig::witness));
         if let Some((witness, transport)) = witness.zip(self.node.transport.get()) {
             let mut post = transport.post();
-            post.send(self.node.node.witness(), witness, (TAG, wire));
+            post.send(self.node.node.witness(), witness, (CLOCKS, wire));
             post.flush();
         }
     }

@@ -7,9 +7,8 @@
 use super::{Context, Operate};
 use crate::config::NodeConfig;
 use crate::node::shaper::Heartbeats;
-use chainring_runtime::codec;
+use crate::node::topics::{Listener, STOPPING};
 use chainring_runtime::driver::Outbox;
-use stateright::actor::Id;
 use std::convert::Infallible;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -21,10 +20,6 @@ const AGAIN: Duration = Duration::from_millis(20);
 /// Signals that are at most this far apart stop nodes together.
 const TOGETHER: Duration = Duration::from_millis(100);
 
-/// The whole message. It goes to the address of a node's witness, as those of the audit and the
-/// clocks do, and no message of theirs begins so.
-const TAG: u8 = 220;
-
 /// What a node needs when it stops.
 pub(crate) struct Stopping {
     heartbeats: Heartbeats,
@@ -33,17 +28,11 @@ pub(crate) struct Stopping {
 }
 
 impl Stopping {
-    /// Takes the messages of stopping nodes out of what comes for the node's witness.
-    pub fn hear(
-        heartbeats: Heartbeats,
-        others: impl Fn(Id, &[u8]) + Send + Sync,
-    ) -> (impl Fn(Id, &[u8]) + Send + Sync, Self) {
+    /// Listens for other nodes that stop. The topic is their whole message.
+    pub fn hear(heartbeats: Heartbeats) -> (Listener, Self) {
         let (tell, heard) = watch::channel(None);
-        let listener = move |src, bytes: &[u8]| match codec::decode_message(bytes) {
-            Ok((TAG, _)) => _ = tell.send_replace(Some(Instant::now())),
-            _ => others(src, bytes),
-        };
-        (listener, Stopping { heartbeats, heard })
+        let listener = move |_, _: &[u8]| _ = tell.send_replace(Some(Instant::now()));
+        (Box::new(listener), Stopping { heartbeats, heard })
     }
 
     /// Hands over, unless or until another node stops too.
@@ -72,7 +61,7 @@ async fn announce<P: Operate>(node: &Context<P>) -> Infallible {
     loop {
         if let Some(transport) = node.transport.get() {
             let mut post = transport.post();
-            others.iter().for_each(|other| post.send(node.node.witness(), *other, TAG));
+            others.iter().for_each(|other| post.send(node.node.witness(), *other, STOPPING));
             post.flush();
         }
         sleep(AGAIN).await;

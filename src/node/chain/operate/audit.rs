@@ -7,6 +7,7 @@ use crate::node::chain::ChainProtocol;
 use crate::node::chain::board::Snapshot;
 use crate::node::operate::{AuditLink, Context};
 use crate::node::protocol::Role;
+use crate::node::topics::AUDIT;
 use crate::status::{NodeHealth, me};
 use chainring_model::chain::audit::{self, Auditor, AuditorState, Finding};
 use chainring_model::chain::{Key, Msg, View};
@@ -32,10 +33,6 @@ const LONGEST: Duration = Duration::from_secs(10);
 /// After how many rounds of agreement about its range a dispute is over. One would not do: a write
 /// may hide the bucket that differs.
 const CLEARING: u8 = 5;
-
-/// Stands before each message. These go to the address of a node's witness, and no message of a
-/// witness begins so: a node that has no auditor drops them.
-const TAG: u8 = 200;
 
 /// What the auditors of two nodes say to each other.
 #[derive(Deserialize, Serialize)]
@@ -85,7 +82,7 @@ pub(super) async fn run(
                 }
             }
             Some((src, bytes)) = audit.link.heard.recv() => {
-                if let Ok(((TAG, wire), _)) = codec::decode_message::<(u8, Wire)>(&bytes) {
+                if let Ok(((AUDIT, wire), _)) = codec::decode_message::<(u8, Wire)>(&bytes) {
                     audit.hear(src, wire).await;
                 }
             }
@@ -190,7 +187,7 @@ impl Audit<'_> {
         });
         if let Some((witness, transport)) = witness.zip(self.node.transport.get()) {
             let mut post = transport.post();
-            post.send(self.replica.config.id, witness, (TAG, wire));
+            post.send(self.replica.config.id, witness, (AUDIT, wire));
             post.flush();
         }
     }
