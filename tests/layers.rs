@@ -294,7 +294,7 @@ fn the_parts_of_a_node_import_downward_only() {
     assert_layered(
         &["node"],
         &[
-            &["protocol", "shard"],
+            &["protocol", "shard", "topics"],
             &["session", "shaper"],
             &["board"],
             &["level", "members"],
