@@ -111,7 +111,7 @@ fn databases_are_flushed_in_a_transaction_and_swapped_by_administrators() {
 fn a_node_above_maxmemory_refuses_what_adds_data() {
     let cluster = Cluster::start(1);
     let (mut client, mut operator) = (Client::of(&cluster, 0), Client::of(&cluster, 0));
-    client.is("SET k 1; MULTI; DEL k; SET other 1", "OK; OK; QUEUED; QUEUED");
+    client.is("SET k 1; MULTI; DEL k; SELECT 1; SET other 1", "OK; OK; QUEUED; QUEUED; QUEUED");
     operator.is("CONFIG SET maxmemory 1kb; CONFIG GET maxmemory", "OK; [maxmemory 1024]");
     assert!(client.ask("EXEC").starts_with("-EXECABORT Transaction discarded because of: OOM"));
     for line in ["INCR k", "EVAL return(redis.call('INCR','k')) 0"] {

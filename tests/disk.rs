@@ -197,6 +197,13 @@ fn while_a_disk_is_nearly_full_keys_are_read_and_deleted_through_every_node(prot
             assert!(is_refused(node, line), "{line} at node {}", node + 1);
         }
         let key = ["a", "b", "c"][node];
+        let mut anew = redis::pipe();
+        let refusal = anew.atomic().del(key).set(key, 9).exec(&mut cluster.connect(node));
+        assert!(refusal.unwrap_err().to_string().contains("discarded because of: OOM"));
+        let set = "redis.call('SET',KEYS[1],9)";
+        assert!(is_refused(node, &format!("EVAL {set} 1 {key}")));
+        // A script that has written goes on to its end.
+        answer(|| ask(node, &format!("EVAL redis.call('DEL',KEYS[1]){set} 1 {key}")));
         assert_ne!(answer(|| ask(node, &format!("GET {key}"))), Value::Nil);
         answer(|| ask(node, &format!("DEL {key}")));
         assert_eq!(answer(|| ask(node, &format!("GET {key}"))), Value::Nil);

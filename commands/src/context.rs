@@ -165,6 +165,8 @@ impl<'a> Context<'a> {
         self.in_script = true;
         let result = self.invoke(spec, words, caller.allow_oom);
         self.in_script = false;
+        // A script that has popped a job has to be able to push it elsewhere.
+        caller.allow_oom |= spec.is_write() && !matches!(result, Ok(Reply::Error(_)));
         caller.db = self.db;
         (self.db, self.resp3, self.may_block, self.receivers) = outer;
         result

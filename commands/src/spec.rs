@@ -145,6 +145,11 @@ impl Spec {
         self.bits & WRITE == 0 && !matches!(self.group, "scripting" | "pubsub")
     }
 
+    /// Whether the command has the flag `write`.
+    pub(crate) fn is_write(&self) -> bool {
+        self.bits & WRITE != 0
+    }
+
     /// Whether the command can answer [`Blocked`](crate::Blocked).
     pub fn may_block(&self) -> bool {
         self.bits & BLOCKING != 0

@@ -7,6 +7,7 @@ use crate::layout::deleted_row;
 use crate::reply::{Reply, put_number};
 use crate::rows::Table;
 use crate::run::{Item, Version};
+use crate::{Spec, lookup};
 
 /// A present key's version is the index of its row. An absent key's is that of the last delete in
 /// its hash bucket, so that a key that is created and deleted again has another version.
@@ -24,8 +25,14 @@ pub(crate) fn version(context: &mut Context, key: &[u8]) -> Result<Version> {
     Ok(Version(deleted.map_or(0, |row| row.index << 1)))
 }
 
-/// Runs the steps unless a watched key has changed, and appends the answer. `out` may grow to
-/// `limit` bytes.
+fn adds_data(step: &Item, all_words: &[&[u8]]) -> bool {
+    let Item::Command { words, .. } = step else { return false };
+    let words = &all_words[words.clone()];
+    lookup(words[0]).and_then(|spec| spec.resolve(words).ok()).is_some_and(Spec::denies_oom)
+}
+
+/// Runs the steps unless a watched key has changed or there is no room for them, and appends the
+/// answer. `out` may grow to `limit` bytes.
 pub(crate) fn exec(
     context: &mut Context,
     watched: &[(u8, &[u8], Version)],
@@ -34,6 +41,14 @@ pub(crate) fn exec(
     limit: usize,
 ) -> Result<()> {
     let (first_db, resp3) = (context.db, context.resp3);
+    // Otherwise the steps that delete would run, and those that add would not.
+    if let Some(why) = context.header.out_of_space()
+        && steps.iter().any(|step| adds_data(step, all_words))
+    {
+        let text = format!("EXECABORT Transaction discarded because of: {why}");
+        put_reply(out, |out| Reply::Error(text.into()).encode(resp3, out, limit));
+        return Ok(());
+    }
     for (db, key, expected) in watched {
         context.db = *db;
         if version(context, key)? != *expected {

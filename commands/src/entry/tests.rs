@@ -216,6 +216,24 @@ fn a_full_disk_refuses_only_growth() {
 }
 
 #[test]
+fn a_full_disk_refuses_no_half_of_a_transaction() {
+    let mut store = Store::new();
+    store.run("RPUSH todo job other");
+    store.header.full = Some("a disk is full");
+    let mut exec = |lines: [&str; 2]| {
+        show(&store.execute(|run| {
+            run.exec(0, [] as [(u8, &str, Version); 0], 2);
+            lines.iter().for_each(|line| run.command(0, line.split(' '), false, 0));
+        }))
+    };
+    assert_eq!(
+        exec(["LPOP todo", "RPUSH doing job"]),
+        "-EXECABORT Transaction discarded because of: OOM command not allowed while a disk is full"
+    );
+    assert_eq!(exec(["LPOP todo", "LLEN todo"]), "[\"job\", 1]");
+}
+
+#[test]
 fn set_ifeq_compares_and_swaps() {
     Store::new().check(&[
         ("SET k new IFEQ old", "nil"),

@@ -156,7 +156,8 @@ pub(super) fn admit(
     if (spec.group() == "pubsub" || spec.needs_admin()) && chains.node().count() > 1 {
         return Err(SEVERAL_CHAINS);
     }
-    if spec.denies_oom() && chains.memory().is_exceeded() {
+    // `EXEC` refuses a transaction as a whole.
+    if spec.denies_oom() && !call.settings.transaction.is_running && chains.memory().is_exceeded() {
         return Err(OVER_MEMORY);
     }
     Ok(spec)

@@ -16,7 +16,7 @@ use crate::resp::wire::{Protocol, Reply, Words};
 use crate::resp::words::number;
 use chainring_commands::limits::{DATABASES, ENTRY_BYTES};
 use chainring_commands::register::SEVERAL_KEYS;
-use chainring_commands::{OVER_MEMORY, RunWriter, Spec};
+use chainring_commands::{RunWriter, Spec};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Value};
 use std::borrow::Cow;
@@ -176,10 +176,6 @@ fn exec(call: &mut Call<'_>) -> Done {
     let specs = steps.iter().filter_map(|words| {
         executed::step(words[0]).and_then(|spec| spec.resolve(words).ok()).zip(Some(words))
     });
-    if chains.memory().is_exceeded() && specs.clone().any(|(spec, _)| spec.denies_oom()) {
-        let text = format!("EXECABORT Transaction discarded because of: {OVER_MEMORY}");
-        return Err(Reply::Error(text.into()));
-    }
     let keys = specs.flat_map(|(spec, words)| spec.keys(words).map(|at| words[at]));
     let chain = executed::place(chains, keys.chain(watched.keys().map(|(_, key)| &key[..])))?;
     let of_watches = watched.keys().map(|(db, key)| (*db, &key[..]));

@@ -300,8 +300,9 @@ impl<S: Service> Connection<S> {
         let Some(Queued { slot, item, .. }) = self.runs.pop(chain) else { return };
         match (item.then, &reply) {
             (Then::Watch(..), Reply::Error(_)) => self.settings.transaction.fail_watch(),
+            // Only a transaction that has run has an array of replies.
             (Then::Select(db), Reply::Encoded(at, bytes))
-                if !matches!(&bytes[at.clone()], b"*-1\r\n" | b"_\r\n") =>
+                if matches!(&bytes[at.clone()], [b'*', b'0'..=b'9', ..]) =>
             {
                 self.settings.select(&self.seat, db);
             }

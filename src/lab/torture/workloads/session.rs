@@ -116,7 +116,9 @@ pub struct Exchange {
 
 /// Whether a reply says that its command did nothing, and never will.
 pub fn is_refusal(reply: &Value) -> bool {
-    matches!(reply, Value::ServerError(error) if ["TRYAGAIN", "OOM"].contains(&error.code()))
+    let Value::ServerError(error) = reply else { return false };
+    let lacks_room = error.details().is_some_and(|why| why.contains("because of: OOM"));
+    ["TRYAGAIN", "OOM"].contains(&error.code()) || error.code() == "EXECABORT" && lacks_room
 }
 
 /// The number that a reply is, or that it spells.
