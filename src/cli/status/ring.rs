@@ -569,10 +569,7 @@ ring, epoch 7 (joint): 2 members, 3 replicas per key, 257 ranges
         assert_eq!(said.trim_end(), expected.replace("PROGRAM", &crate::cli::me()).trim_end());
     }
 
-    /// Of three coordinators one is isolated, holds all other nodes to be gone, and its file says
-    /// something else.
-    #[test]
-    fn one_isolated_node_is_not_believed() {
+    fn ring_of_three() -> Cluster {
         let node = |id: u32| {
             format!(
                 "[[node]]\nid = {id}\nudp = \"127.0.0.1:700{id}\"\nresp = \"127.0.0.1:800{id}\"\n\
@@ -581,43 +578,45 @@ ring, epoch 7 (joint): 2 members, 3 replicas per key, 257 ranges
         };
         let nodes: String = (1..=3).map(node).collect();
         let cluster = Cluster::parse(&format!("cluster = 9\nprotocol = \"ring\"\n{nodes}"));
-        let cluster = cluster.expect("a cluster file");
-        let view = RingViewStatus::from(&cluster.first_ring());
-        let status = |node: u32, gone: &[u32], setting: &str| {
-            let lost = RingLostStatus { upto: "00aa".to_string(), gone: gone.to_vec() };
-            let coordinator = RingCoordinatorStatus {
-                actor: 30 + node,
-                view: view.clone(),
-                suspects: gone.to_vec(),
-                joining: vec![],
-                leaving: vec![2],
-                without_majority: if gone.len() > 1 { 193 } else { 0 },
-                lost_ranges: if gone.len() > 1 { vec![lost] } else { vec![] },
-                deciding: false,
-            };
-            let copies = RingCopiesStatus { behind: u64::from(node == 2), ..Default::default() };
-            let (ranges, ranges_left, epoch) = (0, 0, 1);
-            let view = view.clone();
-            Ok(RingNodeStatus {
-                cluster: 9,
-                node,
-                version: String::new(),
-                replica: RingReplicaStatus {
-                    actor: node,
-                    view,
-                    ranges,
-                    ranges_left,
-                    copies,
-                    bytes: 0,
-                },
-                gateway: RingGatewayStatus { actor: 10 + node, epoch, under_way: 0, hottest: 0 },
-                coordinator: Some(coordinator),
-                settings: BTreeMap::from([("on-quorum-loss".to_string(), setting.to_string())]),
-                links: Vec::new(),
-                differences: Vec::new(),
-                full: BTreeSet::new(),
-            })
+        cluster.expect("a cluster file")
+    }
+
+    /// What a node of that ring says if it holds these nodes to be gone.
+    fn status(node: u32, gone: &[u32], setting: &str) -> Answer<RingNodeStatus> {
+        let view = RingViewStatus::from(&ring_of_three().first_ring());
+        let lost = RingLostStatus { upto: "00aa".to_string(), gone: gone.to_vec() };
+        let coordinator = RingCoordinatorStatus {
+            actor: 30 + node,
+            view: view.clone(),
+            suspects: gone.to_vec(),
+            joining: vec![],
+            leaving: vec![2],
+            without_majority: if gone.len() > 1 { 193 } else { 0 },
+            lost_ranges: if gone.len() > 1 { vec![lost] } else { vec![] },
+            deciding: false,
         };
+        let copies = RingCopiesStatus { behind: u64::from(node == 2), ..Default::default() };
+        let (ranges, ranges_left, epoch) = (0, 0, 1);
+        let view = view.clone();
+        Ok(RingNodeStatus {
+            cluster: 9,
+            node,
+            version: String::new(),
+            replica: RingReplicaStatus { actor: node, view, ranges, ranges_left, copies, bytes: 0 },
+            gateway: RingGatewayStatus { actor: 10 + node, epoch, under_way: 0, hottest: 0 },
+            coordinator: Some(coordinator),
+            settings: BTreeMap::from([("on-quorum-loss".to_string(), setting.to_string())]),
+            links: Vec::new(),
+            differences: Vec::new(),
+            full: BTreeSet::new(),
+        })
+    }
+
+    /// Of three coordinators one is isolated, holds all other nodes to be gone, and its file says
+    /// something else.
+    #[test]
+    fn one_isolated_node_is_not_believed() {
+        let cluster = ring_of_three();
         let isolated = || status(1, &[2, 3], "reform after 3 s");
         let no_answer = || Err("it does not answer".to_string());
 
@@ -645,5 +644,21 @@ ring, epoch 7 (joint): 2 members, 3 replicas per key, 257 ranges
             RingReport::of(&cluster, &[no_answer(), status(2, &[1, 3], "wait"), isolated()]);
         assert_eq!((report.without_majority, report.suspects()), (193, vec![3]));
         assert_eq!(report.lost_ranges[0].gone, [3]);
+    }
+
+    #[test]
+    fn a_forgotten_member_is_missed_before_it_is_suspected() {
+        let cluster = ring_of_three();
+        let mut all = [1, 2, 3].map(|node| status(node, &[], "wait"));
+        all.iter_mut().flatten().for_each(|it| it.replica.copies.behind = 0);
+        let verdict = |all: &[_]| RingReport::of(&cluster, all).verdict(&Absences::default());
+        assert!(verdict(&all).to_string().starts_with("HEALTHY"), "{}", verdict(&all));
+        let view = &mut all[0].as_mut().expect("an answer").replica.view;
+        view.epoch += 1;
+        for members in [&mut view.old, &mut view.new] {
+            members.push(RingMember { actor: 4, tokens: 64, share: 25.0 });
+        }
+        let said = verdict(&all).to_string();
+        assert!(said.starts_with("DEGRADED") && said.contains("1 member is not in the"), "{said}");
     }
 }

@@ -319,13 +319,16 @@ impl RingReport {
             "runs, but its peers do not hear it: check UDP between them",
             "run, but their peers do not hear them: check UDP between them",
         );
-        let (all, of) = (members().count(), members().count() - gone.len());
+        // A lost node is forgotten at once, and holds its ranges until the ring has missed it.
+        let unknown = || members().filter(|place| place.node.is_none());
+        let missing = gone.len() + unknown().filter(|place| place.suspected).count();
+        let (all, of) = (members().count(), members().count() - missing);
         let counts = format!("{of} of {}, {}", count(all, "node", "nodes"), deciding.words());
         let replicas = usize::from(self.replicas).min(all);
         let majority = replicas / 2 + 1;
         // Of the keys that have lost most: those of which every node that is gone holds a copy.
         let copies =
-            Count { live: replicas.saturating_sub(gone.len()), of: replicas, needed: majority };
+            Count { live: replicas.saturating_sub(missing), of: replicas, needed: majority };
         // Where a majority of the coordinators cannot be asked, the nodes that are gone say enough.
         if self.without_majority > 0 || of < majority || !self.judged && !copies.is_enough() {
             let what = match self.without_majority {
@@ -348,6 +351,13 @@ impl RingReport {
         let mut notes = absent.notes(&unasked);
         notes.extend(vacancy(&self.coordinators));
         notes.extend(cut_off);
+        if unknown().count() > 0 {
+            notes.push(format!(
+                "{} not in the cluster file: if it was replaced or forgotten, wait until its \
+                 keys have moved",
+                count(unknown().count(), "member is", "members are")
+            ));
+        }
         notes.extend(note(&waiting, "is waiting to join", "are waiting to join"));
         if !self.stable {
             notes.push(count(self.ranges_left, "range is", "ranges are") + " still to be fetched");
