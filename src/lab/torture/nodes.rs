@@ -11,6 +11,7 @@ use chainring::config::{self, Cluster, Protocol, TimeoutsConfig};
 use chainring::local::links::Links;
 use chainring::local::processes::{How, Processes};
 use chainring::node::trace::{self, Replayed};
+use rustix::io::Errno;
 use rustix::process::{Resource, Signal, getrlimit};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -28,6 +29,8 @@ pub struct Nodes {
     states: BTreeMap<u32, State>,
     /// Those that have no room on their disks: they may end because of it.
     full: BTreeSet<u32>,
+    /// Those whose process has lacked room at some time: it may be slow to end.
+    were_full: BTreeSet<u32>,
     /// Those that have lost their disks, and were replaced.
     replaced: Vec<u32>,
     /// The newest epoch for which other coordinators were asked for.
@@ -104,6 +107,7 @@ impl Nodes {
             processes: Processes::new(dir, how),
             states: cluster.nodes.iter().map(|node| (node.id, State::Up)).collect(),
             full: BTreeSet::new(),
+            were_full: BTreeSet::new(),
             replaced: Vec::new(),
             requested: 0,
             home: Ipv4Addr::new(127, two, three, four.clamp(1, 254)),
@@ -145,6 +149,7 @@ impl Nodes {
             return Ok(());
         }
         self.states.insert(id, State::Up);
+        self.were_full.remove(&id);
         self.processes.spawn(id).map(drop)
     }
 
@@ -167,6 +172,7 @@ impl Nodes {
         let is_full = self.limit(id, Some(ROOM));
         if is_full {
             self.full.insert(id);
+            self.were_full.insert(id);
         }
         is_full
     }
@@ -295,6 +301,10 @@ impl Nodes {
             }
             let log = std::fs::read_to_string(self.processes.log(id)).unwrap_or_default();
             let last = log.lines().last().unwrap_or("its log is empty");
+            if self.were_full.contains(&id) && last.contains(&Errno::FBIG.to_string()) {
+                complaints.extend(self.restart(id).err());
+                continue;
+            }
             complaints.push(format!("node {id} exited unexpectedly ({status}): {last}"));
         }
         complaints
