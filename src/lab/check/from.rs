@@ -131,6 +131,7 @@ pub fn check(
         under_way: HashMap::new(),
     };
     trace::watch(&args.files, &mut seen).map_err(|error| error.to_string())?;
+    seen.forget_standbys();
     let moment = seen.moment()?;
     let FromArgs { crashes, suspicions: views, most, .. } = *args;
     let future = Future { crashes, views, copies: cluster.copies(1), most };
@@ -155,6 +156,19 @@ pub fn check(
 }
 
 impl Seen {
+    /// Every node runs a coordinator. The model has only those that a view names.
+    fn forget_standbys(&mut self) {
+        let views = self.states.values().filter_map(State::view);
+        let named: BTreeSet<Id> = views.flat_map(|view| view.coordinators.clone()).collect();
+        let coordinators = self.states.iter().filter(|(_, it)| matches!(it, State::Coordinator(_)));
+        let standbys: Vec<Id> =
+            coordinators.map(|(id, _)| *id).filter(|id| !named.contains(id)).collect();
+        let is_standby = |id: &Id| standbys.contains(id);
+        self.states.retain(|id, _| !is_standby(id));
+        self.timers.retain(|(id, _), _| !is_standby(id));
+        self.under_way.retain(|(src, dst, _), _| !is_standby(src) && !is_standby(dst));
+    }
+
     /// What the run has come to. An actor with a timer that is overdue does not run: its node was
     /// killed, or sleeps.
     fn moment(self) -> Result<Moment, String> {
