@@ -138,6 +138,7 @@ const PLANS: [Plan; 8] = [
     Plan {
         sets: &[&[0, 1, 2], &[0, 1, 3], &[1, 2, 3], &[0, 1, 2, 3], &[0, 2, 3], &[2, 3], &[0, 3]],
         proposers: &[&[0, 1, 2, 3]],
+        informed: &[0, 1, 2, 3],
         words: "3 coordinators and a standby, a request to change them in each of 6 epochs, any \
                 number of view changes",
         ..PLAIN
