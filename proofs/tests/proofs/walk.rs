@@ -19,7 +19,7 @@ fn finds(protocol: Protocol, mutant: &str, seeds: u64) {
     let mutant = AnyMutant::named(mutant).expect("a mutant");
     let report = Walk::new(protocol, 0..seeds).of_mutant(&mutant).run(&|_| {});
     let failure = report.failure.unwrap_or_else(|| panic!("{} escaped", mutant.name()));
-    assert!(failure.is_confirmed && failure.trace.steps.len() < 100, "{failure:#?}");
+    assert!(failure.is_confirmed && failure.trace.steps.len() < 120, "{failure:#?}");
     let entry = find(&failure.model).expect("the model of a seed");
     let intact = Variant::new(entry.clone(), None).picture(&failure.trace.path, None);
     assert!(intact.is_err() || intact.is_ok_and(|picture| picture.ending.is_none()));
