@@ -27,15 +27,12 @@ REASONS = [
     (UNSUPPORTED, r"unsupported: SORT|^SORT .*Unknown Redis command", "`SORT`"),
     (
         UNSUPPORTED,
-        (
-            r"unsupported: CONFIG RESETSTAT|rejected_calls|\$dirty"
-            r"|used_memory_lua|^Consistent eval error reporting: .*(cmdrstat|errorrstat)"
-        ),
-        "`CONFIG RESETSTAT` and counters of `INFO`",
+        r"\$dirty|used_memory_lua|^Consistent eval error reporting: .*(cmdrstat|errorrstat)",
+        "Some counters of `INFO`",
     ),
     (
         UNSUPPORTED,
-        r"'getkeysandflags'|^COMMAND GETKEYS MEMORY|config\|resetstat|is marked with movablekeys",
+        r"'getkeysandflags'|config\|rewrite|is marked with movablekeys",
         "`COMMAND` about unsupported commands, `COMMAND GETKEYSANDFLAGS`",
     ),
     (
