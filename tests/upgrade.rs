@@ -201,13 +201,15 @@ fn every_store_format_has_its_archives() {
     }
 }
 
-/// Imports the backup of this format, and says how many reads of other types have checked it.
-fn import_whole(format: u32) -> usize {
-    let (cluster, dir) = (Cluster::start(1), tempfile::tempdir().unwrap());
-    unpack(&archive(Protocol::Chain, format), dir.path());
-    let (backup, file) = (dir.path().join("backup"), cluster.file());
-    let import = ["import", backup.to_str().unwrap(), "--config", file.to_str().unwrap()];
-    assert!(run(&import).status.success());
+/// Brings a file of an archive into a new cluster. `command` gets that file, an option and the
+/// cluster file. Says how many reads of other types have checked the result.
+fn comes_back_whole(protocol: Protocol, format: u32, [command, name, option]: [&str; 3]) -> usize {
+    let (cluster, dir) = (Cluster::of(protocol, 1), tempfile::tempdir().unwrap());
+    unpack(&archive(protocol, format), dir.path());
+    let (backup, file) = (dir.path().join(name), cluster.file());
+    assert!(
+        run(&[command, backup.to_str().unwrap(), option, file.to_str().unwrap()]).status.success()
+    );
     let settled = expected(dir.path()).into_iter().filter(|(key, _)| key.starts_with(b"settled:"));
     let settled: Content = settled.map(|(key, mut may)| (key, may.remove(0))).collect();
     let keys: Vec<_> = settled.keys().cloned().collect();
@@ -217,8 +219,17 @@ fn import_whole(format: u32) -> usize {
 
 #[test]
 fn a_released_backup_is_imported_whole() {
-    import_whole(3);
-    assert!(import_whole(4) > 15);
+    let import = ["import", "backup", "--config"];
+    comes_back_whole(Protocol::Chain, 3, import);
+    assert!(comes_back_whole(Protocol::Chain, 4, import) > 15);
+    assert!(comes_back_whole(Protocol::Ring, 5, import) > 8);
+}
+
+#[test]
+fn a_released_backup_of_one_moment_is_restored_whole() {
+    let restore = ["restore", "moment", "--into"];
+    assert!(comes_back_whole(Protocol::Chain, 5, restore) > 15);
+    assert!(comes_back_whole(Protocol::Ring, 5, restore) > 8);
 }
 
 #[test]

@@ -4,8 +4,8 @@
 
 PROGRAM is the `chainring` of that release, and FORMAT is its store format. The archives here were
 written by commits cd87285 (format 1), ea617ef (2), 8f49a4a (3), 8c1894e with the export of all
-types (4), and the one that added format 5. Never make one again with a later program: add archives for a new format instead. Needs
-redis-py, GNU tar and xz.
+types (4), and version 0.1.4 (5). Never make one again with a later program: add archives for a new
+format instead. Needs redis-py, GNU tar and xz.
 
 An archive is the directory of `chainring cluster`, and `keys.json`. That file maps each key to the
 values that it may have (null: absent): two where a write was in flight at the kill, else one. Its
@@ -13,7 +13,7 @@ strings hold one byte a character. If the release can export, `backup` has the k
 
 From format 4 on, a chain also has the keys of `TYPED`, in its stores and in `backup`. `reads.json`
 lists commands that read them, each with the words of its reply. From format 5 on, a ring has those
-of `STRINGS` in the same way.
+of `STRINGS` in the same way, and `moment` is what `chainring backup` wrote of the same keys.
 """
 
 import json
@@ -209,6 +209,10 @@ def write(cluster: Cluster, typed: list[tuple[str, str | None]]) -> Expected:
     if subprocess.run([*export, "--help"], capture_output=True, check=False).returncode == 0:
         backup = cluster.file.with_name("backup")
         subprocess.run([*export, backup, "--config", cluster.file], check=True)
+    back_up = [cluster.program, "backup"]
+    if subprocess.run([*back_up, "--help"], capture_output=True, check=False).returncode == 0:
+        moment = cluster.file.with_name("moment")
+        subprocess.run([*back_up, moment, "--config", cluster.file], check=True)
 
     writers = [Writer(number, cluster.ports[number % 2]) for number in range(4)]
     for writer in writers:
