@@ -114,15 +114,16 @@ pub(crate) fn hear_clocks() -> (Listener, Heard) {
 pub(crate) async fn watch_clocks<P: Operate>(node: Arc<Context<P>>, Heard(mut heard): Heard) {
     let (others, asked_back, logged) = Default::default();
     let mut poll = Poll { node: &node, round: 0, shift: 0, own: 0, others, asked_back, logged };
-    let mut next = Instant::now();
     loop {
-        tokio::select! {
-            biased;
-            () = sleep_until(next) => {
-                poll.next_round();
-                next = Instant::now() + if poll.is_starting() { FIRST_ROUND } else { ROUND };
+        // A round reads this node's own clock, so the first comes before any answer is counted.
+        poll.next_round();
+        let end = Instant::now() + if poll.is_starting() { FIRST_ROUND } else { ROUND };
+        loop {
+            tokio::select! {
+                biased;
+                () = sleep_until(end) => break,
+                Some((other, wire, at)) = heard.recv() => poll.hear(other, wire, at),
             }
-            Some((other, wire, at)) = heard.recv() => poll.hear(other, wire, at),
         }
     }
 }
