@@ -52,6 +52,7 @@ const EVERYWHERE: &[(&str, &str)] = &[
          not name it as a master",
     ),
     ("patterns", "up to 1,024 bytes long"),
+    ("scores", "the same numbers, but one with 17 digits may be printed with another last digit"),
     ("keys and values", "keys up to 64 KiB; values, fields and members up to 1 MiB"),
     ("an unsupported command", "an error that says so"),
 ];

@@ -60,6 +60,19 @@ const SYNTAX: &[(&str, &str)] = &[
     ("xautoclaim", "key group consumer idle bound [COUNT count] [JUSTID]"),
 ];
 
+/// Whether Redis 7.2 gives a wrong answer because a number overflows: `LSET` cuts its index to 32
+/// bits, `OVERFLOW SAT` takes a number near the least of 64 bits for too large, and a stream's
+/// counters turn negative.
+fn overflows_in_redis(name: &str, words: &Words) -> bool {
+    let has = |wanted: &str| words.iter().any(|word| word == wanted.as_bytes());
+    let is_huge = |word: &Vec<u8>| word.len() >= 19 && word.last().is_some_and(u8::is_ascii_digit);
+    match name {
+        "lset" => words.get(2).is_some_and(is_huge),
+        "bitfield" => has("SAT") && has("-9223372036854775808"),
+        _ => words.windows(2).any(|pair| pair[0].starts_with(b"ENTRIES") && is_huge(&pair[1])),
+    }
+}
+
 const VALUES: &str = "a b c d a b c d ab abc ohmytext mynewtext '' 0 1 -1 10 1.5 007 \
     9223372036854775807 -9223372036854775808 \u{0}\u{7ff} LONG1 LONG2 LONG3";
 const SCORES: &str = "0 1 1 2 3 -1 -0 1.5 0.1 1e20 1e-7 123456789012345678 inf -inf 0x10 5e-324";
@@ -206,7 +219,7 @@ impl Draw {
                 words = mistaken;
             }
         }
-        (spec, words)
+        if overflows_in_redis(spec.name(), &words) { self.command() } else { (spec, words) }
     }
 
     fn mistake(&mut self, words: &mut Words, from: usize) {

@@ -147,8 +147,9 @@ impl Sequence<'_> {
     }
 
     fn command(&mut self, (name, words): Named) -> Outcome {
-        // These can abort a transaction here and not in Redis, so no key stays watched.
-        if matches!(name, "xsetid" | "xgroup|destroy" | "bitfield") {
+        // These can abort a transaction here and not in Redis, so no key stays watched. An
+        // `XREADGROUP` that would block has created its consumer, so Redis has to run it too.
+        if matches!(name, "xsetid" | "xgroup|destroy" | "bitfield" | "xreadgroup") {
             self.transaction(Vec::new())?;
         }
         let Some(ours) = self.ours.try_command(&words) else {
@@ -184,8 +185,9 @@ impl Sequence<'_> {
             self.delete_due_keys()?;
         }
         self.note(words);
-        let candidates = self.redis.ask(&listing).leaves();
-        let mut ours = self.ours.ask(words);
+        let (mut candidates, mut ours) = (self.redis.ask(&listing), self.ours.ask(words));
+        normalize(name, &mut ours, &mut candidates, 0);
+        let candidates = candidates.leaves();
         let chosen = if ours.is_error() { Vec::new() } else { ours.leaves() };
         let mut theirs = if name == "spop" {
             // Redis pops from a copy, and then loses the members that were popped here.
@@ -215,10 +217,13 @@ impl Sequence<'_> {
     fn compare_messages(&mut self) -> Outcome {
         let shown = |messages: Vec<Words>| {
             let texts = messages.iter().map(|it| format!("{} {}", shown(&it[0]), shown(&it[1])));
-            texts.filter(|text| !text.contains(":expired ")).collect::<Vec<_>>()
+            texts.partition::<Vec<_>, _>(|text| text.contains(":expired "))
         };
-        let ours = shown(std::mem::take(&mut self.ours.messages));
-        let theirs = shown(self.subscriber.messages());
+        let (expired, ours) = shown(std::mem::take(&mut self.ours.messages));
+        let (_, mut theirs) = shown(self.subscriber.messages());
+        // Redis says `del` of a due key that an empty result replaces.
+        theirs
+            .retain(|it| ours.contains(it) || !expired.contains(&it.replace(":del ", ":expired ")));
         if ours == theirs {
             return Ok(());
         }
