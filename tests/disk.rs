@@ -197,9 +197,10 @@ fn while_a_disk_is_nearly_full_keys_are_read_and_deleted_through_every_node(prot
             assert!(is_refused(node, line), "{line} at node {}", node + 1);
         }
         let key = ["a", "b", "c"][node];
-        let mut anew = redis::pipe();
-        let refusal = anew.atomic().del(key).set(key, 9).exec(&mut cluster.connect(node));
-        assert!(refusal.unwrap_err().to_string().contains("discarded because of: OOM"));
+        let (mut anew, mut client) = (redis::pipe(), cluster.connect(node));
+        anew.cmd("MULTI").del(key).set(key, 9).exec(&mut client).expect("they are queued");
+        let refusal = redis::cmd("EXEC").exec(&mut client).unwrap_err().to_string();
+        assert!(refusal.contains("discarded because of: OOM"), "{refusal}");
         let set = "redis.call('SET',KEYS[1],9)";
         assert!(is_refused(node, &format!("EVAL {set} 1 {key}")));
         // A script that has written goes on to its end.
