@@ -265,7 +265,11 @@ fn a_member_brought_back_by_hand_is_named_when_the_cluster_ends() {
     let third: i32 = children.split_whitespace().find(of_node).unwrap().parse().unwrap();
     let third = rustix::process::Pid::from_raw(third).unwrap();
     rustix::process::kill_process(third, Signal::KILL).unwrap();
-    eventually("it is gone", || std::net::TcpStream::connect(resp[2]).is_err());
+    // Its port closes before its stores are free.
+    let status = || std::fs::read_to_string(format!("/proc/{third}/status"));
+    let is_zombie =
+        |status: String| status.contains("(zombie)") && status.contains("Threads:\t1\n");
+    eventually("it is gone", || status().map_or(true, is_zombie));
     let mut command = chainring();
     command
         .args(["node", "--with-parent", "--id", "3", "--config"])
