@@ -7,7 +7,7 @@
 //! for it.
 
 use crate::clients::installs;
-use crate::harness::{Cluster, Protocol, answer, chainring, has_tool, output};
+use crate::harness::{Cluster, Protocol, Setup, answer, chainring, has_tool, output};
 use chainring::local::links::Links;
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -59,14 +59,15 @@ fn script(name: &str, packages: &Path) -> Command {
     command
 }
 
-/// A cluster on which no command misses its deadline because the machine is busy.
+/// A cluster on which no command answers `UNKNOWN` because the machine is busy. A ring remembers
+/// more writes of a key than any script makes.
 fn patient(protocol: Protocol) -> Cluster {
-    let mut cluster = Cluster::of(protocol, 3);
-    cluster.stop();
-    let text = fs::read_to_string(cluster.file()).expect("a file of ours");
-    let text = text.replace("deadline = 5000", "deadline = 30000");
-    fs::write(cluster.file(), text).expect("a file of ours");
-    cluster
+    let wait_longer = |file: &Path| {
+        let text = fs::read_to_string(file).expect("a file of ours");
+        let text = text.replace("deadline = 5000", "deadline = 30000");
+        fs::write(file, text.replace("recent = 16", "recent = 256")).expect("a file of ours");
+    };
+    Cluster::set_up(Setup { protocol, before_start: Some(wait_longer), ..Setup::default() })
 }
 
 /// Runs scripts one after the other, each with an empty store.
@@ -75,8 +76,7 @@ fn all_pass(scripts: &[&str], packages: &Path) {
 }
 
 fn all_pass_on(protocol: Protocol, scripts: &[&str], packages: &Path) {
-    let mut cluster = patient(protocol);
-    cluster.restart_all();
+    let cluster = patient(protocol);
     let urls = [0, 2].map(|node| format!("redis://{}", cluster.resp[node]));
     for name in scripts {
         answer(|| redis::cmd("FLUSHALL").exec(&mut cluster.connect(0)));
@@ -98,7 +98,8 @@ fn cut_as_told(links: &Links, orders: TcpStream) {
 }
 
 fn loses_no_job(queue: &str, packages: &Path) {
-    let cluster = patient(Protocol::Chain);
+    let mut cluster = patient(Protocol::Chain);
+    cluster.stop();
     let jobs = std::env::var("CHAINRING_JOBS").unwrap_or_else(|_| JOBS.to_string());
     let layout = chainring::config::Cluster::read(&cluster.file()).expect("a file of ours");
     let links = Links::new(1).expect("a thread");
