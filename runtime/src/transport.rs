@@ -51,6 +51,7 @@ mod wire;
 use std::collections::HashMap;
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
+use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
@@ -415,7 +416,7 @@ impl Transport {
     /// Passes each request from now on to this function, which runs on the thread that receives
     /// and must not block. Only the first function that is given counts.
     pub fn on_request(&self, listener: impl Fn(Request) + Send + Sync + 'static) {
-        self.carrier.listener.get_or_init(|| Box::new(listener));
+        self.carrier.listener.get_or_init(|| AssertUnwindSafe(Box::new(listener)));
     }
 
     /// Answers a request. More than [`LONGEST_REPLY`] bytes are lost, and counted.

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::io;
 use std::marker::PhantomData;
 use std::net::{SocketAddr, UdpSocket};
+use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Instant;
@@ -45,8 +46,7 @@ pub(super) struct Carrier {
     /// What the node says of itself from now on, until its receiver takes it.
     pub news: Mutex<Option<Vec<u8>>>,
     pub large: Mutex<Large>,
-    /// What takes requests.
-    pub listener: OnceLock<Box<dyn Fn(Request) + Send + Sync>>,
+    pub listener: OnceLock<Listener>,
 }
 
 impl Sender for Carrier {
@@ -177,6 +177,9 @@ impl Carrier {
         self.large.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
+
+/// What takes requests. A [`Post`] never calls it, so it stays unwind safe.
+type Listener = AssertUnwindSafe<Box<dyn Fn(Request) + Send + Sync>>;
 
 /// The outbox that leads onto the wire. Each actor has its own; all of a node send through one
 /// socket.
