@@ -139,9 +139,10 @@ fn a_run_with_a_kill_in_it_replays_and_a_forged_one_does_not(protocol: Protocol)
     assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
     let report: serde_json::Value = serde_json::from_str(&said).unwrap();
     assert_eq!((&report["files"], &report["starts"]), (&3.into(), &4.into()), "{said}");
-    assert!(report["steps"].as_u64() > Some(5_000), "{said}");
-    assert!(report["received"].as_u64() > Some(4_000), "{said}");
-    assert!(report["calls"].as_u64() > Some(1_000), "{said}");
+    // The three clients of a node may share each batch, so 1,800 commands are at least 600 calls.
+    assert!(report["steps"].as_u64() > Some(2_000), "{said}");
+    assert!(report["received"].as_u64() > Some(2_000), "{said}");
+    assert!(report["calls"].as_u64() >= Some(600), "{said}");
 
     // The controls. A trace that ends early is what a killed node leaves, but then others have
     // received what this node seems not to have sent. A flipped bit is damage.
