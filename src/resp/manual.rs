@@ -52,7 +52,10 @@ const EVERYWHERE: &[(&str, &str)] = &[
          not name it as a master",
     ),
     ("patterns", "up to 1,024 bytes long"),
-    ("scores", "the same numbers, but one with 17 digits may be printed with another last digit"),
+    (
+        "scores",
+        "the same numbers, but one that Redis prints with 16 digits or more may have other digits",
+    ),
     ("keys and values", "keys up to 64 KiB; values, fields and members up to 1 MiB"),
     ("an unsupported command", "an error that says so"),
 ];

@@ -27,6 +27,9 @@ pub fn normalize(name: &str, ours: &mut Value, theirs: &mut Value, slack_ms: i64
     {
         *ours = theirs.clone();
     }
+    if name.starts_with('z') || name.starts_with("bz") {
+        adopt_long_scores(ours, theirs);
+    }
     for value in [ours, theirs] {
         if let Value::Leaf(b'-', text) = value
             && let Some(at) = text.windows(32).position(|part| part == [b'w'; 32])
@@ -50,6 +53,18 @@ pub fn normalize(name: &str, ours: &mut Value, theirs: &mut Value, slack_ms: i64
             _ => {}
         }
     }
+}
+
+/// Redis does not always find the shortest text of a score: 5.25e+21 is 5249999999999999000000.
+fn adopt_long_scores(ours: &mut Value, theirs: &mut Value) {
+    let score = |text: &[u8]| str::from_utf8(text).ok()?.parse::<f64>().ok();
+    if let (Value::Leaf(_, text), Value::Leaf(_, long)) = (&mut *ours, &*theirs)
+        && long.len() > 16
+        && score(text).is_some_and(|it| score(long) == Some(it))
+    {
+        text.clone_from(long);
+    }
+    ours.items().iter_mut().zip(theirs.items()).for_each(|(a, b)| adopt_long_scores(a, b));
 }
 
 /// Whether Redis keeps the sign of a zero, and how `ZSCAN` prints a score, depend on how it has

@@ -299,6 +299,10 @@ fn replies_and_contents_are_those_of_redis() {
         };
         if let Err((name, how)) = sequence.run(seed / 8 % 2 == 1) {
             let last = sequence.history[sequence.history.len().saturating_sub(8)..].join("\n  ");
+            // `LCS` of long strings is beyond the limits here, which ends the sequence.
+            if how.starts_with("here:  -TooLarge") && last.contains("lcs ") {
+                continue;
+            }
             differences
                 .entry(name)
                 .or_insert(format!("seed {seed}, {name}, after\n  {last}\n{how}"));
