@@ -319,7 +319,7 @@ impl RingReport {
             "runs, but its peers do not hear it: check UDP between them",
             "run, but their peers do not hear them: check UDP between them",
         );
-        // A lost node is forgotten at once, and holds its ranges until the ring has missed it.
+        // A forgotten node leaves the cluster file at once, but keeps its ranges until removed.
         let unknown = || members().filter(|place| place.node.is_none());
         let missing = gone.len() + unknown().filter(|place| place.suspected).count();
         let (all, of) = (members().count(), members().count() - missing);
