@@ -37,6 +37,8 @@ pub(crate) struct Context<'a> {
     pub notifications: Option<u16>,
     /// Runs from the entry's first script on.
     pub stopwatch: Option<Stopwatch>,
+    /// The error of the last command or script that was refused for lack of space.
+    pub lacked_space: Option<String>,
     /// The user's key patterns, once they have been compiled.
     patterns: Option<Vec<Pattern>>,
 }
@@ -69,6 +71,7 @@ impl<'a> Context<'a> {
             expired: Vec::new(),
             notifications: None,
             stopwatch: None,
+            lacked_space: None,
             patterns: None,
         }
     }
@@ -235,13 +238,19 @@ impl<'a> Context<'a> {
         self.patterns.get_or_insert_with(compile).iter().any(|pattern| pattern.matches(key))
     }
 
+    /// The error for what would add data, if there is no space for that. It ends a transaction.
+    pub fn refuse_growth(&mut self) -> Option<String> {
+        self.lacked_space = self.header.out_of_space();
+        self.lacked_space.clone()
+    }
+
     fn invoke(&mut self, spec: &Spec, words: &[&[u8]], allow_oom: bool) -> Result {
         if self.register.is_some() && !register::takes(spec) {
             return Ok(Reply::Error(register::refusal(spec).into()));
         }
         if spec.denies_oom()
             && !allow_oom
-            && let Some(text) = self.header.out_of_space()
+            && let Some(text) = self.refuse_growth()
         {
             return Ok(Reply::Error(text.into()));
         }

@@ -152,14 +152,14 @@ fn evaluate(
 }
 
 /// What a script with these flags may do. One that has flags and may write is refused as a whole.
-fn caller(context: &Context, flags: Option<Flags>, read_only: bool) -> Result<Caller> {
+fn caller(context: &mut Context, flags: Option<Flags>, read_only: bool) -> Result<Caller> {
     let Flags { no_writes, allow_oom } = flags.unwrap_or_default();
     if flags.is_some() && !no_writes {
         if read_only {
             let text = "ERR Can not execute a script with write flag using *_ro command.";
             return Err(Error::fixed(text));
         }
-        if let Some(text) = context.header.out_of_space().filter(|_| !allow_oom) {
+        if !allow_oom && let Some(text) = context.refuse_growth() {
             return Err(Error::new(text));
         }
     }

@@ -7,7 +7,6 @@ use crate::layout::deleted_row;
 use crate::reply::{Reply, put_number};
 use crate::rows::Table;
 use crate::run::{Item, Version};
-use crate::{Spec, lookup};
 
 /// A present key's version is the index of its row. An absent key's is that of the last delete in
 /// its hash bucket, so that a key that is created and deleted again has another version.
@@ -25,14 +24,8 @@ pub(crate) fn version(context: &mut Context, key: &[u8]) -> Result<Version> {
     Ok(Version(deleted.map_or(0, |row| row.index << 1)))
 }
 
-fn adds_data(step: &Item, all_words: &[&[u8]]) -> bool {
-    let Item::Command { words, .. } = step else { return false };
-    let words = &all_words[words.clone()];
-    lookup(words[0]).and_then(|spec| spec.resolve(words).ok()).is_some_and(Spec::denies_oom)
-}
-
-/// Runs the steps unless a watched key has changed or there is no room for them, and appends the
-/// answer. `out` may grow to `limit` bytes.
+/// Runs the steps unless a watched key has changed, and appends the answer. `out` may grow to
+/// `limit` bytes. After an error, the caller undoes the steps.
 pub(crate) fn exec(
     context: &mut Context,
     watched: &[(u8, &[u8], Version)],
@@ -41,14 +34,6 @@ pub(crate) fn exec(
     limit: usize,
 ) -> Result<()> {
     let (first_db, resp3) = (context.db, context.resp3);
-    // Otherwise the steps that delete would run, and those that add would not.
-    if let Some(why) = context.header.out_of_space()
-        && steps.iter().any(|step| adds_data(step, all_words))
-    {
-        let text = format!("EXECABORT Transaction discarded because of: {why}");
-        put_reply(out, |out| Reply::Error(text.into()).encode(resp3, out, limit));
-        return Ok(());
-    }
     for (db, key, expected) in watched {
         context.db = *db;
         if version(context, key)? != *expected {
@@ -57,6 +42,7 @@ pub(crate) fn exec(
         }
     }
     (context.db, context.may_block) = (first_db, false);
+    context.lacked_space = None;
     let mut replies = Vec::new();
     put_number(&mut replies, b'*', steps.len() as i64);
     for step in steps {
@@ -66,6 +52,10 @@ pub(crate) fn exec(
             context.command(&all_words[words.clone()])?.encode(resp3, &mut replies, limit);
         } else if let Item::Literal(reply) = step {
             replies.extend_from_slice(reply);
+        }
+        // Otherwise the steps that delete would take effect, and those that add would not.
+        if let Some(why) = context.lacked_space.take() {
+            return Err(Error::new(format!("EXECABORT Transaction discarded because of: {why}")));
         }
         if replies.len() > limit {
             return Err(Error::TooLarge);

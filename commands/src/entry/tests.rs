@@ -220,17 +220,25 @@ fn a_full_disk_refuses_no_half_of_a_transaction() {
     let mut store = Store::new();
     store.run("RPUSH todo job other");
     store.header.full = Some("a disk is full");
-    let mut exec = |lines: [&str; 2]| {
+    let mut exec = |steps: [&[&str]; 2]| {
         show(&store.execute(|run| {
             run.exec(0, [] as [(u8, &str, Version); 0], 2);
-            lines.iter().for_each(|line| run.command(0, line.split(' '), false, 0));
+            steps.iter().for_each(|words| run.command(0, *words, false, 0));
         }))
     };
-    assert_eq!(
-        exec(["LPOP todo", "RPUSH doing job"]),
-        "-EXECABORT Transaction discarded because of: OOM command not allowed while a disk is full"
-    );
-    assert_eq!(exec(["LPOP todo", "LLEN todo"]), "[\"job\", 1]");
+    let pop: &[&str] = &["LPOP", "todo"];
+    let refused = "-EXECABORT Transaction discarded because of: OOM command not allowed while a \
+                   disk is full";
+    for push in [
+        &["RPUSH", "doing", "job"][..],
+        &["EVAL", "return redis.call('rpush', 'doing', 'job')", "0"],
+        &["EVAL", "return redis.pcall('rpush', 'doing', 'job')", "0"],
+        &["EVAL", "#!lua\nreturn redis.call('rpush', 'doing', 'job')", "0"],
+    ] {
+        assert_eq!([exec([pop, push]), exec([push, pop])], [refused; 2], "{push:?}");
+    }
+    let count = ["EVAL", "return redis.call('llen', 'todo')", "0"];
+    assert_eq!(exec([pop, &count]), "[\"job\", 1]");
 }
 
 #[test]
