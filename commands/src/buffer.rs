@@ -1,20 +1,20 @@
 //! The writes and messages of an entry over the rows before it, with an undo log and budgets.
 
+mod cursor;
+
+pub(crate) use cursor::{Cursor, prefix_end};
+
 use crate::error::{Error, Result};
 use crate::layout::ROW_KEY_BYTES;
 use crate::limits::{ENTRY_BYTES, ITEM_WORK, ROW_BYTES};
-use crate::rows::{Bytes, Order, Row, Rows, Table};
-use std::collections::{BTreeMap, VecDeque};
-use std::ops::Bound;
+use crate::rows::{Bytes, Row, Rows, Table};
+use std::collections::BTreeMap;
 
 /// What a write or a message takes in an entry besides its own bytes, at the most.
 const OVERHEAD: usize = 12;
 
 /// How many bytes that are read count as one unit of work.
 pub(crate) const BYTES_PER_WORK: usize = 512;
-
-/// The most rows that one scan asks for. Each may be large, and is paid for only afterwards.
-const PAGE_ROWS: usize = 64;
 
 /// A state to which [`Buffer::undo`] can return.
 #[derive(Clone, Copy, Debug)]
@@ -191,109 +191,5 @@ impl<'a> Buffer<'a> {
             all.extend(writes.into_iter().map(|(key, value)| (table, key, value)));
         }
         all
-    }
-}
-
-/// A walk over a range of rows, as the entry's writes leave them. It reads a page ahead, so it may
-/// miss a write to a row that it has not yet returned.
-pub(crate) struct Cursor {
-    table: Table,
-    /// The part of the range that has not been read.
-    from: Bound<Bytes>,
-    to: Bound<Bytes>,
-    order: Order,
-    page: VecDeque<(Bytes, Bytes)>,
-    page_rows: usize,
-    is_done: bool,
-}
-
-impl Cursor {
-    pub fn new(table: Table, from: Bound<Bytes>, to: Bound<Bytes>, order: Order) -> Cursor {
-        Cursor { table, from, to, order, page: VecDeque::new(), page_rows: 8, is_done: false }
-    }
-
-    /// All rows whose key starts with `prefix`, in ascending order.
-    pub fn prefixed(table: Table, prefix: &[u8]) -> Cursor {
-        Cursor::new(table, Bound::Included(prefix.into()), prefix_end(prefix), Order::Ascending)
-    }
-
-    /// Says how many rows the caller expects to take, which sizes the first page.
-    pub fn expecting(self, rows: usize) -> Cursor {
-        Cursor { page_rows: rows.clamp(1, PAGE_ROWS), ..self }
-    }
-
-    /// The next row's key and value.
-    pub fn next(&mut self, buffer: &mut Buffer) -> Result<Option<(Bytes, Bytes)>> {
-        while self.page.is_empty() && !self.is_done {
-            self.read_page(buffer)?;
-        }
-        Ok(self.page.pop_front())
-    }
-
-    fn read_page(&mut self, buffer: &mut Buffer) -> Result<()> {
-        let (from, to) = (self.from.as_ref().map(|it| &**it), self.to.as_ref().map(|it| &**it));
-        if is_empty(from, to) {
-            self.is_done = true;
-            return Ok(());
-        }
-        let (table, order, limit) = (self.table, self.order, self.page_rows);
-        let stored = buffer.ask(|rows| rows.scan(table, from, to, order, limit));
-        let written = buffer.writes[table as usize].range::<[u8], _>((from, to));
-        let written: Vec<_> = match order {
-            Order::Ascending => written.take(limit).collect(),
-            Order::Descending => written.rev().take(limit).collect(),
-        };
-        let precedes = |a: &Bytes, b: &Bytes| if order == Order::Ascending { a < b } else { a > b };
-        // Both sources are complete up to the nearer end of a full page.
-        let ends = [stored.get(limit - 1).map(|it| &it.0), written.get(limit - 1).map(|it| it.0)];
-        let end = ends.into_iter().flatten().reduce(|a, b| if precedes(a, b) { a } else { b });
-        let end = end.cloned();
-        let (mut stored, mut written) = (stored.into_iter().peekable(), written.iter().peekable());
-        let (mut work, mut bytes) = (2, 0);
-        loop {
-            let write =
-                written.next_if(|(key, _)| stored.peek().is_none_or(|it| !precedes(&it.0, key)));
-            let (key, value) = if let Some((key, value)) = write {
-                stored.next_if(|it| it.0 == **key);
-                (Bytes::clone(key), Option::clone(value))
-            } else if let Some((key, row)) = stored.next() {
-                (key, Some(row.value))
-            } else {
-                break;
-            };
-            if end.as_ref().is_some_and(|end| precedes(end, &key)) {
-                break;
-            }
-            work += 1;
-            buffer.passed_deleted |= value.is_none();
-            if let Some(value) = value {
-                bytes += key.len() + value.len();
-                self.page.push_back((key, value));
-            }
-        }
-        match (end, order) {
-            (None, _) => self.is_done = true,
-            (Some(end), Order::Ascending) => self.from = Bound::Excluded(end),
-            (Some(end), Order::Descending) => self.to = Bound::Excluded(end),
-        }
-        self.page_rows = if bytes > 1 << 20 { limit.div_ceil(2) } else { PAGE_ROWS.min(limit * 4) };
-        buffer.spend(work + bytes / BYTES_PER_WORK)
-    }
-}
-
-/// The upper bound of the keys that start with `prefix`.
-pub(crate) fn prefix_end(prefix: &[u8]) -> Bound<Bytes> {
-    match prefix.iter().rposition(|byte| *byte != 255) {
-        Some(last) => Bound::Excluded([&prefix[..last], &[prefix[last] + 1]].concat().into()),
-        None => Bound::Unbounded,
-    }
-}
-
-fn is_empty(from: Bound<&[u8]>, to: Bound<&[u8]>) -> bool {
-    use Bound::{Excluded, Included, Unbounded};
-    match (from, to) {
-        (Unbounded, _) | (_, Unbounded) => false,
-        (Included(from), Included(to)) => from > to,
-        (Included(from) | Excluded(from), Included(to) | Excluded(to)) => from >= to,
     }
 }
