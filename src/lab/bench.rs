@@ -35,6 +35,7 @@ use std::time::{Duration, Instant};
 use systems::{Network, Other, System};
 use tokio::signal::unix::{SignalKind, signal};
 use turns::{Entrant, in_turn, progress};
+use wire::Command;
 
 /// What is measured, and how.
 #[derive(Args, Debug)]
@@ -56,6 +57,10 @@ pub struct BenchArgs {
     #[arg(long, value_delimiter = ',', conflicts_with_all = ["clients", "reads", "pipeline"])]
     #[arg(conflicts_with = "preset")]
     load: Vec<Named>,
+    /// Measure these writes, as redis-benchmark sends them, in place of --reads. A round of pops
+    /// first adds as many elements as --keys says, and lasts until they are gone.
+    #[arg(long, value_delimiter = ',', conflicts_with_all = ["load", "reads", "preset"])]
+    commands: Vec<Command>,
     /// Before measuring, write to each chain until its retained log is full, as it is in a cluster
     /// that has run for a while.
     #[arg(long, conflicts_with = "preset")]
@@ -172,6 +177,7 @@ impl BenchArgs {
             keys: self.keys,
             value: self.value as usize,
             reads: 0,
+            command: None,
             read_policy: None,
             rate: self.rate.map(f64::from),
             warm_up: Duration::from_secs_f64(self.seconds / 4.0),
@@ -187,10 +193,14 @@ impl BenchArgs {
             loads.sort_by_key(|load| load.reads);
             return loads;
         }
+        let kinds: Vec<_> = match &self.commands[..] {
+            [] => self.reads.iter().map(|reads| (*reads, None)).collect(),
+            commands => commands.iter().map(|command| (0, Some(*command))).collect(),
+        };
         let mut loads = Vec::new();
-        for reads in &self.reads {
+        for (reads, command) in kinds {
             let load =
-                |clients: &u32| Load { reads: *reads, clients: *clients as usize, ..self.load() };
+                |clients: &u32| Load { reads, command, clients: *clients as usize, ..self.load() };
             loads.extend(self.clients.iter().map(load));
         }
         loads
@@ -212,6 +222,9 @@ fn check(args: &BenchArgs) -> Result<(), String> {
         ));
     }
     if args.against.contains(&Other::Etcd) {
+        if !args.commands.is_empty() {
+            return Err("etcd has none of --commands; remove it from --against".to_string());
+        }
         let pipeline = args.loads().iter().map(|load| load.pipeline).max().unwrap_or(1);
         let value = args.value as usize;
         let (largest, batch) = (wire::LARGEST_VALUE, wire::LARGEST_BATCH);

@@ -11,7 +11,7 @@
 
 mod poller;
 
-use super::wire::{Answer, Wire};
+use super::wire::{Answer, Command, Wire};
 use fastrand::Rng;
 use hdrhistogram::Histogram;
 use poller::Poller;
@@ -34,6 +34,8 @@ pub struct Load {
     pub value: usize,
     /// How many of a hundred operations are reads.
     pub reads: u8,
+    /// The only command that is sent, in place of reads and writes of strings.
+    pub command: Option<Command>,
     /// Which node answers reads, where a store leaves that to a connection.
     pub read_policy: Option<&'static str>,
     /// How many operations are due a second; without it, one is due when one is answered.

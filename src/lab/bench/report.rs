@@ -6,6 +6,7 @@ use super::machine::Machine;
 use super::measure::{Latency, Round, Spread};
 use super::peer;
 use super::systems::System;
+use super::wire::Command;
 use crate::lab::page::Page;
 use crate::lab::table::Table;
 use chainring_proofs::checker::run::grouped;
@@ -88,6 +89,9 @@ impl fmt::Display for Store {
 pub struct Case {
     /// How many of a hundred operations were reads.
     pub reads: u8,
+    /// The only command that was sent, with `--commands`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub command: Option<Command>,
     /// How many clients there were.
     pub clients: usize,
     /// How many operations each had under way.
@@ -135,24 +139,27 @@ impl Case {
                 ratios.push(Ratio { of: ours.name.clone(), to: other.name.clone(), spread });
             }
         }
+        // What was written before a round of pops is among the bytes.
+        let is_alone = load.command.and_then(Command::filled_by).is_none();
         let per_write = |(rounds, bytes): (&Vec<Round>, &Option<u64>)| {
             let written: u64 = rounds.iter().map(|round| round.written).sum();
-            bytes.filter(|_| written > 0).map(|bytes| bytes as f64 / written as f64)
+            bytes.filter(|_| written > 0 && is_alone).map(|bytes| bytes as f64 / written as f64)
         };
         let disk_bytes_per_write = rounds.iter().zip(disk_bytes).map(per_write).collect();
-        let Load { reads, clients, pipeline, keys, .. } = *load;
+        let Load { reads, command, clients, pipeline, keys, .. } = *load;
         let peers = stores.iter().zip(&rounds).filter(|(store, _)| store.may_be_peer);
         let peer = peer::fastest(peers.map(|(store, rounds)| (&store.name[..], &rounds[..])));
         let peer = peer.map(str::to_string);
-        Case { reads, clients, pipeline, keys, rounds, ratios, peer, disk_bytes_per_write }
+        Case { reads, command, clients, pipeline, keys, rounds, ratios, peer, disk_bytes_per_write }
     }
 
-    /// What its share of reads is called.
+    /// What its share of reads is called, or its command.
     pub fn title(&self) -> String {
-        match self.reads {
-            0 => "Writes".to_string(),
-            100 => "Reads".to_string(),
-            reads => format!("{reads} % reads"),
+        match (self.command, self.reads) {
+            (Some(command), _) => command.name(),
+            (None, 0) => "Writes".to_string(),
+            (None, 100) => "Reads".to_string(),
+            (None, reads) => format!("{reads} % reads"),
         }
     }
 
@@ -227,7 +234,7 @@ impl Case {
 impl Report {
     /// The cases with each share of reads: what to call them, and the cases.
     fn shares(&self) -> impl Iterator<Item = (String, &[Case])> {
-        let shares = self.cases.chunk_by(|one, next| one.reads == next.reads);
+        let shares = self.cases.chunk_by(|one, next| one.title() == next.title());
         shares.map(|cases| (cases[0].title(), cases))
     }
 

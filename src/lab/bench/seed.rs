@@ -83,6 +83,7 @@ impl Experiment {
                     keys,
                     value,
                     reads: 100 - updates,
+                    command: None,
                     read_policy: None,
                     rate: None,
                     warm_up: Duration::ZERO,

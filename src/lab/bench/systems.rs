@@ -6,7 +6,7 @@ pub mod servers;
 
 use super::load::{self, End, Load, Moment, Taken};
 use super::measure::{self, Round, Usage};
-use super::wire::{Grpc, Resp};
+use super::wire::{Commands, Grpc, Resp};
 use crate::cli::common::file::{self, CLUSTER_FILE};
 use crate::cli::common::plan::Plan;
 use chainring::config::{self, Cluster, Protocol, Tuning};
@@ -192,6 +192,7 @@ impl System {
             keys,
             value,
             reads: 0,
+            command: None,
             read_policy: None,
             rate: None,
             warm_up: Duration::ZERO,
@@ -263,6 +264,7 @@ impl System {
 
     /// Puts a load on the store, and says what it has shown.
     pub fn measure(&self, load: &Load) -> Result<Round, String> {
+        let load = &self.prepare_pops(load).map_err(|why| format!("{}: {why}", self.name))?;
         let pids = self.pids();
         let (mut before, mut after) = (Usage::default(), Usage::default());
         let taken = self.carry(load, |moment| match moment {
@@ -273,10 +275,24 @@ impl System {
         round.map_err(|why| format!("{}: {why}", self.name))
     }
 
+    /// For a load of pops: adds an element for each key, and returns the load that takes them.
+    fn prepare_pops(&self, load: &Load) -> Result<Load, String> {
+        let command = load.command.and_then(super::wire::Command::filled_by);
+        if command.is_none() {
+            return Ok(*load);
+        }
+        let load = Load { warm_up: Duration::ZERO, end: End::Filled, ..*load };
+        self.carry(&Load { command, pipeline: 16, rate: None, ..load }, |_| ()).map(|_| load)
+    }
+
     /// Puts a load on the store, in the words that it understands.
     fn carry(&self, load: &Load, tell: impl FnMut(Moment)) -> Result<Taken, String> {
         match self.speech {
             Speech::Resp { wait } => {
+                if let Some(command) = load.command {
+                    let wire = Commands::new(command, load.keys, load.value, wait);
+                    return load::run(load, &self.doors, || wire.clone(), tell);
+                }
                 let resp = Resp::new(load.value, wait, load.read_policy);
                 load::run(load, &self.doors, || resp.clone(), tell)
             }

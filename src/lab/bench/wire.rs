@@ -1,9 +1,11 @@
 //! How a store is asked: requests that are made once and copied, and answers of which is read only
 //! where they end and whether they are what was to come.
 
+mod commands;
 mod grpc;
 mod resp;
 
+pub use commands::{Command, Commands};
 pub use grpc::{Grpc, LARGEST_BATCH, LARGEST_VALUE, REQUEST};
 pub use resp::Resp;
 

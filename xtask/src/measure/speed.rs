@@ -18,7 +18,7 @@ use std::process::{Command, Stdio};
 type Part = (&'static str, &'static str, &'static str);
 
 /// What is measured.
-const PARTS: [Part; 10] = [
+const PARTS: [Part; 11] = [
     (
         "stores",
         "Beside etcd and Redis",
@@ -48,6 +48,11 @@ const PARTS: [Part; 10] = [
         "pipelined",
         "Pipelines beside Redis and Valkey",
         "--against peers --seconds 1 --fill-log --load pipelined-writes,pipelined-reads --keys 100000",
+    ),
+    (
+        "commands",
+        "Each write of redis-benchmark",
+        "--against redis --seconds 1 --clients 64 --keys 30000 --commands set,incr,lpush,rpush,lpop,rpop,sadd,hset,spop,zadd,zpopmin,mset,lock",
     ),
 ];
 
