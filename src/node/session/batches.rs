@@ -1,7 +1,8 @@
 //! Gathers the runs of a node's connections into batches for one gateway.
 //!
-//! No timer gathers a batch. A lone run leaves at once. Only a few batches are under way at a time,
-//! and what arrives meanwhile forms the next one.
+//! No timer gathers a batch. A lone run leaves at once. While writes are under way, the next batch
+//! first takes what the node's sockets have ready. Only a few batches are under way at a time, and
+//! what arrives meanwhile forms the next one.
 //!
 //! A run that a reply leaves out was not executed, so it goes again in another batch, under a new
 //! identity: to the tail if the member that was asked found it dirty.
@@ -25,12 +26,16 @@ const LARGE_RUN: usize = 64 << 10;
 /// For each queue: which replica may answer its runs, and how many batches it has under way at the
 /// most. Reads may wait for a tail that is down, and others must not wait for them.
 const QUEUES: [(Option<Reads>, usize); 5] = [
-    (None, 2),
+    (None, 8),
     (None, 4), // large runs
     (Some(Reads::Any), 64),
     (Some(Reads::Tail), 64),
     (Some(Reads::Eventual), 64),
 ];
+
+/// How often small writes let the node read its sockets before they leave behind earlier ones. A
+/// batch costs the chain as much as ten writes in it.
+const LOOKS: usize = 2;
 
 /// The runs of one kind that wait for a batch, each with the moment when it came.
 #[derive(Default)]
@@ -50,6 +55,11 @@ pub(crate) async fn gather<P: Traffic>(door: Door<P>, mut runs: mpsc::UnboundedR
                 settle(&door, &mut queues, number, batch, &outcome);
             }
             count = runs.recv_many(&mut arrived, usize::MAX) => if count == 0 { return },
+        }
+        if queues[0].under_way > 0 && arrived.iter().any(|run| queue_of(run) == 0) {
+            for _ in 0..LOOKS {
+                tokio::task::yield_now().await;
+            }
         }
         let now = Instant::now();
         for run in arrived.drain(..).chain(std::iter::from_fn(|| runs.try_recv().ok())) {
