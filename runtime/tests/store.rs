@@ -220,6 +220,32 @@ fn short_scans_among_runs_of_deleted_rows_are_those_of_the_map() {
     }
 }
 
+/// Such a scan goes in parts. An older snapshot cannot use what a newer one has noted of the runs.
+#[test]
+fn scans_over_thousands_of_deleted_rows_are_those_of_the_map() {
+    let name = |n: usize| Name(format!("{n:04}"));
+    let (_dir, mut disk) = fresh();
+    let (mut store, mut map) = (disk.store(), Map::default());
+    for key in (0..5000).map(name) {
+        store.put(key.clone(), "row".into());
+        map.put(key, "row".into());
+    }
+    disk.commit(store.clone()).unwrap();
+    let mut all = Vec::new();
+    for run in [0..512, 513..1538, 1540..5000] {
+        for key in run.map(name) {
+            store.delete(&key);
+            map.delete(&key);
+        }
+        all.push((store.clone(), map.clone()));
+    }
+    for (store, map) in all.iter().rev() {
+        assert_eq!(store.scan(Unbounded, Unbounded, 9), map.scan(Unbounded, Unbounded, 9));
+        let back = store.scan_back(Unbounded, Unbounded, 9);
+        assert_eq!(back, map.scan_back(Unbounded, Unbounded, 9));
+    }
+}
+
 #[test]
 fn a_snapshot_does_not_see_later_commits() {
     let (_dir, mut disk) = fresh();

@@ -5,7 +5,7 @@ use std::ops::Bound::{Excluded, Included};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use heed::types::Bytes;
 use heed::{Database, Env, MdbError, RoTxn, WithoutTls};
@@ -54,16 +54,28 @@ pub(super) struct Engine {
 /// Where a base keeps its read transaction, so that the committer can exchange it.
 struct Slot {
     stamp: u64,
-    view: Mutex<Option<View>>,
+    /// Readers share it, so that a long scan on another thread holds up no actor.
+    view: RwLock<Option<View>>,
+}
+
+/// Every change under this lock is one assignment, so a poisoned one is sound.
+impl Slot {
+    fn read(&self) -> RwLockReadGuard<'_, Option<View>> {
+        self.view.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn write(&self) -> RwLockWriteGuard<'_, Option<View>> {
+        self.view.write().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// The rows of a commit: those of `undo`, and for all other keys those of `commit`.
 struct View {
     undo: Undo,
     commit: Commit,
-    cache: Cache,
-    /// Keeps LMDB from reusing the pages of `commit`.
-    _txn: RoTxn<'static, WithoutTls>,
+    cache: Mutex<Cache>,
+    /// Keeps LMDB from reusing the pages of `commit`. Never locked: a transaction is not `Sync`.
+    _txn: Mutex<RoTxn<'static, WithoutTls>>,
 }
 
 type Undo = BTreeMap<Box<[u8]>, Option<Box<[u8]>>>;
@@ -143,14 +155,14 @@ impl Engine {
         // A slot that is only in this list has lost its base, and its transaction before that.
         slots.retain(|slot| Arc::strong_count(slot) > 1);
         let view = self.view(BTreeMap::new())?;
-        let slot = Arc::new(Slot { stamp: at.stamp, view: Mutex::new(Some(view)) });
+        let slot = Arc::new(Slot { stamp: at.stamp, view: RwLock::new(Some(view)) });
         slots.push(Arc::clone(&slot));
         Ok(Arc::new(Base { at, written, slot, engine: Arc::clone(self) }))
     }
 
     fn view(&self, undo: Undo) -> heed::Result<View> {
-        let (commit, cache) = (self.newest(), Cache::default());
-        Ok(View { undo, commit, cache, _txn: self.env.clone().static_read_txn()? })
+        let (commit, cache) = (self.newest(), Mutex::default());
+        Ok(View { undo, commit, cache, _txn: Mutex::new(self.env.clone().static_read_txn()?) })
     }
 
     /// The stamps of the commits that are still looked at.
@@ -169,7 +181,7 @@ impl Engine {
         // Before the views are locked, as a scan does.
         let keys: Vec<_> = recent.iter().map(|batch| (batch.stamp, batch.keys())).collect();
         let slots = lock(&self.slots);
-        let mut views: Vec<_> = slots.iter().map(|slot| (slot.stamp, lock(&slot.view))).collect();
+        let mut views: Vec<_> = slots.iter().map(|slot| (slot.stamp, slot.write())).collect();
         let mut undos = Vec::new();
         for (stamp, view) in &mut views {
             let Some(View { undo, commit, .. }) = view.as_mut() else {
@@ -290,11 +302,12 @@ impl Base {
             return Ok(found);
         }
         let (key, _) = hashed;
-        let mut view = lock(&self.slot.view);
-        let View { undo, commit, cache, .. } = view.as_mut().ok_or_else(closed)?;
+        let view = self.slot.read();
+        let View { undo, commit, cache, .. } = view.as_ref().ok_or_else(closed)?;
         if let Some(row) = undo.get(key) {
             return Ok(read(row.as_deref()));
         }
+        let mut cache = lock(cache);
         if let Some(row) = cache.get(hashed) {
             return Ok(read(row));
         }
@@ -311,7 +324,7 @@ impl Base {
         open: Open,
         read: Reader<'_>,
     ) -> Result<(), String> {
-        let view = lock(&self.slot.view);
+        let view = self.slot.read();
         let View { undo, commit, .. } = view.as_ref().ok_or_else(closed)?;
         let undo = way.of(undo.range::<[u8], _>((Included(range.start), Excluded(range.end))));
         let undo = undo.map(|(key, row)| (&**key, row.as_deref()));
@@ -327,7 +340,7 @@ impl Drop for Base {
     fn drop(&mut self) {
         // Under the lock, so that the committer, holding it, knows that this transaction is open or
         // gone.
-        *lock(&self.slot.view) = None;
+        *self.slot.write() = None;
     }
 }
 

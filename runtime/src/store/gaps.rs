@@ -13,6 +13,9 @@ use super::rows::{Row, Way, Written, after};
 
 /// A scan passes fewer deletes in a row than this without a note, or a look for one.
 const FEW: usize = 8;
+/// After so many deletes in a row a scan lets go of its locks. It may run on another thread than
+/// the actor, whose next write waits for them.
+const MANY: usize = 512;
 /// At this number all gaps are forgotten. Scans find those again that matter.
 const MOST: usize = 4096;
 
@@ -55,34 +58,28 @@ impl Gaps {
     }
 
     /// Gives the rows of a range to `each`, until that returns `false`. `seek` reads the writes of
-    /// a range.
+    /// a range. Returns the rest of the range if it has come to a gap, or passed [`MANY`] deletes.
     pub fn scan(
         &mut self,
         mut range: Range<Vec<u8>>,
         way: Way,
-        seek: impl Fn(Range<&[u8]>, Reader<'_>) -> Result<(), String>,
-        mut each: impl FnMut(Row<'_>) -> Result<bool, String>,
-    ) -> Result<(), String> {
-        loop {
-            self.narrow(&mut range, way);
-            if range.is_empty() {
-                return Ok(());
-            }
-            let (left, mut stop) = (&range.start[..]..&range.end[..], None);
-            seek(left.clone(), &mut |writes| {
-                stop = self.pass(writes, way.near(&left), way, &mut each)?;
-                Ok(())
-            })?;
-            match (stop, way) {
-                (None, _) => return Ok(()),
-                (Some(stop), Way::Up) => range.start = stop,
-                (Some(stop), Way::Down) => range.end = stop,
-            }
+        seek: impl FnOnce(Range<&[u8]>, Reader<'_>) -> Result<(), String>,
+        each: &mut impl FnMut(Row<'_>) -> Result<bool, String>,
+    ) -> Result<Option<Range<Vec<u8>>>, String> {
+        self.narrow(&mut range, way);
+        if range.is_empty() {
+            return Ok(None);
         }
+        let (left, mut stop) = (&range.start[..]..&range.end[..], None);
+        seek(left.clone(), &mut |writes| {
+            stop = self.pass(writes, way.near(&left), way, each)?;
+            Ok(())
+        })?;
+        Ok(stop.map(|stop| if way == Way::Up { stop..range.end } else { range.start..stop }))
     }
 
-    /// Goes through writes from the bound `near` on. Returns where it has stopped, if that is in a
-    /// gap.
+    /// Goes through writes from the bound `near` on. Returns where it has stopped, if the scan has
+    /// to go on from there.
     fn pass(
         &mut self,
         writes: Writes<'_, '_>,
@@ -103,7 +100,7 @@ impl Gaps {
             let (key, row) = write?;
             let Some(row) = row else {
                 (dead, deletes) = (key, deletes + 1);
-                if deletes >= FEW && self.around(key).is_some() {
+                if deletes >= MANY || deletes >= FEW && self.around(key).is_some() {
                     self.add(passed(live, dead));
                     return Ok(Some(way.behind(key)));
                 }
@@ -174,6 +171,30 @@ mod tests {
     use super::*;
     use std::cell::Cell;
 
+    #[test]
+    fn a_long_run_of_deletes_is_passed_in_bounded_parts() {
+        for way in [Way::Up, Way::Down] {
+            let keys: Vec<_> = (0..4 * MANY as u16 + 1).map(u16::to_be_bytes).collect();
+            let (live, seen) = (keys[2 * MANY], Cell::new(0));
+            let seek = |range: Range<&[u8]>, read: Reader<'_>| {
+                let within = way.of(keys.iter().filter(|key| range.contains(&&key[..])));
+                let within = within.inspect(|_| seen.set(seen.get() + 1));
+                read(&mut within.map(|key| Ok((&key[..], (*key == live).then_some(&[][..])))))
+            };
+            let (mut gaps, mut rest, mut found) =
+                (Gaps::default(), Some(vec![]..vec![255]), vec![]);
+            while let Some(range) = rest {
+                let mut each = |(key, _): Row<'_>| {
+                    found.push(key.to_vec());
+                    Ok(true)
+                };
+                rest = gaps.scan(range, way, seek, &mut each).unwrap();
+                assert!(seen.take() <= MANY + 1);
+            }
+            assert_eq!(found, [live]);
+        }
+    }
+
     /// A priority queue of which no delete ever leaves: the first row is taken, and now and then
     /// one is put back among those that were taken.
     #[test]
@@ -189,8 +210,11 @@ mod tests {
                     let writes = way.of(writes).inspect(|_| seen.set(seen.get() + 1));
                     read(&mut writes.map(|(key, is)| Ok((&key[..], is.then_some(&[][..])))))
                 };
-                let each = |(key, _): Row<'_>| Ok(first.replace(key.to_vec()).is_some());
-                gaps.scan(vec![]..vec![255], way, seek, each).unwrap();
+                let mut each = |(key, _): Row<'_>| Ok(first.replace(key.to_vec()).is_some());
+                let mut rest = Some(vec![]..vec![255]);
+                while let Some(range) = rest {
+                    rest = gaps.scan(range, way, seek, &mut each).unwrap();
+                }
                 let right = way.of(all.iter()).find(|(_, is)| **is).map(|(key, _)| key.clone());
                 assert_eq!(first, right);
                 assert!(seen.get() <= 4 * FEW, "step {step} has seen {} writes", seen.get());

@@ -203,8 +203,24 @@ impl Layers {
         (range, way): (Range<Vec<u8>>, Way),
         tip: u64,
         open: Open,
-        each: impl FnMut(Row<'_>) -> Result<bool, String>,
+        mut each: impl FnMut(Row<'_>) -> Result<bool, String>,
     ) -> Result<(), String> {
+        let mut rest = Some(range);
+        while let Some(range) = rest {
+            self.top.let_write();
+            rest = self.scan_part((range, way), tip, open, &mut each)?;
+        }
+        Ok(())
+    }
+
+    /// Scans under the locks of all tables, and returns what is left of the range.
+    fn scan_part(
+        &self,
+        (range, way): (Range<Vec<u8>>, Way),
+        tip: u64,
+        open: Open,
+        each: &mut impl FnMut(Row<'_>) -> Result<bool, String>,
+    ) -> Result<Option<Range<Vec<u8>>>, String> {
         let (mut known, mut none) = (self.top.gaps(tip), Gaps::default());
         let gaps = known.as_mut().map_or(&mut none, |known| &mut known.gaps);
         let kinds = Kinds::of(&(&range.start[..]..&range.end[..]));

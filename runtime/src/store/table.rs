@@ -20,10 +20,12 @@
 
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{
     Arc, LazyLock, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard,
     TryLockError,
 };
+use std::time::Duration;
 
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
@@ -57,6 +59,8 @@ pub(super) struct Table {
     /// Where the history was before the first of them.
     start: Position,
     writes: RwLock<Writes>,
+    /// Whether a write waits for readers.
+    is_wanted: AtomicBool,
     index: Mutex<Index>,
     gaps: Mutex<KnownGaps>,
 }
@@ -93,6 +97,8 @@ struct Mark {
 struct Newest {
     write: u32,
     at: u32,
+    /// Of the key, so that the index grows without reading any.
+    hash: u32,
 }
 
 /// The keys of those kinds that were ever scanned. Only scans need it, and they bring it up to
@@ -125,7 +131,12 @@ pub(super) struct Frame<'a> {
 /// The hash of a key, by which tables find it. Clients cannot choose keys that collide.
 pub(super) fn hash(key: &[u8]) -> u64 {
     static SEED: LazyLock<u64> = LazyLock::new(|| RandomState::new().hash_one(0));
-    xxh3_64_with_seed(key, *SEED)
+    widened(xxh3_64_with_seed(key, *SEED) as u32)
+}
+
+/// A hash table uses the highest bits of a hash, and the lowest.
+fn widened(hash: u32) -> u64 {
+    u64::from(hash) << 32 | u64::from(hash)
 }
 
 impl Table {
@@ -136,8 +147,8 @@ impl Table {
             writes.marks.reserve(like.marks.len());
             writes.newest.reserve(like.newest.len(), |_| 0);
         }
-        let (index, gaps) = Default::default();
-        Arc::new(Table { start, writes: RwLock::new(writes), index, gaps })
+        let (is_wanted, index, gaps) = Default::default();
+        Arc::new(Table { start, writes: RwLock::new(writes), is_wanted, index, gaps })
     }
 
     /// Where the history was before the first write.
@@ -169,12 +180,23 @@ impl Table {
             Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
             Err(TryLockError::WouldBlock) if gives_way() => return None,
             Err(TryLockError::WouldBlock) => {
-                self.writes.write().unwrap_or_else(PoisonError::into_inner)
+                self.is_wanted.store(true, Relaxed);
+                let writes = self.writes.write().unwrap_or_else(PoisonError::into_inner);
+                self.is_wanted.store(false, Relaxed);
+                writes
             }
         };
         let is_tip = self.start.stamp + writes.marks.len() as u64 == tip.stamp;
         let writer = Writer { writes, tip };
         (is_tip && writer.writes.bytes.len() < FULL).then_some(writer)
+    }
+
+    /// Pauses if another thread waits to write. The lock is not fair: a thread that scans again and
+    /// again would have it back each time before the other has woken up.
+    pub fn let_write(&self) {
+        if self.is_wanted.load(Relaxed) {
+            std::thread::sleep(Duration::from_millis(1));
+        }
     }
 
     /// Appends frames, as [`copy`](Self::copy) gave them. `None` if these are none; then some of
@@ -308,7 +330,7 @@ impl Writes {
     /// The newest write of a key among the first `count`.
     fn newest(&self, key: &[u8], hash: u64, count: usize) -> Option<Frame<'_>> {
         let is_it = |newest: &Newest| key_at(&self.bytes, newest.at) == key;
-        let &Newest { mut write, mut at } = self.newest.find(hash, is_it)?;
+        let &Newest { mut write, mut at, .. } = self.newest.find(hash, is_it)?;
         while write as usize >= count {
             write = self.marks[write as usize].before;
             at = self.marks.get(write as usize)?.at; // NONE is above every write
@@ -319,11 +341,11 @@ impl Writes {
     /// Counts the frame at the end, behind `tip`.
     fn mark(&mut self, tip: Position, key: usize, seal: u32) -> Position {
         let Writes { bytes, end, marks, newest, kinds } = self;
-        let this = Newest { write: marks.len() as u32, at: *end as u32 };
         let key = &bytes[*end + HEAD + 2..][..key];
+        let this = Newest { write: marks.len() as u32, at: *end as u32, hash: hash(key) as u32 };
         kinds.add(key);
         let is_it = |newest: &Newest| key_at(bytes, newest.at) == key;
-        let before = match newest.entry(hash(key), is_it, |newest| hash(key_at(bytes, newest.at))) {
+        let before = match newest.entry(widened(this.hash), is_it, |newest| widened(newest.hash)) {
             Entry::Occupied(mut entry) => std::mem::replace(entry.get_mut(), this).write,
             Entry::Vacant(entry) => {
                 entry.insert(this);
