@@ -98,7 +98,7 @@ pub struct JournalOptions {
     pub least: usize,
     /// What they may grow to. Twice this is what a start may have to read, and about what actors
     /// hold in memory when their stores are slow to follow. A transaction of a store changes pages
-    /// of a quarter of this.
+    /// of up to a quarter of this.
     pub most: usize,
     /// How long stores may lag behind.
     pub lag: Duration,

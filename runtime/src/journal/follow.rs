@@ -25,6 +25,9 @@ const MOST_WRITES: u64 = 128 << 10;
 /// The room that a large store needs for each write of a file: a page for it and for one of the
 /// other file, the pages that these replace, and as much again.
 const ROOM_A_WRITE: u64 = 8 * 4096;
+/// The size of a slice while no file waits for the stores. The journal's syncs wait for the disk
+/// behind each slice.
+const CALM_SLICE: usize = 1 << 20;
 /// By which share of a file commits may be ahead of a large store.
 const AHEAD: f64 = 0.25;
 
@@ -285,10 +288,12 @@ where
         };
         let lacked: Vec<_> = self.stores.iter().zip(&work.saves).map(lacked).collect();
         let (all, mut done) = (lacked.iter().sum::<f64>().max(1.0), 0.0);
+        let largest = self.options.most / 4;
+        let slice = if work.left.is_some() { largest } else { largest.min(CALM_SLICE) };
         for ((store, save), lacked) in self.stores.iter_mut().zip(work.saves).zip(lacked) {
             if let Some(Save { store: save, record, at_once }) = save {
                 let recorded = Recorded { journal: self.journal, record };
-                let slice = if at_once { AT_ONCE } else { self.options.most / 4 };
+                let slice = if at_once { AT_ONCE } else { slice };
                 store.advance(save, Some(recorded), slice, |share| {
                     let progress = (done + share * lacked) / all;
                     self.shared.advanced(work.left.is_some().then_some(progress));
