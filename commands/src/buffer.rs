@@ -1,6 +1,7 @@
 //! The writes and messages of an entry over the rows before it, with an undo log and budgets.
 
 mod cursor;
+mod pages;
 
 pub(crate) use cursor::{Cursor, prefix_end};
 
@@ -8,6 +9,7 @@ use crate::error::{Error, Result};
 use crate::layout::ROW_KEY_BYTES;
 use crate::limits::{ENTRY_BYTES, ITEM_WORK, ROW_BYTES};
 use crate::rows::{Bytes, Row, Rows, Table};
+use pages::{Page, Pages, Scan};
 use std::collections::BTreeMap;
 
 /// What a write or a message takes in an entry besides its own bytes, at the most.
@@ -38,6 +40,7 @@ pub(crate) struct Buffer<'a> {
     pub messages: Vec<Vec<u8>>,
     /// The last row that was read from `Strings` and from `Keys`, since a write asks for it again.
     recent: [Option<(Vec<u8>, Option<Row>)>; 2],
+    pages: Pages,
     /// The size of the writes and messages.
     pub bytes: usize,
     pub work: usize,
@@ -62,6 +65,7 @@ impl<'a> Buffer<'a> {
             undo: Vec::new(),
             messages: Vec::new(),
             recent: [None, None],
+            pages: Pages::default(),
             bytes: 0,
             work: 0,
             byte_limit: 0,
@@ -123,6 +127,20 @@ impl<'a> Buffer<'a> {
             recent.1.clone_from(&row);
         }
         row
+    }
+
+    /// A page of the stored rows, without the entry's writes.
+    fn scan(&mut self, scan: &Scan) -> Page {
+        if let Some(page) = self.pages.get(scan) {
+            return page;
+        }
+        let (from, to) = scan.bounds();
+        let page =
+            Page::new(self.ask(|rows| rows.scan(scan.table, from, to, scan.order, scan.limit)));
+        if self.index.is_some() {
+            self.pages.keep(scan, &page);
+        }
+        page
     }
 
     /// Writes a row, or deletes it if `value` is `None`.

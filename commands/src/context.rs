@@ -2,6 +2,7 @@
 
 use crate::args::shown;
 use crate::buffer::Buffer;
+use crate::dictionary::sample::Popped;
 use crate::error::{Error, Result, Wait};
 use crate::glob::Pattern;
 use crate::left_out;
@@ -31,6 +32,8 @@ pub(crate) struct Context<'a> {
     /// The reply to `PUBLISH`.
     pub receivers: u32,
     random: u64,
+    /// The entry's last `SPOP`.
+    pub popped: Option<Popped>,
     /// The keys that the item has deleted because they were due.
     pub expired: Vec<(u8, Vec<u8>)>,
     /// The flags of keyspace notifications, once they have been read.
@@ -68,6 +71,7 @@ impl<'a> Context<'a> {
             may_block: false,
             in_script: false,
             receivers: 0,
+            popped: None,
             expired: Vec::new(),
             notifications: None,
             stopwatch: None,

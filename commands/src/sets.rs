@@ -172,7 +172,7 @@ fn spop(context: &mut Context, words: &[&[u8]]) -> Result {
     let count = count_word(words)?.map(positive).transpose()?;
     let mut members = Vec::new();
     if let Some(mut set) = open(context, words[1])?.filter(|_| count != Some(0)) {
-        for entry in set.sample(context, count.unwrap_or(1))? {
+        for entry in set.sample_to_pop(context, count.unwrap_or(1))? {
             members.push(member(context, &set, &entry)?);
             set.remove(context, &entry)?;
         }

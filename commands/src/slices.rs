@@ -20,6 +20,12 @@ const GENTLE_WORK: usize = SLICE_WORK / 8;
 /// Keys that have been due for so many milliseconds show that gentle slices do not keep up.
 const OVERDUE: i64 = 20_000;
 
+/// The same for the elements of deleted collections, about 160 rows.
+const GARBAGE_WORK: usize = SLICE_WORK / 16;
+
+/// More deleted collections than this show that such slices do not keep up.
+const FEW: usize = 4;
+
 /// Where a slice ends, in the buffer's counts.
 struct Slice {
     work: usize,
@@ -171,9 +177,26 @@ fn delete_due_keys(context: &mut Context) -> Result<bool> {
     Ok(false)
 }
 
+/// Whether space is short, or garbage may be made faster than small slices delete it. That of a
+/// deleted collection cannot grow, but a trimmed one may be trimmed again.
+fn is_garbage_urgent(context: &mut Context) -> Result<bool> {
+    let mut garbage = Cursor::prefixed(Table::Parts, &[GARBAGE]);
+    for _ in 0..=FEW {
+        let Some((marker, kept)) = garbage.next(&mut context.buffer)? else {
+            return Ok(context.header.out_of_space().is_some());
+        };
+        if marker.len() > 1 + size_of::<Object>() || !kept.is_empty() {
+            break;
+        }
+    }
+    Ok(true)
+}
+
 /// Says whether more garbage may be left.
 fn delete_garbage(context: &mut Context) -> Result<bool> {
-    let slice = Slice::start(context, SLICE_WORK / 2);
+    context.buffer.lift_work_limit();
+    let work = if is_garbage_urgent(context)? { SLICE_WORK / 2 } else { GARBAGE_WORK };
+    let slice = Slice::start(context, work);
     let mut garbage = Cursor::prefixed(Table::Parts, &[GARBAGE]);
     while let Some((marker, kept)) = garbage.next(&mut context.buffer)? {
         let (object, prefix) = marker[1..].split_first_chunk().ok_or(Error::CORRUPT)?;

@@ -93,8 +93,13 @@ impl Store {
 
     /// How many rows a line of words would read. Nothing is applied.
     pub fn rows_read(&self, line: &str) -> usize {
+        self.rows_read_by(&[line])
+    }
+
+    /// The same for several lines in one entry.
+    pub fn rows_read_by(&self, lines: &[&str]) -> usize {
         let mut run = RunWriter::new(&self.header);
-        run.command(self.db, split(line), self.may_block, 0);
+        lines.iter().for_each(|line| run.command(self.db, split(line), self.may_block, 0));
         let rows = Counting(&self.rows, Cell::new(0));
         execute(&[run.as_bytes()], &[], self.index + 1, &rows);
         rows.1.get()

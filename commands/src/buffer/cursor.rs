@@ -1,5 +1,6 @@
 //! Walks over ranges of rows, as the writes of an entry leave them.
 
+use super::pages::Scan;
 use super::{BYTES_PER_WORK, Buffer};
 use crate::error::Result;
 use crate::rows::{Bytes, Order, Table};
@@ -12,19 +13,16 @@ const PAGE_ROWS: usize = 64;
 /// A walk over a range of rows, as the entry's writes leave them. It reads a page ahead, so it may
 /// miss a write to a row that it has not yet returned.
 pub(crate) struct Cursor {
-    table: Table,
-    /// The part of the range that has not been read.
-    from: Bound<Bytes>,
-    to: Bound<Bytes>,
-    order: Order,
+    /// The part of the range that has not been read, and the size of its next page.
+    rest: Scan,
     page: VecDeque<(Bytes, Bytes)>,
-    page_rows: usize,
     is_done: bool,
 }
 
 impl Cursor {
     pub fn new(table: Table, from: Bound<Bytes>, to: Bound<Bytes>, order: Order) -> Cursor {
-        Cursor { table, from, to, order, page: VecDeque::new(), page_rows: 8, is_done: false }
+        let rest = Scan { table, order, limit: 8, from, to };
+        Cursor { rest, page: VecDeque::new(), is_done: false }
     }
 
     /// All rows whose key starts with `prefix`, in ascending order.
@@ -33,8 +31,9 @@ impl Cursor {
     }
 
     /// Says how many rows the caller expects to take, which sizes the first page.
-    pub fn expecting(self, rows: usize) -> Cursor {
-        Cursor { page_rows: rows.clamp(1, PAGE_ROWS), ..self }
+    pub fn expecting(mut self, rows: usize) -> Cursor {
+        self.rest.limit = rows.clamp(1, PAGE_ROWS);
+        self
     }
 
     /// The next row's key and value.
@@ -46,13 +45,13 @@ impl Cursor {
     }
 
     fn read_page(&mut self, buffer: &mut Buffer) -> Result<()> {
-        let (from, to) = (self.from.as_ref().map(|it| &**it), self.to.as_ref().map(|it| &**it));
+        let (from, to) = self.rest.bounds();
         if is_empty(from, to) {
             self.is_done = true;
             return Ok(());
         }
-        let (table, order, limit) = (self.table, self.order, self.page_rows);
-        let stored = buffer.ask(|rows| rows.scan(table, from, to, order, limit));
+        let Scan { table, order, limit, .. } = self.rest;
+        let stored = buffer.scan(&self.rest);
         let written = buffer.writes[table as usize].range::<[u8], _>((from, to));
         let written: Vec<_> = match order {
             Order::Ascending => written.take(limit).collect(),
@@ -63,35 +62,36 @@ impl Cursor {
         let ends = [stored.get(limit - 1).map(|it| &it.0), written.get(limit - 1).map(|it| it.0)];
         let end = ends.into_iter().flatten().reduce(|a, b| if precedes(a, b) { a } else { b });
         let end = end.cloned();
-        let (mut stored, mut written) = (stored.into_iter().peekable(), written.iter().peekable());
+        let (mut stored, mut written) = (stored.iter().peekable(), written.iter().peekable());
         let (mut work, mut bytes) = (2, 0);
         loop {
             let write =
                 written.next_if(|(key, _)| stored.peek().is_none_or(|it| !precedes(&it.0, key)));
             let (key, value) = if let Some((key, value)) = write {
                 stored.next_if(|it| it.0 == **key);
-                (Bytes::clone(key), Option::clone(value))
+                (*key, value.as_ref())
             } else if let Some((key, row)) = stored.next() {
-                (key, Some(row.value))
+                (key, Some(&row.value))
             } else {
                 break;
             };
-            if end.as_ref().is_some_and(|end| precedes(end, &key)) {
+            if end.as_ref().is_some_and(|end| precedes(end, key)) {
                 break;
             }
             work += 1;
             buffer.passed_deleted |= value.is_none();
             if let Some(value) = value {
                 bytes += key.len() + value.len();
-                self.page.push_back((key, value));
+                self.page.push_back((key.clone(), value.clone()));
             }
         }
         match (end, order) {
             (None, _) => self.is_done = true,
-            (Some(end), Order::Ascending) => self.from = Bound::Excluded(end),
-            (Some(end), Order::Descending) => self.to = Bound::Excluded(end),
+            (Some(end), Order::Ascending) => self.rest.from = Bound::Excluded(end),
+            (Some(end), Order::Descending) => self.rest.to = Bound::Excluded(end),
         }
-        self.page_rows = if bytes > 1 << 20 { limit.div_ceil(2) } else { PAGE_ROWS.min(limit * 4) };
+        self.rest.limit =
+            if bytes > 1 << 20 { limit.div_ceil(2) } else { PAGE_ROWS.min(limit * 4) };
         buffer.spend(work + bytes / BYTES_PER_WORK)
     }
 }

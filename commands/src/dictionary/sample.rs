@@ -9,6 +9,31 @@ use crate::error::{Error, Result};
 /// reached more often than others, and picking among neighbours evens most of that out.
 const SPARE: u64 = 15;
 
+/// How many pops of one member may pick among the same neighbours.
+const SHARED: u64 = 12;
+
+/// The entries that follow a random hash, of which pops have taken some.
+#[derive(Clone, Copy)]
+struct Neighbours {
+    /// Its first bits are the hash.
+    start: u64,
+    taken: u64,
+}
+
+impl Neighbours {
+    fn draw(context: &mut Context) -> Self {
+        Neighbours { start: context.random(), taken: 0 }
+    }
+}
+
+/// Where the last pop of one member has picked it.
+pub(crate) struct Popped {
+    key: Vec<u8>,
+    /// The set's next sequence number. It grows when a member is added.
+    sequence: u64,
+    neighbours: Neighbours,
+}
+
 /// The count of `HRANDFIELD` and `SRANDMEMBER`. A negative one allows repeats.
 pub(crate) fn parse_count(word: &[u8]) -> Result<i64> {
     integer_in(word, -i64::MAX, i64::MAX)
@@ -17,7 +42,29 @@ pub(crate) fn parse_count(word: &[u8]) -> Result<i64> {
 impl Dictionary {
     /// `count` different entries, or all if there are no more.
     pub fn sample(&self, context: &mut Context, count: u64) -> Result<Vec<Entry>> {
-        if count >= self.len() { self.entries(context) } else { self.shuffled(context, count) }
+        if count >= self.len() {
+            return self.entries(context);
+        }
+        let neighbours = Neighbours::draw(context);
+        self.shuffled(context, neighbours, count)
+    }
+
+    /// The same, for a caller that removes them. Single pops that follow each other in an entry
+    /// pick among the same neighbours, as one pop of several members does. So they share one read.
+    pub fn sample_to_pop(&self, context: &mut Context, count: u64) -> Result<Vec<Entry>> {
+        if count != 1 {
+            return self.sample(context, count);
+        }
+        let (key, sequence) = (self.collection.key.clone(), self.next_sequence);
+        let last = context.popped.take().filter(|it| it.key == key && it.sequence == sequence);
+        let neighbours = match last.map(|last| last.neighbours) {
+            Some(Neighbours { start, taken }) if taken + 1 < SHARED => {
+                Neighbours { start, taken: taken + 1 }
+            }
+            _ => Neighbours::draw(context),
+        };
+        context.popped = Some(Popped { key, sequence, neighbours });
+        self.shuffled(context, neighbours, 1)
     }
 
     /// What `load` makes of each entry that a [count](parse_count) picks.
@@ -40,22 +87,23 @@ impl Dictionary {
             drawn as usize
         };
         let draws: Vec<_> = (count..0).map(draw).collect();
-        let entries = self.shuffled(context, different)?;
+        let neighbours = Neighbours::draw(context);
+        let entries = self.shuffled(context, neighbours, different)?;
         let loaded =
             entries.iter().map(|entry| load(context, entry)).collect::<Result<Vec<_>>>()?;
         Ok(draws.into_iter().map(|drawn| loaded[drawn].clone()).collect())
     }
 
-    /// `count` of the entries that follow a random hash, in random order. There must be so many.
-    fn shuffled(&self, context: &mut Context, count: u64) -> Result<Vec<Entry>> {
+    /// `count` of these neighbours, in random order. There must be so many entries.
+    fn shuffled(&self, context: &mut Context, among: Neighbours, count: u64) -> Result<Vec<Entry>> {
         if count == 0 {
             return Ok(Vec::new());
         }
-        let wanted = self.len().min(count + SPARE) as usize;
-        let start = if wanted as u64 == self.len() { 0 } else { context.random() };
+        let wanted = self.len().min(count + SPARE - among.taken) as usize;
+        let start = if wanted as u64 == self.len() { 0 } else { among.start };
         let mut entries = Vec::new();
         for from in [start >> (64 - HASH_BITS), 0] {
-            let mut walk = self.walk(from, wanted - entries.len());
+            let mut walk = self.walk(from, wanted + among.taken as usize - entries.len());
             while entries.len() < wanted
                 && let Some(entry) = walk.next(context)?
             {

@@ -125,6 +125,67 @@ fn sweeps_take_larger_slices_once_they_lag() {
     assert!(full > 6 * gentle, "{full}");
 }
 
+fn add(store: &mut Store, command: &str, key: &str, count: usize) {
+    let mut words = vec![command.to_string(), key.to_string()];
+    for number in 0..count {
+        words.extend(vec![number.to_string(); if command == "ZADD" { 2 } else { 1 }]);
+    }
+    assert_eq!(store.run_words(&words), count.to_string());
+}
+
+#[test]
+fn garbage_goes_in_small_slices_unless_it_could_pile_up() {
+    let swept = |lines: &[&str], full| {
+        let mut store = Store::new();
+        ["a", "b", "c", "d", "e"].into_iter().for_each(|key| add(&mut store, "RPUSH", key, 3000));
+        lines.iter().for_each(|line| drop(store.run(line)));
+        let before = store.elements().len();
+        store.header.full = full;
+        store.execute(RunWriter::sweep);
+        before - store.elements().len()
+    };
+    let small = swept(&["DEL a b c d"], None);
+    assert!((100..200).contains(&small), "{small}");
+    for (line, full) in [("DEL a b c d e", None), ("LTRIM a 0 0", None), ("DEL a", Some("full"))] {
+        assert!(swept(&[line], full) > 6 * small, "{line}");
+    }
+}
+
+#[test]
+fn pops_in_one_entry_share_their_reads_and_answer_as_they_do_alone() {
+    let mut store = Store::new();
+    add(&mut store, "ZADD", "z", 5000);
+    add(&mut store, "SADD", "s", 5000);
+    for (pop, most) in [("ZPOPMIN z", 80), ("ZPOPMAX z", 80), ("SPOP s", 60)] {
+        let read = store.rows_read_by(&[pop; 12]);
+        assert!(read <= most, "{pop}: {read}");
+    }
+    // Enough of them to empty blocks at both ends.
+    for (pop, first, step) in [("ZPOPMIN", 0, 1), ("ZPOPMAX", 4999, -1)] {
+        for done in (0..1500).step_by(20) {
+            let answers =
+                store.execute(|run| (0..20).for_each(|_| run.command(0, [pop, "z"], false, 0)));
+            let numbers = (done..done + 20).map(|popped| first + step * popped);
+            let expected: Vec<_> = numbers.map(|it| format!("[\"{it}\", \"{it}\"]")).collect();
+            assert_eq!(show(&answers), expected.join("; "));
+        }
+    }
+    store.check(&[("ZRANK z 2500", "1000"), ("ZREVRANK z 1500", "1999"), ("ZCARD z", "2000")]);
+    store.execute(|run| (0..500).for_each(|_| run.command(0, ["SPOP", "s"], false, 0)));
+    assert_eq!(store.run("SCARD s"), "4500");
+}
+
+#[test]
+fn a_member_that_is_popped_and_put_back_is_picked_from_the_whole_set() {
+    let mut store = Store::new();
+    add(&mut store, "SADD", "s", 1000);
+    let script = "for i = 1, 200 do local it = redis.call('spop', 's') \
+                  redis.call('sadd', 's', it) redis.call('sadd', 'seen', it) end \
+                  return redis.call('scard', 'seen')";
+    let seen: usize = store.run_words(&["EVAL", script, "0"]).parse().unwrap();
+    assert!(seen > 150, "{seen}");
+}
+
 #[test]
 fn listings_and_flushes_go_through_both_tables_of_one_database() {
     let (mut store, long) = (Store::new(), "k".repeat(KEY_BYTES));

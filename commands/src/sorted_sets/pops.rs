@@ -23,6 +23,7 @@ fn pop<'a>(
         let found = set.by_rank(context, order, 0, count.min(set.len()))?;
         let pairs = set.pairs(context, &found)?;
         set.remove_all(context, &pairs)?;
+        set.popped = (count == 1).then_some(order);
         set.save(context, if order == Ascending { "zpopmin" } else { "zpopmax" })?;
         return Ok(Some((key, pairs)));
     }

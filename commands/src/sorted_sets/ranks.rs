@@ -66,6 +66,23 @@ impl SortedSet {
         Ok(Block { fence: None, size: self.unfenced })
     }
 
+    /// The block of a slot, looked for from an end of the set. Pops of one entry all read the same
+    /// fences so.
+    fn block_near(&self, context: &mut Context, slot: &[u8], end: Order) -> Result<Block> {
+        let mut fences = self.rows.walk_prefix(&[FENCE], end).expecting(2);
+        let mut block = Block { fence: None, size: self.unfenced };
+        while let Some(row) = fences.next(context)? {
+            let is_before = row.suffix()[1..] <= *slot;
+            if is_before {
+                block = Block::decode(&row)?;
+            }
+            if is_before == (end == Descending) {
+                break;
+            }
+        }
+        Ok(block)
+    }
+
     fn end(&self, context: &mut Context, block: &Block) -> Result<Cut> {
         if self.fences == 0 {
             return Ok(Cut::END);
@@ -87,7 +104,10 @@ impl SortedSet {
         let mut changes = std::mem::take(&mut self.changes);
         changes.sort_unstable();
         while let Some((slot, _)) = changes.last() {
-            let mut block = self.block(context, Included(slot))?;
+            let mut block = match self.popped.filter(|_| self.fences > 0) {
+                Some(end) => self.block_near(context, slot, end)?,
+                None => self.block(context, Included(slot))?,
+            };
             let fence = block.fence.as_deref().unwrap_or_default();
             let first = changes.partition_point(|(slot, _)| &slot[..] < fence);
             let change: i64 = changes.drain(first..).map(|(_, change)| change).sum();

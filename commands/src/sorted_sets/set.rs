@@ -75,6 +75,8 @@ pub(super) struct SortedSet {
     pub nodes: u64,
     /// The slots that have gained (1) or lost (-1) a member. Ranks are wrong until it is saved.
     pub changes: Vec<(Vec<u8>, i64)>,
+    /// The end from which one member was popped, if that is the only change.
+    pub popped: Option<Order>,
 }
 
 impl SortedSet {
@@ -92,13 +94,14 @@ impl SortedSet {
             nodes: number()?,
             rows,
             changes: Vec::new(),
+            popped: None,
         })
     }
 
     /// An empty sorted set. Saving it replaces whatever `key` holds.
     pub fn new(context: &mut Context, key: &[u8]) -> Result<SortedSet> {
         let rows = context.new_collection(key, Kind::SortedSet)?;
-        Ok(SortedSet { rows, unfenced: 0, fences: 0, nodes: 0, changes: Vec::new() })
+        Ok(SortedSet { rows, unfenced: 0, fences: 0, nodes: 0, changes: Vec::new(), popped: None })
     }
 
     pub fn len(&self) -> u64 {

@@ -18,6 +18,10 @@ use tokio::time::{MissedTickBehavior, interval};
 /// How often the head's node looks for keys that are due, and any node at its replica's lease.
 const LOOK: Duration = Duration::from_millis(200);
 
+/// How often a slice of a sweep begins at the most. The small ones leave clients most of that time,
+/// and the large ones of a sweep that lags take all of it.
+const SLICES: Duration = Duration::from_millis(6);
+
 #[derive(Clone)]
 struct Node {
     context: Arc<Context<ChainProtocol>>,
@@ -60,13 +64,16 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
 /// The head's node has keys deleted that are due, by ordinary requests. It does not matter if
 /// another node does so, too.
 async fn sweep(node: Node, chains: Chains) {
-    let mut look = interval(LOOK);
+    let [mut look, mut slices] = [LOOK, SLICES].map(interval);
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    slices.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
         look.tick().await;
         let view = node.context.gateway(node.own()).and_then(|gateway| gateway.view());
         if view.and_then(|view| view.head()) == Some(node.context.node.replica()) {
-            while chains.sweep(node.own()).await {}
+            while chains.sweep(node.own()).await {
+                slices.tick().await;
+            }
         }
     }
 }
