@@ -68,11 +68,11 @@ fn adopt_long_scores(ours: &mut Value, theirs: &mut Value) {
 }
 
 /// Whether Redis keeps the sign of a zero, and how `ZSCAN` prints a score, depend on how it has
-/// encoded the sorted set. Of several texts of 17 digits for one score, it may print another.
+/// encoded the sorted set.
 fn unify_scores(value: &mut Value, reprints: bool) {
     if let Value::Leaf(_, text) = value
         && let Some(score) = str::from_utf8(text).ok().and_then(|text| text.parse::<f64>().ok())
-        && (reprints || text == b"-0" || (text.len() > 16 && text.contains(&b'.')))
+        && (reprints || text == b"-0")
     {
         *text = (score + 0.0).to_string().into_bytes();
     }
