@@ -1,5 +1,7 @@
 //! Measurements that `chainring bench` does not make. Each file says what it measures, and how.
 
+mod delete;
+mod disk;
 mod failover;
 mod gossip;
 mod grow;
@@ -17,6 +19,7 @@ const USAGE: &str = "\
 cargo xtask measure failover [ROUNDS] [redis-benchmark]   the pause when a chain's node is killed
 cargo xtask measure grow [KEYS]                           adding a node to a chain under load
 cargo xtask measure heal [KEYS] [one|two]                 a ring that restores its copies
+cargo xtask measure delete [ELEMENTS]                     the pause when a large hash is deleted
 cargo xtask measure restart [KEYS] [ROUNDS]               starting a killed node again
 cargo xtask measure rolling [ROUNDS] [chain|ring]         the pause in a rolling restart
 cargo xtask measure million [KEYS] [PORT...]              the memory of a running cluster
@@ -31,6 +34,7 @@ cargo xtask measure writes [ROUNDS] [KEYS]                the processor time of 
 pub fn command(arguments: &[String]) -> Anything<()> {
     let (name, arguments) = arguments.split_first().ok_or(USAGE)?;
     match name.as_str() {
+        "delete" => delete::run(arguments),
         "failover" => failover::run(arguments),
         "gossip" => gossip::run(arguments),
         "grow" => grow::run(arguments),

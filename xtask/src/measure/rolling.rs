@@ -8,6 +8,7 @@
 //! A round restarts each of three nodes once. Each of the other two has a client that increments a
 //! key and one that reads it, so that many reads are dirty. Any error ends the measurement.
 
+use super::disk;
 use crate::program;
 use chainring_client::Connection;
 use chainring_examples::{Anything, Cluster, Stop};
@@ -30,8 +31,13 @@ pub fn run(arguments: &[String]) -> Anything<()> {
     // Forth and back: a node that returns becomes the tail, and so each role is stopped.
     let order = |round| (0..NODES).map(move |at| if round % 2 == 0 { at } else { NODES - 1 - at });
     for node in (0..rounds).flat_map(order) {
-        let pause = restart(&mut cluster, node)?;
-        eprintln!("node {}: {} ms", node + 1, pause.as_millis());
+        let (pause, sync) = disk::slowest_sync_during(|| restart(&mut cluster, node))?;
+        eprintln!(
+            "node {}: {} ms; the disk alone: {} ms",
+            node + 1,
+            pause.as_millis(),
+            sync.as_millis()
+        );
         pauses.push(pause.as_millis());
     }
     pauses.sort_unstable();
@@ -77,7 +83,7 @@ fn slowest(mut to: Connection, command: &redis::Cmd, stop: &AtomicBool) -> Redis
     Ok(worst)
 }
 
-fn until_healthy(cluster: &Cluster) -> Anything<()> {
+pub(super) fn until_healthy(cluster: &Cluster) -> Anything<()> {
     let end = Instant::now() + Duration::from_secs(60);
     while cluster.status()?["verdict"]["state"] != "healthy" {
         if Instant::now() > end {
