@@ -232,12 +232,14 @@ impl<P: Observe> Watch<P> {
     fn what_changes(&self, before: &P::View, now: &P::View) -> String {
         let members = |view: &P::View| view.members().into_iter().collect::<BTreeSet<Id>>();
         let (old, new) = (members(before), members(now));
+        let mut ready = before.on_probation();
+        ready.retain(|id| new.contains(id) && !now.on_probation().contains(id));
         let mut changes = Vec::new();
         for (ids, is, are) in [
-            (old.difference(&new), "is removed", "are removed"),
-            (new.difference(&old), "joins", "join"),
+            (Vec::from_iter(&old - &new), "is removed", "are removed"),
+            (Vec::from_iter(&new - &old), "joins", "join"),
+            (ready, "becomes a full member", "become full members"),
         ] {
-            let ids: Vec<_> = ids.copied().collect();
             let verb = if ids.len() == 1 { is } else { are };
             let names = self.actor.names(ids.iter().copied());
             changes.extend((!ids.is_empty()).then(|| format!("{names} {verb}")));
