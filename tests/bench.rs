@@ -172,6 +172,8 @@ fn each_write_of_redis_benchmark_is_shown_beside_the_peer() {
         assert_eq!(cell(row, "load"), format!("{name}, 3"));
         assert!(numbers(cell(row, "times peer"))[0] > 0.0, "{row:?}");
     }
+    let out = output(chainring().args(["bench", "--commands", "lpop", "--rate", "100"]));
+    assert!(String::from_utf8_lossy(&out.stderr).contains("remove --rate"));
 }
 
 #[test]

@@ -221,6 +221,9 @@ fn check(args: &BenchArgs) -> Result<(), String> {
             "--before {program}: there is no such file. Name a build of chainring"
         ));
     }
+    if args.rate.is_some() && args.commands.iter().any(|it| it.filled_by().is_some()) {
+        return Err("a round of pops lasts until the elements are gone; remove --rate".to_string());
+    }
     if args.against.contains(&Other::Etcd) {
         if !args.commands.is_empty() {
             return Err("etcd has none of --commands; remove it from --against".to_string());

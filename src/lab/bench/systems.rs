@@ -282,7 +282,7 @@ impl System {
             return Ok(*load);
         }
         let load = Load { warm_up: Duration::ZERO, end: End::Filled, ..*load };
-        self.carry(&Load { command, pipeline: 16, rate: None, ..load }, |_| ()).map(|_| load)
+        self.carry(&Load { command, pipeline: 16, ..load }, |_| ()).map(|_| load)
     }
 
     /// Puts a load on the store, in the words that it understands.
