@@ -21,7 +21,8 @@ pub(crate) struct Collection {
     pub key: Vec<u8>,
     pub kind: Kind,
     pub deadline: Option<i64>,
-    object: Object,
+    /// No other collection has this number.
+    pub object: Object,
     /// The number of elements, as the user counts them.
     pub len: u64,
     /// A few bytes that belong to the type. A new collection has none.

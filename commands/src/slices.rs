@@ -20,8 +20,8 @@ const GENTLE_WORK: usize = SLICE_WORK / 8;
 /// Keys that have been due for so many milliseconds show that gentle slices do not keep up.
 const OVERDUE: i64 = 20_000;
 
-/// The same for the elements of deleted collections, about 160 rows.
-const GARBAGE_WORK: usize = SLICE_WORK / 16;
+/// How many elements of deleted collections a gentle slice takes at the most.
+const GENTLE_ROWS: usize = 160;
 
 /// More deleted collections than this show that such slices do not keep up.
 const FEW: usize = 4;
@@ -195,15 +195,16 @@ fn is_garbage_urgent(context: &mut Context) -> Result<bool> {
 /// Says whether more garbage may be left.
 fn delete_garbage(context: &mut Context) -> Result<bool> {
     context.buffer.lift_work_limit();
-    let work = if is_garbage_urgent(context)? { SLICE_WORK / 2 } else { GARBAGE_WORK };
-    let slice = Slice::start(context, work);
+    let mut rows = if is_garbage_urgent(context)? { usize::MAX } else { GENTLE_ROWS };
+    let slice = Slice::start(context, SLICE_WORK / 2);
     let mut garbage = Cursor::prefixed(Table::Parts, &[GARBAGE]);
     while let Some((marker, kept)) = garbage.next(&mut context.buffer)? {
         let (object, prefix) = marker[1..].split_first_chunk().ok_or(Error::CORRUPT)?;
         for mut elements in dead_elements(object, prefix, &kept)? {
             while let Some((row_key, _)) = elements.next(&mut context.buffer)? {
                 context.buffer.write(Table::Parts, &row_key, None)?;
-                if slice.is_full(context) {
+                rows -= 1;
+                if rows == 0 || slice.is_full(context) {
                     return Ok(true);
                 }
             }

@@ -4,6 +4,7 @@ use super::{Dictionary, Entry, HASH_BITS};
 use crate::args::integer_in;
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::layout::Object;
 
 /// How many more entries are read than are picked. An entry after a wide gap between hashes is
 /// reached more often than others, and picking among neighbours evens most of that out.
@@ -28,7 +29,7 @@ impl Neighbours {
 
 /// Where the last pop of one member has picked it.
 pub(crate) struct Popped {
-    key: Vec<u8>,
+    object: Object,
     /// The set's next sequence number. It grows when a member is added.
     sequence: u64,
     neighbours: Neighbours,
@@ -55,15 +56,16 @@ impl Dictionary {
         if count != 1 {
             return self.sample(context, count);
         }
-        let (key, sequence) = (self.collection.key.clone(), self.next_sequence);
-        let last = context.popped.take().filter(|it| it.key == key && it.sequence == sequence);
+        let (object, sequence) = (self.collection.object, self.next_sequence);
+        let last =
+            context.popped.take().filter(|it| it.object == object && it.sequence == sequence);
         let neighbours = match last.map(|last| last.neighbours) {
             Some(Neighbours { start, taken }) if taken + 1 < SHARED => {
                 Neighbours { start, taken: taken + 1 }
             }
             _ => Neighbours::draw(context),
         };
-        context.popped = Some(Popped { key, sequence, neighbours });
+        context.popped = Some(Popped { object, sequence, neighbours });
         self.shuffled(context, neighbours, 1)
     }
 

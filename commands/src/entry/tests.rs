@@ -152,6 +152,15 @@ fn garbage_goes_in_small_slices_unless_it_could_pile_up() {
 }
 
 #[test]
+fn a_small_slice_takes_many_large_elements() {
+    let (mut store, element) = (Store::new(), "e".repeat(32 << 10));
+    (0..100).for_each(|_| drop(store.run_words(&["RPUSH", "a", &element])));
+    store.run("DEL a");
+    store.execute(RunWriter::sweep);
+    assert!(store.elements().len() <= 92, "{}", store.elements().len());
+}
+
+#[test]
 fn pops_in_one_entry_share_their_reads_and_answer_as_they_do_alone() {
     let mut store = Store::new();
     add(&mut store, "ZADD", "z", 5000);
@@ -176,14 +185,20 @@ fn pops_in_one_entry_share_their_reads_and_answer_as_they_do_alone() {
 }
 
 #[test]
-fn a_member_that_is_popped_and_put_back_is_picked_from_the_whole_set() {
+fn a_pop_from_a_set_that_was_added_to_or_made_anew_picks_from_the_whole_set() {
     let mut store = Store::new();
-    add(&mut store, "SADD", "s", 1000);
-    let script = "for i = 1, 200 do local it = redis.call('spop', 's') \
-                  redis.call('sadd', 's', it) redis.call('sadd', 'seen', it) end \
-                  return redis.call('scard', 'seen')";
-    let seen: usize = store.run_words(&["EVAL", script, "0"]).parse().unwrap();
-    assert!(seen > 150, "{seen}");
+    add(&mut store, "SADD", "s", 100);
+    for refill in ["redis.call('sadd', 't', it)", "redis.call('copy', 's', 't', 'replace')"] {
+        let script = format!(
+            "redis.call('copy', 's', 't', 'replace') for i = 1, 12 do \
+             local it = redis.call('spop', 't') {refill} redis.call('sadd', 'seen', it) end \
+             local seen = redis.call('scard', 'seen') redis.call('del', 'seen') return seen"
+        );
+        let seen = |_| store.run_words(&["EVAL", &script, "0"]).parse::<usize>().unwrap();
+        // Twelve fair draws find 11.4 of 100 members, and 8.6 of 16 neighbours.
+        let seen: usize = (0..20).map(seen).sum();
+        assert!(seen > 210, "{refill}: {seen}");
+    }
 }
 
 #[test]

@@ -9,6 +9,7 @@ use crate::status::nearly_full;
 use chainring_commands::Placement;
 use chainring_model::kv::Table;
 use futures_util::future::BoxFuture;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -18,9 +19,11 @@ use tokio::time::{MissedTickBehavior, interval};
 /// How often the head's node looks for keys that are due, and any node at its replica's lease.
 const LOOK: Duration = Duration::from_millis(200);
 
-/// How often a slice of a sweep begins at the most. The small ones leave clients most of that time,
-/// and the large ones of a sweep that lags take all of it.
+/// How often a small slice of a sweep begins at the most. That leaves clients most of the time.
 const SLICES: Duration = Duration::from_millis(6);
+
+/// A slice that writes more rows is of a sweep that lags, and the next one follows at once.
+const SMALL_SLICE: usize = 512;
 
 #[derive(Clone)]
 struct Node {
@@ -40,15 +43,20 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
     let node = Node { context: Arc::clone(context), runs: runs.collect() };
     let events = Arc::new(Events::default());
     let (told, sizes) = (Arc::clone(&events), Arc::clone(context.board.sizes()));
+    let was_large = Arc::<AtomicBool>::default();
+    let is_large = Arc::clone(&was_large);
     context.doors[node.own()].on_commit(move |index, effects| {
         for (key, value) in effects.writes.iter().take_while(|(key, _)| key.table() == Table::Plain)
         {
             sizes.note(key, value.as_ref().map_or(0, |value| value.len()));
         }
+        if effects.writes.len() > SMALL_SLICE {
+            is_large.store(true, Relaxed);
+        }
         told.committed(index, effects);
     });
     let chains = Chains::new(node.clone(), Arc::clone(&events));
-    tasks.spawn(sweep(node.clone(), chains.clone()));
+    tasks.spawn(sweep(node.clone(), chains.clone(), was_large));
     tasks.spawn(chains.clone().tell_subscribers());
     tasks.spawn(async move {
         let mut look = interval(LOOK);
@@ -63,7 +71,7 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
 
 /// The head's node has keys deleted that are due, by ordinary requests. It does not matter if
 /// another node does so, too.
-async fn sweep(node: Node, chains: Chains) {
+async fn sweep(node: Node, chains: Chains, was_large: Arc<AtomicBool>) {
     let [mut look, mut slices] = [LOOK, SLICES].map(interval);
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
     slices.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -72,7 +80,9 @@ async fn sweep(node: Node, chains: Chains) {
         let view = node.context.gateway(node.own()).and_then(|gateway| gateway.view());
         if view.and_then(|view| view.head()) == Some(node.context.node.replica()) {
             while chains.sweep(node.own()).await {
-                slices.tick().await;
+                if !was_large.swap(false, Relaxed) {
+                    slices.tick().await;
+                }
             }
         }
     }
