@@ -18,7 +18,7 @@ const SLICE_WORK: usize = 8_000;
 const GENTLE_WORK: usize = SLICE_WORK / 8;
 
 /// Keys that have been due for so many milliseconds show that gentle slices do not keep up.
-const OVERDUE: i64 = 20_000;
+const OVERDUE: i64 = 45_000;
 
 /// How many elements of deleted collections a gentle slice takes at the most.
 const GENTLE_ROWS: usize = 160;

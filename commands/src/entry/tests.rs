@@ -120,7 +120,7 @@ fn sweeps_take_larger_slices_once_they_lag() {
         store.execute(RunWriter::sweep);
         before - store.rows.keys()
     };
-    let (gentle, still, full) = (swept_after(11), swept_after(19_000), swept_after(1000));
+    let (gentle, still, full) = (swept_after(11), swept_after(44_000), swept_after(1000));
     assert!((30..150).contains(&gentle) && still == gentle, "{gentle}, {still}");
     assert!(full > 6 * gentle, "{full}");
 }

@@ -25,9 +25,10 @@ const MOST_WRITES: u64 = 128 << 10;
 /// The room that a large store needs for each write of a file: a page for it and for one of the
 /// other file, the pages that these replace, and as much again.
 const ROOM_A_WRITE: u64 = 8 * 4096;
-/// The size of a slice while no file waits for the stores. The journal's syncs wait for the disk
-/// behind each slice.
-const CALM_SLICE: usize = 1 << 20;
+/// The size of a slice of deletes, while the stores keep up. No client waits for the deletes of
+/// expired keys, but the journal's syncs wait for the disk behind each slice. Other writes keep
+/// large slices, since small ones write up to half as many bytes more.
+const CALM_SLICE: usize = 512 << 10;
 /// By which share of a file commits may be ahead of a large store.
 const AHEAD: f64 = 0.25;
 
@@ -58,6 +59,8 @@ pub(super) struct Shared<K, V> {
     answered: Condvar,
     /// Whether a store is large.
     is_large: AtomicBool,
+    /// Whether commits have been far ahead of the stores since these began with the last file.
+    is_behind: AtomicBool,
     /// After how many writes a file counts as full.
     most_writes: AtomicU64,
 }
@@ -110,7 +113,8 @@ impl<K, V> Shared<K, V> {
             error: None,
         };
         let (asked, answered) = (Condvar::new(), Condvar::new());
-        Shared { dir, state: Mutex::new(state), asked, answered, is_large, most_writes }
+        let is_behind = AtomicBool::new(false);
+        Shared { dir, state: Mutex::new(state), asked, answered, is_large, is_behind, most_writes }
     }
 
     /// An error if the stores do not follow any more.
@@ -153,14 +157,18 @@ impl<K, V> Shared<K, V> {
     /// Keeps step with large stores, when this share of the file in use is full. If they are far
     /// behind, this waits for their next slice, but not until they have caught up.
     pub fn keep_step(&self, share: f64) -> Result<(), DiskError> {
-        if share <= AHEAD || !self.is_large.load(Ordering::Relaxed) {
+        let is_in_step = |state: &State<K, V>| {
+            state.next.is_some() || share <= AHEAD + (1.0 - AHEAD) * state.progress
+        };
+        let slices = match &*self.lock() {
+            state if is_in_step(state) => return Ok(()),
+            state => state.slices,
+        };
+        self.is_behind.store(true, Ordering::Relaxed);
+        if !self.is_large.load(Ordering::Relaxed) {
             return Ok(());
         }
-        let slices = self.lock().slices;
-        self.wait(|state| {
-            let is_in_step = share <= AHEAD + (1.0 - AHEAD) * state.progress;
-            (state.next.is_some() || is_in_step || state.slices > slices).then_some(())
-        })
+        self.wait(|state| (is_in_step(state) || state.slices > slices).then_some(()))
     }
 
     /// Says that a store has committed a slice, and how far they are with a file that was left.
@@ -288,12 +296,16 @@ where
         };
         let lacked: Vec<_> = self.stores.iter().zip(&work.saves).map(lacked).collect();
         let (all, mut done) = (lacked.iter().sum::<f64>().max(1.0), 0.0);
-        let largest = self.options.most / 4;
-        let slice = if work.left.is_some() { largest } else { largest.min(CALM_SLICE) };
+        let (is_behind, largest) = (&self.shared.is_behind, self.options.most / 4);
+        let was_behind = is_all && is_behind.swap(false, Ordering::Relaxed);
+        let slice = |mostly_deletes: bool| {
+            let is_calm = mostly_deletes && !was_behind && !is_behind.load(Ordering::Relaxed);
+            if is_calm { largest.min(CALM_SLICE) } else { largest }
+        };
         for ((store, save), lacked) in self.stores.iter_mut().zip(work.saves).zip(lacked) {
             if let Some(Save { store: save, record, at_once }) = save {
                 let recorded = Recorded { journal: self.journal, record };
-                let slice = if at_once { AT_ONCE } else { slice };
+                let slice = |mostly_deletes| if at_once { AT_ONCE } else { slice(mostly_deletes) };
                 store.advance(save, Some(recorded), slice, |share| {
                     let progress = (done + share * lacked) / all;
                     self.shared.advanced(work.left.is_some().then_some(progress));
@@ -380,7 +392,10 @@ mod tests {
         let left = Other::Left(JournalFile::make(&dir.path().join("odd"), header).unwrap());
         let shared = Shared::<(), ()>::new(dir.path().into(), Vec::new(), 0, left);
         // Nothing follows here, so a commit that waited would wait for ever.
+        shared.keep_step(AHEAD).unwrap();
+        assert!(!shared.is_behind.load(Ordering::Relaxed));
         shared.keep_step(1.0).unwrap();
+        assert!(shared.is_behind.load(Ordering::Relaxed));
         shared.is_large.store(true, Ordering::Relaxed);
         shared.keep_step(AHEAD).unwrap();
         shared.advanced(Some(0.5));

@@ -321,7 +321,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         if save.position == committed {
             return Ok(());
         }
-        self.advance(save, None, AT_ONCE, drop)
+        self.advance(save, None, |_| AT_ONCE, drop)
     }
 
     /// Says in the store which journal it is behind, and that it is of this format, unless it says
@@ -331,7 +331,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             return Ok(());
         }
         let recorded = self.recorded.unwrap_or(Recorded { journal, record: 0 });
-        self.advance(self.store(), Some(recorded), AT_ONCE, drop)
+        self.advance(self.store(), Some(recorded), |_| AT_ONCE, drop)
     }
 
     /// Whether it has so many pages that most writes change one of their own.

@@ -44,13 +44,14 @@ struct Slice {
 }
 
 impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
-    /// Commits a save, in slices that change about `slice` bytes of pages. With the last one the
-    /// store says `recorded` of its journal. `advanced` is told after each which share is done.
+    /// Commits a save in slices. `slice` is told whether most writes are deletes, and says about
+    /// how many bytes of pages the next one changes. With the last one the store says `recorded` of
+    /// its journal. `advanced` is told after each which share is done.
     pub(crate) fn advance(
         &mut self,
         save: LmdbStore<K, V>,
         recorded: Option<Recorded>,
-        slice: usize,
+        slice: impl Fn(bool) -> usize,
         advanced: impl Fn(f64),
     ) -> Result<(), DiskError> {
         let (from, at) = (self.published.newest().at, save.position);
@@ -60,15 +61,17 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         // It may stand on an older commit, whose pages LMDB cannot use again meanwhile.
         drop(save);
         self.forget();
-        if slice != AT_ONCE && at.stamp - from.stamp > MANY {
+        if slice(false) != AT_ONCE && at.stamp - from.stamp > MANY {
             self.make_room(&writes)?;
         }
         let mut done = 0;
         'map: loop {
             let parts: Vec<_> = writes.iter().map(Span::open).collect();
             let changes = changes(&parts);
+            let deletes = changes.iter().filter(|write| write.row.is_none()).count();
+            let mostly_deletes = 2 * deletes > changes.len();
             loop {
-                let written = match self.write(&changes[done..], slice, recorded) {
+                let written = match self.write(&changes[done..], slice(mostly_deletes), recorded) {
                     Ok(written) => written,
                     Err(EngineError::Lmdb(heed::Error::Mdb(MdbError::MapFull))) => break,
                     Err(why) => return Err(refusal("write to", &self.engine.path, why)),
