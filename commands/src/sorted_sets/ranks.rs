@@ -66,11 +66,14 @@ impl SortedSet {
         Ok(Block { fence: None, size: self.unfenced })
     }
 
-    /// The block of a slot, looked for from an end of the set. Pops of one entry all read the same
-    /// fences so.
+    /// The block of the member that was at an end of the set. It is looked for from that end, so
+    /// the pops of one entry all read the same fences.
     fn block_near(&self, context: &mut Context, slot: &[u8], end: Order) -> Result<Block> {
-        let mut fences = self.rows.walk_prefix(&[FENCE], end).expecting(2);
         let mut block = Block { fence: None, size: self.unfenced };
+        if self.fences == 0 || end == Ascending && self.unfenced > 0 {
+            return Ok(block);
+        }
+        let mut fences = self.rows.walk_prefix(&[FENCE], end).expecting(2);
         while let Some(row) = fences.next(context)? {
             let is_before = row.suffix()[1..] <= *slot;
             if is_before {
@@ -104,7 +107,7 @@ impl SortedSet {
         let mut changes = std::mem::take(&mut self.changes);
         changes.sort_unstable();
         while let Some((slot, _)) = changes.last() {
-            let mut block = match self.popped.filter(|_| self.fences > 0) {
+            let mut block = match self.popped {
                 Some(end) => self.block_near(context, slot, end)?,
                 None => self.block(context, Included(slot))?,
             };
