@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use crate::disk::DiskError;
@@ -30,6 +31,19 @@ pub(crate) fn sync_names(dir: &Path) -> Result<(), DiskError> {
         // A directory that may not be read or written has no name that this user has made.
         Err(why) if !is_forbidden(&why) => Err(DiskError::io("sync", &parent, why)),
         _ => Ok(()),
+    }
+}
+
+/// Makes a file whose content is not needed at least a block long, where that is necessary to
+/// overwrite it on a full disk. btrfs keeps a shorter one among its metadata, and asks for a free
+/// block at each write to it. Without the file or the space, this does nothing.
+pub(crate) fn keep_a_block(path: &Path) {
+    const BLOCK: usize = 4096;
+    if kind(path) == Some(Kind::CopyOnWrite)
+        && let Ok(file) = File::options().write(true).open(path)
+        && file.metadata().is_ok_and(|about| about.len() < BLOCK as u64)
+    {
+        let _ = file.write_all_at(&[0; BLOCK], 0).and_then(|()| file.sync_all());
     }
 }
 

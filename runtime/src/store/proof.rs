@@ -204,8 +204,11 @@ impl Newest {
             return Newest::make(dir, identity, commit);
         }
         let opened = File::options().read(true).write(true).open(&path).and_then(|file| {
-            file.write_all_at(&content(identity, commit), 0)?;
-            Ok(file)
+            match file.write_all_at(&content(identity, commit), 0) {
+                // A full btrfs overwrites no file this short, and an older number is no lie.
+                Err(why) if why.kind() != io::ErrorKind::StorageFull => Err(why),
+                _ => Ok(file),
+            }
         });
         let file = opened.map_err(|why| DiskError::io("write", &path, why))?;
         Ok(Newest { file, path, identity, is_ahead: true, is_busy: false, is_mute: false })
