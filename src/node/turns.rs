@@ -66,7 +66,7 @@ where
         arrived = tokio::select! {
             biased;
             arrived = &mut woken => arrived,
-            () = pace.stay_awake(began), if pace.is_brisk(began) => woken.await,
+            () = stay_awake(began), if pace.is_brisk() => woken.await,
         };
         pace.note(began.elapsed(), arrived);
     }
@@ -79,54 +79,30 @@ const AWAKE: Duration = Duration::from_micros(100);
 /// How many waits in a row have to be that short before it does.
 const BRISK: u8 = 8;
 
-/// Another thread that keeps the processor for so long is no client or node, but computes.
-const HOGGED: Duration = Duration::from_millis(1);
-
-/// For how long the thread then sleeps between commands. A thread that is woken gets the processor
-/// at once, and one that has yielded waits for the other's time slice to end.
-const SHY: Duration = Duration::from_secs(1);
-
-/// Whether the thread stays awake between commands.
+/// How many waits in a row were short, and ended by the inbox: under reads, by a client.
 ///
 /// A client that reads again as soon as it is answered spends half of its time waiting for the
 /// node to wake up. So the node looks for the next command for a moment before it sleeps. That
 /// gives nothing where other nodes have a part in each operation: they may need the processor.
 #[derive(Default)]
-struct Pace {
-    /// How many waits in a row were short, and ended by the inbox: under reads, by a client.
-    short: u8,
-    /// When it last had to wait long for the processor, after it had yielded.
-    hogged: Option<Instant>,
-}
+struct Pace(u8);
 
 impl Pace {
     /// Notes how long a wait was, and whether a datagram or the alarm has ended it.
     fn note(&mut self, waited: Duration, arrived: bool) {
-        self.short = if waited < AWAKE && !arrived { BRISK.min(self.short + 1) } else { 0 };
+        self.0 = if waited < AWAKE && !arrived { BRISK.min(self.0 + 1) } else { 0 };
     }
 
-    /// Notes that it has yielded at one moment, and had the processor again at another.
-    fn yielded(&mut self, from: Instant, until: Instant) {
-        if until - from > HOGGED {
-            self.hogged = Some(until);
-        }
+    fn is_brisk(&self) -> bool {
+        self.0 == BRISK
     }
+}
 
-    fn is_brisk(&self, now: Instant) -> bool {
-        self.short == BRISK && self.hogged.is_none_or(|at| now - at >= SHY)
-    }
-
-    /// Keeps the thread from sleeping for a moment. Any other thread that has work gets the
-    /// processor.
-    async fn stay_awake(&mut self, since: Instant) {
-        let mut now = since;
-        while now - since < AWAKE {
-            tokio::task::yield_now().await; // looks at all sockets
-            let from = Instant::now();
-            std::thread::yield_now();
-            now = Instant::now();
-            self.yielded(from, now);
-        }
+/// Keeps the thread from sleeping for a moment. Any other thread that has work gets the processor.
+async fn stay_awake(since: Instant) {
+    while since.elapsed() < AWAKE {
+        tokio::task::yield_now().await; // looks at all sockets
+        std::thread::yield_now();
     }
 }
 
@@ -146,26 +122,16 @@ mod tests {
 
     #[test]
     fn a_node_stays_awake_only_while_its_inbox_alone_ends_its_waits_soon() {
-        let (mut pace, now) = (Pace::default(), Instant::now());
+        let mut pace = Pace::default();
         for (waited, arrived) in [(AWAKE, false), (Duration::ZERO, true)] {
             for _ in 0..BRISK {
-                assert!(!pace.is_brisk(now));
+                assert!(!pace.is_brisk());
                 pace.note(AWAKE / 2, false);
             }
             (0..1000).for_each(|_| pace.note(AWAKE / 2, false));
-            assert!(pace.is_brisk(now));
+            assert!(pace.is_brisk());
             pace.note(waited, arrived);
-            assert!(!pace.is_brisk(now));
+            assert!(!pace.is_brisk());
         }
-    }
-
-    #[test]
-    fn a_node_does_not_yield_again_soon_to_a_thread_that_keeps_the_processor() {
-        let (mut pace, start) = (Pace { short: BRISK, hogged: None }, Instant::now());
-        pace.yielded(start, start + HOGGED);
-        assert!(pace.is_brisk(start + HOGGED));
-        let back = start + 4 * HOGGED;
-        pace.yielded(start, back);
-        assert_eq!([back, back + SHY].map(|now| pace.is_brisk(now)), [false, true]);
     }
 }
