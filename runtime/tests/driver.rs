@@ -701,3 +701,51 @@ fn a_shaper_drops_repeated_requests_and_defers_others_for_a_bounded_time() {
     });
     assert_eq!(answers, [6, 4].map(Msg::Said));
 }
+
+/// Paces `Echo`, whose number is its work. An actor has as much under way as it wrote last.
+struct Pacer;
+
+impl Shaper<Probe> for Pacer {
+    fn work(&self, msg: &Msg) -> usize {
+        if let Msg::Echo(work) = msg { *work as usize } else { 0 }
+    }
+
+    fn under_way(&self, _: Id, state: &Vec<u32>) -> usize {
+        state.last().map_or(0, |work| *work as usize)
+    }
+}
+
+#[test]
+fn paced_messages_wait_for_as_much_work_as_is_under_way_but_not_for_long() {
+    let (clock, (out, said)) = (ManualClock::new(), wire());
+    let driver = me(MemoryDisk::new()).clock(clock.clone()).shaped(Pacer);
+    let inbox = driver.inbox();
+    let mut turns = driver.start(out).unwrap();
+    let mut turn = |messages: &[Msg]| {
+        messages.iter().for_each(|msg| assert!(inbox.try_deliver(Id::from(PEER), msg.clone())));
+        (turns.turn().unwrap(), said.try_iter().collect::<Vec<_>>())
+    };
+    assert_eq!(turn(&[Msg::Echo(1)]).1, [Msg::Said(1)], "nothing is under way");
+    let mut answers = turn(&[Msg::Write(5)]).1;
+    until("the write is answered", || {
+        answers.extend(turn(&[]).1);
+        answers == [Msg::Said(5)]
+    });
+
+    let longest = Duration::from_millis(2);
+    assert_eq!(turn(&[Msg::Echo(2)]), (Next::Wait(Some(longest)), vec![]));
+    assert_eq!(turn(&[Msg::Echo(2), Msg::Say(9)]).1, [Msg::Said(9)]);
+    assert_eq!(turn(&[Msg::Echo(1), Msg::Echo(3)]).1, [2, 2, 1, 3].map(Msg::Said));
+
+    assert_eq!(turn(&[Msg::Echo(4)]).1, []);
+    clock.advance(longest);
+    assert_eq!(turn(&[]).1, [Msg::Said(4)]);
+
+    // What is under way shrinks.
+    assert_eq!(turn(&[Msg::Echo(3)]).1, []);
+    let mut answers = turn(&[Msg::Write(2)]).1;
+    until("both are answered, with the clock standing still", || {
+        answers.extend(turn(&[]).1);
+        answers == [2, 3].map(Msg::Said)
+    });
+}

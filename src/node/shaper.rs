@@ -67,4 +67,12 @@ impl<P: Traffic> Shaper<P::Actor> for NodeShaper<P> {
     fn is_ready(&self, id: Id, state: &P::State) -> bool {
         P::is_ready(id, state)
     }
+
+    fn work(&self, msg: &P::Msg) -> usize {
+        P::work(msg)
+    }
+
+    fn under_way(&self, id: Id, state: &P::State) -> usize {
+        P::under_way(id, state)
+    }
 }

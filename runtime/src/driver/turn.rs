@@ -223,7 +223,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
     /// Handles what has come, and what the actors say to each other, up to a bound or a barrier.
     fn deliver(&mut self, now: Duration) -> Result<u64, DriverError> {
         let mut steps = 0;
-        self.seats.iter_mut().for_each(|seat| seat.deferred.is_open = false);
+        self.seats.iter_mut().for_each(|seat| seat.deferred.close());
         while steps < self.batch as u64
             && let Some(waiting) = self.next_message(now)
         {
@@ -246,19 +246,14 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
     fn next_message(&mut self, now: Duration) -> Option<Waiting<A::Msg>> {
         let Hand { shaper, queue, .. } = &mut self.hand;
         let Some(shaper) = shaper.as_deref() else { return queue.pop_front() };
-        let is_ready =
-            |seat: &Seat<A>| seat.state.as_ref().is_none_or(|it| shaper.is_ready(seat.id, it));
         loop {
-            for seat in &mut self.seats {
-                if seat.deferred.due().is_some_and(|due| due <= now || is_ready(seat)) {
-                    seat.deferred.release(queue);
-                }
+            for Seat { id, state, deferred, .. } in &mut self.seats {
+                deferred.release(shaper, (*id, state.as_deref()), queue, now);
             }
             let waiting = queue.pop_front()?;
-            let seat = &mut self.seats[waiting.place];
-            if shaper.defers(&waiting.msg) && !seat.deferred.is_open && !is_ready(seat) {
-                seat.deferred.push(waiting, now);
-            } else if !is_repeated(shaper, &waiting, queue) {
+            let Seat { id, state, deferred, .. } = &mut self.seats[waiting.place];
+            let admitted = deferred.admit(shaper, (*id, state.as_deref()), waiting, now);
+            if let Some(waiting) = admitted.filter(|it| !is_repeated(shaper, it, queue)) {
                 return Some(waiting);
             }
         }

@@ -9,6 +9,9 @@ use chainring_model::coordinator::{self, msg::Ask};
 use chainring_model::kv::{Key, Table};
 use stateright::actor::Id;
 
+/// With so many bytes under way, syncs and datagrams are well used, and the head paces nothing.
+const PACED_BYTES: usize = 32 << 10;
+
 impl Traffic for ChainProtocol {
     const MOVES_OLD_VALUE: bool = false;
     const SERVES_BY_QUORUM: bool = false;
@@ -78,6 +81,22 @@ impl Traffic for ChainProtocol {
         let lacks_lease = !lease.is_live() && !view.coordinators.is_empty();
         let doubts = committed < doubt && view.tail() == Some(id);
         !(lacks_lease && view.chain.contains(&id) || doubts)
+    }
+
+    /// The head paces writes, so that its successors get them in a few large groups. The unit is a
+    /// run, which stands for a client that waits: once as many wait as are being served, there are
+    /// few others to wait for.
+    fn work(msg: &chain::Msg) -> usize {
+        let chain::Msg::Request(request) = msg else { return 0 };
+        request.op.batch().filter(|batch| !batch.is_read).map_or(0, |batch| batch.runs.len())
+    }
+
+    fn under_way(id: Id, state: &Self::State) -> usize {
+        let ChainState::Replica(ReplicaState { view, window, .. }) = state else { return 0 };
+        if view.head() != Some(id) || window.bytes() >= PACED_BYTES {
+            return 0;
+        }
+        window.iter().filter_map(|(_, entry)| entry.op.effects()).map(|it| it.replies.len()).sum()
     }
 }
 

@@ -46,4 +46,14 @@ pub(crate) trait Traffic: Protocol {
     fn is_ready(_id: Id, _state: &Self::State) -> bool {
         true
     }
+
+    /// See [`Shaper::work`](chainring_runtime::driver::Shaper::work).
+    fn work(_msg: &Self::Msg) -> usize {
+        0
+    }
+
+    /// See [`Shaper::under_way`](chainring_runtime::driver::Shaper::under_way).
+    fn under_way(_id: Id, _state: &Self::State) -> usize {
+        0
+    }
 }
