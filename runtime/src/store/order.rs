@@ -76,13 +76,13 @@ impl Order {
     }
 }
 
-/// The first bytes of a key, as a number that sorts as they do. It tells most keys apart without a
+/// The first bytes of a key, as numbers that sort as they do. They tell most keys apart without a
 /// look at their bytes, which lie scattered in memory.
-pub(super) fn beginning(key: &[u8]) -> u128 {
-    let mut first = [0; 16];
-    let length = key.len().min(first.len());
-    first[..length].copy_from_slice(&key[..length]);
-    u128::from_be_bytes(first)
+pub(super) fn beginning(key: &[u8]) -> (u128, u128) {
+    let mut first = [[0; 16]; 2];
+    let length = key.len().min(size_of_val(&first));
+    first.as_flattened_mut()[..length].copy_from_slice(&key[..length]);
+    first.map(u128::from_be_bytes).into()
 }
 
 #[cfg(test)]
