@@ -495,12 +495,40 @@ fn malformed<T>(text: &'static str) -> Result<T, WireError> {
 
 /// Reads the header line at `at`: its number (`None` if it is none), and where the line ends.
 /// `Ok(None)` until the whole line has come.
+#[inline]
 fn header(
     bytes: &[u8],
     at: usize,
     too_long: &'static str,
 ) -> Result<Option<(Option<i64>, usize)>, WireError> {
     let rest = &bytes[at + 1..];
+    match short_number(rest) {
+        Some((number, length)) => Ok(Some((Some(number), at + 1 + length))),
+        None => any_header(rest, at, too_long),
+    }
+}
+
+/// The usual header, which is a few digits: its number, and its length with the line's end.
+#[inline]
+fn short_number(line: &[u8]) -> Option<(i64, usize)> {
+    let mut number = 0;
+    for (place, byte) in line.iter().enumerate().take(10) {
+        if !byte.is_ascii_digit() {
+            return (place > 0 && line[place..].starts_with(b"\r\n"))
+                .then_some((number, place + 2));
+        }
+        number = number * 10 + i64::from(byte - b'0');
+    }
+    None
+}
+
+/// As [`header`], with the bytes that follow the one at `at`.
+#[cold]
+fn any_header(
+    rest: &[u8],
+    at: usize,
+    too_long: &'static str,
+) -> Result<Option<(Option<i64>, usize)>, WireError> {
     let seen = &rest[..rest.len().min(MAX_HEADER_BYTES)];
     let Some(length) = seen.windows(2).position(|pair| pair == b"\r\n") else {
         return if seen.len() == MAX_HEADER_BYTES { malformed(too_long) } else { Ok(None) };
@@ -518,8 +546,9 @@ fn is_empty_array(frame: &[u8]) -> bool {
 /// A frame that was measured into its arguments.
 fn split_frame(frame: &[u8]) -> Result<Arguments<'_>, WireError> {
     let other = || WireError::Malformed("expected an array of bulk strings".into());
-    let (_, mut at) = header(frame, 0, "")?.ok_or_else(other)?;
-    let mut arguments = Vec::new();
+    let (count, mut at) = header(frame, 0, "")?.ok_or_else(other)?;
+    // The frame has as many.
+    let mut arguments = Vec::with_capacity(count.and_then(|it| it.try_into().ok()).unwrap_or(0));
     while at < frame.len() {
         let (argument, end) = bulk_string(frame, at).ok_or_else(other)?;
         arguments.push(Cow::Borrowed(argument));
