@@ -8,15 +8,19 @@ pub(crate) use cursor::{Cursor, prefix_end};
 use crate::error::{Error, Result};
 use crate::layout::ROW_KEY_BYTES;
 use crate::limits::{ENTRY_BYTES, ITEM_WORK, ROW_BYTES};
-use crate::rows::{Bytes, Row, Rows, Table};
+use crate::rows::{Bytes, Order, Row, Rows, Table};
 use pages::{Page, Pages, Scan};
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
 /// What a write or a message takes in an entry besides its own bytes, at the most.
 const OVERHEAD: usize = 12;
 
 /// How many bytes that are read count as one unit of work.
 pub(crate) const BYTES_PER_WORK: usize = 512;
+
+/// [`Buffer::read_ahead`] is for ranges of fewer rows than this.
+pub(crate) const AHEAD_ROWS: usize = 64;
 
 /// A state to which [`Buffer::undo`] can return.
 #[derive(Clone, Copy, Debug)]
@@ -41,6 +45,8 @@ pub(crate) struct Buffer<'a> {
     /// The last row that was read from `Strings` and from `Keys`, since a write asks for it again.
     recent: [Option<(Vec<u8>, Option<Row>)>; 2],
     pages: Pages,
+    /// How often [`read_ahead`](Self::read_ahead) was called.
+    announced: usize,
     /// The size of the writes and messages.
     pub bytes: usize,
     pub work: usize,
@@ -66,6 +72,7 @@ impl<'a> Buffer<'a> {
             messages: Vec::new(),
             recent: [None, None],
             pages: Pages::default(),
+            announced: 0,
             bytes: 0,
             work: 0,
             byte_limit: 0,
@@ -141,6 +148,19 @@ impl<'a> Buffer<'a> {
             self.pages.keep(scan, &page);
         }
         page
+    }
+
+    /// Announces a scan among the parts that have a prefix. At an entry's third call they are all
+    /// read, if there are fewer than [`AHEAD_ROWS`], and the entry's later scans use that page.
+    pub fn read_ahead(&mut self, prefix: impl FnOnce() -> Vec<u8>) {
+        self.announced += 1;
+        if self.index.is_none() || self.announced != 3 {
+            return;
+        }
+        let (prefix, order, limit) = (prefix(), Order::Ascending, AHEAD_ROWS);
+        let (from, to) = (Bound::Included(prefix[..].into()), prefix_end(&prefix));
+        let page = self.scan(&Scan { table: Table::Parts, order, limit, from, to });
+        self.pages.whole = (page.len() < limit).then_some((prefix, page));
     }
 
     /// Writes a row, or deletes it if `value` is `None`.

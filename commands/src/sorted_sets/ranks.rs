@@ -3,10 +3,12 @@
 
 use super::order::{Cut, Found, Walk};
 use super::set::{FENCE, SortedSet};
+use crate::buffer::AHEAD_ROWS;
 use crate::codec::Reader;
 use crate::collection::Element;
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::layout::element_row;
 use crate::rows::Order::{self, Ascending, Descending};
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
@@ -57,6 +59,9 @@ impl SortedSet {
     /// The last block whose fence is within `to`.
     fn block(&self, context: &mut Context, to: Bound<&[u8]>) -> Result<Block> {
         if self.fences > 0 {
+            if self.fences < AHEAD_ROWS as u64 {
+                context.buffer.read_ahead(|| element_row(&self.rows.object, &[FENCE]));
+            }
             let mut earlier =
                 self.rows.walk_under(&[FENCE], Unbounded, to, Descending).expecting(1);
             if let Some(row) = earlier.next(context)? {

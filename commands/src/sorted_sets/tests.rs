@@ -1,6 +1,7 @@
 //! What a comparison with Redis on small sets cannot show.
 
 use super::order::CHUNK;
+use crate::Answers;
 use crate::testing::Store;
 use std::collections::BTreeMap;
 
@@ -85,6 +86,26 @@ fn a_command_costs_what_it_touches() {
     }
     store.run("DEL one");
     assert_eq!(store.element_rows(), 0);
+}
+
+#[test]
+fn the_commands_of_an_entry_share_the_fences_that_they_split_and_join() {
+    let (mut store, mut below) = (numbered(3000), numbers(3));
+    let mut scores: BTreeMap<_, _> = (0..3000).map(|n| (format!("m{n}"), n)).collect();
+    let lines: Vec<_> = (0..100).map(|n| format!("ZADD z {} m{}", n * 30, 2999 - n)).collect();
+    let rows = store.rows_read_by(&Vec::from_iter(lines.iter().map(String::as_str)));
+    assert!(rows < 120, "{rows} rows are read, where each command needs its member's");
+    // All members move to one end, and then to the other.
+    for from in [0, 2800, 0, 1500].into_iter().flat_map(|from| [from; 3]) {
+        let moves = [(); 2000].map(|()| (format!("m{}", below(3000)), from + below(200)));
+        let answers = store.execute(|run| {
+            for (member, score) in &moves {
+                run.command(0, ["ZADD", "z", &score.to_string(), member], false, 0);
+            }
+        });
+        scores.extend(moves.into_iter().take(Answers::new(&answers).count()));
+        compare(&mut store, &scores, &mut below);
+    }
 }
 
 #[test]
