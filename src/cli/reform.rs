@@ -69,7 +69,7 @@ pub fn run(args: &ReformArgs) -> Result<ExitCode, String> {
             me = me()
         ));
     }
-    let before = look(&args.cluster, &cluster)?;
+    let before = once_suspected(args.all, || look(&args.cluster, &cluster), unsuspected)?;
     if let Some(why) = before.cannot_judge() {
         return Err(format!(
             "nothing was removed, because a majority of the coordinators must be reachable: \
@@ -138,6 +138,36 @@ pub fn run(args: &ReformArgs) -> Result<ExitCode, String> {
         PATIENCE.as_secs(),
         refused.map(|why| format!(" (a node said: {why})")).unwrap_or_default()
     ))
+}
+
+/// A report. With `all`, it is the first in which the coordinators suspect every member that does
+/// not answer: nodes that fail together are suspected one after the other.
+fn once_suspected<Report>(
+    all: bool,
+    look: impl Fn() -> Result<Report, String>,
+    unsuspected: fn(&Report) -> Vec<u32>,
+) -> Result<Report, String> {
+    let (start, mut report) = (Instant::now(), look()?);
+    let mut silent = if all { unsuspected(&report) } else { Vec::new() };
+    if !silent.is_empty() {
+        say!("No answer from {}. Waiting for the coordinators to notice.", list(&silent));
+    }
+    while !silent.is_empty() && start.elapsed() < PATIENCE {
+        std::thread::sleep(AGAIN);
+        report = look()?;
+        silent = unsuspected(&report);
+    }
+    if !silent.is_empty() {
+        say!("Not to be removed, because the coordinators still hear it: {}.", list(&silent));
+    }
+    Ok(report)
+}
+
+/// The members of a ring that do not answer, and that its coordinators may yet suspect.
+fn unsuspected(ring: &RingReport) -> Vec<u32> {
+    let members = ring.nodes.iter().filter(|place| ring.judged && place.is_holder());
+    let silent = members.filter(|place| place.unreachable.is_some() && !place.suspected);
+    silent.filter_map(|place| place.node).collect()
 }
 
 /// Says which of these replicas were given up. One that came back in time stays.

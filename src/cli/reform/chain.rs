@@ -4,7 +4,7 @@
 //! Beyond that they wait for the members that are gone, whose disks have what was acknowledged. An
 //! operator that knows these to be lost says so.
 
-use super::{AGAIN, PATIENCE, ReformArgs, confirmed, if_they_are_lost, list};
+use super::{AGAIN, PATIENCE, ReformArgs, confirmed, if_they_are_lost, list, once_suspected};
 use crate::cli::common::Where;
 use crate::cli::me;
 use crate::cli::status::{self, Answer, Chain, Report};
@@ -32,7 +32,7 @@ pub(super) fn run(args: &ReformArgs, cluster: &Cluster) -> Result<ExitCode, Stri
             return Err("say what to remove: a node id, or `--all`".to_string());
         }
     };
-    let report = look(&args.cluster, cluster)?;
+    let report = once_suspected(args.all, || look(&args.cluster, cluster), unsuspected)?;
     let lost = match named {
         Some(node) => vec![one(&report, node)?],
         None => all(&report)?,
@@ -134,6 +134,16 @@ fn all(report: &Report) -> Result<Vec<Lost>, String> {
     Ok(found)
 }
 
+/// The members that do not answer, and that the coordinators which can be asked may yet suspect.
+fn unsuspected(report: &Report) -> Vec<u32> {
+    let mut nodes = Vec::new();
+    for chain in report.chains.iter().filter(|it| it.coordinators.iter().any(|it| it.reachable)) {
+        let silent = chain.members().filter(|it| it.unreachable.is_some() && !is_gone(chain, it));
+        nodes.extend(silent.filter_map(|member| member.node));
+    }
+    nodes
+}
+
 fn is_gone(chain: &Chain, member: &status::NodeOfChain) -> bool {
     let mut asked = chain.coordinators.iter().filter(|it| it.reachable).peekable();
     let suspects = |node: u32| {
@@ -222,6 +232,7 @@ mod tests {
         assert!(one(&gone, 1).is_err_and(|why| why.contains("answers")));
         let heard = report(nodes(true), decide(&[]));
         assert!(all(&heard).is_err_and(|why| why.contains("heard by a coordinator")));
+        assert_eq!((unsuspected(&heard), unsuspected(&gone)), (vec![2], vec![]));
         let nobody = report(nodes(false), decide(&[1, 2]));
         assert!(all(&nobody).is_err_and(|why| why.contains("no member of chain 1 would be left")));
     }
