@@ -223,9 +223,12 @@ impl Chains {
     }
 
     /// Deletes a slice of the keys that are due, and of what deleted collections have left. Returns
-    /// whether more is left. Where there is nothing, nothing is written.
-    pub(crate) async fn sweep(&self, chain: usize) -> bool {
-        let swept = self.ask(chain, Some(Reads::Any), &encoded(RunWriter::sweep)).await;
+    /// whether more is left. The first slice begins as a read, so that nothing is written where
+    /// there is nothing. A later one does not: its rows may be dirty, and the tail would have to
+    /// scan past all that has been deleted lately, while commits wait.
+    pub(crate) async fn sweep(&self, chain: usize, is_first: bool) -> bool {
+        let reads = is_first.then_some(Reads::Any);
+        let swept = self.ask(chain, reads, &encoded(RunWriter::sweep)).await;
         swept.is_ok_and(|answers| Answers::new(&answers).next() == Some(Answer::Reply(b":1\r\n")))
     }
 }

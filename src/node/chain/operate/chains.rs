@@ -79,7 +79,8 @@ async fn sweep(node: Node, chains: Chains, was_large: Arc<AtomicBool>) {
         look.tick().await;
         let view = node.context.gateway(node.own()).and_then(|gateway| gateway.view());
         if view.and_then(|view| view.head()) == Some(node.context.node.replica()) {
-            while chains.sweep(node.own()).await {
+            let mut is_first = true;
+            while chains.sweep(node.own(), std::mem::take(&mut is_first)).await {
                 if !was_large.swap(false, Relaxed) {
                     slices.tick().await;
                 }
