@@ -50,6 +50,23 @@ fn a_pipeline_on_one_key_is_one_entry() {
     assert!(committed(&mut client) - before <= 2, "the SET may not have been counted yet");
 }
 
+/// rsmq orders its messages by the microseconds of `TIME`.
+#[test]
+fn time_keeps_the_order_of_a_connections_transactions() {
+    let cluster = Cluster::start(1);
+    let (mut client, mut times) = (Client::of(&cluster, 0), Vec::new());
+    eventually("it has the time", || client.ask("TIME").starts_with('['));
+    for _ in 0..20 {
+        let replies = client.ask(&["MULTI; TIME; EXEC"; 10].join("; "));
+        let replies = replies.split("; ").filter_map(|reply| reply.strip_prefix("[["));
+        times.extend(replies.map(|reply| {
+            let (seconds, micros) = reply.trim_end_matches(']').split_once(' ').unwrap();
+            (seconds.parse::<u64>().unwrap(), micros.parse::<u64>().unwrap())
+        }));
+    }
+    assert!(times.len() == 200 && times.is_sorted_by(|one, next| one < next), "{times:?}");
+}
+
 #[test]
 fn a_command_too_large_for_a_batch_is_split_and_keeps_its_place() {
     let cluster = Cluster::start(1);

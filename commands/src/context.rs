@@ -32,6 +32,8 @@ pub(crate) struct Context<'a> {
     /// The reply to `PUBLISH`.
     pub receivers: u32,
     random: u64,
+    /// How many items of the run have been answered.
+    pub answered: u64,
     /// The entry's last `SPOP`.
     pub popped: Option<Popped>,
     /// The keys that the item has deleted because they were due.
@@ -71,6 +73,7 @@ impl<'a> Context<'a> {
             may_block: false,
             in_script: false,
             receivers: 0,
+            answered: 0,
             popped: None,
             expired: Vec::new(),
             notifications: None,
@@ -82,6 +85,7 @@ impl<'a> Context<'a> {
 
     pub fn start_run(&mut self, header: &'a Header<'a>) {
         (self.header, self.resp3, self.patterns) = (header, header.resp3, None);
+        self.answered = 0;
         self.random = self.random.wrapping_add(header.seed.wrapping_mul(0xda94_2042_e4dd_58b5));
     }
 
@@ -94,6 +98,12 @@ impl<'a> Context<'a> {
     pub fn now(&self) -> Result<i64> {
         self.clock()
             .ok_or(Error::fixed("TRYAGAIN the nodes do not agree on the time; check their clocks"))
+    }
+
+    /// The microseconds that `TIME` adds to [`now`](Self::now). Queues make ids of them, so they
+    /// grow from item to item. The run's own count half, which leaves room for 500 items.
+    pub fn micros(&self) -> i64 {
+        (self.header.seed % 1000 / 2 + self.answered).min(999) as i64
     }
 
     /// The next number of a deterministic sequence (SplitMix64).

@@ -13,6 +13,9 @@ use crate::rows::{Bytes, Rows, Table};
 use crate::run::{Header, Item, Run};
 use crate::{notify, slices, transaction};
 
+/// How many bytes are reserved for each answer to a read.
+const USUAL_ANSWER: usize = 128;
+
 /// The effects of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Executed {
@@ -106,8 +109,8 @@ pub(crate) fn read_in(
     room: usize,
     register: Option<Option<&[u8]>>,
 ) -> Vec<u8> {
-    let mut out = Vec::new();
-    let Some(run) = Run::decode(run) else { return out };
+    let Some(run) = Run::decode(run) else { return Vec::new() };
+    let mut out = Vec::with_capacity(room.min(run.items.len() * USUAL_ANSWER));
     let mut context = Context::new(Buffer::new(rows, None), &run.header, &[]);
     context.register = register;
     context.start_run(&run.header);
@@ -147,6 +150,7 @@ fn answer(
         Item::Command { .. } => perform(context, run, item, out, limit),
         _ => context.undoing(|context| perform(context, run, item, out, limit)),
     };
+    context.answered += 1;
     let goes_on = result.is_ok() || matches!(result, Err(Error::Reply(_)));
     match result {
         Ok(()) => {}

@@ -36,7 +36,8 @@ pub struct Header<'a> {
     pub over_memory: bool,
     /// What scripts may do.
     pub rights: Rights<'a>,
-    /// A number that differs from run to run. It seeds commands such as `SRANDMEMBER`.
+    /// A number that differs from run to run. It seeds commands such as `SRANDMEMBER`. Its last
+    /// three decimal digits should be the microseconds that `now` lacks: `TIME` keeps their order.
     pub seed: u64,
     /// In a cluster of several chains: how keys are placed, and which chain this is.
     pub home: Option<(Placement, u32)>,

@@ -28,7 +28,10 @@ pub(crate) static COMMANDS: &[Spec] = &[
     Spec::new("server", "time", 1, "loading stale fast", time)
         .no_keys()
         .doc("2.6.0", "", "Returns the Unix time in seconds and microseconds.")
-        .differing("It is exact to a millisecond, and stands still in a transaction or a script."),
+        .differing(
+            "It is exact to a millisecond, and its last digits keep a connection's commands in \
+             order. It stands still in a transaction or a script.",
+        ),
     Spec::new("server", "dbsize", 1, "readonly fast", |it, _| it.size(it.db).map(Reply::count))
         .no_keys()
         .doc("1.0.0", "", "Returns the number of keys in the selected database."),
@@ -85,7 +88,8 @@ fn select(context: &mut Context, words: &[&[u8]]) -> Result {
 
 fn time(context: &mut Context, _: &[&[u8]]) -> Result {
     let now = context.now()?;
-    Ok(Reply::Array([now / 1000, now % 1000 * 1000].map(|it| Reply::text(it.to_string())).into()))
+    let parts = [now / 1000, now % 1000 * 1000 + context.micros()];
+    Ok(Reply::Array(parts.map(|it| Reply::text(it.to_string())).into()))
 }
 
 fn wait(context: &mut Context, words: &[&[u8]]) -> Result {

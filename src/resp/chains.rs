@@ -49,8 +49,8 @@ struct Inner {
 pub(crate) trait Backend: Send + Sync {
     /// How keys are spread over the chains.
     fn placement(&self) -> Placement;
-    /// Milliseconds since 1970, if the cluster's clocks agree.
-    fn now(&self) -> Option<i64>;
+    /// Microseconds since 1970, if the cluster's clocks agree.
+    fn micros(&self) -> Option<i64>;
     /// See [`Service::full`](super::Service::full).
     fn full(&self, chain: usize) -> Option<String>;
     /// See [`Service::size_hint`](super::Service::size_hint).
@@ -187,7 +187,10 @@ impl Chains {
         let reads = if key.is_some() { reads.and(Some(Reads::Any)) } else { reads };
         let full = if reads.is_none() { self.node().full(chain) } else { None };
         let mut header = Header::default();
-        (header.now, header.resp3, header.seed) = (self.node().now(), resp3, fastrand::u64(..));
+        let micros = self.node().micros();
+        (header.now, header.resp3) = (micros.map(|micros| micros.div_euclid(1000)), resp3);
+        let last_digits = micros.unwrap_or(0).rem_euclid(1000).unsigned_abs();
+        header.seed = fastrand::u64(..u64::MAX / 1000) * 1000 + last_digits;
         (header.hides_due, header.full) = (reads == Some(Reads::Eventual), full.as_deref());
         header.over_memory = self.memory().is_exceeded();
         header.rights = user.map(User::inside_scripts).unwrap_or_default();

@@ -68,7 +68,7 @@ pub(super) async fn page(
 ) -> Option<ScanPage> {
     let Stored { mut keys, next } = ring.node().registers()?.list(from, limit).await?;
     keys.retain(|(key, _)| register::name(key).0 == db);
-    let now = ring.node().now();
+    let now = ring.node().micros().map(|micros| micros.div_euclid(1000));
     let looked = stream::iter(keys).map(|(key, deadline)| async move {
         let name = match register::name(&key).1 {
             Some(name) => Key::from(name),

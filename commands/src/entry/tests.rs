@@ -53,6 +53,25 @@ fn is_aborted(store: &mut Store, key: &str, version: Version) -> bool {
 }
 
 #[test]
+fn time_grows_with_each_item_and_run_and_stays_in_its_millisecond() {
+    let mut store = Store::new();
+    let mut micros = |seed, count| -> Vec<u64> {
+        store.header.seed = seed;
+        let answers = read(&run_of(&store, &vec!["TIME"; count]), &store.rows, READ_REPLY_BYTES);
+        let numbers = Answers::new(&answers).map(|answer| {
+            let Answer::Reply(reply) = answer else { panic!("{answer:?}") };
+            let lines: Vec<_> = str::from_utf8(reply).unwrap().lines().collect();
+            assert_eq!(lines[2], "1000");
+            lines[4].parse().unwrap()
+        });
+        numbers.collect()
+    };
+    assert_eq!([micros(7_200, 3), micros(3_210, 2)], [vec![100, 101, 102], vec![105, 106]]);
+    let late = micros(999, 600);
+    assert!(late[..501].is_sorted_by(|one, next| one < next) && late[599] == 999, "{late:?}");
+}
+
+#[test]
 fn a_read_stops_at_a_write_a_message_or_a_due_key() {
     let mut store = Store::new();
     store.check(&[("SET a 1", "OK"), ("SET due 1 PX 5", "OK")]);

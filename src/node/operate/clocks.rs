@@ -94,8 +94,13 @@ impl<P: Operate> Context<P> {
     /// The cluster's time in milliseconds since 1970, unless too few clocks answer or agree. It may
     /// go back.
     pub fn now(&self) -> Option<i64> {
+        self.micros().map(|micros| micros.div_euclid(1000))
+    }
+
+    /// The same in microseconds.
+    pub fn micros(&self) -> Option<i64> {
         let offset = self.clocks.offset.load(Relaxed);
-        (offset != UNKNOWN).then(|| monotonic().saturating_add(offset).div_euclid(1000))
+        (offset != UNKNOWN).then(|| monotonic().saturating_add(offset))
     }
 }
 

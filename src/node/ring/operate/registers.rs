@@ -69,8 +69,8 @@ impl Backend for Node {
         self.context.placement()
     }
 
-    fn now(&self) -> Option<i64> {
-        self.context.now()
+    fn micros(&self) -> Option<i64> {
+        self.context.micros()
     }
 
     fn full(&self, _: usize) -> Option<String> {
