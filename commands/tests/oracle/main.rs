@@ -48,6 +48,8 @@ struct Sequence<'a> {
     started: Instant,
     hashes: Vec<Vec<u8>>,
     history: Vec<String>,
+    /// The notifications of keys that have expired here, and that Redis has not looked at since.
+    still_due: BTreeSet<String>,
     /// The commands that have had a reply that is no error.
     succeeded: &'a mut BTreeSet<&'static str>,
 }
@@ -220,10 +222,13 @@ impl Sequence<'_> {
             texts.partition::<Vec<_>, _>(|text| text.contains(":expired "))
         };
         let (expired, ours) = shown(std::mem::take(&mut self.ours.messages));
-        let (_, mut theirs) = shown(self.subscriber.messages());
+        let (also_expired, mut theirs) = shown(self.subscriber.messages());
+        self.still_due.extend(expired);
+        self.still_due.retain(|it| !also_expired.contains(it));
         // Redis says `del` of a due key that an empty result replaces.
-        theirs
-            .retain(|it| ours.contains(it) || !expired.contains(&it.replace(":del ", ":expired ")));
+        theirs.retain(|it| {
+            ours.contains(it) || !self.still_due.remove(&it.replace(":del ", ":expired "))
+        });
         if ours == theirs {
             return Ok(());
         }
@@ -292,6 +297,7 @@ fn replies_and_contents_are_those_of_redis() {
             redis: server.connect(),
             subscriber: &mut subscriber,
             draw: Draw::new(seed),
+            still_due: BTreeSet::new(),
             started: Instant::now(),
             hashes: Vec::new(),
             history: Vec::new(),
