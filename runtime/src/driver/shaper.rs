@@ -40,8 +40,8 @@ pub trait Shaper<A: Actor>: Send {
 
     /// How much work a message asks for, in any unit, if it is to be *paced*; otherwise 0. Paced
     /// messages wait until together they ask for as much as their actor has
-    /// [under way](Self::under_way), but no longer than 2 ms. Then they are handled in one turn,
-    /// so they share a sync and their datagrams.
+    /// [under way](Self::under_way), or for 2 ms. Then as many as fit are handled in one turn, so
+    /// they share a sync and their datagrams. Any others wait anew.
     fn work(&self, _msg: &A::Msg) -> usize {
         0
     }
