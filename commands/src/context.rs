@@ -101,9 +101,9 @@ impl<'a> Context<'a> {
     }
 
     /// The microseconds that `TIME` adds to [`now`](Self::now). Queues make ids of them, so they
-    /// grow from item to item. The run's own count half, which leaves room for 500 items.
+    /// grow from item to item.
     pub fn micros(&self) -> i64 {
-        (self.header.seed % 1000 / 2 + self.answered).min(999) as i64
+        (self.header.seed % 1000 + self.answered).min(999) as i64
     }
 
     /// The next number of a deterministic sequence (SplitMix64).

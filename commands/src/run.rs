@@ -37,7 +37,7 @@ pub struct Header<'a> {
     /// What scripts may do.
     pub rights: Rights<'a>,
     /// A number that differs from run to run. It seeds commands such as `SRANDMEMBER`. Its last
-    /// three decimal digits should be the microseconds that `now` lacks: `TIME` keeps their order.
+    /// three decimal digits are the microseconds of `TIME` in the first item. Each item adds one.
     pub seed: u64,
     /// In a cluster of several chains: how keys are placed, and which chain this is.
     pub home: Option<(Placement, u32)>,

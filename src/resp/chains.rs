@@ -10,6 +10,7 @@ mod backup;
 mod census;
 mod memory;
 mod scripts;
+mod stamps;
 mod subscribers;
 mod waiters;
 
@@ -17,6 +18,7 @@ pub(crate) use backup::Frozen;
 pub(super) use backup::Pages;
 pub(super) use memory::{MemoryLimit, OVER_MEMORY};
 pub(super) use scripts::Scripts;
+pub(super) use stamps::Stamps;
 pub(super) use subscribers::{Listener, Topic};
 pub(super) use waiters::{Moves, Purpose, Unblock, Waiter};
 
@@ -179,18 +181,18 @@ impl Chains {
         &self,
         chain: usize,
         manner: Manner<'_>,
-        items: &mut dyn Iterator<Item = &[u8]>,
+        items: &mut dyn ExactSizeIterator<Item = &[u8]>,
         scripts: Vec<Value>,
+        stamps: &mut Stamps,
     ) -> impl Future<Output = Ran> + use<> {
         let Manner { resp3, reads, key, user } = manner;
         // Every read of a ring is a quorum's.
         let reads = if key.is_some() { reads.and(Some(Reads::Any)) } else { reads };
         let full = if reads.is_none() { self.node().full(chain) } else { None };
         let mut header = Header::default();
-        let micros = self.node().micros();
-        (header.now, header.resp3) = (micros.map(|micros| micros.div_euclid(1000)), resp3);
-        let last_digits = micros.unwrap_or(0).rem_euclid(1000).unsigned_abs();
-        header.seed = fastrand::u64(..u64::MAX / 1000) * 1000 + last_digits;
+        let stamp = self.node().micros().map(|micros| stamps.next(micros, items.len()));
+        (header.now, header.resp3) = (stamp.map(|(millis, _)| millis), resp3);
+        header.seed = fastrand::u64(..u64::MAX / 1000) * 1000 + stamp.map_or(0, |it| it.1);
         (header.hides_due, header.full) = (reads == Some(Reads::Eventual), full.as_deref());
         header.over_memory = self.memory().is_exceeded();
         header.rights = user.map(User::inside_scripts).unwrap_or_default();
@@ -213,11 +215,13 @@ impl Chains {
 
     /// The same, in any manner.
     pub(super) async fn ask_as(&self, chain: usize, manner: Manner<'_>, item: &[u8]) -> Ran {
-        let answers = self.send(chain, manner, &mut once(item), Vec::new()).await?;
+        let send =
+            |manner| self.send(chain, manner, &mut once(item), Vec::new(), &mut Stamps::default());
+        let answers = send(manner).await?;
         if Answers::new(&answers).next() != Some(Answer::NeedsWrite) {
             return Ok(answers);
         }
-        self.send(chain, Manner { reads: None, ..manner }, &mut once(item), Vec::new()).await
+        send(Manner { reads: None, ..manner }).await
     }
 
     /// Has a chain commit an entry that writes nothing, and says whether it did.

@@ -66,8 +66,8 @@ fn time_grows_with_each_item_and_run_and_stays_in_its_millisecond() {
         });
         numbers.collect()
     };
-    assert_eq!([micros(7_200, 3), micros(3_210, 2)], [vec![100, 101, 102], vec![105, 106]]);
-    let late = micros(999, 600);
+    assert_eq!([micros(7_100, 3), micros(3_105, 2)], [vec![100, 101, 102], vec![105, 106]]);
+    let late = micros(499, 600);
     assert!(late[..501].is_sorted_by(|one, next| one < next) && late[599] == 999, "{late:?}");
 }
 

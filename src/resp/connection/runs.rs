@@ -12,7 +12,7 @@
 //! everything goes through the log.
 
 use super::{Connection, Finished, SlotState};
-use crate::resp::chains::{Chains, Failure, Manner, Ran};
+use crate::resp::chains::{Chains, Failure, Manner, Ran, Stamps};
 use crate::resp::item::{self, Item, TOO_LARGE, Then};
 use crate::resp::job::Job;
 use crate::resp::tally::Tally;
@@ -40,6 +40,7 @@ pub(super) struct Runs {
     pub(super) bytes: usize,
     /// Whether the last one [holds up](Item::holds_up) those behind it.
     is_held_up: bool,
+    stamps: Stamps,
 }
 
 #[derive(Default)]
@@ -233,7 +234,8 @@ impl<S: Service> Connection<S> {
             }));
         } else {
             let of = if self.shared.ring.is_some() { 0 } else { chain };
-            let ran = chains.send(of, manner, &mut items.map(|item| &item.bytes[..]), scripts);
+            let items = &mut items.map(|item| &item.bytes[..]);
+            let ran = chains.send(of, manner, items, scripts, &mut self.runs.stamps);
             let deadline = self.service.deadline();
             self.running.push_operation(Box::pin(async move {
                 let ran = ran.await;
