@@ -1,5 +1,6 @@
 //! Measurements that `chainring bench` does not make. Each file says what it measures, and how.
 
+mod bystander;
 mod delete;
 mod disk;
 mod failover;

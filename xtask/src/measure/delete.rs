@@ -7,7 +7,7 @@
 //!
 //! Then it measures for as long again, with nothing to delete.
 
-use super::disk::slowest_sync_during;
+use super::bystander::{WRITES, report};
 use super::rolling::until_healthy;
 use crate::program;
 use chainring_client::Connection;
@@ -19,8 +19,6 @@ use std::time::{Duration, Instant};
 const FIELDS: usize = 1000;
 /// How long the stores are given to catch up with their journals.
 const SETTLING: Duration = Duration::from_secs(10);
-/// How many writes are made between two looks at the log.
-const WRITES: u64 = 200;
 
 /// Measures, and prints the figures.
 pub fn run(arguments: &[String]) -> Anything<()> {
@@ -47,34 +45,6 @@ pub fn run(arguments: &[String]) -> Anything<()> {
     sleep(SETTLING);
     let end = Instant::now() + took;
     report("with nothing to delete", client, |_| Ok(Instant::now() >= end))
-}
-
-/// Writes until `is_over` says so, and prints how long that took.
-fn report(
-    when: &str,
-    client: &mut Connection,
-    mut is_over: impl FnMut(&mut Connection) -> Anything<bool>,
-) -> Anything<()> {
-    let (mut waits, sync) = slowest_sync_during(|| {
-        let mut waits = Vec::new();
-        while waits.is_empty() || !is_over(client)? {
-            for _ in 0..WRITES {
-                let began = Instant::now();
-                redis::cmd("INCR").arg("other").exec(client)?;
-                waits.push(began.elapsed());
-                sleep(Duration::from_millis(1));
-            }
-        }
-        Ok(waits)
-    })?;
-    waits.sort_unstable();
-    let [p99, p999, worst] = [990, 999, 1000].map(|share| waits[(waits.len() - 1) * share / 1000]);
-    println!(
-        "{when}: {} writes, p99 {p99:.1?}, p99.9 {p999:.1?}, at worst {worst:.1?}; the disk \
-         alone: {sync:.1?}",
-        waits.len()
-    );
-    Ok(())
 }
 
 /// The index of the newest entry that the client's node has committed.
