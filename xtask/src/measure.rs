@@ -3,6 +3,7 @@
 mod bystander;
 mod delete;
 mod disk;
+mod expire;
 mod failover;
 mod gossip;
 mod grow;
@@ -21,6 +22,7 @@ cargo xtask measure failover [ROUNDS] [redis-benchmark]   the pause when a chain
 cargo xtask measure grow [KEYS]                           adding a node to a chain under load
 cargo xtask measure heal [KEYS] [one|two]                 a ring that restores its copies
 cargo xtask measure delete [ELEMENTS]                     the pause when a large hash is deleted
+cargo xtask measure expire [KEYS] [ordered|random]        the latency while many keys expire
 cargo xtask measure restart [KEYS] [ROUNDS]               starting a killed node again
 cargo xtask measure rolling [ROUNDS] [chain|ring]         the pause in a rolling restart
 cargo xtask measure million [KEYS] [PORT...]              the memory of a running cluster
@@ -36,6 +38,7 @@ pub fn command(arguments: &[String]) -> Anything<()> {
     let (name, arguments) = arguments.split_first().ok_or(USAGE)?;
     match name.as_str() {
         "delete" => delete::run(arguments),
+        "expire" => expire::run(arguments),
         "failover" => failover::run(arguments),
         "gossip" => gossip::run(arguments),
         "grow" => grow::run(arguments),
