@@ -43,6 +43,8 @@ pub struct Options {
     /// On how many threads.
     pub threads: usize,
     /// Stop when this property has failed (or was reached), rather than when all is explored.
+    /// The search goes on past violations of other properties, where a broken protocol may have
+    /// states without end. Use [`Search::Breadth`] there: depth first may never turn back.
     pub until: Option<&'static str>,
     /// Called about once a second.
     pub progress: Option<Watcher>,

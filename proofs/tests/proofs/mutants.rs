@@ -5,7 +5,7 @@ mod bars;
 use chainring_model::{Mechanism, Rule};
 use chainring_proofs::catalogue::{self, Effort, Entry, Steps};
 use chainring_proofs::checker::crash_points::Order;
-use chainring_proofs::checker::run::Options;
+use chainring_proofs::checker::run::{Options, Search};
 use chainring_proofs::claim::Claim;
 use chainring_proofs::mutants::{self, Catch};
 use chainring_proofs::picture::Ending;
@@ -125,10 +125,7 @@ fn batches_need_what_operations_need() {
         (Mechanism::DoubtOnStart, "batch-sync", "strictly serializable"),
         (Mechanism::TombstonesKept, "batch-grow-crash", "agreement"),
     ] {
-        let entry = catalogue::find(model).expect("a model of the catalogue");
-        let options = Options { until: Some(property), ..Options::default() };
-        let report = entry.run(Some(lacks), &options);
-        assert!(report.verdict(property).is_some_and(|it| !it.stands), "{lacks:?}: {report}");
+        assert_falls(lacks, model, property);
     }
 }
 
@@ -144,7 +141,7 @@ fn torn_steps_pass_save_first_and_fail_send_first() {
         assert!(is_explored && entry.steps == Steps::CrashPoints(Order::SaveFirst), "{entry:?}");
         names.push(entry.name);
         let send_first = Entry { steps: Steps::CrashPoints(Order::SendFirst), ..entry };
-        let report = send_first.run(None, &Options::default());
+        let report = send_first.run(None, &hunt(None));
         assert!(!report.stands(), "{report}");
     }
     assert_eq!(names, ["chain-torn", "batch-torn", "ring-torn"]);
@@ -161,7 +158,7 @@ fn a_listing_needs_what_a_read_needs() {
         (Mechanism::LearnerSilent, "grow-list"),
         (Mechanism::HandedOverWaits, "grow-list"),
     ] {
-        assert_falls(lacks, model, Claim::Linearizable);
+        assert_falls(lacks, model, Claim::Linearizable.name());
     }
 }
 
@@ -177,7 +174,7 @@ fn leases_of_three_coordinators_need_what_those_of_one_need() {
         (Mechanism::LeaseFromSending, "chain-lease-each"),
         (Mechanism::LeaseShorter, "chain-lease-each"),
     ] {
-        assert_falls(lacks, model, Claim::LeasesEnd);
+        assert_falls(lacks, model, Claim::LeasesEnd.name());
     }
 }
 
@@ -185,15 +182,20 @@ fn leases_of_three_coordinators_need_what_those_of_one_need() {
 /// mutant. They can fail all the same.
 #[test]
 fn crashes_of_nodes_and_writers_of_a_moving_ring_have_controls() {
-    assert_falls(Mechanism::InstallSynced, "chain-views-node", Claim::Held);
-    assert_falls(Mechanism::PromiseKept, "ring-pair-writers", Claim::Linearizable);
+    assert_falls(Mechanism::InstallSynced, "chain-views-node", Claim::Held.name());
+    assert_falls(Mechanism::PromiseKept, "ring-pair-writers", Claim::Linearizable.name());
 }
 
-/// A claim falls in a model of the protocol that lacks a mechanism.
-fn assert_falls(lacks: Mechanism, model: &str, claim: Claim) {
+/// A property is violated in a model of the protocol that lacks a mechanism.
+fn assert_falls(lacks: Mechanism, model: &str, property: &'static str) {
     let entry = catalogue::find(model).expect("a model of the catalogue");
-    let options = Options { until: Some(claim.name()), ..Options::default() };
-    let report = entry.run(Some(lacks), &options);
-    let verdict = report.verdict(claim).expect("the model claims it");
+    let report = entry.run(Some(lacks), &hunt(Some(property)));
+    let verdict = report.verdict(property).expect("the model claims it");
     assert!(!verdict.stands, "{model} stands although it has {}", lacks.mutant());
+}
+
+/// How to search a broken protocol, whose states may have no end. Breadth first reaches any
+/// counterexample, and one thread takes the same steps every time.
+fn hunt(until: Option<&'static str>) -> Options {
+    Options { search: Search::Breadth, threads: 1, until, ..Options::default() }
 }
