@@ -16,6 +16,7 @@ use crate::claim::{Claim, without};
 use crate::history::{Decisions, History};
 use chainring_model::ring::RingState;
 use chainring_model::{Mechanism, Without};
+use stateright::Property;
 use stateright::actor::Id;
 use std::sync::Arc;
 
@@ -147,9 +148,18 @@ impl Setup {
         immortal && !self.deadlines && !self.sweeps && others.max() < Some(self.recent)
     }
 
-    /// Explores this, of the protocol as it is, or without a mechanism.
+    /// Explores this, of the protocol as it is, or without a mechanism. Under [`Pruning::Audit`]
+    /// it also checks [`Checked::audit`], as the property `audit`.
     pub fn check(&self, lacks: Option<Mechanism>, pruning: Pruning, options: &Options) -> Report {
-        run(|| self.model(Without(lacks), pruning), options)
+        let model = || {
+            let model = self.model(Without(lacks), pruning);
+            if pruning == Pruning::Audit {
+                model.property(Property::always("audit", RingModel::audit))
+            } else {
+                model
+            }
+        };
+        run(model, options)
     }
 }
 

@@ -7,11 +7,10 @@ use chainring_model::ring::{Msg, Phase, RingState};
 use chainring_proofs::catalogue::{Subject, find};
 use chainring_proofs::checker::graph::Graph;
 use chainring_proofs::checker::reduce::Pruning;
-use chainring_proofs::checker::run::{Options, Search, run};
+use chainring_proofs::checker::run::{Options, Search};
 use chainring_proofs::history::History;
 use chainring_proofs::mutants;
 use chainring_proofs::ring::{Client, Mortal, Planted, RingModel, Setup, State};
-use stateright::Property;
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -175,15 +174,8 @@ fn a_write_whose_messages_are_all_spent_never_begins() {
 /// What was ever called obsolete or spent stays so, with crashes and views.
 #[test]
 fn what_was_dropped_would_lead_to_nothing() {
-    let options = Options { threads: 2, ..Options::default() };
     for setup in smallest() {
-        let audited = || {
-            let audit = Property::always("audit", |model: &RingModel, state: &State| {
-                RingModel::audit(model, state)
-            });
-            setup.model(Without(None), Pruning::Audit).property(audit)
-        };
-        let report = run(audited, &options);
+        let report = setup.check(None, Pruning::Audit, &Options::default());
         let verdict = report.verdict("audit").expect("it is claimed");
         let steps = verdict.trace.as_ref().map(|trace| &trace.steps);
         assert!(verdict.stands, "{setup}: {report}{steps:#?}");
