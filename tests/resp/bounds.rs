@@ -110,13 +110,16 @@ async fn who_is_closed_has_a_reply_to_each_command_that_was_read() {
     // Small answers first, so that all of the large ones are asked for at once.
     client.send(&frame(&["GET", "absent"]).repeat(20)).await;
     client.expect(&b"$-1\r\n".repeat(20)).await;
-    let large = frame(&["GET", "large:0"]).repeat(16);
+    // With `DBSIZE`, fewer than the 16 commands after which a slow connection may yield. Otherwise
+    // the first replies could fill its buffer before `DBSIZE` is read.
+    let gets = 14;
+    let large = frame(&["GET", "large:0"]).repeat(gets);
     let more = frame(&[&b"ECHO"[..], &[b'x'; 1000]]).repeat(60_000);
     let commands = [large, frame(&["DBSIZE"]), more].concat();
     let sent = tokio::time::timeout(Duration::from_secs(30), client.0.write_all(&commands)).await;
     sent.expect("it does not stand still").expect("connected");
     let bytes = client.rest().await;
-    let values = 16 * (MIB + "$1048576\r\n\r\n".len());
+    let values = gets * (MIB + "$1048576\r\n\r\n".len());
     let said = String::from_utf8_lossy(&bytes[values.min(bytes.len())..]);
     assert!(said.starts_with(":1\r\n-ERR 2097152 bytes of commands and as many"), "{said}");
 }
