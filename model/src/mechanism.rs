@@ -181,6 +181,8 @@ mechanisms! {
     RepliesOfProposal = "a batch gets the replies of its newest proposal",
     /// Ring: a batch without writes is answered only when the content that it read is chosen.
     UnchangedChosen = "a batch without writes is answered at once",
+    /// A replica whose window is full takes no further entry from its predecessor.
+    FollowerBound = "only the head bounds its window",
 }
 
 mechanisms! {

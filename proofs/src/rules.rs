@@ -54,6 +54,7 @@ const CONTROLS: &[(Rule, &str, Claim, Option<&str>)] = &[
     (Rule::BatchRecalled, "ring-batch", Claim::AtMostOnce, None),
     (Rule::RepliesOfProposal, "ring-batch-replies", Claim::Linearizable, None),
     (Rule::UnchangedChosen, "ring-batch-unchanged", Claim::Linearizable, None),
+    (Rule::FollowerBound, "sync-full", Claim::Bounded, None),
 ];
 
 /// For each rule of batches: a model, the property that is violated in it, and the nearest claim.

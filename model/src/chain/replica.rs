@@ -108,10 +108,10 @@ const PART_ROWS: usize = 4096;
 /// How many bytes of keys and values that is at the most, beyond the first row's.
 const PART_BYTES: usize = 256 << 10;
 
-/// How many entries a head logs before the first of them is committed.
+/// How many entries a replica logs before the first of them is committed.
 const WINDOW_ENTRIES: usize = 4096;
 
-/// How many bytes of keys and values a head logs before the first of them is committed.
+/// How many bytes of keys and values a replica logs before the first of them is committed.
 const WINDOW_BYTES: usize = 64 << 20;
 
 /// A replica of a chain, as a value: what it is configured with. Its state is a [`ReplicaState`].
@@ -261,7 +261,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// The same, with another bound for its window.
+    /// The same, with another bound for its window. Give all replicas of a chain the same: updates
+    /// that do not fit into a smaller window have to be sent again.
     pub fn window(mut self, entries: usize) -> Self {
         self.window_entries = entries;
         self
@@ -551,7 +552,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         self.copies
     }
 
-    /// How many entries the head logs before the first of them is committed.
+    /// How many entries it logs before the first of them is committed.
     pub fn window_bound(&self) -> usize {
         self.window_entries
     }

@@ -282,6 +282,11 @@ fn of_sound_chains() -> Vec<Entry<Setup>> {
             Setup { window: Some(1), ..Setup::new(2, [one(), one()]) },
         ),
         entry(
+            "ends-chain-full-crash",
+            "the same where a crash fills a window again with what was committed",
+            Setup { window: Some(1), ..Setup::new(2, [one(), one()]) }.crashes(1, Mortal::Replicas),
+        ),
+        entry(
             "ends-chain-lanes",
             "two lanes of one gateway: each sends its own operation again",
             Setup::new(1, [one().beside(one())]),

@@ -235,6 +235,16 @@ fn syncs() -> Vec<Named> {
                     .reached([ReadFound, RecoveredAndServed]),
             )
         },
+        Entry {
+            steps: Steps::Graph,
+            ..entry(
+                "sync-full",
+                "windows of one entry, and a crash fills one again with what was committed",
+                Setup { lossy: true, window: Some(1), ..of(2) }
+                    .crashes(1, Mortal::Replicas)
+                    .reached([WindowFull, AllAgree, RecoveredAndServed]),
+            )
+        },
         entry(
             "sync-grow",
             "a chain of two teaches a learner, and a crash takes back what its tail has committed",

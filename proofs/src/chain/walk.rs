@@ -109,10 +109,6 @@ pub fn walked(setup: &Setup, model: ChainModel) -> Walked<ProofActor> {
     let properties = of_chain::<Actors>().into_iter().chain([leases_end()]);
     let properties = setup.with_claims_of_batches(properties.collect()).into_iter();
     let safety = properties.filter(|property| property.expectation == Expectation::Always);
-    // The answer to a probe of an earlier epoch can acknowledge an entry to the head before a
-    // middle replica has heard of it. That one's log then outgrows its window for a while (seed
-    // 23957).
-    let safety = safety.filter(|property| property.name != Claim::Bounded.name());
     let invariants = safety.map(|property| -> Invariant<ProofActor> {
         let world = Rc::clone(&world);
         (property.name, Box::new(move |live| (property.condition)(&world, live)))

@@ -23,6 +23,7 @@ ends-front 1665 3456
 ends-chain 22995 221616
 ends-chain-three 1373 9785
 ends-chain-full 43 256
+ends-chain-full-crash 1244 9202
 ends-chain-lanes 13 52
 ends-chain-views 3403 23423
 ends-chain-gone 150400 1439492

@@ -42,7 +42,7 @@ use crate::chain::msg::{Ack, Durable, Missing, Reply, Unsure, Update};
 use crate::chain::term::Progress;
 use crate::chain::{ChainActor, Entry, Key, Msg, Report, Row, Term, Timer};
 use crate::coordinator;
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Mechanism, Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -170,6 +170,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                 state.to_mut().early = index;
             }
             return;
+        }
+        // In a final term nothing commits, so there would never be room: see `outage`.
+        let is_bounded = !state.is_in_final_term() && !self.rules.lacks(Rule::FollowerBound);
+        if index > state.last() && self.is_full(&state.window) && is_bounded {
+            // The head had room, so it knows of commits that this replica has forgotten, or not yet
+            // heard of. The predecessor sends the update again.
+            return out.send(src, Msg::Ack(Ack { epoch, index: state.committed }));
         }
         let state = state.to_mut();
         self.enter(state, term);

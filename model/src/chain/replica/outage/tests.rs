@@ -111,6 +111,16 @@ fn a_learner_reports_the_log_of_a_final_term_and_commits_it_only_when_it_is_told
 }
 
 #[test]
+fn a_learner_takes_the_log_of_a_final_term_even_beyond_its_window() {
+    let rows = history(1, []).into_iter().chain([learning(Place::Done)]);
+    let mut learner = started(replica().copies(2).window(1), LEARNER, two(), rows);
+    for index in [2, 3] {
+        let logged = [(LEARNER, durable(CLOSED, index))];
+        assert_eq!(learner.hears(TAIL, update(CLOSED, index)), logged);
+    }
+}
+
+#[test]
 fn a_learner_reports_a_silent_tail_that_cannot_be_removed() {
     let patience = |learner: &mut Tested| {
         let silent = (COORDINATOR, report(Report::Silent { epoch: 5 }));

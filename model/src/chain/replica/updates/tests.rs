@@ -66,6 +66,19 @@ fn a_gap_is_asked_for_when_it_appears_and_when_it_is_filled() {
 }
 
 #[test]
+fn a_full_window_takes_the_next_entry_only_after_a_commit() {
+    let mut middle = started(replica().window(2), 1, view(5, &[0, 1, 2], None), history(0, 1..=2));
+    let term = Term { last: 2, ..TERM };
+    let taken = |index| [(2, update(term, index)), (1, durable(term, index))];
+    for index in [1, 2] {
+        assert_eq!(middle.hears(0, update(term, index)), taken(index), "it is in the log already");
+    }
+    assert_eq!(middle.hears(0, update(term, 3)), [(0, ack(0))]);
+    middle.hears(2, ack(1));
+    assert_eq!(middle.hears(0, update(term, 3)), taken(3));
+}
+
+#[test]
 fn a_successor_is_sent_what_it_misses_or_told_that_it_is_committed() {
     let (mut head, term) = (member(0, 3), Term { last: 3, ..TERM });
     head.hears(1, ack(1));
