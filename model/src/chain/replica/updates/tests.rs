@@ -188,6 +188,13 @@ fn a_replica_that_starts_with_a_log_asks_the_head_until_all_of_it_is_committed()
 }
 
 #[test]
+fn a_head_that_starts_with_a_log_sends_it_again_and_does_not_ask_itself() {
+    let (mut head, term) = (member(0, 1), Term { last: 1, ..TERM });
+    assert!(head.knows().is_in_doubt());
+    assert_eq!(head.fires(Timer::Resend), [(1, update(term, 1)), (1, durable(term, 1))]);
+}
+
+#[test]
 fn the_head_alone_answers_the_unsure_and_only_those_of_its_view() {
     let mut head = member(0, 0);
     for src in [2, 3] {
