@@ -21,6 +21,7 @@ pub fn all() -> Vec<Named> {
         reads(),
         writers(),
         syncs(),
+        syncs_with_views(),
         syncs_of_coordinators(),
         competitors(),
         outcomes(),
@@ -245,6 +246,13 @@ fn syncs() -> Vec<Named> {
                     .reached([WindowFull, AllAgree, RecoveredAndServed]),
             )
         },
+    ]
+}
+
+/// The same where the view changes.
+fn syncs_with_views() -> Vec<Named> {
+    use Reached::*;
+    vec![
         entry(
             "sync-grow",
             "a chain of two teaches a learner, and a crash takes back what its tail has committed",
@@ -299,12 +307,10 @@ fn syncs() -> Vec<Named> {
         entry(
             "sync-views",
             "the same with a view change",
-            of(3).views(1, 1).crashes(1, Mortal::Replicas).reached([
-                HeadLost,
-                MiddleLost,
-                TailLost,
-                RecoveredAndServed,
-            ]),
+            Setup::new(3, [Client::new([put("a")]), Client::new([put("b")])])
+                .views(1, 1)
+                .crashes(1, Mortal::Replicas)
+                .reached([HeadLost, MiddleLost, TailLost, RecoveredAndServed]),
         )
         .deep(),
     ]
