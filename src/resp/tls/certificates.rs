@@ -1,6 +1,8 @@
 //! Reads what a listener needs for TLS from files, and says why they cannot be used.
 
 use crate::files;
+use der::asn1::{AnyRef, GeneralizedTime, UtcTime};
+use der::{Decode, Reader, SliceReader, Tag, Tagged};
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -10,8 +12,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{RootCertStore, ServerConfig};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use x509_parser::prelude::{ASN1Time, X509Version, parse_x509_certificate};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 /// A node's certificate with its key.
 #[derive(Clone, Debug)]
@@ -73,18 +74,52 @@ impl Identity {
     }
 }
 
+/// The fields of a certificate that a node checks at its start (RFC 5280, section 4.1).
+struct Fields {
+    is_version_3: bool,
+    is_self_issued: bool,
+    validity: Validity,
+}
+
+impl Fields {
+    fn parse(certificate: &[u8]) -> der::Result<Self> {
+        let signed: AnyRef<'_> = SliceReader::new(certificate)?.decode()?;
+        let body: AnyRef<'_> = SliceReader::new(signed.value())?.decode()?;
+        let mut fields = SliceReader::new(body.value())?;
+        let mut next = || AnyRef::decode(&mut fields);
+        // Version 1 has no version field, and begins with the serial number.
+        let (first, mut version) = (next()?, 0);
+        if first.tag().is_context_specific() {
+            version = u8::from_der(first.value())?;
+            let _serial_number = next()?;
+        }
+        let (_algorithm, issuer, period, subject) = (next()?, next()?, next()?, next()?);
+        let mut period = SliceReader::new(period.value())?;
+        let validity = Validity { from: time(period.decode()?)?, until: time(period.decode()?)? };
+        Ok(Fields { is_version_3: version == 2, is_self_issued: issuer == subject, validity })
+    }
+}
+
+/// Decodes a time. One before 1970, which `der` refuses, becomes the start of that year.
+fn time(field: AnyRef<'_>) -> der::Result<SystemTime> {
+    let since_1970 = match (field.tag(), field.value()) {
+        (Tag::UtcTime, [b'5' | b'6', ..]) => return Ok(UNIX_EPOCH),
+        (Tag::GeneralizedTime, digits) if digits < b"1970".as_slice() => return Ok(UNIX_EPOCH),
+        (Tag::UtcTime, _) => field.decode_as::<UtcTime>()?.to_unix_duration(),
+        _ => field.decode_as::<GeneralizedTime>()?.to_unix_duration(),
+    };
+    Ok(UNIX_EPOCH + since_1970)
+}
+
 /// When a chain of certificates is valid. A root at its end does not count: clients have their own.
 fn validity(chain: &[CertificateDer<'_>]) -> Result<Validity, String> {
-    let time = |time: ASN1Time| {
-        UNIX_EPOCH + Duration::from_secs(u64::try_from(time.timestamp()).unwrap_or(0))
-    };
     let mut all: Option<Validity> = None;
     for der in chain {
-        let (_, parsed) = parse_x509_certificate(der)
+        let parsed = Fields::parse(der)
             .map_err(|error| format!("the certificate is damaged: {error}"))?;
-        let (from, until) = (time(parsed.validity().not_before), time(parsed.validity().not_after));
+        let Validity { from, until } = parsed.validity;
         all = Some(match all {
-            None if parsed.version() != X509Version::V3 => {
+            None if !parsed.is_version_3 => {
                 return Err(
                     "the certificate is X.509 version 1, but version 3 is required: have it \
                      signed with an extension, such as `subjectAltName` (`-extfile` of `openssl \
@@ -93,7 +128,7 @@ fn validity(chain: &[CertificateDer<'_>]) -> Result<Validity, String> {
                 );
             }
             None => Validity { from, until },
-            Some(all) if parsed.subject() == parsed.issuer() => all,
+            Some(all) if parsed.is_self_issued => all,
             Some(all) => Validity { from: all.from.max(from), until: all.until.min(until) },
         });
     }
@@ -155,4 +190,23 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
         return Err(format!("there is no certificate in {}", path.display()));
     }
     Ok(read)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_forms_of_time_are_read_from_year_1_to_9999() {
+        for (tag, text, expected) in [
+            (Tag::UtcTime, "491231235959Z", "2049-12-31T23:59:59Z"),
+            (Tag::UtcTime, "500101000000Z", "1970-01-01T00:00:00Z"),
+            (Tag::UtcTime, "700101000001Z", "1970-01-01T00:00:01Z"),
+            (Tag::GeneralizedTime, "00010101000000Z", "1970-01-01T00:00:00Z"),
+            (Tag::GeneralizedTime, "99991231235959Z", "9999-12-31T23:59:59Z"),
+        ] {
+            let read = time(AnyRef::new(tag, text.as_bytes()).unwrap()).unwrap();
+            assert_eq!(humantime::format_rfc3339_seconds(read).to_string(), expected);
+        }
+    }
 }
