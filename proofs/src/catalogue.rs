@@ -5,12 +5,13 @@ mod question;
 
 use crate::checker::crash_points::Order;
 use crate::checker::entry;
+use crate::checker::explore::Erased;
 use crate::checker::graph;
 use crate::checker::intern::Interned;
 use crate::checker::liveness;
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
-use crate::checker::run::{Options, Report, Search, run};
+use crate::checker::run::{Options, Report, Search, breadth_first, depth_first, shorten_traces};
 use crate::checker::state::{CheckedState, Internable};
 use crate::claim::Claim;
 use crate::history::Recorder;
@@ -55,28 +56,22 @@ impl Subject {
     }
 }
 
-/// Whether its properties hold.
-struct Run<'a> {
-    steps: Steps,
-    options: &'a Options,
-}
+/// Asks for a depth-first search.
+struct DepthFirst<'a>(&'a Options);
 
-impl Question for Run<'_> {
+impl Question for DepthFirst<'_> {
     type Answer = Report;
 
     fn ask<A, H>(
         self,
         model: impl Fn() -> Checked<A, H>,
-        finished: impl Fn(&Checked<A, H>, &CheckedState<A, H>) -> bool,
+        _: impl Fn(&Checked<A, H>, &CheckedState<A, H>) -> bool,
     ) -> Report
     where
         A: Prune + Internable + Send + Sync,
         H: Recorder<A::Msg> + Send + Sync + 'static,
     {
-        match self.steps {
-            Steps::Graph => graph::run(&model(), finished),
-            Steps::Whole | Steps::Fair | Steps::CrashPoints(_) => run(model, self.options),
-        }
+        depth_first(&model, self.0)
     }
 }
 
@@ -91,7 +86,14 @@ impl Entry {
         if self.steps == Steps::Fair {
             return self.endings_lacking(lacks, options).as_checked();
         }
-        let report = self.ask(lacks, Run { steps: self.steps, options });
+        let erased = || self.erased(lacks, self.reductions());
+        let report = match (self.steps, options.search) {
+            (Steps::Graph, _) => graph::run(&erased(), Erased::is_finished),
+            (_, Search::Breadth) => breadth_first(erased(), options),
+            (_, Search::Depth) => {
+                shorten_traces(self.ask(lacks, DepthFirst(options)), erased, options)
+            }
+        };
         Report { name: self.name.to_string(), configuration: self.configuration(), ..report }
     }
 
@@ -108,7 +110,7 @@ impl Entry {
             ));
         }
         let options = &Options { search: Search::Breadth, ..options.clone() };
-        let report = self.ask(None, Run { steps: Steps::Whole, options });
+        let report = breadth_first(self.erased(None.into(), self.reductions()), options);
         Ok(Report { name: self.name.to_string(), configuration: self.configuration(), ..report })
     }
 

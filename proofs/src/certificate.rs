@@ -62,14 +62,11 @@ mod tests;
 mod verify;
 mod write;
 
-use crate::catalogue::{self, Entry, Question, Steps};
-use crate::checker::checked::Checked;
-use crate::checker::state::{CheckedState, Internable};
-use crate::history::Recorder;
+use crate::catalogue::{self, Entry, Steps};
+use crate::checker::explore::Erased;
 use crate::mutants;
 use bytes::{Numbers, line, take};
 use chainring_model::Mechanism;
-use chainring_model::prune::Prune;
 use serde::{Deserialize, Serialize};
 use stateright::Model;
 use std::collections::BTreeMap;
@@ -170,7 +167,8 @@ impl Certificate {
     /// Where a model is asked about its runs, rather than about its states.
     pub fn of(entry: &Entry) -> Result<Certificate, String> {
         is_possible(entry)?;
-        Ok(entry.ask(None, Write(entry)))
+        let model = entry.erased(None.into(), entry.reductions());
+        Ok(write::write(&model, finished(entry), (entry.name, entry.configuration())))
     }
 
     /// Confirms all that is claimed, or, in an audit, some of it; of the protocol as it is, or
@@ -193,8 +191,11 @@ impl Certificate {
         if *configuration != ours {
             return Err(Fault::new(format!("it is of {configuration}; here the model is {ours}")));
         }
-        let question = Verify { certificate: self, steps: entry.steps, sample };
-        entry.ask(lacks, question)
+        let model = entry.erased(lacks.into(), entry.reductions());
+        match sample {
+            None => verify::verify(&model, finished(&entry), self),
+            Some(sample) => audit::audit(&model, sample, self),
+        }
     }
 
     /// How each state is reached, in order.
@@ -299,60 +300,9 @@ impl Display for Fault {
     }
 }
 
-/// A model is walked through.
-struct Write<'a>(&'a Entry);
-
-/// A certificate is held against a model.
-struct Verify<'a> {
-    certificate: &'a Certificate,
-    steps: Steps,
-    sample: Option<Sample>,
-}
-
-impl Question for Write<'_> {
-    type Answer = Certificate;
-
-    fn ask<A, H>(
-        self,
-        model: impl Fn() -> Checked<A, H>,
-        finished: impl Fn(&Checked<A, H>, &CheckedState<A, H>) -> bool,
-    ) -> Certificate
-    where
-        A: Prune + Internable + Send + Sync,
-        H: Recorder<A::Msg> + Send + Sync + 'static,
-    {
-        let Write(entry) = self;
-        let named = (entry.name, entry.configuration());
-        write::write(&model(), where_asked(entry.steps, &finished), named)
-    }
-}
-
-impl Question for Verify<'_> {
-    type Answer = Result<Confirmed, Fault>;
-
-    fn ask<A, H>(
-        self,
-        model: impl Fn() -> Checked<A, H>,
-        finished: impl Fn(&Checked<A, H>, &CheckedState<A, H>) -> bool,
-    ) -> Result<Confirmed, Fault>
-    where
-        A: Prune + Internable + Send + Sync,
-        H: Recorder<A::Msg> + Send + Sync + 'static,
-    {
-        let finished = where_asked(self.steps, &finished);
-        match self.sample {
-            None => verify::verify(&model(), finished, self.certificate),
-            Some(sample) => audit::audit(&model(), sample, self.certificate),
-        }
-    }
-}
-
-/// Whether a model can always finish is asked where its graph is.
-fn where_asked<'a, W: Model>(
-    steps: Steps,
-    finished: &'a dyn Fn(&W, &W::State) -> bool,
-) -> Finished<'a, W> {
-    (steps == Steps::Graph).then_some(finished)
+/// Returns the test for finished states, if the model claims that it can always reach one.
+fn finished(entry: &Entry) -> Finished<'static, Erased> {
+    (entry.steps == Steps::Graph).then_some(&Erased::is_finished)
 }
 
 /// Where the steps of a state lead, by their places among its actions; without a state, where the

@@ -68,6 +68,7 @@ pub mod checker {
     mod retell;
     pub mod run;
     pub mod schedule;
+    pub(crate) mod sorted;
     pub mod state;
     mod stateright;
     mod step;

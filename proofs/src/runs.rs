@@ -10,7 +10,7 @@ pub use mutant::AnyMutant;
 pub use variant::{Inspection, Variant};
 
 use crate::catalogue::{Entry, Lack, Question};
-use crate::checker::explore::{Sight, Stepper};
+use crate::checker::explore::Sight;
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
 use crate::checker::schedule::{Followed, follow};
@@ -20,7 +20,6 @@ use crate::picture::Picture;
 use crate::rules::Breach;
 use chainring_model::Mechanism;
 use chainring_model::prune::Prune;
-use std::sync::Arc;
 
 /// What comes of following a schedule, until a property falls.
 struct Follow<'a> {
@@ -46,49 +45,10 @@ impl Question for Follow<'_> {
     }
 }
 
-/// The model, with its types hidden.
-struct Erase;
-
-impl Question for Erase {
-    type Answer = Arc<dyn Stepper>;
-
-    fn ask<A, H>(
-        self,
-        model: impl Fn() -> Checked<A, H>,
-        _: impl Fn(&Checked<A, H>, &CheckedState<A, H>) -> bool,
-    ) -> Arc<dyn Stepper>
-    where
-        A: Prune + Internable + Send + Sync,
-        H: Recorder<A::Msg> + Send + Sync + 'static,
-    {
-        Arc::new(model())
-    }
-}
-
-/// The names of the actors.
-struct Cast;
-
-impl Question for Cast {
-    type Answer = Vec<String>;
-
-    fn ask<A, H>(
-        self,
-        model: impl Fn() -> Checked<A, H>,
-        _: impl Fn(&Checked<A, H>, &CheckedState<A, H>) -> bool,
-    ) -> Vec<String>
-    where
-        A: Prune + Internable + Send + Sync,
-        H: Recorder<A::Msg> + Send + Sync + 'static,
-    {
-        let model = model();
-        model.names().into_iter().take(model.actors().len()).collect()
-    }
-}
-
 impl Entry {
     /// What the actors of this configuration are called, by id.
     pub fn cast(&self) -> Vec<String> {
-        self.ask_of(None, Pruning::Steps, Cast)
+        self.erased(None.into(), Pruning::Steps).stepper.actor_names()
     }
 
     /// Takes this configuration through a schedule, of the protocol as it is or without a

@@ -3,6 +3,7 @@
 use super::lack::{self, Lack};
 use super::{Entry, Subject};
 use crate::checker::entry::Steps;
+use crate::checker::explore::Erased;
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
 use crate::checker::state::{CheckedState, Internable};
@@ -20,14 +21,38 @@ pub(crate) trait Question {
     fn ask<A, H>(
         self,
         model: impl Fn() -> Checked<A, H>,
-        finished: impl Fn(&Checked<A, H>, &CheckedState<A, H>) -> bool,
+        finished: impl Fn(&Checked<A, H>, &CheckedState<A, H>) -> bool + Send + Sync + 'static,
     ) -> Self::Answer
     where
         A: Prune + Internable + Send + Sync,
         H: Recorder<A::Msg> + Send + Sync + 'static;
 }
 
+/// Asks for the model with its types hidden.
+struct Erase;
+
+impl Question for Erase {
+    type Answer = Erased;
+
+    fn ask<A, H>(
+        self,
+        model: impl Fn() -> Checked<A, H>,
+        finished: impl Fn(&Checked<A, H>, &CheckedState<A, H>) -> bool + Send + Sync + 'static,
+    ) -> Erased
+    where
+        A: Prune + Internable + Send + Sync,
+        H: Recorder<A::Msg> + Send + Sync + 'static,
+    {
+        Erased::new(model(), finished)
+    }
+}
+
 impl Entry {
+    /// Builds the model with these reductions, and hides its types.
+    pub(crate) fn erased(&self, lacks: Lack, pruning: Pruning) -> Erased {
+        self.ask_of(lacks, pruning, Erase)
+    }
+
     /// Asks the model that a check explores, of the protocol as it is or without a mechanism.
     pub(crate) fn ask<Q: Question>(&self, lacks: impl Into<Lack>, question: Q) -> Q::Answer {
         self.ask_of(lacks, self.reductions(), question)
@@ -55,14 +80,16 @@ impl Entry {
         }
         match &self.subject {
             Subject::Chain(setup) => {
-                let finished = |model: &_, state: &_| setup.is_finished(model, state);
+                let owned = setup.clone();
+                let finished = move |model: &_, state: &_| owned.is_finished(model, state);
                 question.ask(|| lacks.apply(model_of!(setup), lack::break_in_chain), finished)
             }
             Subject::Ring(setup) => {
                 question.ask(|| lacks.apply(model_of!(setup), lack::break_in_ring), ring::finished)
             }
             Subject::Coordinators(setup) => {
-                let finished = |_: &_, state: &_| setup.is_finished(state);
+                let owned = setup.clone();
+                let finished = move |_: &_, state: &_| owned.is_finished(state);
                 question.ask(|| model_of!(setup), finished)
             }
             Subject::Membership(setup) => {

@@ -2,8 +2,7 @@
 
 use super::bytes::{Marks, Numbers};
 use super::{Certificate, Confirmed, Fault, Fingerprint, Fingerprints, Finished, steps};
-use crate::checker::graph::digest;
-use crate::checker::intern::Mix;
+use crate::checker::intern::{Mix, digest};
 use stateright::{Expectation, Model, Property};
 use std::collections::HashMap;
 use std::fmt::Debug;

@@ -2,8 +2,8 @@
 
 use super::bytes::{Marks, to_bytes};
 use super::{Certificate, Fingerprints, Finished, Heading, Record, steps};
-use crate::checker::graph::{Graph, digest};
-use crate::checker::intern::Mix;
+use crate::checker::graph::Graph;
+use crate::checker::intern::{Mix, digest};
 use stateright::{Expectation, Model};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::Debug;

@@ -19,9 +19,9 @@
 //! the time of different members are not compared, and all others fire at any moment. To compare
 //! less is to assume less.
 
+use super::sorted::{VecMap, VecSet};
 use chainring_model::coordinator::RATES;
 use stateright::actor::Id;
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -32,9 +32,9 @@ type Armed<Timer> = (Id, Timer);
 #[derive(Clone, Debug, Hash, PartialEq)]
 pub struct Clock<Timer: Ord> {
     /// The pending timers that are measured: of whose time, and for how long each was armed.
-    lasts: BTreeMap<Armed<Timer>, (Id, Duration, Duration)>,
+    lasts: VecMap<Armed<Timer>, (Id, Duration, Duration)>,
     /// Each with one that it waits for. Invariant: both are in `lasts`.
-    waits: BTreeSet<(Armed<Timer>, Armed<Timer>)>,
+    waits: VecSet<(Armed<Timer>, Armed<Timer>)>,
 }
 
 /// Whether a timer that was armed for `earlier` ends before a timer that is armed for `later`, at
@@ -47,7 +47,7 @@ pub fn ends_first(earlier: &Range<Duration>, later: &Range<Duration>) -> bool {
 
 impl<Timer: Ord> Default for Clock<Timer> {
     fn default() -> Self {
-        Clock { lasts: BTreeMap::new(), waits: BTreeSet::new() }
+        Clock { lasts: VecMap::new(), waits: VecSet::new() }
     }
 }
 
@@ -56,7 +56,7 @@ impl<Timer: Clone + Ord> Clock<Timer> {
     pub fn arm(&mut self, id: Id, timer: &Timer, whose: Id, lasts: &Range<Duration>) {
         self.end(id, timer);
         let armed = (id, timer.clone());
-        for (other, (of, start, end)) in &self.lasts {
+        for (other, (of, start, end)) in self.lasts.iter() {
             if *of == whose && ends_first(&(*start..*end), lasts) {
                 self.waits.insert((armed.clone(), other.clone()));
             }
@@ -74,7 +74,7 @@ impl<Timer: Clone + Ord> Clock<Timer> {
 
     /// An actor crashes, and its timers are lost.
     pub fn crash(&mut self, id: Id) {
-        self.lasts.retain(|(of, _), _| *of != id);
+        self.lasts.retain(|((of, _), _)| *of != id);
         self.waits.retain(|((waiting, _), (other, _))| *waiting != id && *other != id);
     }
 

@@ -13,6 +13,7 @@
 
 use super::checked::{Action, ActionIn, ActionOf, Checked};
 use super::intern::Interned;
+use super::sorted::insertion_sort;
 use super::state::{CheckedState, Effect, EffectOf, Internable, System, effects, opened};
 use super::told::{Told, tell};
 use crate::history::Recorder;
@@ -177,8 +178,8 @@ where
         let mut effects = effects(&self.inner.actors[usize::from(id)], id, out);
         let is_save = |effect: &EffectOf<A>| matches!(effect, Effect::Save(_));
         match order {
-            Order::SaveFirst => effects.sort_by_key(|effect| !is_save(effect)),
-            Order::SendFirst => effects.sort_by_key(is_save),
+            Order::SaveFirst => insertion_sort(&mut effects, |effect| !is_save(effect)),
+            Order::SendFirst => insertion_sort(&mut effects, is_save),
         }
         // Timers are volatile: no other actor can tell when in a step they were set.
         let (timers, rest): (Vec<_>, Vec<_>) = (effects.into_iter())

@@ -16,8 +16,9 @@
 //! forgets such saves.
 
 use super::intern::Interned;
+use super::sorted::{VecMap, VecSet};
 use stateright::actor::{Actor, Envelope, Id};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 
 /// What actors have saved, and no disk has yet.
 #[derive(Clone, Debug, Hash, PartialEq)]
@@ -25,14 +26,14 @@ pub struct Disks<Msg: 'static, Storage: 'static> {
     /// The actors that may still crash.
     doomed: BTreeSet<Id>,
     /// Of each actor, the oldest first.
-    queues: BTreeMap<Id, VecDeque<Unsynced<Msg, Storage>>>,
+    queues: VecMap<Id, Vec<Unsynced<Msg, Storage>>>,
 }
 
 /// A save, and the messages that wait for it.
 #[derive(Clone, Debug, Hash, PartialEq)]
 struct Unsynced<Msg: 'static, Storage: 'static> {
     saved: Interned<Storage>,
-    waiting: BTreeSet<Envelope<Interned<Msg>>>,
+    waiting: VecSet<Envelope<Interned<Msg>>>,
 }
 
 /// Of these actors.
@@ -60,7 +61,7 @@ pub(super) type ChangeOf<A> =
 impl<Msg: Ord, Storage> Disks<Msg, Storage> {
     /// Disks that have everything, of actors of which these may crash.
     pub(super) fn new(doomed: BTreeSet<Id>) -> Self {
-        Disks { doomed, queues: BTreeMap::new() }
+        Disks { doomed, queues: VecMap::new() }
     }
 
     /// Whether an actor may still crash.
@@ -70,23 +71,23 @@ impl<Msg: Ord, Storage> Disks<Msg, Storage> {
 
     /// The messages that wait for an actor's disk.
     pub(super) fn waiting(&self, id: Id) -> impl Iterator<Item = &Envelope<Interned<Msg>>> {
-        self.queues.get(&id).into_iter().flatten().flat_map(|unsynced| &unsynced.waiting)
+        self.queues.get(&id).into_iter().flatten().flat_map(|unsynced| &*unsynced.waiting)
     }
 
     /// The messages that leave when the disk of an actor has the oldest save that any waits for.
     pub(super) fn released(&self, id: Id) -> impl Iterator<Item = &Envelope<Interned<Msg>>> {
         let mut queue = self.queues.get(&id).into_iter().flatten();
-        queue.find(|unsynced| unsynced.is_awaited()).into_iter().flat_map(|oldest| &oldest.waiting)
+        queue.find(|unsynced| unsynced.is_awaited()).into_iter().flat_map(|oldest| &*oldest.waiting)
     }
 
     /// Whether the disk of an actor has everything.
     pub(super) fn have_all_of(&self, id: Id) -> bool {
-        !self.queues.contains_key(&id)
+        self.queues.get(&id).is_none()
     }
 
     /// The actors whose disks lack something that a message waits for.
     pub(super) fn awaited(&self) -> impl Iterator<Item = Id> {
-        let is_awaited = |queue: &VecDeque<_>| queue.iter().any(Unsynced::is_awaited);
+        let is_awaited = |queue: &Vec<_>| queue.iter().any(Unsynced::is_awaited);
         self.queues.iter().filter(move |(_, queue)| is_awaited(queue)).map(|(id, _)| *id)
     }
 
@@ -104,7 +105,7 @@ impl<Msg: Ord, Storage> Disks<Msg, Storage> {
 
     /// The newest save of an actor, if its disk lacks it.
     pub fn newest(&self, id: Id) -> Option<Interned<Storage>> {
-        Some(self.queues.get(&id)?.back()?.saved)
+        Some(self.queues.get(&id)?.last()?.saved)
     }
 
     /// The newest of so many of the oldest saves of an actor.
@@ -116,12 +117,15 @@ impl<Msg: Ord, Storage> Disks<Msg, Storage> {
     pub(super) fn change(&mut self, change: Change<Interned<Storage>, Envelope<Interned<Msg>>>) {
         match change {
             Change::Save(id, saved) => {
-                let unsynced = Unsynced { saved, waiting: BTreeSet::new() };
-                self.queues.entry(id).or_default().push_back(unsynced);
+                let unsynced = Unsynced { saved, waiting: VecSet::new() };
+                match self.queues.get_mut(&id) {
+                    Some(queue) => queue.push(unsynced),
+                    None => self.queues.insert(id, vec![unsynced]),
+                }
             }
             Change::Wait(envelope) => {
                 let queue = self.queues.get_mut(&envelope.src);
-                if let Some(newest) = queue.and_then(VecDeque::back_mut) {
+                if let Some(newest) = queue.and_then(|queue| queue.last_mut()) {
                     newest.waiting.insert(envelope);
                 }
             }

@@ -1,9 +1,11 @@
 //! Looking at one state of a model: how it was reached, what holds there, and what can come next.
 
+mod erased;
 mod served;
 mod snapshot;
 mod stepper;
 
+pub(crate) use erased::Erased;
 pub(crate) use served::serve;
 pub use snapshot::{ActorView, Field};
 pub(crate) use stepper::{Stepper, shortest_violation, until_violated};

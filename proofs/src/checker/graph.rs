@@ -13,9 +13,9 @@ use crate::checker::run::{Report, Trace, Verdict};
 use crate::claim::Claim;
 use stateright::{Expectation, Model};
 use std::collections::VecDeque;
-use std::collections::hash_map::{DefaultHasher, Entry};
+use std::collections::hash_map::Entry;
 use std::fmt::Debug;
-use std::hash::{Hash, Hasher};
+use std::hash::Hash;
 use std::time::Instant;
 
 /// A state graph, in the order of a breadth-first search.
@@ -144,11 +144,4 @@ where
         seconds: start.elapsed().as_secs_f64(),
         properties,
     }
-}
-
-/// A state in 64 bits, the same in every run of a program.
-pub(crate) fn digest(state: &impl Hash) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    state.hash(&mut hasher);
-    hasher.finish()
 }

@@ -15,9 +15,9 @@ use std::any::{Any, TypeId};
 use std::cmp::Ordering;
 use std::collections::HashMap;
 use std::fmt::{self, Debug, Formatter};
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash, Hasher};
+use std::hash::{BuildHasherDefault, DefaultHasher, Hash, Hasher};
 use std::ops::Deref;
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 
 /// A value that is stored once. Two of them are equal exactly if their values are.
 pub struct Interned<T: 'static>(&'static Stored<T>);
@@ -32,28 +32,38 @@ pub trait Intern: Debug + Hash + PartialEq + Send + Sync + 'static {}
 
 impl<T: Debug + Hash + PartialEq + Send + Sync + 'static> Intern for T {}
 
-type Found = Vec<&'static (dyn Any + Send + Sync)>;
+/// A [`Stored`] value of any type.
+type AnyStored = &'static (dyn Any + Send + Sync);
 
-/// Everything that is shared, by type and digest.
-static STORED: LazyLock<Table<(TypeId, u64), Found>> = LazyLock::new(Table::default);
+/// Number of locks that the table of values is split among: many more than there are threads.
+const SHARDS: usize = 512;
+
+/// One shard of all interned values, by type and digest.
+type Shard = Mutex<QuickMap<(TypeId, u64), AnyStored>>;
+
+static STORED: [Shard; SHARDS] =
+    [const { Mutex::new(HashMap::with_hasher(BuildHasherDefault::new())) }; SHARDS];
+
+/// Returns the value with this type and digest, and calls `store` if there is none yet.
+fn find_or_store(kind: TypeId, digest: u64, store: &mut dyn FnMut() -> AnyStored) -> AnyStored {
+    // No thread panics in the middle of a change, so a poisoned map is intact.
+    let mut shard = STORED[digest as usize % SHARDS].lock().unwrap_or_else(PoisonError::into_inner);
+    *shard.entry((kind, digest)).or_insert_with(store)
+}
 
 impl<T: Intern> Interned<T> {
-    /// This value, stored if it was not.
+    /// Interns a value.
     pub fn new(value: T) -> Self {
-        let mut hasher = DefaultHasher::new();
-        value.hash(&mut hasher);
-        let digest = hasher.finish();
-        STORED.with((TypeId::of::<T>(), digest), |found| {
-            let mut known = found.iter().filter_map(|any| any.downcast_ref::<Stored<T>>());
-            if let Some(stored) = known.find(|stored| stored.value == value) {
-                return Interned(stored);
-            }
+        let (digest, mut unstored) = (digest(&value), Some(value));
+        let stored = find_or_store(TypeId::of::<T>(), digest, &mut || {
+            Box::leak(Box::new(Stored { digest, value: unstored.take().expect("called once") }))
+        });
+        let stored: &Stored<T> = stored.downcast_ref().expect("its type is part of the key");
+        if let Some(value) = unstored {
             // States are told apart by the digests of their parts.
-            assert!(found.is_empty(), "{value:?} has the digest of another value");
-            let stored: &'static Stored<T> = Box::leak(Box::new(Stored { digest, value }));
-            found.push(stored);
-            Interned(stored)
-        })
+            assert!(stored.value == value, "{value:?} has the digest of another value");
+        }
+        Interned(stored)
     }
 }
 
@@ -117,44 +127,11 @@ impl<T: Debug> Debug for Interned<T> {
     }
 }
 
-/// What one lock of a [`Table`] guards.
-type Part<K, V> = QuickMap<Hashed<K>, V>;
-
-/// A map that threads share, in parts that are locked one by one. For keys that are addresses or
-/// digests.
-struct Table<K, V>(Vec<Mutex<Part<K, V>>>);
-
-/// A key and its digest, which is all that the map of its part hashes.
-#[derive(Eq, PartialEq)]
-struct Hashed<K> {
-    digest: u64,
-    key: K,
-}
-
-impl<K> Hash for Hashed<K> {
-    fn hash<H: Hasher>(&self, hasher: &mut H) {
-        hasher.write_u64(self.digest);
-    }
-}
-
-/// Into how many parts: many more than there are threads.
-const PARTS: usize = 512;
-
-impl<K, V> Default for Table<K, V> {
-    fn default() -> Self {
-        Table((0..PARTS).map(|_| Mutex::default()).collect())
-    }
-}
-
-impl<K: Eq + Hash, V: Default> Table<K, V> {
-    /// Uses what is under a key, which is the default at first.
-    fn with<R>(&self, key: K, f: impl FnOnce(&mut V) -> R) -> R {
-        let digest = BuildHasherDefault::<Mix>::default().hash_one(&key);
-        let part = &self.0[(digest >> 32) as usize % PARTS];
-        // A thread that panicked did so between two changes of a map: the map is whole.
-        let mut part = part.lock().unwrap_or_else(PoisonError::into_inner);
-        f(part.entry(Hashed { digest, key }).or_default())
-    }
+/// Returns a strong 64-bit hash, the same in every run of a program.
+pub(crate) fn digest(value: &impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
 }
 
 /// A quick hash of 64 bits that tells states apart, the same in each run. The seeds are digits of

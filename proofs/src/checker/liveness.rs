@@ -84,9 +84,9 @@ use cycles::{Edge, Mark, Net, Part};
 use stateright::Model;
 use stateright::actor::{ActorModelAction, Envelope, Id, Out};
 use std::borrow::Cow;
-use std::collections::hash_map::{DefaultHasher, Entry};
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap, VecDeque};
-use std::hash::{Hash, Hasher};
+use std::hash::Hash;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -329,9 +329,7 @@ where
 {
     /// A state, which may be a new one.
     fn number(&mut self, state: CheckedState<A, H>, parent: (u32, u32)) -> u32 {
-        let mut hasher = DefaultHasher::new();
-        state.hash(&mut hasher);
-        match self.known.entry(hasher.finish()) {
+        match self.known.entry(state.fingerprint()) {
             Entry::Occupied(known) => *known.get(),
             Entry::Vacant(vacant) => {
                 let number = *vacant.insert(self.whole.parents.len() as u32);

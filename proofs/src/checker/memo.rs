@@ -63,14 +63,13 @@ impl<K: Clone + Eq + Hash, V: Clone> Memo<K, V> {
         let table = self.tables[self.newest.load(Ordering::Acquire)].get();
         match table.and_then(|table| find(table, &key).ok()) {
             Some(value) => value,
-            None => self.add(key, compute),
+            None => self.add(key, cold(compute)),
         }
     }
 
     #[cold]
     #[inline(never)]
-    fn add(&self, key: K, compute: impl FnOnce() -> V) -> &V {
-        let value = compute();
+    fn add(&self, key: K, value: V) -> &V {
         let mut count = self.count.lock().unwrap_or_else(PoisonError::into_inner);
         let newest = self.newest.load(Ordering::Acquire);
         let mut table = self.tables[newest].get_or_init(|| empty(FIRST));
@@ -91,6 +90,13 @@ impl<K, V> Default for Memo<K, V> {
     fn default() -> Self {
         Memo::new()
     }
+}
+
+/// Keeps a rare computation out of its caller's machine code.
+#[cold]
+#[inline(never)]
+fn cold<V>(compute: impl FnOnce() -> V) -> V {
+    compute()
 }
 
 fn empty<K, V>(slots: usize) -> Slots<K, V> {

@@ -3,11 +3,13 @@
 mod depth;
 mod seen;
 
+pub(crate) use depth::depth_first;
+
 use super::intern::fingerprint;
 use serde::Serialize;
 pub use stateright::Expectation;
 use stateright::{Checker, HasDiscoveries, Model, Path};
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::fmt::{self, Debug, Display, Formatter};
 use std::hash::Hash;
 use std::sync::Arc;
@@ -249,19 +251,28 @@ where
     W::State: Clone + Debug + Hash + PartialEq + Send + Sync + 'static,
     W::Action: Clone + Debug + PartialEq + Send + Sync,
 {
-    let mut report = match options.search {
-        Search::Breadth => breadth_first(model(), options).report(options),
-        Search::Depth => depth::search(&model, options).report(options),
-    };
-    if options.search == Search::Depth {
-        let failed = report.properties.iter_mut();
-        let failed = failed.filter(|verdict| {
-            verdict.expectation == Expectation::Always && verdict.trace.is_some()
-        });
-        for verdict in failed {
+    match options.search {
+        Search::Breadth => breadth_first(model(), options),
+        Search::Depth => shorten_traces(depth_first(&model, options), model, options),
+    }
+}
+
+/// Searches breadth first for each invariant that a report shows violated, and takes that trace.
+pub(crate) fn shorten_traces<W>(
+    mut report: Report,
+    model: impl Fn() -> W,
+    options: &Options,
+) -> Report
+where
+    W: Model + Send + Sync + 'static,
+    W::State: Clone + Debug + Hash + PartialEq + Send + Sync + 'static,
+    W::Action: Clone + Debug + PartialEq + Send + Sync,
+{
+    for verdict in &mut report.properties {
+        if verdict.expectation == Expectation::Always && verdict.trace.is_some() {
             let until = Some(verdict.property);
             let options = Options { until, search: Search::Breadth, ..options.clone() };
-            let again = breadth_first(model(), &options).report(&options);
+            let again = breadth_first(model(), &options);
             let shorter = again.verdict(verdict.property).and_then(|again| again.trace.clone());
             verdict.trace = shorter.or(verdict.trace.take());
         }
@@ -269,7 +280,8 @@ where
     report
 }
 
-fn breadth_first<W>(model: W, options: &Options) -> Explored
+/// Searches a model with stateright's breadth-first checker.
+pub(crate) fn breadth_first<W>(model: W, options: &Options) -> Report
 where
     W: Model + Send + Sync + 'static,
     W::State: Clone + Debug + Hash + PartialEq + Send + Sync + 'static,
@@ -308,7 +320,9 @@ where
         panicked |= handle.join().is_err();
     }
     assert!(!panicked, "a checker thread panicked: see the message above");
-    Explored::new(checker.model(), checker.discoveries(), progress())
+    let (model, mut paths) = (checker.model(), checker.discoveries());
+    Explored::new(model, &mut |name| Some(trace_of(model, paths.remove(name)?)), progress())
+        .report(options)
 }
 
 /// What a search has found, and how far it came.
@@ -319,19 +333,14 @@ struct Explored {
 }
 
 impl Explored {
-    /// These runs were found, each for the property of its name.
-    fn new<W>(
-        model: &W,
-        mut runs: HashMap<&'static str, Path<W::State, W::Action>>,
+    /// Asks `trace` for the example or counterexample of each property, by name.
+    fn new(
+        model: &impl Model,
+        trace: &mut dyn FnMut(&str) -> Option<Trace>,
         progress: Progress,
-    ) -> Self
-    where
-        W: Model<State: Clone + PartialEq, Action: Clone + Debug + PartialEq>,
-    {
-        let found = model.properties().into_iter().map(|property| {
-            let trace = runs.remove(property.name).map(|path| trace_of(model, path));
-            (property.name, property.expectation, trace)
-        });
+    ) -> Self {
+        let found =
+            model.properties().into_iter().map(|it| (it.name, it.expectation, trace(it.name)));
         Explored { found: found.collect(), progress }
     }
 

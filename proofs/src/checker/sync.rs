@@ -5,6 +5,7 @@ use super::checked::{Checked, Sent, Step};
 use super::disks::{Change, ChangeOf};
 use super::intern::Interned;
 use super::reduce::Cause;
+use super::sorted::insertion_sort;
 use super::state::{CheckedState, EnvelopeOf, Internable, System, opened};
 use super::step::Touched;
 use super::told::{Told, tell};
@@ -133,7 +134,7 @@ where
             self.change_disks(system, Change::Save(id, saved));
         }
         if system.disks.have_all_of(id) {
-            waiting.sort_by_key(|it| it.envelope); // in this order a disk releases them, too
+            insertion_sort(&mut waiting, |it| it.envelope); // in this order a disk releases them, too
             waiting.dedup_by_key(|it| it.envelope);
             waiting.iter().for_each(|sent| self.send(system, sent, touched));
         } else {

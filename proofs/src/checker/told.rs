@@ -51,8 +51,13 @@ thread_local! {
 /// Tells what happens, inside of [`listen`].
 pub(crate) fn tell<A: Internable>(what: impl FnOnce() -> Told<A>) {
     if IS_HEARD.get() {
-        TOLD.with_borrow_mut(|told| told.push(Box::new(what())));
+        record(Box::new(what()));
     }
+}
+
+#[cold]
+fn record(event: Box<dyn Any>) {
+    TOLD.with_borrow_mut(|told| told.push(event));
 }
 
 /// Whether this is inside of [`listen`].
@@ -65,6 +70,9 @@ pub(crate) fn listen<A: Internable, R>(done: impl FnOnce() -> R) -> (R, Vec<Told
     IS_HEARD.set(true);
     let result = done();
     IS_HEARD.set(false);
-    let told = TOLD.take().into_iter();
-    (result, told.filter_map(|it| it.downcast().ok()).map(|it| *it).collect())
+    (result, take_recorded())
+}
+
+fn take_recorded<A: Internable>() -> Vec<Told<A>> {
+    TOLD.take().into_iter().filter_map(|it| Some(*it.downcast().ok()?)).collect()
 }

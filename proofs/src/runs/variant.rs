@@ -1,6 +1,6 @@
 //! A model, of the real protocol or of a mutant: its runs, their pictures, and its states.
 
-use super::{AnyMutant, Erase, Follow};
+use super::{AnyMutant, Follow};
 use crate::catalogue::{self, Entry, Lack, Steps};
 use crate::checker::explore::{
     ActorView, Sight, Stepper, serve, shortest_violation, until_violated,
@@ -214,12 +214,12 @@ impl Variant {
     }
 
     pub(super) fn stepper(&self) -> Arc<dyn Stepper> {
-        self.entry.ask_of(self.lack(), Pruning::Steps, Erase)
+        self.entry.erased(self.lack(), Pruning::Steps).stepper
     }
 
     fn drawn(&self, pruning: Pruning, path: &str, shows: Option<&str>) -> Result<Picture, String> {
         let Variant { entry, mutant } = self;
-        let drawn = entry.ask_of(self.lack(), pruning, Erase).drawn(path)?;
+        let drawn = entry.erased(self.lack(), pruning).stepper.drawn(path)?;
         let mut about = vec![format!("{}: {}", entry.about, entry.configuration())];
         about.extend(mutant.iter().map(AnyMutant::caption));
         let ending = shows.map(Ending::of).or_else(|| drawn.ending.clone());
@@ -227,7 +227,7 @@ impl Variant {
     }
 
     fn shortened_in(&self, pruning: Pruning, path: &str, property: &str) -> String {
-        let stepper = self.entry.ask_of(self.lack(), pruning, Erase);
+        let stepper = self.entry.erased(self.lack(), pruning).stepper;
         until_violated(stepper, path, property).unwrap_or_else(|| path.to_string())
     }
 

@@ -23,6 +23,7 @@ pub use led::Lead;
 use super::dice::Dice;
 use super::scene::{Figures, Link, MsgOf, Role, Scene, SceneOf, Sent, Subject};
 use super::weather::{MS, Micros, SECOND, Weather};
+use crate::checker::sorted::VecMap;
 use crate::claim::Claim;
 use crate::history::Recorder;
 use crate::picture::{Cause, Depict, Event, Heard, Sent as Said};
@@ -30,7 +31,7 @@ use chainring_model::release::{Release, uncovered};
 use stateright::actor::{Actor, Command, Envelope, Id, Out};
 use stateright::{Expectation, Property};
 use std::borrow::Cow;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::ops::Range;
 use std::time::Duration;
@@ -89,19 +90,19 @@ pub struct Engine<'a, S: Subject> {
 }
 
 /// What clients are about to say, and when.
-type Thoughts<Msg> = BTreeMap<(Id, u32), (Micros, Envelope<Msg>)>;
+type Thoughts<Msg> = VecMap<(Id, u32), (Micros, Envelope<Msg>)>;
 
 /// What an actor has waiting.
 struct Seat<A: Actor> {
     inbox: Vec<(Id, A::Msg)>,
     /// When each timer is due, and how many things came before it was set.
-    deadlines: BTreeMap<A::Timer, (Micros, u64)>,
+    deadlines: VecMap<A::Timer, (Micros, u64)>,
     /// Until when its last turn takes.
     busy: Micros,
     /// When what it has said so far is durable, and leaves.
     durable: Micros,
     /// The saves that its disk does not have yet, and when it will have each.
-    unsynced: VecDeque<(Micros, A::Storage)>,
+    unsynced: Vec<(Micros, A::Storage)>,
 }
 
 impl<A: Actor> Seat<A> {
@@ -109,10 +110,10 @@ impl<A: Actor> Seat<A> {
     fn new(now: Micros) -> Self {
         Seat {
             inbox: Vec::new(),
-            deadlines: BTreeMap::new(),
+            deadlines: VecMap::new(),
             busy: 0,
             durable: now,
-            unsynced: VecDeque::new(),
+            unsynced: Vec::new(),
         }
     }
 }
@@ -196,7 +197,7 @@ impl<'a, S: Subject> Engine<'a, S> {
             scene,
             seats: (0..count).map(|_| Seat::new(0)).collect(),
             processes,
-            thoughts: BTreeMap::new(),
+            thoughts: VecMap::new(),
             faults: Faults { next, cut: None, drags: Vec::new() },
             unprompted: subject.unprompted(),
             serial: 0,
@@ -257,7 +258,7 @@ impl<'a, S: Subject> Engine<'a, S> {
         let thoughts = (self.thoughts.iter())
             .map(|((id, number), (at, _))| (*at, Next::Thought(*id, *number)));
         let turns = self.seats.iter().enumerate().filter_map(|(index, seat)| {
-            let due = seat.deadlines.values().map(|(due, _)| *due).min();
+            let due = seat.deadlines.iter().map(|(_, (due, _))| *due).min();
             let wanted = if seat.inbox.is_empty() { due? } else { self.scene.now };
             let paused = self.homes[index].map_or(0, |home| self.processes[home].paused);
             let at = wanted.max(seat.busy).max(paused);
@@ -347,7 +348,7 @@ impl<'a, S: Subject> Engine<'a, S> {
         loop {
             let deadlines = &self.seats[index].deadlines;
             let due = deadlines.iter().filter(|(_, (due, age))| *due <= now && *age < mark);
-            let Some((timer, _)) = due.min_by_key(|(_, place)| **place) else { break };
+            let Some((timer, _)) = due.min_by_key(|(_, place)| *place) else { break };
             let timer = timer.clone();
             self.fire(index, &timer);
         }
@@ -456,7 +457,7 @@ impl<'a, S: Subject> Engine<'a, S> {
     fn save(&mut self, id: Id, storage: <S::Actor as Actor>::Storage) {
         let index = usize::from(id);
         let durable = self.seats[index].durable;
-        self.seats[index].unsynced.push_back((durable, storage.clone()));
+        self.seats[index].unsynced.push((durable, storage.clone()));
         let before = self.scene.stores[index].replace(storage);
         self.is_news = true;
         if let Some(before) = before

@@ -115,8 +115,8 @@ fn time(field: AnyRef<'_>) -> der::Result<SystemTime> {
 fn validity(chain: &[CertificateDer<'_>]) -> Result<Validity, String> {
     let mut all: Option<Validity> = None;
     for der in chain {
-        let parsed = Fields::parse(der)
-            .map_err(|error| format!("the certificate is damaged: {error}"))?;
+        let parsed =
+            Fields::parse(der).map_err(|error| format!("the certificate is damaged: {error}"))?;
         let Validity { from, until } = parsed.validity;
         all = Some(match all {
             None if !parsed.is_version_3 => {

@@ -34,7 +34,7 @@ struct Chainring {
 struct State(Arc<Node>);
 
 struct Node {
-    position: Box<dyn Position>,
+    position: Arc<dyn Position>,
     before: Option<State>,
     /// Its place among the actions of the state before, or among the initial states.
     place: usize,
@@ -82,7 +82,7 @@ impl Chainring {
 }
 
 impl State {
-    fn new(position: Box<dyn Position>, before: Option<State>, place: usize) -> Self {
+    fn new(position: Arc<dyn Position>, before: Option<State>, place: usize) -> Self {
         State(Arc::new(Node { position, before, place, after: Mutex::default() }))
     }
 
@@ -95,19 +95,11 @@ impl State {
     }
 }
 
-/// A property's condition is a plain function, so each place has a function of its own.
-fn condition<const PLACE: usize>(_: &Chainring, state: &State) -> bool {
-    state.0.position.satisfies(PLACE)
+impl AsRef<dyn Position> for State {
+    fn as_ref(&self) -> &dyn Position {
+        &*self.0.position
+    }
 }
-
-macro_rules! conditions {
-    ($($place:literal)+) => { &[$(condition::<$place>),+] };
-}
-
-const CONDITIONS: &[fn(&Chainring, &State) -> bool] = conditions!(
-    0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20 21 22 23 24 25 26 27 28 29 30 31 32 33 34
-    35 36 37 38 39 40 41 42 43 44 45 46 47 48 49 50 51 52 53 54 55 56 57 58 59 60 61 62 63
-);
 
 impl Model for Chainring {
     type State = State;
@@ -152,11 +144,7 @@ impl Model for Chainring {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        let claims = self.stepper.claims();
-        assert!(claims.len() <= CONDITIONS.len(), "a model has more properties than CONDITIONS");
-        let property =
-            |((expectation, name), &condition)| Property { expectation, name, condition };
-        claims.into_iter().zip(CONDITIONS).map(property).collect()
+        super::erased::properties(&*self.stepper)
     }
 
     /// Only the search asks this, once for each state that it generates. At its limit the search

@@ -13,13 +13,18 @@ use crate::picture::Picture;
 use chainring_model::prune::Prune;
 use stateright::actor::{ActorModelAction, Envelope, Id};
 use stateright::{Expectation, Model};
+use std::any::Any;
 use std::collections::{HashSet, VecDeque};
+use std::hash::{Hash, Hasher};
 use std::sync::{Arc, OnceLock};
 
 /// A model whose types are hidden.
 pub(crate) trait Stepper: Send + Sync {
     /// Its initial states.
-    fn first(self: Arc<Self>) -> Vec<Box<dyn Position>>;
+    fn first(self: Arc<Self>) -> Vec<Arc<dyn Position>>;
+
+    /// Returns the names of its actors, by id.
+    fn actor_names(&self) -> Vec<String>;
 
     /// Its properties.
     fn claims(&self) -> Vec<(Expectation, &'static str)>;
@@ -32,7 +37,7 @@ pub(crate) trait Stepper: Send + Sync {
 }
 
 /// A state of such a model. Its actions go by their places.
-pub(crate) trait Position: Send + Sync {
+pub(crate) trait Position: Any + Send + Sync {
     /// How many actions it has, those that change nothing included.
     fn actions(&self) -> usize;
 
@@ -40,13 +45,18 @@ pub(crate) trait Position: Send + Sync {
     fn action(&self, place: usize) -> String;
 
     /// The state after an action, if the action changes anything.
-    fn after(&self, place: usize) -> Option<Box<dyn Position>>;
+    fn after(&self, place: usize) -> Option<Arc<dyn Position>>;
 
     /// Whether the condition of the property at this place is true.
     fn satisfies(&self, property: usize) -> bool;
 
     /// What a search tells it from other states by.
     fn fingerprint(&self) -> u64;
+
+    /// Hashes the whole state, for tools that do not rely on its fingerprint.
+    fn hash_into(&self, hasher: &mut dyn Hasher);
+
+    fn equals(&self, other: &dyn Position) -> bool;
 
     /// The names of the actors that may still crash.
     fn mortal(&self) -> Vec<String>;
@@ -107,17 +117,31 @@ struct Typed<A: Prune + Internable, H: Recorder<A::Msg>> {
     actions: OnceLock<Vec<ActionIn<A>>>,
 }
 
+/// Returns the model and the state behind a position, if they have these types.
+pub(super) fn downcast<A, H>(state: &dyn Position) -> Option<(&Checked<A, H>, &CheckedState<A, H>)>
+where
+    A: Prune + Internable,
+    H: Recorder<A::Msg> + 'static,
+{
+    let typed: &Typed<A, H> = (state as &dyn Any).downcast_ref()?;
+    Some((&typed.model, &typed.state))
+}
+
 impl<A, H> Stepper for Checked<A, H>
 where
     A: Prune + Internable + Send + Sync,
     H: Recorder<A::Msg> + Send + Sync + 'static,
 {
-    fn first(self: Arc<Self>) -> Vec<Box<dyn Position>> {
-        self.init_states().into_iter().map(|state| Typed::boxed(&self, state)).collect()
+    fn first(self: Arc<Self>) -> Vec<Arc<dyn Position>> {
+        self.init_states().into_iter().map(|state| Typed::erased(&self, state)).collect()
     }
 
     fn claims(&self) -> Vec<(Expectation, &'static str)> {
         self.properties.iter().map(|it| (it.expectation.clone(), it.name)).collect()
+    }
+
+    fn actor_names(&self) -> Vec<String> {
+        self.names().into_iter().take(self.actors().len()).collect()
     }
 
     fn sight(&self, path: &str) -> Option<Sight> {
@@ -134,8 +158,8 @@ where
     A: Prune + Internable + Send + Sync,
     H: Recorder<A::Msg> + Send + Sync + 'static,
 {
-    fn boxed(model: &Arc<Checked<A, H>>, state: CheckedState<A, H>) -> Box<dyn Position> {
-        Box::new(Typed { model: Arc::clone(model), state, actions: OnceLock::new() })
+    fn erased(model: &Arc<Checked<A, H>>, state: CheckedState<A, H>) -> Arc<dyn Position> {
+        Arc::new(Typed { model: Arc::clone(model), state, actions: OnceLock::new() })
     }
 
     fn possible(&self) -> &[ActionIn<A>] {
@@ -160,9 +184,9 @@ where
         show(&self.possible()[place], &self.model.names())
     }
 
-    fn after(&self, place: usize) -> Option<Box<dyn Position>> {
+    fn after(&self, place: usize) -> Option<Arc<dyn Position>> {
         let next = self.model.next_state(&self.state, self.possible().get(place)?.clone())?;
-        Some(Typed::boxed(&self.model, next))
+        Some(Typed::erased(&self.model, next))
     }
 
     fn satisfies(&self, property: usize) -> bool {
@@ -171,6 +195,14 @@ where
 
     fn fingerprint(&self) -> u64 {
         self.state.fingerprint()
+    }
+
+    fn hash_into(&self, mut hasher: &mut dyn Hasher) {
+        self.state.hash(&mut hasher);
+    }
+
+    fn equals(&self, other: &dyn Position) -> bool {
+        downcast(other).is_some_and(|(_, other)| self.state == *other)
     }
 
     fn mortal(&self) -> Vec<String> {

@@ -14,6 +14,7 @@
 
 use crate::checker::checked::{ActionIn, Checked};
 use crate::checker::intern::Interned;
+use crate::checker::sorted::VecSet;
 use crate::checker::state::{CheckedState, Internable, System, opened};
 use crate::checker::told::{Told, listen};
 use crate::history::Recorder;
@@ -24,7 +25,6 @@ use crate::simulate::scene::{Link, Role, Scene, Subject};
 use chainring_model::prune::Prune;
 use stateright::Model;
 use stateright::actor::{Envelope, Id};
-use std::collections::BTreeSet;
 use std::hash::Hash;
 
 /// How often the actors go round.
@@ -164,9 +164,9 @@ where
     A: Clone + Prune + Internable,
     H: Recorder<A::Msg>,
 {
-    let sent = run.scene().sent.values().map(|sent| &sent.envelope);
-    let sent = sent.map(|Envelope { src, dst, msg }| (*src, *dst, msg));
-    sent.collect::<BTreeSet<_>>().len()
+    let mut distinct = VecSet::new();
+    run.scene().sent.values().for_each(|sent| distinct.insert(&sent.envelope));
+    distinct.len()
 }
 
 /// The actors of a model, to be simulated. Nothing is recorded of them, and nothing claimed.

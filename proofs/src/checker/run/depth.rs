@@ -11,8 +11,8 @@
 //! - A new state is made in the memory of one that was visited, or seen before.
 
 use super::seen::{Access, Seen};
-use super::{Explorable, Explored, Options, Progress, Spare};
-use stateright::{Expectation, Model, Path, Property};
+use super::{Explorable, Explored, Options, Progress, Report, Spare, Trace};
+use stateright::{Expectation, Model, Property};
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -101,7 +101,7 @@ struct Searcher<'a, W: Model> {
 ///
 /// # Panics
 /// When the model does.
-pub(super) fn search<W>(model: impl Fn() -> W, options: &Options) -> Explored
+pub(crate) fn depth_first<W>(model: &dyn Fn() -> W, options: &Options) -> Report
 where
     W: Explorable<State: Clone + Hash + PartialEq + Send> + Send,
     W::Action: Clone + std::fmt::Debug + PartialEq + Send,
@@ -120,15 +120,24 @@ where
         searchers[0].meet(Box::new(state), place);
     }
     drop(searchers[0].keep_new(search.seen.access(0)));
-    std::thread::scope(|scope| {
-        for searcher in &mut searchers {
-            scope.spawn(|| searcher.work());
-        }
-        search.watch(start);
-    });
+    let jobs = searchers.iter_mut().map(|searcher| Box::new(|| searcher.work()) as Job<'_>);
+    run_threads(jobs.collect(), &|| search.watch(start));
     let (model, board) = (&searchers[0].model, lock(&search.board));
-    let found = board.found.iter().map(|(property, way)| (*property, path(model, way))).collect();
-    Explored::new(model, found, Progress { elapsed: start.elapsed(), ..board.progress })
+    let progress = Progress { elapsed: start.elapsed(), ..board.progress };
+    Explored::new(model, &mut |name| Some(trace(model, board.found.get(name)?)), progress)
+        .report(options)
+}
+
+type Job<'a> = Box<dyn FnOnce() + Send + 'a>;
+
+/// Runs each job on a thread of its own, and `meanwhile` on this one.
+fn run_threads(jobs: Vec<Job<'_>>, meanwhile: &dyn Fn()) {
+    std::thread::scope(|scope| {
+        for job in jobs {
+            scope.spawn(job);
+        }
+        meanwhile();
+    });
 }
 
 impl<W: Model> Search<'_, W> {
@@ -236,7 +245,7 @@ where
         self.counted.depth = self.counted.depth.max(way.len());
         self.open.retain(|property| {
             let holds = |state: &W::State| (property.condition)(&self.model, state);
-            let has_held = || path(&self.model, way).into_states().iter().any(holds);
+            let has_held = || replay(&self.model, way).iter().any(|(state, _)| holds(state));
             let is_found = match property.expectation {
                 Expectation::Always => !holds(state),
                 Expectation::Sometimes => holds(state),
@@ -274,22 +283,22 @@ where
     }
 }
 
-/// Goes a way once more.
-fn path<W>(model: &W, way: &Way) -> Path<W::State, W::Action>
-where
-    W: Model<State: Clone + PartialEq, Action: Clone + PartialEq>,
-{
-    const SAME: &str = "a model takes the same steps each time";
-    let first = model.init_states().swap_remove(way[0] as usize);
-    let (mut state, mut taken) = (first.clone(), Vec::new());
+/// Returns the steps of a path: each state but the last, and the action that was taken in it.
+fn replay<W: Model<Action: Clone>>(model: &W, way: &Way) -> Vec<(W::State, W::Action)> {
+    let (mut state, mut steps) = (model.init_states().swap_remove(way[0] as usize), Vec::new());
     for place in &way[1..] {
         let mut actions = Vec::new();
         model.actions(&state, &mut actions);
         let action = actions.swap_remove(*place as usize);
-        state = model.next_state(&state, action.clone()).expect(SAME);
-        taken.push(action);
+        let next = model.next_state(&state, action.clone()).expect("a model is deterministic");
+        steps.push((std::mem::replace(&mut state, next), action));
     }
-    Path::from_actions(model, first, &taken).expect(SAME)
+    steps
+}
+
+fn trace<W: Model<Action: Clone + std::fmt::Debug>>(model: &W, way: &Way) -> Trace {
+    let steps = replay(model, way).iter().map(|(_, action)| model.format_action(action)).collect();
+    Trace { steps, path: way.iter().map(u32::to_string).collect::<Vec<_>>().join("/") }
 }
 
 /// No thread panics while it has a lock, and the search ends when one panics elsewhere.

@@ -76,7 +76,7 @@ impl<'a, S: Subject> Engine<'a, S> {
 
     /// The timers that an actor has set, in order.
     pub fn timers(&self, id: Id) -> impl Iterator<Item = &<S::Actor as Actor>::Timer> {
-        self.seats[usize::from(id)].deadlines.keys()
+        self.seats[usize::from(id)].deadlines.iter().map(|(timer, _)| timer)
     }
 
     /// When the newest copy of a message arrives, and from which actor: another one may have sent
