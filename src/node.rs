@@ -583,12 +583,8 @@ fn audit<P: Operate>(
     let replica = inboxes.iter().find(|(id, _)| *id == context.node.replica());
     let link = replica.map(|(_, replica)| AuditLink { replica: replica.clone(), heard });
     async move {
-        let (node, mut link) = (context.node.id, link.ok_or(NodeError::EndedEarly)?);
+        let (node, link) = (context.node.id, link.ok_or(NodeError::EndedEarly)?);
         let audit = async {
-            while context.level.get().supported < level::AUDIT && link.heard.recv().await.is_some()
-            {
-                tracing::error!("another node has sent a message that this version does not know");
-            }
             context.level.reached(level::AUDIT).await;
             P::audit(Arc::clone(&context), link).await
         };

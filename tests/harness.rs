@@ -135,6 +135,8 @@ pub struct Setup<'a> {
     pub log: Option<&'static str>,
     /// What is done with the cluster file before the nodes start.
     pub before_start: Option<fn(&Path)>,
+    /// The program that creates and runs the nodes, if not the one under test.
+    pub program: Option<&'a Path>,
 }
 
 /// A cluster whose nodes are processes of their own. Nodes are counted from 0 here.
@@ -186,14 +188,15 @@ impl Cluster {
     /// Makes such a cluster and starts its nodes.
     pub fn set_up(setup: Setup<'_>) -> Self {
         let _starting = starting();
-        let Setup { protocol, options, on_quorum_loss, trace, log, before_start } = setup;
+        let Setup { protocol, options, on_quorum_loss, trace, log, before_start, program } = setup;
+        let program = program.map_or_else(|| chainring().get_program().into(), Path::to_path_buf);
         let mut dir = TempDir::new().expect("a temporary directory");
         let mut text = String::new();
         eventually("its ports are nobody else's", || {
             // A cluster file that is there is never written again, so every try has a place of its
             // own.
             dir = TempDir::new().expect("a temporary directory");
-            let mut command = chainring();
+            let mut command = Command::new(&program);
             let name = protocol.name();
             command.args(["cluster", name, "--only-init", "--resp-port", "0", "--dir"]);
             let out = command.arg(dir.path()).args(options).output();
@@ -203,7 +206,7 @@ impl Cluster {
             text = std::fs::read_to_string(dir.path().join("cluster.toml")).expect("just written");
             are_new(&text)
         });
-        let (program, log) = (Some(chainring().get_program().into()), log.map(String::from));
+        let (program, log) = (Some(program), log.map(String::from));
         let how = How { program, log, trace, own_files: true, ..How::default() };
         let mut cluster = Cluster { nodes: Processes::new(dir.path(), how), resp: Vec::new(), dir };
         let usual = "on-quorum-loss = \"wait\"\nreform-after = 10\n";
@@ -503,9 +506,7 @@ pub fn answer<T>(mut ask: impl FnMut() -> RedisResult<T>) -> T {
 /// CI, it has to be.
 pub fn has_tool(name: &str, args: &[&str]) -> bool {
     let Some(why) = missing(name, args) else { return true };
-    let is_needed = std::env::var_os("CHAINRING_ALL_TOOLS").is_some();
-    assert!(!is_needed, "{why}, and CHAINRING_ALL_TOOLS asks for it");
-    not_tested(&why);
+    not_tested(&format!("{why}. On Debian, `.ci/tools` installs all that the tests use"));
     false
 }
 
@@ -535,9 +536,10 @@ fn a_missing_python_package_is_not_called_a_missing_python() {
     }
 }
 
-/// Says that something is not tested, and why. The test passes, so what it prints would be hidden:
-/// this is written past the capture of outputs.
+/// Reports a skipped test on standard error, which the test runner does not capture this way.
+/// Fails the test instead if `CHAINRING_ALL_TOOLS` is set.
 pub fn not_tested(why: &str) {
+    assert!(std::env::var_os("CHAINRING_ALL_TOOLS").is_none(), "nothing may be skipped: {why}");
     // A report that cannot be written is no reason to fail.
     let _ = writeln!(std::io::stderr(), "\nNOT TESTED: {why}");
 }

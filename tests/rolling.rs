@@ -1,43 +1,22 @@
-//! An upgrade under load, one node after the other, between two builds that differ in a message.
+//! An upgrade under load from the previous release, one node at a time.
 //!
-//! A second build would take minutes. So the older one is this program with a file `older-build`
-//! in the node's directory: it then supports feature level 0, has no auditor, and logs an error for
-//! each message of another node's auditor.
+//! `.ci/upgrade` builds that release, names it in `CHAINRING_PREVIOUS`, and runs these tests.
 
-use crate::harness::{Cluster, Setup, Stop, answer, eventually};
+use crate::harness::{Cluster, Protocol, Setup, Stop, answer, chainring, eventually};
 use redis::Commands;
 use rustix::process::Signal;
 use std::fs;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::symlink;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-const NOT_UNDERSTOOD: &str = "a message that this version does not know";
-const UNDERSTOOD: &str = "a message of the audit";
-
-fn marker(dir: &Path, node: usize) -> PathBuf {
-    dir.join(format!("node-{}/older-build", node + 1))
-}
-
-fn logged(cluster: &Cluster, node: usize, words: &str) -> usize {
-    fs::read_to_string(cluster.log_file(node)).unwrap().matches(words).count()
-}
-
-/// Stops a node with SIGTERM, and gives it the older build or the newer one.
-fn install(cluster: &Cluster, node: usize, is_older: bool) {
-    let stops = logged(cluster, node, " stopped");
+/// Stops a node with SIGTERM.
+fn stop(cluster: &Cluster, node: usize) {
+    let stops = || fs::read_to_string(cluster.log_file(node)).unwrap().matches(" stopped").count();
+    let before = stops();
     cluster.process(node).signal(Signal::TERM);
-    eventually("it has stopped", || logged(cluster, node, " stopped") > stops);
-    let marker = marker(cluster.dir.path(), node);
-    if is_older { fs::write(marker, "") } else { fs::remove_file(marker) }.unwrap();
-}
-
-/// Each node's level in use, and the level that it supports.
-fn levels(cluster: &Cluster) -> [[Option<u64>; 2]; 3] {
-    let health = cluster.report()["health"].take();
-    let names = ["feature_level", "supported_feature_level"];
-    ["1", "2", "3"].map(|node| names.map(|name| health[node][name].as_u64()))
+    eventually("it has stopped", || stops() > before);
 }
 
 /// Counts up, at one node after the other. Every count that was acknowledged has to stay.
@@ -49,56 +28,55 @@ fn count(nodes: &[SocketAddr], done: &AtomicBool, acknowledged: &AtomicU64) {
         for _ in 0..5 {
             let Ok(count) = client.incr::<_, _, u64>("count", 1) else { break };
             assert!(count > acknowledged.swap(count, Relaxed), "a write is lost at {count}");
+            _ = client.pset_ex::<_, _, ()>(format!("brief:{count}"), count, 200);
             std::thread::sleep(Duration::from_millis(2));
         }
     }
 }
 
-#[test]
-fn a_chain_is_upgraded_under_load_and_can_go_back_until_all_nodes_are() {
-    let mut cluster = Cluster::set_up(Setup {
-        options: &["--nodes", "3"],
-        log: Some("info,chainring::node::chain::operate::audit=debug"),
-        before_start: Some(|file| {
-            (0..3).for_each(|node| fs::write(marker(file.parent().unwrap(), node), "").unwrap());
-        }),
-        ..Setup::default()
-    });
+fn is_upgraded_under_load_and_can_go_back(protocol: Protocol) {
+    let previous = std::env::var_os("CHAINRING_PREVIOUS").expect("run this through .ci/upgrade");
+    let (previous, current) =
+        (fs::canonicalize(previous).unwrap(), chainring().get_program().into());
+    let dir = tempfile::tempdir().unwrap();
+    let installed = dir.path().join("chainring");
+    symlink(&previous, &installed).unwrap();
+    let (options, program) = (&["--nodes", "3"], Some(installed.as_path()));
+    let mut cluster = Cluster::set_up(Setup { protocol, options, program, ..Setup::default() });
+    answer::<()>(|| cluster.connect(0).set_ex("lasting", 1, 3600));
     let (done, acknowledged, nodes) =
         (AtomicBool::new(false), AtomicU64::new(0), cluster.resp.clone());
-    let step = |cluster: &mut Cluster, node, is_older| {
-        install(cluster, node, is_older);
-        cluster.restart(node);
-        eventually("all are members", || cluster.words().starts_with("HEALTHY"));
-        let before = acknowledged.load(Relaxed);
-        eventually("all nodes take writes", || acknowledged.load(Relaxed) > before + 15);
-    };
     std::thread::scope(|scope| {
         let _stop = Stop(&done);
         scope.spawn(|| count(&nodes, &done, &acknowledged));
-        for (node, is_older) in [(0, false), (0, true), (0, false), (1, false)] {
-            step(&mut cluster, node, is_older);
+        for (node, build) in
+            [(0, &current), (0, &previous), (0, &current), (1, &current), (2, &current)]
+        {
+            stop(&cluster, node);
+            fs::remove_file(&installed).unwrap();
+            symlink(build, &installed).unwrap();
+            cluster.restart(node);
+            eventually("all are members", || cluster.words().starts_with("HEALTHY"));
+            let before = acknowledged.load(Relaxed);
+            eventually("all nodes take writes", || acknowledged.load(Relaxed) > before + 15);
         }
-        // Longer than a round of the audit, and than a look at the other nodes' levels.
-        std::thread::sleep(Duration::from_millis(1200));
-        assert_eq!(levels(&cluster), [[0, 1], [0, 1], [0, 0]].map(|it| it.map(Some)));
-        assert!(cluster.words().contains("uses level 0 until all nodes are upgraded"));
-        assert!((0..3).all(|node| logged(&cluster, node, UNDERSTOOD) == 0));
-
-        step(&mut cluster, 2, false);
-        eventually("all use the new level", || levels(&cluster) == [[Some(1); 2]; 3]);
-        eventually("and its message", || (0..3).all(|it| logged(&cluster, it, UNDERSTOOD) > 0));
     });
-    assert!((0..3).all(|node| logged(&cluster, node, NOT_UNDERSTOOD) == 0));
     for node in 0..3 {
-        let count: u64 = answer(|| cluster.connect(node).get("count"));
-        assert!(count >= acknowledged.load(Relaxed));
+        let mut client = cluster.connect(node);
+        assert!(answer::<u64>(|| client.get("count")) >= acknowledged.load(Relaxed));
+        assert!((1..=3600).contains(&answer::<i64>(|| client.ttl("lasting"))));
+        eventually("brief keys expire", || answer::<Vec<String>>(|| client.keys("*")).len() == 2);
     }
+}
 
-    // The older build refuses the directory; and the cluster, if it has missed the change.
-    let too_late = "the cluster uses feature level 1, and this program supports level 0";
-    install(&cluster, 2, true);
-    assert!(cluster.try_restart(2).unwrap_err().contains(too_late));
-    fs::write(cluster.dir.path().join("node-3/level"), "0").unwrap();
-    assert!(cluster.refused(2).contains(too_late));
+#[test]
+#[ignore = "needs a build of the previous release; .ci/upgrade runs it"]
+fn a_chain_is_upgraded_under_load_and_can_go_back() {
+    is_upgraded_under_load_and_can_go_back(Protocol::Chain);
+}
+
+#[test]
+#[ignore = "needs a build of the previous release; .ci/upgrade runs it"]
+fn a_ring_is_upgraded_under_load_and_can_go_back() {
+    is_upgraded_under_load_and_can_go_back(Protocol::Ring);
 }

@@ -73,16 +73,16 @@ impl Level {
     /// # Errors
     /// When it cannot be read, or is higher than this release supports.
     pub fn open(dir: &Path) -> Result<Self, DiskError> {
+        Self::open_supporting(dir, NEWEST)
+    }
+
+    fn open_supporting(dir: &Path, supported: u32) -> Result<Self, DiskError> {
         let file = dir.join(FILE);
-        let supported = if is_older_build(dir) { AUDIT - 1 } else { NEWEST };
         let in_use = match files::read_text(&file) {
             Ok(text) => text.trim().parse().map_err(|_| DiskError::Damaged {
                 path: file.clone(),
                 what: "it holds no feature level: copy this file from another node".to_string(),
             })?,
-            Err(error) if error.kind() == ErrorKind::NotFound && supported < OLDEST => {
-                write(&file, supported).map(|()| supported)?
-            }
             Err(error) if error.kind() == ErrorKind::NotFound => OLDEST,
             Err(error) => return Err(DiskError::io("inspect", &file, error)),
         };
@@ -152,12 +152,6 @@ fn write(file: &Path, level: u32) -> Result<(), DiskError> {
     config::write(file, &format!("{level}\n")).map_err(|error| DiskError::io("write", file, error))
 }
 
-/// For the test of upgrades: with a file `older-build` in its directory, a node is a release from
-/// before [`AUDIT`]. It has no auditor, and does not understand an auditor's messages.
-fn is_older_build(dir: &Path) -> bool {
-    cfg!(feature = "lab") && dir.join("older-build").exists()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -174,5 +168,25 @@ mod tests {
         assert_eq!(next(&[at(4, 3), None]), 3);
         assert_eq!(next(&[at(1, 1)]), 2, "it is never lowered");
         assert_eq!(next(&[at(5, 5)]), 5, "which this node then refuses");
+    }
+
+    #[tokio::test]
+    async fn an_older_release_runs_until_all_nodes_are_upgraded() {
+        let at = |supported, in_use| Some(Levels { supported, in_use });
+        let dir = tempfile::tempdir().unwrap();
+        let newer = Level::open_supporting(dir.path(), 2).unwrap();
+        newer.follow(&[at(2, 1), at(1, 1)]).await.unwrap();
+        let mut health = NodeHealth::default();
+        newer.report(&mut health);
+        assert!(health.warnings[0].contains("uses level 1 until all nodes are upgraded"));
+        let older = Level::open_supporting(dir.path(), 1).unwrap();
+
+        newer.follow(&[at(2, 1), at(2, 1)]).await.unwrap();
+        assert_eq!(Some(newer.get()), at(2, 2));
+        let at_start = Level::open_supporting(dir.path(), 1).err().unwrap();
+        let while_running = older.follow(&[at(2, 2)]).await.unwrap_err();
+        for refusal in [at_start, while_running].map(|error| error.to_string()) {
+            assert!(refusal.contains("feature level 2, and this program supports level 1"));
+        }
     }
 }
