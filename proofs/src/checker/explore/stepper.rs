@@ -117,8 +117,10 @@ struct Typed<A: Prune + Internable, H: Recorder<A::Msg>> {
     actions: OnceLock<Vec<ActionIn<A>>>,
 }
 
+type ModelAndState<'a, A, H> = (&'a Checked<A, H>, &'a CheckedState<A, H>);
+
 /// Returns the model and the state behind a position, if they have these types.
-pub(super) fn downcast<A, H>(state: &dyn Position) -> Option<(&Checked<A, H>, &CheckedState<A, H>)>
+pub(super) fn downcast<A, H>(state: &dyn Position) -> Option<ModelAndState<'_, A, H>>
 where
     A: Prune + Internable,
     H: Recorder<A::Msg> + 'static,
