@@ -42,6 +42,7 @@ pub mod rules;
 pub mod runs;
 pub mod simulate;
 pub mod simulations;
+mod sorted;
 pub mod threads;
 pub mod walk;
 
@@ -68,7 +69,6 @@ pub mod checker {
     mod retell;
     pub mod run;
     pub mod schedule;
-    pub(crate) mod sorted;
     pub mod state;
     mod stateright;
     mod step;

@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn marks_know_every_state_and_few_others() {
-        let digest = |number: u64| crate::checker::graph::digest(&number);
+        let digest = |number: u64| crate::checker::intern::digest(&number);
         let marks = Marks::of(&(0..10_000).map(digest).collect::<Vec<_>>());
         let read = Marks::read(10_000, &marks.to_bytes()).expect("it was written");
         assert_eq!(read, marks);

@@ -19,7 +19,7 @@
 //! the time of different members are not compared, and all others fire at any moment. To compare
 //! less is to assume less.
 
-use super::sorted::{VecMap, VecSet};
+use crate::sorted::{VecMap, VecSet};
 use chainring_model::coordinator::RATES;
 use stateright::actor::Id;
 use std::ops::Range;

@@ -13,10 +13,10 @@
 
 use super::checked::{Action, ActionIn, ActionOf, Checked};
 use super::intern::Interned;
-use super::sorted::insertion_sort;
 use super::state::{CheckedState, Effect, EffectOf, Internable, System, effects, opened};
 use super::told::{Told, tell};
 use crate::history::Recorder;
+use crate::sorted::insertion_sort;
 use chainring_model::prune::Prune;
 use stateright::actor::{ActorModelAction, Envelope, Id, Out};
 use std::borrow::Cow;

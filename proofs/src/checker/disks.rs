@@ -16,7 +16,7 @@
 //! forgets such saves.
 
 use super::intern::Interned;
-use super::sorted::{VecMap, VecSet};
+use crate::sorted::{VecMap, VecSet};
 use stateright::actor::{Actor, Envelope, Id};
 use std::collections::BTreeSet;
 

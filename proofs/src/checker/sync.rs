@@ -5,12 +5,12 @@ use super::checked::{Checked, Sent, Step};
 use super::disks::{Change, ChangeOf};
 use super::intern::Interned;
 use super::reduce::Cause;
-use super::sorted::insertion_sort;
 use super::state::{CheckedState, EnvelopeOf, Internable, System, opened};
 use super::step::Touched;
 use super::told::{Told, tell};
 use crate::claim::PERSIST_THEN_SEND;
 use crate::history::Recorder;
+use crate::sorted::insertion_sort;
 use chainring_model::prune::Prune;
 use smallvec::SmallVec;
 use stateright::Property;
@@ -134,7 +134,7 @@ where
             self.change_disks(system, Change::Save(id, saved));
         }
         if system.disks.have_all_of(id) {
-            insertion_sort(&mut waiting, |it| it.envelope); // in this order a disk releases them, too
+            insertion_sort(&mut waiting, |it| it.envelope); // as a disk releases them
             waiting.dedup_by_key(|it| it.envelope);
             waiting.iter().for_each(|sent| self.send(system, sent, touched));
         } else {

@@ -14,7 +14,6 @@
 
 use crate::checker::checked::{ActionIn, Checked};
 use crate::checker::intern::Interned;
-use crate::checker::sorted::VecSet;
 use crate::checker::state::{CheckedState, Internable, System, opened};
 use crate::checker::told::{Told, listen};
 use crate::history::Recorder;
@@ -22,6 +21,7 @@ use crate::never_explored;
 use crate::picture::named;
 use crate::simulate::engine::{Engine, Lead};
 use crate::simulate::scene::{Link, Role, Scene, Subject};
+use crate::sorted::VecSet;
 use chainring_model::prune::Prune;
 use stateright::Model;
 use stateright::actor::{Envelope, Id};

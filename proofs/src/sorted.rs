@@ -106,15 +106,14 @@ impl<T: Debug> Debug for VecSet<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::simulate::dice::Dice;
     use std::collections::{BTreeMap, BTreeSet};
 
     #[test]
     fn they_agree_with_the_standard_library() {
-        let (mut map, mut set, mut rng) = (VecMap::new(), VecSet::new(), Dice::new(1));
+        let (mut map, mut set) = (VecMap::new(), VecSet::new());
         let (mut tree_map, mut tree_set, mut pairs) = (BTreeMap::new(), BTreeSet::new(), vec![]);
         for value in 0..300 {
-            let (key, gone) = (rng.below(12), rng.below(12));
+            let (key, gone) = (value * value % 13, value * 5 % 11);
             map.insert(key, value);
             tree_map.insert(key, value);
             set.insert(key);
