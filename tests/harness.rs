@@ -187,7 +187,7 @@ impl Cluster {
 
     /// Makes such a cluster and starts its nodes.
     pub fn set_up(setup: Setup<'_>) -> Self {
-        let _starting = starting();
+        let choosing_ports = starting();
         let Setup { protocol, options, on_quorum_loss, trace, log, before_start, program } = setup;
         let program = program.map_or_else(|| chainring().get_program().into(), Path::to_path_buf);
         let mut dir = TempDir::new().expect("a temporary directory");
@@ -206,6 +206,7 @@ impl Cluster {
             text = std::fs::read_to_string(dir.path().join("cluster.toml")).expect("just written");
             are_new(&text)
         });
+        drop(choosing_ports);
         let (program, log) = (Some(program), log.map(String::from));
         let how = How { program, log, trace, own_files: true, ..How::default() };
         let mut cluster = Cluster { nodes: Processes::new(dir.path(), how), resp: Vec::new(), dir };

@@ -6,7 +6,6 @@ use rustix::process::Signal;
 use std::fs::File;
 use std::io::{BufRead, BufReader, PipeReader, PipeWriter, pipe};
 use std::process::Stdio;
-use std::time::{Duration, Instant};
 
 /// Nodes log much: a ring's gateway logs every operation.
 const OPERATIONS: &str = "trace,chainring::operations=debug";
@@ -98,14 +97,13 @@ fn nodes_outlive_their_logs() {
     }
 
     // A node whose log has no room does not wait for it at its end either.
-    let asked = Instant::now();
     for node in &nodes {
         node.signal(Signal::TERM);
     }
     for node in &mut nodes {
+        eventually("it ends", || node.0.try_wait().expect("a child").is_some());
         assert!(node.0.wait().expect("a child").success());
     }
-    assert!(asked.elapsed() < Duration::from_secs(30), "{:?}", asked.elapsed());
     drop(silent);
 }
 

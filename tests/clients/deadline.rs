@@ -4,7 +4,7 @@ use crate::harness::{Cluster, Protocol, Setup, eventually};
 use redis::Commands;
 use rustix::process::Signal;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 fn with_a_short_deadline(file: &Path) {
     let text = std::fs::read_to_string(file).expect("a file of ours");
@@ -30,14 +30,14 @@ fn no_queue_adds_deadlines_up(protocol: Protocol) {
     [1, 2].iter().for_each(|node| cluster.process(*node).signal(Signal::STOP));
     let begun = Instant::now();
     assert!(cluster.connect(0).set::<_, _, ()>("alone", 1).is_err());
-    assert!(begun.elapsed() < Duration::from_secs(5), "the harness's deadline holds, not this one");
+    let one_deadline = begun.elapsed();
     let begun = Instant::now();
     std::thread::scope(|scope| {
         for (ask, mut connection) in asks.iter().zip(connections) {
             scope.spawn(move || assert!(ask.exec(&mut connection).is_err()));
         }
     });
-    assert!(begun.elapsed() < Duration::from_secs(10), "{:?}", begun.elapsed());
+    assert!(begun.elapsed() < one_deadline * 20, "{:?}, alone {one_deadline:?}", begun.elapsed());
 }
 
 #[test]

@@ -191,6 +191,7 @@ impl<'a> Client<'a> {
 mod tests {
     use super::super::nodes::Doors;
     use super::*;
+    use std::io::Write;
     use std::net::TcpListener;
     use std::process::{Command, Stdio};
     use std::time::Instant;
@@ -205,6 +206,8 @@ mod tests {
         redis.args(["--bind", "127.0.0.1", "--save", "", "--port", &address.port().to_string()]);
         let Ok(mut redis) = redis.stdout(Stdio::null()).spawn() else {
             assert!(std::env::var_os("CHAINRING_ALL_TOOLS").is_none(), "redis-server is missing");
+            let skipped = "\nNOT TESTED: the judges against Redis: install redis-server";
+            _ = writeln!(std::io::stderr(), "{skipped}");
             return;
         };
         let (start, doors) = (Instant::now(), Doors::of(address));
