@@ -178,7 +178,7 @@ pub use suspicion::Doubt;
 pub use timeouts::{RATES, Timeouts, Timer};
 pub use view::View;
 
-use crate::mechanism::{Intact, Mechanism, Mechanisms, Rules};
+use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, Rules, impl_keeps};
 use crate::nested::with_some;
 use crate::release::Release;
 use crate::store::Store;
@@ -202,6 +202,8 @@ pub struct Coordinator<V, S, M = Intact> {
     rules: Rules,
     types: PhantomData<(V, S)>,
 }
+
+impl_keeps!(Coordinator<V, S, M>, rules);
 
 /// What a coordinator knows.
 #[derive(Clone, Debug, Hash, PartialEq)]
@@ -342,7 +344,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             _ => (None, None),
         };
         let mut leases = BTreeMap::new();
-        if self.mechanisms.has(Mechanism::GrantsAssumed) {
+        if self.keeps(Mechanism::GrantsAssumed) {
             for member in decided.leased() {
                 leases.insert(*member, true);
                 out.set_timer(Timer::Expire(*member), self.grant());
@@ -351,7 +353,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         for member in decided.watched() {
             out.set_timer(Timer::Suspect(member), self.first_heartbeat(&decided, id));
         }
-        if accepted.is_some() && self.mechanisms.has(Mechanism::VotesFinished) {
+        if accepted.is_some() && self.keeps(Mechanism::VotesFinished) {
             out.set_timer(Timer::Drive, self.timeouts.drive.clone());
         }
         Some(CoordinatorState {
@@ -436,7 +438,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             }
             Timer::GiveUp => self.give_up(id, state.to_mut(), out),
             Timer::Drive => {
-                if state.proposal.is_some() && !self.mechanisms.has(Mechanism::ProposesAgain) {
+                if state.proposal.is_some() && !self.keeps(Mechanism::ProposesAgain) {
                     return;
                 }
                 if state.accepted.is_some() || self.wishes(state).is_some() {

@@ -30,7 +30,7 @@
 //! models whose names begin with `front-`.
 
 use crate::kv::{Key, Op, Outcome, Refusal, Value};
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use std::collections::{BTreeMap, VecDeque};
 
 /// The commands of a connection that wait for an earlier one on their key.
@@ -63,7 +63,7 @@ impl<T> Default for Queues<T> {
 impl<T> Queues<T> {
     /// A command on a key comes. It is given back if it begins now; otherwise it waits.
     pub fn enter(&mut self, key: Key, command: T, mechanisms: &impl Mechanisms) -> Option<T> {
-        let in_turn = mechanisms.has(Mechanism::KeysInTurn);
+        let in_turn = mechanisms.keeps(Mechanism::KeysInTurn);
         match self.0.get_mut(&key).filter(|_| in_turn) {
             Some(queue) => {
                 queue.push_back(command);
@@ -114,12 +114,12 @@ impl Exchange {
             (Op::Get, other) => Next::End(other),
             (write, Outcome::Done) => Next::End(replaced(write)),
             (write, Outcome::Refused(Refusal::Exists | Refusal::Absent | Refusal::Mismatch)) => {
-                match mechanisms.has(Mechanism::ExchangeRepeats) {
+                match mechanisms.keeps(Mechanism::ExchangeRepeats) {
                     true => Next::Again,
                     false => Next::End(replaced(write)),
                 }
             }
-            (_, Outcome::Unknown) if mechanisms.lacks(Mechanism::UnknownEndsExchange) => {
+            (_, Outcome::Unknown) if !mechanisms.keeps(Mechanism::UnknownEndsExchange) => {
                 Next::Again
             }
             (_, other) => Next::End(other),

@@ -1,8 +1,8 @@
 //! Mechanisms that can be switched off by name, so that each is shown to be needed.
 //!
-//! A protocol is as good as the checks that fail without it. An actor asks `self.mechanisms.has(…)`
-//! before it acts by a mechanism, and `lacks(…)` before it does what a mutant alone does; the
-//! actors that run are made with [`Intact`], for which the answer is the constant `true`, so that
+//! A protocol is as good as the checks that fail without it. An actor asks `self.keeps(…)` about a
+//! [`Mechanism`] or a [`Rule`] before it acts by it; only a mutant gets the answer `false`. The
+//! actors that run are made with [`Intact`], which keeps each mechanism as a constant, so that
 //! the question compiles to nothing. A *mutant* is the same actor made [`Without`] one mechanism,
 //! and the proofs hold, for each, which claim falls: their table of controls does not compile while
 //! one is missing. The proofs make the protocol itself in the same way, with nothing taken away, so
@@ -59,12 +59,51 @@ impl Rules {
     pub(crate) fn without(rule: Rule) -> Self {
         Rules(Some(rule))
     }
+}
 
-    /// Whether `rule` is broken. A branch behind this is a mutant's alone.
-    pub(crate) fn lacks(self, rule: Rule) -> bool {
-        self.0 == Some(rule)
+/// The question that a handler asks about a [`Mechanism`] or a [`Rule`].
+pub(crate) trait Keeps<R> {
+    /// Returns `true`, except in the mutant that lacks `rule`.
+    fn keeps(&self, rule: R) -> bool;
+}
+
+impl<M: Mechanisms> Keeps<Mechanism> for M {
+    #[inline(always)]
+    fn keeps(&self, mechanism: Mechanism) -> bool {
+        self.has(mechanism)
     }
 }
+
+impl Keeps<Rule> for Rules {
+    #[inline(always)]
+    fn keeps(&self, rule: Rule) -> bool {
+        self.0 != Some(rule)
+    }
+}
+
+/// Implements [`Keeps`] for an actor by its field `mechanisms`, and by `rules` if that is named.
+macro_rules! impl_keeps {
+    ($actor:ident<$($param:ident),+>) => {
+        impl_keeps!($actor<$($param),+>, mechanisms: Mechanism);
+    };
+    ($actor:ident<$($param:ident),+>, rules) => {
+        impl_keeps!($actor<$($param),+>);
+        impl_keeps!($actor<$($param),+>, rules: Rule);
+    };
+    ($actor:ident<$($param:ident),+>, $field:ident: $kind:ident) => {
+        impl<$($param),+> Keeps<$crate::mechanism::$kind> for $actor<$($param),+>
+        where
+            M: Mechanisms,
+        {
+            #[inline(always)]
+            fn keeps(&self, rule: $crate::mechanism::$kind) -> bool {
+                self.$field.keeps(rule)
+            }
+        }
+    };
+}
+
+pub(crate) use impl_keeps;
 
 macro_rules! mechanisms {
     (

@@ -114,7 +114,7 @@ pub use rumours::Suspicion;
 pub use table::{Entry, Rumour, Status, Table};
 pub use timeouts::{Timeouts, Timer};
 
-use crate::mechanism::{Intact, Mechanism, Mechanisms};
+use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, impl_keeps};
 use crate::membership::msg::{Gossip, Tell};
 use crate::nested::with_some;
 use crate::release::Release;
@@ -146,6 +146,8 @@ pub struct Member<S, M = Intact> {
     mechanisms: M,
     store: PhantomData<S>,
 }
+
+impl_keeps!(Member<S, M>);
 
 /// What a member knows.
 #[derive(Clone, Debug, Hash, PartialEq)]
@@ -234,7 +236,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         let Some(Row::Own { incarnation: before }) = store.get(&Key::Own) else {
             return None;
         };
-        let start = if self.mechanisms.has(Mechanism::LivesCounted) {
+        let start = if self.keeps(Mechanism::LivesCounted) {
             before.checked_add(1)?
         } else {
             before.max(1)

@@ -51,7 +51,7 @@
 //! - A node served with an older copy while all that knew better were silent, and started
 //!   [`STARTS`] times before it heard one of them: a past goes no farther back.
 
-use crate::mechanism::{Intact, Mechanism, Mechanisms, Rule, Rules, Without};
+use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, Rule, Rules, Without, impl_keeps};
 use crate::release::Release;
 use serde::{Deserialize, Serialize};
 use stateright::actor::{Actor, Id, Out};
@@ -224,6 +224,8 @@ pub struct Witness<M = Intact> {
     rules: Rules,
 }
 
+impl_keeps!(Witness<M>, rules);
+
 impl Witness {
     /// The witness of a node, beside these others.
     pub fn new(others: impl IntoIterator<Item = Id>, timeouts: Timeouts) -> Self {
@@ -249,7 +251,7 @@ impl<M: Mechanisms> Witness<M> {
     /// one has.
     pub fn ignored(&self, state: &WitnessState) -> BTreeSet<Id> {
         match state.verdict {
-            Verdict::Sound if self.rules.lacks(Rule::SilentIgnored) => BTreeSet::new(),
+            Verdict::Sound if !self.keeps(Rule::SilentIgnored) => BTreeSet::new(),
             Verdict::Sound => state.silent.clone(),
             Verdict::Open | Verdict::WentBack { .. } => state.others.clone(),
         }
@@ -259,15 +261,15 @@ impl<M: Mechanisms> Witness<M> {
     /// went on from the fewest records that it had at any later one.
     fn lacks(&self, own: &Past, seen: Mark) -> bool {
         if seen.store != own.store {
-            return self.mechanisms.has(Mechanism::StoresCompared);
+            return self.keeps(Mechanism::StoresCompared);
         }
         let mut starts = &own.starts[..];
-        if !self.mechanisms.has(Mechanism::StartsKept) {
+        if !self.keeps(Mechanism::StartsKept) {
             starts = &starts[starts.len().saturating_sub(1)..];
         }
         let same = starts.iter().position(|start| start.number == seen.start);
         let later = &starts[same.map_or(0, |at| at + 1)..];
-        let later = later.iter().filter(|_| self.mechanisms.has(Mechanism::StartsCompared));
+        let later = later.iter().filter(|_| self.keeps(Mechanism::StartsCompared));
         let fewest = later.map(|start| start.began).min();
         seen.records > fewest.unwrap_or(own.records)
     }
@@ -298,19 +300,18 @@ impl<M: Mechanisms> Witness<M> {
         }
         let (before, mark) = (state.memory.seen.get(&src).copied(), theirs.mark());
         let is_kept = before.is_some_and(|before| {
-            before == mark
-                || self.lacks(&theirs, before) && self.mechanisms.has(Mechanism::MarksKept)
+            before == mark || self.lacks(&theirs, before) && self.keeps(Mechanism::MarksKept)
         });
         if !is_kept {
             let state = state.to_mut();
             state.memory.seen.insert(src, mark);
-            if self.mechanisms.has(Mechanism::MarksSaved) {
+            if self.keeps(Mechanism::MarksSaved) {
                 out.save(state.memory.clone());
             }
         }
         let seen = before.filter(|_| is_kept).unwrap_or(mark);
         out.send(src, Msg::Answer(Answer { start: theirs.newest(), seen }));
-        if !state.others.contains(&src) && self.mechanisms.has(Mechanism::JoinedTold) {
+        if !state.others.contains(&src) && self.keeps(Mechanism::JoinedTold) {
             let state = state.to_mut();
             state.others.insert(src);
             state.ignorant.insert(src);
@@ -349,7 +350,7 @@ impl<M: Mechanisms> Witness<M> {
 
     /// Whether an answer is to an earlier start than this one.
     fn is_late(&self, state: &WitnessState, answer: &Answer) -> bool {
-        answer.start != state.memory.own.newest() && self.mechanisms.has(Mechanism::AnswersOfStart)
+        answer.start != state.memory.own.newest() && self.keeps(Mechanism::AnswersOfStart)
     }
 
     /// Whether a message can matter no more, where starts are numbered upwards: the checker alone
@@ -384,7 +385,7 @@ impl<M: Mechanisms> Actor for Witness<M> {
     fn on_start(&self, _: Id, storage: &Option<Memory>, out: &mut Out<Self>) -> WitnessState {
         let own = Past { store: 0, starts: vec![Start { number: 0, began: 0 }], records: 0 };
         let nothing = Memory { own, seen: BTreeMap::new() };
-        let waits = !self.others.is_empty() && self.mechanisms.has(Mechanism::WitnessesAsked);
+        let waits = !self.others.is_empty() && self.keeps(Mechanism::WitnessesAsked);
         let state = WitnessState {
             memory: storage.clone().unwrap_or(nothing),
             others: self.others.clone(),
@@ -423,7 +424,7 @@ impl<M: Mechanisms> Actor for Witness<M> {
         out: &mut Out<Self>,
     ) {
         match timer {
-            Timer::Again if self.mechanisms.has(Mechanism::WitnessesAskedAgain) => {
+            Timer::Again if self.keeps(Mechanism::WitnessesAskedAgain) => {
                 self.ask(state, out);
             }
             Timer::Patience if state.verdict == Verdict::Open => {

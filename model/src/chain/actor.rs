@@ -6,7 +6,7 @@ use super::{
 };
 use crate::chain::msg::{Caught, Reply, Request};
 use crate::coordinator::{self, Coordinator, CoordinatorState};
-use crate::mechanism::{Intact, Mechanism, Mechanisms};
+use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms};
 use crate::nested::{Nested, lift, nested_store, with_part};
 use crate::release::Release;
 use crate::store::Store;
@@ -124,24 +124,24 @@ pub fn is_barrier(msg: &Msg) -> bool {
 
 impl<S: Store<Key, Row>, M: Mechanisms> Release for ChainActor<S, M> {
     fn leaves_at_once(&self, src: Id, dst: Id, msg: &Msg) -> bool {
-        let is_early = matches!(msg, Msg::Durable(_)) && self.lacks(Mechanism::SyncedThenSaid);
+        let is_early = matches!(msg, Msg::Durable(_)) && !self.keeps(Mechanism::SyncedThenSaid);
         leaves_at_once(src, dst, msg) || is_early
     }
 
     fn is_barrier(&self, msg: &Msg) -> bool {
-        let lacks = if matches!(msg, Msg::Caught(_)) {
+        let barrier = if matches!(msg, Msg::Caught(_)) {
             Mechanism::HandoverSynced
         } else {
             Mechanism::InstallSynced
         };
-        is_barrier(msg) && !self.lacks(lacks)
+        is_barrier(msg) && self.keeps(barrier)
     }
 
     fn is_covered(&self, earlier: &Msg, later: &Msg) -> bool {
         match (earlier, later) {
             (Msg::Durable(earlier), Msg::Durable(later)) => earlier <= later,
             (Msg::Ack(earlier), Msg::Ack(later)) => earlier <= later,
-            (Msg::Ack(_), Msg::Durable(_)) => self.lacks(Mechanism::AcksStay),
+            (Msg::Ack(_), Msg::Durable(_)) => !self.keeps(Mechanism::AcksStay),
             _ => false,
         }
     }
@@ -151,14 +151,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Release for ChainActor<S, M> {
     }
 
     fn starts_durably(&self) -> bool {
-        !self.lacks(Mechanism::StartSynced)
+        self.keeps(Mechanism::StartSynced)
     }
 }
 
-impl<S: Store<Key, Row>, M: Mechanisms> ChainActor<S, M> {
-    /// Whether this is a replica of a mutant that lacks a mechanism.
-    fn lacks(&self, mechanism: Mechanism) -> bool {
-        matches!(self, ChainActor::Replica(replica) if replica.mechanisms.lacks(mechanism))
+impl<S, M: Mechanisms> Keeps<Mechanism> for ChainActor<S, M> {
+    /// Asks a replica. No other actor has a mutant of its release rules.
+    fn keeps(&self, mechanism: Mechanism) -> bool {
+        !matches!(self, ChainActor::Replica(replica) if !replica.keeps(mechanism))
     }
 }
 

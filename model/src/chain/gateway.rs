@@ -28,7 +28,7 @@ use crate::chain::msg::{Invoke, Opened, Redirect, Reply, Request, Return};
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
 use crate::kv::{self, Op, OpId, Outcome, Refusal};
-use crate::mechanism::{Intact, Mechanism, Mechanisms};
+use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, impl_keeps};
 use crate::session::Sessions;
 use crate::store::Store;
 use stateright::actor::{Id, Out};
@@ -44,9 +44,11 @@ pub struct Gateway<S, M = Intact> {
     view: View,
     timeouts: Timeouts,
     copies: usize,
-    pub(super) mechanisms: M,
+    mechanisms: M,
     store: PhantomData<S>,
 }
+
+impl_keeps!(Gateway<S, M>);
 
 /// What a gateway knows.
 #[derive(Clone, Debug, Hash, PartialEq)]
@@ -126,8 +128,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let Some(Row::Incarnation(started)) = store.get(&Key::Started) else {
             return ChainState::Stopped;
         };
-        let incarnation =
-            if self.mechanisms.has(Mechanism::IncarnationGrows) { started + 1 } else { 1 };
+        let incarnation = if self.keeps(Mechanism::IncarnationGrows) { started + 1 } else { 1 };
         store.put(Key::Started, Row::Incarnation(incarnation));
         out.save(store.clone());
         out.send(self.client, Msg::Opened(Opened { incarnation }));
@@ -289,7 +290,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
 
     /// The actor that should have told this gateway of a view may be dead: asks all coordinators.
     fn on_follow(&self, state: &GatewayState<S>, out: &mut Out<ChainActor<S, M>>) {
-        if !self.mechanisms.has(Mechanism::GatewaysFollow) {
+        if !self.keeps(Mechanism::GatewaysFollow) {
             return;
         }
         let epoch = state.view.epoch;
@@ -313,8 +314,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             return;
         };
         let target = if op.is_read() { state.view.tail() } else { self.head(state) };
-        let asks = number == 0 || self.mechanisms.has(Mechanism::RetryInEachLane);
-        if asks && self.mechanisms.has(Mechanism::Retry) {
+        let asks = number == 0 || self.keeps(Mechanism::RetryInEachLane);
+        if asks && self.keeps(Mechanism::Retry) {
             let op_id = state.op_id(id, number, lane.seq);
             let is_first = target.is_some() && !lane.sent;
             if is_first && let Some(lane) = state.to_mut().lanes.get_mut(&number) {
@@ -339,8 +340,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let Some((_, op, _)) = &lane.pending else {
             return;
         };
-        let known =
-            op.is_read() || !lane.sent || self.mechanisms.lacks(Mechanism::UnknownIsUnknown);
+        let known = op.is_read() || !lane.sent || !self.keeps(Mechanism::UnknownIsUnknown);
         let outcome = if known { Outcome::Refused(Refusal::Unavailable) } else { Outcome::Unknown };
         let op_id = state.op_id(id, number, lane.seq);
         out.cancel_timer(Timer::Retry(number));
@@ -392,7 +392,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// none.
     fn head(&self, state: &GatewayState<S>) -> Option<Id> {
         let has_copies = state.view.has_copies(self.copies);
-        let sends = has_copies || self.mechanisms.lacks(Mechanism::CopiesAwaited);
+        let sends = has_copies || !self.keeps(Mechanism::CopiesAwaited);
         state.view.head().filter(|_| sends)
     }
 }

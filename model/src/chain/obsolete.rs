@@ -12,7 +12,7 @@ use crate::chain::msg::{
 use crate::chain::term::Progress;
 use crate::coordinator;
 use crate::coordinator::msg::Install;
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::prune::Prune;
 use crate::session::Sessions;
 use crate::store::Store;
@@ -71,7 +71,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             Msg::Update(Update { term, .. }) => self.is_of_the_past(state, term),
             // To a head it tells of an earlier term.
             Msg::Durable(Durable { term, .. }) if src != id && state.view.head() == Some(id) => {
-                term.epoch < state.view.epoch && self.mechanisms.has(Mechanism::EpochCheck)
+                term.epoch < state.view.epoch && self.keeps(Mechanism::EpochCheck)
             }
             Msg::Durable(Durable { term, index }) => {
                 // What the predecessor claims to have is forgotten in a crash; what is committed is
@@ -79,8 +79,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                 let Progress { term: own, synced, .. } = state.progress;
                 let known = if src == id { synced } else { state.committed };
                 let (is_past, is_known) = (self.is_of_the_past(state, term), *index <= known);
-                is_past && self.mechanisms.has(Mechanism::DurableOfTerm)
-                    || *term == own && is_known && self.mechanisms.has(Mechanism::Terms)
+                is_past && self.keeps(Mechanism::DurableOfTerm)
+                    || *term == own && is_known && self.keeps(Mechanism::Terms)
             }
             Msg::Unsure(_) if self.probes => false,
             Msg::Resumed(Resumed { since, .. }) if src == id => *since < state.view.epoch,
@@ -91,7 +91,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             | Msg::Resume(_)
             | Msg::Resumed(_) => self.transfer_is_obsolete(id, state, msg),
             Msg::Ack(Ack { epoch, index }) => {
-                *epoch < state.view.epoch && self.mechanisms.has(Mechanism::EpochCheck)
+                *epoch < state.view.epoch && self.keeps(Mechanism::EpochCheck)
                     || *epoch == state.view.epoch
                         && *index <= state.committed
                         && self.timeouts.unheard.is_none()
@@ -121,7 +121,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// Whether a term is over.
     fn is_of_the_past(&self, state: &ReplicaState<S>, term: &Term) -> bool {
-        term.epoch < state.view.epoch && self.mechanisms.has(Mechanism::EpochCheck)
+        term.epoch < state.view.epoch && self.keeps(Mechanism::EpochCheck)
             || term.epoch == state.view.epoch && self.is_over(state, term)
     }
 
@@ -136,7 +136,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             coordinator::Msg::Install(Install { view }) => view.epoch <= state.view.epoch,
             coordinator::Msg::Lease(coordinator::msg::Lease { boot, n }) => {
                 let (grant, newest) = ((*boot, *n), (state.lease.boot, state.lease.n));
-                self.mechanisms.has(Mechanism::BootCheck)
+                self.keeps(Mechanism::BootCheck)
                     && grant <= newest
                     && (*boot < state.lease.boot || !state.lease.awaits(src, *n))
             }
@@ -154,7 +154,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Of a message of a transfer: what began in a past epoch and is not going on never goes on
     /// again, and places and indexes only advance.
     fn transfer_is_obsolete(&self, id: Id, state: &ReplicaState<S>, msg: &Msg) -> bool {
-        if !TRANSFERS.iter().all(|mechanism| self.mechanisms.has(*mechanism)) {
+        if !TRANSFERS.iter().all(|mechanism| self.keeps(*mechanism)) {
             return false;
         }
         let is_past = |since: u64| {
@@ -227,7 +227,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// Lanes only move on, and a new start makes every older operation foreign.
     fn is_obsolete(&self, state: &GatewayState<S>, msg: &Msg) -> bool {
-        if self.mechanisms.lacks(Mechanism::IncarnationGrows) {
+        if !self.keeps(Mechanism::IncarnationGrows) {
             return false;
         }
         match msg {

@@ -74,7 +74,7 @@ use super::{ChainActor, ChainState, Entry, Key, Lease, Msg, Row, Timeouts, Timer
 use crate::chain::msg::{Redirect, Reply, Request, Scan, ScanFor, Update};
 use crate::kv::{self, Op, OpId, Outcome};
 use crate::machine::Machine;
-use crate::mechanism::{Intact, Mechanism, Mechanisms, Rule, Rules, Without};
+use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, Rule, Rules, Without, impl_keeps};
 use crate::store::Store;
 use serde::{Deserialize, Serialize};
 use stateright::actor::{Id, Out};
@@ -126,10 +126,12 @@ pub struct Replica<S, M = Intact> {
     pub(super) probes: bool,
     machine: Option<&'static dyn Machine>,
     listener: Option<Id>,
-    pub(super) mechanisms: M,
+    mechanisms: M,
     rules: Rules,
     store: PhantomData<S>,
 }
+
+impl_keeps!(Replica<S, M>, rules);
 
 /// What a replica knows.
 #[derive(Clone, Debug, Hash, PartialEq)]
@@ -359,17 +361,17 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             unheard: 0,
             lease,
         };
-        if self.mechanisms.has(Mechanism::LogRecovery) {
-            let resumes_learning = self.mechanisms.has(Mechanism::LearnerRecovers);
+        if self.keeps(Mechanism::LogRecovery) {
+            let resumes_learning = self.keeps(Mechanism::LearnerRecovers);
             state.recover_log(self.retain_bytes, resumes_learning);
         }
-        if self.mechanisms.lacks(Mechanism::RetainedRecovered) {
+        if !self.keeps(Mechanism::RetainedRecovered) {
             (state.retained, state.held) = (state.committed + 1, Held::default());
         }
         self.begin_doubt(id, &mut state);
         self.begin_term(id, &mut state, out);
         mutants::after_start(self, &mut state);
-        if !state.window.is_empty() && self.mechanisms.has(Mechanism::ResumeAfterRestart) {
+        if !state.window.is_empty() && self.keeps(Mechanism::ResumeAfterRestart) {
             out.set_timer(Timer::Resend, self.timeouts.resend.clone());
         }
         self.recover_transfer(id, &mut state, out);
@@ -446,14 +448,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         match self.admission(state, &op_id) {
             Admission::Stale | Admission::Logged => return,
             Admission::Committed(outcome) => {
-                if self.mechanisms.has(Mechanism::RecordedOutcome) {
+                if self.keeps(Mechanism::RecordedOutcome) {
                     out.send(op_id.gateway, Msg::Reply(Reply { id: op_id, outcome }));
                 }
                 return;
             }
             Admission::Fresh => {}
         }
-        let awaits = self.mechanisms.has(Mechanism::CopiesAwaited);
+        let awaits = self.keeps(Mechanism::CopiesAwaited);
         if self.is_full(&state.window) || awaits && !state.view.has_copies(self.copies) {
             return; // its gateway asks again
         }
@@ -495,12 +497,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     fn is_of_another_epoch(&self, state: &ReplicaState<S>, epoch: u64) -> bool {
-        epoch != state.view.epoch && self.mechanisms.has(Mechanism::EpochCheck)
+        epoch != state.view.epoch && self.keeps(Mechanism::EpochCheck)
     }
 
     /// The successor of this replica; of a tail that has handed over, the learner.
     pub(super) fn successor(&self, id: Id, state: &ReplicaState<S>) -> Option<Id> {
-        let commits = self.mechanisms.has(Mechanism::LearnerCommits);
+        let commits = self.keeps(Mechanism::LearnerCommits);
         let handed_over = || state.has_handed_over(id) && commits;
         let learner = || handed_over().then(|| state.view.learner()).flatten();
         state.view.successor(id).or_else(learner)
@@ -526,7 +528,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let outcome = state.apply(index, &entry, self.lane(&entry.id));
         let returns = self.retain_bytes > 0;
         if returns || self.has_learner(id, state) && !state.has_handed_over(id) {
-            if entry.op.bytes() > KEPT_BYTES && self.mechanisms.has(Mechanism::RowsNotOperations) {
+            if entry.op.bytes() > KEPT_BYTES && self.keeps(Mechanism::RowsNotOperations) {
                 state.store.put(Key::Log(index), entry.without_values());
             }
             state.retain(index, weight(entry.keys()), self.retain_bytes);
@@ -559,25 +561,25 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     fn is_full(&self, window: &Window) -> bool {
         (window.len() >= self.window_entries || window.bytes() >= WINDOW_BYTES)
-            && self.mechanisms.has(Mechanism::WindowBound)
+            && self.keeps(Mechanism::WindowBound)
     }
 
     /// The key of an operation's lane in the operation table.
     fn lane(&self, id: &OpId) -> Key {
-        let apart = self.mechanisms.has(Mechanism::LanesApart);
+        let apart = self.keeps(Mechanism::LanesApart);
         Key::Lane(id.gateway, if apart { id.lane } else { 0 })
     }
 
     /// Whether the head may log an operation.
     pub(super) fn admission(&self, state: &ReplicaState<S>, id: &OpId) -> Admission {
-        if self.mechanisms.lacks(Mechanism::Deduplication) {
+        if !self.keeps(Mechanism::Deduplication) {
             return Admission::Fresh;
         }
-        let with_incarnation = self.mechanisms.has(Mechanism::IncarnationCheck);
+        let with_incarnation = self.keeps(Mechanism::IncarnationCheck);
         let number = |incarnation, seq| (if with_incarnation { incarnation } else { 0 }, seq);
         let newest = |logged: OpId| number(logged.incarnation, logged.seq);
         let this = newest(*id);
-        let logged = if self.mechanisms.has(Mechanism::LogAdmission) {
+        let logged = if self.keeps(Mechanism::LogAdmission) {
             state.window.newest(id).map(newest)
         } else {
             None

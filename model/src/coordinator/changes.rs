@@ -2,7 +2,7 @@
 
 use super::{Coordinator, Key, Msg, MsgOf, Row, StateOf, Timer, View};
 use crate::coordinator::msg::{Install, Prepare};
-use crate::mechanism::{Mechanisms, Rule, Rules};
+use crate::mechanism::{Keeps, Mechanisms, Rule, Rules};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::collections::BTreeSet;
@@ -51,7 +51,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
 
     /// Whether its newest view does not name it, so that it only follows views.
     pub(super) fn is_standby(&self, id: Id, state: &StateOf<V, S>) -> bool {
-        !state.decided.coordinators().contains(&id) && !self.rules.lacks(Rule::StandbyAbstains)
+        !state.decided.coordinators().contains(&id) && self.keeps(Rule::StandbyAbstains)
     }
 
     /// Whether this message tells of a decided view. All coordinators that the receiver knows may
@@ -104,10 +104,10 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     /// Whether a grant for a heartbeat of this epoch could be counted towards a majority of
     /// coordinators that are replaced.
     pub(super) fn may_be_replaced(&self, state: &StateOf<V, S>, epoch: u64) -> bool {
-        let is_older = epoch < state.decided.epoch() && !self.rules.lacks(Rule::GrantsInEpoch);
+        let is_older = epoch < state.decided.epoch() && self.keeps(Rule::GrantsInEpoch);
         let is_change = |(_, view): &(_, V)| view.coordinators() != state.decided.coordinators();
-        let has_voted = state.accepted.as_ref().is_some_and(is_change)
-            && !self.rules.lacks(Rule::ChangeEndsGrants);
+        let has_voted =
+            state.accepted.as_ref().is_some_and(is_change) && self.keeps(Rule::ChangeEndsGrants);
         self.is_reconfigurable && (is_older || has_voted)
     }
 
@@ -117,9 +117,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             return;
         }
         let differs = view.coordinators() != state.decided.coordinators()
-            && !self.rules.lacks(Rule::GrantsInherited);
-        let skips =
-            view.epoch() > state.decided.epoch() + 1 && !self.rules.lacks(Rule::GrantsAfterGap);
+            && self.keeps(Rule::GrantsInherited);
+        let skips = view.epoch() > state.decided.epoch() + 1 && self.keeps(Rule::GrantsAfterGap);
         if differs || skips {
             for member in view.leased() {
                 state.leases.insert(*member, true);

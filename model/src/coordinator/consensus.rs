@@ -2,7 +2,7 @@
 
 use super::{Ballot, Coordinator, Key, Msg, Row, StateOf, Timer, View, mutants};
 use crate::coordinator::msg::{Accept, Accepted, Ask, Install, Prepare, Promise};
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -54,7 +54,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     ) {
         if decided.epoch() < state.decided.epoch() {
             let epoch = decided.epoch() + 1;
-            if self.mechanisms.lacks(Mechanism::DecidedAnswers) {
+            if !self.keeps(Mechanism::DecidedAnswers) {
                 return mutants::promise_again(src, epoch, ballot, out);
             }
             let view = state.decided.clone();
@@ -68,7 +68,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             self.install(id, state, decided, out);
         }
         state.promised = Some(ballot);
-        if self.mechanisms.has(Mechanism::PromiseSaved) {
+        if self.keeps(Mechanism::PromiseSaved) {
             state.save_vote(out);
         }
         let epoch = state.decided.epoch() + 1;
@@ -107,13 +107,13 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     ) {
         let epoch = view.epoch();
         if epoch <= state.decided.epoch() {
-            if self.mechanisms.lacks(Mechanism::DecidedAnswers) {
+            if !self.keeps(Mechanism::DecidedAnswers) {
                 return mutants::vote_again(src, epoch, ballot, out);
             }
             let view = state.decided.clone();
             return out.send(src, Msg::Install(Install { view }));
         }
-        if !self.permits(&state.decided, &view) && self.mechanisms.has(Mechanism::VotesInOrder)
+        if !self.permits(&state.decided, &view) && self.keeps(Mechanism::VotesInOrder)
             || !self.keeps_copies(state, &view)
             || !self.hears_none(state, &view)
             || Some(ballot) < state.promised
@@ -122,8 +122,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             return;
         }
         if !state.may_leave_out(&view)
-            && self.mechanisms.has(Mechanism::LeaseWait)
-            && self.mechanisms.has(Mechanism::EveryVoteWaits)
+            && self.keeps(Mechanism::LeaseWait)
+            && self.keeps(Mechanism::EveryVoteWaits)
         {
             if !state.withheld.contains(&view) {
                 state.to_mut().withheld.insert(view);
@@ -137,7 +137,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         state.accepted = Some((ballot, view));
         state.save_vote(out);
         out.send(src, Msg::Accepted(Accepted { epoch, ballot }));
-        if self.mechanisms.has(Mechanism::VotesFinished) {
+        if self.keeps(Mechanism::VotesFinished) {
             out.set_timer(Timer::Drive, self.timeouts.drive_in(ballot.round));
         }
     }
@@ -180,7 +180,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         let Some(round) = round.checked_add(1) else { return }; // no ballot is used twice
         let ballot = Ballot { round, proposer: id };
         state.promised = Some(ballot);
-        if self.mechanisms.has(Mechanism::PromiseSaved) {
+        if self.keeps(Mechanism::PromiseSaved) {
             state.save_vote(out);
         }
         let (promises, votes) = (BTreeMap::new(), BTreeSet::new());
@@ -211,7 +211,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
         let promises = std::mem::take(&mut proposal.promises);
         let votes = promises.into_values().flatten();
-        let newest = if self.mechanisms.has(Mechanism::NewestVote) {
+        let newest = if self.keeps(Mechanism::NewestVote) {
             votes.max_by_key(|(ballot, _)| *ballot)
         } else {
             votes.min_by_key(|(ballot, _)| *ballot)
@@ -236,7 +236,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         };
         if votes.contains(&id)
             || state.promised != Some(*ballot)
-            || !state.may_leave_out(view) && self.mechanisms.has(Mechanism::LeaseWait)
+            || !state.may_leave_out(view) && self.keeps(Mechanism::LeaseWait)
             || !self.keeps_copies(state, view)
             || !self.hears_none(state, view)
             || self.votes_last(state, view) && votes.len() + 1 < self.majority(state)
@@ -308,10 +308,10 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         state.suspects.retain(|member| members.contains(member));
         state.unheard.retain(|member, _| !members.contains(member));
         state.heard.retain(|member, _| members.contains(member));
-        let remembered = self.mechanisms.has(Mechanism::GrantsRemembered);
+        let remembered = self.keeps(Mechanism::GrantsRemembered);
         state.leases.retain(|member, _| members.contains(member) && remembered);
         self.inherit(id, state, &view, out);
-        if self.mechanisms.has(Mechanism::ReportsHeeded) {
+        if self.keeps(Mechanism::ReportsHeeded) {
             state.reports.retain(|src, report| self.heeds(&view, *src, report));
         }
         state.decided = view;
@@ -328,7 +328,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
 
     /// How many coordinators decide.
     fn majority(&self, state: &StateOf<V, S>) -> usize {
-        if self.mechanisms.lacks(Mechanism::ViewsByMajority) {
+        if !self.keeps(Mechanism::ViewsByMajority) {
             return 1;
         }
         state.decided.coordinators().len() / 2 + 1

@@ -2,7 +2,7 @@
 
 use super::{Coordinator, Key, Msg, Row, StateOf, Timer, View};
 use crate::coordinator::msg::{Ask, Heartbeat, Install, Lease};
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -20,7 +20,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         out: &mut Out<Self>,
     ) {
         if epoch < state.decided.epoch() {
-            if self.mechanisms.has(Mechanism::OldHeartbeatsAnswered) {
+            if self.keeps(Mechanism::OldHeartbeatsAnswered) {
                 let view = state.decided.clone();
                 out.send(src, Msg::Install(Install { view }));
             }
@@ -51,15 +51,13 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             self.suspect(&state.decided, id, src, state.doubt.level),
         );
         if !state.decided.leased().contains(&src)
-            || epoch > state.decided.epoch() && self.mechanisms.has(Mechanism::GrantsInView)
-            || state.is_against(src, self.mechanisms.has(Mechanism::VoteEndsGrants))
+            || epoch > state.decided.epoch() && self.keeps(Mechanism::GrantsInView)
+            || state.is_against(src, self.keeps(Mechanism::VoteEndsGrants))
             || self.may_be_replaced(state, epoch)
         {
             return;
         }
-        if state.leases.insert(src, true) != Some(true)
-            || self.mechanisms.has(Mechanism::GrantsTimed)
-        {
+        if state.leases.insert(src, true) != Some(true) || self.keeps(Mechanism::GrantsTimed) {
             out.set_timer(Timer::Expire(src), self.grant());
         }
         out.send(src, Msg::Lease(Lease { boot, n }));

@@ -2,7 +2,7 @@
 
 use super::{Ballot, Coordinator, Key, Msg, MsgOf, Row, StateOf, View};
 use crate::coordinator::msg::{Accept, Accepted, Install, Prepare, Promise};
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::prune::Prune;
 use crate::store::Store;
 use stateright::actor::Id;
@@ -11,7 +11,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     /// Decided epochs stay decided, and ballots below a promise stay below it.
     pub(crate) fn is_obsolete(&self, state: &StateOf<V, S>, msg: &MsgOf<V>) -> bool {
         let next = state.decided.epoch() + 1;
-        let lasting = self.mechanisms.has(Mechanism::PromiseSaved);
+        let lasting = self.keeps(Mechanism::PromiseSaved);
         let below = |ballot: &Ballot| lasting && Some(*ballot) < state.promised;
         // A ballot that it does not pursue now it will not pursue again.
         let pursued =

@@ -3,7 +3,7 @@
 
 use super::{Coordinator, Key, Msg, Row, StateOf, Timeouts, Timer, View};
 use crate::coordinator::msg::Unheard;
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -43,8 +43,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         out: &mut Out<Self>,
     ) {
         if state.reports.get(&src) == Some(&report)
-            || !self.heeds(&state.decided, src, &report)
-                && self.mechanisms.has(Mechanism::ReportsHeeded)
+            || !self.heeds(&state.decided, src, &report) && self.keeps(Mechanism::ReportsHeeded)
         {
             return;
         }
@@ -89,7 +88,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     /// They have had none for long: it says to all coordinators, and to itself, which nodes it
     /// would give up; again and again.
     pub(super) fn give_up(&self, id: Id, state: &mut StateOf<V, S>, out: &mut Out<Self>) {
-        let alone = self.mechanisms.lacks(Mechanism::GiveUpByMajority);
+        let alone = !self.keeps(Mechanism::GiveUpByMajority);
         let lost = state.decided.unserved(&state.reports);
         let report = lost.and_then(|lost| state.decided.would_give_up(lost, alone));
         let Some(report) = report else { return };
@@ -143,7 +142,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     ) {
         let Unheard { member, by, beside, epoch, n } = unheard;
         let newest = state.said.get(&by).map(|word| (word.epoch, word.n));
-        let is_old = newest >= Some((epoch, n)) && self.mechanisms.has(Mechanism::SaidOnce);
+        let is_old = newest >= Some((epoch, n)) && self.keeps(Mechanism::SaidOnce);
         if by == id || is_old || epoch < state.decided.epoch() {
             return;
         }
@@ -178,7 +177,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         let pause = self.timeouts.pause;
         if pause == 0
             || state.decided.members().contains(&src)
-            || self.mechanisms.lacks(Mechanism::MissedWait)
+            || !self.keeps(Mechanism::MissedWait)
         {
             return false;
         }
@@ -248,7 +247,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
 
     /// The view that this coordinator would have next.
     pub(super) fn wishes(&self, state: &StateOf<V, S>) -> Option<V> {
-        let copies = if self.mechanisms.has(Mechanism::CopiesKept) { self.copies } else { 1 };
+        let copies = if self.keeps(Mechanism::CopiesKept) { self.copies } else { 1 };
         self.next_view(copies, state)
     }
 
@@ -263,14 +262,14 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     /// others may refuse it, because they keep more copies, or hear a member that it leaves out.
     pub(super) fn votes_last(&self, state: &StateOf<V, S>, view: &V) -> bool {
         let is_unusual = !state.decided.keeps(view, self.usual) || state.decided.abandons(view);
-        is_unusual && self.mechanisms.has(Mechanism::UnusualVotedLast)
+        is_unusual && self.keeps(Mechanism::UnusualVotedLast)
     }
 
     /// Whether this coordinator may vote for a view, as to how many copies it leaves.
     pub(super) fn keeps_copies(&self, state: &StateOf<V, S>, view: &V) -> bool {
         state.decided.keeps(view, self.copies)
-            || self.mechanisms.lacks(Mechanism::CopiesKept)
-            || self.mechanisms.lacks(Mechanism::CopiesVoted)
+            || !self.keeps(Mechanism::CopiesKept)
+            || !self.keeps(Mechanism::CopiesVoted)
     }
 
     pub(super) fn first_heartbeat(&self, view: &V, id: Id) -> Range<Duration> {

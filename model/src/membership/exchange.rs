@@ -1,7 +1,7 @@
 //! Seldom, and in parts, two members compare their tables.
 
 use super::{Entry, Key, Member, PART, Part, Row, Say, Status, Timer, table};
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::membership::msg::{Compare, Rows, Same, Tell};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
@@ -136,7 +136,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
             let fits = |(member, entry): &(Id, &Entry)| *member != id && status_fits(entry.status);
             state.table.from(after).find(fits).map(|(member, _)| member)
         };
-        let seeks_dead = self.mechanisms.has(Mechanism::DeadSought);
+        let seeks_dead = self.keeps(Mechanism::DeadSought);
         let of_dead = next(dead, |status| status == Status::Dead).filter(|_| seeks_dead);
         let of_alive = next(partner, |status| !status.is_gone());
         let (next, is_dead) = match (of_alive, of_dead) {

@@ -1,7 +1,7 @@
 //! Which messages can matter to a member no more. The checker alone asks.
 
 use super::{Key, Member, MemberState, Msg, Number, Row, Rumour, Say};
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::membership::msg::{Ack, Gossip, Rows, Same};
 use crate::prune::Prune;
 use crate::store::Store;
@@ -48,9 +48,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
     ) -> bool {
         let intact =
             [Mechanism::NewerRowsOnly, Mechanism::TombstonesOfMembers, Mechanism::RefutationSaved];
-        let known = state.table.get(*member).filter(|_| {
-            *member == id || intact.iter().all(|mechanism| self.mechanisms.has(*mechanism))
-        });
+        let known = state
+            .table
+            .get(*member)
+            .filter(|_| *member == id || intact.iter().all(|mechanism| self.keeps(*mechanism)));
         known.is_some_and(|known| {
             // Its having left is forgotten in a crash, too.
             let lasting =

@@ -3,7 +3,7 @@
 use super::{
     Entry, Key, MOST_MEMBERS, Member, MemberState, Msg, NEWS, Part, Row, Rumour, Status, Timer,
 };
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::membership::msg::Report;
 use crate::store::Store;
 use stateright::actor::{Id, Out};
@@ -39,7 +39,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
             let state = state.to_mut();
             if rumour.member == id {
                 refuted |= self.refute(id, state, rumour);
-                stored |= refuted && self.mechanisms.has(Mechanism::RefutationSaved);
+                stored |= refuted && self.keeps(Mechanism::RefutationSaved);
                 continue;
             }
             let before = state.table.get(rumour.member).copied();
@@ -47,7 +47,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
             gone |= buried != before.is_some_and(|before| before.status.is_gone());
             stored |= before.map(Entry::settled) != Some(rumour.entry.settled());
             state.take(rumour);
-            if buried && self.mechanisms.lacks(Mechanism::TombstonesOfMembers) {
+            if buried && !self.keeps(Mechanism::TombstonesOfMembers) {
                 state.forget(rumour.member);
             }
         }
@@ -65,14 +65,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         let Some(known) = state.table.get(*member) else {
             let has_room = state.table.len() < MOST_MEMBERS;
             return has_room
-                && (self.mechanisms.has(Mechanism::TombstonesOfMembers)
-                    || !entry.status.is_gone());
+                && (self.keeps(Mechanism::TombstonesOfMembers) || !entry.status.is_gone());
         };
         let is_newer = entry.version() > known.version();
         if *member == id {
-            return is_newer && self.mechanisms.has(Mechanism::Refutation);
+            return is_newer && self.keeps(Mechanism::Refutation);
         }
-        if self.mechanisms.lacks(Mechanism::NewerRowsOnly) {
+        if !self.keeps(Mechanism::NewerRowsOnly) {
             return entry != known;
         }
         let is_confirmed = |by| match state.suspicions.get(member) {
@@ -93,7 +92,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
             return false; // there are no more lives, so the sender lies
         };
         state.table.insert(id, Entry { incarnation, ..own });
-        if self.mechanisms.has(Mechanism::RefutationSaved) {
+        if self.keeps(Mechanism::RefutationSaved) {
             state.store.put(Key::Own, Row::Own { incarnation });
         }
         true

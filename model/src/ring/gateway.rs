@@ -26,7 +26,7 @@ use super::{Ballot, Content, Key, Machine, Msg, RingActor, RingState, Row, Timeo
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
 use crate::kv::{self, Op, OpId, Outcome, Refusal, Value};
-use crate::mechanism::{Intact, Mechanism, Mechanisms, Rule, Rules};
+use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, Rule, Rules, impl_keeps};
 use crate::ring::msg::{
     Accept, Accepted, Behind, Invoke, Opened, Prepare, Promise, Read, Refuse, Return, Vote,
 };
@@ -54,10 +54,12 @@ pub struct Gateway<S, M = Intact> {
     attempts: Option<u32>,
     timeouts: Timeouts,
     machine: Option<&'static dyn Machine>,
-    pub(super) mechanisms: M,
+    mechanisms: M,
     rules: Rules,
     store: PhantomData<S>,
 }
+
+impl_keeps!(Gateway<S, M>, rules);
 
 /// What a gateway knows.
 #[derive(Clone, Debug, Hash, PartialEq)]
@@ -332,7 +334,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let is_large = vote.value.as_ref().is_some_and(|value| value.len() >= SLOW);
         votes.insert(src, (ballot, vote.voted, vote.value));
         let agrees = |id: &Id| matches!(votes.get(id), Some((other, true, _)) if *other == ballot);
-        let answer = if self.mechanisms.lacks(Mechanism::ReadQuorum) {
+        let answer = if !self.keeps(Mechanism::ReadQuorum) {
             mutants::highest_vote(self, view, at, votes)
         } else if self.is_quorum(view, at, |id| agrees(&id)) {
             votes.get(&src).map(|(.., value)| value.clone())
@@ -421,7 +423,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let is_vote = voted && accepted > Ballot::default();
         *agreed = is_vote && (promised.is_empty() || (*agreed && accepted == *highest));
         promised.insert(src);
-        let with_epoch = self.mechanisms.has(Mechanism::BallotEpoch);
+        let with_epoch = self.keeps(Mechanism::BallotEpoch);
         let rank = |ballot: Ballot| if with_epoch { ballot } else { Ballot { epoch: 0, ..ballot } };
         // Equal ballots have equal contents, but for what is missing: the highest floor counts.
         if (rank(accepted), content.version) > (rank(*highest), newest.version) {
@@ -445,44 +447,43 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     ) {
         let Some(pending) = state.pending_mut(&id) else { return };
         let found = self.recall(pending, id, &newest);
-        let (content, outcome) = if let Some(outcome) =
-            found.filter(|_| self.mechanisms.has(Mechanism::Recent))
-        {
-            if is_chosen || self.mechanisms.lacks(Mechanism::FoundAccepted) {
-                return self.end(state, id, outcome, out);
-            }
-            (newest, outcome)
-        } else {
-            let smallest = pending.base.filter(|_| self.mechanisms.has(Mechanism::SmallestBase));
-            let base = smallest.map_or(newest.version, |base| base.min(newest.version));
-            let is_told = newest.version - base <= self.recent as u64;
-            if !pending.op.is_read() && !is_told && self.mechanisms.has(Mechanism::Recent) {
-                return self.end(state, id, Outcome::Unknown, out);
-            }
-            // What is chosen without the operation is settled: no attempt that saw less can make it
-            // happen.
-            pending.base = Some(if is_chosen { newest.version } else { base });
-            let (next, outcome) = self.execute(pending, id, &newest);
-            if let Some(next) = next {
-                pending.proposed = true;
-                (next, outcome)
-            } else {
-                let is_rash = if matches!(outcome, Outcome::Refused(_)) {
-                    self.mechanisms.lacks(Mechanism::RefusalAccepted)
-                } else {
-                    self.rules.lacks(Rule::UnchangedChosen)
-                };
-                // An earlier attempt that saw more than this may still be built upon, until this is
-                // accepted.
-                let is_open = pending.proposed && self.mechanisms.has(Mechanism::RefusalOfAll);
-                // A tombstone below this promise could not be purged: it is accepted again.
-                let is_swept = newest.value.is_none() && self.timeouts.sweep.is_some();
-                if (is_chosen && !is_open && !is_swept) || is_rash {
+        let (content, outcome) =
+            if let Some(outcome) = found.filter(|_| self.keeps(Mechanism::Recent)) {
+                if is_chosen || !self.keeps(Mechanism::FoundAccepted) {
                     return self.end(state, id, outcome, out);
                 }
                 (newest, outcome)
-            }
-        };
+            } else {
+                let smallest = pending.base.filter(|_| self.keeps(Mechanism::SmallestBase));
+                let base = smallest.map_or(newest.version, |base| base.min(newest.version));
+                let is_told = newest.version - base <= self.recent as u64;
+                if !pending.op.is_read() && !is_told && self.keeps(Mechanism::Recent) {
+                    return self.end(state, id, Outcome::Unknown, out);
+                }
+                // What is chosen without the operation is settled: no attempt that saw less can make it
+                // happen.
+                pending.base = Some(if is_chosen { newest.version } else { base });
+                let (next, outcome) = self.execute(pending, id, &newest);
+                if let Some(next) = next {
+                    pending.proposed = true;
+                    (next, outcome)
+                } else {
+                    let is_rash = if matches!(outcome, Outcome::Refused(_)) {
+                        !self.keeps(Mechanism::RefusalAccepted)
+                    } else {
+                        !self.keeps(Rule::UnchangedChosen)
+                    };
+                    // An earlier attempt that saw more than this may still be built upon, until this is
+                    // accepted.
+                    let is_open = pending.proposed && self.keeps(Mechanism::RefusalOfAll);
+                    // A tombstone below this promise could not be purged: it is accepted again.
+                    let is_swept = newest.value.is_none() && self.timeouts.sweep.is_some();
+                    if (is_chosen && !is_open && !is_swept) || is_rash {
+                        return self.end(state, id, outcome, out);
+                    }
+                    (newest, outcome)
+                }
+            };
         let (accepted, rider, is_prepared) = (BTreeSet::new(), None, true);
         pending.phase = Phase::Accepting { ballot, accepted, content, outcome, rider, is_prepared };
         self.name_rider(state, id, out);
@@ -570,7 +571,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         state.store.put(Key::View, Row::View(view.clone()));
         state.view = view;
         out.save(state.store.clone());
-        if self.mechanisms.has(Mechanism::RiderOfView) {
+        if self.keeps(Mechanism::RiderOfView) {
             state.kept.clear();
         }
         for number in state.lanes.keys().copied().collect::<Vec<_>>() {
@@ -609,7 +610,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                 let waits = |lane: &Lane| {
                     matches!(&lane.pending, Some(Pending { phase: Phase::Waiting, .. }))
                 };
-                let goes_on = self.mechanisms.has(Mechanism::BackoffEnds);
+                let goes_on = self.keeps(Mechanism::BackoffEnds);
                 if goes_on && state.lanes.get(lane).is_some_and(waits) {
                     self.attempt(id, state.to_mut(), *lane, out);
                 }
@@ -648,11 +649,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         };
         let at = position(&pending.key);
         match &pending.phase {
-            _ if !self.mechanisms.has(Mechanism::AsksAgain) => {}
-            _ if number > 0 && self.mechanisms.lacks(Mechanism::AsksInEachLane) => {}
+            _ if !self.keeps(Mechanism::AsksAgain) => {}
+            _ if number > 0 && !self.keeps(Mechanism::AsksInEachLane) => {}
             Phase::Reading { votes }
                 if self.is_quorum(&state.view, at, |id| votes.contains_key(&id))
-                    && self.mechanisms.has(Mechanism::ReadsComplete) =>
+                    && self.keeps(Mechanism::ReadsComplete) =>
             {
                 self.attempt(gateway, state.to_mut(), number, out);
             }
@@ -709,9 +710,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
         pending.attempts += 1;
         rider::take(&mut state.kept, &pending.key); // this attempt outbids it
-        let shared = self.mechanisms.lacks(Mechanism::BallotPerAttempt);
+        let shared = !self.keeps(Mechanism::BallotPerAttempt);
         let n = if shared { u64::from(pending.attempts) } else { n };
-        let with_incarnation = self.mechanisms.has(Mechanism::BallotIncarnation);
+        let with_incarnation = self.keeps(Mechanism::BallotIncarnation);
         let of_start = if with_incarnation { incarnation } else { 0 };
         let ballot = Ballot { epoch, n, gateway, incarnation: of_start };
         pending.phase = Phase::Preparing {
@@ -795,10 +796,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
 
     /// Whether the replicas for which `has` holds are a quorum for what is at a position.
     pub fn is_quorum(&self, view: &View, at: u64, has: impl Fn(Id) -> bool) -> bool {
-        if self.mechanisms.lacks(Mechanism::QuorumMajority) {
+        if !self.keeps(Mechanism::QuorumMajority) {
             return view.replicas(at).into_iter().any(has);
         }
-        if self.mechanisms.lacks(Mechanism::QuorumJoint) {
+        if !self.keeps(Mechanism::QuorumJoint) {
             return mutants::is_quorum_of_new_ring(view, at, has);
         }
         view.is_quorum(at, has)

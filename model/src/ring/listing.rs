@@ -14,7 +14,7 @@ mod mutants;
 use super::place::position;
 use super::{Ballot, Listed, View};
 use crate::kv::Key;
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use stateright::actor::Id;
 use std::collections::BTreeMap;
 
@@ -47,7 +47,7 @@ pub fn merge(
 ) -> Option<Found> {
     let has = |id: Id| answers.contains_key(&id);
     let is_enough = |at: u64| {
-        if mechanisms.lacks(Mechanism::ListQuorum) {
+        if !mechanisms.keeps(Mechanism::ListQuorum) {
             return mutants::has_any_replica(view, at, has);
         }
         view.is_quorum(at, has)
@@ -79,7 +79,7 @@ pub fn merge(
         }
     }
     let found = newest.into_iter().filter_map(|((at, key), (_, is_live, holders))| {
-        let is_agreed = if mechanisms.lacks(Mechanism::QuorumJoint) {
+        let is_agreed = if !mechanisms.keeps(Mechanism::QuorumJoint) {
             mutants::is_majority_of_old_ring(view, at, &holders)
         } else {
             view.is_quorum(at, |id| holders.contains(&id))

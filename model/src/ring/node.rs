@@ -24,7 +24,7 @@ use super::{
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
 use crate::kv;
-use crate::mechanism::{Intact, Mechanism, Mechanisms, Rule, Rules, Without};
+use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, Rule, Rules, Without, impl_keeps};
 use crate::ring::msg::{
     Accept, Accepted, Behind, Belong, Compare, Compared, Copies, Fetch, Held, Outbid, Prepare,
     Promise, Read, Refuse, Rows, Scan, Sweep, Vote, Want,
@@ -45,10 +45,12 @@ pub struct Node<S, M = Intact> {
     part_rows: usize,
     /// The client that writes keys again: see `node/rewrite.rs`.
     rewriter: Option<Id>,
-    pub(super) mechanisms: M,
+    mechanisms: M,
     rules: Rules,
     store: PhantomData<S>,
 }
+
+impl_keeps!(Node<S, M>, rules);
 
 /// What a node knows.
 #[derive(Clone, Debug, Hash, PartialEq)]
@@ -183,7 +185,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
         if let Some(epoch) = epoch_of(&msg)
             && epoch != state.view.epoch
-            && self.mechanisms.has(Mechanism::RingEpochCheck)
+            && self.keeps(Mechanism::RingEpochCheck)
         {
             let is_answer =
                 matches!(msg, Msg::Held(_) | Msg::Rows(_) | Msg::Compared(_) | Msg::Copies(_));
@@ -279,7 +281,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             return;
         }
         let Register { accepted, voted, content, .. } = state.register(at, &key);
-        let voted = voted || self.mechanisms.lacks(Mechanism::CopyIsNoVote);
+        let voted = voted || !self.keeps(Mechanism::CopyIsNoVote);
         let value = content.value;
         out.send(src, Msg::Vote(Vote { epoch, id: op_id, accepted, voted, value }));
     }
@@ -302,7 +304,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             return out.send(src, Msg::Refuse(Refuse { id: op_id, ballot, promised }));
         }
         let Register { accepted, voted, ref content, .. } = register;
-        let voted = voted || self.mechanisms.lacks(Mechanism::CopyIsNoVote);
+        let voted = voted || !self.keeps(Mechanism::CopyIsNoVote);
         let content = content.clone();
         if register.promised != ballot {
             let outbid = self.timeouts.keep.and(register.outbid_by(ballot));
@@ -332,7 +334,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
         let (register, is_missing) = state.find(at, &key);
         let accepted = Msg::Accepted(Accepted { id: op_id, ballot });
-        let rider = rider.filter(|_| self.mechanisms.has(Mechanism::RiderPromised));
+        let rider = rider.filter(|_| self.keeps(Mechanism::RiderPromised));
         let promised = register.promised.max(ballot).max(rider.unwrap_or(ballot));
         // A vote that was fetched has come without its rider. (This is defensive: a rival needs
         // the old replicas, too, and these have promised the rider.)
@@ -341,7 +343,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
         let higher = self.outranks(&register, is_missing, ballot);
         if let Some(promised) = higher
-            && (self.mechanisms.has(Mechanism::PromiseKept) || ballot < register.accepted)
+            && (self.keeps(Mechanism::PromiseKept) || ballot < register.accepted)
         {
             return out.send(src, Msg::Refuse(Refuse { id: op_id, ballot, promised }));
         }
@@ -374,7 +376,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         let spans = state.view.fetches(id);
         let is_newcomer = !spans.is_empty();
         for span in spans {
-            if self.mechanisms.lacks(Mechanism::FetchEachView) && last.must_fetch(span.upto, id) {
+            if !self.keeps(Mechanism::FetchEachView) && last.must_fetch(span.upto, id) {
                 continue;
             }
             // An old replica that has to fetch, where sets of unequal size meet, is one of its own
@@ -434,7 +436,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             // Also on its way out: the next view might have it again.
             Some(false) if old.has(id) || new.has(id) => Some(Report::Leave),
             None => None,
-            Some(_) => self.mechanisms.has(Mechanism::WishTakenBack).then(|| state.stays(id)),
+            Some(_) => self.keeps(Mechanism::WishTakenBack).then(|| state.stays(id)),
         };
         if let Some(report) = report {
             out.broadcast(coordinators, &Msg::Views(coordinator::Msg::Report(report)));
@@ -452,12 +454,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         match timer {
             Timer::Sweep => self.on_sweep_timer(id, state, out),
             Timer::Repair => self.on_repair_timer(id, state, out),
-            Timer::Follow if self.mechanisms.has(Mechanism::NodesFollow) => {
+            Timer::Follow if self.keeps(Mechanism::NodesFollow) => {
                 self.follow(id, state, out);
             }
-            Timer::Fetch
-                if !state.view.is_stable() && self.mechanisms.has(Mechanism::FetchesAgain) =>
-            {
+            Timer::Fetch if !state.view.is_stable() && self.keeps(Mechanism::FetchesAgain) => {
                 out.set_timer(Timer::Fetch, self.timeouts.fetch.clone());
                 self.fetch_on(id, state, out);
             }
@@ -479,14 +479,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     fn serves(&self, id: Id, state: &NodeState<S>, at: u64) -> bool {
         let is_fetching = |(upto, transfer): (&u64, &Transfer)| transfer.from <= at && at <= *upto;
         state.view.is_replica(at, id)
-            && (self.mechanisms.lacks(Mechanism::FetchThenVote)
-                || !state.transfers.iter().any(is_fetching))
+            && (!self.keeps(Mechanism::FetchThenVote) || !state.transfers.iter().any(is_fetching))
     }
 
     /// The promise because of which a ballot is refused. Under a floor, also an equal one is: a
     /// register that was purged must not come back by a duplicate.
     fn outranks(&self, register: &Register, is_missing: bool, ballot: Ballot) -> Option<Ballot> {
-        let with_epoch = self.mechanisms.has(Mechanism::BallotEpoch);
+        let with_epoch = self.keeps(Mechanism::BallotEpoch);
         let rank = |ballot: Ballot| if with_epoch { ballot } else { Ballot { epoch: 0, ..ballot } };
         let promised = register.promised;
         let is_equal = promised == ballot && is_missing;

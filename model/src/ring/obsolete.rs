@@ -8,7 +8,7 @@ use super::{
 use crate::coordinator;
 use crate::coordinator::msg::Install;
 use crate::kv::{self, OpId};
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::prune::Prune;
 use crate::ring::msg::{Accepted, Invoke, Opened, Promise, Refuse, Return, Scanned, Vote};
 use crate::session::Sessions;
@@ -57,7 +57,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     /// Old epochs stay old, what was given stays given, and what is newer here stays newer.
     fn is_obsolete(&self, id: Id, state: &NodeState<S>, src: Id, msg: &Msg) -> bool {
         let epoch = state.view.epoch;
-        let has = |mechanism| self.mechanisms.has(mechanism);
+        let has = |mechanism| self.keeps(mechanism);
         let leaves_epochs = has(Mechanism::RingEpochCheck);
         let repairs = leaves_epochs && has(Mechanism::RepairNewer) && has(Mechanism::RepairFloor);
         let is_done = |key: &kv::Key, ballot: Ballot| is_stale_copy(id, state, src, key, ballot);
@@ -131,7 +131,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// Lanes only move on, an attempt's answers count while it lasts, and a new start makes every
     /// older operation foreign.
     fn is_obsolete(&self, state: &GatewayState<S>, src: Id, msg: &Msg) -> bool {
-        if !ATTEMPTS.iter().all(|mechanism| self.mechanisms.has(*mechanism)) {
+        if !ATTEMPTS.iter().all(|mechanism| self.keeps(*mechanism)) {
             return false;
         }
         let is_past = |id: &OpId| state.has_come_to(id);
@@ -175,9 +175,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                     )
             }
             // A gateway names a rider before any node promises it, and never again.
-            Msg::Outbid(outbid) => {
-                !state.keeps(outbid) && self.mechanisms.has(Mechanism::RiderFresh)
-            }
+            Msg::Outbid(outbid) => !state.has_rider(outbid) && self.keeps(Mechanism::RiderFresh),
             Msg::Views(coordinator::Msg::Install(Install { view })) => {
                 view.epoch <= state.view.epoch
             }

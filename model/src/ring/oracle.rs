@@ -10,7 +10,7 @@ use super::node::install;
 use super::{Key, Msg, Report, Ring, RingActor, Row, Timer, View};
 use crate::coordinator;
 use crate::coordinator::msg::Ask;
-use crate::mechanism::{Intact, Mechanism, Mechanisms};
+use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, impl_keeps};
 use crate::store::Store;
 use stateright::actor::{Id, Out, model_timeout};
 use std::borrow::Cow;
@@ -28,6 +28,8 @@ pub struct Oracle<M = Intact> {
     /// Which mechanisms it has.
     pub mechanisms: M,
 }
+
+impl_keeps!(Oracle<M>);
 
 /// What an oracle knows.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
@@ -126,7 +128,7 @@ impl<M: Mechanisms> Oracle<M> {
         let view =
             View::joint(state.view.epoch + 1, old, new).decided_by(state.view.coordinators.clone());
         let reported = state.view.newcomers().is_subset(&state.reported)
-            || self.mechanisms.lacks(Mechanism::ReportsAwaited);
+            || !self.keeps(Mechanism::ReportsAwaited);
         view.may_follow(&state.view, reported, false).then_some(view)
     }
 

@@ -7,7 +7,7 @@
 //!
 //! What the text says stays where it is: mutations are put around it, so a line of the mutated file
 //! is the same line of the protocol. Code that only a mutant without a mechanism runs is left out:
-//! `has` is true here, and `lacks` false. So is what would be the same as such a mutant.
+//! `keeps` is true here. A mutation that would be the same as such a mutant is left out, too.
 //!
 //! The arms of each `match`, and the blocks of each `if` in a handler, are points as well. These
 //! change nothing, and note that they were taken.

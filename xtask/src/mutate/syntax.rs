@@ -1,7 +1,7 @@
 //! What expressions are, as far as it matters to mutations.
 
 use std::collections::BTreeSet;
-use syn::{BinOp, Expr, ReturnType, Stmt, Type};
+use syn::{BinOp, Expr, ReturnType, Stmt, Type, UnOp};
 
 /// What an expression is there for.
 #[derive(Clone, Copy, PartialEq)]
@@ -38,10 +38,11 @@ pub fn flatten<'e>(expr: &'e Expr, all: bool, terms: &mut Vec<&'e Expr>) {
 
 /// The mechanism that is asked for, and whether it is asked to be there.
 pub fn asked(expr: &Expr) -> Option<(String, bool)> {
-    let Expr::MethodCall(call) = expr else { return None };
-    let value = match call.method.to_string().as_str() {
-        "has" => true,
-        "lacks" => false,
+    let call = match expr {
+        Expr::Unary(not) if matches!(not.op, UnOp::Not(_)) => {
+            return asked(&not.expr).map(|(mechanism, value)| (mechanism, !value));
+        }
+        Expr::MethodCall(call) if call.method == "keeps" => call,
         _ => return None,
     };
     match call.args.first()? {
@@ -52,7 +53,7 @@ pub fn asked(expr: &Expr) -> Option<(String, bool)> {
                 .first()
                 .is_some_and(|it| it.ident == "Mechanism" || it.ident == "Rule") =>
         {
-            Some((it.path.segments.last()?.ident.to_string(), value))
+            Some((it.path.segments.last()?.ident.to_string(), true))
         }
         _ => None,
     }

@@ -11,9 +11,9 @@ use super::switch;
 use std::collections::BTreeSet;
 
 /// A `mutants.rs` with one hook, and two functions that do something for the intact protocol.
-const MUTANTS: &str = "fn hook(it: &It) { if it.lacks(Rule::A) { g(); } } \
-                       fn more(it: &It) { if it.lacks(Rule::A) { g(); } h(); } \
-                       fn other(it: &It) { if it.lacks(Rule::A) || x() { g(); } }";
+const MUTANTS: &str = "fn hook(it: &It) { if !it.keeps(Rule::A) { g(); } } \
+                       fn more(it: &It) { if !it.keeps(Rule::A) { g(); } h(); } \
+                       fn other(it: &It) { if !it.keeps(Rule::A) || x() { g(); } }";
 
 fn with_source<T>(text: &str, visit: impl FnOnce(&Source<'_>) -> syn::Result<T>) -> T {
     let single = &BTreeSet::from(["Known".to_string()]);
@@ -103,11 +103,11 @@ fn an_arm_that_no_model_takes_needs_a_reason() {
 /// Mutants have these.
 #[test]
 fn what_only_mutants_do_is_left_out() {
-    let text = "fn f(&self) { let it = self.has(Mechanism::A); if !it || self.lacks(Mechanism::B) { \
+    let text = "fn f(&self) { let it = self.keeps(Mechanism::A); if !it || !self.keeps(Mechanism::B) { \
                 g(); } else if it && x() { h(); } }";
     assert_eq!(mutated(text).0, ["`it && x()` -> false", "`x()` -> true", "without `h();`"]);
-    let text = "fn f(&self) { if x() && self.has(Mechanism::Known) { return; } \
-                if self.has(Mechanism::Known) { g(x == 1); } }";
+    let text = "fn f(&self) { if x() && self.keeps(Mechanism::Known) { return; } \
+                if self.keeps(Mechanism::Known) { g(x == 1); } }";
     assert_eq!(mutated(text).0, ["`x()` -> true", "`x == 1` -> true", "`x == 1` -> false"]);
     assert!(
         mutated("const X: u8 = 2 + 1; #[cfg(test)] mod tests { fn f() { g(); } }").0.is_empty()
@@ -158,12 +158,12 @@ fn imports_and_declarations_do_not_change_the_code_of_a_file() {
 #[test]
 fn what_only_mutants_run_does_not_change_the_code_of_a_file() {
     for (one, other) in [
-        ("g();", "g(); if x && self.lacks(Mechanism::A) { h(); }"),
-        ("g();", "g(); if !self.has(Mechanism::A) { h(); }"),
+        ("g();", "g(); if x && !self.keeps(Mechanism::A) { h(); }"),
+        ("g();", "g(); if !self.keeps(Mechanism::A) { h(); }"),
         ("g();", "g(); mutants::hook(self, &mut state.x);"),
-        ("g();", "g(); match &mut x { X if self.lacks(Rule::A) => h(), _ => {} }"),
-        ("match x { _ => g() }", "match x { X if self.lacks(Rule::A) => h(), _ => g() }"),
-        ("if self.lacks(Rule::A) { 1 } else { 2 }", "if self.lacks(Rule::A) { 3 } else { 2 }"),
+        ("g();", "g(); match &mut x { X if !self.keeps(Rule::A) => h(), _ => {} }"),
+        ("match x { _ => g() }", "match x { X if !self.keeps(Rule::A) => h(), _ => g() }"),
+        ("if !self.keeps(Rule::A) { 1 } else { 2 }", "if !self.keeps(Rule::A) { 3 } else { 2 }"),
         ("if self.has(Rule::A) { 1 } else { 2 }", "if self.has(Rule::A) { 1 } else { 3 }"),
     ] {
         assert_eq!(digest_of_body(one), digest_of_body(other), "{other}");
@@ -173,16 +173,16 @@ fn what_only_mutants_run_does_not_change_the_code_of_a_file() {
 #[test]
 fn what_the_protocol_runs_or_is_mutated_changes_the_code_of_a_file() {
     for body in [
-        "if self.has(Mechanism::A) { g(N); }",
-        "if self.lacks(Mechanism::A) {} else { g(N); }",
-        "if x || self.lacks(Mechanism::A) { g(N); }",
-        "if x && self.has(Mechanism::A) {} else { g(N); }",
+        "if self.keeps(Mechanism::A) { g(N); }",
+        "if !self.keeps(Mechanism::A) {} else { g(N); }",
+        "if x || !self.keeps(Mechanism::A) { g(N); }",
+        "if x && self.keeps(Mechanism::A) {} else { g(N); }",
         "let mut it = false; it = x; if it { g(N); }",
-        "match g(N) { X if self.lacks(Rule::A) => h(), _ => {} }",
+        "match g(N) { X if !self.keeps(Rule::A) => h(), _ => {} }",
         "mutants::hook(state.to_mut(), N);",
         "mutants::more(N);",
         "mutants::other(N);",
-        "if self.lacks(Mechanism::Known) { g(N + 1); }",
+        "if !self.keeps(Mechanism::Known) { g(N + 1); }",
     ] {
         assert_ne!(digest_of_body(body), digest_of_body(&body.replace('N', "M")), "{body}");
     }

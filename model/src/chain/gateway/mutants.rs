@@ -2,11 +2,11 @@
 //! The intact protocol runs none of it.
 
 use super::Lane;
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 
 /// Forgets that an operation was sent in an earlier view.
 pub(super) fn after_install(mechanisms: &impl Mechanisms, lane: &mut Lane) {
-    if mechanisms.lacks(Mechanism::SentRemembered) {
+    if !mechanisms.keeps(Mechanism::SentRemembered) {
         lane.sent = false;
     }
 }

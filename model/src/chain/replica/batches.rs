@@ -22,7 +22,7 @@ use crate::chain::msg::{Reply, Request};
 use crate::chain::{ChainActor, Key, Msg, Reads, Row};
 use crate::kv::{Batch, Effects, Op, Outcome, Value};
 use crate::machine::Rows;
-use crate::mechanism::{Mechanisms, Rule};
+use crate::mechanism::{Keeps, Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 
@@ -39,11 +39,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let Some(batch) = op.batch() else { return Some(op) };
         let window = &state.window;
         if window.iter().any(|(_, entry)| entry.op.is_plain())
-            && !self.rules.lacks(Rule::OperationsAwaited)
+            && self.keeps(Rule::OperationsAwaited)
         {
             return None;
         }
-        if self.rules.lacks(Rule::WindowOverlaid) || self.rules.lacks(Rule::OlderTermsOverlaid) {
+        if !self.keeps(Rule::WindowOverlaid) || !self.keeps(Rule::OlderTermsOverlaid) {
             return mutants::execute_without_overlay(self, state, batch);
         }
         let rows = Overlaid { state, window };

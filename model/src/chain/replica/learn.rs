@@ -35,7 +35,7 @@ use crate::chain::msg::{Caught, Changes, Fetch, Resume, Resumed, Rows};
 use crate::chain::term::Progress;
 use crate::chain::{ChainActor, Key, Msg, Row, Timer, Window};
 use crate::kv::is_storable;
-use crate::mechanism::{Mechanism, Mechanisms, Rule};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
 use crate::store::Store;
 use serde::{Deserialize, Serialize};
 use stateright::actor::{Id, Out};
@@ -84,10 +84,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         state.window = Window::default();
         (state.unheard, state.doubt) = (0, 0);
-        if self.mechanisms.lacks(Mechanism::JoinsByLearning) {
+        if !self.keeps(Mechanism::JoinsByLearning) {
             mutants::skip_learning(state, since);
         } else if self.has_prefix(state) {
-            if self.mechanisms.has(Mechanism::LogDropped) {
+            if self.keeps(Mechanism::LogDropped) {
                 state.drop_log();
             }
             state.put_place(since, Place::Resuming);
@@ -106,7 +106,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             None | Some(Transfer::HandedOver) => true,
             Some(Transfer::Learning { place, .. }) => {
                 matches!(place, Place::Done | Place::Resuming)
-                    || self.mechanisms.lacks(Mechanism::WholePrefix)
+                    || !self.keeps(Mechanism::WholePrefix)
             }
         };
         is_whole && self.retain_bytes > 0 && state.operation_at(state.committed).is_some()
@@ -115,7 +115,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// It has nothing that it may keep: it removes all, and fetches all.
     fn begin_anew(&self, since: u64, state: &mut ReplicaState<S>) {
         let mut place = Place::After(None);
-        if self.mechanisms.has(Mechanism::LearnerEmptied) {
+        if self.keeps(Mechanism::LearnerEmptied) {
             place = Place::Emptying;
             (state.committed, state.keys) = (0, 0);
             state.progress = Progress::since(state.progress.term, 0);
@@ -133,7 +133,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     ) {
         match state.learns(id) {
             Some((_, Place::Emptying)) => self.learn(id, state.to_mut(), out),
-            Some((since, place)) if self.mechanisms.has(Mechanism::LearnsAgain) => {
+            Some((since, place)) if self.keeps(Mechanism::LearnsAgain) => {
                 self.ask(state, since, place, out);
             }
             Some(_) | None => {}
@@ -197,7 +197,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                 out.send(tail, Msg::Resume(Resume { since, upto, last }));
             }
         } else if *place != Place::After(None) {
-            let learned = self.mechanisms.has(Mechanism::JoinsByLearning);
+            let learned = self.keeps(Mechanism::JoinsByLearning);
             let upto = if learned { state.committed } else { u64::MAX };
             let done = *place == Place::Done;
             out.send(tail, Msg::Caught(Caught { since, upto, done }));
@@ -216,8 +216,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     ) {
         let Some((this, place)) = state.learns(id) else { return };
         let once = *place == Place::After(after.clone())
-            || self.mechanisms.lacks(Mechanism::PartsOnce) && *place > Place::After(after.clone());
-        if since != this && self.mechanisms.has(Mechanism::RowsOfThisSince)
+            || !self.keeps(Mechanism::PartsOnce) && *place > Place::After(after.clone());
+        if since != this && self.keeps(Mechanism::RowsOfThisSince)
             || state.view.tail() != Some(src)
             || !once
             || *place == Place::Emptying
@@ -229,7 +229,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             state.has_committed(committed);
             (state.retained, state.held) = (committed + 1, Held::default());
         }
-        if self.machine.is_some() && !self.rules.lacks(Rule::WholeAfterParts) {
+        if self.machine.is_some() && self.keeps(Rule::WholeAfterParts) {
             state.await_whole(committed);
         }
         let end = rows.last().map(|(key, _)| key.clone());
@@ -254,11 +254,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     ) {
         let Some((this, place)) = state.learns(id) else { return };
         let next = state.committed + 1;
-        let once = from == next || self.mechanisms.lacks(Mechanism::ChangesOnce) && from < next;
+        let once = from == next || !self.keeps(Mechanism::ChangesOnce) && from < next;
         let begun = !matches!(place, Place::Emptying | Place::Resuming | Place::After(None))
-            || self.mechanisms.lacks(Mechanism::ScanBeforeChanges);
-        let has_log = !state.window.is_empty() && self.mechanisms.has(Mechanism::LogBeforeChanges);
-        if since != this && self.mechanisms.has(Mechanism::RowsOfThisSince)
+            || !self.keeps(Mechanism::ScanBeforeChanges);
+        let has_log = !state.window.is_empty() && self.keeps(Mechanism::LogBeforeChanges);
+        if since != this && self.keeps(Mechanism::RowsOfThisSince)
             || state.view.tail() != Some(src)
             || !once
             || !begun
@@ -267,10 +267,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             return;
         }
         let done = *place == Place::Done;
-        let buries = !done && self.mechanisms.has(Mechanism::TombstonesKept);
+        let buries = !done && self.keeps(Mechanism::TombstonesKept);
         let state = state.to_mut();
         let last = from - 1 + changes.len() as u64;
-        let whole = self.mechanisms.has(Mechanism::ChangesWhole);
+        let whole = self.keeps(Mechanism::ChangesWhole);
         let taken = if whole { changes.len() } else { 1 };
         for (index, change) in (from..).zip(changes).take(taken) {
             let mut own = None;
@@ -320,7 +320,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                     _ => None,
                 };
                 let here = state.index_of(&key);
-                if buried.max(here) > Some(index) && self.mechanisms.has(Mechanism::RowsByAge) {
+                if buried.max(here) > Some(index) && self.keeps(Mechanism::RowsByAge) {
                     return;
                 }
                 if here.is_none() && key.is_counted() {
@@ -349,7 +349,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                     Some(Row::Lane { incarnation, seq, .. }) => Some((incarnation, seq)),
                     _ => None,
                 };
-                if here < Some((incarnation, seq)) || self.mechanisms.lacks(Mechanism::LanesByAge) {
+                if here < Some((incarnation, seq)) || !self.keeps(Mechanism::LanesByAge) {
                     state.store.put(key, Row::Lane { incarnation, seq, outcome });
                 }
             }
@@ -361,7 +361,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn takes_updates(&self, id: Id, state: &ReplicaState<S>) -> bool {
         let learns = state.learns(id);
         learns.is_some_and(|(_, place)| {
-            *place == Place::Done || self.mechanisms.lacks(Mechanism::RowsNotOperations)
+            *place == Place::Done || !self.keeps(Mechanism::RowsNotOperations)
         })
     }
 }

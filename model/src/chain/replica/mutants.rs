@@ -11,7 +11,7 @@ use crate::chain::term::Progress;
 use crate::chain::{ChainActor, Entry, Key, Msg, Row, Term, Window};
 use crate::kv::{self, Batch, Op, Value};
 use crate::machine::{Order, Range, Rows};
-use crate::mechanism::{Mechanism, Mechanisms, Rule};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -22,7 +22,7 @@ pub(super) fn after_start<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     state: &mut ReplicaState<S>,
 ) {
-    if replica.mechanisms.lacks(Mechanism::DoubtOnStart) {
+    if !replica.keeps(Mechanism::DoubtOnStart) {
         state.doubt = 0;
     }
 }
@@ -32,7 +32,7 @@ pub(super) fn after_install<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     state: &mut ReplicaState<S>,
 ) {
-    if replica.mechanisms.lacks(Mechanism::DoubtOnInstall) {
+    if !replica.keeps(Mechanism::DoubtOnInstall) {
         state.doubt = 0;
     }
 }
@@ -43,7 +43,7 @@ pub(super) fn after_grant<S: Store<Key, Row>, M: Mechanisms>(
     state: &ReplicaState<S>,
     out: &mut Out<ChainActor<S, M>>,
 ) {
-    if replica.mechanisms.lacks(Mechanism::LeaseFromSending)
+    if !replica.keeps(Mechanism::LeaseFromSending)
         && let Some(held) = &state.lease.held
     {
         replica.set_lapse(held.slot, out);
@@ -61,10 +61,10 @@ pub(super) fn after_entering<S: Store<Key, Row>, M: Mechanisms>(
     state: &mut ReplicaState<S>,
     before: Progress,
 ) {
-    if replica.mechanisms.lacks(Mechanism::SaidAgain) {
+    if !replica.keeps(Mechanism::SaidAgain) {
         state.progress.said = state.last();
     }
-    if replica.mechanisms.lacks(Mechanism::SyncedAgain) {
+    if !replica.keeps(Mechanism::SyncedAgain) {
         state.progress.synced = before.synced;
     }
 }
@@ -78,21 +78,21 @@ pub(super) fn after_logging<S: Store<Key, Row>, M: Mechanisms>(
     entry: &Entry,
     out: &mut Out<ChainActor<S, M>>,
 ) {
-    if replica.mechanisms.lacks(Mechanism::TailReplies) && replica.successor(id, state).is_some() {
+    if !replica.keeps(Mechanism::TailReplies) && replica.successor(id, state).is_some() {
         let (id, (_, outcome)) = (entry.id, state.peek(&entry.key, &entry.op));
         out.send(id.gateway, Msg::Reply(Reply { id, outcome }));
     }
-    if replica.mechanisms.lacks(Mechanism::ApplyThenAcknowledge)
+    if !replica.keeps(Mechanism::ApplyThenAcknowledge)
         && let Some(predecessor) = replica.predecessor(id, state)
     {
         out.send(predecessor, Msg::Ack(Ack { epoch: state.progress.term.epoch, index }));
     }
-    if replica.rules.lacks(Rule::RepliesWait)
+    if !replica.keeps(Rule::RepliesWait)
         && let Some(effects) = entry.op.effects().filter(|effects| effects.writes.is_empty())
     {
         out.send(entry.id.gateway, Msg::Reply(Reply { id: entry.id, outcome: effects.outcome() }));
     }
-    if replica.rules.lacks(Rule::ToldWhenCommitted)
+    if !replica.keeps(Rule::ToldWhenCommitted)
         && let Some(listener) = replica.listener
     {
         let (term, entry) = (state.progress.term, entry.clone());
@@ -108,9 +108,7 @@ pub(super) fn after_passing_on<S: Store<Key, Row>, M: Mechanisms>(
     index: u64,
     out: &mut Out<ChainActor<S, M>>,
 ) {
-    if replica.mechanisms.lacks(Mechanism::DurableEverywhere)
-        && replica.successor(id, state).is_none()
-    {
+    if !replica.keeps(Mechanism::DurableEverywhere) && replica.successor(id, state).is_none() {
         replica.commit_log(id, state, index, out);
     }
 }
@@ -121,11 +119,11 @@ pub(super) fn before_resuming<S: Store<Key, Row>, M: Mechanisms>(
     state: &mut ReplicaState<S>,
 ) {
     match &mut state.transfer {
-        Some(Transfer::HandedOver) if replica.mechanisms.lacks(Mechanism::HandoverDurable) => {
+        Some(Transfer::HandedOver) if !replica.keeps(Mechanism::HandoverDurable) => {
             state.transfer = None;
         }
         Some(Transfer::Learning { place: place @ (Place::After(_) | Place::Done), .. })
-            if replica.mechanisms.lacks(Mechanism::PlaceDurable) =>
+            if !replica.keeps(Mechanism::PlaceDurable) =>
         {
             *place = Place::After(None);
         }
@@ -145,7 +143,7 @@ pub(super) fn before_retaining<S: Store<Key, Row>, M: Mechanisms>(
     state: &mut ReplicaState<S>,
     index: u64,
 ) {
-    if replica.mechanisms.lacks(Mechanism::LogBeforeChanges) {
+    if !replica.keeps(Mechanism::LogBeforeChanges) {
         state.window.pop(index);
     }
 }
@@ -190,7 +188,7 @@ pub(super) fn before_listing<S: Store<Key, Row>, M: Mechanisms>(
     keys: &[kv::Key],
     out: &mut Out<ChainActor<S, M>>,
 ) {
-    if replica.rules.lacks(Rule::ListingWaitsInDoubt)
+    if !replica.keeps(Rule::ListingWaitsInDoubt)
         && state.view.tail() == Some(id)
         && state.is_in_doubt()
     {
@@ -205,7 +203,7 @@ pub(super) fn execute_without_overlay<S: Store<Key, Row>, M: Mechanisms>(
     batch: &Batch,
 ) -> Option<Op> {
     let mut window = Window::default();
-    if replica.rules.lacks(Rule::OlderTermsOverlaid) {
+    if !replica.keeps(Rule::OlderTermsOverlaid) {
         let own = state.window.iter().filter(|(index, _)| *index > state.progress.term.last);
         own.for_each(|(index, entry)| window.push(index, entry.clone()));
     }
@@ -221,7 +219,7 @@ pub(super) fn before_applying<S: Store<Key, Row>, M: Mechanisms>(
     entry: &Entry,
     out: &mut Out<ChainActor<S, M>>,
 ) {
-    if replica.rules.lacks(Rule::AppliedWhole)
+    if !replica.keeps(Rule::AppliedWhole)
         && let Some(mut half) = entry.op.effects().cloned()
     {
         half.writes.truncate(1);
@@ -240,11 +238,11 @@ pub(super) fn after_reading<S: Store<Key, Row>, M: Mechanisms>(
     run: &Value,
     rows: &Committed<'_, S>,
 ) {
-    if replica.rules.lacks(Rule::EveryRowChecked) {
+    if !replica.keeps(Rule::EveryRowChecked) {
         let keys = keys_read(replica, state, run);
         rows.is_dirty.set(keys.first().is_some_and(|key| state.window.is_dirty(key)));
     }
-    if replica.rules.lacks(Rule::RangesChecked) {
+    if !replica.keeps(Rule::RangesChecked) {
         let keys = keys_read(replica, state, run);
         rows.is_dirty.set(keys.iter().any(|key| state.window.is_dirty(key)));
     }

@@ -25,7 +25,7 @@ use super::updates::is_heard;
 use super::{Place, Replica, ReplicaState};
 use crate::chain::msg::{Ack, Caught};
 use crate::chain::{ChainActor, Key, Msg, Progress, Row, Term, Timer};
-use crate::mechanism::{Mechanisms, Rule};
+use crate::mechanism::{Keeps, Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -49,7 +49,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             && state.view.chain.len() > 1
             && self.has_none_to_spare(state)
             && state.resent >= self.timeouts.resend_doublings.min(QUESTIONS)
-            && !self.rules.lacks(Rule::TeachesInDoubt)
+            && self.keeps(Rule::TeachesInDoubt)
     }
 
     /// The learner of a tail that has handed over has everything up to `upto`: the tail sends what
@@ -82,7 +82,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             }
             self.resend(learner, state, upto.saturating_add(1), out);
         }
-        upto >= state.doubt || self.rules.lacks(Rule::ReadyWithLog)
+        upto >= state.doubt || !self.keeps(Rule::ReadyWithLog)
     }
 
     /// The learner's timer has ended: it asks again, and counts how long its tail has been silent.
@@ -103,8 +103,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         } else {
             self.on_learn(id, state, out);
         }
-        let counts =
-            has_asked && self.has_none_to_spare(state) && !self.rules.lacks(Rule::TailMissed);
+        let counts = has_asked && self.has_none_to_spare(state) && self.keeps(Rule::TailMissed);
         match self.timeouts.unheard.filter(|_| counts) {
             Some(patience) if state.unheard < patience => state.to_mut().unheard += 1,
             Some(_) => self.complain(state, out),

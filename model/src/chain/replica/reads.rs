@@ -20,7 +20,7 @@ use super::{Replica, ReplicaState, mutants};
 use crate::chain::msg::{Redirect, Reply, Request, ScanFor, Scanned};
 use crate::chain::{ChainActor, Key, Msg, Reads, Row};
 use crate::kv::Op;
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::ops::Bound;
@@ -48,8 +48,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         request: Request,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        let learner =
-            state.view.learner() == Some(id) && self.mechanisms.lacks(Mechanism::LearnerSilent);
+        let learner = state.view.learner() == Some(id) && !self.keeps(Mechanism::LearnerSilent);
         if !state.view.chain.contains(&id) && !learner {
             let view = state.view.clone();
             return out.send(request.id.gateway, Msg::Redirect(Redirect { view }));
@@ -63,7 +62,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             return out.send(op_id.gateway, Msg::Reply(Reply { id: op_id, outcome }));
         }
         let is_dirty = state.window.is_dirty(&key)
-            && (self.mechanisms.has(Mechanism::DirtyToAll)
+            && (self.keeps(Mechanism::DirtyToAll)
                 || state.window.is_written_by(op_id.gateway, &key));
         match self.who_answers(id, state, is_dirty) {
             Answers::Here => {
@@ -80,24 +79,21 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// Which replica may say how keys stand of which some are dirty here, or none.
     pub(super) fn who_answers(&self, id: Id, state: &ReplicaState<S>, is_dirty: bool) -> Answers {
-        let learner =
-            state.view.learner() == Some(id) && self.mechanisms.lacks(Mechanism::LearnerSilent);
+        let learner = state.view.learner() == Some(id) && !self.keeps(Mechanism::LearnerSilent);
         if !state.view.chain.contains(&id) && !learner {
             return Answers::Nobody;
         }
-        if !learner && !self.may_read(state) && self.mechanisms.has(Mechanism::LeaseForReads) {
+        if !learner && !self.may_read(state) && self.keeps(Mechanism::LeaseForReads) {
             return Answers::Nobody; // there may be a lease when it is asked again
         }
         match state.view.tail() {
-            Some(tail)
-                if tail != id && is_dirty && self.mechanisms.has(Mechanism::DirtyForwarded) =>
-            {
+            Some(tail) if tail != id && is_dirty && self.keeps(Mechanism::DirtyForwarded) => {
                 Answers::Tail(tail)
             }
             Some(_)
                 if state.has_handed_over(id)
                     && is_dirty
-                    && self.mechanisms.has(Mechanism::HandedOverWaits) =>
+                    && self.keeps(Mechanism::HandedOverWaits) =>
             {
                 Answers::Nobody
             }
@@ -130,7 +126,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let is_full = most > 0 && keys.len() == most;
         let (after_all, upto) = (after.as_ref().filter(|_| most > 0), keys.last());
         let is_dirty = state.window.is_dirty_within(after_all, upto.filter(|_| is_full))
-            && self.mechanisms.has(Mechanism::StretchClean);
+            && self.keeps(Mechanism::StretchClean);
         mutants::before_listing(self, id, state, client, ticket, &keys, out);
         match self.who_answers(id, state, is_dirty) {
             Answers::Here => {

@@ -11,7 +11,7 @@ use crate::chain::msg::Resumed;
 use crate::chain::{ChainActor, Key, Lease, Msg, Row, Timer};
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
-use crate::mechanism::{Mechanisms, Rule};
+use crate::mechanism::{Keeps, Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -48,7 +48,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             return false;
         }
         let Msg::Views(coordinator::Msg::Install(Install { view })) = msg else { return true };
-        view.chain.contains(&id) && !self.rules.lacks(Rule::DivergedStaysOut)
+        view.chain.contains(&id) && self.keeps(Rule::DivergedStaysOut)
     }
 
     /// A member that differs asks for the view that removes it.

@@ -20,7 +20,7 @@
 use super::{Replica, ReplicaState};
 use crate::chain::msg::{Ack, Durable, Unsure, Update};
 use crate::chain::{ChainActor, Key, Msg, Row, Term};
-use crate::mechanism::{Mechanisms, Rule};
+use crate::mechanism::{Keeps, Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 
@@ -49,7 +49,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         lacks
             && view.chain.contains(&id)
             && view.chain.contains(&src)
-            && !self.rules.lacks(Rule::RollbackStops)
+            && self.keeps(Rule::RollbackStops)
     }
 
     /// Whether a message is of a new term whose head lacks what this member has committed.
@@ -61,7 +61,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             && term.last < state.committed
             && term.epoch == state.view.epoch
             && state.view.chain.contains(&id)
-            && !self.rules.lacks(Rule::OlderHeadRefused)
+            && self.keeps(Rule::OlderHeadRefused)
     }
 
     /// Tells the head how far this member has committed, and in which term.
@@ -74,7 +74,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// A member asks the others how far they have committed.
     pub(super) fn probe(&self, id: Id, state: &ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
         let view = &state.view;
-        let asks = self.probes && !self.rules.lacks(Rule::MembersProbed);
+        let asks = self.probes && self.keeps(Rule::MembersProbed);
         let is_due = state.lease.n < PROBES || !state.lease.is_live();
         if asks && is_due && view.chain.contains(&id) {
             let others = view.chain.iter().filter(|other| **other != id);

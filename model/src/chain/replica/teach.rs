@@ -44,7 +44,7 @@ use crate::chain::msg::{Caught, Changes, Fetch, Resume, Resumed, Rows};
 use crate::chain::{ChainActor, Key, Msg, Report, Row, Timer};
 use crate::coordinator;
 use crate::kv::OpId;
-use crate::mechanism::{Mechanism, Mechanisms, Rule};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -66,8 +66,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Whether this is the tail that teaches this learner.
     fn teaches(&self, id: Id, state: &ReplicaState<S>, src: Id, since: u64) -> bool {
         let this = state.view.learner == Some((src, since))
-            || self.mechanisms.lacks(Mechanism::CaughtOfThisSince)
-                && state.view.learner() == Some(src);
+            || !self.keeps(Mechanism::CaughtOfThisSince) && state.view.learner() == Some(src);
         this && state.view.tail() == Some(id)
     }
 
@@ -114,9 +113,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         let own = state.operation_at(upto);
         let is_retained = own.is_some() && state.held.has(upto + 1, state.committed)
-            || self.mechanisms.lacks(Mechanism::ResumeWithin);
-        let is_of_this_history = own.is_none_or(|own| own == last)
-            || self.mechanisms.lacks(Mechanism::PrefixOfThisHistory);
+            || !self.keeps(Mechanism::ResumeWithin);
+        let is_of_this_history =
+            own.is_none_or(|own| own == last) || !self.keeps(Mechanism::PrefixOfThisHistory);
         let goes_on = is_retained && is_of_this_history;
         out.send(src, Msg::Resumed(Resumed { since, goes_on }));
     }
@@ -148,7 +147,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let lacks = state.committed.saturating_sub(upto);
         let hands_over = done
             && !state.has_handed_over(id)
-            && (!self.waits_for_head(state) || self.mechanisms.lacks(Mechanism::DoubtEndsFirst))
+            && (!self.waits_for_head(state) || !self.keeps(Mechanism::DoubtEndsFirst))
             && lacks <= self.part_rows as u64
             && (lacks == 0 || self.is_little(state, upto + 1));
         if upto >= state.retained && self.is_too_much(state) || hands_over {
@@ -165,10 +164,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             }
         }
         self.await_learner(id, state, out);
-        let ready = lacks == 0 || self.mechanisms.lacks(Mechanism::ReadyWhenCaughtUp);
+        let ready = lacks == 0 || !self.keeps(Mechanism::ReadyWhenCaughtUp);
         if lacks > 0 {
             let from = upto + 1;
-            if self.mechanisms.has(Mechanism::TrimWhenCaughtUp) {
+            if self.keeps(Mechanism::TrimWhenCaughtUp) {
                 self.send_changes(state, src, since, from, out);
             } else {
                 mutants::send_and_trim(self, state, src, since, from, out);
@@ -257,7 +256,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     ) {
         let (first, to) = (Key::Log(from), Key::Log(state.committed));
         let log = state.page(Bound::Included(&first), Bound::Included(&to), self.part_rows);
-        if self.mechanisms.lacks(Mechanism::RowsNotOperations) {
+        if !self.keeps(Mechanism::RowsNotOperations) {
             return mutants::send_operations(state, learner, log, out);
         }
         let mut bytes = 0;
@@ -268,7 +267,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                 break; // there is a gap, and nothing that this replica says leads here
             }
             let is_batch = matches!(&row, Row::Entry(entry) if !entry.op.is_plain())
-                && !self.rules.lacks(Rule::ReplacedRowsLeft);
+                && self.keeps(Rule::ReplacedRowsLeft);
             let mut touched = self.touched(state, &id, &row, is_batch.then_some(next));
             if self.retain_bytes > 0 {
                 let own = if let Row::Entry(entry) = &row { entry.without_values() } else { row };
@@ -282,7 +281,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         let is_all = from + changes.len() as u64 > state.committed;
         if let Some(first) = changes.first_mut().filter(|_| self.machine.is_some() && !is_all)
-            && !self.rules.lacks(Rule::WholeAfterChanges)
+            && self.keeps(Rule::WholeAfterChanges)
         {
             first.push((Key::Committed, Row::Committed { index: state.committed, keys: 0 }));
         }
@@ -306,7 +305,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         });
         let lane = self.lane(id);
         let row = state.store.get(&lane);
-        let row = row.filter(|_| self.mechanisms.has(Mechanism::LanesTransferred));
+        let row = row.filter(|_| self.keeps(Mechanism::LanesTransferred));
         let is_replaced = |row: &Row, at: u64| {
             matches!(row, Row::Data { index, .. } if *index > at)
                 || matches!(row, Row::Lane { incarnation, seq, .. }
@@ -322,8 +321,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let mut rows = Vec::new();
         for (first, end) in Key::copied() {
             let is_lanes = matches!(first, Key::Lane(..));
-            if after >= Some(&end) || is_lanes && self.mechanisms.lacks(Mechanism::LanesTransferred)
-            {
+            if after >= Some(&end) || is_lanes && !self.keeps(Mechanism::LanesTransferred) {
                 continue;
             }
             let from = after.filter(|after| **after >= first);
@@ -332,7 +330,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             let from = page.last().map_or(from, |(last, _)| Bound::Excluded(last));
             let has_more = !state.store.keys(from, Bound::Excluded(&end), 1).is_empty();
             rows.extend(page);
-            if has_more && (!is_lanes || self.mechanisms.has(Mechanism::TableWhole)) {
+            if has_more && (!is_lanes || self.keeps(Mechanism::TableWhole)) {
                 return (rows, false);
             }
         }

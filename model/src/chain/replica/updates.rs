@@ -42,7 +42,7 @@ use crate::chain::msg::{Ack, Durable, Missing, Reply, Unsure, Update};
 use crate::chain::term::Progress;
 use crate::chain::{ChainActor, Entry, Key, Msg, Report, Row, Term, Timer};
 use crate::coordinator;
-use crate::mechanism::{Mechanism, Mechanisms, Rule};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -64,8 +64,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         } else {
             Progress::since(self.entered(state), state.committed)
         };
-        let commits = is_head && self.mechanisms.has(Mechanism::AloneCommitsLog)
-            || state.view.tail() == Some(id) && self.mechanisms.lacks(Mechanism::NewTailWaits);
+        let commits = is_head && self.keeps(Mechanism::AloneCommitsLog)
+            || state.view.tail() == Some(id) && !self.keeps(Mechanism::NewTailWaits);
         if commits && last > state.committed && self.successor(id, state).is_none() {
             self.commit_log(id, state, last, out);
         }
@@ -81,7 +81,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// The newest term that this replica has entered.
     fn entered(&self, state: &ReplicaState<S>) -> Term {
         match state.store.get(&Key::Term) {
-            Some(Row::Term(term)) if self.mechanisms.has(Mechanism::TermRecovered) => term,
+            Some(Row::Term(term)) if self.keeps(Mechanism::TermRecovered) => term,
             _ => Term::default(),
         }
     }
@@ -92,13 +92,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             return;
         }
         state.store.put(Key::Term, Row::Term(term));
-        if self.mechanisms.lacks(Mechanism::Terms) {
+        if !self.keeps(Mechanism::Terms) {
             return mutants::note_term_only(state, term);
         }
-        if self.mechanisms.has(Mechanism::LostCut) {
+        if self.keeps(Mechanism::LostCut) {
             state.cut(term.last.saturating_add(1));
         }
-        if self.mechanisms.lacks(Mechanism::SameStays) {
+        if !self.keeps(Mechanism::SameStays) {
             state.cut(state.committed + 1);
         }
         let before = state.progress;
@@ -121,7 +121,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             out.set_timer(Timer::Resend, self.timeouts.resend.clone());
         }
         if state.window.get(index) != Some(&entry) {
-            if self.mechanisms.has(Mechanism::RestCut) {
+            if self.keeps(Mechanism::RestCut) {
                 state.cut(index);
             }
             state.store.put(Key::Log(index), Row::Entry(entry.clone()));
@@ -154,15 +154,15 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         {
             return;
         }
-        let is_new = term > state.progress.term && self.mechanisms.has(Mechanism::Terms);
+        let is_new = term > state.progress.term && self.keeps(Mechanism::Terms);
         let next = if is_new { state.committed } else { state.progress.said } + 1;
         if index < next {
             // A duplicate: perhaps our acknowledgement was lost. Never more than we have committed.
-            let own = self.mechanisms.has(Mechanism::OwnAcknowledgement);
+            let own = self.keeps(Mechanism::OwnAcknowledgement);
             let index = if own { state.committed } else { index };
             return out.send(src, Msg::Ack(Ack { epoch, index }));
         }
-        if index > next && self.mechanisms.has(Mechanism::FifoCheck) {
+        if index > next && self.keeps(Mechanism::FifoCheck) {
             if state.early == 0 {
                 out.send(src, Msg::Missing(Missing { epoch, next }));
             }
@@ -172,7 +172,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             return;
         }
         // In a final term nothing commits, so there would never be room: see `outage`.
-        let is_bounded = !state.is_in_final_term() && !self.rules.lacks(Rule::FollowerBound);
+        let is_bounded = !state.is_in_final_term() && self.keeps(Rule::FollowerBound);
         if index > state.last() && self.is_full(&state.window) && is_bounded {
             // The head had room, so it knows of commits that this replica has forgotten, or not yet
             // heard of. The predecessor sends the update again.
@@ -198,7 +198,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     ) {
         let known = if src == id { state.progress.synced } else { state.progress.claimed };
         if self.is_of_another_epoch(state, term.epoch)
-            || self.is_over(state, &term) && self.mechanisms.has(Mechanism::DurableOfTerm)
+            || self.is_over(state, &term) && self.keeps(Mechanism::DurableOfTerm)
             || term <= state.progress.term && index <= known
             || src != id && !state.view.chain.contains(&src)
         {
@@ -229,14 +229,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Whether a term has been followed by another one.
     pub(in crate::chain) fn is_over(&self, state: &ReplicaState<S>, term: &Term) -> bool {
         *term < state.progress.term
-            && self.mechanisms.has(Mechanism::TermOrder)
-            && self.mechanisms.has(Mechanism::Terms)
+            && self.keeps(Mechanism::TermOrder)
+            && self.keeps(Mechanism::Terms)
     }
 
     /// Up to here the log is durable at every member up to this one.
     fn durable(&self, state: &ReplicaState<S>) -> u64 {
         let Progress { said, synced, claimed, .. } = state.progress;
-        let own = if self.mechanisms.has(Mechanism::OwnSynced) { synced } else { said };
+        let own = if self.keeps(Mechanism::OwnSynced) { synced } else { said };
         own.min(claimed)
     }
 
@@ -358,13 +358,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let factor = 1 << state.resent.min(16);
         let Range { start, end } = self.timeouts.resend.clone();
         out.set_timer(Timer::Resend, start * factor..end * factor);
-        let asks = state.is_in_doubt() && self.mechanisms.has(Mechanism::HeadAsked);
+        let asks = state.is_in_doubt() && self.keeps(Mechanism::HeadAsked);
         if let Some(head) = state.view.head().filter(|head| *head != id && asks) {
             let epoch = state.view.epoch;
             out.send(head, Msg::Unsure(Unsure { epoch }));
         }
         if let Some(successor) = successor
-            && self.mechanisms.has(Mechanism::Retransmission)
+            && self.keeps(Mechanism::Retransmission)
         {
             self.resend(successor, state, 0, out);
         }
@@ -411,7 +411,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// Reports that nothing is heard from the next one in the chain.
     pub(super) fn complain(&self, state: &ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
-        if self.mechanisms.lacks(Mechanism::SilenceReported) {
+        if !self.keeps(Mechanism::SilenceReported) {
             return;
         }
         let epoch = state.view.epoch;

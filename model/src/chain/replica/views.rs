@@ -31,7 +31,7 @@ use super::{Held, Replica, ReplicaState, Transfer, mutants};
 use crate::chain::{ChainActor, Key, Msg, Report, Row, Timer, View};
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
-use crate::mechanism::{Mechanism, Mechanisms, Rule};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -132,8 +132,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let teaching = |view: &View| view.learner.filter(|_| view.tail() == Some(id));
         let goes_on = teaching(&view).is_some()
             && teaching(&view) == teaching(&state.view)
-            && self.mechanisms.has(Mechanism::TeachingGoesOn);
-        if view.coordinators != state.view.coordinators && !self.rules.lacks(Rule::GrantsOfOneSet) {
+            && self.keeps(Mechanism::TeachingGoesOn);
+        if view.coordinators != state.view.coordinators && self.keeps(Rule::GrantsOfOneSet) {
             for slot in state.lease.forget_asked() {
                 out.cancel_timer(Timer::Lapse(slot));
             }
@@ -188,7 +188,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         state: &ReplicaState<S>,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        if state.window.is_empty() || self.mechanisms.lacks(Mechanism::ResendOnInstall) {
+        if state.window.is_empty() || !self.keeps(Mechanism::ResendOnInstall) {
             return;
         }
         if let Some(successor) = self.successor(id, state) {
@@ -200,9 +200,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// It is not the tail of this learner any more: nothing is retained, and nothing was handed
     /// over.
     fn end_teaching(&self, state: &mut ReplicaState<S>) {
-        if state.transfer == Some(Transfer::HandedOver)
-            && self.mechanisms.has(Mechanism::HandoverEnds)
-        {
+        if state.transfer == Some(Transfer::HandedOver) && self.keeps(Mechanism::HandoverEnds) {
             state.transfer = None;
             state.store.delete(&Key::Transfer);
         }
@@ -238,7 +236,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let epoch = state.view.epoch;
         let is_member = state.view.chain.contains(&id);
         let is_out = !is_member && state.view.learner() != Some(id);
-        if !is_out || self.mechanisms.has(Mechanism::JoinsAgain) {
+        if !is_out || self.keeps(Mechanism::JoinsAgain) {
             out.set_timer(Timer::Heartbeat, self.timeouts.views.heartbeat.clone());
         }
         let ask = Msg::Views(coordinator::Msg::Ask(Ask { epoch }));
@@ -252,8 +250,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         let n = if is_member {
             self.sweep(id, state, out);
-            let (n, slot) = state.lease.ask(self.mechanisms.has(Mechanism::LapseEach));
-            if self.mechanisms.has(Mechanism::LeaseFromSending) {
+            let (n, slot) = state.lease.ask(self.keeps(Mechanism::LapseEach));
+            if self.keeps(Mechanism::LeaseFromSending) {
                 self.set_lapse(slot, out);
             }
             n
@@ -274,7 +272,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         coordinator::msg::Lease { boot, n }: coordinator::msg::Lease,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        if boot != state.lease.boot && self.mechanisms.has(Mechanism::BootCheck)
+        if boot != state.lease.boot && self.keeps(Mechanism::BootCheck)
             || !state.lease.awaits(src, n)
         {
             return;
@@ -298,14 +296,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// the same as lost messages.)
     pub(super) fn may_acknowledge(&self, id: Id, state: &ReplicaState<S>) -> bool {
         !self.alone_with_lease
-            || !self.mechanisms.has(Mechanism::AloneWithLease)
+            || !self.keeps(Mechanism::AloneWithLease)
             || !state.view.is_alone(id)
             || self.may_read(state)
     }
 
     pub(super) fn set_lapse(&self, slot: u8, out: &mut Out<ChainActor<S, M>>) {
         let coordinator::Timeouts { lease, grant, .. } = self.timeouts.views;
-        let lease = if self.mechanisms.has(Mechanism::LeaseShorter) { lease } else { grant };
+        let lease = if self.keeps(Mechanism::LeaseShorter) { lease } else { grant };
         out.set_timer(Timer::Lapse(slot), lease..lease);
     }
 }

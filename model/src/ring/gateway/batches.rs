@@ -11,7 +11,7 @@
 
 use super::{Gateway, Pending};
 use crate::kv::{self, Op, OpId, Outcome, Refusal, Value};
-use crate::mechanism::{Mechanisms, Rule, Rules, Without};
+use crate::mechanism::{Keeps, Mechanisms, Rule, Rules, Without};
 use crate::ring::machine::{Executed, Machine};
 use crate::ring::{Content, Key, MAX_KEY_BYTES, Row};
 use crate::store::Store;
@@ -82,10 +82,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let (Outcome::Number(number), [.., last]) = (remembered, proposals) else {
             return Some(remembered.clone());
         };
-        if self.rules.lacks(Rule::BatchRecalled) {
+        if !self.keeps(Rule::BatchRecalled) {
             return None;
         }
-        if self.rules.lacks(Rule::RepliesOfProposal) {
+        if !self.keeps(Rule::RepliesOfProposal) {
             return Some(last.clone());
         }
         Some(proposals.get(*number as usize).cloned().unwrap_or(Outcome::Unknown))

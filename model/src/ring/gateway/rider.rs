@@ -39,7 +39,7 @@
 
 use super::{Gateway, GatewayState, Pending, Phase, mutants, under_way};
 use crate::kv::{self, OpId};
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::ring::msg::Outbid;
 use crate::ring::{Ballot, Content, Key, RingActor, Row, Timer};
 use crate::store::Store;
@@ -72,7 +72,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         out: &mut Out<RingActor<S, M>>,
     ) {
         let Some(pending) = under_way(&mut state.lanes, &id) else { return };
-        let kept = if self.mechanisms.has(Mechanism::RiderOnce) {
+        let kept = if self.keeps(Mechanism::RiderOnce) {
             take(&mut state.kept, &pending.key)
         } else {
             mutants::reuse_rider(&state.kept, &pending.key)
@@ -82,14 +82,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         };
         let (next, outcome) = self.execute(pending, id, &newest);
         let Some(content) = next else {
-            if self.mechanisms.lacks(Mechanism::RiderRefusesNothing) {
+            if !self.keeps(Mechanism::RiderRefusesNothing) {
                 return self.end(state, id, outcome, out);
             }
             return self.attempt(id.gateway, state, id.lane, out);
         };
         pending.attempts = 1;
-        pending.base = self.mechanisms.has(Mechanism::RiderBase).then_some(newest.version);
-        pending.proposed = self.mechanisms.has(Mechanism::RiderProposed);
+        pending.base = self.keeps(Mechanism::RiderBase).then_some(newest.version);
+        pending.proposed = self.keeps(Mechanism::RiderProposed);
         let (accepted, rider, is_prepared) = (BTreeSet::new(), None, false);
         pending.phase = Phase::Accepting { ballot, accepted, content, outcome, rider, is_prepared };
         self.name_rider(state, id, out);
@@ -116,11 +116,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             out.set_timer(Timer::Forget, keep..keep);
         }
         let ballot = Ballot { n: state.n + 1, ..*ballot };
-        if self.mechanisms.has(Mechanism::RiderFresh) {
+        if self.keeps(Mechanism::RiderFresh) {
             state.n = ballot.n;
         }
         *rider = Some(ballot);
-        let kept = if self.mechanisms.has(Mechanism::RiderQuorum) {
+        let kept = if self.keeps(Mechanism::RiderQuorum) {
             Kept::Named(ballot)
         } else {
             mutants::promised_without_quorum(ballot, content)
@@ -135,14 +135,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let Phase::Accepting { content, rider: Some(rider), .. } = phase else { return };
         let Some(kept) = state.kept.get_mut(key) else { return };
         let Kept::Named(named) = *kept else { return };
-        if named == *rider || self.mechanisms.lacks(Mechanism::RiderOfContent) {
+        if named == *rider || !self.keeps(Mechanism::RiderOfContent) {
             *kept = Kept::Promised(named, std::mem::take(content));
         }
     }
 
     /// A node has promised a rival more than a rider: the next write of that key prepares.
     pub(super) fn on_outbid(&self, state: &mut Cow<'_, GatewayState<S>>, outbid: Outbid) {
-        if state.keeps(&outbid) {
+        if state.has_rider(&outbid) {
             state.to_mut().kept.insert(outbid.key, Kept::Contended);
         }
     }
@@ -150,7 +150,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
 
 impl<S> GatewayState<S> {
     /// Whether the gateway still keeps a rider that was outbid.
-    pub(in crate::ring) fn keeps(&self, Outbid { key, rider }: &Outbid) -> bool {
+    pub(in crate::ring) fn has_rider(&self, Outbid { key, rider }: &Outbid) -> bool {
         match self.kept.get(key) {
             Some(Kept::Named(kept) | Kept::Promised(kept, _)) => kept == rider,
             Some(Kept::Contended) | None => false,

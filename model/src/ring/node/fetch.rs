@@ -34,7 +34,7 @@
 use super::{Node, NodeState, mutants, put};
 use crate::coordinator;
 use crate::kv;
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::ring::msg::{Fetch, Rows};
 use crate::ring::place::{is_majority, position};
 use crate::ring::{
@@ -81,7 +81,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             let Some((upto, from)) = next.map(|(upto, transfer)| (*upto, transfer.from)) else {
                 return;
             };
-            if self.mechanisms.has(Mechanism::FetchForgets) {
+            if self.keeps(Mechanism::FetchForgets) {
                 state.forget(Span { from, upto });
             }
             let transfer = Transfer { from, begun: true, ..Transfer::default() };
@@ -150,7 +150,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         let state = state.to_mut();
         let last = rows.last().map(|row| (position(&row.key), row.key.clone()));
         state.merge(span, after, if more { last.clone() } else { None }, rows, is_first);
-        if self.mechanisms.has(Mechanism::FloorsFetched) {
+        if self.keeps(Mechanism::FloorsFetched) {
             state.floors.raise(&floors);
             state.store.put(Key::Floors, Row::Floors(state.floors));
         }
@@ -186,7 +186,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 
     /// How many old replicas a fetch needs: a majority, or, in a mutant, any.
     pub(super) fn fetch_quorum(&self) -> fn(&[Id], &BTreeSet<Id>) -> bool {
-        if self.mechanisms.has(Mechanism::FetchMajority) {
+        if self.keeps(Mechanism::FetchMajority) {
             |old, done| is_majority(old, |id| done.contains(&id))
         } else {
             |_, done| !done.is_empty()

@@ -27,7 +27,7 @@
 use super::NodeState;
 use super::fetch::READ;
 use crate::kv;
-use crate::mechanism::{Mechanisms, Rule, Rules};
+use crate::mechanism::{Keeps, Mechanisms, Rule, Rules};
 use crate::ring::listing::At;
 use crate::ring::msg::{Scan, Scanned};
 use crate::ring::{Ballot, Key, Listed, Msg, Node, RingActor, Row};
@@ -98,7 +98,7 @@ impl<S: Store<Key, Row>> NodeState<S> {
                 let is_something = register.accepted > Ballot::default();
                 if is_something && self.view.old_replicas(at).contains(&id) {
                     let is_current = register.accepted.epoch == self.view.epoch
-                        || rules.lacks(Rule::ListedAsVote);
+                        || !rules.keeps(Rule::ListedAsVote);
                     let is_vote =
                         register.voted || (is_current && register.promised == register.accepted);
                     let gateway = if is_vote { register.accepted.gateway } else { id };

@@ -2,7 +2,7 @@
 //! The intact protocol runs none of it.
 
 use super::{Node, NodeState, forget_promises};
-use crate::mechanism::{Mechanism, Mechanisms, Rule};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
 use crate::ring::{Ballot, Key, RingActor, Row};
 use crate::store::Store;
 use stateright::actor::Out;
@@ -13,7 +13,7 @@ pub(super) fn before_start<S: Store<Key, Row>, M: Mechanisms>(
     store: &mut S,
     out: &mut Out<RingActor<S, M>>,
 ) {
-    if node.mechanisms.lacks(Mechanism::PromiseDurable) {
+    if !node.keeps(Mechanism::PromiseDurable) {
         forget_promises(store);
         out.save(store.clone());
     }
@@ -25,14 +25,14 @@ pub(super) fn before_fetching<S: Store<Key, Row>, M: Mechanisms>(
     state: &NodeState<S>,
     out: &mut Out<RingActor<S, M>>,
 ) {
-    if node.mechanisms.lacks(Mechanism::FetchThenVote) {
+    if !node.keeps(Mechanism::FetchThenVote) {
         node.report(state, out);
     }
 }
 
 /// Forgets its floor of ballots, so that the purge sets the floor instead of raising it.
 pub(super) fn before_purging<S, M>(node: &Node<S, M>, state: &mut NodeState<S>) {
-    if node.rules.lacks(Rule::FloorRaised) {
+    if !node.keeps(Rule::FloorRaised) {
         state.floors.ballot = Ballot::default();
     }
 }

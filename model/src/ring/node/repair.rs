@@ -43,7 +43,7 @@
 use super::fetch::{PART_BYTES, READ};
 use super::{Node, NodeState, Walk, put};
 use crate::kv;
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::ring::bounds::SHOWN;
 use crate::ring::listing::At;
 use crate::ring::msg::{Behind, Compare, Compared, Copies, Want};
@@ -249,7 +249,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             }
             let held = state.register(position(&key), &key);
             let promised = held.promised.max(accepted);
-            let voted = self.mechanisms.lacks(Mechanism::RepairIsNoVote);
+            let voted = !self.keeps(Mechanism::RepairIsNoVote);
             let state = state.to_mut();
             put(&mut state.store, &key, Register { promised, accepted, voted, content });
             is_new = true;
@@ -330,12 +330,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             return false;
         }
         let accepted = state.register(at, key).accepted;
-        let is_newer = match self.mechanisms.has(Mechanism::RepairNewer) {
+        let is_newer = match self.keeps(Mechanism::RepairNewer) {
             true => ballot > accepted,
             false => ballot != accepted,
         };
         let is_purged = accepted == Ballot::default() && ballot <= state.floors.ballot;
-        is_newer && !(is_purged && self.mechanisms.has(Mechanism::RepairFloor))
+        is_newer && !(is_purged && self.keeps(Mechanism::RepairFloor))
     }
 }
 

@@ -17,7 +17,7 @@
 
 use super::{Node, NodeState, mutants, put};
 use crate::kv;
-use crate::mechanism::{Mechanism, Mechanisms, Rule};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
 use crate::ring::msg::{Held, Sweep};
 use crate::ring::place::position;
 use crate::ring::{Key, Msg, Register, RingActor, Row, Timer};
@@ -128,7 +128,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         let register = state.register(at, &key);
         let is_missing = !state.has(at, &key);
         let is_vote =
-            register.voted || register.promised == ballot || self.rules.lacks(Rule::HeldAsVote);
+            register.voted || register.promised == ballot || !self.keeps(Rule::HeldAsVote);
         let is_held = (register.accepted == ballot && is_vote)
             || (is_missing && state.floors.ballot >= ballot);
         if !is_held {
@@ -167,7 +167,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         let state = state.to_mut();
         let Some((_, held)) = state.sweeping.get_mut(&key) else { return };
         held.insert(src);
-        let all = self.mechanisms.lacks(Mechanism::PurgeAll)
+        let all = !self.keeps(Mechanism::PurgeAll)
             || replicas.iter().all(|replica| *replica == id || held.contains(replica));
         let register = state.register(at, &key);
         if register.accepted != ballot {
@@ -185,7 +185,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 
     /// Whether this node has promised no ballot above a tombstone: a purge would forget that.
     fn is_settled(&self, register: &Register) -> bool {
-        register.promised == register.accepted || self.mechanisms.lacks(Mechanism::PurgePromise)
+        register.promised == register.accepted || !self.keeps(Mechanism::PurgePromise)
     }
 
     /// Forgets a tombstone, and raises the floors so that what is missing reads as it has to.
@@ -198,10 +198,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         out: &mut Out<RingActor<S, M>>,
     ) {
         mutants::before_purging(self, state);
-        if self.mechanisms.has(Mechanism::BallotFloor) {
+        if self.keeps(Mechanism::BallotFloor) {
             state.floors.ballot = state.floors.ballot.max(register.accepted);
         }
-        if self.mechanisms.has(Mechanism::VersionFloor) {
+        if self.keeps(Mechanism::VersionFloor) {
             let beyond = register.content.version + self.recent as u64;
             state.floors.version = state.floors.version.max(beyond);
         }
