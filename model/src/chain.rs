@@ -80,7 +80,7 @@ pub use actor::{ChainActor, ChainState, is_barrier, leaves_at_once};
 pub use gateway::{Gateway, GatewayState};
 pub use lease::{Heartbeat, Lease};
 pub use msg::{Entry, Msg, Reads};
-pub use replica::{Held, Place, Replica, ReplicaState, SCAN_KEYS, Transfer};
+pub use replica::{Cursor, Replica, ReplicaState, RetainedLog, SCAN_KEYS, Transfer};
 pub use replica::{belong, retained_bytes};
 pub use rows::{Key, Row};
 pub use script::{Script, ScriptState};
@@ -88,3 +88,6 @@ pub use term::{Progress, Term};
 pub use timeouts::{Timeouts, Timer};
 pub use view::{Report, View};
 pub use window::Window;
+
+// Names of earlier releases.
+pub use self::{Cursor as Place, RetainedLog as Held};

@@ -174,7 +174,7 @@ pub(crate) use changes::REQUEST;
 pub use changes::{RECOVERY_GAP, changed, recovered};
 pub use consensus::Proposal;
 pub use msg::{Ballot, Msg, MsgOf};
-pub use suspicion::Doubt;
+pub use suspicion::SuspicionBackoff;
 pub use timeouts::{RATES, Timeouts, Timer};
 pub use view::View;
 
@@ -188,6 +188,9 @@ use stateright::actor::{Actor, Id, Out};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
+
+// Names of earlier releases.
+pub use self::SuspicionBackoff as Doubt;
 
 /// A coordinator, as a value: what it is configured with. Its state is a [`CoordinatorState`].
 #[derive(Clone, Debug)]
@@ -246,7 +249,7 @@ pub struct CoordinatorState<V, R, S> {
     /// already, nothing else can be decided.
     pub withheld: BTreeSet<V>,
     /// How far it doubts its own suspicions.
-    pub doubt: Doubt,
+    pub doubt: SuspicionBackoff,
     /// Whether parts of the data have no majority as far as it was told, and it is configured
     /// to give up nodes that are gone, after a while.
     pub unserved: bool,
@@ -370,7 +373,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             heard: BTreeMap::new(),
             leases,
             withheld: BTreeSet::new(),
-            doubt: Doubt::default(),
+            doubt: SuspicionBackoff::default(),
             unserved: false,
         })
     }
@@ -384,7 +387,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         msg: MsgOf<V>,
         out: &mut Out<Self>,
     ) {
-        if !is_believable(&state.decided, src, &msg) && !self.tells_of_view(src, &msg) {
+        if !is_believable(&state.decided, src, &msg) && !self.carries_decided_view(src, &msg) {
             return;
         }
         match msg {
@@ -422,9 +425,9 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
                 let state = state.to_mut();
                 state.suspects.insert(*member);
                 // No node waits for a coordinator that is gone.
-                let beside = |by: Id| state.said.get(&by).and_then(|word| word.beside);
+                let beside = |by: Id| state.said.get(&by).and_then(|notice| notice.beside);
                 state.unheard.retain(|_, (by, _)| beside(*by) != Some(*member));
-                if self.wishes(state).is_some() {
+                if self.desired_view(state).is_some() {
                     let is_free = state.proposal.is_none() && state.accepted.is_none();
                     let drive = || self.timeouts.drive.clone();
                     let wait = if is_free { self.gathering(state) } else { drive() };
@@ -441,7 +444,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
                 if state.proposal.is_some() && !self.keeps(Mechanism::ProposesAgain) {
                     return;
                 }
-                if state.accepted.is_some() || self.wishes(state).is_some() {
+                if state.accepted.is_some() || self.desired_view(state).is_some() {
                     self.begin_ballot(id, state.to_mut(), out);
                 } else if state.proposal.is_some() || !state.withheld.is_empty() {
                     let state = state.to_mut();

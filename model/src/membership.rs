@@ -14,10 +14,10 @@
 //!
 //! | message | from → to | purpose |
 //! |---|---|---|
-//! | [`Ping`](Say::Ping) / [`Ack`](Say::Ack) | member ↔ member | are you alive? |
-//! | [`Seek`](Say::Seek) | member → member | ask it for me; the answer comes back the same way |
-//! | [`Compare`](Say::Compare) / [`Same`](Say::Same), [`Rows`](Say::Rows) | member ↔ member | a part of a table: do ours differ? |
-//! | [`Tell`](Say::Tell) | member → member | rows that the other one lacks; what it is suspected of; that it is alive |
+//! | [`Ping`](GossipKind::Ping) / [`Ack`](GossipKind::Ack) | member ↔ member | are you alive? |
+//! | [`Seek`](GossipKind::Seek) | member → member | ask it for me; the answer comes back the same way |
+//! | [`Compare`](GossipKind::Compare) / [`Same`](GossipKind::Same), [`Rows`](GossipKind::Rows) | member ↔ member | a part of a table: do ours differ? |
+//! | [`Tell`](GossipKind::Tell) | member → member | rows that the other one lacks; what it is suspected of; that it is alive |
 //! | [`Report`](Msg::Report) | member → coordinator beside it | the nodes that are gone |
 //! | [`Leave`](Msg::Leave) | member → itself, for the operator | go by choice |
 //!
@@ -108,8 +108,8 @@ mod table;
 mod timeouts;
 
 pub use exchange::Exchange;
-pub use msg::{Msg, Number, Say};
-pub use probe::{Probe, Turn};
+pub use msg::{GossipKind, Msg, Number};
+pub use probe::{Probe, ProbeCursor};
 pub use rumours::Suspicion;
 pub use table::{Entry, Rumour, Status, Table};
 pub use timeouts::{Timeouts, Timer};
@@ -127,6 +127,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
 use std::ops::Bound;
 
+// Names of earlier releases.
+pub use self::{GossipKind as Say, MAX_MEMBERS as MOST_MEMBERS, ProbeCursor as Turn};
+
 /// How many rows a message carries as news, beside the sender's and the receiver's.
 pub const NEWS: usize = 6;
 
@@ -134,7 +137,7 @@ pub const NEWS: usize = 6;
 pub const PART: usize = 32;
 
 /// How many rows a table has. Rows of further members are not taken.
-pub const MOST_MEMBERS: usize = 16_384;
+pub const MAX_MEMBERS: usize = 16_384;
 
 /// A member, as a value: what it is configured with. Its state is a [`MemberState`].
 #[derive(Clone, Debug)]
@@ -163,7 +166,7 @@ pub struct MemberState<S> {
     /// How many periods there were since.
     pub round: u64,
     /// Which member it asked last, in which pass.
-    pub turn: Turn,
+    pub turn: ProbeCursor,
     /// The question that is not answered.
     pub probe: Option<Probe>,
     /// The members that it holds suspect. Invariant: exactly those that are suspect on the table.
@@ -248,7 +251,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
             table.insert(*member, Entry::expected(*node));
         }
         let stored = Bound::Included(&Key::Member(Id::from(0)));
-        for row in store.scan(stored, Bound::Unbounded, MOST_MEMBERS) {
+        for row in store.scan(stored, Bound::Unbounded, MAX_MEMBERS) {
             if let (Key::Member(member), Row::Member(entry)) = row {
                 table.insert(member, entry);
             }
@@ -262,7 +265,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
             table,
             start,
             round: 0,
-            turn: Turn::default(),
+            turn: ProbeCursor::default(),
             probe: None,
             suspicions: BTreeMap::new(),
             rumours: BTreeMap::new(),
@@ -297,19 +300,25 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
                 let refuted =
                     self.learn(id, state, &news, out) | self.learn(id, state, say.rows(), out);
                 match say {
-                    Say::Ping(ping) => self.on_ping(id, state, src, ping, out),
-                    Say::Seek(seek) => self.on_seek(id, state, src, seek, out),
-                    Say::Ack(ack) => self.on_ack(id, state, src, ack, out),
-                    Say::Compare(compare) => {
+                    GossipKind::Ping(ping) => self.on_ping(id, state, src, ping, out),
+                    GossipKind::Seek(seek) => self.on_seek(id, state, src, seek, out),
+                    GossipKind::Ack(ack) => self.on_ack(id, state, src, ack, out),
+                    GossipKind::Compare(compare) => {
                         self.on_compare(id, state, src, compare, out);
                         return; // which has answered
                     }
-                    Say::Same(same) => self.on_same(id, state, src, same, out),
-                    Say::Rows(rows) => self.on_rows(id, state, src, rows, out),
-                    Say::Tell(_) => {}
+                    GossipKind::Same(same) => self.on_same(id, state, src, same, out),
+                    GossipKind::Rows(rows) => self.on_rows(id, state, src, rows, out),
+                    GossipKind::Tell(_) => {}
                 }
                 if refuted {
-                    self.say(id, state, src, Say::Tell(Tell { rows: Vec::new() }), out);
+                    self.send_gossip(
+                        id,
+                        state,
+                        src,
+                        GossipKind::Tell(Tell { rows: Vec::new() }),
+                        out,
+                    );
                 }
             }
             Msg::Leave => self.on_leave(id, state, src, out),
@@ -328,7 +337,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         state.to_mut().table.insert(id, Entry { status: Status::Left, ..own });
         self.report(state, out);
         for other in self.others(id, state, id, 0) {
-            self.say(id, state, other, Say::Tell(Tell { rows: Vec::new() }), out);
+            self.send_gossip(id, state, other, GossipKind::Tell(Tell { rows: Vec::new() }), out);
         }
     }
 
@@ -350,7 +359,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
 
     /// Says something, and with it the own row, what is known of the receiver, and the news that
     /// were told least.
-    fn say(&self, id: Id, state: &mut Part<'_, S>, dst: Id, say: Say, out: &mut Out<Self>) {
+    fn send_gossip(
+        &self,
+        id: Id,
+        state: &mut Part<'_, S>,
+        dst: Id,
+        say: GossipKind,
+        out: &mut Out<Self>,
+    ) {
         let row = |member| {
             let entry = state.table.get(member);
             entry.map(|entry| Rumour { member, entry: *entry })
@@ -359,7 +375,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
             [row(id), row(dst).filter(|_| dst != id)].into_iter().flatten().collect();
         if !state.rumours.is_empty() {
             let enough = (self.timeouts.retell * logarithm(state.table.len())).max(1);
-            news.extend(state.to_mut().tell(dst, enough));
+            news.extend(state.to_mut().take_rumours(dst, enough));
         }
         out.send(dst, Msg::Gossip(Gossip { say, news }));
     }

@@ -160,10 +160,10 @@ pub mod view;
 
 pub use crate::nested::Nested;
 pub use actor::{RingActor, RingState};
-pub use gateway::{Gateway, GatewayState, Kept, Lane, Pending, Phase};
+pub use gateway::{Gateway, GatewayState, Pending, Phase, PiggybackedPrepare, RequestSlot};
 pub use machine::{Executed, Machine};
 pub use msg::{Copied, Digest, Listed, Msg, Slice};
-pub use node::{Node, NodeState, SPANS, Walk};
+pub use node::{Node, NodeState, RepairCursor, SPANS};
 pub use oracle::{Oracle, OracleState};
 pub use place::{Ring, Span};
 pub use register::{Ballot, Content, Floors, RECENT, Register};
@@ -171,3 +171,6 @@ pub use rows::{Key, MAX_KEY_BYTES, Row, Transfer};
 pub use script::{Lists, Script, ScriptState};
 pub use timeouts::{Timeouts, Timer};
 pub use view::{Report, View};
+
+// Names of earlier releases.
+pub use self::{PiggybackedPrepare as Kept, RepairCursor as Walk, RequestSlot as Lane};

@@ -14,7 +14,7 @@
 //!
 //! # The protocol
 //!
-//! 1. A disk has a [`Past`]: which store it is, how many records it has had, and how many of them
+//! 1. A disk has a [`DiskHistory`]: which store it is, how many records it has had, and how many of them
 //!    it had at each of the last starts of its node. A start is on the disk before the witness says
 //!    a word and before the node writes a record.
 //! 2. A witness that is asked remembers how far it has seen the asker's disk: a [`Mark`], which is
@@ -25,7 +25,7 @@
 //!    the node does not start.
 //! 4. If some are silent, the node does not wait for ever: it has to start while another one is
 //!    down. Its witness goes on asking. If it learns later that the disk went back, the node ends.
-//!    Meanwhile the node [ignores](Witness::ignored) the nodes that have not answered. So it gets
+//!    Meanwhile the node [ignores](RollbackDetector::ignored) the nodes that have not answered. So it gets
 //!    no lease and no vote from a node that would refuse its disk.
 //! 5. As the disk grows, its witness asks again, until each of the others has seen how far it is. A
 //!    witness that it did not know of, and that asks, is one of the others from then on: its node
@@ -60,12 +60,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
+// Names of earlier releases.
+pub use self::{
+    DiskHistory as Past, RollbackDetector as Witness, RollbackDetectorState as WitnessState,
+};
+
 /// How many starts a disk remembers.
 pub const STARTS: usize = 32;
 
 /// What a disk has been through.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
-pub struct Past {
+pub struct DiskHistory {
     /// Which store it is: drawn when it was made.
     pub store: u128,
     /// The last starts of its node, oldest first; at most [`STARTS`], and at least one.
@@ -94,7 +99,7 @@ pub struct Mark {
     pub records: u64,
 }
 
-impl Past {
+impl DiskHistory {
     /// Notes that the node starts. This has to be durable before its witness runs.
     pub fn start(&mut self, number: u64) {
         if self.starts.len() >= STARTS {
@@ -135,7 +140,7 @@ pub enum Msg {
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Ask {
     /// What its disk has been through.
-    pub own: Past,
+    pub own: DiskHistory,
 }
 
 /// A witness that was asked.
@@ -179,7 +184,7 @@ impl Default for Timeouts {
 #[derive(Clone, Debug, Eq, Hash, PartialEq, Serialize, Deserialize)]
 pub struct Memory {
     /// What the disk beside this witness has been through.
-    pub own: Past,
+    pub own: DiskHistory,
     /// The farthest that the disk of each other node was seen.
     pub seen: BTreeMap<Id, Mark>,
 }
@@ -202,7 +207,7 @@ pub enum Verdict {
 
 /// What a witness knows.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
-pub struct WitnessState {
+pub struct RollbackDetectorState {
     /// What it has saved last.
     pub memory: Memory,
     /// All other witnesses that it knows of.
@@ -215,41 +220,41 @@ pub struct WitnessState {
     pub verdict: Verdict,
 }
 
-/// A witness, as a value. Its state is a [`WitnessState`].
+/// A witness, as a value. Its state is a [`RollbackDetectorState`].
 #[derive(Clone, Debug)]
-pub struct Witness<M = Intact> {
+pub struct RollbackDetector<M = Intact> {
     others: BTreeSet<Id>,
     timeouts: Timeouts,
     mechanisms: M,
     rules: Rules,
 }
 
-impl_keeps!(Witness<M>, rules);
+impl_keeps!(RollbackDetector<M>, rules);
 
-impl Witness {
+impl RollbackDetector {
     /// The witness of a node, beside these others.
     pub fn new(others: impl IntoIterator<Item = Id>, timeouts: Timeouts) -> Self {
-        Witness::with(others, timeouts, Intact)
+        RollbackDetector::with(others, timeouts, Intact)
     }
 }
 
-impl Witness<Without> {
+impl RollbackDetector<Without> {
     /// The mutant of this witness that breaks a rule.
     pub fn breaking(self, rule: Rule) -> Self {
-        Witness { rules: Rules::without(rule), ..self }
+        RollbackDetector { rules: Rules::without(rule), ..self }
     }
 }
 
-impl<M: Mechanisms> Witness<M> {
+impl<M: Mechanisms> RollbackDetector<M> {
     /// A witness that has these mechanisms.
     pub fn with(others: impl IntoIterator<Item = Id>, timeouts: Timeouts, mechanisms: M) -> Self {
         let (others, rules) = (others.into_iter().collect(), Rules::default());
-        Witness { others, timeouts, mechanisms, rules }
+        RollbackDetector { others, timeouts, mechanisms, rules }
     }
 
     /// The witnesses whose nodes this one's node does not listen to: they might refuse its disk, or
     /// one has.
-    pub fn ignored(&self, state: &WitnessState) -> BTreeSet<Id> {
+    pub fn ignored(&self, state: &RollbackDetectorState) -> BTreeSet<Id> {
         match state.verdict {
             Verdict::Sound if !self.keeps(Rule::SilentIgnored) => BTreeSet::new(),
             Verdict::Sound => state.silent.clone(),
@@ -259,7 +264,7 @@ impl<M: Mechanisms> Witness<M> {
 
     /// Whether a disk lacks something of what was seen of it. After the start that was seen, it
     /// went on from the fewest records that it had at any later one.
-    fn lacks(&self, own: &Past, seen: Mark) -> bool {
+    fn lacks(&self, own: &DiskHistory, seen: Mark) -> bool {
         if seen.store != own.store {
             return self.keeps(Mechanism::StoresCompared);
         }
@@ -276,7 +281,12 @@ impl<M: Mechanisms> Witness<M> {
 
     /// The disk has grown: all others are to know. If it has not, the node wants those asked again
     /// that do not know yet: it has heard one of them, or it is about to stop.
-    fn on_grown(&self, state: &mut Cow<'_, WitnessState>, records: u64, out: &mut Out<Self>) {
+    fn on_grown(
+        &self,
+        state: &mut Cow<'_, RollbackDetectorState>,
+        records: u64,
+        out: &mut Out<Self>,
+    ) {
         if records <= state.memory.own.records {
             return self.ask(state, out);
         }
@@ -290,7 +300,7 @@ impl<M: Mechanisms> Witness<M> {
     /// Another witness says how far its disk is, and asks how far it was seen.
     fn on_ask(
         &self,
-        state: &mut Cow<'_, WitnessState>,
+        state: &mut Cow<'_, RollbackDetectorState>,
         src: Id,
         Ask { own: theirs }: Ask,
         out: &mut Out<Self>,
@@ -322,7 +332,7 @@ impl<M: Mechanisms> Witness<M> {
     /// Another witness says how far it has seen the disk.
     fn on_answer(
         &self,
-        state: &mut Cow<'_, WitnessState>,
+        state: &mut Cow<'_, RollbackDetectorState>,
         src: Id,
         answer: Answer,
         out: &mut Out<Self>,
@@ -349,13 +359,13 @@ impl<M: Mechanisms> Witness<M> {
     }
 
     /// Whether an answer is to an earlier start than this one.
-    fn is_late(&self, state: &WitnessState, answer: &Answer) -> bool {
+    fn is_late(&self, state: &RollbackDetectorState, answer: &Answer) -> bool {
         answer.start != state.memory.own.newest() && self.keeps(Mechanism::AnswersOfStart)
     }
 
     /// Whether a message can matter no more, where starts are numbered upwards: the checker alone
     /// asks.
-    pub fn is_obsolete(&self, state: &WitnessState, msg: &Msg) -> bool {
+    pub fn is_obsolete(&self, state: &RollbackDetectorState, msg: &Msg) -> bool {
         match msg {
             Msg::Answer(answer) => self.is_late(state, answer),
             Msg::Grown(_) | Msg::Ask(_) => false,
@@ -363,7 +373,7 @@ impl<M: Mechanisms> Witness<M> {
     }
 
     /// Asks all that do not know how far the disk is; a disk that went back has nothing to say.
-    fn ask(&self, state: &WitnessState, out: &mut Out<Self>) {
+    fn ask(&self, state: &RollbackDetectorState, out: &mut Out<Self>) {
         if state.ignorant.is_empty() || matches!(state.verdict, Verdict::WentBack { .. }) {
             return;
         }
@@ -374,19 +384,24 @@ impl<M: Mechanisms> Witness<M> {
     }
 }
 
-impl<M: Mechanisms> Actor for Witness<M> {
+impl<M: Mechanisms> Actor for RollbackDetector<M> {
     type Msg = Msg;
     type Timer = Timer;
-    type State = WitnessState;
+    type State = RollbackDetectorState;
     type Storage = Memory;
     type Random = ();
 
     /// The process gives it what there is; its node waits for the verdict.
-    fn on_start(&self, _: Id, storage: &Option<Memory>, out: &mut Out<Self>) -> WitnessState {
-        let own = Past { store: 0, starts: vec![Start { number: 0, began: 0 }], records: 0 };
+    fn on_start(
+        &self,
+        _: Id,
+        storage: &Option<Memory>,
+        out: &mut Out<Self>,
+    ) -> RollbackDetectorState {
+        let own = DiskHistory { store: 0, starts: vec![Start { number: 0, began: 0 }], records: 0 };
         let nothing = Memory { own, seen: BTreeMap::new() };
         let waits = !self.others.is_empty() && self.keeps(Mechanism::WitnessesAsked);
-        let state = WitnessState {
+        let state = RollbackDetectorState {
             memory: storage.clone().unwrap_or(nothing),
             others: self.others.clone(),
             silent: self.others.clone(),
@@ -403,7 +418,7 @@ impl<M: Mechanisms> Actor for Witness<M> {
     fn on_msg(
         &self,
         id: Id,
-        state: &mut Cow<'_, WitnessState>,
+        state: &mut Cow<'_, RollbackDetectorState>,
         src: Id,
         msg: Msg,
         out: &mut Out<Self>,
@@ -419,7 +434,7 @@ impl<M: Mechanisms> Actor for Witness<M> {
     fn on_timeout(
         &self,
         _: Id,
-        state: &mut Cow<'_, WitnessState>,
+        state: &mut Cow<'_, RollbackDetectorState>,
         timer: &Timer,
         out: &mut Out<Self>,
     ) {
@@ -435,7 +450,7 @@ impl<M: Mechanisms> Actor for Witness<M> {
     }
 }
 
-impl<M: Mechanisms> Release for Witness<M> {}
+impl<M: Mechanisms> Release for RollbackDetector<M> {}
 
 #[cfg(test)]
 mod tests;

@@ -194,7 +194,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Actor for ChainActor<S, M> {
         match self {
             ChainActor::Replica(replica) => {
                 if let ChainState::Replica(part) = &**state
-                    && replica.went_back(id, part, src, &msg)
+                    && replica.detects_rollback(id, part, src, &msg)
                 {
                     return *state = Cow::Owned(ChainState::Stopped);
                 }

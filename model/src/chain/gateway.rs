@@ -61,7 +61,7 @@ pub struct GatewayState<S> {
     /// configured with. Invariant: its epoch never goes back.
     pub view: View,
     /// The lanes in use.
-    pub lanes: BTreeMap<u32, Lane>,
+    pub lanes: BTreeMap<u32, RequestSlot>,
 }
 
 /// An operation that is under way: its key, what it does, and which replica may answer a read.
@@ -69,7 +69,7 @@ pub type Pending = (kv::Key, Op, Reads);
 
 /// One lane of a gateway.
 #[derive(Clone, Debug, Hash, PartialEq)]
-pub struct Lane {
+pub struct RequestSlot {
     /// The newest operation of this lane. Invariant: only grows.
     pub seq: u64,
     /// What it is, while it is under way.
@@ -210,7 +210,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let seq = id.seq;
         let target = self.target(state, &op, reads);
         let sent = target.is_some();
-        state.to_mut().lanes.insert(id.lane, Lane { seq, pending, sent });
+        state.to_mut().lanes.insert(id.lane, RequestSlot { seq, pending, sent });
         if let Some(refusal) = refused {
             let outcome = Outcome::Refused(refusal);
             return out.send(self.client, Msg::Return(Return { id, outcome }));

@@ -2,7 +2,7 @@
 
 use super::replica::Admission;
 use super::{
-    ChainActor, ChainState, Gateway, GatewayState, Key, Msg, Place, Replica, ReplicaState, Row,
+    ChainActor, ChainState, Cursor, Gateway, GatewayState, Key, Msg, Replica, ReplicaState, Row,
     Script, ScriptState, Term, View,
 };
 use crate::chain::msg::{
@@ -68,7 +68,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                     && state.view.head() == Some(id)
                     && matches!(self.admission(state, op_id), Admission::Stale)
             }
-            Msg::Update(Update { term, .. }) => self.is_of_the_past(state, term),
+            Msg::Update(Update { term, .. }) => self.is_past_term(state, term),
             // To a head it tells of an earlier term.
             Msg::Durable(Durable { term, .. }) if src != id && state.view.head() == Some(id) => {
                 term.epoch < state.view.epoch && self.keeps(Mechanism::EpochCheck)
@@ -78,7 +78,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                 // not.
                 let Progress { term: own, synced, .. } = state.progress;
                 let known = if src == id { synced } else { state.committed };
-                let (is_past, is_known) = (self.is_of_the_past(state, term), *index <= known);
+                let (is_past, is_known) = (self.is_past_term(state, term), *index <= known);
                 is_past && self.keeps(Mechanism::DurableOfTerm)
                     || *term == own && is_known && self.keeps(Mechanism::Terms)
             }
@@ -120,7 +120,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Whether a term is over.
-    fn is_of_the_past(&self, state: &ReplicaState<S>, term: &Term) -> bool {
+    fn is_past_term(&self, state: &ReplicaState<S>, term: &Term) -> bool {
         term.epoch < state.view.epoch && self.keeps(Mechanism::EpochCheck)
             || term.epoch == state.view.epoch && self.is_over(state, term)
     }
@@ -160,7 +160,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let is_past = |since: u64| {
             since <= state.view.epoch && state.view.learner.map(|(_, since)| since) != Some(since)
         };
-        let teaches = |since: u64| {
+        let is_transfer_source = |since: u64| {
             state.view.tail() == Some(id)
                 && state.view.learner.is_some_and(|(_, this)| this == since)
         };
@@ -169,40 +169,41 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             Msg::Fetch(Fetch { since, .. }) => {
                 // Where tails report silence, it is heard all the same.
                 is_past(*since)
-                    || teaches(*since)
+                    || is_transfer_source(*since)
                         && state.has_handed_over(id)
                         && self.timeouts.unheard.is_none()
             }
             Msg::Caught(Caught { since, upto, .. }) => {
-                is_past(*since) || teaches(*since) && upto.saturating_add(1) < state.retained
+                is_past(*since)
+                    || is_transfer_source(*since) && upto.saturating_add(1) < state.retained
             }
             Msg::Rows(Rows { since, after, .. }) => {
                 is_past(*since)
                     || learns.is_some_and(|(this, place)| {
                         this == *since
-                            && *place > Place::After(after.clone())
-                            && *place != Place::Resuming
+                            && *place > Cursor::After(after.clone())
+                            && *place != Cursor::Resuming
                     })
             }
             Msg::Changes(Changes { since, from, .. }) => {
                 is_past(*since)
                     || learns.is_some_and(|(this, place)| {
                         this == *since
-                            && *place > Place::After(None)
-                            && *place != Place::Resuming
+                            && *place > Cursor::After(None)
+                            && *place != Cursor::Resuming
                             && *from <= state.committed
                     })
             }
             Msg::Resume(Resume { since, .. }) => {
                 is_past(*since)
-                    || teaches(*since)
+                    || is_transfer_source(*since)
                         && state.has_handed_over(id)
                         && self.timeouts.unheard.is_none()
             }
             Msg::Resumed(Resumed { since, .. }) => {
                 is_past(*since)
                     || learns
-                        .is_some_and(|(this, place)| this == *since && *place != Place::Resuming)
+                        .is_some_and(|(this, place)| this == *since && *place != Cursor::Resuming)
             }
             // Of no transfer.
             Msg::Opened(_)

@@ -64,7 +64,7 @@ mod teach;
 mod updates;
 mod views;
 
-pub use learn::Place;
+pub use learn::Cursor;
 pub use leave::belong;
 pub use reads::SCAN_KEYS;
 
@@ -100,7 +100,7 @@ const KEPT_BYTES: usize = 256;
 const ROW_BYTES: usize = 64;
 
 /// Into how many stretches what is retained is divided.
-const STRETCHES: usize = 256;
+const SEGMENTS: usize = 256;
 
 /// How many rows a tail sends, and a learner removes, at a time.
 const PART_ROWS: usize = 4096;
@@ -153,7 +153,7 @@ pub struct ReplicaState<S> {
     /// is removed a part at a time.)
     pub retained: u64,
     /// How much that is.
-    pub held: Held,
+    pub held: RetainedLog,
     /// Mirrors [`Key::Transfer`].
     pub transfer: Option<Transfer>,
     /// How far the log is that of the head's term, and on whose disks.
@@ -175,7 +175,7 @@ pub struct ReplicaState<S> {
 
 /// How much of what is committed a replica's log retains.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
-pub struct Held {
+pub struct RetainedLog {
     /// In bytes, as [`retained_bytes`] counts them.
     pub bytes: usize,
     /// From here on nothing is missing. (Something is before, where retaining was switched off for
@@ -183,7 +183,7 @@ pub struct Held {
     whole: u64,
     /// The last index of each stretch of the log, the oldest first, and how many bytes it takes: so
     /// that no row is read when it goes.
-    stretches: VecDeque<(u64, usize)>,
+    segments: VecDeque<(u64, usize)>,
 }
 
 /// What an entry that is committed counts for where a bound says how many bytes are retained: its
@@ -208,7 +208,7 @@ pub enum Transfer {
         /// Of which teaching: the epoch that named it.
         since: u64,
         /// How far its scan is.
-        place: Place,
+        place: Cursor,
     },
 }
 
@@ -352,7 +352,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             keys,
             window: Window::default(),
             retained: committed + 1,
-            held: Held::default(),
+            held: RetainedLog::default(),
             transfer,
             progress: Progress::default(),
             doubt: 0,
@@ -366,7 +366,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             state.recover_log(self.retain_bytes, resumes_learning);
         }
         if !self.keeps(Mechanism::RetainedRecovered) {
-            (state.retained, state.held) = (state.committed + 1, Held::default());
+            (state.retained, state.held) = (state.committed + 1, RetainedLog::default());
         }
         self.begin_doubt(id, &mut state);
         self.begin_term(id, &mut state, out);
@@ -389,11 +389,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         msg: Msg,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        if !is_believable(&msg) || self.sits_out(id, state, &msg) {
+        if !is_believable(&msg) || self.ignores_while_diverged(id, state, &msg) {
             return;
         }
         if self.is_of_older_head(id, state, &msg) {
-            return self.tell_head(state, out);
+            return self.send_committed_to_head(state, out);
         }
         outage::note_tail(id, state, src);
         match msg {
@@ -418,7 +418,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             // The answer to a probe, which has shown nothing: see `rollback`.
             Msg::Durable(_) if src != id && state.view.head() == Some(id) => {}
             Msg::Durable(durable) => self.on_durable(id, state, src, durable, out),
-            Msg::Unsure(unsure) => self.on_probe(id, state, src, unsure, out),
+            Msg::Unsure(unsure) => self.on_commit_query(id, state, src, unsure, out),
             Msg::Views(msg) => self.on_views(id, state, src, msg, out),
             // Not for replicas.
             Msg::Opened(_)
@@ -604,36 +604,36 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 }
 
-impl Held {
+impl RetainedLog {
     /// An entry of so many bytes is retained, of so many at the most.
-    fn add(&mut self, index: u64, bytes: usize, most: usize) {
+    fn add(&mut self, index: u64, bytes: usize, max: usize) {
         self.bytes += bytes;
-        match self.stretches.back_mut() {
-            Some((last, size)) if *last + 1 == index && *size < most / STRETCHES => {
+        match self.segments.back_mut() {
+            Some((last, size)) if *last + 1 == index && *size < max / SEGMENTS => {
                 (*last, *size) = (index, *size + bytes);
             }
             last => {
                 if last.is_none_or(|(last, _)| *last + 1 != index) {
                     self.whole = index;
                 }
-                self.stretches.push_back((index, bytes));
+                self.segments.push_back((index, bytes));
             }
         }
     }
 
     /// Everything up to an index is retained no more.
     fn remove(&mut self, upto: u64) {
-        while let Some((last, bytes)) = self.stretches.front().copied()
+        while let Some((last, bytes)) = self.segments.front().copied()
             && last <= upto
         {
-            self.stretches.pop_front();
+            self.segments.pop_front();
             self.bytes -= bytes;
         }
     }
 
     /// Whether everything from an index on is retained, up to another one.
     fn has(&self, from: u64, upto: u64) -> bool {
-        let is_last = self.stretches.back().is_some_and(|(last, _)| *last == upto);
+        let is_last = self.segments.back().is_some_and(|(last, _)| *last == upto);
         from >= self.whole && is_last || from > upto
     }
 }
@@ -645,7 +645,7 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         match &self.transfer {
             None | Some(Transfer::HandedOver) => true,
             Some(Transfer::Learning { place, .. }) => {
-                *place == Place::Resuming && self.committed >= self.whole_at()
+                *place == Cursor::Resuming && self.committed >= self.consistent_at()
             }
         }
     }
@@ -670,8 +670,8 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
 
     /// Resumes with the log in the store: what is committed is retained, the rest is the window.
     /// (What a learner held before may still be about to be removed.)
-    fn recover_log(&mut self, most: usize, resumes_learning: bool) {
-        if matches!(self.transfer, Some(Transfer::Learning { place: Place::Emptying, .. })) {
+    fn recover_log(&mut self, max: usize, resumes_learning: bool) {
+        if matches!(self.transfer, Some(Transfer::Learning { place: Cursor::Emptying, .. })) {
             return;
         }
         let (first, own) = (Key::Log(0), Key::Log(self.committed));
@@ -685,7 +685,7 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
                     if self.held.bytes == 0 {
                         self.retained = *index;
                     }
-                    self.held.add(*index, weight(row.keys()), most);
+                    self.held.add(*index, weight(row.keys()), max);
                 }
             }
         }
@@ -735,11 +735,11 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
     }
 
     /// Everything up to `index` is committed, and so many bytes of that entry are retained.
-    fn retain(&mut self, index: u64, bytes: usize, most: usize) {
+    fn retain(&mut self, index: u64, bytes: usize, max: usize) {
         if self.held.bytes == 0 {
             self.retained = index;
         }
-        self.held.add(index, bytes, most);
+        self.held.add(index, bytes, max);
         self.has_committed(index);
     }
 

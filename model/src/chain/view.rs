@@ -29,41 +29,41 @@ pub struct View {
 
 /// A view as it is written: as before there was `allowed`, where there is none.
 #[derive(Serialize, Deserialize)]
-struct Form {
+struct WireView {
     epoch: u64,
     chain: Vec<Id>,
-    learner: LearnerForm,
+    learner: WireLearner,
     coordinators: Vec<Id>,
 }
 
 /// The learner as it is written. The first two are an `Option`'s.
 #[derive(Serialize, Deserialize)]
-enum LearnerForm {
+enum WireLearner {
     None,
     Some((Id, u64)),
     NoneAllowed(u32),
     SomeAllowed((Id, u64), u32),
 }
 
-impl From<View> for Form {
+impl From<View> for WireView {
     fn from(View { epoch, chain, learner, coordinators, allowed }: View) -> Self {
         let learner = match (learner, allowed) {
-            (None, None) => LearnerForm::None,
-            (Some(learner), None) => LearnerForm::Some(learner),
-            (None, Some(allowed)) => LearnerForm::NoneAllowed(allowed),
-            (Some(learner), Some(allowed)) => LearnerForm::SomeAllowed(learner, allowed),
+            (None, None) => WireLearner::None,
+            (Some(learner), None) => WireLearner::Some(learner),
+            (None, Some(allowed)) => WireLearner::NoneAllowed(allowed),
+            (Some(learner), Some(allowed)) => WireLearner::SomeAllowed(learner, allowed),
         };
-        Form { epoch, chain, learner, coordinators }
+        WireView { epoch, chain, learner, coordinators }
     }
 }
 
-impl From<Form> for View {
-    fn from(Form { epoch, chain, learner, coordinators }: Form) -> Self {
+impl From<WireView> for View {
+    fn from(WireView { epoch, chain, learner, coordinators }: WireView) -> Self {
         let (learner, allowed) = match learner {
-            LearnerForm::None => (None, None),
-            LearnerForm::Some(learner) => (Some(learner), None),
-            LearnerForm::NoneAllowed(allowed) => (None, Some(allowed)),
-            LearnerForm::SomeAllowed(learner, allowed) => (Some(learner), Some(allowed)),
+            WireLearner::None => (None, None),
+            WireLearner::Some(learner) => (Some(learner), None),
+            WireLearner::NoneAllowed(allowed) => (None, Some(allowed)),
+            WireLearner::SomeAllowed(learner, allowed) => (Some(learner), Some(allowed)),
         };
         View { epoch, chain, learner, coordinators, allowed }
     }
@@ -125,14 +125,14 @@ impl View {
 
     /// The member after `id`.
     pub fn successor(&self, id: Id) -> Option<Id> {
-        let place = self.chain.iter().position(|member| *member == id)?;
-        self.chain.get(place + 1).copied()
+        let index = self.chain.iter().position(|member| *member == id)?;
+        self.chain.get(index + 1).copied()
     }
 
     /// The member before `id`.
     pub fn predecessor(&self, id: Id) -> Option<Id> {
-        let place = self.chain.iter().position(|member| *member == id)?;
-        self.chain.get(place.checked_sub(1)?).copied()
+        let index = self.chain.iter().position(|member| *member == id)?;
+        self.chain.get(index.checked_sub(1)?).copied()
     }
 
     /// The learner's id.
@@ -152,7 +152,7 @@ impl View {
     }
 
     /// The view with which a replica begins the chain anew.
-    fn begun_anew(&self, from: Id) -> View {
+    fn rebootstrapped(&self, from: Id) -> View {
         View {
             epoch: self.epoch + 1,
             chain: vec![from],
@@ -164,15 +164,15 @@ impl View {
 
     /// The view that follows when an operator says that the only member is lost, and that member is
     /// not heard. Its learner, which has not everything, is dropped.
-    fn anew(&self, suspects: &BTreeSet<Id>, reports: &BTreeMap<Id, Report>) -> Option<View> {
-        let told = |report: &Report| matches!(report, Report::BeginAnew { .. });
-        let (from, _) = reports.iter().find(|(_, report)| told(report))?;
+    fn rebootstrap(&self, suspects: &BTreeSet<Id>, reports: &BTreeMap<Id, Report>) -> Option<View> {
+        let requested = |report: &Report| matches!(report, Report::BeginAnew { .. });
+        let (from, _) = reports.iter().find(|(_, report)| requested(report))?;
         let is_gone = self.chain.iter().all(|id| suspects.contains(id));
-        (is_gone && self.may_begin_anew(*from)).then(|| self.begun_anew(*from))
+        (is_gone && self.may_rebootstrap(*from)).then(|| self.rebootstrapped(*from))
     }
 
     /// Whether the chain may begin anew from what this replica has.
-    fn may_begin_anew(&self, from: Id) -> bool {
+    fn may_rebootstrap(&self, from: Id) -> bool {
         self.chain.len() == 1 && !self.chain.contains(&from) && self.learner() != Some(from)
     }
 
@@ -216,7 +216,7 @@ impl View {
 
     /// The view that an operator asked for, which gave members up: so many copies as it leaves
     /// suffice.
-    fn reformed(&self, copies: usize, reports: &BTreeMap<Id, Report>) -> Option<View> {
+    fn force_removed(&self, copies: usize, reports: &BTreeMap<Id, Report>) -> Option<View> {
         let lost = reports.values().find_map(|report| match report {
             Report::Reform { lost, .. } => Some(lost),
             Report::Join
@@ -238,8 +238,8 @@ impl View {
     /// Which of the members that do not stay are left out, if `copies` are to be left: those
     /// closest to the tail first. The member before them is then the tail, and can teach.
     fn leaving(&self, copies: usize, stays: impl Fn(&Id) -> bool) -> BTreeSet<Id> {
-        let most = self.chain.len().saturating_sub(self.enough(copies).max(1));
-        let gone = self.chain.iter().rev().filter(|id| !stays(id)).take(most);
+        let max = self.chain.len().saturating_sub(self.enough(copies).max(1));
+        let gone = self.chain.iter().rev().filter(|id| !stays(id)).take(max);
         let learner = self.learner().filter(|learner| !stays(learner));
         gone.copied().chain(learner).collect()
     }
@@ -306,14 +306,14 @@ impl coordinator::View for View {
         let allowed = next.allowed == self.allowed
             || is_smaller && next.allowed == Some(next.chain.len() as u32);
         let in_order = in_order && allowed;
-        let anew = || {
-            let from = next.head().filter(|from| self.may_begin_anew(*from));
-            from.is_some_and(|from| *next == self.begun_anew(from))
+        let rebootstrap = || {
+            let from = next.head().filter(|from| self.may_rebootstrap(*from));
+            from.is_some_and(|from| *next == self.rebootstrapped(from))
         };
         next.epoch == self.epoch + 1
             && next.coordinators == self.coordinators
             && !next.chain.is_empty()
-            && (for_learner || in_order && self.permits_learner(next) || anew())
+            && (for_learner || in_order && self.permits_learner(next) || rebootstrap())
     }
 
     fn next(&self, suspects: &BTreeSet<Id>, reports: &BTreeMap<Id, Report>) -> Option<View> {
@@ -337,10 +337,10 @@ impl coordinator::View for View {
         {
             return Some(self.appended(learner));
         }
-        if let Some(next) = self.reformed(copies, reports) {
+        if let Some(next) = self.force_removed(copies, reports) {
             return Some(next);
         }
-        if let Some(next) = self.anew(suspects, reports) {
+        if let Some(next) = self.rebootstrap(suspects, reports) {
             return Some(next);
         }
         if !self.chain.iter().any(stays) {
@@ -391,7 +391,7 @@ impl coordinator::View for View {
                     && self.chain.iter().any(|member| lost.contains(member))
                     && !self.chain.iter().all(|member| lost.contains(member))
             }
-            Report::BeginAnew { epoch } => *epoch == self.epoch && self.may_begin_anew(src),
+            Report::BeginAnew { epoch } => *epoch == self.epoch && self.may_rebootstrap(src),
         }
     }
 }
@@ -413,7 +413,7 @@ pub(super) mod tests {
     #[test]
     fn a_chain_begins_anew_by_an_operators_word() {
         let ids = |ids: &[usize]| ids.iter().copied().map(Id::from).collect::<BTreeSet<_>>();
-        let told =
+        let requested =
             |from: usize, epoch| BTreeMap::from([(Id::from(from), Report::BeginAnew { epoch })]);
         let begun = View { allowed: Some(0), ..view(6, &[2], None) };
         for (chain, learner, suspects, from, wished) in [
@@ -425,13 +425,13 @@ pub(super) mod tests {
             (&[0], Some((2, 4)), &[0, 2], 2, None),
         ] {
             let now = view(5, chain, learner);
-            let next = now.next_keeping(2, &ids(suspects), &told(from, 5));
+            let next = now.next_keeping(2, &ids(suspects), &requested(from, 5));
             assert_eq!(next, wished, "{chain:?} {learner:?} {suspects:?} {from}");
             if let Some(next) = next {
                 assert!(now.permits(&next) && now.keeps(&next, 2) && now.abandons(&next));
                 assert!(
                     next.has_copies(2)
-                        && now.heeds(Id::from(from), &told(from, 5)[&Id::from(from)])
+                        && now.heeds(Id::from(from), &requested(from, 5)[&Id::from(from)])
                 );
             }
             let report = Report::BeginAnew { epoch: 4 };
@@ -467,7 +467,7 @@ pub(super) mod tests {
             (view(6, &[0, 1], None).decided_by(vec![Id::from(8)]), false),
             (View { allowed: Some(1), ..view(6, &[0, 1], None) }, false),
             (View { allowed: Some(3), ..view(6, &[0, 1, 2], None) }, false),
-            (now.begun_anew(Id::from(4)), false),
+            (now.rebootstrapped(Id::from(4)), false),
         ] {
             assert_eq!(now.permits(&next), permitted, "{next:?}");
         }
@@ -580,7 +580,7 @@ pub(super) mod tests {
 
     #[test]
     fn a_chain_that_was_begun_anew_abandons_nothing_by_naming_a_learner() {
-        let begun = view(5, &[0], None).begun_anew(Id::from(1));
+        let begun = view(5, &[0], None).rebootstrapped(Id::from(1));
         let next = View { epoch: 7, learner: Some((Id::from(2), 7)), ..begun.clone() };
         assert!(!begun.abandons(&next));
     }

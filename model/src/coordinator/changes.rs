@@ -56,7 +56,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
 
     /// Whether this message tells of a decided view. All coordinators that the receiver knows may
     /// have been replaced since, so the sender need not be one of them.
-    pub(super) fn tells_of_view(&self, src: Id, msg: &MsgOf<V>) -> bool {
+    pub(super) fn carries_decided_view(&self, src: Id, msg: &MsgOf<V>) -> bool {
         let view = match msg {
             Msg::Install(Install { view }) => Some(view),
             Msg::Prepare(Prepare { decided, .. }) => {

@@ -115,7 +115,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
         if !self.permits(&state.decided, &view) && self.keeps(Mechanism::VotesInOrder)
             || !self.keeps_copies(state, &view)
-            || !self.hears_none(state, &view)
+            || !self.suspects_all_abandoned(state, &view)
             || Some(ballot) < state.promised
             || state.accepted.as_ref().is_some_and(|(voted, _)| *voted >= ballot)
         {
@@ -164,7 +164,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
 
     /// Proposes what it would like, unless something is under way already: then later.
     pub(super) fn propose(&self, id: Id, state: &mut StateOf<V, S>, out: &mut Out<Self>) {
-        if self.wishes(state).is_none() || self.is_standby(id, state) {
+        if self.desired_view(state).is_none() || self.is_standby(id, state) {
             return;
         }
         if state.proposal.is_none() && state.accepted.is_none() {
@@ -203,7 +203,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         out: &mut Out<Self>,
     ) {
         let majority = self.majority(state);
-        let wishes = self.wishes(state);
+        let desired_view = self.desired_view(state);
         let Some(proposal) = &mut state.proposal else { return };
         proposal.promises.insert(src, accepted);
         if proposal.promises.len() < majority {
@@ -219,7 +219,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         if let Some((_, view)) = &newest {
             state.withheld.insert(view.clone());
         }
-        let Some(view) = newest.map(|(_, view)| view).or(wishes) else {
+        let Some(view) = newest.map(|(_, view)| view).or(desired_view) else {
             state.proposal = None; // what it was begun for has passed
             return;
         };
@@ -238,7 +238,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             || state.promised != Some(*ballot)
             || !state.may_leave_out(view) && self.keeps(Mechanism::LeaseWait)
             || !self.keeps_copies(state, view)
-            || !self.hears_none(state, view)
+            || !self.suspects_all_abandoned(state, view)
             || self.votes_last(state, view) && votes.len() + 1 < self.majority(state)
         {
             return;
@@ -319,7 +319,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         state.unserved = false;
         out.cancel_timer(Timer::GiveUp);
         self.watch(id, state, out);
-        if self.wishes(state).is_some() {
+        if self.desired_view(state).is_some() {
             out.set_timer(Timer::Drive, self.timeouts.drive.clone());
         } else {
             out.cancel_timer(Timer::Drive);

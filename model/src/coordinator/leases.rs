@@ -42,7 +42,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         } else {
             self.trust(state);
         }
-        if was_suspected && self.wishes(state).is_some() {
+        if was_suspected && self.desired_view(state).is_some() {
             // What waited behind the suspicion.
             out.set_timer(Timer::Drive, self.timeouts.drive.clone());
         }

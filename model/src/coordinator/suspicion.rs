@@ -12,15 +12,15 @@ use std::ops::Range;
 use std::time::Duration;
 
 /// How many heartbeats of each member come in time before a coordinator doubts its suspicions less.
-pub(super) const CALM: usize = 100;
+pub(super) const STABLE_HEARTBEATS: usize = 100;
 
 /// Up to how many heartbeats a start of a member is too young to be the one that fell silent.
-const YOUNG: u64 = 20;
+const STARTUP_HEARTBEATS: u64 = 20;
 
 /// How far a coordinator doubts its own suspicions. All of it is volatile, and nothing where
 /// [`Timeouts::doublings`] is 0, as in models: there silence has no length.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
-pub struct Doubt {
+pub struct SuspicionBackoff {
     /// How often the silence after which it suspects is doubled.
     pub level: u32,
     /// How many heartbeats it has heard since the last false suspicion, or since the level fell.
@@ -58,11 +58,11 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
         state.reports.insert(src, report);
         self.watch(id, state, out);
-        if is_urgent && self.wishes(state).is_none() {
+        if is_urgent && self.desired_view(state).is_none() {
             state.reports.remove(&src); // it does not wait for its time
         } else if is_urgent || state.decided.coordinators().first() == Some(&id) {
             self.propose(id, state, out);
-        } else if self.wishes(state).is_some() {
+        } else if self.desired_view(state).is_some() {
             out.set_timer(Timer::Drive, self.timeouts.drive.clone());
         }
     }
@@ -119,7 +119,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         state.unheard.insert(member, (id, 0));
         let heard = state.decided.leased().iter().filter(|it| !state.suspects.contains(*it));
         if heard.count() >= self.copies {
-            let n = state.said.get(&id).map_or(0, |word| word.n + 1);
+            let n = state.said.get(&id).map_or(0, |notice| notice.n + 1);
             let (beside, epoch) = (self.beside, state.decided.epoch());
             let unheard = Unheard { member, by: id, beside, epoch, n };
             state.said.insert(id, unheard.clone());
@@ -141,7 +141,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         out: &mut Out<Self>,
     ) {
         let Unheard { member, by, beside, epoch, n } = unheard;
-        let newest = state.said.get(&by).map(|word| (word.epoch, word.n));
+        let newest = state.said.get(&by).map(|notice| (notice.epoch, notice.n));
         let is_old = newest >= Some((epoch, n)) && self.keeps(Mechanism::SaidOnce);
         if by == id || is_old || epoch < state.decided.epoch() {
             return;
@@ -199,15 +199,15 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         let (silence, doublings) =
             if is_newcomer { (suspect_newcomer, doubt.min(1)) } else { (suspect, doubt) };
         let factor = 1 << doublings.min(16);
-        self.in_turn(view, id, &(silence.start * factor..silence.end * factor))
+        self.staggered(view, id, &(silence.start * factor..silence.end * factor))
     }
 
     /// How long to wait for more suspicions, and for suspects that are heard again. Where most are
     /// suspected at once, it is likely that this coordinator was late itself, or its machine.
     pub(super) fn gathering(&self, state: &StateOf<V, S>) -> Range<Duration> {
         let Timeouts { gather, suspect, .. } = &self.timeouts;
-        let most = state.suspects.len() * 2 > state.decided.watched().len();
-        if most { suspect.clone() } else { *gather..*gather }
+        let is_majority = state.suspects.len() * 2 > state.decided.watched().len();
+        if is_majority { suspect.clone() } else { *gather..*gather }
     }
 
     /// A suspicion was false: the next one takes longer.
@@ -226,7 +226,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             return;
         }
         state.doubt.calm += 1;
-        if state.doubt.calm as usize >= CALM * state.decided.watched().len() {
+        if state.doubt.calm as usize >= STABLE_HEARTBEATS * state.decided.watched().len() {
             (state.doubt.level, state.doubt.calm) = (state.doubt.level - 1, 0);
         }
     }
@@ -238,7 +238,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         if self.timeouts.doublings > 0 {
             let (doubt, heard, suspects) = (&mut state.doubt, &state.heard, &state.suspects);
             let left_out = heard.iter().filter(|(member, (_, n))| {
-                let has_restarted = *n <= YOUNG || self.beside == Some(**member);
+                let has_restarted = *n <= STARTUP_HEARTBEATS || self.beside == Some(**member);
                 !members.contains(member) && (suspects.contains(member) || !has_restarted)
             });
             doubt.left_out.extend(left_out.map(|(member, (boot, _))| (*member, *boot)));
@@ -246,14 +246,14 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     }
 
     /// The view that this coordinator would have next.
-    pub(super) fn wishes(&self, state: &StateOf<V, S>) -> Option<V> {
+    pub(super) fn desired_view(&self, state: &StateOf<V, S>) -> Option<V> {
         let copies = if self.keeps(Mechanism::CopiesKept) { self.copies } else { 1 };
         self.next_view(copies, state)
     }
 
     /// Whether this coordinator may vote for a view that leaves everyone out: it hears none of
     /// them.
-    pub(super) fn hears_none(&self, state: &StateOf<V, S>, view: &V) -> bool {
+    pub(super) fn suspects_all_abandoned(&self, state: &StateOf<V, S>, view: &V) -> bool {
         let is_gone = |member: &Id| state.suspects.contains(member);
         !state.decided.abandons(view) || state.decided.leased().iter().all(is_gone)
     }
@@ -273,13 +273,13 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     }
 
     pub(super) fn first_heartbeat(&self, view: &V, id: Id) -> Range<Duration> {
-        self.in_turn(view, id, &self.timeouts.first_heartbeat)
+        self.staggered(view, id, &self.timeouts.first_heartbeat)
     }
 
     /// Coordinators suspect one after the other, so that one proposes and the others find it done.
-    fn in_turn(&self, view: &V, id: Id, silence: &Range<Duration>) -> Range<Duration> {
-        let place = view.coordinators().iter().position(|coordinator| *coordinator == id);
-        let stagger = self.timeouts.stagger * place.unwrap_or(0) as u32;
+    fn staggered(&self, view: &V, id: Id, silence: &Range<Duration>) -> Range<Duration> {
+        let index = view.coordinators().iter().position(|coordinator| *coordinator == id);
+        let stagger = self.timeouts.stagger * index.unwrap_or(0) as u32;
         silence.start + stagger..silence.end + stagger
     }
 }

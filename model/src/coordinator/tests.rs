@@ -1,7 +1,7 @@
 //! What a coordinator does, step by step, where no model asks; and what the tests of its parts
 //! share.
 
-use super::suspicion::CALM;
+use super::suspicion::STABLE_HEARTBEATS;
 use super::*;
 use crate::chain::{Key as ChainKey, Nested, Report, Row as ChainRow, View as Chain};
 use crate::coordinator::msg::{Accept, Heartbeat, Install, Lease, Prepare, Promise, Unheard};
@@ -267,7 +267,7 @@ fn false_suspicions_take_longer_each_time() {
     suspect(&mut state, members[1]);
     assert_eq!(alive(&mut state, members[1], 2), 2400, "it had died");
     assert_eq!(state.doubt.wrong, 4);
-    let heartbeats = (0..CALM).flat_map(|_| members.iter());
+    let heartbeats = (0..STABLE_HEARTBEATS).flat_map(|_| members.iter());
     let silences: Vec<_> = heartbeats.map(|member| alive(&mut state, *member, 2)).collect();
     assert_eq!(silences.last(), Some(&1200));
 
@@ -345,8 +345,8 @@ fn a_proposer_votes_last_for_a_chain_that_begins_anew() {
     for timer in [Timer::Expire(member), Timer::Suspect(member)] {
         coordinator.timeout(this, &mut state, &timer, out);
     }
-    let word = Msg::Report(Report::BeginAnew { epoch: 1 });
-    coordinator.receive(this, &mut state, removed, word, out);
+    let notice = Msg::Report(Report::BeginAnew { epoch: 1 });
+    coordinator.receive(this, &mut state, removed, notice, out);
     let ballot = state.promised.expect("it proposes");
     let promise = Promise { epoch: 2, ballot, accepted: None };
     coordinator.receive(this, &mut state, other, Msg::Promise(promise), out);

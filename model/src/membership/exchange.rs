@@ -1,6 +1,6 @@
 //! Seldom, and in parts, two members compare their tables.
 
-use super::{Entry, Key, Member, PART, Part, Row, Say, Status, Timer, table};
+use super::{Entry, GossipKind, Key, Member, PART, Part, Row, Status, Timer, table};
 use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::membership::msg::{Compare, Rows, Same, Tell};
 use crate::store::Store;
@@ -35,11 +35,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         let (rows, end) = state.table.part(from, until, PART);
         let is_same = end == until && table::digest(&rows) == digest;
         let say = if is_same {
-            Say::Same(Same { start, until })
+            GossipKind::Same(Same { start, until })
         } else {
-            Say::Rows(Rows { start, from, until: end, rows })
+            GossipKind::Rows(Rows { start, from, until: end, rows })
         };
-        self.say(id, state, src, say, out);
+        self.send_gossip(id, state, src, say, out);
     }
 
     /// Another table is the same, up to there.
@@ -73,7 +73,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         });
         lacking.truncate(PART);
         if !lacking.is_empty() {
-            self.say(id, state, src, Say::Tell(Tell { rows: lacking }), out);
+            self.send_gossip(id, state, src, GossipKind::Tell(Tell { rows: lacking }), out);
         }
         self.go_on(id, state, src, Same { start, until }, out);
     }
@@ -124,7 +124,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
     ) -> Option<Id> {
         let (rows, until) = state.table.part(from, None, PART);
         let (start, digest) = (state.start, table::digest(&rows));
-        self.say(id, state, dst, Say::Compare(Compare { start, from, until, digest }), out);
+        self.send_gossip(
+            id,
+            state,
+            dst,
+            GossipKind::Compare(Compare { start, from, until, digest }),
+            out,
+        );
         until
     }
 

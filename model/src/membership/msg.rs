@@ -6,6 +6,9 @@ use stateright::actor::Id;
 use std::collections::BTreeSet;
 use std::fmt::{self, Debug, Formatter};
 
+// Names of earlier releases.
+pub use self::GossipKind as Say;
+
 /// Which question of which start an answer belongs to.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Number {
@@ -31,7 +34,7 @@ pub enum Msg {
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Gossip {
     /// What it is about.
-    pub say: Say,
+    pub say: GossipKind,
     /// The sender's own row, what it knows of the receiver, and some news.
     pub news: Vec<Rumour>,
 }
@@ -57,7 +60,7 @@ impl Debug for Msg {
 
 /// What a member speaks to another one about.
 #[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
-pub enum Say {
+pub enum GossipKind {
     /// When a member wants to know whether the receiver is alive.
     Ping(Ping),
     /// When a question was not answered: to others, which are to ask too.
@@ -147,27 +150,31 @@ pub struct Tell {
     pub rows: Vec<Rumour>,
 }
 
-impl Debug for Say {
+impl Debug for GossipKind {
     /// As the payload, which has the name of its variant.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            Say::Ping(payload) => payload.fmt(f),
-            Say::Seek(payload) => payload.fmt(f),
-            Say::Ack(payload) => payload.fmt(f),
-            Say::Compare(payload) => payload.fmt(f),
-            Say::Same(payload) => payload.fmt(f),
-            Say::Rows(payload) => payload.fmt(f),
-            Say::Tell(payload) => payload.fmt(f),
+            GossipKind::Ping(payload) => payload.fmt(f),
+            GossipKind::Seek(payload) => payload.fmt(f),
+            GossipKind::Ack(payload) => payload.fmt(f),
+            GossipKind::Compare(payload) => payload.fmt(f),
+            GossipKind::Same(payload) => payload.fmt(f),
+            GossipKind::Rows(payload) => payload.fmt(f),
+            GossipKind::Tell(payload) => payload.fmt(f),
         }
     }
 }
 
-impl Say {
+impl GossipKind {
     /// The rows that this is about.
     pub fn rows(&self) -> &[Rumour] {
         match self {
-            Say::Rows(Rows { rows, .. }) | Say::Tell(Tell { rows }) => rows,
-            Say::Ping(_) | Say::Seek(_) | Say::Ack(_) | Say::Compare(_) | Say::Same(_) => &[],
+            GossipKind::Rows(Rows { rows, .. }) | GossipKind::Tell(Tell { rows }) => rows,
+            GossipKind::Ping(_)
+            | GossipKind::Seek(_)
+            | GossipKind::Ack(_)
+            | GossipKind::Compare(_)
+            | GossipKind::Same(_) => &[],
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Which messages can matter to a member no more. The checker alone asks.
 
-use super::{Key, Member, MemberState, Msg, Number, Row, Rumour, Say};
+use super::{GossipKind, Key, Member, MemberState, Msg, Number, Row, Rumour};
 use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::membership::msg::{Ack, Gossip, Rows, Same};
 use crate::prune::Prune;
@@ -23,18 +23,18 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         let mut rows_are_past = || rows.all(|rumour| self.row_is_obsolete(id, state, rumour));
         let number = Number { start: state.start, round: state.round };
         match say {
-            Say::Ack(Ack { origin, number: of, .. }) => {
+            GossipKind::Ack(Ack { origin, number: of, .. }) => {
                 *origin == id
                     && (*of < number || *of == number && state.probe.is_none())
                     && rows_are_past()
             }
-            Say::Same(Same { start, .. }) => {
+            GossipKind::Same(Same { start, .. }) => {
                 (*start < state.start || *start == state.start && !state.exchange.is_joining)
                     && rows_are_past()
             }
-            Say::Rows(Rows { start, .. }) => *start < state.start && rows_are_past(),
-            Say::Tell(_) => rows_are_past(),
-            Say::Ping(_) | Say::Seek(_) | Say::Compare(_) => false,
+            GossipKind::Rows(Rows { start, .. }) => *start < state.start && rows_are_past(),
+            GossipKind::Tell(_) => rows_are_past(),
+            GossipKind::Ping(_) | GossipKind::Seek(_) | GossipKind::Compare(_) => false,
         }
     }
 

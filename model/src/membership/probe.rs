@@ -1,7 +1,7 @@
 //! Once a period a member asks another one whether it is alive, with the help of others.
 
 use super::{
-    Entry, Key, Member, MemberState, Number, Part, Row, Rumour, Say, Status, Timer, table,
+    Entry, GossipKind, Key, Member, MemberState, Number, Part, Row, Rumour, Status, Timer, table,
 };
 use crate::mechanism::Mechanisms;
 use crate::membership::msg::{Ack, Ping, Seek, Tell};
@@ -10,7 +10,7 @@ use stateright::actor::{Id, Out};
 
 /// Where a member is in its order of asking.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
-pub struct Turn {
+pub struct ProbeCursor {
     /// How often all were asked.
     pub pass: u64,
     /// The place, in the order of this pass, of the member that was asked last.
@@ -36,7 +36,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         Ping { origin, number }: Ping,
         out: &mut Out<Self>,
     ) {
-        self.say(id, state, src, Say::Ack(Ack { origin, target: id, number }), out);
+        self.send_gossip(id, state, src, GossipKind::Ack(Ack { origin, target: id, number }), out);
     }
 
     /// A member got no answer from another one.
@@ -49,7 +49,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         out: &mut Out<Self>,
     ) {
         if target != id && target != src && state.table.get(target).is_some() {
-            self.say(id, state, target, Say::Ping(Ping { origin: src, number }), out);
+            self.send_gossip(
+                id,
+                state,
+                target,
+                GossipKind::Ping(Ping { origin: src, number }),
+                out,
+            );
         }
     }
 
@@ -66,7 +72,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
             // Only what comes from the target itself is passed on, so nothing goes round in
             // circles.
             if src == target && state.table.get(origin).is_some() {
-                self.say(id, state, origin, Say::Ack(Ack { origin, target, number }), out);
+                self.send_gossip(
+                    id,
+                    state,
+                    origin,
+                    GossipKind::Ack(Ack { origin, target, number }),
+                    out,
+                );
             }
             return;
         }
@@ -96,7 +108,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         let own = state.suspicions.iter().filter(|(_, suspicion)| suspicion.by.contains(&id));
         let own: Vec<_> = own.map(|(member, _)| *member).take(self.timeouts.relays).collect();
         for suspect in own {
-            self.say(id, state, suspect, Say::Tell(Tell { rows: Vec::new() }), out);
+            self.send_gossip(id, state, suspect, GossipKind::Tell(Tell { rows: Vec::new() }), out);
         }
         let part = state.to_mut();
         part.round = part.round.saturating_add(1);
@@ -122,14 +134,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         self.ping(id, state, target, out);
         let number = Number { start: state.start, round: state.round };
         for other in self.others(id, state, target, tries) {
-            self.say(id, state, other, Say::Seek(Seek { target, number }), out);
+            self.send_gossip(id, state, other, GossipKind::Seek(Seek { target, number }), out);
         }
     }
 
     /// Asks a member whether it is alive.
     fn ping(&self, id: Id, state: &mut Part<'_, S>, target: Id, out: &mut Out<Self>) {
         let number = Number { start: state.start, round: state.round };
-        self.say(id, state, target, Say::Ping(Ping { origin: id, number }), out);
+        self.send_gossip(id, state, target, GossipKind::Ping(Ping { origin: id, number }), out);
     }
 
     /// Some of those alive, others for each question and each try.
@@ -151,7 +163,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
 impl<S: Store<Key, Row>> MemberState<S> {
     /// The member to be asked next: in each pass all that are alive, in an order of its own.
     fn next_target(&mut self, id: Id) -> Option<Id> {
-        let Turn { pass, last } = self.turn;
+        let ProbeCursor { pass, last } = self.turn;
         let place = |pass| move |member| (table::place(id, pass, member), member);
         let others = || self.table.alive().filter(|member| *member != id);
         let next = others().map(place(pass)).filter(|place| Some(*place) > last).min();
@@ -162,7 +174,7 @@ impl<S: Store<Key, Row>> MemberState<S> {
                 (pass, others().map(place(pass)).min()?)
             }
         };
-        self.turn = Turn { pass, last: Some(next) };
+        self.turn = ProbeCursor { pass, last: Some(next) };
         Some(next.1)
     }
 }

@@ -1,7 +1,7 @@
 //! What a member hears of others, believes, and passes on: news, suspicions, refutations.
 
 use super::{
-    Entry, Key, MOST_MEMBERS, Member, MemberState, Msg, NEWS, Part, Row, Rumour, Status, Timer,
+    Entry, Key, MAX_MEMBERS, Member, MemberState, Msg, NEWS, Part, Row, Rumour, Status, Timer,
 };
 use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::membership::msg::Report;
@@ -63,8 +63,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
     /// Whether a row changes anything here.
     fn is_news(&self, id: Id, state: &MemberState<S>, Rumour { member, entry }: &Rumour) -> bool {
         let Some(known) = state.table.get(*member) else {
-            let has_room = state.table.len() < MOST_MEMBERS;
-            return has_room
+            let has_capacity = state.table.len() < MAX_MEMBERS;
+            return has_capacity
                 && (self.keeps(Mechanism::TombstonesOfMembers) || !entry.status.is_gone());
         };
         let is_newer = entry.version() > known.version();
@@ -108,7 +108,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
             suspicion.periods = suspicion.periods.saturating_add(1);
         }
         let over = state.suspicions.iter().filter(|(_, suspicion)| {
-            suspicion.periods >= self.patience(count, alive, suspicion.by.len())
+            suspicion.periods >= self.suspicion_timeout(count, alive, suspicion.by.len())
         });
         let dead = over.filter_map(|(member, _)| {
             let entry = *state.table.get(*member)?;
@@ -120,17 +120,17 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
     /// How many periods a suspicion lasts that so many have found right: the largest at first, and
     /// the smallest when as many as could be asked for confirm it, by the logarithm of their
     /// number.
-    pub(super) fn patience(&self, logarithm: u32, alive: usize, by: usize) -> u32 {
+    pub(super) fn suspicion_timeout(&self, logarithm: u32, alive: usize, by: usize) -> u32 {
         /// In percent, by how many could confirm and how many did.
         const SHARES: [&[u32]; CONFIRMATIONS + 1] =
             [&[100], &[0, 100], &[0, 63, 100], &[0, 50, 79, 100]];
         let Range { start, end } = self.timeouts.suspicion;
-        let (least, most) = ((start * logarithm).max(1), (end * logarithm).max(1));
+        let (lowest, max) = ((start * logarithm).max(1), (end * logarithm).max(1));
         // The suspect and the first to find out cannot confirm. Where no member can, there
         // is nothing to wait for.
         let shares = SHARES[alive.saturating_sub(2).min(CONFIRMATIONS)];
         let share = shares[by.saturating_sub(1).min(shares.len() - 1)];
-        most - most.saturating_sub(least) * share / 100
+        max - max.saturating_sub(lowest) * share / 100
     }
 
     /// Tells the coordinator which nodes are gone, and again after a while: also that none is any
@@ -174,23 +174,24 @@ impl<S: Store<Key, Row>> MemberState<S> {
     }
 
     /// The news that were told least, told once more now; what was told often enough is no news.
-    pub(super) fn tell(&mut self, dst: Id, enough: u32) -> Vec<Rumour> {
+    pub(super) fn take_rumours(&mut self, dst: Id, enough: u32) -> Vec<Rumour> {
         let others = self.rumours.iter().filter(|(member, _)| **member != dst);
-        let mut least: Vec<_> = others.map(|(member, told)| (*told, *member)).collect();
-        if NEWS < least.len() {
-            least.select_nth_unstable(NEWS);
-            least.truncate(NEWS);
+        let mut lowest: Vec<_> =
+            others.map(|(member, times_sent)| (*times_sent, *member)).collect();
+        if NEWS < lowest.len() {
+            lowest.select_nth_unstable(NEWS);
+            lowest.truncate(NEWS);
         }
-        least.sort_unstable();
-        for (told, member) in &least {
-            if told + 1 < enough {
-                self.rumours.insert(*member, told + 1);
+        lowest.sort_unstable();
+        for (times_sent, member) in &lowest {
+            if times_sent + 1 < enough {
+                self.rumours.insert(*member, times_sent + 1);
             } else {
                 self.rumours.remove(member);
             }
         }
         let row = |member| Some(Rumour { member, entry: *self.table.get(member)? });
-        least.into_iter().filter_map(|(_, member)| row(member)).collect()
+        lowest.into_iter().filter_map(|(_, member)| row(member)).collect()
     }
 }
 

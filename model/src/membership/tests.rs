@@ -59,12 +59,12 @@ impl Running {
         out.into_iter().collect()
     }
 
-    fn says(&mut self, src: usize, say: Say, news: Vec<Rumour>) -> Commands {
+    fn says(&mut self, src: usize, say: GossipKind, news: Vec<Rumour>) -> Commands {
         self.hears(src, Msg::Gossip(Gossip { say, news }))
     }
 
     fn is_told(&mut self, src: usize, rumour: Rumour) -> Commands {
-        self.says(src, Say::Tell(Tell { rows: vec![rumour] }), Vec::new())
+        self.says(src, GossipKind::Tell(Tell { rows: vec![rumour] }), Vec::new())
     }
 
     fn fires(&mut self, timer: Timer) -> Commands {
@@ -91,7 +91,7 @@ fn sent(commands: &Commands) -> Vec<(Id, Msg)> {
 }
 
 /// What is said to other members, without the news.
-fn said(commands: &Commands) -> Vec<(Id, Say)> {
+fn said(commands: &Commands) -> Vec<(Id, GossipKind)> {
     let said = sent(commands).into_iter().filter_map(|(dst, msg)| match msg {
         Msg::Gossip(Gossip { say, .. }) => Some((dst, say)),
         _ => None,
@@ -110,7 +110,7 @@ fn sets(commands: &Commands, timer: Timer) -> Option<Range<Duration>> {
 /// The member that is pinged for itself.
 fn pinged(commands: &Commands) -> Option<Id> {
     sent(commands).into_iter().find_map(|(dst, msg)| match msg {
-        Msg::Gossip(Gossip { say: Say::Ping(_), .. }) => Some(dst),
+        Msg::Gossip(Gossip { say: GossipKind::Ping(_), .. }) => Some(dst),
         _ => None,
     })
 }
@@ -169,17 +169,25 @@ fn whatever_strangers_send_is_survived() {
     assert!(member.is_told(1, entry(0, u64::MAX, Status::Dead)).is_empty());
     assert_eq!(member.own(), 1, "there is no life after the last one");
     let long = vec![entry(1, 9, Status::Dead); PART + 1];
-    assert!(member.says(1, Say::Tell(Tell { rows: long.clone() }), Vec::new()).is_empty());
+    assert!(member.says(1, GossipKind::Tell(Tell { rows: long.clone() }), Vec::new()).is_empty());
     let number = Number { start: u64::MAX, round: u64::MAX };
-    assert!(member.says(1, Say::Ping(Ping { origin: id(1), number }), long).is_empty());
+    assert!(member.says(1, GossipKind::Ping(Ping { origin: id(1), number }), long).is_empty());
     for (from, until) in [(5, Some(5)), (5, Some(0)), (usize::MAX, None)] {
         let (from, until) = (id(from), until.map(id));
-        member.says(1, Say::Compare(Compare { start: 0, from, until, digest: 7 }), Vec::new());
-        member.says(1, Say::Rows(Rows { start: 1, from, until, rows: Vec::new() }), Vec::new());
-        member.says(1, Say::Same(Same { start: 1, until }), Vec::new());
+        member.says(
+            1,
+            GossipKind::Compare(Compare { start: 0, from, until, digest: 7 }),
+            Vec::new(),
+        );
+        member.says(
+            1,
+            GossipKind::Rows(Rows { start: 1, from, until, rows: Vec::new() }),
+            Vec::new(),
+        );
+        member.says(1, GossipKind::Same(Same { start: 1, until }), Vec::new());
     }
-    member.says(1, Say::Ack(Ack { origin: id(0), target: id(1), number }), Vec::new());
-    member.says(1, Say::Seek(Seek { target: id(usize::MAX), number }), Vec::new());
+    member.says(1, GossipKind::Ack(Ack { origin: id(0), target: id(1), number }), Vec::new());
+    member.says(1, GossipKind::Seek(Seek { target: id(usize::MAX), number }), Vec::new());
     member.hears(1, Msg::Leave);
     assert_eq!(member.state().table, before);
     member.is_told(1, entry(1, u64::MAX, suspect(2)));
@@ -199,7 +207,7 @@ fn everybody_is_asked_once_in_each_pass_in_another_order() {
                 let target = pinged(&member.fires(Timer::Probe)).expect("somebody is asked");
                 asked.push(target);
                 let number = Number { start: 1, round: member.state().round };
-                let say = Say::Ack(Ack { origin: id(me), target, number });
+                let say = GossipKind::Ack(Ack { origin: id(me), target, number });
                 member.says(usize::from(target), say, Vec::new());
             }
             asked
@@ -227,13 +235,13 @@ fn a_silent_member_is_asked_again_then_suspect_then_dead_and_reported() {
         assert_eq!(pinged(&commands), Some(target));
         let seeks = sent(&commands)
             .into_iter()
-            .filter(|(_, msg)| matches!(msg, Msg::Gossip(Gossip { say: Say::Seek(_), .. })));
+            .filter(|(_, msg)| matches!(msg, Msg::Gossip(Gossip { say: GossipKind::Seek(_), .. })));
         assert_eq!(seeks.count(), helpers);
     }
     assert!(member.fires(Timer::Wait).is_empty(), "often enough");
     let told = sent(&member.fires(Timer::Probe));
     let heard = told.iter().any(
-        |(dst, msg)| matches!(msg, Msg::Gossip(Gossip { say: Say::Tell(_), .. }) if *dst == target),
+        |(dst, msg)| matches!(msg, Msg::Gossip(Gossip { say: GossipKind::Tell(_), .. }) if *dst == target),
     );
     assert!(heard, "the suspect hears of it");
     let status = |member: &Running| member.knows(usize::from(target)).expect("a row").status;
@@ -241,7 +249,7 @@ fn a_silent_member_is_asked_again_then_suspect_then_dead_and_reported() {
     while !status(&member).is_gone() {
         let next = pinged(&member.fires(Timer::Probe)).expect("somebody is asked");
         let number = Number { start: 1, round: member.state().round };
-        let say = Say::Ack(Ack { origin: id(0), target: next, number });
+        let say = GossipKind::Ack(Ack { origin: id(0), target: next, number });
         member.says(usize::from(next), say, Vec::new());
         assert!(member.state().round < 20, "it is dead after a while");
     }
@@ -282,10 +290,10 @@ fn tombstones_outlive_stale_rows_and_restarts_and_give_way_to_a_new_life() {
 #[test]
 fn those_who_confirm_a_suspicion_shorten_it() {
     let member = Running::new(0, 0..100);
-    let patience = |by| member.member.patience(logarithm(100), 100, by);
+    let patience = |by| member.member.suspicion_timeout(logarithm(100), 100, by);
     let times: Vec<_> = (1..6).map(patience).collect();
     assert_eq!(times, [21, 14, 10, 7, 7]);
-    assert_eq!(member.member.patience(logarithm(2), 2, 1), 2, "nobody could confirm");
+    assert_eq!(member.member.suspicion_timeout(logarithm(2), 2, 1), 2, "nobody could confirm");
     let mut member = Running::new(0, 0..10);
     for by in [3, 4, 3, 5, 6, 7] {
         member.is_told(by, entry(2, 1, suspect(by)));
@@ -299,7 +307,7 @@ fn news_is_bounded_told_least_first_and_not_for_ever() {
     for gone in 100..140 {
         member.is_told(1, entry(gone, 1, Status::Dead));
     }
-    let ping = Say::Ping(Ping { origin: id(1), number: Number { start: 1, round: 1 } });
+    let ping = GossipKind::Ping(Ping { origin: id(1), number: Number { start: 1, round: 1 } });
     let mut told: BTreeMap<Id, u32> = BTreeMap::new();
     let mut messages = 0;
     while !member.state().rumours.is_empty() {
@@ -363,7 +371,7 @@ fn a_newcomer_goes_on_where_an_answer_was_lost() {
     let mut seed = Running::new(0, 0..100);
     let mut newcomer = Running::new(200, [0]);
     let compare = |commands: &Commands| match &sent(commands)[..] {
-        [(_, Msg::Gossip(Gossip { say: Say::Compare(Compare { from, .. }), .. }))] => {
+        [(_, Msg::Gossip(Gossip { say: GossipKind::Compare(Compare { from, .. }), .. }))] => {
             usize::from(*from)
         }
         other => panic!("{other:?}"),
@@ -406,13 +414,13 @@ fn help_keeps_nothing_in_mind() {
     let mut helper = Running::new(1, [0, 2]);
     let before = helper.state().clone();
     let number = Number { start: 1, round: 5 };
-    let asked = sent(&helper.says(0, Say::Seek(Seek { target: id(2), number }), Vec::new()));
+    let asked = sent(&helper.says(0, GossipKind::Seek(Seek { target: id(2), number }), Vec::new()));
     let ask = |msg: &Msg| match msg {
-        Msg::Gossip(Gossip { say: Say::Ping(ping), .. }) => ping.origin == id(0),
+        Msg::Gossip(Gossip { say: GossipKind::Ping(ping), .. }) => ping.origin == id(0),
         _ => false,
     };
     assert!(asked.len() == 1 && asked[0].0 == id(2) && ask(&asked[0].1), "{asked:?}");
-    let answer = Say::Ack(Ack { origin: id(0), target: id(2), number });
+    let answer = GossipKind::Ack(Ack { origin: id(0), target: id(2), number });
     let passed = sent(&helper.says(2, answer.clone(), Vec::new()));
     assert_eq!(passed.iter().map(|(dst, _)| *dst).collect::<Vec<_>>(), [id(0)]);
     assert!(helper.says(7, answer, Vec::new()).is_empty(), "it is the target that answers");
@@ -424,10 +432,10 @@ fn a_member_helps_only_between_two_others_that_it_knows() {
     let mut helper = Running::new(1, [0, 2]);
     let number = Number { start: 1, round: 5 };
     for target in [0, 1, 7].map(id) {
-        let commands = helper.says(0, Say::Seek(Seek { target, number }), Vec::new());
+        let commands = helper.says(0, GossipKind::Seek(Seek { target, number }), Vec::new());
         assert!(commands.is_empty(), "{commands:?}");
     }
-    let for_a_stranger = Say::Ack(Ack { origin: id(7), target: id(2), number });
+    let for_a_stranger = GossipKind::Ack(Ack { origin: id(7), target: id(2), number });
     assert!(helper.says(2, for_a_stranger, Vec::new()).is_empty());
 }
 
@@ -457,7 +465,7 @@ fn only_the_answer_of_the_member_that_was_asked_ends_the_wait() {
     let mut member = Running::new(0, [1]);
     member.fires(Timer::Probe);
     let number = Number { start: 1, round: 1 };
-    let ack = |target| Say::Ack(Ack { origin: id(0), target: id(target), number });
+    let ack = |target| GossipKind::Ack(Ack { origin: id(0), target: id(target), number });
     member.says(2, ack(2), Vec::new());
     assert_eq!(pinged(&member.fires(Timer::Wait)), Some(id(1)));
     let commands = member.says(1, ack(1), Vec::new());
@@ -469,13 +477,13 @@ fn a_suspicion_from_hearsay_is_not_saved_nor_told_to_the_suspect_each_period() {
     let mut member = Running::new(0, [1, 2]);
     assert!(member.is_told(1, entry(2, 1, suspect(1))).is_empty());
     let said = said(&member.fires(Timer::Probe));
-    assert!(matches!(said[..], [(_, Say::Ping(_))]), "{said:?}");
+    assert!(matches!(said[..], [(_, GossipKind::Ping(_))]), "{said:?}");
 }
 
 #[test]
 fn a_suspicion_lasts_all_its_periods_in_each_life_of_the_suspect() {
     let mut member = Running::new(0, [1]);
-    let patience = member.member.patience(logarithm(2), 2, 1);
+    let patience = member.member.suspicion_timeout(logarithm(2), 2, 1);
     for life in [1, 2] {
         member.is_told(1, entry(1, life, suspect(0)));
         for _ in 1..patience {
@@ -504,7 +512,7 @@ fn a_member_reports_from_its_start_on_if_a_node_is_gone() {
     let first = Running::new(0, [1, 2]);
     let mut member = Solo::start(first.member.clone(), 0, first.state().store.clone());
     assert_eq!(member.restart(), []);
-    let say = Say::Tell(Tell { rows: vec![entry(2, 1, Status::Dead)] });
+    let say = GossipKind::Tell(Tell { rows: vec![entry(2, 1, Status::Dead)] });
     member.hears(1, Msg::Gossip(Gossip { say, news: Vec::new() }));
     let report = [(COORDINATOR, Msg::Report(Report { gone: [id(102)].into() }))];
     assert_eq!(member.restart(), report);
@@ -513,10 +521,10 @@ fn a_member_reports_from_its_start_on_if_a_node_is_gone() {
 
 #[test]
 fn a_full_table_takes_no_further_member() {
-    let mut member = Running::new(0, 0..MOST_MEMBERS - 1);
-    for further in [MOST_MEMBERS - 1, MOST_MEMBERS] {
+    let mut member = Running::new(0, 0..MAX_MEMBERS - 1);
+    for further in [MAX_MEMBERS - 1, MAX_MEMBERS] {
         member.is_told(1, entry(further, 1, Status::Alive));
-        assert_eq!(member.state().table.len(), MOST_MEMBERS);
+        assert_eq!(member.state().table.len(), MAX_MEMBERS);
     }
 }
 
@@ -525,7 +533,7 @@ fn equal_tables_exchange_no_rows_and_are_seldom_compared_again() {
     let (mut one, mut other) = (Running::new(0, [1]), Running::new(1, [0]));
     let begins = one.fires(Timer::Exchange);
     assert_eq!(sets(&begins, Timer::Exchange), Some(Timeouts::default().join));
-    let same = Say::Same(Same { start: 1, until: None });
+    let same = GossipKind::Same(Same { start: 1, until: None });
     assert_eq!(said(&other.hears(0, sent(&begins).remove(0).1)), [(id(0), same.clone())]);
     one.says(1, same, Vec::new());
     let again = one.fires(Timer::Exchange);
@@ -548,15 +556,15 @@ fn a_member_that_shows_its_rows_is_told_the_newer_and_the_missing_ones_up_to_a_p
     member.is_told(3, entry(2, 1, Status::Dead));
     let shown = Rows { start: 1, from: id(0), until: None, rows: (0..3).map(alive).collect() };
     let lacking = [entry(2, 1, Status::Dead)].into_iter().chain((3..).map(alive));
-    let told = Say::Tell(Tell { rows: lacking.take(PART).collect() });
-    assert_eq!(said(&member.says(1, Say::Rows(shown), Vec::new())), [(id(1), told)]);
+    let told = GossipKind::Tell(Tell { rows: lacking.take(PART).collect() });
+    assert_eq!(said(&member.says(1, GossipKind::Rows(shown), Vec::new())), [(id(1), told)]);
 }
 
 #[test]
 fn a_comparison_of_an_earlier_life_does_not_go_on() {
     let mut member = Running::with(0, [1], Running::new(0, [1]).state().store.clone());
     let rows = Rows { start: 1, from: id(0), until: None, rows: Vec::new() };
-    for late in [Say::Rows(rows), Say::Same(Same { start: 1, until: None })] {
+    for late in [GossipKind::Rows(rows), GossipKind::Same(Same { start: 1, until: None })] {
         assert!(member.says(1, late, Vec::new()).is_empty());
         assert!(member.state().exchange.is_joining);
     }

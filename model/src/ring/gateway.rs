@@ -17,7 +17,7 @@ mod batches;
 mod mutants;
 pub(super) mod rider;
 
-pub use rider::Kept;
+pub use rider::PiggybackedPrepare;
 
 use super::bounds::is_believable;
 use super::node::install;
@@ -44,7 +44,7 @@ use std::time::Duration;
 pub(super) const STRIDE: u64 = 1 << 16;
 
 /// For each so many bytes that a message carries, replicas are given as long again to answer.
-const SLOW: usize = 128 << 10;
+const BYTES_PER_TIMEOUT: usize = 128 << 10;
 
 /// A gateway, as a value: what it is configured with. Its state is a [`GatewayState`].
 #[derive(Clone, Debug)]
@@ -74,14 +74,14 @@ pub struct GatewayState<S> {
     /// them has used more.
     pub n: u64,
     /// The lanes in use.
-    pub lanes: BTreeMap<u32, Lane>,
+    pub lanes: BTreeMap<u32, RequestSlot>,
     /// Riders, by key. Volatile. Invariant: [`Timer::Forget`] is set while this is not empty.
-    pub kept: BTreeMap<kv::Key, Kept>,
+    pub kept: BTreeMap<kv::Key, PiggybackedPrepare>,
 }
 
 /// One lane of a gateway.
 #[derive(Clone, Debug, Hash, PartialEq)]
-pub struct Lane {
+pub struct RequestSlot {
     /// The newest operation of this lane. Invariant: only grows.
     pub seq: u64,
     /// What it is, while it is under way.
@@ -287,7 +287,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
         let state = state.to_mut();
         if let Err(refusal) = self.check(&key, &op) {
-            state.lanes.insert(id.lane, Lane { seq: id.seq, pending: None, read: None });
+            state.lanes.insert(id.lane, RequestSlot { seq: id.seq, pending: None, read: None });
             let outcome = Outcome::Refused(refusal);
             return out.send(client, Msg::Return(Return { id, outcome }));
         }
@@ -296,7 +296,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let (attempts, base, proposed) = (0, None, false);
         let pending = Pending { client, key, op, attempts, base, proposed, phase };
         let pending = Some(pending);
-        state.lanes.insert(id.lane, Lane { seq: id.seq, pending, read: None });
+        state.lanes.insert(id.lane, RequestSlot { seq: id.seq, pending, read: None });
         if let Some(deadline) = self.timeouts.deadline {
             out.set_timer(Timer::Deadline(id.lane), deadline..deadline);
         }
@@ -329,9 +329,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
         let state = state.to_mut();
         let view = &state.view;
-        let Some(pending) = under_way(&mut state.lanes, &id) else { return };
+        let Some(pending) = in_flight(&mut state.lanes, &id) else { return };
         let Phase::Reading { votes } = &mut pending.phase else { return };
-        let is_large = vote.value.as_ref().is_some_and(|value| value.len() >= SLOW);
+        let is_large = vote.value.as_ref().is_some_and(|value| value.len() >= BYTES_PER_TIMEOUT);
         votes.insert(src, (ballot, vote.voted, vote.value));
         let agrees = |id: &Id| matches!(votes.get(id), Some((other, true, _)) if *other == ballot);
         let answer = if !self.keeps(Mechanism::ReadQuorum) {
@@ -350,7 +350,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         if view.replicas(at).iter().all(|id| votes.contains_key(id)) {
             self.attempt(gateway, state, id.lane, out);
         } else if is_large {
-            out.set_timer(Timer::Resend(id.lane), self.patience(&pending.phase));
+            out.set_timer(Timer::Resend(id.lane), self.resend_timeout(&pending.phase));
         }
     }
 
@@ -364,7 +364,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         ballot: Ballot,
         out: &mut Out<RingActor<S, M>>,
     ) {
-        let Some(Lane { pending: Some(pending), read, .. }) = state.lanes.get_mut(&id.lane) else {
+        let Some(RequestSlot { pending: Some(pending), read, .. }) = state.lanes.get_mut(&id.lane)
+        else {
             return;
         };
         let Phase::Reading { votes } = &pending.phase else { return };
@@ -413,7 +414,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
         let state = state.to_mut();
         let view = &state.view;
-        let Some(pending) = under_way(&mut state.lanes, &id) else { return };
+        let Some(pending) = in_flight(&mut state.lanes, &id) else { return };
         let Phase::Preparing { promised, accepted: highest, content: newest, agreed, .. } =
             &mut pending.phase
         else {
@@ -456,8 +457,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             } else {
                 let smallest = pending.base.filter(|_| self.keeps(Mechanism::SmallestBase));
                 let base = smallest.map_or(newest.version, |base| base.min(newest.version));
-                let is_told = newest.version - base <= self.recent as u64;
-                if !pending.op.is_read() && !is_told && self.keeps(Mechanism::Recent) {
+                let is_remembered = newest.version - base <= self.recent as u64;
+                if !pending.op.is_read() && !is_remembered && self.keeps(Mechanism::Recent) {
                     return self.end(state, id, Outcome::Unknown, out);
                 }
                 // What is chosen without the operation is settled: no attempt that saw less can make it
@@ -505,7 +506,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
         let state = state.to_mut();
         let view = &state.view;
-        let Some(pending) = under_way(&mut state.lanes, &id) else { return };
+        let Some(pending) = in_flight(&mut state.lanes, &id) else { return };
         let Phase::Accepting { accepted, outcome, .. } = &mut pending.phase else { return };
         accepted.insert(src);
         if self.is_quorum(view, position(&pending.key), |id| accepted.contains(&id)) {
@@ -607,7 +608,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         match timer {
             Timer::Resend(lane) => self.on_resend(id, state, *lane, out),
             Timer::Backoff(lane) => {
-                let waits = |lane: &Lane| {
+                let waits = |lane: &RequestSlot| {
                     matches!(&lane.pending, Some(Pending { phase: Phase::Waiting, .. }))
                 };
                 let goes_on = self.keeps(Mechanism::BackoffEnds);
@@ -644,7 +645,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         number: u32,
         out: &mut Out<RingActor<S, M>>,
     ) {
-        let Some(Lane { seq, pending: Some(pending), .. }) = state.lanes.get(&number) else {
+        let Some(RequestSlot { seq, pending: Some(pending), .. }) = state.lanes.get(&number) else {
             return;
         };
         let at = position(&pending.key);
@@ -673,7 +674,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         number: u32,
         out: &mut Out<RingActor<S, M>>,
     ) {
-        let Some(Lane { seq, pending: Some(pending), .. }) = state.lanes.get(&number) else {
+        let Some(RequestSlot { seq, pending: Some(pending), .. }) = state.lanes.get(&number) else {
             return;
         };
         let outcome = if pending.proposed {
@@ -755,12 +756,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                 out.send(node, msg);
             }
         }
-        out.set_timer(Timer::Resend(id.lane), self.patience(&pending.phase));
+        out.set_timer(Timer::Resend(id.lane), self.resend_timeout(&pending.phase));
     }
 
     /// How long an operation waits for answers before it asks again. What one replica has answered
     /// a read with, the others are likely to answer, too.
-    fn patience(&self, phase: &Phase) -> Range<Duration> {
+    fn resend_timeout(&self, phase: &Phase) -> Range<Duration> {
         let bytes = match phase {
             Phase::Reading { votes } => {
                 let values = votes.values().filter_map(|(.., value)| value.as_ref());
@@ -770,7 +771,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             Phase::Waiting => 0,
         };
         let Range { start, end } = self.timeouts.resend;
-        let times = 1 + (bytes / SLOW) as u32; // no message has gigabytes
+        let times = 1 + (bytes / BYTES_PER_TIMEOUT) as u32; // no message has gigabytes
         start * times..end * times
     }
 
@@ -812,7 +813,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
 }
 
 /// What is under way in an operation's lane; whether it is that operation the caller knows.
-fn under_way<'a>(lanes: &'a mut BTreeMap<u32, Lane>, id: &OpId) -> Option<&'a mut Pending> {
+fn in_flight<'a>(lanes: &'a mut BTreeMap<u32, RequestSlot>, id: &OpId) -> Option<&'a mut Pending> {
     lanes.get_mut(&id.lane)?.pending.as_mut()
 }
 

@@ -65,12 +65,12 @@ pub fn merge(
     let mut newest: BTreeMap<At, (Ballot, bool, Vec<Id>)> = BTreeMap::new();
     for (id, page) in answers {
         for Listed { key, accepted, is_live } in &page.rows {
-            let place = (position(key), key.clone());
-            let is_past = end.is_some_and(|end| place > *end);
-            if is_past || !view.old_replicas(place.0).contains(id) {
+            let cursor = (position(key), key.clone());
+            let is_past = end.is_some_and(|end| cursor > *end);
+            if is_past || !view.old_replicas(cursor.0).contains(id) {
                 continue;
             }
-            let (ballot, live, holders) = newest.entry(place).or_default();
+            let (ballot, live, holders) = newest.entry(cursor).or_default();
             if *accepted > *ballot || holders.is_empty() {
                 (*ballot, *live, *holders) = (*accepted, *is_live, vec![*id]);
             } else if *accepted == *ballot {

@@ -69,12 +69,12 @@ pub struct NodeState<S> {
     /// The tombstone with which it goes on showing them; `None` for the first of all. Volatile.
     pub unswept: Option<Key>,
     /// Where it compares what it holds with its other replicas. Volatile.
-    pub walk: Walk,
+    pub walk: RepairCursor,
 }
 
 /// Which slice of the circle a node compares with its other replicas: see `node/repair.rs`.
 #[derive(Clone, Debug, Default, Hash, PartialEq)]
-pub struct Walk {
+pub struct RepairCursor {
     /// Behind which register the slice begins; `None` where the circle does.
     pub from: Option<(u64, kv::Key)>,
     /// With which register it ends; `None` where the circle does, and with it the round.
@@ -154,7 +154,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             _ => None,
         });
         let transfers = transfers.collect();
-        let (sweeping, walk) = (BTreeMap::new(), Walk::default());
+        let (sweeping, walk) = (BTreeMap::new(), RepairCursor::default());
         let state = NodeState { store, view, floors, transfers, sweeping, unswept: None, walk };
         if !state.view.is_stable() && !state.view.fetches(id).is_empty() {
             out.set_timer(Timer::Fetch, self.timeouts.fetch.clone());
@@ -369,7 +369,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         let last = std::mem::replace(&mut state.view, view);
         state.store.put(Key::View, Row::View(state.view.clone()));
         state.sweeping.clear();
-        state.walk = Walk::default();
+        state.walk = RepairCursor::default();
         for upto in std::mem::take(&mut state.transfers).into_keys() {
             state.store.delete(&Key::Transfer(upto));
         }

@@ -107,24 +107,24 @@ impl<M: Mechanisms> Oracle<M> {
         timer: &Timer,
         out: &mut Out<RingActor<S, M>>,
     ) {
-        let Timer::Decide(place) = timer else { return };
-        let place = usize::from(*place);
-        let Some(view) = self.permitted(state, place) else { return };
+        let Timer::Decide(index) = timer else { return };
+        let index = usize::from(*index);
+        let Some(view) = self.permitted(state, index) else { return };
         let state = state.to_mut();
-        *state = OracleState { view, planned: place + 1, reported: BTreeSet::new() };
+        *state = OracleState { view, planned: index + 1, reported: BTreeSet::new() };
         out.broadcast(&self.told, &install(&state.view));
-        for over in 0..=place {
+        for over in 0..=index {
             out.cancel_timer(Timer::Decide(over as u8));
         }
         self.set_timers(state, out);
     }
 
     /// The view at this place of the plan, if it may be decided now.
-    fn permitted(&self, state: &OracleState, place: usize) -> Option<View> {
-        if place < state.planned {
+    fn permitted(&self, state: &OracleState, index: usize) -> Option<View> {
+        if index < state.planned {
             return None;
         }
-        let (old, new) = self.plan.get(place)?.clone();
+        let (old, new) = self.plan.get(index)?.clone();
         let view =
             View::joint(state.view.epoch + 1, old, new).decided_by(state.view.coordinators.clone());
         let reported = state.view.newcomers().is_subset(&state.reported)
@@ -134,11 +134,11 @@ impl<M: Mechanisms> Oracle<M> {
 
     /// One timer for each view that may be decided now: any of them may fire at any moment.
     fn set_timers<S: Store<Key, Row>>(&self, state: &OracleState, out: &mut Out<RingActor<S, M>>) {
-        for place in 0..self.plan.len() {
-            if self.permitted(state, place).is_some() {
-                out.set_timer(Timer::Decide(place as u8), model_timeout());
+        for index in 0..self.plan.len() {
+            if self.permitted(state, index).is_some() {
+                out.set_timer(Timer::Decide(index as u8), model_timeout());
             } else {
-                out.cancel_timer(Timer::Decide(place as u8));
+                out.cancel_timer(Timer::Decide(index as u8));
             }
         }
     }
@@ -166,7 +166,7 @@ mod tests {
 
     /// The places of the plan whose timers are set.
     fn offered(oracle: &Running) -> Vec<u8> {
-        (0..3).filter(|place| oracle.timer(&Timer::Decide(*place)).is_some()).collect()
+        (0..3).filter(|index| oracle.timer(&Timer::Decide(*index)).is_some()).collect()
     }
 
     fn report(epoch: u64) -> Msg {

@@ -4,13 +4,13 @@ use super::*;
 use crate::tests::Solo;
 
 /// A disk with as many records at its starts, and now.
-fn past(starts: &[(u64, u64)], records: u64) -> Past {
+fn past(starts: &[(u64, u64)], records: u64) -> DiskHistory {
     let starts = starts.iter().map(|(number, began)| Start { number: *number, began: *began });
-    Past { store: 1, starts: starts.collect(), records }
+    DiskHistory { store: 1, starts: starts.collect(), records }
 }
 
-fn lacks(own: &Past, start: u64, records: u64) -> bool {
-    Witness::new([], Timeouts::default()).lacks(own, Mark { store: 1, start, records })
+fn lacks(own: &DiskHistory, start: u64, records: u64) -> bool {
+    RollbackDetector::new([], Timeouts::default()).lacks(own, Mark { store: 1, start, records })
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn a_past_is_bounded_and_forgets_the_oldest_starts() {
 
 #[test]
 fn a_witness_takes_no_past_that_no_witness_has() {
-    let witness = Witness::new([Id::from(1)], Timeouts::default());
+    let witness = RollbackDetector::new([Id::from(1)], Timeouts::default());
     let state = witness.on_start(Id::from(0), &None, &mut Out::new());
     for starts in [0, STARTS + 1] {
         let (mut after, mut out) = (Cow::Borrowed(&state), Out::new());
@@ -67,8 +67,8 @@ fn a_witness_takes_no_past_that_no_witness_has() {
 }
 
 /// Witness 0 in the second start of its node, with 400 records of the first one.
-fn started(others: &[usize]) -> Solo<Witness> {
-    let witness = Witness::new(others.iter().copied().map(Id::from), Timeouts::default());
+fn started(others: &[usize]) -> Solo<RollbackDetector> {
+    let witness = RollbackDetector::new(others.iter().copied().map(Id::from), Timeouts::default());
     Solo::start(witness, 0, Memory { own: past(&[(1, 0), (2, 400)], 400), seen: BTreeMap::new() })
 }
 
@@ -116,7 +116,8 @@ fn a_node_starts_without_a_silent_witness_and_ends_if_that_one_knows_better() {
 #[test]
 fn a_node_listens_to_those_that_have_answered_once_it_may_serve() {
     let mut witness = started(&[1, 2]);
-    let ignored = |witness: &Solo<Witness>| Vec::from_iter(witness.actor.ignored(&witness.state));
+    let ignored =
+        |witness: &Solo<RollbackDetector>| Vec::from_iter(witness.actor.ignored(&witness.state));
     witness.hears(1, seen(1, 400));
     assert_eq!(ignored(&witness), Id::vec_from([1, 2]));
     witness.fires(Timer::Patience);

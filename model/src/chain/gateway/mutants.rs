@@ -5,7 +5,7 @@ use super::Lane;
 use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 
 /// Forgets that an operation was sent in an earlier view.
-pub(super) fn after_install(mechanisms: &impl Mechanisms, lane: &mut Lane) {
+pub(super) fn after_install(mechanisms: &impl Mechanisms, lane: &mut RequestSlot) {
     if !mechanisms.keeps(Mechanism::SentRemembered) {
         lane.sent = false;
     }

@@ -16,7 +16,7 @@
 //! then.
 
 use super::overlay::{Committed, Overlaid};
-use super::reads::Answers;
+use super::reads::Responder;
 use super::{Replica, ReplicaState, mutants};
 use crate::chain::msg::{Reply, Request};
 use crate::chain::{ChainActor, Key, Msg, Reads, Row};
@@ -58,7 +58,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// A member answers the runs of a batch that it may answer, and leaves the others open: their
     /// clients ask the tail. If it may answer none, it asks the tail itself.
-    pub(super) fn on_reads(
+    pub(super) fn on_read_batch(
         &self,
         id: Id,
         state: &ReplicaState<S>,
@@ -68,26 +68,26 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     ) {
         let Some(machine) = self.machine else { return };
         let who = |is_dirty| match request.reads {
-            Reads::Eventual => Answers::Here,
-            Reads::Tail | Reads::Any => self.who_answers(id, state, is_dirty),
+            Reads::Eventual => Responder::Here,
+            Reads::Tail | Reads::Any => self.responder(id, state, is_dirty),
         };
-        let (Answers::Here, if_dirty) = (who(false), who(true)) else { return };
-        let mut room = READ_BYTES;
+        let (Responder::Here, if_dirty) = (who(false), who(true)) else { return };
+        let mut free_bytes = READ_BYTES;
         let answer = |run| {
-            if room == 0 {
+            if free_bytes == 0 {
                 return Some(Value::from(""));
             }
             let rows = Committed::of(state);
-            let reply = machine.read(run, room, &rows);
+            let reply = machine.read(run, free_bytes, &rows);
             mutants::after_reading(self, state, run, &rows);
-            room = room.saturating_sub(reply.len() + rows.read.get() * ROW_BYTES);
-            (!rows.is_dirty.get() || matches!(if_dirty, Answers::Here)).then_some(reply)
+            free_bytes = free_bytes.saturating_sub(reply.len() + rows.read.get() * ROW_BYTES);
+            (!rows.is_dirty.get() || matches!(if_dirty, Responder::Here)).then_some(reply)
         };
         let replies: Vec<_> = batch.runs.iter().map(answer).collect();
         if replies.iter().flatten().any(|reply| !reply.is_empty()) || !replies.contains(&None) {
             let (id, outcome) = (request.id, Outcome::of_runs(replies));
             out.send(id.gateway, Msg::Reply(Reply { id, outcome }));
-        } else if let Answers::Tail(tail) = if_dirty {
+        } else if let Responder::Tail(tail) = if_dirty {
             out.send(tail, Msg::Request(request.clone()));
         }
     }

@@ -30,7 +30,7 @@
 //! way; a timer asks again. So a tail is not flooded, nothing is sent that finds no room, and
 //! losing any one message loses nothing.
 
-use super::{Held, Replica, ReplicaState, TRIM_ROWS, Transfer, mutants, weight};
+use super::{Replica, ReplicaState, RetainedLog, TRIM_ROWS, Transfer, mutants, weight};
 use crate::chain::msg::{Caught, Changes, Fetch, Resume, Resumed, Rows};
 use crate::chain::term::Progress;
 use crate::chain::{ChainActor, Key, Msg, Row, Timer, Window};
@@ -45,7 +45,7 @@ use std::time::Duration;
 
 /// How far a learner's scan is.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
-pub enum Place {
+pub enum Cursor {
     /// It is removing what it held.
     Emptying,
     /// It has the rows up to this key; none yet, where there is no key.
@@ -80,7 +80,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     ) {
         if state.learns(id).is_some() {
             out.save(state.store.clone());
-            return self.say_again(id, state, out);
+            return self.resend_log(id, state, out);
         }
         state.window = Window::default();
         (state.unheard, state.doubt) = (0, 0);
@@ -90,9 +90,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             if self.keeps(Mechanism::LogDropped) {
                 state.drop_log();
             }
-            state.put_place(since, Place::Resuming);
+            state.put_cursor(since, Cursor::Resuming);
         } else {
-            self.begin_anew(since, state);
+            self.begin_full_copy(since, state);
         }
         state.save_committed(out);
         self.learn(id, state, out);
@@ -105,7 +105,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let is_whole = match &state.transfer {
             None | Some(Transfer::HandedOver) => true,
             Some(Transfer::Learning { place, .. }) => {
-                matches!(place, Place::Done | Place::Resuming)
+                matches!(place, Cursor::Done | Cursor::Resuming)
                     || !self.keeps(Mechanism::WholePrefix)
             }
         };
@@ -113,15 +113,15 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// It has nothing that it may keep: it removes all, and fetches all.
-    fn begin_anew(&self, since: u64, state: &mut ReplicaState<S>) {
-        let mut place = Place::After(None);
+    fn begin_full_copy(&self, since: u64, state: &mut ReplicaState<S>) {
+        let mut place = Cursor::After(None);
         if self.keeps(Mechanism::LearnerEmptied) {
-            place = Place::Emptying;
+            place = Cursor::Emptying;
             (state.committed, state.keys) = (0, 0);
             state.progress = Progress::since(state.progress.term, 0);
         }
-        (state.retained, state.held) = (state.committed + 1, Held::default());
-        state.put_place(since, place);
+        (state.retained, state.held) = (state.committed + 1, RetainedLog::default());
+        state.put_cursor(since, place);
     }
 
     /// Time to go on, or to ask again.
@@ -132,7 +132,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out: &mut Out<ChainActor<S, M>>,
     ) {
         match state.learns(id) {
-            Some((_, Place::Emptying)) => self.learn(id, state.to_mut(), out),
+            Some((_, Cursor::Emptying)) => self.learn(id, state.to_mut(), out),
             Some((since, place)) if self.keeps(Mechanism::LearnsAgain) => {
                 self.ask(state, since, place, out);
             }
@@ -149,15 +149,15 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         Resumed { since, goes_on }: Resumed,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        let Some((this, Place::Resuming)) = state.learns(id) else { return };
+        let Some((this, Cursor::Resuming)) = state.learns(id) else { return };
         if since != this || state.view.tail() != Some(src) {
             return;
         }
         let state = state.to_mut();
         if goes_on {
-            state.put_place(since, Place::Done);
+            state.put_cursor(since, Cursor::Done);
         } else {
-            self.begin_anew(since, state);
+            self.begin_full_copy(since, state);
         }
         state.save_committed(out);
         self.learn(id, state, out);
@@ -167,13 +167,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     fn learn(&self, id: Id, state: &mut ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
         let Some((since, place)) = state.learns(id) else { return };
         let mut place = place.clone();
-        if place == Place::Emptying {
+        if place == Cursor::Emptying {
             if state.empty(self.part_rows) {
                 out.save(state.store.clone());
                 return out.set_timer(Timer::Learn, Duration::ZERO..Duration::ZERO);
             }
-            place = Place::After(None);
-            state.put_place(since, place.clone());
+            place = Cursor::After(None);
+            state.put_cursor(since, place.clone());
             out.save(state.store.clone());
         }
         self.ask(state, since, &place, out);
@@ -184,22 +184,22 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         &self,
         state: &ReplicaState<S>,
         since: u64,
-        place: &Place,
+        place: &Cursor,
         out: &mut Out<ChainActor<S, M>>,
     ) {
         let Some(tail) = state.view.tail() else { return };
-        if let Place::After(after) = place {
+        if let Cursor::After(after) = place {
             out.send(tail, Msg::Fetch(Fetch { since, after: after.clone() }));
         }
-        if *place == Place::Resuming {
+        if *place == Cursor::Resuming {
             let upto = state.committed;
             if let Some(last) = state.operation_at(upto) {
                 out.send(tail, Msg::Resume(Resume { since, upto, last }));
             }
-        } else if *place != Place::After(None) {
+        } else if *place != Cursor::After(None) {
             let learned = self.keeps(Mechanism::JoinsByLearning);
             let upto = if learned { state.committed } else { u64::MAX };
-            let done = *place == Place::Done;
+            let done = *place == Cursor::Done;
             out.send(tail, Msg::Caught(Caught { since, upto, done }));
         }
         out.set_timer(Timer::Learn, self.timeouts.resend.clone());
@@ -215,30 +215,30 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out: &mut Out<ChainActor<S, M>>,
     ) {
         let Some((this, place)) = state.learns(id) else { return };
-        let once = *place == Place::After(after.clone())
-            || !self.keeps(Mechanism::PartsOnce) && *place > Place::After(after.clone());
+        let once = *place == Cursor::After(after.clone())
+            || !self.keeps(Mechanism::PartsOnce) && *place > Cursor::After(after.clone());
         if since != this && self.keeps(Mechanism::RowsOfThisSince)
             || state.view.tail() != Some(src)
             || !once
-            || *place == Place::Emptying
+            || *place == Cursor::Emptying
         {
             return;
         }
         let state = state.to_mut();
         if after.is_none() {
             state.has_committed(committed);
-            (state.retained, state.held) = (committed + 1, Held::default());
+            (state.retained, state.held) = (committed + 1, RetainedLog::default());
         }
         if self.machine.is_some() && self.keeps(Rule::WholeAfterParts) {
-            state.await_whole(committed);
+            state.raise_consistent_at(committed);
         }
         let end = rows.last().map(|(key, _)| key.clone());
         for (key, row) in rows {
             self.merge(state, key, row, false);
         }
-        let place = if last { Place::Done } else { Place::After(end) };
+        let place = if last { Cursor::Done } else { Cursor::After(end) };
         state.drop_tombstones(self.part_rows);
-        state.put_place(this, place.clone());
+        state.put_cursor(this, place.clone());
         state.save_committed(out);
         self.ask(state, this, &place, out);
     }
@@ -255,7 +255,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let Some((this, place)) = state.learns(id) else { return };
         let next = state.committed + 1;
         let once = from == next || !self.keeps(Mechanism::ChangesOnce) && from < next;
-        let begun = !matches!(place, Place::Emptying | Place::Resuming | Place::After(None))
+        let begun = !matches!(place, Cursor::Emptying | Cursor::Resuming | Cursor::After(None))
             || !self.keeps(Mechanism::ScanBeforeChanges);
         let has_log = !state.window.is_empty() && self.keeps(Mechanism::LogBeforeChanges);
         if since != this && self.keeps(Mechanism::RowsOfThisSince)
@@ -266,8 +266,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         {
             return;
         }
-        let done = *place == Place::Done;
-        let buries = !done && self.keeps(Mechanism::TombstonesKept);
+        let done = *place == Cursor::Done;
+        let keeps_tombstones = !done && self.keeps(Mechanism::TombstonesKept);
         let state = state.to_mut();
         let last = from - 1 + changes.len() as u64;
         let whole = self.keeps(Mechanism::ChangesWhole);
@@ -278,9 +278,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                 if let Key::Log(at) = key {
                     own = Some(row).filter(|_| at == index && self.retain_bytes > 0);
                 } else if let Row::Committed { index, .. } = row {
-                    state.await_whole(index);
+                    state.raise_consistent_at(index);
                 } else {
-                    self.merge(state, key, row, buries);
+                    self.merge(state, key, row, keeps_tombstones);
                 }
             }
             if index > state.committed {
@@ -307,26 +307,26 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Takes a row, unless it is older than the one that is here. A tombstone stays if the learner
-    /// `buries`. Rows of other tables are not sent.
-    fn merge(&self, state: &mut ReplicaState<S>, key: Key, row: Row, buries: bool) {
+    /// `keeps_tombstones`. Rows of other tables are not sent.
+    fn merge(&self, state: &mut ReplicaState<S>, key: Key, row: Row, keeps_tombstones: bool) {
         match (key, row) {
             (Key::Data(key), Row::Data { index, value }) => {
                 if !is_storable(&key, Some(&value)) {
                     return; // no tail sends this, and no store takes it
                 }
                 let tombstone = Key::Tombstone(key.clone());
-                let buried = match state.store.get(&tombstone) {
+                let deleted_at = match state.store.get(&tombstone) {
                     Some(Row::Tombstone { index }) => Some(index),
                     _ => None,
                 };
                 let here = state.index_of(&key);
-                if buried.max(here) > Some(index) && self.keeps(Mechanism::RowsByAge) {
+                if deleted_at.max(here) > Some(index) && self.keeps(Mechanism::RowsByAge) {
                     return;
                 }
                 if here.is_none() && key.is_counted() {
                     state.keys += 1;
                 }
-                if buried.is_some() {
+                if deleted_at.is_some() {
                     state.store.delete(&tombstone);
                 }
                 state.store.put(Key::Data(key), Row::Data { index, value });
@@ -340,7 +340,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                     state.keys = state.keys.saturating_sub(key.is_counted().into());
                     state.store.delete(&Key::Data(key.clone()));
                 }
-                if buries {
+                if keeps_tombstones {
                     state.store.put(Key::Tombstone(key), Row::Tombstone { index });
                 }
             }
@@ -361,7 +361,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub(super) fn takes_updates(&self, id: Id, state: &ReplicaState<S>) -> bool {
         let learns = state.learns(id);
         learns.is_some_and(|(_, place)| {
-            *place == Place::Done || !self.keeps(Mechanism::RowsNotOperations)
+            *place == Cursor::Done || !self.keeps(Mechanism::RowsNotOperations)
         })
     }
 }
@@ -369,7 +369,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 impl<S: Store<Key, Row>> ReplicaState<S> {
     /// If this is its view's learner, and has begun: the epoch that named it, and how far its scan
     /// is.
-    pub fn learns(&self, id: Id) -> Option<(u64, &Place)> {
+    pub fn learns(&self, id: Id) -> Option<(u64, &Cursor)> {
         match &self.transfer {
             Some(Transfer::Learning { since, place })
                 if self.view.learner == Some((id, *since)) =>
@@ -380,21 +380,21 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         }
     }
 
-    pub(super) fn put_place(&mut self, since: u64, place: Place) {
+    pub(super) fn put_cursor(&mut self, since: u64, place: Cursor) {
         let transfer = Transfer::Learning { since, place };
         self.store.put(Key::Transfer, Row::Transfer(transfer.clone()));
         self.transfer = Some(transfer);
     }
 
     /// Up to where it has to commit until its rows are of one moment.
-    pub(super) fn whole_at(&self) -> u64 {
+    pub(super) fn consistent_at(&self) -> u64 {
         let Some(Row::Committed { index, .. }) = self.store.get(&Key::Log(0)) else { return 0 };
         index
     }
 
     /// It takes rows of a tail that had committed so far.
-    fn await_whole(&mut self, index: u64) {
-        if index > self.committed.max(self.whole_at()) {
+    fn raise_consistent_at(&mut self, index: u64) {
+        if index > self.committed.max(self.consistent_at()) {
             self.store.put(Key::Log(0), Row::Committed { index, keys: 0 });
         }
     }

@@ -5,7 +5,7 @@
 //! code, and their callers ask for the mechanism.
 
 use super::overlay::{Committed, Overlaid};
-use super::{Held, Place, Replica, ReplicaState, Transfer};
+use super::{Cursor, Replica, ReplicaState, RetainedLog, Transfer};
 use crate::chain::msg::{Ack, Reply, Scanned, Update};
 use crate::chain::term::Progress;
 use crate::chain::{ChainActor, Entry, Key, Msg, Row, Term, Window};
@@ -122,10 +122,10 @@ pub(super) fn before_resuming<S: Store<Key, Row>, M: Mechanisms>(
         Some(Transfer::HandedOver) if !replica.keeps(Mechanism::HandoverDurable) => {
             state.transfer = None;
         }
-        Some(Transfer::Learning { place: place @ (Place::After(_) | Place::Done), .. })
+        Some(Transfer::Learning { place: place @ (Cursor::After(_) | Cursor::Done), .. })
             if !replica.keeps(Mechanism::PlaceDurable) =>
         {
-            *place = Place::After(None);
+            *place = Cursor::After(None);
         }
         _ => {}
     }
@@ -133,8 +133,8 @@ pub(super) fn before_resuming<S: Store<Key, Row>, M: Mechanisms>(
 
 /// Joins with whatever it holds, as if its scan were done.
 pub(super) fn skip_learning<S: Store<Key, Row>>(state: &mut ReplicaState<S>, since: u64) {
-    (state.retained, state.held) = (state.committed + 1, Held::default());
-    state.put_place(since, Place::Done);
+    (state.retained, state.held) = (state.committed + 1, RetainedLog::default());
+    state.put_cursor(since, Cursor::Done);
 }
 
 /// Takes a change in place of an entry that is still in its log.

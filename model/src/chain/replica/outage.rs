@@ -21,8 +21,8 @@
 //! That is the case above. Any order of the members is safe, because each of them has every
 //! committed entry in its table or log, and a new tail is in doubt.
 
-use super::updates::is_heard;
-use super::{Place, Replica, ReplicaState};
+use super::updates::reset_silence;
+use super::{Cursor, Replica, ReplicaState};
 use crate::chain::msg::{Ack, Caught};
 use crate::chain::{ChainActor, Key, Msg, Progress, Row, Term, Timer};
 use crate::mechanism::{Keeps, Mechanisms, Rule};
@@ -35,7 +35,7 @@ const FINAL: u32 = u32::MAX;
 
 /// How often a tail asks its head before it goes on without an answer. The requests are counted up
 /// to [`resend_doublings`](crate::chain::Timeouts::resend_doublings) only.
-const QUESTIONS: u32 = 2;
+const MAX_HEAD_QUERIES: u32 = 2;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Whether `min-copies` keeps every member in the chain.
@@ -48,7 +48,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         state.is_in_doubt()
             && state.view.chain.len() > 1
             && self.has_none_to_spare(state)
-            && state.resent >= self.timeouts.resend_doublings.min(QUESTIONS)
+            && state.resent >= self.timeouts.resend_doublings.min(MAX_HEAD_QUERIES)
             && self.keeps(Rule::TeachesInDoubt)
     }
 
@@ -95,7 +95,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let (Some((since, place)), Some(tail)) = (state.learns(id), state.view.tail()) else {
             return;
         };
-        let has_asked = *place != Place::Emptying;
+        let has_asked = *place != Cursor::Emptying;
         if state.is_in_final_term() {
             // This message waits for the disk.
             out.send(tail, Msg::Caught(Caught { since, upto: state.progress.said, done: true }));
@@ -105,8 +105,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         let counts = has_asked && self.has_none_to_spare(state) && self.keeps(Rule::TailMissed);
         match self.timeouts.unheard.filter(|_| counts) {
-            Some(patience) if state.unheard < patience => state.to_mut().unheard += 1,
-            Some(_) => self.complain(state, out),
+            Some(max_unheard) if state.unheard < max_unheard => state.to_mut().unheard += 1,
+            Some(_) => self.report_silence(state, out),
             None => {}
         }
     }
@@ -115,7 +115,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 /// Any message of its tail shows a learner that the tail is up.
 pub(super) fn note_tail<S: Store<Key, Row>>(id: Id, state: &mut Cow<'_, ReplicaState<S>>, src: Id) {
     if state.view.learner() == Some(id) && state.view.tail() == Some(src) {
-        is_heard(state);
+        reset_silence(state);
     }
 }
 

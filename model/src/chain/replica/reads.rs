@@ -29,13 +29,13 @@ use std::ops::Bound;
 pub const SCAN_KEYS: u32 = 1024;
 
 /// Which replica answers a read.
-pub(super) enum Answers {
+pub(super) enum Responder {
     /// The replica that was asked.
     Here,
     /// The tail of its view.
     Tail(Id),
     /// None that it knows of, at this moment.
-    Nobody,
+    Unavailable,
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
@@ -54,7 +54,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             return out.send(request.id.gateway, Msg::Redirect(Redirect { view }));
         }
         if let Some(batch) = request.op.batch() {
-            return self.on_reads(id, state, &request, batch, out);
+            return self.on_read_batch(id, state, &request, batch, out);
         }
         let Request { id: op_id, key, reads, .. } = request;
         if reads == Reads::Eventual {
@@ -64,41 +64,41 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let is_dirty = state.window.is_dirty(&key)
             && (self.keeps(Mechanism::DirtyToAll)
                 || state.window.is_written_by(op_id.gateway, &key));
-        match self.who_answers(id, state, is_dirty) {
-            Answers::Here => {
+        match self.responder(id, state, is_dirty) {
+            Responder::Here => {
                 let (_, outcome) = state.peek(&key, &Op::Get);
                 out.send(op_id.gateway, Msg::Reply(Reply { id: op_id, outcome }));
             }
-            Answers::Tail(tail) => {
+            Responder::Tail(tail) => {
                 let op = Op::Get;
                 out.send(tail, Msg::Request(Request { id: op_id, key, op, reads }));
             }
-            Answers::Nobody => {} // the gateway asks again
+            Responder::Unavailable => {} // the gateway asks again
         }
     }
 
     /// Which replica may say how keys stand of which some are dirty here, or none.
-    pub(super) fn who_answers(&self, id: Id, state: &ReplicaState<S>, is_dirty: bool) -> Answers {
+    pub(super) fn responder(&self, id: Id, state: &ReplicaState<S>, is_dirty: bool) -> Responder {
         let learner = state.view.learner() == Some(id) && !self.keeps(Mechanism::LearnerSilent);
         if !state.view.chain.contains(&id) && !learner {
-            return Answers::Nobody;
+            return Responder::Unavailable;
         }
         if !learner && !self.may_read(state) && self.keeps(Mechanism::LeaseForReads) {
-            return Answers::Nobody; // there may be a lease when it is asked again
+            return Responder::Unavailable; // there may be a lease when it is asked again
         }
         match state.view.tail() {
             Some(tail) if tail != id && is_dirty && self.keeps(Mechanism::DirtyForwarded) => {
-                Answers::Tail(tail)
+                Responder::Tail(tail)
             }
             Some(_)
                 if state.has_handed_over(id)
                     && is_dirty
                     && self.keeps(Mechanism::HandedOverWaits) =>
             {
-                Answers::Nobody
+                Responder::Unavailable
             }
-            Some(_) if state.is_in_doubt() && is_dirty => Answers::Nobody,
-            _ => Answers::Here,
+            Some(_) if state.is_in_doubt() && is_dirty => Responder::Unavailable,
+            _ => Responder::Here,
         }
     }
 
@@ -117,26 +117,26 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let [_, (first, end), _] = Key::copied();
         let from = after.clone().map(Key::Data);
         let from = from.as_ref().map_or(Bound::Included(&first), Bound::Excluded);
-        let most = limit.min(SCAN_KEYS) as usize;
-        let keys = state.store.keys(from, Bound::Excluded(&end), most).into_iter();
+        let max = limit.min(SCAN_KEYS) as usize;
+        let keys = state.store.keys(from, Bound::Excluded(&end), max).into_iter();
         let keys: Vec<_> =
             keys.map_while(|key| if let Key::Data(key) = key { Some(key) } else { None }).collect();
         // A page that is not full goes to the end, and a client that asks for none wants to know of
         // all.
-        let is_full = most > 0 && keys.len() == most;
-        let (after_all, upto) = (after.as_ref().filter(|_| most > 0), keys.last());
+        let is_full = max > 0 && keys.len() == max;
+        let (after_all, upto) = (after.as_ref().filter(|_| max > 0), keys.last());
         let is_dirty = state.window.is_dirty_within(after_all, upto.filter(|_| is_full))
             && self.keeps(Mechanism::StretchClean);
         mutants::before_listing(self, id, state, client, ticket, &keys, out);
-        match self.who_answers(id, state, is_dirty) {
-            Answers::Here => {
+        match self.responder(id, state, is_dirty) {
+            Responder::Here => {
                 let total = state.keys;
                 out.send(client, Msg::Scanned(Scanned { ticket, keys, total }));
             }
-            Answers::Tail(tail) => {
+            Responder::Tail(tail) => {
                 out.send(tail, Msg::ScanFor(ScanFor { client, ticket, after, limit }))
             }
-            Answers::Nobody => {} // the client asks again
+            Responder::Unavailable => {} // the client asks again
         }
     }
 }

@@ -60,7 +60,7 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
 mod tests {
     use super::*;
     use crate::chain::replica::tests::Ours;
-    use crate::chain::{Entry, Place, Timeouts, Transfer, View};
+    use crate::chain::{Cursor, Entry, Timeouts, Transfer, View};
     use crate::kv::{Op, OpId};
 
     /// A store with two keys, and three entries that are not known to be committed.
@@ -115,7 +115,7 @@ mod tests {
     #[test]
     fn the_log_of_a_learner_that_was_removing_what_it_held_does_not_count() {
         let mut store = store();
-        let transfer = Transfer::Learning { since: 6, place: Place::Emptying };
+        let transfer = Transfer::Learning { since: 6, place: Cursor::Emptying };
         store.put(Key::Transfer, Row::Transfer(transfer));
         assert_eq!(rescued(3, store), (pairs([("a", "1"), ("b", "x")]), 0));
     }

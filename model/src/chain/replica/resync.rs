@@ -6,7 +6,7 @@
 //! the coordinators have removed it, it joins as any replica does. It cannot resume from an
 //! unfinished transfer, so it removes all rows and fetches them from the tail.
 
-use super::{Place, Replica, ReplicaState, Transfer};
+use super::{Cursor, Replica, ReplicaState, Transfer};
 use crate::chain::msg::Resumed;
 use crate::chain::{ChainActor, Key, Lease, Msg, Row, Timer};
 use crate::coordinator;
@@ -17,7 +17,7 @@ use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 
 /// The mark. No view names a learner in epoch 0.
-const DIVERGED: Transfer = Transfer::Learning { since: 0, place: Place::After(None) };
+const DIVERGED: Transfer = Transfer::Learning { since: 0, place: Cursor::After(None) };
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Its auditor has found, in the epoch `since`, that its rows differ. A tail that has handed
@@ -43,7 +43,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Whether a member that differs ignores this message: all but a view that removes it.
-    pub(super) fn sits_out(&self, id: Id, state: &ReplicaState<S>, msg: &Msg) -> bool {
+    pub(super) fn ignores_while_diverged(
+        &self,
+        id: Id,
+        state: &ReplicaState<S>,
+        msg: &Msg,
+    ) -> bool {
         if !state.awaits_removal(id) {
             return false;
         }

@@ -30,7 +30,7 @@ const PROBES: u64 = 40;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Whether a message shows that this member lacks a committed entry.
-    pub(in crate::chain) fn went_back(
+    pub(in crate::chain) fn detects_rollback(
         &self,
         id: Id,
         state: &ReplicaState<S>,
@@ -65,7 +65,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Tells the head how far this member has committed, and in which term.
-    pub(super) fn tell_head(&self, state: &ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
+    pub(super) fn send_committed_to_head(
+        &self,
+        state: &ReplicaState<S>,
+        out: &mut Out<ChainActor<S, M>>,
+    ) {
         let term = state.progress.term.max(Term { epoch: state.view.epoch, ..Term::default() });
         let durable = Msg::Durable(Durable { term, index: state.committed });
         out.broadcast(&state.view.head(), &durable);
@@ -83,7 +87,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Another member asks how far this one has committed. It may have lost the newest view, too.
-    pub(super) fn on_probe(
+    pub(super) fn on_commit_query(
         &self,
         id: Id,
         state: &ReplicaState<S>,
@@ -97,7 +101,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if !self.probes || !are_members || is_current && view.head() == Some(id) {
             self.on_unsure(id, state, src, unsure, out);
         } else if is_current && view.head() == Some(src) {
-            self.tell_head(state, out);
+            self.send_committed_to_head(state, out);
         } else if unsure.epoch <= view.epoch {
             out.send(src, Msg::Ack(Ack { epoch: view.epoch, index: state.committed }));
         }

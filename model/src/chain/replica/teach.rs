@@ -38,7 +38,7 @@
 //! and nothing that is said in it becomes false later; so the removal of another member interrupts
 //! nothing.
 
-use super::updates::is_heard;
+use super::updates::reset_silence;
 use super::{PART_BYTES, Replica, ReplicaState, Transfer, mutants};
 use crate::chain::msg::{Caught, Changes, Fetch, Resume, Resumed, Rows};
 use crate::chain::{ChainActor, Key, Msg, Report, Row, Timer};
@@ -52,7 +52,7 @@ use std::ops::{Bound, Range};
 
 /// How many bytes a learner may lack when a tail hands over: 64 MiB, about a second's worth. Less
 /// might never be left under a steady load of long values.
-const LITTLE: usize = 256 * PART_BYTES;
+const MAX_HANDOVER_BYTES: usize = 256 * PART_BYTES;
 
 /// How many rows are read at a time, on the way to [`PART_BYTES`]: values may be long.
 const READ_ROWS: usize = 16;
@@ -60,11 +60,11 @@ const READ_ROWS: usize = 16;
 /// A tail waits this many times as long for the learner that it has handed over to as coordinators
 /// wait for a member. A learner that is only slow should not be dropped, for it would have to learn
 /// anew.
-const IMPATIENCE: u32 = 3;
+const LEARNER_TIMEOUT_FACTOR: u32 = 3;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Whether this is the tail that teaches this learner.
-    fn teaches(&self, id: Id, state: &ReplicaState<S>, src: Id, since: u64) -> bool {
+    fn is_transfer_source(&self, id: Id, state: &ReplicaState<S>, src: Id, since: u64) -> bool {
         let this = state.view.learner == Some((src, since))
             || !self.keeps(Mechanism::CaughtOfThisSince) && state.view.learner() == Some(src);
         this && state.view.tail() == Some(id)
@@ -80,7 +80,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         Fetch { since, after }: Fetch,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        if !self.teaches(id, state, src, since) {
+        if !self.is_transfer_source(id, state, src, since) {
             return;
         }
         self.await_learner(id, state, out);
@@ -104,7 +104,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         Resume { since, upto, last }: Resume,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        if !self.teaches(id, state, src, since) {
+        if !self.is_transfer_source(id, state, src, since) {
             return;
         }
         self.await_learner(id, state, out);
@@ -126,7 +126,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Whether more is retained than is to be.
-    pub(super) fn is_too_much(&self, state: &ReplicaState<S>) -> bool {
+    pub(super) fn exceeds_retention(&self, state: &ReplicaState<S>) -> bool {
         self.retain_bytes == 0 || state.held.bytes > self.retain_bytes
     }
 
@@ -140,17 +140,19 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         Caught { since, upto, done }: Caught,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        if !self.teaches(id, state, src, since) || upto.saturating_add(1) < state.retained {
+        if !self.is_transfer_source(id, state, src, since)
+            || upto.saturating_add(1) < state.retained
+        {
             return;
         }
-        is_heard(state);
+        reset_silence(state);
         let lacks = state.committed.saturating_sub(upto);
         let hands_over = done
             && !state.has_handed_over(id)
             && (!self.waits_for_head(state) || !self.keeps(Mechanism::DoubtEndsFirst))
             && lacks <= self.part_rows as u64
-            && (lacks == 0 || self.is_little(state, upto + 1));
-        if upto >= state.retained && self.is_too_much(state) || hands_over {
+            && (lacks == 0 || self.is_backlog_small(state, upto + 1));
+        if upto >= state.retained && self.exceeds_retention(state) || hands_over {
             let state = state.to_mut();
             if hands_over {
                 state.transfer = Some(Transfer::HandedOver);
@@ -194,7 +196,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let views = &self.timeouts.views;
         if state.has_handed_over(id) {
             let Range { start, end } = views.suspect.clone();
-            out.set_timer(Timer::Silence, start * IMPATIENCE..end * IMPATIENCE);
+            out.set_timer(
+                Timer::Silence,
+                start * LEARNER_TIMEOUT_FACTOR..end * LEARNER_TIMEOUT_FACTOR,
+            );
         } else if state.view.tail() == Some(id) && state.view.learner.is_some() {
             out.set_timer(Timer::Silence, views.suspect_newcomer.clone());
         } else {
@@ -210,14 +215,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out: &mut Out<ChainActor<S, M>>,
     ) {
         if state.view.tail() == Some(id) && state.view.learner.is_some() {
-            self.complain(state, out);
+            self.report_silence(state, out);
             self.await_learner(id, state, out);
         }
     }
 
     /// An entry is committed here: a learner that had caught up is told at once; any other will
     /// ask.
-    pub(super) fn teach(
+    pub(super) fn push_changes(
         &self,
         state: &ReplicaState<S>,
         index: u64,
@@ -231,7 +236,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Whether what was committed from this entry on is soon told: writes wait for it.
-    fn is_little(&self, state: &ReplicaState<S>, from: u64) -> bool {
+    fn is_backlog_small(&self, state: &ReplicaState<S>, from: u64) -> bool {
         let (first, to) = (Key::Log(from), Key::Log(state.committed));
         let log = state.page(Bound::Included(&first), Bound::Included(&to), self.part_rows);
         let mut bytes = 0;
@@ -241,7 +246,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             && log.iter().flat_map(|(_, row)| row.keys()).all(|key| {
                 let row = state.store.get(&Key::Data(key.clone()));
                 bytes += row.map_or(0, |row| row.bytes());
-                bytes <= LITTLE
+                bytes <= MAX_HANDOVER_BYTES
             })
     }
 

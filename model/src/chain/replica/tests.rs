@@ -113,7 +113,7 @@ pub fn touched(index: u64) -> (Key, Row) {
     (Key::Log(index), Row::Touched { id: op_id(index), key: "x".into() })
 }
 
-pub fn learning(place: Place) -> (Key, Row) {
+pub fn learning(place: Cursor) -> (Key, Row) {
     (Key::Transfer, Row::Transfer(Transfer::Learning { since: TERM.epoch, place }))
 }
 
@@ -216,22 +216,23 @@ fn long_values_fill_a_window() {
 
 #[test]
 fn what_is_retained_is_counted_in_a_bounded_number_of_stretches() {
-    let (mut held, bytes, entries) = (Held::default(), retained_bytes(&"x".into()), 4 * STRETCHES);
+    let (mut held, bytes, entries) =
+        (RetainedLog::default(), retained_bytes(&"x".into()), 4 * SEGMENTS);
     for index in 1..=entries as u64 {
         held.add(index, bytes, entries * bytes);
     }
-    assert_eq!(held.stretches.len(), STRETCHES);
+    assert_eq!(held.segments.len(), SEGMENTS);
 }
 
 /// What is missing in the middle is missing for good: a member that returns is told to begin
 /// anew where its next entry is before the gap.
 #[test]
 fn a_log_with_a_gap_has_only_what_is_behind_it() {
-    let mut held = Held::default();
+    let mut held = RetainedLog::default();
     for index in [3, 4, 7, 8] {
         held.add(index, retained_bytes(&"key".into()), 1 << 20);
     }
-    let has = |held: &Held| [3, 4, 5, 7, 8, 9].map(|from| held.has(from, 8));
+    let has = |held: &RetainedLog| [3, 4, 5, 7, 8, 9].map(|from| held.has(from, 8));
     assert_eq!(has(&held), [false, false, false, true, true, true]);
     assert!(!held.has(7, 9), "the newest entry is not among them");
     assert_eq!(held.bytes, 4 * retained_bytes(&"key".into()));

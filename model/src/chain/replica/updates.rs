@@ -265,7 +265,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             out.send(predecessor, Msg::Ack(Ack { epoch, index }));
         }
         if self.has_learner(id, state) {
-            self.teach(state, first, out);
+            self.push_changes(state, first, out);
         }
     }
 
@@ -282,7 +282,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             return;
         }
         if self.successor(id, state) == Some(src) {
-            is_heard(state);
+            reset_silence(state);
         }
         if index <= state.committed || index > state.last() {
             return;
@@ -316,7 +316,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if epoch != state.view.epoch || self.successor(id, state) != Some(src) {
             return;
         }
-        is_heard(state);
+        reset_silence(state);
         let index = state.committed;
         if next <= index {
             return out.send(src, Msg::Ack(Ack { epoch, index }));
@@ -373,11 +373,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         // Without an update that counts in this term, the successor has nothing to answer.
         let has_asked = successor.is_some() && state.progress.said > state.committed;
-        if let Some(patience) = self.timeouts.unheard.filter(|_| has_asked) {
-            if state.unheard < patience {
+        if let Some(max_unheard) = self.timeouts.unheard.filter(|_| has_asked) {
+            if state.unheard < max_unheard {
                 state.to_mut().unheard += 1;
             } else {
-                self.complain(state, out);
+                self.report_silence(state, out);
             }
         }
     }
@@ -410,7 +410,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Reports that nothing is heard from the next one in the chain.
-    pub(super) fn complain(&self, state: &ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
+    pub(super) fn report_silence(&self, state: &ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
         if !self.keeps(Mechanism::SilenceReported) {
             return;
         }
@@ -421,7 +421,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 }
 
 /// The successor says something.
-pub(super) fn is_heard<S: Store<Key, Row>>(state: &mut Cow<'_, ReplicaState<S>>) {
+pub(super) fn reset_silence<S: Store<Key, Row>>(state: &mut Cow<'_, ReplicaState<S>>) {
     if state.unheard > 0 {
         state.to_mut().unheard = 0;
     }

@@ -27,7 +27,7 @@
 //! again. Its old `Update` is still for the next index, and its old `Durable` would let the tail
 //! commit the entry.
 
-use super::{Held, Replica, ReplicaState, Transfer, mutants};
+use super::{Replica, ReplicaState, RetainedLog, Transfer, mutants};
 use crate::chain::{ChainActor, Key, Msg, Report, Row, Timer, View};
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
@@ -52,7 +52,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out: &mut Out<ChainActor<S, M>>,
     ) {
         if let coordinator::Msg::Report(Report::BeginAnew { epoch }) = msg {
-            return self.on_word(id, state, epoch, out);
+            return self.on_rebootstrap(id, state, epoch, out);
         }
         if let coordinator::Msg::Report(report) = &msg {
             return Self::on_belong(state.to_mut(), report, out);
@@ -80,7 +80,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// An operator wants the chain to begin anew from what is here: it tells the coordinators, if
     /// that is a whole prefix of a history, and if it knows the view that the operator saw.
-    fn on_word(
+    fn on_rebootstrap(
         &self,
         id: Id,
         state: &ReplicaState<S>,
@@ -91,8 +91,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if epoch != state.view.epoch || is_in_view || !state.is_whole() {
             return;
         }
-        let word = Msg::Views(coordinator::Msg::Report(Report::BeginAnew { epoch }));
-        out.broadcast(&state.view.coordinators, &word);
+        let report = Msg::Views(coordinator::Msg::Report(Report::BeginAnew { epoch }));
+        out.broadcast(&state.view.coordinators, &report);
     }
 
     /// A chain that is begun anew counts its entries from far beyond those of the history that was
@@ -112,7 +112,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         let first = state.view.epoch.min(u64::MAX >> (INDEX_BITS + 1)) << INDEX_BITS;
         state.has_committed(state.committed.max(first));
-        (state.retained, state.held) = (state.committed + 1, Held::default());
+        (state.retained, state.held) = (state.committed + 1, RetainedLog::default());
     }
 
     /// A newer view is decided (OSDI '04, section 3.1).
@@ -129,9 +129,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let state = state.to_mut();
         let was_member = state.view.chain.contains(&id);
         let was_last = state.view.tail() == Some(id) && self.successor(id, state).is_none();
-        let teaching = |view: &View| view.learner.filter(|_| view.tail() == Some(id));
-        let goes_on = teaching(&view).is_some()
-            && teaching(&view) == teaching(&state.view)
+        let transfer = |view: &View| view.learner.filter(|_| view.tail() == Some(id));
+        let goes_on = transfer(&view).is_some()
+            && transfer(&view) == transfer(&state.view)
             && self.keeps(Mechanism::TeachingGoesOn);
         if view.coordinators != state.view.coordinators && self.keeps(Rule::GrantsOfOneSet) {
             for slot in state.lease.forget_asked() {
@@ -143,7 +143,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         (state.early, state.resent, state.unheard) = (0, 0, 0); // they were about another neighbour
         out.cancel_timer(Timer::Resend);
         if !goes_on {
-            self.end_teaching(state);
+            self.end_transfer(state);
         }
         self.await_learner(id, state, out);
         if !was_member {
@@ -174,7 +174,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             state.store.delete(&Key::Transfer);
             out.cancel_timer(Timer::Learn);
         }
-        self.say_again(id, state, out);
+        self.resend_log(id, state, out);
         state.save_committed(out);
         if !state.lease.is_live() {
             self.heartbeat(id, state, out); // it may be a member now for the first time
@@ -182,7 +182,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Another one may be its neighbour now: what is in the log is sent again, and asked about.
-    pub(super) fn say_again(
+    pub(super) fn resend_log(
         &self,
         id: Id,
         state: &ReplicaState<S>,
@@ -199,7 +199,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// It is not the tail of this learner any more: nothing is retained, and nothing was handed
     /// over.
-    fn end_teaching(&self, state: &mut ReplicaState<S>) {
+    fn end_transfer(&self, state: &mut ReplicaState<S>) {
         if state.transfer == Some(Transfer::HandedOver) && self.keeps(Mechanism::HandoverEnds) {
             state.transfer = None;
             state.store.delete(&Key::Transfer);
@@ -212,7 +212,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     fn sweep(&self, id: Id, state: &mut ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
         let retains = !self.has_learner(id, state)
             && state.retained <= state.committed
-            && self.is_too_much(state);
+            && self.exceeds_retention(state);
         if retains {
             state.trim(state.committed, self.retain_bytes, self.part_rows);
         }

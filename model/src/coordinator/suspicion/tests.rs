@@ -103,8 +103,8 @@ fn a_word_at_first_hand_is_passed_on_by_a_coordinator_that_hears_the_member() {
     let mut this = coordinator(0, &ALL);
     // It does not matter which replica is beside the speaker, even if it is the missed one.
     for (n, beside) in (0..).zip(ALL) {
-        let word = unheard(MIDDLE, 2, beside, n);
-        assert_eq!(this.hears(2, word.clone()), to_others(word));
+        let notice = unheard(MIDDLE, 2, beside, n);
+        assert_eq!(this.hears(2, notice.clone()), to_others(notice));
     }
     assert_eq!(this.hears(1, unheard(MIDDLE, 2, TAIL, 3)), [], "it comes at second hand");
     this.fires(suspect(MIDDLE));
@@ -155,18 +155,18 @@ fn one_suspect_of_two_members_is_no_reason_to_wait_again() {
 #[test]
 fn a_member_that_a_view_keeps_is_no_cause_for_doubt() {
     let mut this = coordinator(0, &ALL);
-    this.hears(HEAD, heartbeat(YOUNG + 1, 1));
+    this.hears(HEAD, heartbeat(STARTUP_HEARTBEATS + 1, 1));
     this.hears(1, install(view(2, &[HEAD, MIDDLE])));
-    this.hears(HEAD, heartbeat(YOUNG + 2, 2));
-    assert_eq!(known(&this).doubt, Doubt::default());
+    this.hears(HEAD, heartbeat(STARTUP_HEARTBEATS + 2, 2));
+    assert_eq!(known(&this).doubt, SuspicionBackoff::default());
 }
 
 #[test]
 fn a_member_that_was_left_out_for_the_silence_of_an_earlier_start_is_no_cause_for_doubt() {
     for (beside, n, is_suspected, wrong) in [
-        (HEAD, YOUNG, false, 0),
-        (HEAD, YOUNG + 1, false, 1),
-        (TAIL, YOUNG + 1, false, 0),
+        (HEAD, STARTUP_HEARTBEATS, false, 0),
+        (HEAD, STARTUP_HEARTBEATS + 1, false, 1),
+        (TAIL, STARTUP_HEARTBEATS + 1, false, 0),
         (TAIL, 1, true, 1),
     ] {
         let coordinator = Coordinator::new(Vec::new(), Timeouts::default()).beside(beside.into());
@@ -192,11 +192,11 @@ fn calm_is_counted_from_the_newest_false_suspicion() {
         }
         known(this).doubt.level
     };
-    assert_eq!(level_after(&mut this, CALM), 0);
+    assert_eq!(level_after(&mut this, STABLE_HEARTBEATS), 0);
     for level in [1, 2] {
         this.fires(suspect(HEAD));
         assert_eq!(level_after(&mut this, 1), level);
-        assert_eq!(level_after(&mut this, CALM - 1), level);
+        assert_eq!(level_after(&mut this, STABLE_HEARTBEATS - 1), level);
     }
     assert_eq!(level_after(&mut this, 1), 1);
 }

@@ -1,7 +1,7 @@
 //! The wrong code that [mutants](crate::mechanism) of a ring's gateway run.
 //! The intact protocol runs none of it.
 
-use super::{Gateway, Kept};
+use super::{Gateway, PiggybackedPrepare};
 use crate::kv::{self, Value};
 use crate::mechanism::Mechanisms;
 use crate::ring::{Ballot, Content, Key, Row, View};
@@ -27,11 +27,14 @@ pub(super) fn is_quorum_of_new_ring(view: &View, at: u64, has: impl Fn(Id) -> bo
 }
 
 /// Uses a key's rider and keeps it, so that it can serve twice.
-pub(super) fn reuse_rider(kept: &BTreeMap<kv::Key, Kept>, key: &kv::Key) -> Option<Kept> {
+pub(super) fn reuse_rider(
+    kept: &BTreeMap<kv::Key, PiggybackedPrepare>,
+    key: &kv::Key,
+) -> Option<PiggybackedPrepare> {
     kept.get(key).cloned()
 }
 
 /// Counts a rider as promised as soon as it is named.
-pub(super) fn promised_without_quorum(rider: Ballot, content: &Content) -> Kept {
-    Kept::Promised(rider, content.clone())
+pub(super) fn promised_without_quorum(rider: Ballot, content: &Content) -> PiggybackedPrepare {
+    PiggybackedPrepare::Promised(rider, content.clone())
 }

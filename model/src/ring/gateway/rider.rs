@@ -37,7 +37,7 @@
 //! No rider goes with a tombstone, because no node purges below a promise. None goes with a large
 //! content, or for more than so many keys, so that the memory is bounded.
 
-use super::{Gateway, GatewayState, Pending, Phase, mutants, under_way};
+use super::{Gateway, GatewayState, Pending, Phase, in_flight, mutants};
 use crate::kv::{self, OpId};
 use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::ring::msg::Outbid;
@@ -54,7 +54,7 @@ const KEYS: usize = 4096;
 ///
 /// Invariant: a rider in here is of the gateway's epoch, and nothing was proposed with it.
 #[derive(Clone, Debug, Hash, PartialEq)]
-pub enum Kept {
+pub enum PiggybackedPrepare {
     /// When an `Accept` has named this rider, and has no quorum yet.
     Named(Ballot),
     /// When a quorum has promised this rider, and has accepted this content.
@@ -71,13 +71,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         id: OpId,
         out: &mut Out<RingActor<S, M>>,
     ) {
-        let Some(pending) = under_way(&mut state.lanes, &id) else { return };
+        let Some(pending) = in_flight(&mut state.lanes, &id) else { return };
         let kept = if self.keeps(Mechanism::RiderOnce) {
             take(&mut state.kept, &pending.key)
         } else {
             mutants::reuse_rider(&state.kept, &pending.key)
         };
-        let Some(Kept::Promised(ballot, newest)) = kept else {
+        let Some(PiggybackedPrepare::Promised(ballot, newest)) = kept else {
             return self.attempt(id.gateway, state, id.lane, out);
         };
         let (next, outcome) = self.execute(pending, id, &newest);
@@ -104,11 +104,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         out: &mut Out<RingActor<S, M>>,
     ) {
         let Some(keep) = self.timeouts.keep else { return };
-        let Some(Pending { key, phase, .. }) = under_way(&mut state.lanes, &id) else { return };
+        let Some(Pending { key, phase, .. }) = in_flight(&mut state.lanes, &id) else { return };
         let Phase::Accepting { ballot, content, rider, .. } = phase else { return };
         if !content.takes_rider(id.gateway)
             || state.kept.len() >= KEYS
-            || state.kept.get(key) == Some(&Kept::Contended)
+            || state.kept.get(key) == Some(&PiggybackedPrepare::Contended)
         {
             return;
         }
@@ -121,7 +121,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
         *rider = Some(ballot);
         let kept = if self.keeps(Mechanism::RiderQuorum) {
-            Kept::Named(ballot)
+            PiggybackedPrepare::Named(ballot)
         } else {
             mutants::promised_without_quorum(ballot, content)
         };
@@ -131,19 +131,19 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// A quorum has accepted, and the operation is about to end. Its content is kept, unless its
     /// rider was forgotten meanwhile, or another lane has named a newer one.
     pub(super) fn keep(&self, state: &mut GatewayState<S>, id: OpId) {
-        let Some(Pending { key, phase, .. }) = under_way(&mut state.lanes, &id) else { return };
+        let Some(Pending { key, phase, .. }) = in_flight(&mut state.lanes, &id) else { return };
         let Phase::Accepting { content, rider: Some(rider), .. } = phase else { return };
         let Some(kept) = state.kept.get_mut(key) else { return };
-        let Kept::Named(named) = *kept else { return };
+        let PiggybackedPrepare::Named(named) = *kept else { return };
         if named == *rider || !self.keeps(Mechanism::RiderOfContent) {
-            *kept = Kept::Promised(named, std::mem::take(content));
+            *kept = PiggybackedPrepare::Promised(named, std::mem::take(content));
         }
     }
 
     /// A node has promised a rival more than a rider: the next write of that key prepares.
     pub(super) fn on_outbid(&self, state: &mut Cow<'_, GatewayState<S>>, outbid: Outbid) {
         if state.has_rider(&outbid) {
-            state.to_mut().kept.insert(outbid.key, Kept::Contended);
+            state.to_mut().kept.insert(outbid.key, PiggybackedPrepare::Contended);
         }
     }
 }
@@ -152,23 +152,28 @@ impl<S> GatewayState<S> {
     /// Whether the gateway still keeps a rider that was outbid.
     pub(in crate::ring) fn has_rider(&self, Outbid { key, rider }: &Outbid) -> bool {
         match self.kept.get(key) {
-            Some(Kept::Named(kept) | Kept::Promised(kept, _)) => kept == rider,
-            Some(Kept::Contended) | None => false,
+            Some(PiggybackedPrepare::Named(kept) | PiggybackedPrepare::Promised(kept, _)) => {
+                kept == rider
+            }
+            Some(PiggybackedPrepare::Contended) | None => false,
         }
     }
 
     /// A node has refused an operation. If its key has a rider, that rider has a rival.
     pub(super) fn note_rival(&mut self, id: &OpId) {
-        let pending = under_way(&mut self.lanes, id);
+        let pending = in_flight(&mut self.lanes, id);
         if let Some(kept) = pending.and_then(|pending| self.kept.get_mut(&pending.key)) {
-            *kept = Kept::Contended;
+            *kept = PiggybackedPrepare::Contended;
         }
     }
 }
 
 /// Takes a key's rider out. That the key is contended stays.
-pub(super) fn take(kept: &mut BTreeMap<kv::Key, Kept>, key: &kv::Key) -> Option<Kept> {
-    if *kept.get(key)? == Kept::Contended { None } else { kept.remove(key) }
+pub(super) fn take(
+    kept: &mut BTreeMap<kv::Key, PiggybackedPrepare>,
+    key: &kv::Key,
+) -> Option<PiggybackedPrepare> {
+    if *kept.get(key)? == PiggybackedPrepare::Contended { None } else { kept.remove(key) }
 }
 
 #[cfg(test)]

@@ -202,7 +202,7 @@ fn a_refusal_cannot_use_up_the_ballots() {
 #[test]
 fn replicas_are_given_time_for_large_values() {
     let usual = Timeouts::default().resend;
-    for (bytes, times) in [(1000, 1), (SLOW, 2), (kv::MAX_VALUE_BYTES, 9)] {
+    for (bytes, times) in [(1000, 1), (BYTES_PER_TIMEOUT, 2), (kv::MAX_VALUE_BYTES, 9)] {
         let longer = Some(usual.start * times..usual.end * times);
         let value = Value::from(vec![0; bytes]);
         let mut reader = doing(Op::Get);

@@ -197,17 +197,17 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 impl<S: Store<Key, Row>> NodeState<S> {
     /// The registers of a span after a place, as many as a message carries, of so many at the most,
     /// and whether there are more.
-    fn part(&self, span: Span, after: Option<(u64, kv::Key)>, most: usize) -> (Vec<Copied>, bool) {
+    fn part(&self, span: Span, after: Option<(u64, kv::Key)>, max: usize) -> (Vec<Copied>, bool) {
         let last = Key::Register(span.upto, kv::Key::from(vec![0xff; MAX_KEY_BYTES]));
         let first = Key::Register(span.from, kv::Key::from(""));
-        let mut place = after.map(|(at, key)| Key::Register(at, key));
+        let mut cursor = after.map(|(at, key)| Key::Register(at, key));
         let (mut rows, mut bytes) = (Vec::new(), 0);
         loop {
-            let from = place.as_ref().map_or(Bound::Included(&first), Bound::Excluded);
+            let from = cursor.as_ref().map_or(Bound::Included(&first), Bound::Excluded);
             let found = self.store.scan(from, Bound::Included(&last), READ);
             let is_end = found.len() < READ;
             for (at, row) in found {
-                if rows.len() == most || bytes > PART_BYTES {
+                if rows.len() == max || bytes > PART_BYTES {
                     return (rows, true);
                 }
                 if let (Key::Register(_, key), Row::Register(register)) = (&at, row) {
@@ -215,7 +215,7 @@ impl<S: Store<Key, Row>> NodeState<S> {
                     bytes += key.len() + content.bytes();
                     rows.push(Copied { key: key.clone(), accepted, voted, content });
                 }
-                place = Some(at);
+                cursor = Some(at);
             }
             if is_end {
                 return (rows, false);
@@ -228,9 +228,9 @@ impl<S: Store<Key, Row>> NodeState<S> {
         let longest = kv::Key::from(vec![0xff; MAX_KEY_BYTES]);
         let first = Key::Register(span.from, "".into());
         let last = Key::Register(span.upto, longest);
-        let mut place = None;
+        let mut cursor = None;
         loop {
-            let from = place.as_ref().map_or(Bound::Included(&first), Bound::Excluded);
+            let from = cursor.as_ref().map_or(Bound::Included(&first), Bound::Excluded);
             let rows = self.store.scan(from, Bound::Included(&last), READ);
             let is_end = rows.len() < READ;
             for (row, _) in rows {
@@ -238,7 +238,7 @@ impl<S: Store<Key, Row>> NodeState<S> {
                 if let Key::Register(at, key) = &row {
                     self.store.delete(&Key::Tombstone(*at, key.clone()));
                 }
-                place = Some(row);
+                cursor = Some(row);
             }
             if is_end {
                 return;

@@ -36,10 +36,10 @@ use stateright::actor::{Id, Out};
 use std::ops::Bound;
 
 /// How many registers are looked at for one answer at the most.
-const LOOKED_AT: usize = 1024;
+const MAX_SCAN_ROWS: usize = 1024;
 
 /// How many bytes of keys and values that is at the most, beyond the first ones read.
-const LOOKED_AT_BYTES: usize = 256 << 10;
+const MAX_SCAN_BYTES: usize = 256 << 10;
 
 impl Listed {
     /// The deadline of the key, if that is what this row tells. The struct is closed, so a deadline
@@ -85,15 +85,15 @@ impl<S: Store<Key, Row>> NodeState<S> {
         rules: Rules,
     ) -> (Vec<Listed>, Option<At>) {
         let first = Key::Register(0, "".into());
-        let mut place = after.map(|(at, key)| Key::Register(at, key));
-        let (mut rows, mut looked_at, mut bytes) = (Vec::new(), 0, 0);
+        let mut cursor = after.map(|(at, key)| Key::Register(at, key));
+        let (mut rows, mut scanned, mut bytes) = (Vec::new(), 0, 0);
         loop {
-            let from = place.as_ref().map_or(Bound::Included(&first), Bound::Excluded);
+            let from = cursor.as_ref().map_or(Bound::Included(&first), Bound::Excluded);
             let found = self.store.scan(from, Bound::Unbounded, READ);
             let is_end = found.len() < READ;
             for (at, row) in found {
                 let (Key::Register(at, key), Row::Register(register)) = (at, row) else { continue };
-                looked_at += 1;
+                scanned += 1;
                 bytes += key.len() + register.content.bytes();
                 let is_something = register.accepted > Ballot::default();
                 if is_something && self.view.old_replicas(at).contains(&id) {
@@ -108,10 +108,10 @@ impl<S: Store<Key, Row>> NodeState<S> {
                     let deadline = register.content.value.and_then(|value| value.deadline());
                     rows.extend(deadline.map(|it| Listed::of_deadline(key.clone(), it)));
                 }
-                if rows.len() >= limit || looked_at == LOOKED_AT || bytes > LOOKED_AT_BYTES {
+                if rows.len() >= limit || scanned == MAX_SCAN_ROWS || bytes > MAX_SCAN_BYTES {
                     return (rows, Some((at, key)));
                 }
-                place = Some(Key::Register(at, key));
+                cursor = Some(Key::Register(at, key));
             }
             if is_end {
                 return (rows, None);
@@ -189,7 +189,7 @@ mod tests {
     #[test]
     fn answers_are_bounded_whatever_is_asked() {
         let (rows, upto) = ask(1, 3000, 1, (None, u32::MAX)).expect("an answer");
-        assert_eq!(rows.len(), LOOKED_AT);
+        assert_eq!(rows.len(), MAX_SCAN_ROWS);
         let last = rows.last().expect("there are some");
         assert_eq!(upto, Some((position(&last.key), last.key.clone())));
         let (rows, upto) = ask(1, 100, 100_000, (None, u32::MAX)).expect("an answer");

@@ -41,7 +41,7 @@
 //! had. Copies of an older epoch are not taken, like all messages of one.
 
 use super::fetch::{PART_BYTES, READ};
-use super::{Node, NodeState, Walk, put};
+use super::{Node, NodeState, RepairCursor, put};
 use crate::kv;
 use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::ring::bounds::SHOWN;
@@ -64,20 +64,20 @@ const SLICE_ROWS: usize = 512;
 const SLICE_BYTES: usize = 1 << 20;
 
 /// How many registers are looked at for an answer at the most.
-const LOOKED_AT: usize = 4096;
+const MAX_SCAN_ROWS: usize = 4096;
 
 /// How often in a row the same slice is compared, because copies have come in. Writes that go on
 /// missing this node must not keep it there.
-const AGAIN: u8 = 32;
+const MAX_REPEATS: u8 = 32;
 
-/// Stands in [`Walk::again`] while the node walks slowly.
-const SLOWLY: u8 = u8::MAX;
+/// Stands in [`RepairCursor::again`] while the node walks slowly.
+const SLOW_PACE: u8 = u8::MAX;
 
 /// How many times longer it then waits from one slice to the next, at the most.
-const SLOWER: u64 = 16;
+const MAX_SLOWDOWN: u64 = 16;
 
 /// How far a node looks along the circle.
-struct Reach<'a> {
+struct ScanBounds<'a> {
     /// It begins behind this point; `None` where the circle does.
     after: Option<&'a At>,
     /// It ends with this point; `None` where the circle does.
@@ -88,10 +88,10 @@ struct Reach<'a> {
     bytes: usize,
 }
 
-impl Walk {
+impl RepairCursor {
     /// Whether this is the first slice of a round, and is compared for the first time.
     pub fn begins_round(&self) -> bool {
-        self.from.is_none() && matches!(self.again, 0 | SLOWLY)
+        self.from.is_none() && matches!(self.again, 0 | SLOW_PACE)
     }
 
     /// Whether a key is in the slice that is compared.
@@ -113,19 +113,19 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         if !state.view.is_stable() || !state.view.new.has(id) {
             return out.set_timer(Timer::Repair, rest.clone());
         }
-        let Walk { from, upto, copied, again } = state.walk.clone();
+        let RepairCursor { from, upto, copied, again } = state.walk.clone();
         // A round of one slice has no pace.
         let is_round_over = from.is_some() && upto.is_none();
         let (after, again) = match (copied, again) {
-            (true, SLOWLY) => (from, 1),
-            (true, ..AGAIN) => (from, again + 1),
-            (false, _) if again == SLOWLY || is_round_over => (upto, SLOWLY),
+            (true, SLOW_PACE) => (from, 1),
+            (true, ..MAX_REPEATS) => (from, again + 1),
+            (false, _) if again == SLOW_PACE || is_round_over => (upto, SLOW_PACE),
             _ => (upto, 0),
         };
         let mut digests = BTreeMap::new();
-        let reach =
-            Reach { after: after.as_ref(), upto: None, rows: SLICE_ROWS, bytes: SLICE_BYTES };
-        let upto = state.look(id, reach, |row, all| {
+        let bounds =
+            ScanBounds { after: after.as_ref(), upto: None, rows: SLICE_ROWS, bytes: SLICE_BYTES };
+        let upto = state.scan_slice(id, bounds, |row, all| {
             let others = all.iter().filter(|other| **other != id);
             others.for_each(|other| digests.entry(*other).or_insert(Digest::default()).add(row));
             true
@@ -138,10 +138,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
         let is_last = slice.upto.is_none();
         let Range { start, end } = self.timeouts.slice;
-        let times = if again == SLOWLY { slower(&slice) } else { 1 };
+        let times = if again == SLOW_PACE { slowdown(&slice) } else { 1 };
         let soon = start * times..end * times;
         out.set_timer(Timer::Repair, if is_last { rest.clone() } else { soon });
-        let walk = Walk { from: slice.after, upto: slice.upto, copied: false, again };
+        let walk = RepairCursor { from: slice.after, upto: slice.upto, copied: false, again };
         if state.walk != walk {
             state.to_mut().walk = walk;
         }
@@ -161,8 +161,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
         let (mut own, mut rows) = (Digest::default(), Vec::new());
         let (after, upto) = (slice.after.as_ref(), slice.upto.as_ref());
-        let reach = Reach { after, upto, rows: LOOKED_AT, bytes: 2 * SLICE_BYTES };
-        let looked = state.look(id, reach, |row, all| {
+        let bounds = ScanBounds { after, upto, rows: MAX_SCAN_ROWS, bytes: 2 * SLICE_BYTES };
+        let looked = state.scan_slice(id, bounds, |row, all| {
             if all.contains(&src) {
                 own.add(row);
                 rows.push(row.clone());
@@ -303,8 +303,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     ) {
         let (Slice { after, upto }, mut digest) = (slice, Digest::default());
         let (from, to) = (after.as_ref(), upto.as_ref());
-        let reach = Reach { after: from, upto: to, rows: SLICE_ROWS, bytes: SLICE_BYTES };
-        let looked = state.look(id, reach, |row, all| {
+        let bounds = ScanBounds { after: from, upto: to, rows: SLICE_ROWS, bytes: SLICE_BYTES };
+        let looked = state.scan_slice(id, bounds, |row, all| {
             if all.contains(&other) {
                 digest.add(row);
             }
@@ -343,21 +343,21 @@ impl<S: Store<Key, Row>> NodeState<S> {
     /// Shows the registers between two places of which this is a replica to `show`, with all
     /// replicas, until it has had enough, or so many registers and bytes were looked at. How far
     /// that was; `None` for all.
-    fn look(
+    fn scan_slice(
         &self,
         id: Id,
-        Reach { after, upto, rows: most_rows, bytes: most_bytes }: Reach<'_>,
+        ScanBounds { after, upto, rows: max_rows, bytes: max_bytes }: ScanBounds<'_>,
         mut show: impl FnMut(&Listed, &BTreeSet<Id>) -> bool,
     ) -> Option<At> {
         let key_of = |(at, key): &At| Key::Register(*at, key.clone());
         let (first, last) = (Key::Register(0, "".into()), upto.map(key_of));
         let to = last.as_ref().map_or(Bound::Unbounded, Bound::Included);
-        let mut place = after.map(key_of);
+        let mut cursor = after.map(key_of);
         let (mut rows, mut bytes) = (0, 0);
         // Registers come in the order of the circle, and those of a span have the same replicas.
         let (mut replicas, mut span_end) = (BTreeSet::new(), None);
         loop {
-            let from = place.as_ref().map_or(Bound::Included(&first), Bound::Excluded);
+            let from = cursor.as_ref().map_or(Bound::Included(&first), Bound::Excluded);
             if let (Bound::Excluded(from), Some(last)) = (from, &last)
                 && from >= last
             {
@@ -376,10 +376,10 @@ impl<S: Store<Key, Row>> NodeState<S> {
                 let listed = Listed { key, accepted, is_live };
                 let is_shown = accepted > Ballot::default() && replicas.contains(&id);
                 let goes_on = !is_shown || show(&listed, &replicas);
-                if !goes_on || rows == most_rows || bytes > most_bytes {
+                if !goes_on || rows == max_rows || bytes > max_bytes {
                     return Some((at, listed.key));
                 }
-                place = Some(Key::Register(at, listed.key));
+                cursor = Some(Key::Register(at, listed.key));
             }
             if is_end {
                 return None;
@@ -407,10 +407,10 @@ impl<S: Store<Key, Row>> NodeState<S> {
 
 /// How many times longer a slow walk waits behind a slice: a quarter of the number of such slices
 /// on the circle. So a small store keeps the usual pace.
-fn slower(slice: &Slice) -> u32 {
+fn slowdown(slice: &Slice) -> u32 {
     let from = slice.after.as_ref().map_or(0, |(at, _)| *at);
     let upto = slice.upto.as_ref().map_or(u64::MAX, |(at, _)| *at);
-    (u64::MAX / 4 / (upto - from).max(1)).clamp(1, SLOWER) as u32
+    (u64::MAX / 4 / (upto - from).max(1)).clamp(1, MAX_SLOWDOWN) as u32
 }
 
 #[cfg(test)]

@@ -28,13 +28,13 @@ use std::collections::BTreeSet;
 use std::ops::{Bound, Range};
 
 /// How many tombstones a node shows to other nodes at a time.
-const SWEPT: usize = 512;
+const SWEEP_ROWS: usize = 512;
 
 /// With so many tombstones of a turn left unpurged, the next turn follows soon.
-const FEW: usize = 128;
+const FAST_SWEEP_BACKLOG: usize = 128;
 
 /// Soon is this many times sooner than where more are left.
-const SOONER: u32 = 10;
+const FAST_SWEEP_FACTOR: u32 = 10;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     /// Shows the next tombstones to the other replicas.
@@ -81,14 +81,15 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
                 out.send(replica, Msg::Sweep(Sweep { epoch, key, ballot, content }));
             }
         }
-        self.await_turn(state, out);
+        self.set_sweep_timer(state, out);
     }
 
     /// Sets the timer for the next turn, if there are further tombstones.
-    fn await_turn(&self, state: &NodeState<S>, out: &mut Out<RingActor<S, M>>) {
+    fn set_sweep_timer(&self, state: &NodeState<S>, out: &mut Out<RingActor<S, M>>) {
         if state.unswept.is_some() {
             let Range { start, end } = self.timeouts.slice;
-            let sooner = if state.sweeping.len() <= FEW { SOONER } else { 1 };
+            let sooner =
+                if state.sweeping.len() <= FAST_SWEEP_BACKLOG { FAST_SWEEP_FACTOR } else { 1 };
             out.set_timer(Timer::Sweep, start / sooner..end / sooner);
         }
     }
@@ -97,10 +98,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     fn next_tombstones(&self, state: &mut Cow<'_, NodeState<S>>) -> Vec<Key> {
         let (first, end) = (Key::Tombstone(0, "".into()), Key::Register(0, "".into()));
         let from = Bound::Included(state.unswept.as_ref().unwrap_or(&first));
-        let most = SWEPT.min(self.part_rows);
-        let rows = state.store.scan(from, Bound::Excluded(&end), most + 1);
+        let max = SWEEP_ROWS.min(self.part_rows);
+        let rows = state.store.scan(from, Bound::Excluded(&end), max + 1);
         let mut keys = rows.into_iter().map(|(key, _)| key);
-        let (shown, unswept) = (keys.by_ref().take(most).collect(), keys.next());
+        let (shown, unswept) = (keys.by_ref().take(max).collect(), keys.next());
         if state.unswept != unswept {
             let state = state.to_mut();
             state.unswept = unswept;
@@ -178,8 +179,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         } else {
             return;
         }
-        if state.sweeping.len() == FEW {
-            self.await_turn(state, out);
+        if state.sweeping.len() == FAST_SWEEP_BACKLOG {
+            self.set_sweep_timer(state, out);
         }
     }
 
@@ -280,13 +281,13 @@ mod tests {
 
     #[test]
     fn the_next_turn_follows_soon_when_most_of_this_one_is_purged() {
-        let mut keys: Vec<_> = (0..=SWEPT).map(|n| n.to_string()).collect();
+        let mut keys: Vec<_> = (0..=SWEEP_ROWS).map(|n| n.to_string()).collect();
         keys.sort_by_key(|key| position(key.as_bytes()));
         let registers: Vec<_> = keys.iter().map(|key| (key.as_str(), tombstone(5))).collect();
         let mut node = start(usual(), 0, stable(1), &registers);
         let slice = Timeouts::default().slice;
         node.fires(Timer::Sweep);
-        for key in &keys[..SWEPT - FEW] {
+        for key in &keys[..SWEEP_ROWS - FAST_SWEEP_BACKLOG] {
             assert_eq!(node.timer(&Timer::Sweep), Some(slice.clone()));
             node.hears(1, held(key, 5));
             node.hears(2, held(key, 5));
@@ -294,14 +295,14 @@ mod tests {
         assert_eq!(node.timer(&Timer::Sweep), Some(slice.start / 10..slice.end / 10));
         // Later answers do not put the turn off.
         node.cancel(&Timer::Sweep);
-        node.hears(1, held(&keys[SWEPT - 1], 5));
-        node.hears(2, held(&keys[SWEPT - 1], 5));
+        node.hears(1, held(&keys[SWEEP_ROWS - 1], 5));
+        node.hears(2, held(&keys[SWEEP_ROWS - 1], 5));
         assert_eq!(node.timer(&Timer::Sweep), None);
     }
 
     #[test]
     fn an_only_replica_takes_its_turns_quickly_and_rests_after_the_last() {
-        let keys: Vec<_> = (0..=SWEPT).map(|n| n.to_string()).collect();
+        let keys: Vec<_> = (0..=SWEEP_ROWS).map(|n| n.to_string()).collect();
         let registers: Vec<_> = keys.iter().map(|key| (key.as_str(), tombstone(5))).collect();
         let mut node = start(usual(), 0, View::stable(1, Ring::of([Id::from(0)])), &registers);
         let Timeouts { slice, sweep: rest, .. } = Timeouts::default();
@@ -314,12 +315,12 @@ mod tests {
     /// Each key was deleted, and a later write was abandoned after its promise.
     #[test]
     fn tombstones_that_stay_are_shown_in_turns_with_all_others() {
-        let mut keys: Vec<_> = (0..=SWEPT).map(|n| n.to_string()).collect();
+        let mut keys: Vec<_> = (0..=SWEEP_ROWS).map(|n| n.to_string()).collect();
         keys.sort_by_key(|key| position(key.as_bytes()));
         let stays = Register { promised: ballot(6), ..tombstone(5) };
         let registers: Vec<_> = keys.iter().map(|key| (key.as_str(), stays.clone())).collect();
         let mut node = start(usual(), 0, stable(1), &registers);
-        for turn in [&keys[..SWEPT], &keys[SWEPT..], &keys[..SWEPT]] {
+        for turn in [&keys[..SWEEP_ROWS], &keys[SWEEP_ROWS..], &keys[..SWEEP_ROWS]] {
             let shown = turn.iter().flat_map(|key| [(1, sweep(key, 5)), (2, sweep(key, 5))]);
             assert_eq!(node.fires(Timer::Sweep), shown.collect::<Vec<_>>());
             assert_eq!(saved(&node).sweeping.len(), turn.len());

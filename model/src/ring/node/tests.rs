@@ -46,18 +46,18 @@ pub(super) fn saved(node: &Lone) -> &NodeState<Ours> {
 /// The register of a key on a node's disk.
 #[track_caller]
 pub(super) fn stored(node: &Lone, key: &str) -> Option<Register> {
-    let (state, (at, key)) = (saved(node), place(key));
+    let (state, (at, key)) = (saved(node), cursor(key));
     state.has(at, &key).then(|| state.register(at, &key))
 }
 
-pub(super) fn place(key: &str) -> (u64, kv::Key) {
+pub(super) fn cursor(key: &str) -> (u64, kv::Key) {
     (position(key.as_bytes()), key.into())
 }
 
 /// Three keys in the order of the circle.
 pub(super) fn three_keys() -> [&'static str; 3] {
     let mut keys = ["x", "y", "z"];
-    keys.sort_by_key(|key| place(key));
+    keys.sort_by_key(|key| cursor(key));
     keys
 }
 

@@ -24,11 +24,11 @@ impl View {
     /// Whether a member can leave without a node coming: a ring that has as many members as
     /// replicas, or more, does not shrink below that; a smaller one goes down to one member.
     pub fn can_spare_one(&self) -> bool {
-        self.old.members().len() > self.least(true)
+        self.old.members().len() > self.min_members(true)
     }
 
     /// How many members a ring has at the least, where one leaves or not.
-    fn least(&self, leaves: bool) -> usize {
+    fn min_members(&self, leaves: bool) -> usize {
         let (members, replicas) = (self.old.members().len(), usize::from(self.old.replicas));
         if members >= replicas { replicas } else { (members - usize::from(leaves)).max(1) }
     }
@@ -51,7 +51,7 @@ impl View {
         // first the one that is on its way out.
         let leaves = leaving.iter().filter(|id| old.contains(id));
         let leaves = leaves.min_by_key(|id| self.new.has(**id)).filter(|_| !any_gone);
-        let least = self.least(leaves.is_some());
+        let min_members = self.min_members(leaves.is_some());
         let mut stay = self.members();
         stay.extend(joiner);
         stay.retain(|id| {
@@ -62,7 +62,7 @@ impl View {
         });
         let back = leaves.into_iter().chain(old.iter().filter(|id| gone.contains(id)));
         for id in back.filter(|id| !self.lost.contains(id)) {
-            if stay.len() < least {
+            if stay.len() < min_members {
                 stay.insert(*id);
             }
         }

@@ -24,8 +24,9 @@ impl Machine for Appends {
         Effects::new(vec![(key, Some(value.clone()))], keys, vec![value])
     }
 
-    fn read(&self, run: &Value, room: usize, rows: &dyn Rows) -> Value {
-        rows.get(&run[..].into()).map_or_else(|| room.to_string()[..].into(), |(_, value)| value)
+    fn read(&self, run: &Value, free_bytes: usize, rows: &dyn Rows) -> Value {
+        rows.get(&run[..].into())
+            .map_or_else(|| free_bytes.to_string()[..].into(), |(_, value)| value)
     }
 }
 
@@ -210,9 +211,9 @@ fn only_an_eventual_batch_is_read_without_a_lease() {
 #[test]
 fn replies_and_rows_use_up_the_room_of_a_batch_of_reads() {
     let mut head = member(0, [long_data("long", READ_BYTES)]);
-    let room = (READ_BYTES - 1 - ROW_BYTES).to_string();
+    let free_bytes = (READ_BYTES - 1 - ROW_BYTES).to_string();
     let sent = head.hears(GATEWAY, read(&["w", "absent"], Reads::Any));
-    assert_eq!(sent, [reply(9, &[Some("a"), Some(&room)])]);
+    assert_eq!(sent, [reply(9, &[Some("a"), Some(&free_bytes)])]);
     let (batch, long) = (read(&["long", "w"], Reads::Any), "v".repeat(READ_BYTES));
     assert!(head.hears(GATEWAY, batch.clone()) == [reply(9, &[Some(&long), Some("")])]);
     head.writes(write(1, "long"));

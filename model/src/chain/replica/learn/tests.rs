@@ -6,7 +6,7 @@ use crate::kv::{self, MAX_ROW_BYTES, Table};
 const TAIL: usize = 1;
 
 /// Replica 2, which starts as the learner at this place, with these rows.
-fn learner(place: Place, rows: impl IntoIterator<Item = (Key, Row)>) -> Tested {
+fn learner(place: Cursor, rows: impl IntoIterator<Item = (Key, Row)>) -> Tested {
     let rows = rows.into_iter().chain([learning(place)]);
     started(retaining(2), 2, view(5, &[0, TAIL], Some((2, 5))), rows)
 }
@@ -31,13 +31,13 @@ fn change<const N: usize>(from: u64, rows: [(Key, Row); N]) -> Msg {
 
 #[test]
 fn what_is_about_to_be_removed_is_no_log() {
-    assert!(learner(Place::Emptying, history(0, [1])).knows().window.is_empty());
+    assert!(learner(Cursor::Emptying, history(0, [1])).knows().window.is_empty());
 }
 
 #[test]
 fn a_learner_removes_all_that_it_held_before_it_fetches() {
     let rows = [touched(1), data("x", 1), tombstone("y", 2)];
-    let mut learner = learner(Place::Emptying, rows.clone());
+    let mut learner = learner(Cursor::Emptying, rows.clone());
     let first = (0..9).find_map(|_| learner.fires(Timer::Learn).pop());
     assert_eq!(first, Some((TAIL, fetch(5, None))));
     assert_eq!(rows.map(|(key, _)| learner.saved(key)), [None, None, None]);
@@ -45,7 +45,7 @@ fn a_learner_removes_all_that_it_held_before_it_fetches() {
 
 #[test]
 fn a_learner_asks_for_more_at_once_and_again_while_nothing_comes() {
-    let mut learner = learner(Place::After(None), []);
+    let mut learner = learner(Cursor::After(None), []);
     let asks = [(TAIL, fetch(5, after("a"))), (TAIL, caught(3, false))];
     assert_eq!(learner.hears(TAIL, Msg::Rows(part(None, [data("a", 1)]))), asks);
     assert_eq!(learner.knows().retained, 4, "a scan brings no log");
@@ -59,7 +59,7 @@ fn a_learner_asks_for_more_at_once_and_again_while_nothing_comes() {
 
 #[test]
 fn a_learner_with_a_log_asks_about_it_in_the_next_view_too() {
-    let mut learner = learner(Place::Done, history(0, [1]));
+    let mut learner = learner(Cursor::Done, history(0, [1]));
     let next = view(6, &[TAIL], Some((2, 5)));
     learner.installs(next.clone());
     assert_eq!(learner.saved(Key::View), Some(Row::View(next)));
@@ -71,9 +71,9 @@ fn a_learner_heeds_only_what_its_tail_says_in_this_teaching() {
     for (src, since, is_heeded) in [(TAIL, 5, true), (TAIL, 4, false), (STRANGER, 5, false)] {
         let changes = vec![vec![data("x", 1)]];
         for (place, msg) in [
-            (Place::Resuming, Msg::Resumed(Resumed { since, goes_on: true })),
-            (Place::After(None), Msg::Rows(Rows { since, ..part(None, [data("x", 1)]) })),
-            (Place::Done, Msg::Changes(Changes { since, from: 1, changes })),
+            (Cursor::Resuming, Msg::Resumed(Resumed { since, goes_on: true })),
+            (Cursor::After(None), Msg::Rows(Rows { since, ..part(None, [data("x", 1)]) })),
+            (Cursor::Done, Msg::Changes(Changes { since, from: 1, changes })),
         ] {
             assert_eq!(learner(place, []).ignores(src, msg.clone()), !is_heeded, "{src} {msg:?}");
         }
@@ -83,34 +83,34 @@ fn a_learner_heeds_only_what_its_tail_says_in_this_teaching() {
 #[test]
 fn changes_of_nothing_are_not_answered() {
     let nothing = Msg::Changes(Changes { since: 5, from: 1, changes: Vec::new() });
-    assert!(learner(Place::Done, []).ignores(TAIL, nothing));
+    assert!(learner(Cursor::Done, []).ignores(TAIL, nothing));
 }
 
 #[test]
 fn a_value_that_no_store_takes_is_left_out() {
-    let mut learner = learner(Place::Done, []);
+    let mut learner = learner(Cursor::Done, []);
     learner.hears(TAIL, change(1, [long_data("x", MAX_ROW_BYTES + 1)]));
     assert_eq!(learner.knows().keys, 0);
 }
 
 #[test]
 fn a_learner_takes_no_updates_during_its_scan() {
-    assert!(learner(Place::After(after("a")), []).ignores(TAIL, update(TERM, 1)));
-    assert!(!learner(Place::Done, []).ignores(TAIL, update(TERM, 1)));
+    assert!(learner(Cursor::After(after("a")), []).ignores(TAIL, update(TERM, 1)));
+    assert!(!learner(Cursor::Done, []).ignores(TAIL, update(TERM, 1)));
 }
 
 #[test]
 fn a_learner_takes_no_changes_while_it_has_a_log() {
-    assert!(learner(Place::Done, history(0, [1])).ignores(TAIL, change(1, [data("x", 1)])));
+    assert!(learner(Cursor::Done, history(0, [1])).ignores(TAIL, change(1, [data("x", 1)])));
 }
 
 #[test]
 fn a_learner_asks_to_go_on_only_from_a_whole_copy_whose_last_entry_it_can_name() {
     let resume = Msg::Resume(Resume { since: 7, upto: 3, last: op_id(3) });
     for (place, log, asks) in [
-        (Place::Done, Some(3), resume),
-        (Place::Done, None, fetch(7, None)),
-        (Place::After(after("a")), Some(3), fetch(7, None)),
+        (Cursor::Done, Some(3), resume),
+        (Cursor::Done, None, fetch(7, None)),
+        (Cursor::After(after("a")), Some(3), fetch(7, None)),
     ] {
         let mut learner = learner(place, history(3, log));
         learner.installs(view(7, &[0, TAIL], Some((2, 7))));
@@ -120,14 +120,14 @@ fn a_learner_asks_to_go_on_only_from_a_whole_copy_whose_last_entry_it_can_name()
 
 #[test]
 fn a_learner_that_may_go_on_needs_no_scan() {
-    let mut learner = learner(Place::Resuming, history(3, [3]));
+    let mut learner = learner(Cursor::Resuming, history(3, [3]));
     let resumed = Msg::Resumed(Resumed { since: 5, goes_on: true });
     assert_eq!(learner.hears(TAIL, resumed), [(TAIL, caught(3, true))]);
 }
 
 #[test]
 fn a_part_that_was_read_before_a_delete_does_not_bring_the_key_back() {
-    let mut learner = learner(Place::After(after("a")), history(3, []));
+    let mut learner = learner(Cursor::After(after("a")), history(3, []));
     learner.hears(TAIL, change(4, [tombstone("b", 4)]));
     learner.hears(TAIL, Msg::Rows(part(after("a"), [data("b", 2)])));
     assert_eq!(learner.saved(Key::Data("b".into())), None);
@@ -136,7 +136,7 @@ fn a_part_that_was_read_before_a_delete_does_not_bring_the_key_back() {
 
 #[test]
 fn a_tombstone_is_kept_for_an_absent_key_until_the_next_part() {
-    let mut learner = learner(Place::After(after("a")), []);
+    let mut learner = learner(Cursor::After(after("a")), []);
     let kept = |it: &Tested| ["y", "z"].map(|key| it.saved(Key::Tombstone(key.into())).is_some());
     for (index, row) in (1..).zip([tombstone("y", 1), tombstone("z", 2), data("z", 3)]) {
         learner.hears(TAIL, change(index, [row]));
@@ -153,7 +153,7 @@ fn a_tombstone_is_kept_for_an_absent_key_until_the_next_part() {
 fn a_change_does_not_undo_a_newer_row_of_the_scan() {
     for older in [tombstone("a", 1), data("a", 1)] {
         let (key, row) = data("a", 2);
-        let mut learner = learner(Place::Done, [(key.clone(), row.clone())]);
+        let mut learner = learner(Cursor::Done, [(key.clone(), row.clone())]);
         learner.hears(TAIL, change(1, [older]));
         assert_eq!(learner.saved(key), Some(row));
     }
@@ -161,7 +161,7 @@ fn a_change_does_not_undo_a_newer_row_of_the_scan() {
 
 #[test]
 fn a_learner_retains_the_newest_entries_that_it_is_told_of() {
-    let mut learner = learner(Place::Done, []);
+    let mut learner = learner(Cursor::Done, []);
     for index in 1..=3 {
         learner.hears(TAIL, change(index, [data("x", index), touched(index)]));
     }
@@ -183,7 +183,7 @@ fn a_learner_removes_the_rows_of_a_machine_too() {
     let key = row(Table::Parts, "p");
     let rows =
         [machine_data(&key), machine_tombstone(&key), (Key::Log(0), history(9, [])[0].1.clone())];
-    let mut learner = learner(Place::Emptying, rows.clone());
+    let mut learner = learner(Cursor::Emptying, rows.clone());
     (0..9).find_map(|_| learner.fires(Timer::Learn).pop());
     assert_eq!(rows.map(|(key, _)| learner.saved(key)), [None, None, None]);
 }
@@ -191,7 +191,7 @@ fn a_learner_removes_the_rows_of_a_machine_too() {
 #[test]
 fn a_learner_counts_keys_and_no_parts_and_keeps_tombstones_of_both_until_the_next_part() {
     let (key, other) = (row(Table::Keys, "k"), row(Table::Parts, "p"));
-    let mut learner = learner(Place::After(after("a")), []);
+    let mut learner = learner(Cursor::After(after("a")), []);
     learner.hears(TAIL, change(1, [data("a", 1), machine_data(&key), machine_data(&other)]));
     assert_eq!(learner.knows().keys, 2);
     learner.hears(TAIL, change(2, [machine_tombstone(&key), machine_tombstone(&other)]));
@@ -203,7 +203,7 @@ fn a_learner_counts_keys_and_no_parts_and_keeps_tombstones_of_both_until_the_nex
 
 #[test]
 fn a_learner_is_whole_when_it_has_committed_what_the_tail_had_for_its_newest_rows() {
-    let rows = [learning(Place::After(None))];
+    let rows = [learning(Cursor::After(None))];
     let replica = retaining(8).executing(&Appends);
     let mut learner = started(replica, 2, view(5, &[0, TAIL], Some((2, 5))), rows);
     let tail_at = |index| (Key::Committed, Row::Committed { index, keys: 0 });
@@ -211,7 +211,7 @@ fn a_learner_is_whole_when_it_has_committed_what_the_tail_had_for_its_newest_row
     let is_whole = |learner: &Tested| {
         let mut again = Tested::start(learner.actor.clone(), 2, learner.disk.clone().unwrap());
         again.installs(view(7, &[0, TAIL], Some((2, 7))));
-        assert_eq!(again.knows().learns(2.into()), Some((7, &Place::Resuming)));
+        assert_eq!(again.knows().learns(2.into()), Some((7, &Cursor::Resuming)));
         again.knows().is_whole()
     };
     learner.hears(TAIL, Msg::Rows(part(None, [data("a", 1)])));
@@ -229,14 +229,14 @@ fn a_learner_is_whole_when_it_has_committed_what_the_tail_had_for_its_newest_row
 
 #[test]
 fn a_learner_without_a_machine_keeps_no_index_to_wait_for() {
-    let mut learner = learner(Place::After(after("a")), []);
+    let mut learner = learner(Cursor::After(after("a")), []);
     learner.hears(TAIL, Msg::Rows(part(after("a"), [data("b", 3)])));
     assert_eq!(learner.saved(Key::Log(0)), None);
 }
 
 #[test]
 fn a_learner_retains_the_keys_of_a_batch_and_no_other_row_of_the_log() {
-    let mut learner = learner(Place::Done, []);
+    let mut learner = learner(Cursor::Done, []);
     let own = executed(1, &[("x".into(), None), ("y".into(), None)]).without_values();
     learner.hears(TAIL, change(1, [(Key::Log(1), own.clone())]));
     assert_eq!(learner.saved(Key::Log(1)), Some(own));

@@ -20,7 +20,7 @@ fn tail(copies: usize, view: View, questions: u32) -> Tested {
     tail
 }
 
-fn learner(copies: usize, place: Place) -> Tested {
+fn learner(copies: usize, place: Cursor) -> Tested {
     let rows = history(1, []).into_iter().chain([learning(place), data("x", 1)]);
     started(replica().copies(copies).parts(1), LEARNER, two(), rows)
 }
@@ -100,7 +100,7 @@ fn a_learner_that_lags_is_told_what_is_committed_where_the_head_may_be_down() {
 
 #[test]
 fn a_learner_reports_the_log_of_a_final_term_and_commits_it_only_when_it_is_told() {
-    let mut learner = learner(2, Place::Done);
+    let mut learner = learner(2, Cursor::Done);
     learner.hears(TAIL, update(CLOSED, 2));
     assert_eq!(learner.hears(LEARNER, durable(CLOSED, 2)), []);
     for _ in 0..2 {
@@ -112,7 +112,7 @@ fn a_learner_reports_the_log_of_a_final_term_and_commits_it_only_when_it_is_told
 
 #[test]
 fn a_learner_takes_the_log_of_a_final_term_even_beyond_its_window() {
-    let rows = history(1, []).into_iter().chain([learning(Place::Done)]);
+    let rows = history(1, []).into_iter().chain([learning(Cursor::Done)]);
     let mut learner = started(replica().copies(2).window(1), LEARNER, two(), rows);
     for index in [2, 3] {
         let logged = [(LEARNER, durable(CLOSED, index))];
@@ -122,19 +122,19 @@ fn a_learner_takes_the_log_of_a_final_term_even_beyond_its_window() {
 
 #[test]
 fn a_learner_reports_a_silent_tail_that_cannot_be_removed() {
-    let patience = |learner: &mut Tested| {
+    let max_unheard = |learner: &mut Tested| {
         let silent = (COORDINATOR, report(Report::Silent { epoch: 5 }));
         (0..20).find(|_| learner.fires(Timer::Learn).contains(&silent))
     };
-    assert_eq!(patience(&mut learner(1, Place::Done)), None);
+    assert_eq!(max_unheard(&mut learner(1, Cursor::Done)), None);
     // Its one row takes two steps to remove.
-    assert_eq!(patience(&mut learner(2, Place::Emptying)), Some(8));
-    let mut learner = learner(2, Place::Done);
-    assert_eq!(patience(&mut learner), Some(6));
+    assert_eq!(max_unheard(&mut learner(2, Cursor::Emptying)), Some(8));
+    let mut learner = learner(2, Cursor::Done);
+    assert_eq!(max_unheard(&mut learner), Some(6));
     learner.hears(0, ack(1));
-    assert_eq!(patience(&mut learner), Some(0));
+    assert_eq!(max_unheard(&mut learner), Some(0));
     learner.hears(TAIL, ack(1));
-    assert_eq!(patience(&mut learner), Some(6));
+    assert_eq!(max_unheard(&mut learner), Some(6));
 }
 
 #[test]

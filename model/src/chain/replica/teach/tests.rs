@@ -50,7 +50,7 @@ fn told(mut tail: Tested) -> usize {
 #[test]
 fn a_learner_that_says_nothing_is_reported_again_and_again() {
     let coordinator::Timeouts { suspect, suspect_newcomer, .. } = Timeouts::default().views;
-    let impatient = suspect.start * IMPATIENCE..suspect.end * IMPATIENCE;
+    let impatient = suspect.start * LEARNER_TIMEOUT_FACTOR..suspect.end * LEARNER_TIMEOUT_FACTOR;
     for (row, wait) in [(None, suspect_newcomer), (Some(HANDED_OVER), impatient)] {
         let mut tail = tail(replica(), row);
         assert_eq!(
@@ -156,7 +156,9 @@ fn a_tail_in_doubt_does_not_make_a_learner_begin_anew() {
 #[test]
 fn a_tail_hands_over_when_its_learner_lacks_few_entries_and_few_bytes() {
     let long = kv::MAX_VALUE_BYTES;
-    for (replica, bytes, few) in [(replica().parts(2), 1, 2), (replica(), long, LITTLE / long)] {
+    for (replica, bytes, few) in
+        [(replica().parts(2), 1, 2), (replica(), long, MAX_HANDOVER_BYTES / long)]
+    {
         let last = few as u64 + 1;
         let rows = history(last, 1..=last).into_iter().chain([long_data("x", bytes)]);
         let mut tail = tail(replica, rows);
@@ -203,8 +205,8 @@ fn long_keys() -> Vec<kv::Key> {
 fn a_scan_goes_through_the_tables_of_a_machine_and_leaves_tombstones_out() {
     let of = |table| (Key::Data(row(table, "")), data("", 1).1);
     let rows = [lane(0), data("a", 1), of(Table::Keys), of(Table::Parts)];
-    let buried = (Key::Tombstone(row(Table::Keys, "")), tombstone("", 1).1);
-    let rows = || rows.clone().into_iter().chain([tombstone("b", 1), buried.clone()]);
+    let deleted_at = (Key::Tombstone(row(Table::Keys, "")), tombstone("", 1).1);
+    let rows = || rows.clone().into_iter().chain([tombstone("b", 1), deleted_at.clone()]);
     assert_eq!(parts(tail(replica().parts(1), rows())), [1, 1, 1, 1]);
     assert_eq!(parts(tail(replica().parts(3), rows())), [3, 1]);
     assert_eq!(parts(tail(replica(), rows())), [4]);

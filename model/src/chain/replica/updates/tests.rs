@@ -1,6 +1,6 @@
 use super::*;
 use crate::chain::replica::tests::*;
-use crate::chain::{Place, Timeouts};
+use crate::chain::{Cursor, Timeouts};
 
 /// A member of the chain 0, 1, 2, whose learner is 3. It starts with so many entries in its log.
 fn member(own: usize, entries: u64) -> Tested {
@@ -14,7 +14,7 @@ fn missing(next: u64) -> Msg {
 const UNSURE: Msg = Msg::Unsure(Unsure { epoch: 5 });
 
 /// How often a replica sends its window again before it complains, if it ever does.
-fn patience(replica: &mut Tested) -> Option<u32> {
+fn max_unheard(replica: &mut Tested) -> Option<u32> {
     (0..20).find(|_| replica.fires(Timer::Resend).iter().any(|(dst, _)| *dst == COORDINATOR))
 }
 
@@ -124,30 +124,30 @@ fn new_writes_do_not_put_off_sending_the_window_again() {
 #[test]
 fn a_successor_is_reported_only_after_a_long_silence_of_its_own() {
     let (mut head, whole) = (member(0, 1), Timeouts::default().unheard);
-    assert_eq!(patience(&mut head), whole);
+    assert_eq!(max_unheard(&mut head), whole);
     for (src, msg, left) in [(1, ack(0), whole), (1, missing(1), whole), (2, ack(0), Some(0))] {
         head.hears(src, msg);
-        assert_eq!(patience(&mut head), left);
+        assert_eq!(max_unheard(&mut head), left);
     }
     head.installs(view(6, &[0, 2], None));
-    assert_eq!(patience(&mut head), whole, "the successor is another one");
+    assert_eq!(max_unheard(&mut head), whole, "the successor is another one");
 }
 
 #[test]
 fn a_learner_that_is_catching_up_is_not_silent() {
     let mut tail = started(replica(), 0, view(5, &[0], Some((1, 5))), [HANDED_OVER]);
     tail.writes(entry(1));
-    let whole = patience(&mut tail);
+    let whole = max_unheard(&mut tail);
     tail.hears(1, caught(0, true));
-    assert_eq!(patience(&mut tail), whole);
+    assert_eq!(max_unheard(&mut tail), whole);
 }
 
 #[test]
 fn a_replica_that_has_passed_nothing_on_reports_no_silence() {
-    assert_eq!(patience(&mut member(1, 1)), None);
+    assert_eq!(max_unheard(&mut member(1, 1)), None);
     let mut tail = member(2, 1);
     tail.hears(1, update(Term { last: 1, ..TERM }, 1));
-    assert_eq!(patience(&mut tail), None);
+    assert_eq!(max_unheard(&mut tail), None);
 }
 
 #[test]
@@ -175,7 +175,7 @@ fn in_a_new_term_an_entry_counts_when_the_head_has_said_it_again() {
 
 #[test]
 fn a_replica_that_starts_with_a_log_asks_the_head_until_all_of_it_is_committed() {
-    let rows = history(0, 1..=2).into_iter().chain([learning(Place::Done)]);
+    let rows = history(0, 1..=2).into_iter().chain([learning(Cursor::Done)]);
     let learner = started(replica(), 3, view(5, &[0, 1, 2], Some((3, 5))), rows);
     for mut unsure in [member(1, 2), member(2, 2), learner] {
         for index in [1, 2] {

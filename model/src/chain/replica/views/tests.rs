@@ -1,5 +1,5 @@
 use super::*;
-use crate::chain::Place;
+use crate::chain::Cursor;
 use crate::chain::Term;
 use crate::chain::replica::tests::*;
 
@@ -52,7 +52,7 @@ fn a_replica_commits_nothing_when_another_one_begins_the_chain_anew() {
 
 #[test]
 fn a_learner_that_finds_itself_the_only_member_goes_on_with_its_history() {
-    let rows = history(3, [3]).into_iter().chain([learning(Place::Done)]);
+    let rows = history(3, [3]).into_iter().chain([learning(Cursor::Done)]);
     let mut learner = started(retaining(8), 1, view(5, &[0], Some((1, 5))), rows);
     learner.installs(view(7, &[1], None));
     assert_eq!((learner.knows().committed, learner.log()), (3, vec![3]));
@@ -67,15 +67,15 @@ fn an_operators_word_is_passed_on_from_a_whole_copy_alone() {
     for (own, place, epoch, is_told) in [
         (1, None, 6, true),
         (1, None, 5, false),
-        (1, Some(Place::After(None)), 6, false),
-        (1, Some(Place::Resuming), 6, true),
+        (1, Some(Cursor::After(None)), 6, false),
+        (1, Some(Cursor::Resuming), 6, true),
         (0, None, 6, false),
         (2, None, 6, false),
     ] {
         let rows = place.clone().map(learning);
         let mut asked = started(replica(), own, view(6, &[0], Some((2, 6))), rows);
-        let word = report(Report::BeginAnew { epoch });
-        let told = asked.hears(STRANGER, word.clone()).contains(&(COORDINATOR, word));
+        let report = report(Report::BeginAnew { epoch });
+        let told = asked.hears(STRANGER, report.clone()).contains(&(COORDINATOR, report));
         assert_eq!(told, is_told, "{own} {place:?} {epoch}");
     }
 }

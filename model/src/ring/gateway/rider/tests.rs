@@ -146,7 +146,7 @@ fn no_rider_is_named_where_none_is_kept() {
 fn riders_are_kept_for_a_bounded_number_of_keys() {
     let mut gateway = started();
     let RingState::Gateway(state) = &mut gateway.state else { panic!("it has a store") };
-    let kept = Kept::Named(own(0));
+    let kept = PiggybackedPrepare::Named(own(0));
     let key = |number: usize| kv::Key::from(number.to_string().as_str());
     state.kept.extend((1..KEYS).map(|number| (key(number), kept.clone())));
     assert!(written(&mut gateway, nth(1), "k", put(), old(1)).rider.is_some());

@@ -15,7 +15,7 @@ fn newcomer() -> Lone {
 /// A view in which node 3 fetches three spans, span `n` from node `n` alone. Each span has one of
 /// the three keys, and the second span is no wider than its key.
 fn three_spans() -> (View, [Span; 3]) {
-    let (at, _) = place(three_keys()[1]);
+    let (at, _) = cursor(three_keys()[1]);
     let tokens = [at - 1, at, u64::MAX].into_iter().zip((0..3).map(Id::from));
     let old = Ring { tokens: Arc::new(tokens.collect()), replicas: 1 };
     let view = View { old, new: Ring::with([Id::from(3)], 1, 1), ..stable(2) };
@@ -26,7 +26,7 @@ fn three_spans() -> (View, [Span; 3]) {
 /// More keys than are read from a store at a time, in the order of the circle.
 fn many_keys() -> Vec<String> {
     let mut keys: Vec<_> = (0..=2 * READ).map(|n| n.to_string()).collect();
-    keys.sort_by_key(|key| place(key));
+    keys.sort_by_key(|key| cursor(key));
     keys
 }
 
@@ -37,7 +37,7 @@ fn sorted(mut sent: Vec<(usize, Msg)>) -> Vec<(usize, Msg)> {
 }
 
 fn fetch(after: Option<&str>) -> Msg {
-    Msg::Fetch(Fetch { epoch: 2, span: CIRCLE, after: after.map(place) })
+    Msg::Fetch(Fetch { epoch: 2, span: CIRCLE, after: after.map(cursor) })
 }
 
 fn fetch_of(span: Span) -> Msg {
@@ -46,11 +46,11 @@ fn fetch_of(span: Span) -> Msg {
 
 /// A part of the circle that another part follows.
 fn part(after: Option<&str>, held: &[(&str, Register)]) -> Msg {
-    Msg::Rows(Rows { after: after.map(place), more: true, ..whole(held) })
+    Msg::Rows(Rows { after: after.map(cursor), more: true, ..whole(held) })
 }
 
 fn last_part(after: Option<&str>, held: &[(&str, Register)]) -> Msg {
-    Msg::Rows(Rows { after: after.map(place), ..whole(held) })
+    Msg::Rows(Rows { after: after.map(cursor), ..whole(held) })
 }
 
 fn nothing_in(span: Span) -> Msg {
@@ -182,12 +182,12 @@ fn only_an_old_replica_gives_parts() {
 
 #[test]
 fn a_part_ends_at_its_number_of_registers() {
-    let (keys, most) = (many_keys(), READ + 1);
+    let (keys, max) = (many_keys(), READ + 1);
     let held: Vec<_> = keys.iter().map(|key| (key.as_str(), vote(1))).collect();
-    let mut node = start(usual().parts(most), 0, joint(2), &held);
-    assert_eq!(node.hears(3, fetch(None)), [(3, part(None, &held[..most]))]);
-    let after = Some(held[most - 1].0);
-    assert_eq!(node.hears(3, fetch(after)), [(3, last_part(after, &held[most..]))]);
+    let mut node = start(usual().parts(max), 0, joint(2), &held);
+    assert_eq!(node.hears(3, fetch(None)), [(3, part(None, &held[..max]))]);
+    let after = Some(held[max - 1].0);
+    assert_eq!(node.hears(3, fetch(after)), [(3, last_part(after, &held[max..]))]);
 }
 
 #[test]

@@ -27,14 +27,14 @@ fn promise() -> Register {
     Register { promised: register(1, 0).promised, ..Register::missing(&Floors::default()) }
 }
 
-fn place(key: &kv::Key) -> At {
+fn cursor(key: &kv::Key) -> At {
     (position(key), key.clone())
 }
 
 /// So many keys, in the order of the circle.
 fn names(count: usize) -> Vec<kv::Key> {
     let mut keys: Vec<_> = (0..count).map(name).collect();
-    keys.sort_by_cached_key(place);
+    keys.sort_by_cached_key(cursor);
     keys
 }
 
@@ -71,7 +71,7 @@ fn listed(keys: &[kv::Key]) -> Vec<Listed> {
 }
 
 fn slice(after: Option<&kv::Key>, upto: Option<&kv::Key>) -> Slice {
-    Slice { after: after.map(place), upto: upto.map(place) }
+    Slice { after: after.map(cursor), upto: upto.map(cursor) }
 }
 
 fn compare(slice: &Slice, keys: &[kv::Key]) -> Msg {
@@ -81,7 +81,7 @@ fn compare(slice: &Slice, keys: &[kv::Key]) -> Msg {
 }
 
 fn compared(slice: &Slice, keys: Option<&[kv::Key]>, looked: Option<&kv::Key>) -> Msg {
-    let (rows, looked) = (keys.map(listed), looked.map(place));
+    let (rows, looked) = (keys.map(listed), looked.map(cursor));
     Msg::Compared(Compared { epoch: 1, slice: slice.clone(), rows, looked })
 }
 
@@ -246,11 +246,11 @@ fn large_values_make_a_slice_short() {
 
 #[test]
 fn copies_make_a_node_compare_the_same_slice_again_but_not_for_ever() {
-    let mut keys = names(usize::from(AGAIN) + 2);
+    let mut keys = names(usize::from(MAX_REPEATS) + 2);
     let end = keys.pop().expect("there are keys");
     let mut node = start(0, stable(2), [(end.clone(), register(1, SLICE_BYTES))]);
     let first = next_slice(&mut node);
-    let (missed, last) = keys.split_at(AGAIN.into());
+    let (missed, last) = keys.split_at(MAX_REPEATS.into());
     for one in missed.chunks(1) {
         node.hears(1, copies(one, &[], None));
         assert_eq!(next_slice(&mut node), first);
@@ -262,10 +262,11 @@ fn copies_make_a_node_compare_the_same_slice_again_but_not_for_ever() {
 #[test]
 fn only_copies_of_its_slice_keep_a_node_there() {
     let keys = names(4);
-    let at = |place: usize| Some((position(&keys[place]), keys[place].clone()));
+    let at = |cursor: usize| Some((position(&keys[cursor]), keys[cursor].clone()));
     for (key, stays) in keys.chunks(1).zip([false, true, true, false]) {
         let mut node = start(0, stable(2), []);
-        state(&mut node).walk = Walk { from: at(0), upto: at(2), ..Walk::default() };
+        state(&mut node).walk =
+            RepairCursor { from: at(0), upto: at(2), ..RepairCursor::default() };
         node.hears(1, copies(key, &[], None));
         assert_eq!(next_slice(&mut node).after, at(if stays { 0 } else { 2 }), "{key:?}");
     }
@@ -279,7 +280,7 @@ fn after_its_first_round_a_node_walks_slowly_until_a_copy_comes() {
     let usual = Timeouts::default().slice;
     let round = |node: &mut Solo<Ours>, is_slow: bool, begins: bool| {
         for number in 0..SLICES {
-            let times = slower(&next_slice(node));
+            let times = slowdown(&next_slice(node));
             assert_eq!(state(node).walk.begins_round(), begins && number == 0);
             if number + 1 < SLICES {
                 let times = if is_slow { times } else { 1 };
@@ -306,12 +307,12 @@ fn after_its_first_round_a_node_walks_slowly_until_a_copy_comes() {
 fn a_slow_walk_is_the_slower_the_more_slices_there_are() {
     let at = |at: u64| Some((at, name(0)));
     let of = |slices: u64| {
-        slower(&Slice { after: at(1 << 62), upto: at((1 << 62) + u64::MAX / slices) })
+        slowdown(&Slice { after: at(1 << 62), upto: at((1 << 62) + u64::MAX / slices) })
     };
     assert_eq!([2, 7, 8, 12, 64, 1000].map(of), [1, 1, 2, 3, 16, 16]);
-    assert_eq!(slower(&CIRCLE), 1);
-    assert_eq!(slower(&Slice { after: None, upto: at(u64::MAX / 8) }), 2);
-    assert_eq!(slower(&Slice { after: at(5), upto: at(5) }), 16);
+    assert_eq!(slowdown(&CIRCLE), 1);
+    assert_eq!(slowdown(&Slice { after: None, upto: at(u64::MAX / 8) }), 2);
+    assert_eq!(slowdown(&Slice { after: at(5), upto: at(5) }), 16);
 }
 
 #[test]
