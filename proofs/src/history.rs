@@ -576,25 +576,7 @@ impl Recorder<Msg> for History {
             }
             Msg::Opened(Opened { incarnation }) => Some(self.start(src, *incarnation)),
             Msg::Views(msg) if begins_anew(msg) => self.begin_anew(),
-            Msg::Return(_)
-            | Msg::Request(_)
-            | Msg::Reply(_)
-            | Msg::Redirect(_)
-            | Msg::Update(_)
-            | Msg::Missing(_)
-            | Msg::Unsure(_)
-            | Msg::Ack(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Caught(_)
-            | Msg::Changes(_)
-            | Msg::Views(_)
-            | Msg::ScanFor(_)
-            | Msg::Resume(_)
-            | Msg::Resumed(_)
-            | Msg::Durable(_) => None,
+            _ => None,
         }
     }
 
@@ -607,23 +589,7 @@ impl Recorder<Msg> for History {
                 self.listed(dst, *ticket, keys, *total)
             }
             Msg::Views(msg) if asks_anew(msg) => self.ask_anew(),
-            Msg::Opened(_)
-            | Msg::Invoke(_)
-            | Msg::Reply(_)
-            | Msg::Redirect(_)
-            | Msg::Update(_)
-            | Msg::Missing(_)
-            | Msg::Unsure(_)
-            | Msg::Ack(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Caught(_)
-            | Msg::Changes(_)
-            | Msg::Views(_)
-            | Msg::ScanFor(_)
-            | Msg::Resume(_)
-            | Msg::Resumed(_)
-            | Msg::Durable(_) => None,
+            _ => None,
         }
     }
 
@@ -637,19 +603,7 @@ impl Recorder<Msg> for History {
             | Msg::Scanned(_) => true,
             Msg::Views(msg) => begins_anew(msg) || asks_anew(msg),
             Msg::Update(Update { entry, .. }) => !entry.op.is_plain(),
-            Msg::Reply(_)
-            | Msg::Redirect(_)
-            | Msg::Missing(_)
-            | Msg::Unsure(_)
-            | Msg::Ack(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Caught(_)
-            | Msg::Changes(_)
-            | Msg::ScanFor(_)
-            | Msg::Resume(_)
-            | Msg::Resumed(_)
-            | Msg::Durable(_) => false,
+            _ => false,
         }
     }
 }
@@ -679,29 +633,7 @@ impl Recorder<ring::Msg> for History {
             ring::Msg::Opened(ring::msg::Opened { incarnation }) => {
                 Some(self.start(dst, *incarnation))
             }
-            ring::Msg::Return(_)
-            | ring::Msg::Read(_)
-            | ring::Msg::Vote(_)
-            | ring::Msg::Prepare(_)
-            | ring::Msg::Promise(_)
-            | ring::Msg::Accept(_)
-            | ring::Msg::Accepted(_)
-            | ring::Msg::Refuse(_)
-            | ring::Msg::Sweep(_)
-            | ring::Msg::Held(_)
-            | ring::Msg::Fetch(_)
-            | ring::Msg::Rows(_)
-            | ring::Msg::Scan(_)
-            | ring::Msg::Scanned(_)
-            | ring::Msg::Belong(_)
-            | ring::Msg::Views(_)
-            | ring::Msg::Members(_)
-            | ring::Msg::Compare(_)
-            | ring::Msg::Compared(_)
-            | ring::Msg::Want(_)
-            | ring::Msg::Copies(_)
-            | ring::Msg::Behind(_)
-            | ring::Msg::Outbid(_) => None,
+            _ => None,
         }
     }
 
@@ -716,26 +648,7 @@ impl Recorder<ring::Msg> for History {
                 Some(if is_refused { ended.refused(*id) } else { ended })
             }
             ring::Msg::Scan(ring::msg::Scan { ticket, .. }) => self.list(src, *ticket),
-            ring::Msg::Opened(_)
-            | ring::Msg::Invoke(_)
-            | ring::Msg::Vote(_)
-            | ring::Msg::Promise(_)
-            | ring::Msg::Accepted(_)
-            | ring::Msg::Refuse(_)
-            | ring::Msg::Sweep(_)
-            | ring::Msg::Held(_)
-            | ring::Msg::Fetch(_)
-            | ring::Msg::Rows(_)
-            | ring::Msg::Scanned(_)
-            | ring::Msg::Belong(_)
-            | ring::Msg::Views(_)
-            | ring::Msg::Members(_)
-            | ring::Msg::Compare(_)
-            | ring::Msg::Compared(_)
-            | ring::Msg::Want(_)
-            | ring::Msg::Copies(_)
-            | ring::Msg::Behind(_)
-            | ring::Msg::Outbid(_) => None,
+            _ => None,
         }
     }
 
@@ -748,24 +661,7 @@ impl Recorder<ring::Msg> for History {
             | ring::Msg::Prepare(_)
             | ring::Msg::Accept(_)
             | ring::Msg::Scan(_) => true,
-            ring::Msg::Vote(_)
-            | ring::Msg::Promise(_)
-            | ring::Msg::Accepted(_)
-            | ring::Msg::Refuse(_)
-            | ring::Msg::Sweep(_)
-            | ring::Msg::Held(_)
-            | ring::Msg::Fetch(_)
-            | ring::Msg::Rows(_)
-            | ring::Msg::Scanned(_)
-            | ring::Msg::Belong(_)
-            | ring::Msg::Views(_)
-            | ring::Msg::Members(_)
-            | ring::Msg::Compare(_)
-            | ring::Msg::Compared(_)
-            | ring::Msg::Want(_)
-            | ring::Msg::Copies(_)
-            | ring::Msg::Behind(_)
-            | ring::Msg::Outbid(_) => false,
+            _ => false,
         }
     }
 }

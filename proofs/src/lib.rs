@@ -26,9 +26,6 @@
 //! [`checker`], [`simulate`] and [`picture`] work with any stateright actor. The page
 //! `docs/library/check-your-actor.md` says what yours needs, and `examples/cache.rs` shows one.
 
-// A match over an enum names all of its variants, so that a new message is seen to everywhere.
-#![cfg_attr(not(test), deny(clippy::wildcard_enum_match_arm))]
-
 pub mod catalogue;
 pub mod certificate;
 pub mod claim;
