@@ -96,30 +96,7 @@ pub fn leaves_at_once(src: Id, dst: Id, msg: &Msg) -> bool {
 /// which may change the head or the tail, and the `Caught` at which a tail hands over to its
 /// learner.
 pub fn is_barrier(msg: &Msg) -> bool {
-    match msg {
-        Msg::Views(coordinator::Msg::Install(_)) | Msg::Caught(Caught { done: true, .. }) => true,
-        Msg::Opened(_)
-        | Msg::Invoke(_)
-        | Msg::Return(_)
-        | Msg::Request(_)
-        | Msg::Reply(_)
-        | Msg::Redirect(_)
-        | Msg::Update(_)
-        | Msg::Missing(_)
-        | Msg::Unsure(_)
-        | Msg::Ack(_)
-        | Msg::Scan(_)
-        | Msg::Scanned(_)
-        | Msg::Fetch(_)
-        | Msg::Rows(_)
-        | Msg::Caught(_)
-        | Msg::Changes(_)
-        | Msg::Views(_)
-        | Msg::ScanFor(_)
-        | Msg::Resume(_)
-        | Msg::Resumed(_)
-        | Msg::Durable(_) => false,
-    }
+    matches!(msg, Msg::Views(coordinator::Msg::Install(_)) | Msg::Caught(Caught { done: true, .. }))
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Release for ChainActor<S, M> {

@@ -108,14 +108,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                                 && state.view.learner() != Some(src))
             }
             Msg::Views(msg) => self.view_is_obsolete(state, src, msg),
-            Msg::Opened(_)
-            | Msg::Invoke(_)
-            | Msg::Return(_)
-            | Msg::Reply(_)
-            | Msg::Redirect(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::ScanFor(_) => false,
+            _ => false,
         }
     }
 
@@ -140,14 +133,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                     && grant <= newest
                     && (*boot < state.lease.boot || !state.lease.awaits(src, *n))
             }
-            coordinator::Msg::Heartbeat(_)
-            | coordinator::Msg::Ask(_)
-            | coordinator::Msg::Report(_)
-            | coordinator::Msg::Prepare(_)
-            | coordinator::Msg::Promise(_)
-            | coordinator::Msg::Accept(_)
-            | coordinator::Msg::Accepted(_)
-            | coordinator::Msg::Unheard(_) => false,
+            _ => false,
         }
     }
 
@@ -206,21 +192,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                         .is_some_and(|(this, place)| this == *since && *place != Cursor::Resuming)
             }
             // Of no transfer.
-            Msg::Opened(_)
-            | Msg::Invoke(_)
-            | Msg::Return(_)
-            | Msg::Request(_)
-            | Msg::Reply(_)
-            | Msg::Redirect(_)
-            | Msg::Update(_)
-            | Msg::Missing(_)
-            | Msg::Unsure(_)
-            | Msg::Ack(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::Views(_)
-            | Msg::ScanFor(_)
-            | Msg::Durable(_) => false,
+            _ => false,
         }
     }
 }
@@ -239,24 +211,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                 view.epoch <= state.view.epoch
             }
             // Not for gateways.
-            Msg::Opened(_)
-            | Msg::Return(_)
-            | Msg::Request(_)
-            | Msg::Update(_)
-            | Msg::Missing(_)
-            | Msg::Unsure(_)
-            | Msg::Ack(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Caught(_)
-            | Msg::Changes(_)
-            | Msg::Views(_)
-            | Msg::ScanFor(_)
-            | Msg::Resume(_)
-            | Msg::Resumed(_)
-            | Msg::Durable(_) => false,
+            _ => false,
         }
     }
 }
@@ -268,24 +223,7 @@ impl Script {
             Msg::Scanned(Scanned { ticket, .. }) => self.awaits(state, *ticket).is_none(),
             Msg::Opened(Opened { incarnation }) => *incarnation <= state.incarnation,
             // Not for scripts.
-            Msg::Invoke(_)
-            | Msg::Request(_)
-            | Msg::Reply(_)
-            | Msg::Redirect(_)
-            | Msg::Update(_)
-            | Msg::Missing(_)
-            | Msg::Unsure(_)
-            | Msg::Ack(_)
-            | Msg::Scan(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Caught(_)
-            | Msg::Changes(_)
-            | Msg::Views(_)
-            | Msg::ScanFor(_)
-            | Msg::Resume(_)
-            | Msg::Resumed(_)
-            | Msg::Durable(_) => false,
+            _ => false,
         }
     }
 }

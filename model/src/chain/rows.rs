@@ -121,13 +121,7 @@ impl Row {
             Row::Entry(entry) => entry.bytes(),
             Row::Touched { key, .. } => key.len(),
             Row::Lane { outcome, .. } => outcome.reply_bytes(),
-            Row::View(_)
-            | Row::Committed { .. }
-            | Row::Incarnation(_)
-            | Row::Views(_)
-            | Row::Transfer(_)
-            | Row::Tombstone { .. }
-            | Row::Term(_) => 0,
+            _ => 0,
         }
     }
 
@@ -144,15 +138,7 @@ impl Row {
         match self {
             Row::Entry(entry) => Some((entry.id, &entry.key)),
             Row::Touched { id, key } => Some((*id, key)),
-            Row::View(_)
-            | Row::Committed { .. }
-            | Row::Incarnation(_)
-            | Row::Lane { .. }
-            | Row::Data { .. }
-            | Row::Views(_)
-            | Row::Transfer(_)
-            | Row::Tombstone { .. }
-            | Row::Term(_) => None,
+            _ => None,
         }
     }
 }

@@ -219,10 +219,7 @@ impl View {
     fn force_removed(&self, copies: usize, reports: &BTreeMap<Id, Report>) -> Option<View> {
         let lost = reports.values().find_map(|report| match report {
             Report::Reform { lost, .. } => Some(lost),
-            Report::Join
-            | Report::Ready { .. }
-            | Report::Silent { .. }
-            | Report::BeginAnew { .. } => None,
+            _ => None,
         })?;
         let mut next = self.without(lost);
         let left = next.chain.len();

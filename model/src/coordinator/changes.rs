@@ -62,14 +62,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             Msg::Prepare(Prepare { decided, .. }) => {
                 decided.coordinators().contains(&src).then_some(decided)
             }
-            Msg::Heartbeat(_)
-            | Msg::Lease(_)
-            | Msg::Ask(_)
-            | Msg::Report(_)
-            | Msg::Promise(_)
-            | Msg::Accept(_)
-            | Msg::Accepted(_)
-            | Msg::Unheard(_) => None,
+            _ => None,
         };
         self.is_reconfigurable && view.is_some_and(|view| view.epoch() < u64::MAX / 2)
     }

@@ -263,14 +263,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             coordinator::Msg::Install(install) => self.on_install(id, state, install, out),
             coordinator::Msg::Ask(ask) => self.on_ask(state, src, ask, out),
             // Not for gateways.
-            coordinator::Msg::Heartbeat(_)
-            | coordinator::Msg::Lease(_)
-            | coordinator::Msg::Report(_)
-            | coordinator::Msg::Prepare(_)
-            | coordinator::Msg::Promise(_)
-            | coordinator::Msg::Accept(_)
-            | coordinator::Msg::Accepted(_)
-            | coordinator::Msg::Unheard(_) => {}
+            _ => {}
         }
     }
 
@@ -535,10 +528,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             // The node has accepted, and refuses a `Prepare` that came late.
             Phase::Accepting { rider, .. } if *rider == Some(promised) => return,
             Phase::Accepting { ballot, is_prepared, .. } if *ballot == of => (!is_prepared, STRIDE),
-            Phase::Reading { .. }
-            | Phase::Preparing { .. }
-            | Phase::Accepting { .. }
-            | Phase::Waiting => return,
+            _ => return,
         };
         let state = state.to_mut();
         state.n = state.n.max(promised.n + leap);

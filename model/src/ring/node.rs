@@ -237,14 +237,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             coordinator::Msg::Install(install) => self.on_install(id, state, install, out),
             coordinator::Msg::Ask(ask) => self.on_ask(state, src, ask, out),
             // Not for nodes.
-            coordinator::Msg::Heartbeat(_)
-            | coordinator::Msg::Lease(_)
-            | coordinator::Msg::Report(_)
-            | coordinator::Msg::Prepare(_)
-            | coordinator::Msg::Promise(_)
-            | coordinator::Msg::Accept(_)
-            | coordinator::Msg::Accepted(_)
-            | coordinator::Msg::Unheard(_) => {}
+            _ => {}
         }
     }
 
@@ -590,18 +583,7 @@ fn epoch_of(msg: &Msg) -> Option<u64> {
         Msg::Prepare(Prepare { ballot, .. }) | Msg::Accept(Accept { ballot, .. }) => {
             Some(ballot.epoch)
         }
-        Msg::Opened(_)
-        | Msg::Invoke(_)
-        | Msg::Return(_)
-        | Msg::Vote(_)
-        | Msg::Promise(_)
-        | Msg::Accepted(_)
-        | Msg::Refuse(_)
-        | Msg::Scanned(_)
-        | Msg::Belong(_)
-        | Msg::Views(_)
-        | Msg::Members(_)
-        | Msg::Outbid(_) => None,
+        _ => None,
     }
 }
 

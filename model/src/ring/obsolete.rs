@@ -85,27 +85,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
                     && copies.rows.iter().all(|row| is_done(&row.key, row.accepted))
             }
             Msg::Copies(copies) => copies.epoch < epoch && repairs,
-            Msg::Opened(_)
-            | Msg::Invoke(_)
-            | Msg::Return(_)
-            | Msg::Read(_)
-            | Msg::Vote(_)
-            | Msg::Prepare(_)
-            | Msg::Promise(_)
-            | Msg::Accept(_)
-            | Msg::Accepted(_)
-            | Msg::Refuse(_)
-            | Msg::Sweep(_)
-            | Msg::Fetch(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::Belong(_)
-            | Msg::Views(_)
-            | Msg::Members(_)
-            | Msg::Compare(_)
-            | Msg::Want(_)
-            | Msg::Behind(_)
-            | Msg::Outbid(_) => false,
+            _ => false,
         }
     }
 }
@@ -180,25 +160,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                 view.epoch <= state.view.epoch
             }
             // Not for gateways, or asked without end.
-            Msg::Opened(_)
-            | Msg::Return(_)
-            | Msg::Read(_)
-            | Msg::Prepare(_)
-            | Msg::Accept(_)
-            | Msg::Sweep(_)
-            | Msg::Held(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::Belong(_)
-            | Msg::Views(_)
-            | Msg::Members(_)
-            | Msg::Compare(_)
-            | Msg::Compared(_)
-            | Msg::Want(_)
-            | Msg::Copies(_)
-            | Msg::Behind(_) => false,
+            _ => false,
         }
     }
 }
@@ -210,31 +172,7 @@ impl<M: Mechanisms> Oracle<M> {
                 *epoch < state.view.epoch
                     || (*epoch == state.view.epoch && state.reported.contains(&src))
             }
-            Msg::Opened(_)
-            | Msg::Invoke(_)
-            | Msg::Return(_)
-            | Msg::Read(_)
-            | Msg::Vote(_)
-            | Msg::Prepare(_)
-            | Msg::Promise(_)
-            | Msg::Accept(_)
-            | Msg::Accepted(_)
-            | Msg::Refuse(_)
-            | Msg::Sweep(_)
-            | Msg::Held(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::Belong(_)
-            | Msg::Views(_)
-            | Msg::Members(_)
-            | Msg::Compare(_)
-            | Msg::Compared(_)
-            | Msg::Want(_)
-            | Msg::Copies(_)
-            | Msg::Behind(_)
-            | Msg::Outbid(_) => false,
+            _ => false,
         }
     }
 }
@@ -246,28 +184,7 @@ impl Script {
             Msg::Opened(Opened { incarnation }) => *incarnation <= state.incarnation,
             Msg::Scanned(Scanned { ticket, .. }) => !self.awaits(state, *ticket),
             // Not for scripts.
-            Msg::Invoke(_)
-            | Msg::Read(_)
-            | Msg::Vote(_)
-            | Msg::Prepare(_)
-            | Msg::Promise(_)
-            | Msg::Accept(_)
-            | Msg::Accepted(_)
-            | Msg::Refuse(_)
-            | Msg::Sweep(_)
-            | Msg::Held(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Scan(_)
-            | Msg::Belong(_)
-            | Msg::Views(_)
-            | Msg::Members(_)
-            | Msg::Compare(_)
-            | Msg::Compared(_)
-            | Msg::Want(_)
-            | Msg::Copies(_)
-            | Msg::Behind(_)
-            | Msg::Outbid(_) => false,
+            _ => false,
         }
     }
 }

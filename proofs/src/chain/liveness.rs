@@ -141,10 +141,7 @@ impl Setup {
                 newest(system).is_some_and(|view| view.epoch == FIRST_EPOCH)
             }
             ActorModelAction::Recover(_) if self.is_like_a_node() => false,
-            ActorModelAction::Drop(_)
-            | ActorModelAction::Crash(_)
-            | ActorModelAction::Recover(_)
-            | ActorModelAction::SelectRandom { .. } => true,
+            _ => true,
         }
     }
 
@@ -203,10 +200,7 @@ fn is_suspecting(system: &System) -> bool {
         ChainState::Coordinator(state) => {
             state.suspects.iter().any(|id| state.decided.chain.contains(id))
         }
-        ChainState::Stopped
-        | ChainState::Replica(_)
-        | ChainState::Gateway(_)
-        | ChainState::Script(_) => false,
+        _ => false,
     })
 }
 

@@ -146,10 +146,7 @@ impl Moment {
         let key = self.newest_key();
         let lanes = self.states.values().filter_map(|state| match state {
             ChainState::Gateway(GatewayState { lanes, .. }) => lanes.last_key_value(),
-            ChainState::Stopped
-            | ChainState::Replica(_)
-            | ChainState::Coordinator(_)
-            | ChainState::Script(_) => None,
+            _ => None,
         });
         // Lanes that real clients have used are left alone.
         let used = lanes.map(|(lane, _)| *lane as usize + 1).max().unwrap_or(0);
@@ -173,10 +170,7 @@ impl Moment {
     fn newest_key(&self) -> kv::Key {
         let rows = self.states.values().filter_map(|state| match state {
             ChainState::Replica(state) => Some(state.store.iter()),
-            ChainState::Stopped
-            | ChainState::Gateway(_)
-            | ChainState::Coordinator(_)
-            | ChainState::Script(_) => None,
+            _ => None,
         });
         let written = rows.flatten().filter_map(|(key, row)| match (key, row) {
             (Key::Data(key), Row::Data { index, .. }) => Some((*index, key.clone())),
@@ -273,10 +267,7 @@ impl Moment {
     fn values(&self) -> Vec<(kv::Key, Value)> {
         let replicas = self.states.values().filter_map(|state| match state {
             ChainState::Replica(state) => Some(state),
-            ChainState::Stopped
-            | ChainState::Gateway(_)
-            | ChainState::Coordinator(_)
-            | ChainState::Script(_) => None,
+            _ => None,
         });
         let newest = replicas.max_by_key(|state| state.committed);
         let rows = newest.into_iter().flat_map(|state| state.store.iter());

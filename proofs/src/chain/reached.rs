@@ -264,26 +264,7 @@ fn duplicate_answered<W: World>(_: &W, state: &W::State) -> bool {
             heads.contains(&envelope.src)
                 && !matches!(outcome, Outcome::Value(_) | Outcome::Refused(_))
         }
-        Msg::Opened(_)
-        | Msg::Invoke(_)
-        | Msg::Return(_)
-        | Msg::Request(_)
-        | Msg::Redirect(_)
-        | Msg::Update(_)
-        | Msg::Missing(_)
-        | Msg::Unsure(_)
-        | Msg::Ack(_)
-        | Msg::Scan(_)
-        | Msg::Scanned(_)
-        | Msg::Fetch(_)
-        | Msg::Rows(_)
-        | Msg::Caught(_)
-        | Msg::Changes(_)
-        | Msg::Views(_)
-        | Msg::ScanFor(_)
-        | Msg::Resume(_)
-        | Msg::Resumed(_)
-        | Msg::Durable(_) => false,
+        _ => false,
     })
 }
 
@@ -291,26 +272,7 @@ fn duplicate_answered<W: World>(_: &W, state: &W::State) -> bool {
 fn dirty_forwarded<W: World>(_: &W, state: &W::State) -> bool {
     messages(W::system(state)).any(|envelope| match envelope.msg {
         Msg::Request(Request { id, .. }) => id.gateway != envelope.src,
-        Msg::Opened(_)
-        | Msg::Invoke(_)
-        | Msg::Return(_)
-        | Msg::Reply(_)
-        | Msg::Redirect(_)
-        | Msg::Update(_)
-        | Msg::Missing(_)
-        | Msg::Unsure(_)
-        | Msg::Ack(_)
-        | Msg::Scan(_)
-        | Msg::Scanned(_)
-        | Msg::Fetch(_)
-        | Msg::Rows(_)
-        | Msg::Caught(_)
-        | Msg::Changes(_)
-        | Msg::Views(_)
-        | Msg::ScanFor(_)
-        | Msg::Resume(_)
-        | Msg::Resumed(_)
-        | Msg::Durable(_) => false,
+        _ => false,
     })
 }
 
@@ -324,26 +286,7 @@ fn listing_forwarded<W: World>(_: &W, state: &W::State) -> bool {
 fn listed<W: World>(_: &W, state: &W::State) -> bool {
     messages(W::system(state)).any(|envelope| match envelope.msg {
         Msg::Scanned(Scanned { keys, total, .. }) => !keys.is_empty() || *total > 0,
-        Msg::Opened(_)
-        | Msg::Invoke(_)
-        | Msg::Return(_)
-        | Msg::Request(_)
-        | Msg::Reply(_)
-        | Msg::Redirect(_)
-        | Msg::Update(_)
-        | Msg::Missing(_)
-        | Msg::Unsure(_)
-        | Msg::Ack(_)
-        | Msg::Scan(_)
-        | Msg::Fetch(_)
-        | Msg::Rows(_)
-        | Msg::Caught(_)
-        | Msg::Changes(_)
-        | Msg::Views(_)
-        | Msg::ScanFor(_)
-        | Msg::Resume(_)
-        | Msg::Resumed(_)
-        | Msg::Durable(_) => false,
+        _ => false,
     })
 }
 
@@ -520,10 +463,7 @@ fn kept_for_copies<W: World>(world: &W, state: &W::State) -> bool {
                 && state.proposal.is_none()
                 && members.any(|member| state.suspects.contains(member))
         }
-        ChainState::Stopped
-        | ChainState::Replica(_)
-        | ChainState::Gateway(_)
-        | ChainState::Script(_) => false,
+        _ => false,
     })
 }
 

@@ -43,24 +43,7 @@ pub fn equivalent_senders(senders: Senders, msg: &Msg) -> Option<Interned<Vec<Id
     match msg {
         Msg::Views(Install { .. }) => Some(senders.coordinators),
         Msg::Request(_) | Msg::Reply(_) | Msg::Redirect(_) => Some(senders.all),
-        Msg::Opened(_)
-        | Msg::Invoke(_)
-        | Msg::Return(_)
-        | Msg::Update(_)
-        | Msg::Missing(_)
-        | Msg::Unsure(_)
-        | Msg::Ack(_)
-        | Msg::Scan(_)
-        | Msg::Scanned(_)
-        | Msg::Fetch(_)
-        | Msg::Rows(_)
-        | Msg::Caught(_)
-        | Msg::Changes(_)
-        | Msg::Views(_)
-        | Msg::ScanFor(_)
-        | Msg::Resume(_)
-        | Msg::Resumed(_)
-        | Msg::Durable(_) => None,
+        _ => None,
     }
 }
 
@@ -95,24 +78,7 @@ impl Setup {
             Msg::Opened(_) | Msg::Invoke(_) | Msg::Return(_) => !self.slow_clients,
             Msg::Views(Heartbeat { .. }) => !is_slow(src),
             Msg::Views(Lease { .. }) => !is_slow(dst),
-            Msg::Request(_)
-            | Msg::Reply(_)
-            | Msg::Redirect(_)
-            | Msg::Update(_)
-            | Msg::Missing(_)
-            | Msg::Unsure(_)
-            | Msg::Ack(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Caught(_)
-            | Msg::Changes(_)
-            | Msg::Views(_)
-            | Msg::ScanFor(_)
-            | Msg::Resume(_)
-            | Msg::Resumed(_)
-            | Msg::Durable(_) => false,
+            _ => false,
         }
     }
 
@@ -241,13 +207,6 @@ pub(super) fn measured(id: Id, timer: &Timer) -> Option<Id> {
     match timer {
         Timer::Lapse(_) => Some(id),
         Timer::Views(coordinator::Timer::Expire(member)) => Some(*member),
-        Timer::Resend
-        | Timer::Heartbeat
-        | Timer::Silence
-        | Timer::Learn
-        | Timer::Follow
-        | Timer::Views(_)
-        | Timer::Retry(_)
-        | Timer::Deadline(_) => None,
+        _ => None,
     }
 }

@@ -215,24 +215,7 @@ impl Subject for Simulated {
         match envelope.msg {
             Msg::Invoke(Invoke { id, .. }) => Link::Thinking(id.lane),
             Msg::Return(_) | Msg::Opened(_) => Link::Inside,
-            Msg::Request(_)
-            | Msg::Reply(_)
-            | Msg::Redirect(_)
-            | Msg::Update(_)
-            | Msg::Missing(_)
-            | Msg::Unsure(_)
-            | Msg::Ack(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Caught(_)
-            | Msg::Changes(_)
-            | Msg::Views(_)
-            | Msg::ScanFor(_)
-            | Msg::Resume(_)
-            | Msg::Resumed(_)
-            | Msg::Durable(_) => Link::Network,
+            _ => Link::Network,
         }
     }
 
@@ -273,10 +256,7 @@ impl Subject for Simulated {
             Msg::Return(Return { outcome, .. }) => figures.add(
                 match outcome {
                     Outcome::Unknown => "operations unknown",
-                    Outcome::Value(_)
-                    | Outcome::Done
-                    | Outcome::Number(_)
-                    | Outcome::Refused(_) => "operations returned",
+                    _ => "operations returned",
                 },
                 1,
             ),
@@ -293,10 +273,7 @@ impl Subject for Simulated {
             Msg::Reply(Reply { outcome: Outcome::Value(_), .. }) => {
                 let view = match &scene.states[usize::from(envelope.src)] {
                     ChainState::Replica(replica) => &replica.view,
-                    ChainState::Stopped
-                    | ChainState::Gateway(_)
-                    | ChainState::Coordinator(_)
-                    | ChainState::Script(_) => return,
+                    _ => return,
                 };
                 let which = match view.tail() == Some(envelope.src) {
                     true => "reads by tails",
@@ -312,23 +289,7 @@ impl Subject for Simulated {
                     figures.add("retries suppressed", 1);
                 }
             }
-            Msg::Opened(_)
-            | Msg::Request(_)
-            | Msg::Redirect(_)
-            | Msg::Update(_)
-            | Msg::Missing(_)
-            | Msg::Unsure(_)
-            | Msg::Ack(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Caught(_)
-            | Msg::Changes(_)
-            | Msg::Views(_)
-            | Msg::ScanFor(_)
-            | Msg::Resume(_)
-            | Msg::Durable(_) => {}
+            _ => {}
         }
     }
 

@@ -425,10 +425,7 @@ pub fn finished<W: World>(world: &W, state: &W::State) -> bool {
 pub fn believed(system: &impl Sight, id: Id) -> Option<&ReplicaState<ProofStore>> {
     match system.states().nth(usize::from(id))? {
         ChainState::Replica(state) => Some(state),
-        ChainState::Stopped
-        | ChainState::Gateway(_)
-        | ChainState::Coordinator(_)
-        | ChainState::Script(_) => None,
+        _ => None,
     }
 }
 
@@ -436,10 +433,7 @@ pub fn believed(system: &impl Sight, id: Id) -> Option<&ReplicaState<ProofStore>
 pub fn replicas(system: &impl Sight) -> impl Iterator<Item = (Id, &ReplicaState<ProofStore>)> {
     system.states().enumerate().filter_map(|(id, state)| match state {
         ChainState::Replica(state) => Some((Id::from(id), state)),
-        ChainState::Stopped
-        | ChainState::Gateway(_)
-        | ChainState::Coordinator(_)
-        | ChainState::Script(_) => None,
+        _ => None,
     })
 }
 
@@ -447,10 +441,7 @@ pub fn replicas(system: &impl Sight) -> impl Iterator<Item = (Id, &ReplicaState<
 pub fn coordinators(system: &impl Sight) -> impl Iterator<Item = (Id, &CouncilState)> {
     system.states().enumerate().filter_map(|(id, state)| match state {
         ChainState::Coordinator(state) => Some((Id::from(id), state)),
-        ChainState::Stopped
-        | ChainState::Replica(_)
-        | ChainState::Gateway(_)
-        | ChainState::Script(_) => None,
+        _ => None,
     })
 }
 

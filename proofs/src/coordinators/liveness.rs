@@ -83,11 +83,7 @@ impl Setup {
                 Msg::Promise(promise) => promise.ballot.round >= self.rounds,
                 Msg::Accept(accept) => accept.ballot.round >= self.rounds,
                 Msg::Accepted(accepted) => accepted.ballot.round >= self.rounds,
-                Msg::Heartbeat(_)
-                | Msg::Lease(_)
-                | Msg::Ask(_)
-                | Msg::Report(_)
-                | Msg::Unheard(_) => false,
+                _ => false,
             },
         }
     }

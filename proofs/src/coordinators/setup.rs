@@ -101,12 +101,7 @@ impl Setup {
                 });
                 awaits_end(state, *member, asked)
             }
-            ActorModelAction::Deliver { .. }
-            | ActorModelAction::Drop(_)
-            | ActorModelAction::Timeout(..)
-            | ActorModelAction::Crash(_)
-            | ActorModelAction::Recover(_)
-            | ActorModelAction::SelectRandom { .. } => true,
+            _ => true,
         });
         of_coordinators().into_iter().chain(self.reached()).fold(model, Checked::property)
     }

@@ -191,10 +191,7 @@ where
             (before, ChainState::Replica(after)) => {
                 let before = match before {
                     ChainState::Replica(before) => Some(before),
-                    ChainState::Stopped
-                    | ChainState::Gateway(_)
-                    | ChainState::Coordinator(_)
-                    | ChainState::Script(_) => None,
+                    _ => None,
                 };
                 let mut marks =
                     changed(before.map(|it| &it.view), &after.view, |it| chain_view(it));

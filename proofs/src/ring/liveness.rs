@@ -84,11 +84,7 @@ impl Setup {
                 ) => state.decided.epoch < EPOCH + self.views,
                 _ => true,
             },
-            ActorModelAction::Timeout(..)
-            | ActorModelAction::Drop(_)
-            | ActorModelAction::Crash(_)
-            | ActorModelAction::Recover(_)
-            | ActorModelAction::SelectRandom { .. } => true,
+            _ => true,
         }
     }
 
@@ -151,11 +147,7 @@ fn is_one_behind(system: &System) -> bool {
     system.actor_states.iter().any(|state| match &**state {
         RingState::Node(state) => state.view.epoch < newest.epoch,
         RingState::Gateway(state) => state.view.epoch < newest.epoch,
-        RingState::Stopped
-        | RingState::Coordinator(_)
-        | RingState::Member(_)
-        | RingState::Oracle(_)
-        | RingState::Script(_) => false,
+        _ => false,
     })
 }
 
@@ -163,12 +155,7 @@ fn is_one_behind(system: &System) -> bool {
 fn is_wish_unknown(system: &System) -> bool {
     let councils = system.actor_states.iter().filter_map(|state| match &**state {
         RingState::Coordinator(state) => Some(&state.reports),
-        RingState::Stopped
-        | RingState::Node(_)
-        | RingState::Gateway(_)
-        | RingState::Member(_)
-        | RingState::Oracle(_)
-        | RingState::Script(_) => None,
+        _ => None,
     });
     let councils: Vec<_> = councils.collect();
     system.actor_states.iter().enumerate().any(|(id, state)| {

@@ -343,11 +343,6 @@ fn wish_taken_back(model: &RingModel, state: &State) -> bool {
             let is_one = |id: &Id| first.contains(id) && members.contains(id);
             members != first && reports.any(|(id, said)| *said == Report::Stay && is_one(id))
         }
-        RingState::Stopped
-        | RingState::Node(_)
-        | RingState::Gateway(_)
-        | RingState::Member(_)
-        | RingState::Oracle(_)
-        | RingState::Script(_) => false,
+        _ => false,
     })
 }

@@ -137,31 +137,7 @@ impl Reductions {
             Msg::Views(coordinator::Msg::Install(_)) if !self.is_coordinator(envelope.dst) => {
                 Some(self.ids)
             }
-            Msg::Opened(_)
-            | Msg::Invoke(_)
-            | Msg::Return(_)
-            | Msg::Read(_)
-            | Msg::Vote(_)
-            | Msg::Prepare(_)
-            | Msg::Promise(_)
-            | Msg::Accept(_)
-            | Msg::Accepted(_)
-            | Msg::Refuse(_)
-            | Msg::Sweep(_)
-            | Msg::Held(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::Belong(_)
-            | Msg::Views(_)
-            | Msg::Members(_)
-            | Msg::Compare(_)
-            | Msg::Compared(_)
-            | Msg::Want(_)
-            | Msg::Copies(_)
-            | Msg::Behind(_)
-            | Msg::Outbid(_) => None,
+            _ => None,
         }
     }
 
@@ -205,10 +181,7 @@ impl Reductions {
                 ActorModelAction::Deliver { dst, msg, .. } => {
                     *dst == id && matches!(&**msg, Msg::Views(coordinator::Msg::Install(_)))
                 }
-                ActorModelAction::Drop(_)
-                | ActorModelAction::Crash(_)
-                | ActorModelAction::Recover(_)
-                | ActorModelAction::SelectRandom { .. } => false,
+                _ => false,
             },
             (Some((id, Occupation::Counts)), ActorModelAction::Deliver { src, dst, msg }) => {
                 *dst == id && self.counts(system, *src, *dst, *msg) == Some(true)
@@ -392,11 +365,7 @@ impl Reductions {
                     && transfers.any(|transfer| transfer.done.iter().any(|done| *done != id));
                 (counts || fetches).then_some(Occupation::Counts)
             }
-            RingState::Stopped
-            | RingState::Coordinator(_)
-            | RingState::Member(_)
-            | RingState::Oracle(_)
-            | RingState::Script(_) => None,
+            _ => None,
         }
     }
 
@@ -492,29 +461,7 @@ impl Reductions {
                 let (key, ballot) = match msg {
                     Msg::Held(Held { key, ballot, .. }) => (key, ballot),
                     Msg::Rows(_) => return self.counts_rows(kin, state, src, dst, msg),
-                    Msg::Opened(_)
-                    | Msg::Invoke(_)
-                    | Msg::Return(_)
-                    | Msg::Read(_)
-                    | Msg::Vote(_)
-                    | Msg::Prepare(_)
-                    | Msg::Promise(_)
-                    | Msg::Accept(_)
-                    | Msg::Accepted(_)
-                    | Msg::Refuse(_)
-                    | Msg::Sweep(_)
-                    | Msg::Fetch(_)
-                    | Msg::Scan(_)
-                    | Msg::Scanned(_)
-                    | Msg::Belong(_)
-                    | Msg::Views(_)
-                    | Msg::Members(_)
-                    | Msg::Compare(_)
-                    | Msg::Compared(_)
-                    | Msg::Want(_)
-                    | Msg::Copies(_)
-                    | Msg::Behind(_)
-                    | Msg::Outbid(_) => return None,
+                    _ => return None,
                 };
                 let (swept, held) = state.sweeping.get(key)?;
                 let awaited = awaited(state, dst, key);
@@ -551,30 +498,7 @@ impl Count<'_> {
         match self {
             Count::Rows(epoch, span) => match msg {
                 Msg::Rows(Rows { epoch: of, span: this, .. }) => of == epoch && this == span,
-                Msg::Opened(_)
-                | Msg::Invoke(_)
-                | Msg::Return(_)
-                | Msg::Read(_)
-                | Msg::Vote(_)
-                | Msg::Prepare(_)
-                | Msg::Promise(_)
-                | Msg::Accept(_)
-                | Msg::Accepted(_)
-                | Msg::Refuse(_)
-                | Msg::Sweep(_)
-                | Msg::Held(_)
-                | Msg::Fetch(_)
-                | Msg::Scan(_)
-                | Msg::Scanned(_)
-                | Msg::Belong(_)
-                | Msg::Views(_)
-                | Msg::Members(_)
-                | Msg::Compare(_)
-                | Msg::Compared(_)
-                | Msg::Want(_)
-                | Msg::Copies(_)
-                | Msg::Behind(_)
-                | Msg::Outbid(_) => false,
+                _ => false,
             },
             Count::Quorum(pending) => match (&pending.phase, msg) {
                 (Phase::Reading { .. }, Msg::Vote(_)) => true,
@@ -586,30 +510,7 @@ impl Count<'_> {
             },
             Count::Held(key, ballot) => match msg {
                 Msg::Held(Held { key: of, ballot: swept, .. }) => of == *key && swept == ballot,
-                Msg::Opened(_)
-                | Msg::Invoke(_)
-                | Msg::Return(_)
-                | Msg::Read(_)
-                | Msg::Vote(_)
-                | Msg::Prepare(_)
-                | Msg::Promise(_)
-                | Msg::Accept(_)
-                | Msg::Accepted(_)
-                | Msg::Refuse(_)
-                | Msg::Sweep(_)
-                | Msg::Fetch(_)
-                | Msg::Rows(_)
-                | Msg::Scan(_)
-                | Msg::Scanned(_)
-                | Msg::Belong(_)
-                | Msg::Views(_)
-                | Msg::Members(_)
-                | Msg::Compare(_)
-                | Msg::Compared(_)
-                | Msg::Want(_)
-                | Msg::Copies(_)
-                | Msg::Behind(_)
-                | Msg::Outbid(_) => false,
+                _ => false,
             },
         }
     }
@@ -622,28 +523,7 @@ fn pending_for<'a, S>(state: &'a GatewayState<S>, msg: &Msg) -> Option<&'a Pendi
             state.pending(id).filter(|_| *epoch == state.view.epoch)
         }
         Msg::Promise(Promise { id, .. }) | Msg::Accepted(Accepted { id, .. }) => state.pending(id),
-        Msg::Opened(_)
-        | Msg::Invoke(_)
-        | Msg::Return(_)
-        | Msg::Read(_)
-        | Msg::Prepare(_)
-        | Msg::Accept(_)
-        | Msg::Refuse(_)
-        | Msg::Sweep(_)
-        | Msg::Held(_)
-        | Msg::Fetch(_)
-        | Msg::Rows(_)
-        | Msg::Scan(_)
-        | Msg::Scanned(_)
-        | Msg::Belong(_)
-        | Msg::Views(_)
-        | Msg::Members(_)
-        | Msg::Compare(_)
-        | Msg::Compared(_)
-        | Msg::Want(_)
-        | Msg::Copies(_)
-        | Msg::Behind(_)
-        | Msg::Outbid(_) => None,
+        _ => None,
     }
 }
 
@@ -692,25 +572,7 @@ fn is_question(msg: &Msg) -> bool {
         | Msg::Fetch(_)
         | Msg::Scan(_)
         | Msg::Views(coordinator::Msg::Ask(_)) => true,
-        Msg::Opened(_)
-        | Msg::Invoke(_)
-        | Msg::Return(_)
-        | Msg::Vote(_)
-        | Msg::Promise(_)
-        | Msg::Accepted(_)
-        | Msg::Refuse(_)
-        | Msg::Held(_)
-        | Msg::Rows(_)
-        | Msg::Scanned(_)
-        | Msg::Belong(_)
-        | Msg::Views(_)
-        | Msg::Members(_)
-        | Msg::Compare(_)
-        | Msg::Compared(_)
-        | Msg::Want(_)
-        | Msg::Copies(_)
-        | Msg::Behind(_)
-        | Msg::Outbid(_) => false,
+        _ => false,
     }
 }
 
@@ -745,25 +607,7 @@ fn answer_of(node: &NodeState<ProofStore>, msg: &Msg, install: Msg, lasts: Lasts
         | Msg::Fetch(Fetch { epoch, .. })
         | Msg::Scan(Scan { epoch, .. }) => *epoch,
         Msg::Prepare(Prepare { ballot, .. }) | Msg::Accept(Accept { ballot, .. }) => ballot.epoch,
-        Msg::Opened(_)
-        | Msg::Invoke(_)
-        | Msg::Return(_)
-        | Msg::Vote(_)
-        | Msg::Promise(_)
-        | Msg::Accepted(_)
-        | Msg::Refuse(_)
-        | Msg::Held(_)
-        | Msg::Rows(_)
-        | Msg::Scanned(_)
-        | Msg::Belong(_)
-        | Msg::Views(_)
-        | Msg::Members(_)
-        | Msg::Compare(_)
-        | Msg::Compared(_)
-        | Msg::Want(_)
-        | Msg::Copies(_)
-        | Msg::Behind(_)
-        | Msg::Outbid(_) => return None,
+        _ => return None,
     };
     if epoch != node.view.epoch {
         return (epoch < node.view.epoch && lasts.epochs).then_some(install);
@@ -797,25 +641,6 @@ fn answer_of(node: &NodeState<ProofStore>, msg: &Msg, install: Msg, lasts: Lasts
             let (epoch, ticket, rows, upto) = (*epoch, *ticket, Vec::new(), None);
             Some(Msg::Scanned(Scanned { epoch, ticket, rows, upto }))
         }
-        Msg::Opened(_)
-        | Msg::Invoke(_)
-        | Msg::Return(_)
-        | Msg::Vote(_)
-        | Msg::Promise(_)
-        | Msg::Accepted(_)
-        | Msg::Refuse(_)
-        | Msg::Sweep(_)
-        | Msg::Held(_)
-        | Msg::Rows(_)
-        | Msg::Scanned(_)
-        | Msg::Belong(_)
-        | Msg::Views(_)
-        | Msg::Members(_)
-        | Msg::Compare(_)
-        | Msg::Compared(_)
-        | Msg::Want(_)
-        | Msg::Copies(_)
-        | Msg::Behind(_)
-        | Msg::Outbid(_) => None,
+        _ => None,
     }
 }

@@ -307,12 +307,7 @@ impl Subject for Simulated {
                 _ if self.gateways.contains(&id) => ('g', id - self.gateways.start),
                 _ if self.coordinators.contains(&id) => ('c', id - self.coordinators.start),
                 _ if self.watchers.contains(&id) => ('x', id - self.watchers.start),
-                RingActor::Node(_)
-                | RingActor::Gateway(_)
-                | RingActor::Coordinator(_)
-                | RingActor::Member(_)
-                | RingActor::Oracle(_)
-                | RingActor::Script(_) => ('s', id - self.gateways.end),
+                _ => ('s', id - self.gateways.end),
             };
             let process = match letter {
                 's' => None,
@@ -334,28 +329,7 @@ impl Subject for Simulated {
         match envelope.msg {
             Msg::Invoke(Invoke { id, .. }) => Link::Thinking(id.lane),
             Msg::Return(_) | Msg::Opened(_) => Link::Inside,
-            Msg::Read(_)
-            | Msg::Vote(_)
-            | Msg::Prepare(_)
-            | Msg::Promise(_)
-            | Msg::Accept(_)
-            | Msg::Accepted(_)
-            | Msg::Refuse(_)
-            | Msg::Sweep(_)
-            | Msg::Held(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::Belong(_)
-            | Msg::Views(_)
-            | Msg::Members(_)
-            | Msg::Compare(_)
-            | Msg::Compared(_)
-            | Msg::Want(_)
-            | Msg::Copies(_)
-            | Msg::Behind(_)
-            | Msg::Outbid(_) => Link::Network,
+            _ => Link::Network,
         }
     }
 
@@ -417,25 +391,7 @@ impl Subject for Simulated {
             Msg::Views(coordinator::Msg::Report(Report::Members { gone })) if !gone.is_empty() => {
                 "suspicions told"
             }
-            Msg::Opened(_)
-            | Msg::Read(_)
-            | Msg::Vote(_)
-            | Msg::Prepare(_)
-            | Msg::Promise(_)
-            | Msg::Accept(_)
-            | Msg::Accepted(_)
-            | Msg::Sweep(_)
-            | Msg::Held(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::Views(_)
-            | Msg::Members(_)
-            | Msg::Compare(_)
-            | Msg::Compared(_)
-            | Msg::Want(_)
-            | Msg::Copies(_) => return,
+            _ => return,
         };
         figures.add(what, 1);
     }

@@ -184,12 +184,7 @@ pub fn messages(system: &System) -> impl Iterator<Item = Envelope<&Msg>> {
 pub fn found(system: &System) -> impl Iterator<Item = &(ClientKey, bool)> {
     let found = system.actor_states.iter().filter_map(|state| match &**state {
         RingState::Script(script) => script.found.as_ref(),
-        RingState::Stopped
-        | RingState::Node(_)
-        | RingState::Gateway(_)
-        | RingState::Coordinator(_)
-        | RingState::Member(_)
-        | RingState::Oracle(_) => None,
+        _ => None,
     });
     found.flat_map(|(_, found)| found)
 }
@@ -199,12 +194,7 @@ pub fn pending(system: &System) -> impl Iterator<Item = (OpId, &Pending)> {
     let gateways =
         system.actor_states.iter().enumerate().filter_map(|(id, state)| match &**state {
             RingState::Gateway(gateway) => Some((Id::from(id), gateway)),
-            RingState::Stopped
-            | RingState::Node(_)
-            | RingState::Coordinator(_)
-            | RingState::Member(_)
-            | RingState::Oracle(_)
-            | RingState::Script(_) => None,
+            _ => None,
         });
     gateways.flat_map(|(gateway, state)| {
         state.lanes.iter().filter_map(move |(lane, known)| {

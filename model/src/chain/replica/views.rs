@@ -67,14 +67,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             coordinator::Msg::Install(install) => self.on_install(id, state, install, out),
             coordinator::Msg::Lease(lease) => self.on_lease(state, src, lease, out),
             // Not for replicas.
-            coordinator::Msg::Heartbeat(_)
-            | coordinator::Msg::Ask(_)
-            | coordinator::Msg::Report(_)
-            | coordinator::Msg::Prepare(_)
-            | coordinator::Msg::Promise(_)
-            | coordinator::Msg::Accept(_)
-            | coordinator::Msg::Accepted(_)
-            | coordinator::Msg::Unheard(_) => {}
+            _ => {}
         }
     }
 

@@ -195,12 +195,7 @@ impl coordinator::View for View {
     fn unserved(&self, reports: &BTreeMap<Id, Report>) -> Option<BTreeSet<Id>> {
         let gone = reports.values().filter_map(|report| match report {
             Report::Members { gone } => Some(gone),
-            Report::Stabilized { .. }
-            | Report::Join
-            | Report::Leave
-            | Report::Stay
-            | Report::Reform { .. }
-            | Report::GiveUp { .. } => None,
+            _ => None,
         });
         let gone: BTreeSet<Id> = gone.flatten().copied().collect();
         let is_lost = !gone.is_empty() && !self.without_majority(&gone).is_empty();

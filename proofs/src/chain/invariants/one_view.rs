@@ -20,26 +20,7 @@ pub fn one_view<W: World>() -> Property<W> {
                 coordinator::Msg::Install(Install { view })
                 | coordinator::Msg::Prepare(Prepare { decided: view, .. }),
             ) => Some(view),
-            Msg::Opened(_)
-            | Msg::Invoke(_)
-            | Msg::Return(_)
-            | Msg::Request(_)
-            | Msg::Reply(_)
-            | Msg::Update(_)
-            | Msg::Missing(_)
-            | Msg::Unsure(_)
-            | Msg::Ack(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Caught(_)
-            | Msg::Changes(_)
-            | Msg::Views(_)
-            | Msg::ScanFor(_)
-            | Msg::Resume(_)
-            | Msg::Resumed(_)
-            | Msg::Durable(_) => None,
+            _ => None,
         });
         system.history().decisions().are_unique() && is_one_an_epoch(saved.iter().chain(told))
     })

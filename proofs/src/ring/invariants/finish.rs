@@ -22,10 +22,6 @@ fn gave_up(model: &RingModel, system: &System) -> bool {
     let mut pending = pending(system);
     pending.any(|(id, pending)| match &model.actors()[usize::from(id.gateway)] {
         ProofActor::Gateway(gateway) => gateway.is_given_up(pending),
-        ProofActor::Node(_)
-        | ProofActor::Coordinator(_)
-        | ProofActor::Member(_)
-        | ProofActor::Oracle(_)
-        | ProofActor::Script(_) => false,
+        _ => false,
     })
 }

@@ -19,31 +19,7 @@ pub fn is_one_view(system: &impl Sight) -> bool {
     let views = system.states().filter_map(RingState::view);
     let told = system.messages().filter_map(|envelope| match envelope.msg {
         Msg::Views(coordinator::Msg::Install(coordinator::msg::Install { view })) => Some(view),
-        Msg::Opened(_)
-        | Msg::Invoke(_)
-        | Msg::Return(_)
-        | Msg::Read(_)
-        | Msg::Vote(_)
-        | Msg::Prepare(_)
-        | Msg::Promise(_)
-        | Msg::Accept(_)
-        | Msg::Accepted(_)
-        | Msg::Refuse(_)
-        | Msg::Sweep(_)
-        | Msg::Held(_)
-        | Msg::Fetch(_)
-        | Msg::Rows(_)
-        | Msg::Scan(_)
-        | Msg::Scanned(_)
-        | Msg::Belong(_)
-        | Msg::Views(_)
-        | Msg::Members(_)
-        | Msg::Compare(_)
-        | Msg::Compared(_)
-        | Msg::Want(_)
-        | Msg::Copies(_)
-        | Msg::Behind(_)
-        | Msg::Outbid(_) => None,
+        _ => None,
     });
     system.history().decisions().are_unique() && is_one_an_epoch(views.chain(told))
 }

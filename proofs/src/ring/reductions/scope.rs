@@ -50,12 +50,7 @@ impl Setup {
     pub(in crate::ring) fn is_in_scope(&self, system: &System, action: &Action) -> bool {
         let open = |id: &Id| match &*system.actor_states[usize::from(*id)] {
             RingState::Coordinator(state) => state.decided.epoch < EPOCH + self.views,
-            RingState::Stopped
-            | RingState::Node(_)
-            | RingState::Gateway(_)
-            | RingState::Member(_)
-            | RingState::Oracle(_)
-            | RingState::Script(_) => true,
+            _ => true,
         };
         match action {
             ActorModelAction::Timeout(_, Timer::Follow) => false,
@@ -71,37 +66,9 @@ impl Setup {
             }
             ActorModelAction::Deliver { dst, msg, .. } => match Interned::get(*msg) {
                 Msg::Views(coordinator::Msg::Report(_)) => open(dst),
-                Msg::Opened(_)
-                | Msg::Invoke(_)
-                | Msg::Return(_)
-                | Msg::Read(_)
-                | Msg::Vote(_)
-                | Msg::Prepare(_)
-                | Msg::Promise(_)
-                | Msg::Accept(_)
-                | Msg::Accepted(_)
-                | Msg::Refuse(_)
-                | Msg::Sweep(_)
-                | Msg::Held(_)
-                | Msg::Fetch(_)
-                | Msg::Rows(_)
-                | Msg::Scan(_)
-                | Msg::Scanned(_)
-                | Msg::Belong(_)
-                | Msg::Views(_)
-                | Msg::Members(_)
-                | Msg::Compare(_)
-                | Msg::Compared(_)
-                | Msg::Want(_)
-                | Msg::Copies(_)
-                | Msg::Behind(_)
-                | Msg::Outbid(_) => true,
+                _ => true,
             },
-            ActorModelAction::Drop(_)
-            | ActorModelAction::Timeout(..)
-            | ActorModelAction::Crash(_)
-            | ActorModelAction::Recover(_)
-            | ActorModelAction::SelectRandom { .. } => true,
+            _ => true,
         }
     }
 }
