@@ -44,6 +44,7 @@
 //! `outage` says how it grows while a member is down; `rollback` and `resync` say what a member
 //! does whose disk went back, or whose rows differ; `rescue` says what one replica has where all
 //! others are lost; `batches` says how a [`Machine`] is executed, and `overlay` which rows it sees.
+//! `compat` has the requests that nodes no longer send.
 //! `mutants` has the wrong code of mutants: skip calls into it as you read.
 //!
 //! A replica's *successor* is the next member of the chain. A tail that has handed over to a
@@ -51,6 +52,7 @@
 //! without a successor is the *last replica*: it commits, and replies.
 
 mod batches;
+mod compat;
 mod learn;
 mod leave;
 mod mutants;
@@ -64,9 +66,9 @@ mod teach;
 mod updates;
 mod views;
 
+pub use compat::SCAN_KEYS;
 pub use learn::Cursor;
 pub use leave::belong;
-pub use reads::SCAN_KEYS;
 
 use super::bounds::is_believable;
 use super::term::Progress;
@@ -709,28 +711,6 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         };
         let OpId { incarnation, seq, .. } = entry.id;
         self.store.put(lane, Row::Lane { incarnation, seq, outcome: outcome.clone() });
-        outcome
-    }
-
-    fn apply_operation(&mut self, index: u64, entry: &Entry) -> Outcome {
-        let before = self.value(&entry.key);
-        let (after, outcome) = entry.op.apply(before.as_ref());
-        match (&before, after) {
-            (None, None) => {}
-            (Some(_), None) => {
-                self.keys -= 1;
-                self.store.delete(&Key::Data(entry.key.clone()));
-            }
-            (before, Some(value)) => {
-                if before.is_none() {
-                    self.keys += 1;
-                }
-                if before.as_ref() != Some(&value) {
-                    let row = Row::Data { index, value };
-                    self.store.put(Key::Data(entry.key.clone()), row);
-                }
-            }
-        }
         outcome
     }
 

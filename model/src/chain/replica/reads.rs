@@ -16,17 +16,13 @@
 //! acknowledged before the question has passed through this replica, and none is still in the
 //! window.
 
-use super::{Replica, ReplicaState, mutants};
-use crate::chain::msg::{Redirect, Reply, Request, ScanFor, Scanned};
+use super::{Replica, ReplicaState};
+use crate::chain::msg::{Redirect, Reply, Request};
 use crate::chain::{ChainActor, Key, Msg, Reads, Row};
 use crate::kv::Op;
 use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
-use std::ops::Bound;
-
-/// The most keys in one [`Msg::Scanned`].
-pub const SCAN_KEYS: u32 = 1024;
 
 /// Which replica answers a read.
 pub(super) enum Responder {
@@ -101,52 +97,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             _ => Responder::Here,
         }
     }
-
-    /// A client lists keys: the first ones behind a key, or how many there are in all.
-    ///
-    /// A listing is a read of a stretch of keys, and what goes for a read of one key goes for it:
-    /// here if the whole stretch is clean, keys in between that are not there yet included; at the
-    /// tail if not.
-    pub(super) fn on_scan(
-        &self,
-        id: Id,
-        state: &ReplicaState<S>,
-        ScanFor { client, ticket, after, limit }: ScanFor,
-        out: &mut Out<ChainActor<S, M>>,
-    ) {
-        let [_, (first, end), _] = Key::copied();
-        let from = after.clone().map(Key::Data);
-        let from = from.as_ref().map_or(Bound::Included(&first), Bound::Excluded);
-        let max = limit.min(SCAN_KEYS) as usize;
-        let keys = state.store.keys(from, Bound::Excluded(&end), max).into_iter();
-        let keys: Vec<_> =
-            keys.map_while(|key| if let Key::Data(key) = key { Some(key) } else { None }).collect();
-        // A page that is not full goes to the end, and a client that asks for none wants to know of
-        // all.
-        let is_full = max > 0 && keys.len() == max;
-        let (after_all, upto) = (after.as_ref().filter(|_| max > 0), keys.last());
-        let is_dirty = state.window.is_dirty_within(after_all, upto.filter(|_| is_full))
-            && self.keeps(Mechanism::StretchClean);
-        mutants::before_listing(self, id, state, client, ticket, &keys, out);
-        match self.responder(id, state, is_dirty) {
-            Responder::Here => {
-                let total = state.keys;
-                out.send(client, Msg::Scanned(Scanned { ticket, keys, total }));
-            }
-            Responder::Tail(tail) => {
-                out.send(tail, Msg::ScanFor(ScanFor { client, ticket, after, limit }))
-            }
-            Responder::Unavailable => {} // the client asks again
-        }
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chain::msg::Scan;
+    use crate::chain::msg::{Scan, ScanFor, Scanned};
     use crate::chain::replica::tests::*;
-    use crate::chain::{Entry, Timer};
+    use crate::chain::{Entry, SCAN_KEYS, Timer};
     use crate::kv::Outcome;
 
     /// A member of the chain 0, 1 that has a lease, the keys `v`, `w` and `x`, and these rows.
