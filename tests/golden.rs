@@ -13,6 +13,7 @@
 
 use chainring_model::chain;
 use chainring_model::coordinator;
+use chainring_model::extension::{Extension, FIRST_BYTE, Packet};
 use chainring_model::kv::{self, Op, OpId, Outcome, Refusal};
 use chainring_model::membership;
 use chainring_model::ring;
@@ -56,6 +57,21 @@ impl Lines {
         let back: T = codec::decode(&bytes).expect("what was encoded can be decoded");
         assert_eq!(&back, sample, "{name} changes on its way");
         self.add(name, &bytes);
+    }
+
+    /// Adds a released message, which has the same bytes inside a packet.
+    fn message<T>(&mut self, name: &str, sample: &T)
+    where
+        T: Clone + Serialize + DeserializeOwned + PartialEq + Debug,
+    {
+        self.encoded(name, sample);
+        let (bytes, packet) = (codec::encode(sample).unwrap(), Packet::Released(sample.clone()));
+        assert_eq!(codec::encode(&packet).unwrap(), bytes, "{name}");
+        assert_eq!(codec::decode::<Packet<T>>(&bytes).unwrap(), packet, "{name}");
+    }
+
+    fn extension(&mut self, name: &str, sample: &Extension) {
+        self.encoded(name, &Packet::<witness::Msg>::Extension(sample.clone()));
     }
 
     /// A key as a store has it.
@@ -148,6 +164,7 @@ fn all() -> Lines {
     members(&mut lines);
     witnesses(&mut lines);
     batches(&mut lines);
+    extensions(&mut lines);
     lines
 }
 
@@ -251,7 +268,7 @@ fn chain_messages(lines: &mut Lines) {
     type Views = coordinator::Msg<chain::View, chain::Report>;
 
     let row = (Key::Data(key()), Row::Data { index: 300, value: value() });
-    variants! { lines.encoded, chain::Msg as "chain::Msg",
+    variants! { lines.message, chain::Msg as "chain::Msg",
         Opened: Msg::Opened(msg::Opened { incarnation: 300 });
         Invoke: Msg::Invoke(msg::Invoke { id: op_id(), key: key(), op: op(), reads: Reads::Any });
         Return: Msg::Return(msg::Return { id: op_id(), outcome: Outcome::Done });
@@ -443,7 +460,7 @@ fn ring_messages(lines: &mut Lines) {
     let slice = Slice { after: at.clone(), upto: None };
     let copied = Copied { key: key(), accepted: ballot(2), voted: true, content: content() };
     let listed = Listed { key: key(), accepted: ballot(2), is_live: true };
-    variants! { lines.encoded, ring::Msg as "ring::Msg",
+    variants! { lines.message, ring::Msg as "ring::Msg",
         Opened: Msg::Opened(msg::Opened { incarnation: 300 });
         Invoke: Msg::Invoke(msg::Invoke { id: op_id(), key: key(), op: op() });
         Return: Msg::Return(msg::Return { id: op_id(), outcome: Outcome::Done });
@@ -650,9 +667,24 @@ fn witnesses(lines: &mut Lines) {
     let starts = vec![Start { number: 200, began: 1 }, Start { number: 300, began: 5 }];
     let own = Past { store: 70_000, starts, records: 400 };
     let seen = own.mark();
-    variants! { lines.encoded, witness::Msg as "witness::Msg",
+    variants! { lines.message, witness::Msg as "witness::Msg",
         Grown: Msg::Grown(400);
         Ask: Msg::Ask(Ask { own });
         Answer: Msg::Answer(Answer { start: 300, seen });
+    }
+}
+
+fn extensions(lines: &mut Lines) {
+    let (round, after) = (300, Some(chain::Key::Data(key())));
+    variants! { lines.extension, Extension as "Extension",
+        AuditQuestion: Of::AuditQuestion { epoch: 5, round, committed: 7, after, upto: None };
+        AuditAnswer: Of::AuditAnswer { round, digests: vec![Some(9), None] };
+    }
+}
+
+#[test]
+fn an_unknown_or_truncated_packet_is_refused() {
+    for bytes in [&[FIRST_BYTE][..], &[FIRST_BYTE, 250], &[FIRST_BYTE, 1, 7], &[199, 0], &[]] {
+        assert!(codec::decode::<Packet<chain::Msg>>(bytes).is_err(), "{bytes:?}");
     }
 }

@@ -8,11 +8,13 @@
 //! (`chainring-proofs`) and by the UDP runtime (`chainring-runtime`), and nothing in here can tell
 //! which of the two is running it.
 //!
-//! Start with [`kv`], which says what an operation on a key means, then read
+//! Start with [`kv`], which has the requests that the protocols carry, then read
 //! [`chain::Replica`] from top to bottom: it is the protocol.
 
 pub mod chain;
 pub mod coordinator;
+#[doc(hidden)]
+pub mod extension;
 pub mod front;
 pub mod kv;
 pub mod machine;

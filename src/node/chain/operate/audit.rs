@@ -7,14 +7,14 @@ use crate::node::chain::ChainProtocol;
 use crate::node::chain::board::Snapshot;
 use crate::node::operate::{AuditLink, Context};
 use crate::node::protocol::Role;
-use crate::node::topics::AUDIT;
 use crate::status::{NodeHealth, me};
 use chainring_model::chain::audit::{self, Auditor, AuditorState, Finding};
 use chainring_model::chain::{Key, Msg, View};
+use chainring_model::extension::{Extension, Packet};
+use chainring_model::witness;
 use chainring_runtime::codec;
 use chainring_runtime::driver::Outbox;
 use rustix::time::{ClockId, clock_gettime};
-use serde::{Deserialize, Serialize};
 use stateright::actor::{Actor, Id, Out};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -34,19 +34,8 @@ const LONGEST: Duration = Duration::from_secs(10);
 /// may hide the bucket that differs.
 const CLEARING: u8 = 5;
 
-/// What the auditors of two nodes say to each other.
-#[derive(Deserialize, Serialize)]
-enum Wire {
-    /// The range's seed is the number of the round.
-    Question {
-        epoch: u64,
-        range: Range,
-    },
-    Answer {
-        number: u64,
-        digests: Vec<Option<u64>>,
-    },
-}
+/// The messages at the address of a node's rollback detector, where auditors send theirs.
+type NodePacket = Packet<witness::Msg>;
 
 struct Audit<'a> {
     node: &'a Context<ChainProtocol>,
@@ -82,8 +71,8 @@ pub(super) async fn run(
                 }
             }
             Some((src, bytes)) = audit.link.heard.recv() => {
-                if let Ok(((AUDIT, wire), _)) = codec::decode_message::<(u8, Wire)>(&bytes) {
-                    audit.hear(src, wire).await;
+                if let Ok((NodePacket::Extension(msg), _)) = codec::decode_message(&bytes) {
+                    audit.receive(src, msg).await;
                 }
             }
         }
@@ -110,7 +99,9 @@ impl Audit<'_> {
         // A damaged page unwinds that thread. The store's own checks end the node for it.
         let ((range, digests), took) = spawn_blocking(read).await.ok()?;
         for other in &others {
-            self.send(*other, Wire::Question { epoch: view.epoch, range: range.clone() });
+            let (epoch, Range { seed: round, committed, after, upto }) =
+                (view.epoch, range.clone());
+            self.send(*other, Extension::AuditQuestion { epoch, round, committed, after, upto });
         }
         self.tell_auditor(own, audit::Msg::Round { number, others, digests });
         self.round = Some((view, range));
@@ -136,11 +127,13 @@ impl Audit<'_> {
         if is_disputed { range.after } else { range.upto }
     }
 
-    async fn hear(&mut self, src: Id, wire: Wire) {
+    async fn receive(&mut self, src: Id, msg: Extension) {
         tracing::debug!(from = usize::from(src), "a message of the audit");
-        match wire {
-            Wire::Question { epoch, range } => _ = self.answer(src, epoch, range).await,
-            Wire::Answer { number, digests } if digests.len() == BUCKETS => {
+        match msg {
+            Extension::AuditQuestion { epoch, round: seed, committed, after, upto } => {
+                self.answer(src, epoch, Range { seed, committed, after, upto }).await;
+            }
+            Extension::AuditAnswer { round: number, digests } if digests.len() == BUCKETS => {
                 self.tell_auditor(src, audit::Msg::Answer { number, digests });
                 // Without coordinators it could not leave the chain and join again.
                 let resyncs = |(view, _): &mut (View, Range)| {
@@ -151,7 +144,7 @@ impl Audit<'_> {
                     self.link.replica.try_deliver(own, audit::resync(view.epoch));
                 }
             }
-            Wire::Answer { .. } => {}
+            Extension::AuditAnswer { .. } => {}
         }
     }
 
@@ -162,10 +155,10 @@ impl Audit<'_> {
         if snapshot.view.epoch != epoch || !snapshot.view.chain.contains(&src) {
             return None;
         }
-        let number = range.seed;
+        let round = range.seed;
         let read = move || range.digests(&snapshot.store, snapshot.committed);
         let digests = spawn_blocking(read).await.ok()??;
-        self.send(src, Wire::Answer { number, digests });
+        self.send(src, Extension::AuditAnswer { round, digests });
         Some(())
     }
 
@@ -181,13 +174,16 @@ impl Audit<'_> {
         self.state = state.into_owned();
     }
 
-    fn send(&self, member: Id, wire: Wire) {
+    fn send(&self, member: Id, msg: Extension) {
+        let Some(packet): Option<NodePacket> = msg.at_level(self.node.level.get().in_use) else {
+            return;
+        };
         let witness = self.node.with_roster(|cluster| {
             cluster.nodes.iter().find(|node| node.replica() == member).map(|node| node.witness())
         });
         if let Some((witness, transport)) = witness.zip(self.node.transport.get()) {
             let mut post = transport.post();
-            post.send(self.replica.config.id, witness, (AUDIT, wire));
+            post.send(self.replica.config.id, witness, packet);
             post.flush();
         }
     }

@@ -5,7 +5,6 @@ use chainring_model::chain::{Key, Row};
 use chainring_model::coordinator;
 use chainring_model::kv::{self, Table};
 use chainring_model::store::{OrderedKey, Store};
-use serde::{Deserialize, Serialize};
 use std::ops::Bound::{Excluded, Included};
 use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -30,7 +29,7 @@ const AHEAD: u64 = 16_384;
 const WRITTEN: usize = 1 << 17;
 
 /// A range of data rows as of one commit index. Its bounds are [`Key::Data`].
-#[derive(Clone, Debug, Deserialize, Serialize)]
+#[derive(Clone, Debug)]
 pub(super) struct Range {
     /// Decides which key goes into which bucket.
     pub seed: u64,
@@ -221,7 +220,8 @@ mod tests {
         let (first, _) = Range::next(&sound, 1, 7, None);
         assert_eq!(first.upto, Some(Key::Data(at(Table::Keys, "a"))));
         let (range, own) = Range::next(&sound, 1, 7, first.upto);
-        let range: Range = codec::decode(&codec::encode(&range).unwrap()).unwrap();
+        let after = codec::decode(&codec::encode(&range.after).unwrap()).unwrap();
+        let range = Range { after, ..range };
         assert_eq!(range.upto, None);
         assert_eq!(compare(&own, &range.digests(&sound, 7).unwrap()), (0, 0));
 
