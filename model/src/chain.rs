@@ -11,20 +11,36 @@
 //! when its disk has it. A write should not wait for one disk after the other. So updates travel
 //! ahead of the disks, and word of the disks follows them.
 //!
+//! # Batches
+//!
+//! A node sends the commands that its clients have waiting as one [`Batch`](crate::kv::Batch). The
+//! head executes a *write batch* once, and logs its [`Effects`](crate::kv::Effects) as one entry.
+//! The other replicas only apply them. Any member answers a *read batch* from its committed rows,
+//! unless an uncommitted entry writes what it has read: then the tail does. An operation on one key
+//! takes the same path, but nodes send none.
+//!
 //! # Messages
+//!
+//! Handlers, pictures and schedules use the names below. Each links to the variant of [`Msg`] that
+//! carries it; `chain/encoding.rs` translates.
 //!
 //! | message | from → to | purpose | source |
 //! |---|---|---|---|
 //! | [`Opened`](Msg::Opened) | gateway → client | a gateway has started; what was under way through it is unknown | |
-//! | [`Invoke`](Msg::Invoke) / [`Return`](Msg::Return) | client ↔ gateway | one operation and its outcome | |
-//! | [`Request`](Msg::Request) | gateway → head (writes), any replica (reads); replica → tail (dirty reads) | one operation | OSDI '04 §3, ATC '09 §2.3 |
+//! | [`Invoke`](Msg::Invoke) / [`Return`](Msg::Return) | client ↔ gateway | a request and its outcome | |
+//! | [`WriteBatch`, `ReadBatch`, `Request`](Msg::Request) | gateway → head (writes), any replica (reads); replica → tail (dirty reads) | a batch, or one operation | OSDI '04 §3, ATC '09 §2.3 |
 //! | [`Reply`](Msg::Reply) | tail (writes), any replica (reads), head (duplicates) → gateway | its outcome | OSDI '04 §3 |
 //! | [`Redirect`](Msg::Redirect) | replica → gateway | the sender's view, where the request should have gone | |
 //! | [`Update`](Msg::Update) | predecessor → successor | the entry at an index of the log | OSDI '04 §3 |
-//! | [`Durable`](Msg::Durable) | replica → itself; predecessor → successor; member → head | the log up to an index is on the disk here; on all disks up to here; was committed in a term | |
+//! | [`Synced`](Msg::Durable) | replica → itself | its disk has the log up to an index | |
+//! | [`Durable`](Msg::Durable) | predecessor → successor; head → replica in doubt | all disks before the receiver have it | |
 //! | [`Missing`](Msg::Missing) | successor → predecessor | asks for the entries from an index on | |
 //! | [`Ack`](Msg::Ack) | successor → predecessor | everything up to an index is committed | OSDI '04 §3.3 |
-//! | [`Unsure`](Msg::Unsure) | replica → head; member → members | asks what has become of its log, after a restart or an install; how far they have committed | |
+//! | [`CommitNotice`](Msg::Update) | replica → its node | a batch is committed | |
+//! | [`CommitQuery`](Msg::Unsure) | replica → head; member → members | asks how far the receiver has committed, after a restart or an install | |
+//! | [`Committed`](Msg::Durable) | member → head | how far it has committed, and in which term | |
+//! | [`DataDiverged`](Msg::Resumed) | auditor → its replica | its data differs from that of a majority | |
+//! | [`Join`, `Leave`, `Rebootstrap`](Msg::Views) | operator → replica | be in the chain; leave it; start it again from this data | |
 //! | [`Scan`](Msg::Scan) / [`Scanned`](Msg::Scanned) | client ↔ replica | a page of keys, as of one moment | ATC '09 §2.3, for a stretch of keys |
 //! | [`ScanFor`](Msg::ScanFor) | replica → tail | the same, of a stretch with a dirty key | |
 //! | [`Fetch`](Msg::Fetch) / [`Rows`](Msg::Rows) | learner ↔ tail | the tail's rows, part after part | OSDI '04 §3.3, "extending a chain" |
@@ -34,17 +50,17 @@
 //!
 //! Messages may be lost, duplicated and reordered. Only a replica's messages to itself arrive
 //! surely, while it lives. `Update` and `Durable` carry the [`Term`] of the head that speaks,
-//! `Missing`, `Ack` and `Unsure` the epoch of their sender's view, and a replica takes all of them
+//! `Missing`, `Ack` and `CommitQuery` the epoch of their sender's view, and a replica takes them
 //! only in that same epoch. The messages between a learner and its tail carry the epoch that named
 //! the learner. Requests, replies and listings carry none: a replica answers by the view that it
 //! has.
 //!
 //! # One write
 //!
-//! 1. A client invokes it; the gateway names it with an [`OpId`], and sends a `Request` to the
+//! 1. A client invokes it; the gateway names it with an [`OpId`], and sends a `WriteBatch` to the
 //!    head.
-//! 2. The head appends it to its log, sends an `Update` to its successor, *and then* waits for its
-//!    disk.
+//! 2. The head executes it, appends the effects to its log, sends an `Update` to its successor,
+//!    *and then* waits for its disk (`Synced`).
 //! 3. Each replica does the same, at the same index, until the tail has it. All disks sync side by
 //!    side.
 //! 4. When the head's disk has the entry, it says so to its successor (`Durable`). Each replica
@@ -63,6 +79,8 @@
 mod actor;
 pub mod audit;
 mod bounds;
+#[doc(hidden)]
+pub mod encoding;
 mod gateway;
 mod lease;
 pub mod msg;

@@ -170,7 +170,6 @@ mod suspicion;
 mod timeouts;
 mod view;
 
-pub(crate) use changes::REQUEST;
 pub use changes::{RECOVERY_GAP, changed, recovered};
 pub use consensus::Proposal;
 pub use msg::{Ballot, Msg, MsgOf};

@@ -1,13 +1,16 @@
-//! What an operation on a key means: the one sequential specification.
+//! The requests that the protocols carry: batches of commands, and operations on one key.
 //!
-//! [`Op::apply`] is the *only* place where an operation means something. The replicas of every
-//! protocol call it when an operation commits, and the linearizability checker calls it to judge
-//! what clients saw. Linearizability is local (Herlihy & Wing, "Linearizability: A Correctness
-//! Condition for Concurrent Objects", TOPLAS 1990, section 3.2), so the specification speaks of one
-//! key only, and histories are checked key by key.
+//! A node sends its clients' commands as a [`Batch`]. The protocols do not look inside it. On a
+//! chain a [`Machine`](crate::machine::Machine) executes it on any keys, and its [`Effects`], the
+//! writes and the replies, are replicated. On a ring a batch works on a single key.
 //!
-//! A chain also takes a [`Batch`] of commands on any keys, which a
-//! [`Machine`](crate::machine::Machine) gives a meaning. A ring takes one on a single key.
+//! The simpler request is one operation on one key, which [`Op::apply`] specifies. Many models and
+//! programs that embed the actors send these. Replicas call `apply` when an operation commits, and
+//! the linearizability checker calls it to judge what clients saw. Linearizability is local
+//! (Herlihy & Wing, "Linearizability: A Correctness Condition for Concurrent Objects", TOPLAS 1990,
+//! section 3.2), so histories of operations are checked key by key.
+//!
+//! Both kinds travel as an [`Op`]: see [`Op::of_batch`] and [`Op::batch`].
 
 mod annotated;
 mod batch;
@@ -63,8 +66,8 @@ enum Content {
 #[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd)]
 struct Bytes(Arc<[u8]>);
 
-/// One operation on one key.
-#[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
+/// One operation on one key, or an encoded [batch](Op::of_batch).
+#[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum Op {
     /// Reads the value; refused as [`Refusal::Absent`] where there is none.
     Get,

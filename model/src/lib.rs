@@ -14,6 +14,8 @@
 pub mod chain;
 pub mod coordinator;
 #[doc(hidden)]
+pub mod encoding;
+#[doc(hidden)]
 pub mod extension;
 pub mod front;
 pub mod kv;

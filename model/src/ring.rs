@@ -23,7 +23,8 @@
 //! | [`Fetch`](Msg::Fetch) / [`Rows`](Msg::Rows) | newcomer ↔ old replica | registers of a span of the ring | |
 //! | [`Compare`](Msg::Compare) / [`Compared`](Msg::Compared) | node ↔ node | whether both hold the same of a slice of the circle | |
 //! | [`Want`](Msg::Want) / [`Copies`](Msg::Copies) | node ↔ node | registers that one of two replicas has missed | |
-//! | [`Behind`](Msg::Behind) | gateway → node; node → client | a read shows that it has missed a write; a key has to be written again | |
+//! | [`Behind`](Msg::Behind) | gateway → node | a read shows that it has missed a write | |
+//! | [`Rewrite`](Msg::Behind) | node → client | a key has to be written again; `ring/encoding.rs` translates it | |
 //! | [`Scan`](Msg::Scan) / [`Scanned`](Msg::Scanned) | client ↔ node | a part of its keys; not linearizable | |
 //! | [`Belong`](Msg::Belong) | operator → node | it is to join the ring, or to leave it | |
 //! | [`Members`](Msg::Members) | member ↔ member | which members are there: the table of [`membership`] | |
@@ -144,6 +145,8 @@
 
 mod actor;
 mod bounds;
+#[doc(hidden)]
+pub mod encoding;
 mod gateway;
 pub mod listing;
 mod machine;

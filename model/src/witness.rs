@@ -14,9 +14,9 @@
 //!
 //! # The protocol
 //!
-//! 1. A disk has a [`DiskHistory`]: which store it is, how many records it has had, and how many of them
-//!    it had at each of the last starts of its node. A start is on the disk before the witness says
-//!    a word and before the node writes a record.
+//! 1. A disk has a [`DiskHistory`]: which store it is, how many records it has had, and how many of
+//!    them it had at each of the last starts of its node. A start is on the disk before the witness
+//!    says a word and before the node writes a record.
 //! 2. A witness that is asked remembers how far it has seen the asker's disk: a [`Mark`], which is
 //!    a start and a number of records. It saves that before it answers. A past that lacks the mark
 //!    changes nothing, so a disk that went back cannot talk a witness out of what it has seen.
@@ -25,8 +25,8 @@
 //!    the node does not start.
 //! 4. If some are silent, the node does not wait for ever: it has to start while another one is
 //!    down. Its witness goes on asking. If it learns later that the disk went back, the node ends.
-//!    Meanwhile the node [ignores](RollbackDetector::ignored) the nodes that have not answered. So it gets
-//!    no lease and no vote from a node that would refuse its disk.
+//!    Meanwhile the node [ignores](RollbackDetector::ignored) the nodes that have not answered. So
+//!    it gets no lease and no vote from a node that would refuse its disk.
 //! 5. As the disk grows, its witness asks again, until each of the others has seen how far it is. A
 //!    witness that it did not know of, and that asks, is one of the others from then on: its node
 //!    has joined.

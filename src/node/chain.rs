@@ -9,12 +9,14 @@ use crate::config::{Cluster, NodeConfig};
 use crate::node::protocol::followers;
 use crate::node::protocol::{ActorConfig, Heard, Protocol, Role, StoreOf};
 use crate::node::protocol::{Has, has};
-use chainring_model::chain::msg::{Invoke, Opened, Return, Scanned, Update};
+use chainring_model::chain::encoding::Message;
+use chainring_model::chain::msg::{Invoke, Opened, Return, Scanned};
 use chainring_model::chain::{
     ChainActor, ChainState, Gateway, GatewayState, Key, Msg, Nested, Reads, Replica, ReplicaState,
     Row, Timer, View,
 };
 use chainring_model::coordinator::{self, Coordinator};
+use chainring_model::encoding::Route;
 use chainring_model::kv::{self, Op, OpId};
 use chainring_model::session::Sessions;
 use chainring_model::shipped::ChainActors;
@@ -171,8 +173,10 @@ impl Protocol for ChainProtocol {
             Msg::Opened(Opened { incarnation }) => Heard::Opened(incarnation),
             Msg::Return(Return { id, outcome }) => Heard::Returned(id, outcome),
             Msg::Scanned(Scanned { ticket, keys, total }) => Heard::Listed(ticket, (keys, total)),
-            Msg::Update(Update { index, entry, .. }) => Heard::Committed(index, entry.op),
-            _ => return None,
+            msg => match Message::decode(msg, Route::ToClient) {
+                Message::CommitNotice { index, entry, .. } => Heard::Committed(index, entry.op),
+                _ => return None,
+            },
         })
     }
 }

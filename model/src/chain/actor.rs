@@ -1,5 +1,7 @@
 //! The actors of a chain as one type, for interpreters that run many actors of one type.
 
+use super::bounds::is_believable;
+use super::encoding::{self, Message};
 use super::{
     Gateway, GatewayState, Key, Msg, Replica, ReplicaState, Report, Row, Script, ScriptState,
     Timer, View,
@@ -65,7 +67,7 @@ impl<S> ChainState<S> {
 ///   entry at that index.
 /// - A committed entry is in every log, so no crash takes it back. Nor does a crash take back what
 ///   the disks already have, which a `Durable` tells the successor.
-/// - A `Durable` to itself waits: by it a replica learns that its disk has the entry.
+/// - `Synced` waits: by it a replica learns that its disk has the entry.
 pub fn leaves_at_once(src: Id, dst: Id, msg: &Msg) -> bool {
     match msg {
         Msg::Update(_)
@@ -74,7 +76,7 @@ pub fn leaves_at_once(src: Id, dst: Id, msg: &Msg) -> bool {
         | Msg::Ack(_)
         | Msg::Scanned(_)
         | Msg::ScanFor(_) => true,
-        Msg::Durable(_) => src != dst,
+        Msg::Durable(_) => !encoding::is_synced(src, dst, msg),
         // From a replica. A gateway's start has to be durable before the gateway asks for anything.
         Msg::Request(Request { id, .. }) | Msg::Reply(Reply { id, .. }) => src != id.gateway,
         Msg::Opened(_)
@@ -170,14 +172,16 @@ impl<S: Store<Key, Row>, M: Mechanisms> Actor for ChainActor<S, M> {
     ) {
         match self {
             ChainActor::Replica(replica) => {
-                if let ChainState::Replica(part) = &**state
-                    && replica.detects_rollback(id, part, src, &msg)
-                {
+                let ChainState::Replica(part) = &**state else { return };
+                if !is_believable(&msg) {
+                    return;
+                }
+                let msg = Message::decode(msg, encoding::route(src, id, &part.view));
+                if replica.detects_rollback(id, part, src, &msg) {
                     return *state = Cow::Owned(ChainState::Stopped);
                 }
                 // A read changes nothing, and need not take the state out and put it back.
-                let is_read = matches!(&msg, Msg::Request(request) if request.op.is_read());
-                if is_read && let ChainState::Replica(part) = &**state {
+                if matches!(msg, Message::ReadBatch(_) | Message::Read(_)) {
                     return replica.on_msg(id, &mut Cow::Borrowed(part), src, msg, out);
                 }
                 with_part!(state, ChainState::Replica, |part| replica

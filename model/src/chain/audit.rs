@@ -15,7 +15,7 @@
 //!
 //! An auditor judges its own member only, and saves nothing: a restart finds the same again.
 
-use crate::chain::msg::Resumed;
+use super::encoding::Message;
 use serde::{Deserialize, Serialize};
 use stateright::actor::{Actor, Id, Out};
 use std::borrow::Cow;
@@ -24,7 +24,7 @@ use std::collections::BTreeMap;
 /// The message by which a member is told, under its own id, that it was outvoted in this epoch. It
 /// stops serving, leaves the chain, and joins again with a full copy.
 pub fn resync(epoch: u64) -> super::Msg {
-    super::Msg::Resumed(Resumed { since: epoch, goes_on: false })
+    Message::DataDiverged { epoch }.encode()
 }
 
 /// What an auditor hears.

@@ -1,5 +1,6 @@
 //! Which messages can matter to an actor of a chain no more. The checker alone asks.
 
+use super::encoding::{self, Message};
 use super::replica::Admission;
 use super::{
     ChainActor, ChainState, Cursor, Gateway, GatewayState, Key, Msg, Replica, ReplicaState, Row,
@@ -7,9 +8,8 @@ use super::{
 };
 use crate::chain::msg::{
     Ack, Caught, Changes, Durable, Fetch, Invoke, Missing, Opened, Redirect, Reply, Request,
-    Resume, Resumed, Return, Rows, Scanned, Unsure, Update,
+    Resume, Resumed, Return, Rows, Scanned, Update,
 };
-use crate::chain::term::Progress;
 use crate::coordinator;
 use crate::coordinator::msg::Install;
 use crate::mechanism::{Keeps, Mechanism, Mechanisms};
@@ -69,27 +69,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                     && matches!(self.admission(state, op_id), Admission::Stale)
             }
             Msg::Update(Update { term, .. }) => self.is_past_term(state, term),
-            // To a head it tells of an earlier term.
-            Msg::Durable(Durable { term, .. }) if src != id && state.view.head() == Some(id) => {
-                term.epoch < state.view.epoch && self.keeps(Mechanism::EpochCheck)
+            Msg::Durable(_) | Msg::Unsure(_) | Msg::Resumed(_) => {
+                self.decoded_is_obsolete(id, state, src, msg)
             }
-            Msg::Durable(Durable { term, index }) => {
-                // What the predecessor claims to have is forgotten in a crash; what is committed is
-                // not.
-                let Progress { term: own, synced, .. } = state.progress;
-                let known = if src == id { synced } else { state.committed };
-                let (is_past, is_known) = (self.is_past_term(state, term), *index <= known);
-                is_past && self.keeps(Mechanism::DurableOfTerm)
-                    || *term == own && is_known && self.keeps(Mechanism::Terms)
+            Msg::Fetch(_) | Msg::Rows(_) | Msg::Caught(_) | Msg::Changes(_) | Msg::Resume(_) => {
+                self.transfer_is_obsolete(id, state, msg)
             }
-            Msg::Unsure(_) if self.probes => false,
-            Msg::Resumed(Resumed { since, .. }) if src == id => *since < state.view.epoch,
-            Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Caught(_)
-            | Msg::Changes(_)
-            | Msg::Resume(_)
-            | Msg::Resumed(_) => self.transfer_is_obsolete(id, state, msg),
             Msg::Ack(Ack { epoch, index }) => {
                 *epoch < state.view.epoch && self.keeps(Mechanism::EpochCheck)
                     || *epoch == state.view.epoch
@@ -100,15 +85,34 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                 *epoch < state.view.epoch
                     || *epoch == state.view.epoch && self.successor(id, state) != Some(src)
             }
-            Msg::Unsure(Unsure { epoch }) => {
-                *epoch < state.view.epoch
-                    || *epoch == state.view.epoch
+            Msg::Views(msg) => self.view_is_obsolete(state, src, msg),
+            _ => false,
+        }
+    }
+
+    /// Judges the messages that have to be decoded first. They are cheap to copy.
+    fn decoded_is_obsolete(&self, id: Id, state: &ReplicaState<S>, src: Id, msg: &Msg) -> bool {
+        let adds_nothing = |term: Term, index: u64, known: u64| {
+            self.is_past_term(state, &term) && self.keeps(Mechanism::DurableOfTerm)
+                || term == state.progress.term && index <= known && self.keeps(Mechanism::Terms)
+        };
+        match Message::decode(msg.clone(), encoding::route(src, id, &state.view)) {
+            Message::Synced { term, index } => adds_nothing(term, index, state.progress.synced),
+            // A crash forgets what the predecessor has claimed, but not what is committed.
+            Message::Durable(Durable { term, index }) => adds_nothing(term, index, state.committed),
+            Message::Committed { term, .. } => {
+                term.epoch < state.view.epoch && self.keeps(Mechanism::EpochCheck)
+            }
+            Message::CommitQuery { .. } if self.probes => false,
+            Message::CommitQuery { epoch } => {
+                epoch < state.view.epoch
+                    || epoch == state.view.epoch
                         && (state.view.head() != Some(id)
                             || !state.view.chain.contains(&src)
                                 && state.view.learner() != Some(src))
             }
-            Msg::Views(msg) => self.view_is_obsolete(state, src, msg),
-            _ => false,
+            Message::DataDiverged { epoch } => epoch < state.view.epoch,
+            _ => self.transfer_is_obsolete(id, state, msg),
         }
     }
 

@@ -34,7 +34,7 @@
 //!   fewer, or an operator has said that fewer suffice.)
 //!
 //! Some guards are *defensive*: no property needs them among honest actors. They ask whether an
-//! `Update` is from the predecessor, a `Missing` from the successor, a `Durable` or an `Unsure`
+//! `Update` is from the predecessor, a `Missing` from the successor, a `Durable` or a `CommitQuery`
 //! from a replica of the view, and `Rows` and `Changes` from the tail. They keep a node with a
 //! wrong cluster file from changing a replica.
 //!
@@ -70,10 +70,10 @@ pub use compat::SCAN_KEYS;
 pub use learn::Cursor;
 pub use leave::belong;
 
-use super::bounds::is_believable;
+use super::encoding::{self, Message};
 use super::term::Progress;
 use super::{ChainActor, ChainState, Entry, Key, Lease, Msg, Row, Timeouts, Timer, View, Window};
-use crate::chain::msg::{Redirect, Reply, Request, Scan, ScanFor, Update};
+use crate::chain::msg::{Redirect, Reply, Request, Scan, ScanFor};
 use crate::kv::{self, Op, OpId, Outcome};
 use crate::machine::Machine;
 use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, Rule, Rules, Without, impl_keeps};
@@ -200,7 +200,7 @@ fn weight<'a>(keys: impl Iterator<Item = &'a kv::Key>) -> usize {
 }
 
 /// How far a replica is in the extension of its chain.
-#[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
+#[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Transfer {
     /// It is a tail that has handed over to its view's learner: it commits nothing any more but
     /// what the learner has acknowledged.
@@ -315,7 +315,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// The same, sending each batch that it commits to an actor of its own process, as an
-    /// [`Update`]. That is how a node learns of [messages](kv::Effects::messages) and changed keys.
+    /// [`Update`](Msg::Update). That is how a node learns of [messages](kv::Effects::messages) and
+    /// changed keys.
     pub fn telling(mut self, listener: Id) -> Self {
         self.listener = Some(listener);
         self
@@ -388,10 +389,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         id: Id,
         state: &mut Cow<'_, ReplicaState<S>>,
         src: Id,
-        msg: Msg,
+        msg: Message,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        if !is_believable(&msg) || self.ignores_while_diverged(id, state, &msg) {
+        if self.ignores_while_diverged(id, state, &msg) {
             return;
         }
         if self.is_of_older_head(id, state, &msg) {
@@ -399,41 +400,44 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         outage::note_tail(id, state, src);
         match msg {
-            Msg::Request(request) if request.op.is_read() => self.on_query(id, state, request, out),
-            Msg::Request(request) => self.on_request(id, state, request, out),
-            Msg::Update(update) => self.on_update(id, state, src, update, out),
-            Msg::Missing(missing) => self.on_missing(id, state, src, missing, out),
+            Message::ReadBatch(request) => self.on_read_batch(id, state, &request, out),
+            Message::Read(request) => self.on_read(id, state, request, out),
+            Message::WriteBatch(request) | Message::Write(request) => {
+                self.on_write(id, state, request, out)
+            }
+            Message::Update(update) => self.on_update(id, state, src, update, out),
+            Message::Synced { term, index } => self.on_synced(id, state, term, index, out),
+            Message::Durable(durable) => self.on_durable(id, state, src, durable, out),
             // The log of such a tail stays as it is: see `outage`.
-            Msg::Ack(_) if state.is_in_final_term() && state.has_handed_over(id) => {}
-            Msg::Ack(ack) => self.on_ack(id, state, src, ack, out),
-            Msg::Scan(Scan { ticket, after, limit }) => {
+            Message::Ack(_) if state.is_in_final_term() && state.has_handed_over(id) => {}
+            Message::Ack(ack) => self.on_ack(id, state, src, ack, out),
+            Message::Missing(missing) => self.on_missing(id, state, src, missing, out),
+            Message::CommitQuery { epoch } => self.on_commit_query(id, state, src, epoch, out),
+            // `detects_rollback` has found nothing missing.
+            Message::Committed { .. } => {}
+            Message::Fetch(fetch) => self.on_fetch(id, state, src, fetch, out),
+            Message::Rows(rows) => self.on_rows(id, state, src, rows, out),
+            Message::Caught(caught) => self.on_caught(id, state, src, caught, out),
+            Message::Changes(changes) => self.on_changes(id, state, src, changes, out),
+            Message::Resume(resume) => self.on_resume(id, state, src, resume, out),
+            Message::Resumed(resumed) => self.on_resumed(id, state, src, resumed, out),
+            Message::DataDiverged { epoch } => self.on_diverged(id, state, epoch, out),
+            Message::Install(install) => self.on_install(id, state, src, install, out),
+            Message::Lease(lease) => self.on_lease(state, src, lease, out),
+            Message::Join => Self::on_join(state.to_mut(), out),
+            Message::Leave => Self::on_leave(state.to_mut(), out),
+            Message::Rebootstrap { epoch } => self.on_rebootstrap(id, state, epoch, out),
+            Message::Scan(Scan { ticket, after, limit }) => {
                 self.on_scan(id, state, ScanFor { client: src, ticket, after, limit }, out)
             }
-            Msg::ScanFor(scan) => self.on_scan(id, state, scan, out),
-            Msg::Fetch(fetch) => self.on_fetch(id, state, src, fetch, out),
-            Msg::Rows(rows) => self.on_rows(id, state, src, rows, out),
-            Msg::Caught(caught) => self.on_caught(id, state, src, caught, out),
-            Msg::Changes(changes) => self.on_changes(id, state, src, changes, out),
-            Msg::Resume(resume) => self.on_resume(id, state, src, resume, out),
-            Msg::Resumed(finding) if src == id => self.on_diverged(id, state, finding, out),
-            Msg::Resumed(resumed) => self.on_resumed(id, state, src, resumed, out),
-            // The answer to a probe, which has shown nothing: see `rollback`.
-            Msg::Durable(_) if src != id && state.view.head() == Some(id) => {}
-            Msg::Durable(durable) => self.on_durable(id, state, src, durable, out),
-            Msg::Unsure(unsure) => self.on_commit_query(id, state, src, unsure, out),
-            Msg::Views(msg) => self.on_views(id, state, src, msg, out),
+            Message::ScanFor(scan) => self.on_scan(id, state, scan, out),
             // Not for replicas.
-            Msg::Opened(_)
-            | Msg::Invoke(_)
-            | Msg::Return(_)
-            | Msg::Reply(_)
-            | Msg::Redirect(_)
-            | Msg::Scanned(_) => {}
+            Message::CommitNotice { .. } | Message::Other(_) => {}
         }
     }
 
     /// A gateway asks for an update. The head logs what it has not seen (OSDI '04, section 3).
-    fn on_request(
+    fn on_write(
         &self,
         id: Id,
         state: &mut Cow<'_, ReplicaState<S>>,
@@ -541,7 +545,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             state.trim(index, self.retain_bytes, TRIM_ROWS);
         }
         if let Some(listener) = self.listener.filter(|_| !entry.op.is_plain()) {
-            out.send(listener, Msg::Update(Update { term: state.progress.term, index, entry }));
+            let term = state.progress.term;
+            out.send(listener, Message::CommitNotice { term, index, entry }.encode());
         }
         outcome
     }
@@ -647,7 +652,7 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         match &self.transfer {
             None | Some(Transfer::HandedOver) => true,
             Some(Transfer::Learning { place, .. }) => {
-                *place == Cursor::Resuming && self.committed >= self.consistent_at()
+                *place == Cursor::Resuming && self.committed >= encoding::consistent_at(&self.store)
             }
         }
     }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 ///
 /// They sort as the variants stand, but for the data and the tombstones of a machine's
 /// [tables](kv::Table), which come last.
-#[derive(Clone, Debug, Eq, Hash, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Eq, Hash, PartialEq, Serialize, Deserialize)]
 #[serde(from = "WireKey", into = "WireKey")]
 pub enum Key {
     /// The newest view that the replica or gateway has installed; holds a [`Row::View`].
@@ -27,8 +27,7 @@ pub enum Key {
     Lane(Id, u32),
     /// An entry that is received and not yet known committed, which holds a [`Row::Entry`]; or one
     /// that is committed, and *retained* for a learner or for a member that returns, which holds
-    /// the same, or, where its values were long, only its keys. No entry has the index 0: there a
-    /// [`Row::Committed`] says how far a learner has to commit until its rows are of one moment.
+    /// the same, or, where its values were long, only its keys. No entry has the index 0.
     Log(u64),
     /// A client's key, or a row of a machine; holds a [`Row::Data`].
     Data(kv::Key),

@@ -9,9 +9,7 @@ use serde::{Deserialize, Serialize};
 /// entry that others have, and pass on another one at the same index: the term tells the two apart.
 /// Terms are ordered by epoch and start. Heads begin them durably, so a later term is always
 /// greater.
-#[derive(
-    Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize,
-)]
+#[derive(Clone, Copy, Default, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Term {
     /// The view's.
     pub epoch: u64,

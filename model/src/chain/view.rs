@@ -1,5 +1,6 @@
 //! The members of the chain, and which view may follow.
 
+use super::encoding::{self, REBOOTSTRAPPED, Reported};
 use crate::coordinator;
 use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
@@ -10,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Invariants: `chain` is not empty and names no member twice; the learner is not in it; there is
 /// one view an epoch.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
-#[serde(from = "Form", into = "Form")]
+#[serde(from = "WireView", into = "WireView")]
 pub struct View {
     /// The number of this view; grows with each.
     pub epoch: u64,
@@ -70,7 +71,7 @@ impl From<WireView> for View {
 }
 
 /// What is reported to the coordinators.
-#[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
+#[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Report {
     /// When a replica that is not in the view wants to be.
     Join,
@@ -143,7 +144,7 @@ impl View {
     /// Whether this view began a chain anew, from older data of one that was no member; or only
     /// learners came since.
     pub fn is_begun_anew(&self) -> bool {
-        self.allowed == Some(0)
+        self.allowed == REBOOTSTRAPPED
     }
 
     /// Whether it has one member, and others decide about it.
@@ -158,15 +159,15 @@ impl View {
             chain: vec![from],
             learner: None,
             coordinators: self.coordinators.clone(),
-            allowed: Some(0),
+            allowed: REBOOTSTRAPPED,
         }
     }
 
     /// The view that follows when an operator says that the only member is lost, and that member is
     /// not heard. Its learner, which has not everything, is dropped.
     fn rebootstrap(&self, suspects: &BTreeSet<Id>, reports: &BTreeMap<Id, Report>) -> Option<View> {
-        let requested = |report: &Report| matches!(report, Report::BeginAnew { .. });
-        let (from, _) = reports.iter().find(|(_, report)| requested(report))?;
+        let requested = |report| matches!(Reported::decode(report), Reported::Rebootstrap { .. });
+        let (from, _) = reports.iter().find(|(_, report)| requested(*report))?;
         let is_gone = self.chain.iter().all(|id| suspects.contains(id));
         (is_gone && self.may_rebootstrap(*from)).then(|| self.rebootstrapped(*from))
     }
@@ -217,8 +218,8 @@ impl View {
     /// The view that an operator asked for, which gave members up: so many copies as it leaves
     /// suffice.
     fn force_removed(&self, copies: usize, reports: &BTreeMap<Id, Report>) -> Option<View> {
-        let lost = reports.values().find_map(|report| match report {
-            Report::Reform { lost, .. } => Some(lost),
+        let lost = reports.values().find_map(|report| match Reported::decode(report) {
+            Reported::ForceRemove { lost, .. } => Some(lost),
             _ => None,
         })?;
         let mut next = self.without(lost);
@@ -245,7 +246,9 @@ impl View {
     /// member hears a successor that is only waiting for its own successor, so it does not complain
     /// of it.)
     fn silent(&self, reports: &BTreeMap<Id, Report>) -> Option<Id> {
-        let complains = |id: &&Id| matches!(reports.get(id), Some(Report::Silent { .. }));
+        let complains = |id: &&Id| {
+            matches!(reports.get(id).map(Reported::decode), Some(Reported::Silent { .. }))
+        };
         let last = self.chain.iter().rfind(complains)?;
         self.successor(*last).or_else(|| self.learner())
     }
@@ -275,12 +278,14 @@ impl coordinator::View for View {
     }
 
     fn request(epoch: u64, coordinators: BTreeSet<Id>) -> Option<Report> {
-        Some(Report::Reform { epoch: epoch.checked_add(coordinator::REQUEST)?, lost: coordinators })
+        encoding::change_coordinators(epoch, coordinators)
     }
 
     fn requested(report: &Report) -> Option<(u64, &BTreeSet<Id>)> {
-        let Report::Reform { epoch, lost } = report else { return None };
-        Some((epoch.checked_sub(coordinator::REQUEST)?, lost))
+        match Reported::decode(report) {
+            Reported::ChangeCoordinators { epoch, coordinators } => Some((epoch, coordinators)),
+            _ => None,
+        }
     }
 
     fn members(&self) -> Vec<Id> {
@@ -350,7 +355,8 @@ impl coordinator::View for View {
         }
         if let Some(learner) = self.learner() {
             // A suspicion alone may be of a cut link, and would restart the transfer for ever.
-            let is_missed = matches!(reports.get(&learner), Some(Report::Silent { .. }));
+            let report = reports.get(&learner).map(Reported::decode);
+            let is_missed = matches!(report, Some(Reported::Silent { .. }));
             let is_down = self.tail().is_some_and(|tail| suspects.contains(&tail));
             return (is_missed && is_down).then(|| self.rotated(learner));
         }
@@ -369,26 +375,27 @@ impl coordinator::View for View {
     }
 
     fn is_urgent(report: &Report) -> bool {
-        matches!(report, Report::BeginAnew { .. })
+        matches!(Reported::decode(report), Reported::Rebootstrap { .. })
     }
 
     fn heeds(&self, src: Id, report: &Report) -> bool {
-        match report {
-            Report::Join => !self.chain.contains(&src) && self.learner() != Some(src),
-            Report::Ready { since } => {
-                self.tail() == Some(src) && self.learner.is_some_and(|(_, this)| this == *since)
+        match Reported::decode(report) {
+            Reported::Join => !self.chain.contains(&src) && self.learner() != Some(src),
+            Reported::Ready { since } => {
+                self.tail() == Some(src) && self.learner.is_some_and(|(_, this)| this == since)
             }
-            Report::Silent { epoch } => {
+            Reported::Silent { epoch } => {
                 let is_followed = self.successor(src).is_some() || self.learner.is_some();
                 let is_awaited = self.chain.contains(&src) && is_followed;
-                *epoch == self.epoch && (is_awaited || self.learner() == Some(src))
+                epoch == self.epoch && (is_awaited || self.learner() == Some(src))
             }
-            Report::Reform { epoch, lost } => {
-                *epoch == self.epoch
+            Reported::ForceRemove { epoch, lost } => {
+                epoch == self.epoch
                     && self.chain.iter().any(|member| lost.contains(member))
                     && !self.chain.iter().all(|member| lost.contains(member))
             }
-            Report::BeginAnew { epoch } => *epoch == self.epoch && self.may_rebootstrap(src),
+            Reported::Rebootstrap { epoch } => epoch == self.epoch && self.may_rebootstrap(src),
+            Reported::Leave | Reported::ChangeCoordinators { .. } => false,
         }
     }
 }

@@ -7,10 +7,6 @@ use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::collections::BTreeSet;
 
-/// Added to the epoch of a `Reform` report, this makes it a request for other coordinators. No view
-/// has such an epoch.
-pub(crate) const REQUEST: u64 = 1 << 63;
-
 /// How many epochs a [`recovered`] view skips, so that it is newer than any view that only the lost
 /// nodes knew.
 pub const RECOVERY_GAP: u64 = 1000;

@@ -6,7 +6,9 @@
 //! [`Outcome::replies`].
 
 use super::{Content, Key, MAX_KEY_BYTES, Op, Outcome, Value};
+use crate::encoding::prints_decoded;
 use serde::{Deserialize, Serialize};
+use std::fmt::{self, Debug, Formatter};
 use std::ops::Bound::{self, Unbounded};
 use std::ops::RangeBounds;
 use std::sync::Arc;
@@ -242,6 +244,28 @@ impl Outcome {
     /// How many bytes of replies to a batch it carries.
     pub(crate) fn reply_bytes(&self) -> usize {
         bytes(self.replies().into_iter().flatten().flatten())
+    }
+}
+
+impl Debug for Op {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Op::Get => f.write_str("Get"),
+            Op::Put(value) => match value.payload().filter(|_| prints_decoded(f)) {
+                Some(Payload::Batch(batch)) => batch.fmt(f),
+                Some(Payload::Effects(effects)) => effects.fmt(f),
+                Some(payload @ (Payload::Wrote(_) | Payload::Proposed(..))) => payload.fmt(f),
+                _ => f.debug_tuple("Put").field(value).finish(),
+            },
+            Op::Create(value) => f.debug_tuple("Create").field(value).finish(),
+            Op::Update(value) => f.debug_tuple("Update").field(value).finish(),
+            Op::Delete => f.write_str("Delete"),
+            Op::CompareAndSwap { expected, new } => {
+                let mut op = f.debug_struct("CompareAndSwap");
+                op.field("expected", expected).field("new", new).finish()
+            }
+            Op::Increment(by) => f.debug_tuple("Increment").field(by).finish(),
+        }
     }
 }
 

@@ -240,9 +240,9 @@ fn a_silent_member_is_asked_again_then_suspect_then_dead_and_reported() {
     }
     assert!(member.fires(Timer::Wait).is_empty(), "often enough");
     let told = sent(&member.fires(Timer::Probe));
-    let heard = told.iter().any(
-        |(dst, msg)| matches!(msg, Msg::Gossip(Gossip { say: GossipKind::Tell(_), .. }) if *dst == target),
-    );
+    let heard = told.iter().any(|(dst, msg)| {
+        *dst == target && matches!(msg, Msg::Gossip(Gossip { say: GossipKind::Tell(_), .. }))
+    });
     assert!(heard, "the suspect hears of it");
     let status = |member: &Running| member.knows(usize::from(target)).expect("a row").status;
     assert_eq!(status(&member), suspect(0));

@@ -454,8 +454,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                 if !pending.op.is_read() && !is_remembered && self.keeps(Mechanism::Recent) {
                     return self.end(state, id, Outcome::Unknown, out);
                 }
-                // What is chosen without the operation is settled: no attempt that saw less can make it
-                // happen.
+                // What is chosen without the operation is settled: no attempt that saw less can
+                // make it happen.
                 pending.base = Some(if is_chosen { newest.version } else { base });
                 let (next, outcome) = self.execute(pending, id, &newest);
                 if let Some(next) = next {
@@ -467,8 +467,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                     } else {
                         !self.keeps(Rule::UnchangedChosen)
                     };
-                    // An earlier attempt that saw more than this may still be built upon, until this is
-                    // accepted.
+                    // An earlier attempt that saw more than this may still be built upon, until
+                    // this is accepted.
                     let is_open = pending.proposed && self.keeps(Mechanism::RefusalOfAll);
                     // A tombstone below this promise could not be purged: it is accepted again.
                     let is_swept = newest.value.is_none() && self.timeouts.sweep.is_some();

@@ -94,7 +94,7 @@ struct Written {
 }
 
 /// What is reported to the coordinators.
-#[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
+#[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Report {
     /// When a newcomer has fetched all it must.
     Stabilized {

@@ -188,9 +188,9 @@ impl Observe for ChainProtocol {
 
     fn words(view: &View, nodes: &dyn Fn(&[Id]) -> String) -> String {
         let learner = view.learner().map(|learner| format!(", learner {}", nodes(&[learner])));
-        let word = |copies| match copies {
-            0 => ", re-bootstrapped from older data by an operator".to_string(),
-            copies => format!(", min-copies lowered to {copies} by an operator"),
+        let word = |copies| match view.is_begun_anew() {
+            true => ", re-bootstrapped from older data by an operator".to_string(),
+            false => format!(", min-copies lowered to {copies} by an operator"),
         };
         let allowed = view.allowed.map(word).unwrap_or_default();
         let (members, learner) = (nodes(&view.chain), learner.unwrap_or_default());

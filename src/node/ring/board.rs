@@ -15,6 +15,8 @@ use crate::node::board::{ActorStatus, Observe};
 use crate::node::protocol::Protocol;
 use crate::node::ring::RingProtocol;
 use chainring_model::coordinator;
+use chainring_model::encoding::Route;
+use chainring_model::ring::encoding::Message;
 use chainring_model::ring::{Msg, Report, RingState, Timer, View};
 use chainring_runtime::driver::{Event, Step};
 use deadlines::Deadlines;
@@ -124,8 +126,11 @@ impl Observe for RingProtocol {
                     status.tombstones = tombstones.unwrap_or(status.tombstones);
                     notes.round.look(step, node, &mut status.repairs);
                     for command in step.out {
-                        if let Command::Send(_, Msg::Behind(behind)) = command {
-                            status.rewrites.add(&behind.key);
+                        if let Command::Send(_, msg) = command
+                            && let Some(Message::Rewrite { key, .. }) =
+                                Message::decode(msg, Route::ToClient)
+                        {
+                            status.rewrites.add(&key);
                         }
                     }
                 });

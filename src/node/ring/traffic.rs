@@ -4,6 +4,7 @@ use super::RingProtocol;
 use crate::config::NodeConfig;
 use crate::node::protocol::{StoreOf, Traffic};
 use chainring_model::kv::Key;
+use chainring_model::ring::encoding::Message;
 use chainring_model::ring::{self, RingState};
 use stateright::actor::Id;
 
@@ -37,12 +38,9 @@ impl Traffic for RingProtocol {
         }
     }
 
-    /// A ring's view may be large, so this asks for the keys behind the end of the circle. No
-    /// listing has that ticket.
+    /// A ring's view may be large, so this does not ask for it.
     fn probe(node: &NodeConfig, epoch: u64) -> Option<(Id, ring::Msg)> {
-        let after = Some((u64::MAX, Key::from("")));
-        let scan = ring::msg::Scan { epoch, ticket: u64::MAX, after, limit: 1 };
-        Some((node.replica(), ring::Msg::Scan(scan)))
+        Some((node.replica(), Message::Ping { epoch }.encode()))
     }
 }
 

@@ -164,7 +164,7 @@ pub fn digests(root: &Path) -> Result<BTreeMap<String, u64>, String> {
 }
 
 /// What `visit` makes of each file that is mutated.
-fn each_source<T>(
+pub(super) fn each_source<T>(
     root: &Path,
     broken: &BTreeSet<String>,
     mut visit: impl FnMut(&Source<'_>) -> Result<T, String>,

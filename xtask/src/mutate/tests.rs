@@ -2,7 +2,7 @@
 
 use super::arms::{ARMS, complaints};
 use super::code;
-use super::copy::protocols;
+use super::copy::{each_source, protocols};
 use super::places::{Point, Source};
 use super::points::Finder;
 use super::report::{self, REASONS, reasons};
@@ -103,7 +103,8 @@ fn an_arm_that_no_model_takes_needs_a_reason() {
 /// Mutants have these.
 #[test]
 fn what_only_mutants_do_is_left_out() {
-    let text = "fn f(&self) { let it = self.keeps(Mechanism::A); if !it || !self.keeps(Mechanism::B) { \
+    let text = "fn f(&self) { let it = self.keeps(Mechanism::A); \
+                if !it || !self.keeps(Mechanism::B) { \
                 g(); } else if it && x() { h(); } }";
     assert_eq!(mutated(text).0, ["`it && x()` -> false", "`x()` -> true", "without `h();`"]);
     let text = "fn f(&self) { if x() && self.keeps(Mechanism::Known) { return; } \
@@ -164,7 +165,7 @@ fn what_only_mutants_run_does_not_change_the_code_of_a_file() {
         ("g();", "g(); match &mut x { X if !self.keeps(Rule::A) => h(), _ => {} }"),
         ("match x { _ => g() }", "match x { X if !self.keeps(Rule::A) => h(), _ => g() }"),
         ("if !self.keeps(Rule::A) { 1 } else { 2 }", "if !self.keeps(Rule::A) { 3 } else { 2 }"),
-        ("if self.has(Rule::A) { 1 } else { 2 }", "if self.has(Rule::A) { 1 } else { 3 }"),
+        ("if self.keeps(Rule::A) { 1 } else { 2 }", "if self.keeps(Rule::A) { 1 } else { 3 }"),
     ] {
         assert_eq!(digest_of_body(one), digest_of_body(other), "{other}");
     }
@@ -194,6 +195,18 @@ fn a_call_into_mutants_is_mutated_unless_it_is_of_a_hook() {
     assert_eq!(mutated(text).0, ["without `mutants::more(self);`"]);
     let twice = [MUTANTS, "fn hook() { g(); }"];
     assert_eq!(code::hooks(twice.into_iter()).expect("it is Rust"), BTreeSet::new());
+}
+
+/// Finds a reason that a change of the code has left behind, without running any mutation.
+#[test]
+fn each_reason_names_a_mutation_that_exists() {
+    let search = |source: &Source<'_>| Finder::search(source, 1).map_err(|why| why.to_string());
+    let files = each_source(super::root(), &BTreeSet::new(), search).expect("it is Rust");
+    let points: Vec<_> = files.values().flat_map(|edits| &edits.points).collect();
+    let mut reasons = report::read(super::root(), REASONS).expect("they can be read");
+    reasons.retain(|reason| !points.iter().any(|point| reason.is_of(point)));
+    let stale: Vec<_> = reasons.iter().map(|reason| &reason.of).collect();
+    assert!(stale.is_empty(), "{REASONS}: {stale:#?}");
 }
 
 /// What stood behind the tests of a file would be in no digest.

@@ -1,7 +1,7 @@
 //! The wrong code that [mutants](crate::mechanism) of a chain's gateway run.
 //! The intact protocol runs none of it.
 
-use super::Lane;
+use super::RequestSlot;
 use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 
 /// Forgets that an operation was sent in an earlier view.

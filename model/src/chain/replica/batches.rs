@@ -20,7 +20,7 @@ use super::reads::Responder;
 use super::{Replica, ReplicaState, mutants};
 use crate::chain::msg::{Reply, Request};
 use crate::chain::{ChainActor, Key, Msg, Reads, Row};
-use crate::kv::{Batch, Effects, Op, Outcome, Value};
+use crate::kv::{Effects, Op, Outcome, Value};
 use crate::machine::Rows;
 use crate::mechanism::{Keeps, Mechanisms, Rule};
 use crate::store::Store;
@@ -63,10 +63,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         id: Id,
         state: &ReplicaState<S>,
         request: &Request,
-        batch: &Batch,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        let Some(machine) = self.machine else { return };
+        if self.redirects_read(id, state, request, out) {
+            return;
+        }
+        let (Some(machine), Some(batch)) = (self.machine, request.op.batch()) else { return };
         let who = |is_dirty| match request.reads {
             Reads::Eventual => Responder::Here,
             Reads::Tail | Reads::Any => self.responder(id, state, is_dirty),

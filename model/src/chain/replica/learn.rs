@@ -31,6 +31,7 @@
 //! losing any one message loses nothing.
 
 use super::{Replica, ReplicaState, RetainedLog, TRIM_ROWS, Transfer, mutants, weight};
+use crate::chain::encoding::{self, Change};
 use crate::chain::msg::{Caught, Changes, Fetch, Resume, Resumed, Rows};
 use crate::chain::term::Progress;
 use crate::chain::{ChainActor, Key, Msg, Row, Timer, Window};
@@ -274,13 +275,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let taken = if whole { changes.len() } else { 1 };
         for (index, change) in (from..).zip(changes).take(taken) {
             let mut own = None;
-            for (key, row) in change {
-                if let Key::Log(at) = key {
-                    own = Some(row).filter(|_| at == index && self.retain_bytes > 0);
-                } else if let Row::Committed { index, .. } = row {
-                    state.raise_consistent_at(index);
-                } else {
-                    self.merge(state, key, row, keeps_tombstones);
+            for row in change {
+                match Change::decode(row) {
+                    Change::Retained(at, row) => {
+                        own = Some(row).filter(|_| at == index && self.retain_bytes > 0);
+                    }
+                    Change::ConsistentAt(index) => state.raise_consistent_at(index),
+                    Change::Written(key, row) => self.merge(state, key, row, keeps_tombstones),
                 }
             }
             if index > state.committed {
@@ -386,16 +387,10 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         self.transfer = Some(transfer);
     }
 
-    /// Up to where it has to commit until its rows are of one moment.
-    pub(super) fn consistent_at(&self) -> u64 {
-        let Some(Row::Committed { index, .. }) = self.store.get(&Key::Log(0)) else { return 0 };
-        index
-    }
-
     /// It takes rows of a tail that had committed so far.
     fn raise_consistent_at(&mut self, index: u64) {
-        if index > self.committed.max(self.consistent_at()) {
-            self.store.put(Key::Log(0), Row::Committed { index, keys: 0 });
+        if index > self.committed.max(encoding::consistent_at(&self.store)) {
+            encoding::set_consistent_at(&mut self.store, index);
         }
     }
 

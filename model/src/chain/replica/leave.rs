@@ -4,37 +4,27 @@
 //! is the same as lost messages: they remove it when its lease has ended, if enough copies remain.
 
 use super::{Replica, ReplicaState};
-use crate::chain::{ChainActor, Key, Msg, Report, Row};
-use crate::coordinator;
+use crate::chain::encoding::{self, Message};
+use crate::chain::{ChainActor, Key, Msg, Row};
 use crate::mechanism::Mechanisms;
 use crate::store::Store;
 use stateright::actor::Out;
 
-/// The report that tells a replica to leave. No view has this epoch.
-const LEAVE: Report = Report::Silent { epoch: u64::MAX };
-
-/// Where a replica notes that it leaves. Only a coordinator's store has a vote at this key.
-const LEAVING: Key = Key::Views(coordinator::Key::Vote);
-
 /// The message that tells a replica to be in its chain, or to leave it.
 pub fn belong(wanted: bool) -> Msg {
-    Msg::Views(coordinator::Msg::Report(if wanted { Report::Join } else { LEAVE }))
+    Message::encode(if wanted { Message::Join } else { Message::Leave })
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// Notes what an operator wants, if this report says that.
-    pub(super) fn on_belong(
-        state: &mut ReplicaState<S>,
-        report: &Report,
-        out: &mut Out<ChainActor<S, M>>,
-    ) {
-        if *report == LEAVE {
-            state.store.put(LEAVING, Row::Incarnation(state.lease.boot));
-        } else if *report == Report::Join {
-            state.store.delete(&LEAVING);
-        } else {
-            return;
-        }
+    /// Records that an operator wants this replica out of its chain.
+    pub(super) fn on_leave(state: &mut ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
+        encoding::set_leaving(&mut state.store, Some(state.lease.boot));
+        out.save(state.store.clone());
+    }
+
+    /// Records that an operator wants this replica in its chain.
+    pub(super) fn on_join(state: &mut ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
+        encoding::set_leaving(&mut state.store, None);
         out.save(state.store.clone());
     }
 }
@@ -42,17 +32,28 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 impl<S: Store<Key, Row>> ReplicaState<S> {
     /// Whether an operator has told this replica to leave its chain.
     pub fn is_leaving(&self) -> bool {
-        self.store.get(&LEAVING).is_some()
+        encoding::is_leaving(&self.store)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chain::Timer;
     use crate::chain::replica::tests::*;
+    use crate::chain::{Report, Timer};
+    use crate::coordinator;
     use crate::coordinator::msg::{Ask, Install};
     use stateright::actor::Id;
+
+    #[test]
+    fn both_orders_survive_a_restart() {
+        let mut member = started(replica(), 0, view(5, &[0, 1], None), []);
+        for wanted in [false, true] {
+            member.hears(GATEWAY, belong(wanted));
+            member.restart();
+            assert_eq!(member.knows().is_leaving(), !wanted);
+        }
+    }
 
     #[test]
     fn a_replica_that_leaves_only_asks_for_views_until_it_is_wanted_again() {

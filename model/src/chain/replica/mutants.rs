@@ -6,6 +6,7 @@
 
 use super::overlay::{Committed, Overlaid};
 use super::{Cursor, Replica, ReplicaState, RetainedLog, Transfer};
+use crate::chain::encoding::Message;
 use crate::chain::msg::{Ack, Reply, Scanned, Update};
 use crate::chain::term::Progress;
 use crate::chain::{ChainActor, Entry, Key, Msg, Row, Term, Window};
@@ -96,7 +97,7 @@ pub(super) fn after_logging<S: Store<Key, Row>, M: Mechanisms>(
         && let Some(listener) = replica.listener
     {
         let (term, entry) = (state.progress.term, entry.clone());
-        out.send(listener, Msg::Update(Update { term, index, entry }));
+        out.send(listener, Message::CommitNotice { term, index, entry }.encode());
     }
 }
 

@@ -30,9 +30,6 @@ use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 
-/// The `boot` of a final term. No head starts that often.
-const FINAL: u32 = u32::MAX;
-
 /// How often a tail asks its head before it goes on without an answer. The requests are counted up
 /// to [`resend_doublings`](crate::chain::Timeouts::resend_doublings) only.
 const MAX_HEAD_QUERIES: u32 = 2;
@@ -72,7 +69,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         // With `done` this step is a barrier, as the start of any term has to be.
         if done && self.gives_up_on_head(state) {
-            let term = Term { epoch, boot: FINAL, last };
+            let term = Term::final_of(epoch, last);
             let progress = Progress { said: last, ..Progress::since(term, state.committed) };
             if state.progress != progress {
                 let state = state.to_mut();
@@ -122,8 +119,7 @@ pub(super) fn note_tail<S: Store<Key, Row>>(id: Id, state: &mut Cow<'_, ReplicaS
 impl<S: Store<Key, Row>> ReplicaState<S> {
     /// Whether this replica has entered the final term of its epoch.
     pub(super) fn is_in_final_term(&self) -> bool {
-        let Term { epoch, boot, .. } = self.progress.term;
-        (epoch, boot) == (self.view.epoch, FINAL)
+        self.progress.term.is_final_of(self.view.epoch)
     }
 }
 

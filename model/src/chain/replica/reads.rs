@@ -37,20 +37,15 @@ pub(super) enum Responder {
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// A read: here if the key is clean or we are the tail, at the tail otherwise (ATC '09, section
     /// 2.3).
-    pub(super) fn on_query(
+    pub(super) fn on_read(
         &self,
         id: Id,
         state: &ReplicaState<S>,
         request: Request,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        let learner = state.view.learner() == Some(id) && !self.keeps(Mechanism::LearnerSilent);
-        if !state.view.chain.contains(&id) && !learner {
-            let view = state.view.clone();
-            return out.send(request.id.gateway, Msg::Redirect(Redirect { view }));
-        }
-        if let Some(batch) = request.op.batch() {
-            return self.on_read_batch(id, state, &request, batch, out);
+        if self.redirects_read(id, state, &request, out) {
+            return;
         }
         let Request { id: op_id, key, reads, .. } = request;
         if reads == Reads::Eventual {
@@ -71,6 +66,22 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             }
             Responder::Unavailable => {} // the gateway asks again
         }
+    }
+
+    /// Redirects a read if this replica is outside the chain, and returns whether it did.
+    pub(super) fn redirects_read(
+        &self,
+        id: Id,
+        state: &ReplicaState<S>,
+        request: &Request,
+        out: &mut Out<ChainActor<S, M>>,
+    ) -> bool {
+        let learner = state.view.learner() == Some(id) && !self.keeps(Mechanism::LearnerSilent);
+        if state.view.chain.contains(&id) || learner {
+            return false;
+        }
+        out.send(request.id.gateway, Msg::Redirect(Redirect { view: state.view.clone() }));
+        true
     }
 
     /// Which replica may say how keys stand of which some are dirty here, or none.
@@ -102,7 +113,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chain::msg::{Scan, ScanFor, Scanned};
+    use crate::chain::msg::Scan;
     use crate::chain::replica::tests::*;
     use crate::chain::{Entry, SCAN_KEYS, Timer};
     use crate::kv::Outcome;

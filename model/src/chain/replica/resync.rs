@@ -6,8 +6,8 @@
 //! the coordinators have removed it, it joins as any replica does. It cannot resume from an
 //! unfinished transfer, so it removes all rows and fetches them from the tail.
 
-use super::{Cursor, Replica, ReplicaState, Transfer};
-use crate::chain::msg::Resumed;
+use super::{Replica, ReplicaState};
+use crate::chain::encoding::{DIVERGED, Message};
 use crate::chain::{ChainActor, Key, Lease, Msg, Row, Timer};
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
@@ -16,20 +16,17 @@ use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 
-/// The mark. No view names a learner in epoch 0.
-const DIVERGED: Transfer = Transfer::Learning { since: 0, place: Cursor::After(None) };
-
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// Its auditor has found, in the epoch `since`, that its rows differ. A tail that has handed
+    /// Its auditor has found, in `epoch`, that its rows differ. A tail that has handed
     /// over must not forget that, so it waits for the next finding.
     pub(super) fn on_diverged(
         &self,
         id: Id,
         state: &mut Cow<'_, ReplicaState<S>>,
-        Resumed { since, .. }: Resumed,
+        epoch: u64,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        if since != state.view.epoch || !state.view.chain.contains(&id) || state.transfer.is_some()
+        if epoch != state.view.epoch || !state.view.chain.contains(&id) || state.transfer.is_some()
         {
             return;
         }
@@ -47,12 +44,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         &self,
         id: Id,
         state: &ReplicaState<S>,
-        msg: &Msg,
+        msg: &Message,
     ) -> bool {
         if !state.awaits_removal(id) {
             return false;
         }
-        let Msg::Views(coordinator::Msg::Install(Install { view })) = msg else { return true };
+        let Message::Install(Install { view }) = msg else { return true };
         view.chain.contains(&id) && self.keeps(Rule::DivergedStaysOut)
     }
 

@@ -6,19 +6,19 @@
 //!
 //! - An [`Ack`] beyond the log shows that.
 //! - A head may have logged other entries in the place of the lost ones, so it needs to hear in
-//!   which term they were committed. A member tells it with a [`Durable`]; in one epoch a head gets
-//!   no other `Durable` but its own.
+//!   which term they were committed. A member tells it with [`Message::Committed`].
 //! - A member takes nothing of a term that began without an entry which the member has committed.
 //!   It tells the head so.
 //! - An idle chain sends none of these. So a member that has just started, or has no lease, asks
-//!   all others with an [`Unsure`] before each heartbeat. A node answers that before it grants a
+//!   all others with a `CommitQuery` before each heartbeat. A node answers that before it grants a
 //!   lease, so unless the answer is lost, the member stops before it has answered a read.
 //!
 //! The [`witness`](crate::witness) finds older copies of any disk, but only those that lack more
 //! than the last second.
 
 use super::{Replica, ReplicaState};
-use crate::chain::msg::{Ack, Durable, Unsure, Update};
+use crate::chain::encoding::Message;
+use crate::chain::msg::{Ack, Durable, Update};
 use crate::chain::{ChainActor, Key, Msg, Row, Term};
 use crate::mechanism::{Keeps, Mechanisms, Rule};
 use crate::store::Store;
@@ -35,16 +35,16 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         id: Id,
         state: &ReplicaState<S>,
         src: Id,
-        msg: &Msg,
+        msg: &Message,
     ) -> bool {
         let (view, own) = (&state.view, state.progress.term);
-        let lacks = if let Msg::Ack(Ack { epoch, index }) = msg {
-            *epoch >= view.epoch && *index > state.last()
-        } else if let Msg::Durable(Durable { term, index }) = msg {
-            let had = if *term < own { own.last } else { state.last() };
-            view.head() == Some(id) && term.epoch == view.epoch && *index > had
-        } else {
-            false
+        let lacks = match msg {
+            Message::Ack(Ack { epoch, index }) => *epoch >= view.epoch && *index > state.last(),
+            Message::Committed { term, index } | Message::Synced { term, index } => {
+                let had = if *term < own { own.last } else { state.last() };
+                view.head() == Some(id) && term.epoch == view.epoch && *index > had
+            }
+            _ => false,
         };
         lacks
             && view.chain.contains(&id)
@@ -53,8 +53,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Whether a message is of a new term whose head lacks what this member has committed.
-    pub(super) fn is_of_older_head(&self, id: Id, state: &ReplicaState<S>, msg: &Msg) -> bool {
-        let (Msg::Update(Update { term, .. }) | Msg::Durable(Durable { term, .. })) = msg else {
+    pub(super) fn is_of_older_head(&self, id: Id, state: &ReplicaState<S>, msg: &Message) -> bool {
+        let (Message::Update(Update { term, .. })
+        | Message::Durable(Durable { term, .. })
+        | Message::Synced { term, .. }
+        | Message::Committed { term, .. }) = msg
+        else {
             return false;
         };
         *term > state.progress.term
@@ -71,8 +75,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out: &mut Out<ChainActor<S, M>>,
     ) {
         let term = state.progress.term.max(Term { epoch: state.view.epoch, ..Term::default() });
-        let durable = Msg::Durable(Durable { term, index: state.committed });
-        out.broadcast(&state.view.head(), &durable);
+        let committed = Message::Committed { term, index: state.committed };
+        out.broadcast(&state.view.head(), &committed.encode());
     }
 
     /// A member asks the others how far they have committed.
@@ -82,7 +86,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let is_due = state.lease.n < PROBES || !state.lease.is_live();
         if asks && is_due && view.chain.contains(&id) {
             let others = view.chain.iter().filter(|other| **other != id);
-            out.broadcast(others, &Msg::Unsure(Unsure { epoch: view.epoch }));
+            out.broadcast(others, &Message::CommitQuery { epoch: view.epoch }.encode());
         }
     }
 
@@ -92,17 +96,17 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         id: Id,
         state: &ReplicaState<S>,
         src: Id,
-        unsure: Unsure,
+        epoch: u64,
         out: &mut Out<ChainActor<S, M>>,
     ) {
         let view = &state.view;
-        let is_current = unsure.epoch == view.epoch;
+        let is_current = epoch == view.epoch;
         let are_members = view.chain.contains(&id) && view.chain.contains(&src);
         if !self.probes || !are_members || is_current && view.head() == Some(id) {
-            self.on_unsure(id, state, src, unsure, out);
+            self.resolve_doubt(id, state, src, epoch, out);
         } else if is_current && view.head() == Some(src) {
             self.send_committed_to_head(state, out);
-        } else if unsure.epoch <= view.epoch {
+        } else if epoch <= view.epoch {
             out.send(src, Msg::Ack(Ack { epoch: view.epoch, index: state.committed }));
         }
     }

@@ -40,6 +40,7 @@
 
 use super::updates::reset_silence;
 use super::{PART_BYTES, Replica, ReplicaState, Transfer, mutants};
+use crate::chain::encoding::Change;
 use crate::chain::msg::{Caught, Changes, Fetch, Resume, Resumed, Rows};
 use crate::chain::{ChainActor, Key, Msg, Report, Row, Timer};
 use crate::coordinator;
@@ -276,7 +277,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             let mut touched = self.touched(state, &id, &row, is_batch.then_some(next));
             if self.retain_bytes > 0 {
                 let own = if let Row::Entry(entry) = &row { entry.without_values() } else { row };
-                touched.push((index, own));
+                touched.push(Change::Retained(next, own).encode());
             }
             bytes += touched.iter().map(|(key, row)| size(key, row)).sum::<usize>();
             changes.push(touched);
@@ -288,7 +289,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if let Some(first) = changes.first_mut().filter(|_| self.machine.is_some() && !is_all)
             && self.keeps(Rule::WholeAfterChanges)
         {
-            first.push((Key::Committed, Row::Committed { index: state.committed, keys: 0 }));
+            first.push(Change::ConsistentAt(state.committed).encode());
         }
         out.send(learner, Msg::Changes(Changes { since, from, changes }));
     }

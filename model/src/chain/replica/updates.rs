@@ -4,7 +4,7 @@
 //! side by side, and a write waits once, for the slowest of them. What that takes:
 //!
 //! 1. **A replica knows what is on its own disk**, because it tells itself: with each entry that it
-//!    logs it sends itself a [`Durable`], which arrives when the disk has the entry.
+//!    logs it sends itself [`Message::Synced`], which arrives when the disk has the entry.
 //! 2. **It knows what is on the disks before it**, because its predecessor tells it. It tells its
 //!    successor in turn up to where all disks have the log, its own included. The last replica has
 //!    no successor: it commits the log up to there. The others commit only what is acknowledged.
@@ -34,11 +34,12 @@
 //! replica that starts, or installs a view, is in *doubt* until it has committed or dropped all
 //! that was in its log then. (A tail that stays the tail keeps what doubt it had: no other replica
 //! has committed anything since.) A tail in doubt answers no read of a key that these entries
-//! touch, and hands over to no learner. A replica in doubt asks the head ([`Unsure`]), which tells
-//! it what is committed, and the term, and so which entries are gone.
+//! touch, and hands over to no learner. A replica in doubt asks the head (`CommitQuery`), which
+//! tells it what is committed, and the term, and so which entries are gone.
 
 use super::{RESEND_BYTES, RESEND_ENTRIES, Replica, ReplicaState, mutants};
-use crate::chain::msg::{Ack, Durable, Missing, Reply, Unsure, Update};
+use crate::chain::encoding::Message;
+use crate::chain::msg::{Ack, Durable, Missing, Reply, Update};
 use crate::chain::term::Progress;
 use crate::chain::{ChainActor, Entry, Key, Msg, Report, Row, Term, Timer};
 use crate::coordinator;
@@ -134,7 +135,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if let Some(successor) = successor {
             out.send(successor, Msg::Update(Update { term, index, entry }));
         }
-        out.send(id, Msg::Durable(Durable { term, index }));
+        out.send(id, Message::Synced { term, index }.encode());
         mutants::after_passing_on(self, id, state, index, out);
     }
 
@@ -187,7 +188,22 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// The log is durable, here or at every member before this one.
+    /// Notes that this replica's disk has the log up to `index`.
+    pub(super) fn on_synced(
+        &self,
+        id: Id,
+        state: &mut Cow<'_, ReplicaState<S>>,
+        term: Term,
+        index: u64,
+        out: &mut Out<ChainActor<S, M>>,
+    ) {
+        if self.is_stale(state, term, index, state.progress.synced) {
+            return;
+        }
+        self.advance(id, state.to_mut(), term, out, |progress| progress.synced = index);
+    }
+
+    /// Notes that the disks of all members before this one have the log up to `index`.
     pub(super) fn on_durable(
         &self,
         id: Id,
@@ -196,25 +212,39 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         Durable { term, index }: Durable,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        let known = if src == id { state.progress.synced } else { state.progress.claimed };
-        if self.is_of_another_epoch(state, term.epoch)
-            || self.is_over(state, &term) && self.keeps(Mechanism::DurableOfTerm)
-            || term <= state.progress.term && index <= known
-            || src != id && !state.view.chain.contains(&src)
+        if self.is_stale(state, term, index, state.progress.claimed)
+            || !state.view.chain.contains(&src)
         {
             return;
         }
-        let state = state.to_mut();
+        self.advance(id, state.to_mut(), term, out, |progress| {
+            progress.claimed = progress.claimed.max(index);
+        });
+    }
+
+    /// Tells whether a sync up to `index` is of a past term, or adds nothing to the `known` index.
+    fn is_stale(&self, state: &ReplicaState<S>, term: Term, index: u64, known: u64) -> bool {
+        self.is_of_another_epoch(state, term.epoch)
+            || self.is_over(state, &term) && self.keeps(Mechanism::DurableOfTerm)
+            || term <= state.progress.term && index <= known
+    }
+
+    /// Records a sync in `term`. If more of the log is then durable up to this replica, it tells
+    /// the successor; the last replica commits.
+    fn advance(
+        &self,
+        id: Id,
+        state: &mut ReplicaState<S>,
+        term: Term,
+        out: &mut Out<ChainActor<S, M>>,
+        record: impl FnOnce(&mut Progress),
+    ) {
         if term > state.progress.term {
             self.enter(state, term);
             out.save(state.store.clone());
         }
         let before = self.durable(state);
-        if src == id {
-            state.progress.synced = index;
-        } else {
-            state.progress.claimed = state.progress.claimed.max(index);
-        }
+        record(&mut state.progress);
         let upto = self.durable(state);
         if upto <= before {
             return;
@@ -326,12 +356,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// A replica does not know what becomes of its log. The head tells it what is committed, and in
     /// which term it speaks: what the head lacked when the term began is gone.
-    pub(super) fn on_unsure(
+    pub(super) fn resolve_doubt(
         &self,
         id: Id,
         state: &ReplicaState<S>,
         src: Id,
-        Unsure { epoch }: Unsure,
+        epoch: u64,
         out: &mut Out<ChainActor<S, M>>,
     ) {
         let is_in_view = state.view.chain.contains(&src) || state.view.learner() == Some(src);
@@ -361,7 +391,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let asks = state.is_in_doubt() && self.keeps(Mechanism::HeadAsked);
         if let Some(head) = state.view.head().filter(|head| *head != id && asks) {
             let epoch = state.view.epoch;
-            out.send(head, Msg::Unsure(Unsure { epoch }));
+            out.send(head, Message::CommitQuery { epoch }.encode());
         }
         if let Some(successor) = successor
             && self.keeps(Mechanism::Retransmission)

@@ -28,6 +28,7 @@
 //! commit the entry.
 
 use super::{Replica, ReplicaState, RetainedLog, Transfer, mutants};
+use crate::chain::encoding::Message;
 use crate::chain::{ChainActor, Key, Msg, Report, Row, Timer, View};
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
@@ -42,38 +43,9 @@ use std::ops::Bound;
 const INDEX_BITS: u32 = 40;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// A coordinator speaks.
-    pub(super) fn on_views(
-        &self,
-        id: Id,
-        state: &mut Cow<'_, ReplicaState<S>>,
-        src: Id,
-        msg: coordinator::MsgOf<View>,
-        out: &mut Out<ChainActor<S, M>>,
-    ) {
-        if let coordinator::Msg::Report(Report::BeginAnew { epoch }) = msg {
-            return self.on_rebootstrap(id, state, epoch, out);
-        }
-        if let coordinator::Msg::Report(report) = &msg {
-            return Self::on_belong(state.to_mut(), report, out);
-        }
-        // All coordinators that this replica knows may have been replaced.
-        let is_new = matches!(&msg, coordinator::Msg::Install(Install { view })
-            if view.coordinators.contains(&src));
-        if !state.view.coordinators.contains(&src) && !is_new {
-            return;
-        }
-        match msg {
-            coordinator::Msg::Install(install) => self.on_install(id, state, install, out),
-            coordinator::Msg::Lease(lease) => self.on_lease(state, src, lease, out),
-            // Not for replicas.
-            _ => {}
-        }
-    }
-
     /// An operator wants the chain to begin anew from what is here: it tells the coordinators, if
     /// that is a whole prefix of a history, and if it knows the view that the operator saw.
-    fn on_rebootstrap(
+    pub(super) fn on_rebootstrap(
         &self,
         id: Id,
         state: &ReplicaState<S>,
@@ -84,8 +56,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if epoch != state.view.epoch || is_in_view || !state.is_whole() {
             return;
         }
-        let report = Msg::Views(coordinator::Msg::Report(Report::BeginAnew { epoch }));
-        out.broadcast(&state.view.coordinators, &report);
+        out.broadcast(&state.view.coordinators, &Message::Rebootstrap { epoch }.encode());
     }
 
     /// A chain that is begun anew counts its entries from far beyond those of the history that was
@@ -109,14 +80,18 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// A newer view is decided (OSDI '04, section 3.1).
-    fn on_install(
+    pub(super) fn on_install(
         &self,
         id: Id,
         state: &mut Cow<'_, ReplicaState<S>>,
+        src: Id,
         Install { view }: Install<View>,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        if view.epoch <= state.view.epoch {
+        // All coordinators that this replica knows may have been replaced.
+        let is_coordinator =
+            state.view.coordinators.contains(&src) || view.coordinators.contains(&src);
+        if !is_coordinator || view.epoch <= state.view.epoch {
             return;
         }
         let state = state.to_mut();
@@ -258,7 +233,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// A coordinator grants its part of a lease, for a heartbeat of this start and no other.
-    fn on_lease(
+    pub(super) fn on_lease(
         &self,
         state: &mut Cow<'_, ReplicaState<S>>,
         src: Id,
@@ -266,6 +241,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out: &mut Out<ChainActor<S, M>>,
     ) {
         if boot != state.lease.boot && self.keeps(Mechanism::BootCheck)
+            || !state.view.coordinators.contains(&src)
             || !state.lease.awaits(src, n)
         {
             return;

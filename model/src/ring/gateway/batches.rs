@@ -12,6 +12,7 @@
 use super::{Gateway, Pending};
 use crate::kv::{self, Op, OpId, Outcome, Refusal, Value};
 use crate::mechanism::{Keeps, Mechanisms, Rule, Rules, Without};
+use crate::ring::encoding::{decode_proposal, encode_proposal};
 use crate::ring::machine::{Executed, Machine};
 use crate::ring::{Content, Key, MAX_KEY_BYTES, Row};
 use crate::store::Store;
@@ -71,7 +72,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             machine.execute(batch, &pending.key, newest.version, held);
         let outcome = outcome(replies);
         let Some(value) = write else { return (None, outcome) };
-        let number = Outcome::Number(earlier.len() as i64);
+        let number = encode_proposal(earlier.len());
         pending.op = pending.op.with_proposal(outcome.clone());
         (Some(newest.after(value, id, number, self.recent)), outcome)
     }
@@ -79,7 +80,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// The outcome of an operation that a content remembers.
     pub(super) fn recall(&self, pending: &Pending, id: OpId, newest: &Content) -> Option<Outcome> {
         let (remembered, (_, proposals)) = (newest.outcome(&id)?, pending.op.proposals());
-        let (Outcome::Number(number), [.., last]) = (remembered, proposals) else {
+        let (Some(number), [.., last]) = (decode_proposal(remembered), proposals) else {
             return Some(remembered.clone());
         };
         if !self.keeps(Rule::BatchRecalled) {
@@ -88,7 +89,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         if !self.keeps(Rule::RepliesOfProposal) {
             return Some(last.clone());
         }
-        Some(proposals.get(*number as usize).cloned().unwrap_or(Outcome::Unknown))
+        Some(proposals.get(number).cloned().unwrap_or(Outcome::Unknown))
     }
 }
 

@@ -26,7 +26,6 @@
 
 use super::NodeState;
 use super::fetch::READ;
-use crate::kv;
 use crate::mechanism::{Keeps, Mechanisms, Rule, Rules};
 use crate::ring::listing::At;
 use crate::ring::msg::{Scan, Scanned};
@@ -40,20 +39,6 @@ const MAX_SCAN_ROWS: usize = 1024;
 
 /// How many bytes of keys and values that is at the most, beyond the first ones read.
 const MAX_SCAN_BYTES: usize = 256 << 10;
-
-impl Listed {
-    /// The deadline of the key, if that is what this row tells. The struct is closed, so a deadline
-    /// follows the key's own row as a ballot of epoch 0, which no merge prefers to a real one.
-    pub fn deadline(&self) -> Option<i64> {
-        let Ballot { epoch: 0, n, incarnation: 0, .. } = self.accepted else { return None };
-        Some(n.cast_signed())
-    }
-
-    fn of_deadline(key: kv::Key, deadline: i64) -> Self {
-        let accepted = Ballot { n: deadline.cast_unsigned(), ..Ballot::default() };
-        Listed { key, accepted, is_live: true }
-    }
-}
 
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     /// A client lists keys: those of which this is an old replica, tombstones included.
@@ -75,8 +60,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 }
 
 impl<S: Store<Key, Row>> NodeState<S> {
-    /// The registers behind a place, and how far it has looked; `None` to the end. What is no vote
-    /// has a ballot that no gateway has, and so no other replica.
+    /// The registers behind a place, and how far it has looked; `None` to the end.
     fn list(
         &self,
         id: Id,
@@ -101,10 +85,9 @@ impl<S: Store<Key, Row>> NodeState<S> {
                         || !rules.keeps(Rule::ListedAsVote);
                     let is_vote =
                         register.voted || (is_current && register.promised == register.accepted);
-                    let gateway = if is_vote { register.accepted.gateway } else { id };
-                    let accepted = Ballot { gateway, ..register.accepted };
                     let is_live = register.content.value.is_some();
-                    rows.push(Listed { key: key.clone(), accepted, is_live });
+                    let row = Listed { key: key.clone(), accepted: register.accepted, is_live };
+                    rows.push(if is_vote { row } else { row.without_vote(id) });
                     let deadline = register.content.value.and_then(|value| value.deadline());
                     rows.extend(deadline.map(|it| Listed::of_deadline(key.clone(), it)));
                 }
@@ -123,6 +106,7 @@ impl<S: Store<Key, Row>> NodeState<S> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::kv;
     use crate::kv::Value;
     use crate::mechanism::Intact;
     use crate::ring::listing::{Page, merge};

@@ -31,7 +31,7 @@ pub(super) fn before_fetching<S: Store<Key, Row>, M: Mechanisms>(
 }
 
 /// Forgets its floor of ballots, so that the purge sets the floor instead of raising it.
-pub(super) fn before_purging<S, M>(node: &Node<S, M>, state: &mut NodeState<S>) {
+pub(super) fn before_purging<S, M: Mechanisms>(node: &Node<S, M>, state: &mut NodeState<S>) {
     if !node.keeps(Rule::FloorRaised) {
         state.floors.ballot = Ballot::default();
     }

@@ -45,6 +45,7 @@ use super::{Node, NodeState, RepairCursor, put};
 use crate::kv;
 use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::ring::bounds::SHOWN;
+use crate::ring::encoding::SLOW_PACE;
 use crate::ring::listing::At;
 use crate::ring::msg::{Behind, Compare, Compared, Copies, Want};
 use crate::ring::place::position;
@@ -69,9 +70,6 @@ const MAX_SCAN_ROWS: usize = 4096;
 /// How often in a row the same slice is compared, because copies have come in. Writes that go on
 /// missing this node must not keep it there.
 const MAX_REPEATS: u8 = 32;
-
-/// Stands in [`RepairCursor::again`] while the node walks slowly.
-const SLOW_PACE: u8 = u8::MAX;
 
 /// How many times longer it then waits from one slice to the next, at the most.
 const MAX_SLOWDOWN: u64 = 16;

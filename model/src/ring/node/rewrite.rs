@@ -8,7 +8,7 @@
 //! - No register of a live key, where purges of other keys have raised the floor above its ballot.
 //!
 //! A new ballot ends both. The node proposes nothing itself: it names the key to a client in its
-//! own process, with [`Behind`](Msg::Behind). That client swaps the key's value for the same value.
+//! own process, with [`Message::Rewrite`]. That client swaps the key's value for the same value.
 //! This is an ordinary operation which changes no value, so safety does not depend on when or how
 //! often it comes. Where the key is absent the swap is refused, and its gateway has the tombstone
 //! accepted with its own ballot.
@@ -16,9 +16,10 @@
 use super::{Node, NodeState};
 use crate::kv;
 use crate::mechanism::Mechanisms;
-use crate::ring::msg::{Behind, Compared};
+use crate::ring::encoding::Message;
+use crate::ring::msg::Compared;
 use crate::ring::place::position;
-use crate::ring::{Ballot, Key, Msg, RingActor, Row};
+use crate::ring::{Ballot, Key, RingActor, Row};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 
@@ -37,7 +38,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         out: &mut Out<RingActor<S, M>>,
     ) {
         if let Some(client) = self.rewriter {
-            out.send(client, Msg::Behind(Behind { epoch: state.view.epoch, key }));
+            out.send(client, Message::Rewrite { epoch: state.view.epoch, key }.encode());
         }
     }
 
@@ -62,6 +63,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ring::msg::{Behind, Msg};
     use crate::ring::msg::{Held, Sweep};
     use crate::ring::node::tests::*;
     use crate::ring::{Listed, Register, Slice, Timer};

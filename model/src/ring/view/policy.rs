@@ -2,6 +2,7 @@
 
 use super::{Report, View};
 use crate::coordinator;
+use crate::ring::encoding::{self, Reported};
 use crate::ring::place::Ring;
 use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
@@ -91,12 +92,14 @@ impl coordinator::View for View {
     }
 
     fn request(epoch: u64, coordinators: BTreeSet<Id>) -> Option<Report> {
-        Some(Report::Reform { epoch: epoch.checked_add(coordinator::REQUEST)?, lost: coordinators })
+        encoding::change_coordinators(epoch, coordinators)
     }
 
     fn requested(report: &Report) -> Option<(u64, &BTreeSet<Id>)> {
-        let Report::Reform { epoch, lost } = report else { return None };
-        Some((epoch.checked_sub(coordinator::REQUEST)?, lost))
+        match Reported::decode(report) {
+            Reported::ChangeCoordinators { epoch, coordinators } => Some((epoch, coordinators)),
+            _ => None,
+        }
     }
 
     fn members(&self) -> Vec<Id> {
@@ -129,20 +132,20 @@ impl coordinator::View for View {
         let mut given_up: BTreeSet<Id> = BTreeSet::new();
         let mut votes: BTreeMap<Id, usize> = BTreeMap::new();
         for (src, report) in reports {
-            match report {
-                Report::Stabilized { .. } => {
+            match Reported::decode(report) {
+                Reported::Stabilized { .. } => {
                     reported.insert(*src);
                 }
-                Report::Join => {
+                Reported::Join => {
                     joining.insert(*src);
                 }
-                Report::Leave => {
+                Reported::Leave => {
                     leaving.insert(*src);
                 }
-                Report::Stay => {}
-                Report::Members { gone: seen } => gone.extend(seen),
-                Report::Reform { lost, .. } => given_up.extend(lost),
-                Report::GiveUp { lost, .. } => {
+                Reported::Stay | Reported::ChangeCoordinators { .. } => {}
+                Reported::Members { gone: seen } => gone.extend(seen),
+                Reported::ForceRemove { lost, .. } => given_up.extend(lost),
+                Reported::GiveUp { lost, .. } => {
                     lost.iter().for_each(|id| *votes.entry(*id).or_default() += 1);
                 }
             }
@@ -179,22 +182,25 @@ impl coordinator::View for View {
     }
 
     fn heeds(&self, src: Id, report: &Report) -> bool {
-        match report {
-            Report::Stabilized { epoch } => *epoch == self.epoch && self.newcomers().contains(&src),
-            Report::Join => !self.new.has(src),
-            Report::Leave => self.old.has(src) || self.new.has(src),
+        match Reported::decode(report) {
+            Reported::Stabilized { epoch } => {
+                epoch == self.epoch && self.newcomers().contains(&src)
+            }
+            Reported::Join => !self.new.has(src),
+            Reported::Leave => self.old.has(src) || self.new.has(src),
             // Also that no node is gone any more, and that an earlier wish is none any more.
-            Report::Members { .. } | Report::Stay => true,
-            Report::Reform { epoch, .. } => *epoch == self.epoch,
-            Report::GiveUp { epoch, .. } => {
-                *epoch == self.epoch && self.coordinators.contains(&src)
+            Reported::Members { .. } | Reported::Stay => true,
+            Reported::ChangeCoordinators { .. } => false,
+            Reported::ForceRemove { epoch, .. } => epoch == self.epoch,
+            Reported::GiveUp { epoch, .. } => {
+                epoch == self.epoch && self.coordinators.contains(&src)
             }
         }
     }
 
     fn unserved(&self, reports: &BTreeMap<Id, Report>) -> Option<BTreeSet<Id>> {
-        let gone = reports.values().filter_map(|report| match report {
-            Report::Members { gone } => Some(gone),
+        let gone = reports.values().filter_map(|report| match Reported::decode(report) {
+            Reported::Members { gone } => Some(gone),
             _ => None,
         });
         let gone: BTreeSet<Id> = gone.flatten().copied().collect();

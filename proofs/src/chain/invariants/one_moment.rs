@@ -4,6 +4,7 @@
 use crate::chain::world::{ProofStore, Sight, World, replicas};
 use crate::claim::of_batches::ONE_MOMENT;
 use crate::machine::Snapshot;
+use chainring_model::chain::encoding::consistent_at;
 use chainring_model::chain::{Key, Place, ReplicaState, Row, Transfer};
 use stateright::Property;
 
@@ -42,7 +43,7 @@ pub fn scanned_learners(system: &impl Sight) -> impl Iterator<Item = Scanned> {
         Some(Scanned {
             is_whole: ReplicaState { transfer, ..learner.clone() }.is_whole(),
             is_of_one_moment: own.eq(rows.0),
-            has_waited: learner.store.row(&Key::Log(0)).is_some(),
+            has_waited: consistent_at(&learner.store) > 0,
         })
     })
 }

@@ -5,6 +5,7 @@
 
 use crate::chain::world::ProofActor;
 use chainring_model::chain::Msg;
+use chainring_model::chain::encoding::is_synced;
 use stateright::actor::Envelope;
 
 /// Whether a message may leave before its sender's disk has what was saved. Only a replica's may:
@@ -12,7 +13,7 @@ use stateright::actor::Envelope;
 pub fn may_leave_early(actor: &ProofActor, Envelope { src, dst, msg }: Envelope<&Msg>) -> bool {
     let is_of_an_update =
         matches!(msg, Msg::Update(_) | Msg::Missing(_) | Msg::Unsure(_) | Msg::Ack(_))
-            || matches!(msg, Msg::Durable(_)) && src != dst;
+            || matches!(msg, Msg::Durable(_)) && !is_synced(src, dst, msg);
     let is_of_a_client =
         matches!(msg, Msg::Request(_) | Msg::Reply(_) | Msg::ScanFor(_) | Msg::Scanned(_));
     matches!(actor, ProofActor::Replica(_)) && (is_of_an_update || is_of_a_client)

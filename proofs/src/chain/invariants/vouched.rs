@@ -2,6 +2,7 @@
 
 use crate::chain::world::{Member, Sight, World, members, messages};
 use crate::claim::Claim;
+use chainring_model::chain::encoding::{self, Message};
 use chainring_model::chain::msg::Durable;
 use chainring_model::chain::{ChainState, Msg};
 use stateright::Property;
@@ -37,12 +38,13 @@ pub fn vouched<W: World>() -> Property<W> {
             if teller.view.epoch != durable.term.epoch {
                 return true;
             }
-            if teller.view.head() == Some(envelope.dst) && envelope.dst != teller.id {
-                return teller.last() >= durable.index;
-            }
+            let route = encoding::route(envelope.src, envelope.dst, &teller.view);
             let mut before = teller.view.chain.iter().take_while(|id| **id != teller.id);
-            let others = envelope.dst == teller.id || before.all(|id| member(*id).is_none_or(has));
-            others && has(teller)
+            match Message::decode(Msg::Durable(*durable), route) {
+                Message::Committed { index, .. } => teller.last() >= index,
+                Message::Synced { .. } => has(teller),
+                _ => before.all(|id| member(*id).is_none_or(has)) && has(teller),
+            }
         })
     })
 }

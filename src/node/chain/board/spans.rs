@@ -4,6 +4,7 @@
 use crate::node::board::spans::{Rules, Spans};
 use crate::node::chain::ChainProtocol;
 use crate::node::protocol::Protocol;
+use chainring_model::chain::encoding::is_synced;
 use chainring_model::chain::{ChainState, Msg};
 use chainring_model::kv::{Op, OpId};
 use chainring_runtime::driver::{Event, Step};
@@ -38,7 +39,9 @@ fn look(spans: &mut Spans, step: &Step<'_, <ChainProtocol as Protocol>::Actor>) 
             None => {}
         }
         // A replica tells itself how far its own disk is.
-        if let Some((_, Msg::Durable(durable))) = heard.filter(|(src, _)| *src == step.id) {
+        if let Some((_, Msg::Durable(durable))) =
+            heard.filter(|(src, msg)| is_synced(*src, step.id, msg))
+        {
             spans.reach(durable.index, Some("sync"));
         }
         return spans.reach(replica.committed, None);

@@ -8,9 +8,8 @@ use crate::node::ring::RingProtocol;
 use crate::resp::{Backend, Chains, Position, Registers, Run, Stored};
 use chainring_commands::Placement;
 use chainring_commands::register::Register;
-use chainring_model::coordinator::{self, msg::Ask};
 use chainring_model::kv::Key;
-use chainring_model::ring::Msg;
+use chainring_model::ring::encoding::Message;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt};
 use std::sync::Arc;
@@ -50,9 +49,8 @@ async fn delete_due_keys(node: Arc<Context<RingProtocol>>, ring: Chains) {
     loop {
         sleep(LOOK).await;
         while let Some(found) = node.now().and_then(|now| deadlines.ask(now)) {
-            // The store is read in a step of the replica, which ignores this question.
-            let question = Msg::Views(coordinator::Msg::Ask(Ask { epoch: u64::MAX }));
-            node.doors[0].send(node.node.replica(), question);
+            // The store is read in a step of the replica.
+            node.doors[0].send(node.node.replica(), Message::Wake.encode());
             let Ok(Ok((keys, has_more))) = timeout(LOOK, found).await else { break };
             let delete = async |(db, name): (u8, Key)| _ = ring.expire(db, &name).await;
             stream::iter(keys).for_each_concurrent(SIDE_BY_SIDE, delete).await;

@@ -5,6 +5,7 @@ use crate::chain::msg::Update;
 use crate::chain::replica::tests::*;
 use crate::chain::replica::{KEPT_BYTES, retained_bytes};
 use crate::chain::{Entry, Term, Timer};
+use crate::kv::Batch;
 use crate::kv::{self, MAX_ROW_BYTES, Table};
 use crate::machine::Machine;
 
@@ -218,4 +219,13 @@ fn replies_and_rows_use_up_the_room_of_a_batch_of_reads() {
     assert!(head.hears(GATEWAY, batch.clone()) == [reply(9, &[Some(&long), Some("")])]);
     head.writes(write(1, "long"));
     assert_eq!(head.hears(GATEWAY, batch.clone()), [(1, batch)], "it has answered no run");
+}
+
+#[test]
+fn a_replica_outside_the_chain_redirects_a_read_batch() {
+    let view = view(5, &[0], None);
+    let read =
+        request(Entry { id: op_id(1), key: "".into(), op: Op::of_batch(Batch::reading(vec![])) });
+    let sent = started(replica(), 1, view.clone(), []).hears(GATEWAY, read);
+    assert_eq!(sent, [(GATEWAY, Msg::Redirect(crate::chain::msg::Redirect { view }))]);
 }

@@ -6,7 +6,7 @@ use crate::chain::{Report, Transfer, View};
 const TAIL: usize = 1;
 const LEARNER: usize = 2;
 
-const CLOSED: Term = Term { epoch: 5, boot: FINAL, last: 3 };
+const CLOSED: Term = Term::final_of(5, 3);
 
 fn two() -> View {
     view(5, &[0, TAIL], Some((LEARNER, 5)))

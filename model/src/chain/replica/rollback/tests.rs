@@ -13,7 +13,7 @@ fn stops(mut member: Tested, src: usize, msg: Msg) -> bool {
 }
 
 fn unsure(epoch: u64) -> Msg {
-    Msg::Unsure(Unsure { epoch })
+    Message::CommitQuery { epoch }.encode()
 }
 
 const EARLIER: Term = Term { epoch: 5, boot: 0, last: 0 };
@@ -49,7 +49,8 @@ fn a_head_stops_when_an_earlier_term_has_committed_what_its_own_began_without() 
         assert_eq!(stops(head, 1, durable(term, index)), expected, "{term:?} {index}");
     }
     assert!(!stops(member(1), 0, durable(own, 3)), "its update may still be on its way");
-    assert!(member(0).ignores(2, durable(Term { boot: u32::MAX, ..own }, 1)));
+    assert!(!stops(member(1), 1, durable(own, 3)), "a follower may have cut what it synced");
+    assert!(member(0).ignores(2, durable(Term::final_of(5, 2), 1)));
 }
 
 #[test]

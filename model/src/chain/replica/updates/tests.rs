@@ -1,4 +1,5 @@
 use super::*;
+use crate::chain::msg::Unsure;
 use crate::chain::replica::tests::*;
 use crate::chain::{Cursor, Timeouts};
 
@@ -211,4 +212,20 @@ fn a_replica_whose_log_the_head_has_lost_drops_it_and_comes_to_rest() {
     assert!(middle.log().is_empty());
     assert_eq!(middle.fires(Timer::Resend), []);
     assert_eq!(middle.timer(&Timer::Resend), None);
+}
+
+#[test]
+fn a_sync_counts_only_in_the_current_term_and_never_backwards() {
+    let mut middle = started(replica(), 1, view(5, &[0, 1, 2], None), []);
+    for index in 1..=3 {
+        middle.hears(0, update(TERM, index));
+    }
+    assert_eq!(middle.hears(1, durable(TERM, 2)), []);
+    assert_eq!(middle.hears(0, durable(TERM, 2)), [(2, durable(TERM, 2))]);
+    for src in [0, 1] {
+        assert!(middle.ignores(src, durable(TERM, 1)));
+        assert!(middle.ignores(src, durable(Term { boot: 0, ..TERM }, 3)));
+        assert!(middle.ignores(src, durable(Term { epoch: 6, ..TERM }, 3)));
+    }
+    assert!(middle.ignores(STRANGER, durable(TERM, 3)));
 }

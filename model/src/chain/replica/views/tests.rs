@@ -178,3 +178,14 @@ fn a_lease_takes_the_grants_of_most_coordinators() {
     member.gets_grant_of(11);
     assert!(member.knows().lease.is_live());
 }
+
+#[test]
+fn a_view_counts_from_an_old_or_a_new_coordinator_and_a_grant_from_a_current_one() {
+    let mut member = started(replica(), 0, view(5, &[0, 1], None), []);
+    let view = view(6, &[0, 1], None).decided_by(vec![Id::from(8)]);
+    let install = Message::Install(Install { view }).encode();
+    let ignored = [COORDINATOR, 8, STRANGER].map(|src| member.ignores(src, install.clone()));
+    assert_eq!(ignored, [false, false, true]);
+    member.gets_grant_of(8);
+    assert!(!member.knows().lease.is_live());
+}
