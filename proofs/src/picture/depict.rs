@@ -1,10 +1,12 @@
 //! What pictures show of each kind of actor, beside what it hears.
 
 use crate::history::batches;
+use chainring_model::chain::encoding::{self, Message};
 use chainring_model::chain::msg::{Ack, Durable, Invoke, Reply, Request, Return, Update};
 use chainring_model::chain::{self, ChainActor, ChainState};
 use chainring_model::coordinator::msg::Install;
 use chainring_model::coordinator::{self, Coordinator, CoordinatorState, StateOf};
+use chainring_model::encoding::{Route, print_decoded};
 use chainring_model::kv::{Key, Op, OpId, Outcome, Refusal, Value};
 use chainring_model::mechanism::Mechanisms;
 use chainring_model::membership::{self, Member};
@@ -37,6 +39,24 @@ pub trait Depict: Actor {
     /// Whether it stands for a client, and does nothing but call.
     fn is_client(&self) -> bool {
         false
+    }
+
+    /// Prints a message by what it means on a route.
+    #[doc(hidden)]
+    fn print(msg: &Self::Msg, _: Route) -> String {
+        print_decoded(msg)
+    }
+
+    /// Returns the [label](Self::label) of a message on a route.
+    #[doc(hidden)]
+    fn label_on(msg: &Self::Msg, _: Route) -> Option<String> {
+        Self::label(msg)
+    }
+
+    /// Returns the route of a message whose receiver is in this state.
+    #[doc(hidden)]
+    fn route(_src: Id, _dst: Id, _receiver: &Self::State) -> Route {
+        Route::ToPeer
     }
 
     /// What the arrival of a message does to operations, where they do not begin with their calls.
@@ -227,25 +247,59 @@ where
     }
 
     fn label(msg: &chain::Msg) -> Option<String> {
-        if let chain::Msg::Request(Request { key, op, .. }) = msg {
-            return Some(format!("Request: {}", spelled(key, op)));
+        Self::label_on(msg, Route::ToPeer)
+    }
+
+    fn label_on(msg: &chain::Msg, route: Route) -> Option<String> {
+        Some(match Message::decode(msg.clone(), route) {
+            Message::ReadBatch(it) => format!("ReadBatch: {}", spelled(&it.key, &it.op)),
+            Message::WriteBatch(it) => format!("WriteBatch: {}", spelled(&it.key, &it.op)),
+            Message::Read(it) | Message::Write(it) => {
+                format!("Request: {}", spelled(&it.key, &it.op))
+            }
+            Message::Update(Update { index, entry, .. }) => {
+                format!("Update {index}: {}", spelled(&entry.key, &entry.op))
+            }
+            Message::CommitNotice { index, entry, .. } => {
+                format!("CommitNotice {index}: {}", spelled(&entry.key, &entry.op))
+            }
+            Message::Synced { index, .. } => format!("Synced up to {index}"),
+            Message::Durable(Durable { index, .. }) => format!("Durable up to {index}"),
+            Message::Committed { index, .. } => format!("Committed up to {index}"),
+            Message::Ack(Ack { index, .. }) => format!("Ack {index}"),
+            Message::Install(Install { view }) => format!("Install {}", chain_view(&view)),
+            Message::Other(chain::Msg::Reply(Reply { outcome, .. })) => {
+                format!("Reply: {}", told(&outcome))
+            }
+            _ => return None,
+        })
+    }
+
+    /// Prints `Committed` as the `Durable` that carries it. The text is also a step of a schedule,
+    /// and those are printed and matched without the receiver's view.
+    fn print(msg: &chain::Msg, route: Route) -> String {
+        let batch = |name: &str, Request { id, op, reads, .. }: &Request| {
+            format!("{name} {{ id: {id:?}, batch: {}, reads: {reads:?} }}", print_decoded(op))
+        };
+        let decoded = Message::decode(msg.clone(), route);
+        match &decoded {
+            Message::ReadBatch(request) => batch("ReadBatch", request),
+            Message::WriteBatch(request) => batch("WriteBatch", request),
+            Message::Synced { .. }
+            | Message::CommitNotice { .. }
+            | Message::CommitQuery { .. }
+            | Message::DataDiverged { .. } => print_decoded(&decoded),
+            _ => print_decoded(msg),
         }
-        if let chain::Msg::Update(Update { index, entry, .. }) = msg {
-            return Some(format!("Update {index}: {}", spelled(&entry.key, &entry.op)));
+    }
+
+    fn route(src: Id, dst: Id, receiver: &ChainState<S>) -> Route {
+        match receiver {
+            ChainState::Replica(replica) => encoding::route(src, dst, &replica.view),
+            ChainState::Script(_) => Route::ToClient,
+            _ if src == dst => Route::ToSelf,
+            _ => Route::ToPeer,
         }
-        if let chain::Msg::Reply(Reply { outcome, .. }) = msg {
-            return Some(format!("Reply: {}", told(outcome)));
-        }
-        if let chain::Msg::Views(coordinator::Msg::Install(Install { view })) = msg {
-            return Some(format!("Install {}", chain_view(view)));
-        }
-        if let chain::Msg::Durable(Durable { index, .. }) = msg {
-            return Some(format!("Durable up to {index}"));
-        }
-        if let chain::Msg::Ack(Ack { index, .. }) = msg {
-            return Some(format!("Ack {index}"));
-        }
-        None
     }
 
     fn letter(&self) -> char {
@@ -315,6 +369,15 @@ where
             return Some(Said::Begins(*id, key.clone(), op.clone()));
         }
         if let ring::Msg::Return(returned) = msg { Some(Said::ends(returned)) } else { None }
+    }
+
+    fn print(msg: &ring::Msg, route: Route) -> String {
+        let decoded = ring::encoding::Message::decode(msg, route);
+        decoded.map_or_else(|| print_decoded(msg), |decoded| print_decoded(&decoded))
+    }
+
+    fn route(_: Id, _: Id, receiver: &RingState<S>) -> Route {
+        if matches!(receiver, RingState::Script(_)) { Route::ToClient } else { Route::ToPeer }
     }
 
     fn label(msg: &ring::Msg) -> Option<String> {

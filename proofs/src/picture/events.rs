@@ -2,6 +2,7 @@
 
 use super::depict::{Depict, Said};
 use super::label;
+use chainring_model::encoding::Route;
 use chainring_model::kv::{Key, Op, OpId};
 use stateright::actor::Id;
 use std::collections::hash_map::DefaultHasher;
@@ -97,12 +98,18 @@ impl Heard {
 
     /// An actor of this kind has heard this.
     pub fn of<A: Depict>(from: Id, msg: &A::Msg) -> Self {
+        Self::on::<A>(from, msg, Route::ToPeer)
+    }
+
+    /// Describes a message that has arrived on this [route](Depict::route).
+    #[doc(hidden)]
+    pub fn on<A: Depict>(from: Id, msg: &A::Msg, route: Route) -> Self {
         let begins = match A::operation(msg) {
             Some(Said::Begins(id, key, op)) => Some((id, key, op)),
             Some(Said::Ends(..)) | None => None,
         };
-        let (message, text) = (digest(msg), format!("{msg:?}"));
-        Heard { from, message, text, label: A::label(msg), begins }
+        let (message, text) = (digest(msg), A::print(msg, route));
+        Heard { from, message, text, label: A::label_on(msg, route), begins }
     }
 }
 

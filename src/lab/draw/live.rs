@@ -74,9 +74,9 @@ fn decode_runs(heard: &mut Heard) {
         *op = Op::of_batch(batch);
     }
     if let Some(label) = &mut heard.label
-        && ["Request: do [", "Request: read ["].iter().any(|start| label.starts_with(start))
+        && let Some((name @ ("ReadBatch" | "WriteBatch"), _)) = label.split_once(": ")
     {
-        *label = "Request".to_string();
+        *label = name.to_string();
     }
 }
 
@@ -104,7 +104,9 @@ impl<A: Depict<Random = ()>> Watcher<A> for Viewer {
         }
         let mut cause = match step.event {
             Happened::Start { .. } => Cause::Starts,
-            Happened::Deliver { src, msg } => Cause::Hears(Heard::of::<A>(*src, msg)),
+            Happened::Deliver { src, msg } => {
+                Cause::Hears(Heard::on::<A>(*src, msg, A::route(*src, step.id, before)))
+            }
             Happened::Timeout { timer } => Cause::Fires(format!("{timer:?}")),
             Happened::Random { random: () } => return, // no actor of ours chooses anything
         };

@@ -96,7 +96,8 @@ impl Lead for Led {
                 None => format!("{}: {what}", name(offer.id)),
             }
         };
-        let wanted = without_starts(&asked);
+        // The runtime prints released names, and a picture prints this one by its meaning.
+        let wanted = without_starts(&asked.replace(": CommitQuery ", ": Unsure "));
         let is_wanted = |offer: &Offer| match wanted.strip_suffix('…') {
             Some(start) => without_starts(&line(offer)).starts_with(start),
             None => without_starts(&line(offer)) == wanted,
@@ -137,7 +138,7 @@ fn without_starts(line: &str) -> String {
             Some((gateway, start)) if start.chars().all(char::is_numeric) => {
                 plain += &format!("{gateway}./");
             }
-            _ if is_start => plain += part.trim_start_matches(char::is_numeric),
+            _ if is_start => plain += part.trim_start_matches(char::is_alphanumeric),
             _ => plain += part,
         }
     }
