@@ -653,16 +653,16 @@ impl Recorder<ring::Msg> for History {
     }
 
     fn heeds(msg: &ring::Msg) -> bool {
-        match msg {
+        matches!(
+            msg,
             ring::Msg::Invoke(_)
-            | ring::Msg::Return(_)
-            | ring::Msg::Opened(_)
-            | ring::Msg::Read(_)
-            | ring::Msg::Prepare(_)
-            | ring::Msg::Accept(_)
-            | ring::Msg::Scan(_) => true,
-            _ => false,
-        }
+                | ring::Msg::Return(_)
+                | ring::Msg::Opened(_)
+                | ring::Msg::Read(_)
+                | ring::Msg::Prepare(_)
+                | ring::Msg::Accept(_)
+                | ring::Msg::Scan(_)
+        )
     }
 }
 

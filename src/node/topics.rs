@@ -5,8 +5,8 @@
 
 use stateright::actor::Id;
 
-/// The comparison of the data of a chain's members.
-pub(super) const AUDIT: u8 = 200;
+/// Extensions, all of which belong to the audit of a chain's members.
+pub(super) const AUDIT: u8 = chainring_model::extension::FIRST_BYTE;
 /// The comparison of clocks.
 pub(super) const CLOCKS: u8 = 201;
 /// The figures of the live page.

@@ -222,3 +222,21 @@ fn a_schedule_that_names_nobody_is_a_mistake() {
     let stuck = driven("r9: crash", None).stuck;
     assert_eq!(stuck.as_deref(), Some("`r9: crash`: the model has no actor `r9`"));
 }
+
+#[test]
+fn a_schedule_names_a_message_as_released_or_by_its_meaning() {
+    let entry = models::all().into_iter().find(|entry| entry.name == "batch-range");
+    let setup = Setup { hears_late: true, ..entry.expect("a model of the chain").subject };
+    let model = setup.model(Without(None), Pruning::Off);
+    let run = |schedule: &str| {
+        let followed = follow(&model, &model.names(), schedule, None);
+        assert_eq!(followed.stuck, None);
+        followed.trace
+    };
+    let released = run("g0 > r0: Request op: Put(Batch(; r0 > r0: Durable; r0 > r1: Update Put");
+    let names: Vec<_> = released.steps.iter().filter_map(|step| step.split(' ').nth(3)).collect();
+    assert_eq!(names, ["WriteBatch", "Synced", "Update"]);
+    let printed = released.steps.join("\n");
+    assert!(!printed.contains("Put"), "{printed}");
+    assert_eq!(run(&printed).path, released.path);
+}

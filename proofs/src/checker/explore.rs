@@ -9,7 +9,6 @@ pub use snapshot::{ActorView, Field};
 pub(crate) use stepper::{Stepper, shortest_violation, until_violated};
 
 use super::checked::Checked;
-use super::schedule::show;
 use super::state::Internable;
 use crate::history::Recorder;
 use crate::picture::{Picture, short};
@@ -58,7 +57,7 @@ where
         let names = self.names();
         let changes = |(place, action): (usize, _)| {
             self.next_state(state, Clone::clone(&action))?;
-            let line = show(&action, &names);
+            let line = self.format_action(&action);
             let (who, what) = line.split_once(": ")?;
             Some(Next { place, label: format!("{who}: {}", short(what, &names)), line })
         };

@@ -73,7 +73,7 @@ pub use report::{Exported, Lasso, Report, Verdict};
 use super::checked::{Action, ActionIn, Checked, Pruning, Step};
 use super::reduce::Heard;
 use super::run::{Options, Progress, Watcher};
-use super::schedule::show;
+use super::schedule::{show, show_decoded};
 use super::state::{CheckedState, Effect, EffectOf, EnvelopeOf, Internable, System};
 use super::told::{Told, tell};
 use crate::claim::Claim;
@@ -447,7 +447,8 @@ impl<A: Internable> Whole<A> {
         H: Recorder<A::Msg>,
     {
         let deed = |mark: u32| action_of::<A>(&self.deeds[self.mark(mark).deed as usize]);
-        let shown = |action: &ActionIn<A>| show(action, names);
+        let shown =
+            |action: &ActionIn<A>| show_decoded(model.format_action(action), show(action, names));
         let cycle = self.net.cycle(part);
         let rounds = cycle.iter().map(|(_, mark, _): &Edge| deed(*mark));
         let rounds: Vec<_> = rounds.collect();

@@ -31,6 +31,7 @@ use super::step::Touched;
 use super::told::{Told, listen, tell};
 use crate::history::Recorder;
 use crate::picture;
+use chainring_model::encoding::Route;
 use chainring_model::prune::Prune;
 use smallvec::SmallVec;
 use stateright::actor::{ActorModelAction, Envelope, Id, LossyNetwork};
@@ -236,7 +237,14 @@ where
     }
 
     fn format_action(&self, action: &Self::Action) -> String {
-        schedule::show(action, &self.names())
+        schedule::show_with(action, &self.names(), &|src, dst, msg| {
+            let route = match self.actors().get(usize::from(dst)) {
+                _ if src == dst => Route::ToSelf,
+                Some(actor) if actor.is_client() => Route::ToClient,
+                _ => Route::ToPeer,
+            };
+            A::print(msg, route)
+        })
     }
 
     fn format_step(&self, last: &Self::State, action: Self::Action) -> Option<String> {

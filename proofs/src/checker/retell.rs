@@ -6,6 +6,7 @@ use super::state::{CheckedState, EnvelopeOf, Internable, opened};
 use super::told::{Told, listen};
 use crate::history::Recorder;
 use crate::picture::{AGAIN, Calls, Cause, Ending, Event, Heard, Picture, Sent, Stage};
+use chainring_model::encoding::Route;
 use chainring_model::prune::Prune;
 use stateright::actor::Id;
 use stateright::{Expectation, Model};
@@ -247,7 +248,9 @@ where
     }
 
     fn heard(&self, envelope: &EnvelopeOf<A>) -> Heard {
-        Heard::of::<A>(self.real(envelope.src), &envelope.msg)
+        let (src, dst) = (envelope.src, envelope.dst);
+        let route = self.states.get(usize::from(dst)).map(|state| A::route(src, dst, state));
+        Heard::on::<A>(self.real(src), &envelope.msg, route.unwrap_or(Route::ToPeer))
     }
 
     fn sent(&self, envelope: &EnvelopeOf<A>, waits: bool) -> Sent {

@@ -21,7 +21,8 @@
 //!
 //! A step must be possible and change something. Where several messages fit, the one that sorts
 //! last is taken: the highest epoch, index or ballot. What is said of a message or a timer is
-//! compared with how Rust prints it, but that `Id(1)` is called by its name.
+//! compared with how Rust prints it, but that `Id(1)` is called by its name. A message may also be
+//! named as the model prints it, by its meaning: `ReadBatch` for a `Request`.
 
 use crate::checker::checked::Action;
 use crate::checker::run::{Trace, Verdict};
@@ -127,16 +128,20 @@ where
         Ok(patterns) => patterns,
         Err(why) => return Followed { fell: None, stuck: Some(why), trace },
     };
+    let released = |action: &W::Action| show(action, names);
+    let decoded = |action: &W::Action| show_decoded(model.format_action(action), released(action));
     for (line, pattern) in patterns {
         let steps = possible(&state);
-        let fits = |action: &W::Action| pattern.fits(action, names);
-        let Some((place, next, action)) = steps.iter().rfind(|(.., action)| fits(action)) else {
-            let can = steps.iter().map(|(.., action)| format!("\n    {}", show(action, names)));
+        let find = |print: &dyn Fn(&W::Action) -> String| {
+            steps.iter().rfind(|(.., action)| pattern.fits(action, &|| print(action)))
+        };
+        let Some((place, next, action)) = find(&released).or_else(|| find(&decoded)) else {
+            let can = steps.iter().map(|(.., action)| format!("\n    {}", decoded(action)));
             let (number, can) = (trace.steps.len() + 1, can.collect::<String>());
             let stuck = format!("step {number}, `{line}`, is not possible; what is:{can}");
             return Followed { fell: None, stuck: Some(stuck), trace };
         };
-        trace.steps.push(show(action, names));
+        trace.steps.push(decoded(action));
         trace.path += &format!("/{place}");
         state = next.clone();
         if shows(&state) {
@@ -174,9 +179,11 @@ impl What {
         What(name.to_string(), parts.map(str::to_string).collect())
     }
 
-    fn fits(&self, value: &impl Debug, names: &[String]) -> bool {
+    /// Compares this with the message or timer in a printed step.
+    fn fits(&self, line: &str) -> bool {
         let What(name, parts) = self;
-        let text = print(value, names);
+        let text = line.split_once(": ").map_or(line, |(_, text)| text);
+        let text = text.strip_prefix("drop ").unwrap_or(text);
         let whole = |rest: &str| !rest.starts_with(|next: char| next.is_alphanumeric());
         text.strip_prefix(name.as_str()).is_some_and(whole)
             && parts.iter().all(|part| text.contains(part.as_str()))
@@ -184,10 +191,10 @@ impl What {
 }
 
 impl Pattern {
-    fn fits<Msg: Debug, Timer: Debug>(
+    fn fits<Msg, Timer>(
         &self,
         action: &Action<ActorModelAction<Msg, Timer, ()>>,
-        names: &[String],
+        line: &dyn Fn() -> String,
     ) -> bool {
         use ActorModelAction as Step;
         let step = match (self, action) {
@@ -203,15 +210,13 @@ impl Pattern {
             }
         };
         match (self, step) {
-            (Pattern::Deliver { src, dst, what }, Step::Deliver { src: from, dst: to, msg }) => {
-                src == from && dst == to && what.fits(msg, names)
+            (Pattern::Deliver { src, dst, what }, Step::Deliver { src: from, dst: to, .. }) => {
+                src == from && dst == to && what.fits(&line())
             }
             (Pattern::Drop { src, dst, what }, Step::Drop(envelope)) => {
-                *src == envelope.src && *dst == envelope.dst && what.fits(&envelope.msg, names)
+                *src == envelope.src && *dst == envelope.dst && what.fits(&line())
             }
-            (Pattern::Timeout(id, what), Step::Timeout(of, timer)) => {
-                id == of && what.fits(timer, names)
-            }
+            (Pattern::Timeout(id, what), Step::Timeout(of, _)) => id == of && what.fits(&line()),
             (Pattern::Crash(id), Step::Crash(of)) => id == of,
             (Pattern::Recover(id), Step::Recover(of)) => id == of,
             _ => false,
@@ -284,6 +289,20 @@ pub fn show<Msg: Debug, Timer: Debug>(
     action: &Action<ActorModelAction<Msg, Timer, ()>>,
     names: &[String],
 ) -> String {
+    show_with(action, names, &|_, _, msg| format!("{msg:?}"))
+}
+
+/// Chooses the model's own line for a step, unless the caller has other names for the actors.
+pub(crate) fn show_decoded(own: String, released: String) -> String {
+    if own.split(": ").next() == released.split(": ").next() { own } else { released }
+}
+
+/// Prints an action, with a function that prints a message from its sender to its receiver.
+pub(crate) fn show_with<Msg, Timer: Debug>(
+    action: &Action<ActorModelAction<Msg, Timer, ()>>,
+    names: &[String],
+    message: &dyn Fn(Id, Id, &Msg) -> String,
+) -> String {
     let name = |id: &Id| names.get(usize::from(*id)).map_or("somebody", String::as_str);
     let step = match action {
         Action::Step(step) => step,
@@ -293,11 +312,12 @@ pub fn show<Msg: Debug, Timer: Debug>(
     };
     match step {
         ActorModelAction::Deliver { src, dst, msg } => {
-            format!("{} > {}: {}", name(src), name(dst), print(msg, names))
+            format!("{} > {}: {}", name(src), name(dst), named(&message(*src, *dst, msg), names))
         }
         ActorModelAction::Drop(envelope) => {
             let (src, dst) = (name(&envelope.src), name(&envelope.dst));
-            format!("{src} > {dst}: drop {}", print(&envelope.msg, names))
+            let text = message(envelope.src, envelope.dst, &envelope.msg);
+            format!("{src} > {dst}: drop {}", named(&text, names))
         }
         ActorModelAction::Timeout(id, timer) => format!("{}: {}", name(id), print(timer, names)),
         ActorModelAction::Crash(id) => format!("{}: crash", name(id)),

@@ -26,6 +26,7 @@ use super::weather::{MS, Micros, SECOND, Weather};
 use crate::claim::Claim;
 use crate::history::Recorder;
 use crate::picture::{Cause, Depict, Event, Heard, Sent as Said};
+use chainring_model::encoding::Route;
 use chainring_model::release::{Release, uncovered};
 use stateright::actor::{Actor, Command, Envelope, Id, Out};
 use stateright::{Expectation, Property};
@@ -377,14 +378,15 @@ impl<'a, S: Subject> Engine<'a, S> {
         let id = Id::from(index);
         self.record(Envelope { src, dst: id, msg: &msg }, true);
         let names = &self.names;
-        let line = || format!("{} > {}: {msg:?}", names[usize::from(src)], names[index]);
+        let text = || Self::print(src, id, &msg);
+        let line = || format!("{} > {}: {}", names[usize::from(src)], names[index], text());
         let line = self.trace.is_some().then(line);
         let name = |_: &Self| line.clone().unwrap_or_default();
         let is_barrier = self.actors[index].is_barrier(&msg);
         if is_barrier {
             self.settle(index);
         }
-        self.see(id, || Cause::Hears(Heard::of::<S::Actor>(src, &msg)));
+        self.see(id, || Cause::Hears(Heard::on::<S::Actor>(src, &msg, Self::route(src, id))));
         self.step(id, name, |actor, state, out| actor.on_msg(id, state, src, msg, out));
         if is_barrier {
             self.settle(index);
@@ -521,9 +523,9 @@ impl<'a, S: Subject> Engine<'a, S> {
             let next = if *is_last { envelope.take() } else { envelope.clone() };
             let Some(next) = next else { return };
             if self.trace.is_some() {
-                let (name, msg) = (self.name(dst), &next.msg);
+                let (name, msg) = (self.name(dst), Self::print(next.src, dst, &next.msg));
                 let wait = at - now;
-                let line = format!("    -> {name}: {msg:?} in {}.{:03} ms", wait / MS, wait % MS);
+                let line = format!("    -> {name}: {msg} in {}.{:03} ms", wait / MS, wait % MS);
                 self.tell(|_| line);
             }
             self.send(leaves, at, next);
@@ -677,10 +679,19 @@ impl<'a, S: Subject> Engine<'a, S> {
         names.collect::<Vec<_>>().join("+")
     }
 
+    fn route(src: Id, dst: Id) -> Route {
+        if src == dst { Route::ToSelf } else { Route::ToPeer }
+    }
+
+    fn print(src: Id, dst: Id, msg: &MsgOf<S>) -> String {
+        S::Actor::print(msg, Self::route(src, dst))
+    }
+
     fn tell_said(&mut self, said: Envelope<&MsgOf<S>>, how: &str) {
         if self.trace.is_some() {
             let name = self.name(said.dst);
-            let line = format!("    -> {name}: {:?} {how}", said.msg);
+            let line =
+                format!("    -> {name}: {} {how}", Self::print(said.src, said.dst, said.msg));
             self.tell(|_| line);
         }
     }

@@ -6,10 +6,10 @@
 use super::Sight;
 use super::snapshot::{Printed, Snapshot};
 use crate::checker::checked::{Action, ActionIn, Checked};
-use crate::checker::schedule::show;
 use crate::checker::state::{CheckedState, Internable};
 use crate::history::Recorder;
 use crate::picture::Picture;
+use chainring_model::encoding::print_decoded;
 use chainring_model::prune::Prune;
 use stateright::actor::{ActorModelAction, Envelope, Id};
 use stateright::{Expectation, Model};
@@ -157,7 +157,7 @@ where
     }
 
     fn action(&self, place: usize) -> String {
-        show(&self.possible()[place], &self.model.names())
+        self.model.format_action(&self.possible()[place])
     }
 
     fn after(&self, place: usize) -> Option<Box<dyn Position>> {
@@ -186,16 +186,16 @@ where
             let (id, is_down) = (Id::from(index), system.crashed[index]);
             actors.push(Printed {
                 is_down,
-                state: format!("{state:?}"),
+                state: print_decoded(state),
                 timers: format!("{:?}", system.timers_set[index]),
-                disk: system.actor_storages[index].map(|disk| format!("{disk:?}")),
+                disk: system.actor_storages[index].map(|disk| print_decoded(&disk)),
                 is_synced: system.disks.have_all_of(id) && !self.state.is_mid_step(id),
             });
         }
         let mut messages = Vec::new();
         for &Envelope { src, dst, msg } in system.network.iter() {
             let delivery: ActionIn<A> = Action::Step(ActorModelAction::Deliver { src, dst, msg });
-            messages.push(show(&delivery, &names));
+            messages.push(self.model.format_action(&delivery));
         }
         let rest = vec![
             ("crashes so far", self.state.crashes.to_string()),
