@@ -61,7 +61,7 @@ impl Setup {
             this.is_due(&state.system, deed)
         });
         fair = fair.instant(|msg| matches!(msg, Msg::Views(coordinator::Msg::Ask(_))));
-        if self.fault().is_some() {
+        if self.decoded().faulty_disk.is_some() {
             let this = self.clone();
             let is_open = move |state: &State| this.is_undetected(&state.system);
             return (model, fair.claim(Claim::OlderCopiesFound, is_open));
@@ -137,10 +137,10 @@ impl Setup {
                 _ => true,
             },
             // The member that cannot be removed crashes in the first view, and for good.
-            ActorModelAction::Crash(_) if self.is_like_a_node() => {
+            ActorModelAction::Crash(_) if self.decoded().like_a_node => {
                 newest(system).is_some_and(|view| view.epoch == FIRST_EPOCH)
             }
-            ActorModelAction::Recover(_) if self.is_like_a_node() => false,
+            ActorModelAction::Recover(_) if self.decoded().like_a_node => false,
             _ => true,
         }
     }
@@ -161,7 +161,7 @@ impl Setup {
     }
 
     fn may_be_suspected(&self, id: Id) -> bool {
-        self.suspects.is_empty() || self.suspects.contains(&usize::from(id))
+        self.decoded().may_suspect(usize::from(id))
     }
 
     /// Whether something happens at last if it stays possible.
@@ -174,7 +174,7 @@ impl Setup {
             Deed::Fires(..) => true,
             Deed::Recovers(id) => !self.absent.crashed || usize::from(*id) >= self.all_replicas(),
             // The first probe and its answer stand for those before later heartbeats.
-            Deed::Arrives(_) if self.fault().is_some() => true,
+            Deed::Arrives(_) if self.decoded().faulty_disk.is_some() => true,
             // The last heartbeat stands for all that would come after it, and so arrives again and
             // again.
             Deed::Arrives(envelope) => {

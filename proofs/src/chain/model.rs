@@ -22,7 +22,7 @@ impl Setup {
         let mut model =
             Checked::new(self.history()).crashes(self.crashes, self.mortal()).pruning(pruning);
         model = model.processes(self.processes()).slow_disks(self.slow());
-        if self.is_slow_everywhere() {
+        if self.decoded().all_disks_slow {
             model = model.slow_disks_everywhere();
         }
         if self.lossy {
@@ -36,7 +36,7 @@ impl Setup {
         }
         if self.plan().is_some() {
             model = self.with_plan(model);
-        } else if !self.given_up.is_empty() {
+        } else if !self.decoded().force_removed.is_empty() {
             model = model.in_flight(self.reform());
         }
         if self.anew {

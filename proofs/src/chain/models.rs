@@ -96,7 +96,7 @@ fn reads() -> Vec<Named> {
     vec![
         entry(
             "chain-one",
-            "a chain of one commits on receipt",
+            "a chain of one commits when its own disk has synced",
             Setup::new(1, [Client::new([Op::Increment(1), Op::Get]), Client::new([put("a")])])
                 .crashes(1, Mortal::All)
                 .reached([ReadFound, Acknowledged, RecoveredAndServed, GivenUp]),
@@ -259,7 +259,7 @@ fn syncs_with_views() -> Vec<Named> {
             Setup::new(2, [Client::new([Op::Increment(1), Op::Get])])
                 .teaching(1)
                 .views(1, 1)
-                .suspects([9])
+                .without_suspects()
                 .crashes(1, Mortal::Replicas)
                 .reached([ReadFound, Appended, HandedOver, RecoveredAndServed]),
         ),
@@ -271,7 +271,7 @@ fn syncs_with_views() -> Vec<Named> {
                 .teaching(1)
                 .retaining(8)
                 .views(1, 1)
-                .suspects([9])
+                .without_suspects()
                 .crashes(1, Mortal::Replicas)
                 .reached([Appended, HandedOver, RecoveredAndServed]),
         ),
@@ -301,7 +301,7 @@ fn syncs_with_views() -> Vec<Named> {
                 .stored(Stored::Lost)
                 .teaching(1)
                 .views(1, 1)
-                .suspects([9])
+                .without_suspects()
                 .reached([Appended, HandedOver]),
         ),
         entry(
@@ -941,7 +941,7 @@ fn waits() -> Vec<Named> {
                 .stored(Stored::Value)
                 .teaching(1)
                 .views(1, 1)
-                .suspects([9])
+                .without_suspects()
                 .reached([ReadFound, Appended]),
         ),
         entry(
@@ -983,7 +983,7 @@ fn waits() -> Vec<Named> {
                 ..Setup::new(2, [Client::new([Op::Increment(1), Op::Get]).near(1)])
             }
             .views(1, 1)
-            .suspects([9])
+            .without_suspects()
             .reached([ReadFound, TailLost]),
         ),
         entry(
@@ -993,7 +993,7 @@ fn waits() -> Vec<Named> {
                 .stored(Stored::Value)
                 .teaching(1)
                 .views(1, 1)
-                .suspects([9])
+                .without_suspects()
                 .reached([ReadFound, Appended, LearnerDropped, HandedOver, LearnerLags]),
         ),
     ]
@@ -1017,7 +1017,7 @@ fn losses() -> Vec<Named> {
                 .stored(Stored::Value)
                 .teaching(1)
                 .views(1, 1)
-                .suspects([9])
+                .without_suspects()
                 .crashes(1, Mortal::Members)
                 .reached([Appended, HandedOver, LearnerLags]),
             )
@@ -1064,7 +1064,7 @@ fn grows() -> Vec<Named> {
                 .stored(Stored::Value)
                 .joining(2)
                 .views(1, 2)
-                .suspects([9])
+                .without_suspects()
                 .reached([ReadFound, Appended]),
         ),
         entry(
@@ -1151,7 +1151,7 @@ fn learners() -> Vec<Named> {
                 .stored(Stored::Value)
                 .teaching(1)
                 .views(1, 1)
-                .suspects([9])
+                .without_suspects()
                 .reached([Appended, HandedOver, LearnerLags]),
         ),
         entry(
@@ -1220,7 +1220,7 @@ fn grows_two() -> Vec<Named> {
                     grows: true,
                     ..Setup::new(1, [Client::new([put("a")])]).joining(8).views(1, 2)
                 }
-                .suspects([9])
+                .without_suspects()
                 .reached([Appended]),
             )
         },
@@ -1370,7 +1370,7 @@ fn returns_lossy() -> Vec<Named> {
                 .teaching(2)
                 .retaining(8)
                 .views(1, 1)
-                .suspects([9])
+                .without_suspects()
                 .reached([Appended, HandedOver, GoesOn]),
             )
         },
@@ -1388,7 +1388,7 @@ fn returns_lossy() -> Vec<Named> {
                 .teaching(2)
                 .retaining(8)
                 .views(1, 1)
-                .suspects([9])
+                .without_suspects()
                 .crashes(1, Mortal::Members)
                 .reached([Appended, HandedOver, GoesOn]),
             )

@@ -11,6 +11,7 @@ use crate::checker::checked::ActionOf;
 use crate::checker::intern::Interned;
 use crate::checker::state::EnvelopeOf;
 use crate::coordinators;
+use chainring_model::chain::encoding::is_synced;
 use chainring_model::chain::msg::Durable;
 use chainring_model::chain::{ChainActor, ChainState, Msg, Report, Timer, View};
 use chainring_model::coordinator::{self, Msg::Install};
@@ -61,7 +62,7 @@ pub fn is_in_order(system: &System, action: &ActionOf<ProofActor>) -> bool {
     let ActorModelAction::Deliver { src, dst, msg } = action else { return true };
     let Msg::Durable(Durable { term, index }) = &**msg else { return true };
     let ChainState::Replica(state) = &*system.actor_states[usize::from(*dst)] else { return true };
-    src == dst || *term != state.progress.term || *index <= state.progress.said
+    is_synced(*src, *dst, msg) || *term != state.progress.term || *index <= state.progress.said
 }
 
 impl Setup {
@@ -69,11 +70,8 @@ impl Setup {
     /// are swift, and otherwise still of those that the first coordinator does not suspect.
     pub(super) fn is_local(&self, Envelope { src, dst, msg }: Envelope<&Msg>) -> bool {
         use coordinator::Msg::{Heartbeat, Lease};
-        let is_slow = |replica: Id| {
-            let (place, suspects) = (usize::from(replica), &self.suspects);
-            let is_suspect = suspects.is_empty() || suspects.contains(&place);
-            !self.swift_leases && is_suspect
-        };
+        let is_slow =
+            |replica: Id| !self.swift_leases && self.decoded().may_suspect(replica.into());
         match msg {
             Msg::Opened(_) | Msg::Invoke(_) | Msg::Return(_) => !self.slow_clients,
             Msg::Views(Heartbeat { .. }) => !is_slow(src),

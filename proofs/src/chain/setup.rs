@@ -4,6 +4,7 @@ mod actors;
 mod batches;
 mod changes;
 mod display;
+mod encoding;
 mod faults;
 mod stores;
 
@@ -424,16 +425,7 @@ impl Setup {
 
     /// Whether nothing bounds this system.
     pub(crate) fn is_unbounded(&self) -> bool {
-        self.crashes == u8::MAX
-    }
-
-    /// Whether every disk is slow for the whole run.
-    pub(super) fn is_slow_everywhere(&self) -> bool {
-        let spares_council = matches!(
-            self.mortal,
-            Mortal::Replicas | Mortal::Replica(_) | Mortal::Gateways | Mortal::Whole
-        );
-        self.is_unbounded() || self.slow_council && spares_council
+        self.decoded().is_walk
     }
 
     /// Whether the coordinator at this place suspects members.
@@ -447,7 +439,7 @@ impl Setup {
         self.proposes(place)
             && match self.rival.filter(|_| place == 1) {
                 Some(rival) => member == rival,
-                None => self.suspects.is_empty() || self.suspects.contains(&member),
+                None => self.decoded().may_suspect(member),
             }
     }
 
@@ -542,7 +534,7 @@ impl Setup {
     /// What the operator says, to each coordinator, through the first client's gateway's client.
     pub(super) fn reform(&self) -> impl Iterator<Item = Envelope<Msg>> {
         let src = Id::from(self.all_replicas() + self.clients.len());
-        let lost = self.given_up.iter().copied().map(Id::from).collect();
+        let lost = self.decoded().force_removed.iter().copied().map(Id::from).collect();
         let report = chain::Report::Reform { epoch: FIRST_EPOCH, lost };
         let msg = Msg::Views(coordinator::Msg::Report(report));
         let coordinators = self.view().coordinators.into_iter();

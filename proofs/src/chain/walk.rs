@@ -48,7 +48,7 @@ pub fn draw(dice: &mut Dice) -> Setup {
         proposers: coordinators,
         given_up: given_up.into_iter().collect(),
         reached: Vec::new(),
-        ..setup.slow_leases(0).crashes(u8::MAX, dice.pick(&[Mortal::Whole, Mortal::All]))
+        ..setup.slow_leases(0).unbounded(dice.pick(&[Mortal::Whole, Mortal::All]))
     };
     let setup = if dice.below(3) == 0 { with_batches(setup, dice) } else { setup };
     let changes = coordinators == 3 && given_up.is_none() && dice.below(2) == 0;

@@ -33,7 +33,7 @@ impl Setup {
             .in_flight(self.in_flight())
             .local(|envelope| is_local(envelope.msg))
             .witness(witness);
-        if self.is_slow_everywhere() {
+        if self.decoded().all_disks_slow {
             model = model.slow_disks_everywhere();
         } else if self.syncs {
             model = model.slow_disks(self.mortal());

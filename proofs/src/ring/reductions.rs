@@ -564,16 +564,16 @@ fn awaited<S>(state: &NodeState<S>, id: Id, key: &chainring_model::kv::Key) -> B
 
 /// Whether a message may have an [`answer`].
 fn is_question(msg: &Msg) -> bool {
-    match msg {
+    matches!(
+        msg,
         Msg::Read(_)
-        | Msg::Prepare(_)
-        | Msg::Accept(_)
-        | Msg::Sweep(_)
-        | Msg::Fetch(_)
-        | Msg::Scan(_)
-        | Msg::Views(coordinator::Msg::Ask(_)) => true,
-        _ => false,
-    }
+            | Msg::Prepare(_)
+            | Msg::Accept(_)
+            | Msg::Sweep(_)
+            | Msg::Fetch(_)
+            | Msg::Scan(_)
+            | Msg::Views(coordinator::Msg::Ask(_))
+    )
 }
 
 /// If a message leaves the node that is asked as it is, now and for ever, across crashes: an answer

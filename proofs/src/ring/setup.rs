@@ -2,6 +2,7 @@
 
 mod actors;
 mod display;
+mod encoding;
 
 use super::reached::Reached;
 use super::world::{EPOCH, PLENTY};
@@ -452,12 +453,7 @@ impl Setup {
 
     /// Whether nothing bounds this system.
     pub(crate) fn is_unbounded(&self) -> bool {
-        self.crashes == u8::MAX
-    }
-
-    /// Whether every disk is slow for the whole run.
-    pub(super) fn is_slow_everywhere(&self) -> bool {
-        self.is_unbounded() || self.syncs && matches!(self.mortal, Mortal::All | Mortal::Whole)
+        self.decoded().is_walk
     }
 
     fn gateways(&self) -> usize {
@@ -479,20 +475,15 @@ impl Setup {
     /// The first view.
     pub(super) fn view(&self) -> View {
         let mut deciders = self.deciders();
-        deciders.truncate(deciders.len() - usize::from(self.has_standby()));
+        deciders.truncate(deciders.len() - usize::from(self.decoded().has_standby));
         View::stable(EPOCH, self.ring(&self.ring)).decided_by(deciders)
-    }
-
-    /// Whether this is a walk whose fourth coordinator begins as a standby. An operator asks to
-    /// replace one coordinator in each of the first epochs.
-    fn has_standby(&self) -> bool {
-        self.is_unbounded() && self.deciders().len() == 4
     }
 
     /// The view in which clients list keys.
     fn listed_view(&self) -> View {
-        match self.plan.iter().take(self.views as usize).next_back() {
-            Some((old, new)) => View::joint(EPOCH + self.views, self.ring(old), self.ring(new)),
+        let number = self.decoded().listed_view;
+        match self.plan.iter().take(number as usize).next_back() {
+            Some((old, new)) => View::joint(EPOCH + number, self.ring(old), self.ring(new)),
             None => self.view(),
         }
     }
@@ -516,7 +507,7 @@ impl Setup {
                 let lost = self.gone.iter().flatten().copied().map(Id::from).collect();
                 report(outside(self.gone.len()), Report::Reform { epoch: EPOCH, lost });
             }
-            for number in (0..4).filter(|_| self.has_standby()) {
+            for number in (0..4).filter(|_| self.decoded().has_standby) {
                 let mut wanted = self.deciders();
                 wanted.remove(number);
                 let epoch = EPOCH + number as u64;

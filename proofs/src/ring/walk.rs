@@ -51,8 +51,7 @@ pub fn draw(dice: &mut Dice) -> Setup {
     let setup = setup.planted(holders, Planted::value(0, "1")).shipped(nodes);
     let mortal = dice.pick(&[Mortal::Whole, Mortal::All]);
     let has_standby = setup.plan.is_empty() && setup.coordinators == 3 && dice.below(2) == 0;
-    let coordinators = setup.coordinators + usize::from(has_standby);
-    Setup { reached: Vec::new(), coordinators, ..setup.crashes(u8::MAX, mortal) }
+    Setup { reached: Vec::new(), ..setup.unbounded(mortal, has_standby) }
 }
 
 /// An oracle replaces one node by another, once or twice. Its views are known beforehand, so

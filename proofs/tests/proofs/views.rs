@@ -98,7 +98,7 @@ fn obsolete_messages_stay_obsolete_where_chains_grow() {
         Setup { complaints: true, ..Setup::new(1, [increment()]) }
             .teaching(1)
             .views(1, 1)
-            .suspects([9]),
+            .without_suspects(),
     ] {
         let model = setup.model(Without(None), Pruning::Audit);
         let graph = Graph::of(&model);

@@ -135,7 +135,7 @@ pub(super) fn transfers() -> Vec<Entry<Setup>> {
                 .stored(Stored::Value)
                 .teaching(1)
                 .views(1, 1)
-                .suspects([9])
+                .without_suspects()
                 .crashes(1, Mortal::Replica(1))
                 .reached([Appended, HandedOver, Buried, RecoveredAndServed]),
         ),

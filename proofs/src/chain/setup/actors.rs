@@ -17,22 +17,17 @@ impl Setup {
         Setup { complaints: true, deadlines: true, ..self.like_a_node().views(coordinators, views) }
     }
 
-    /// Whether all features are on that have a field. Those that have none are on then, too.
-    fn is_shipped(&self) -> bool {
-        self.is_unbounded() || self.is_like_a_node() && self.complaints && self.deadlines
-    }
-
     /// Whether this switches a feature off. `min-copies` and retention are plain settings.
     fn switches_off(&self, feature: Feature) -> bool {
         let off = [
             (Feature::Deadlines, !self.deadlines),
-            (Feature::Complaints, !self.complaints || self.is_like_a_node()),
-            (Feature::LeaseWhenAlone, !self.anew && !self.is_like_a_node()),
-            (Feature::Probes, !self.is_like_a_node() || self.joiners > 0),
+            (Feature::Complaints, !self.complaints || self.decoded().like_a_node),
+            (Feature::LeaseWhenAlone, !self.anew && !self.decoded().like_a_node),
+            (Feature::Probes, !self.decoded().like_a_node || self.joiners > 0),
             (Feature::RejoinDelay, true),
             (Feature::Backoff, true),
         ];
-        !self.is_shipped() && off.contains(&(feature, true))
+        !self.decoded().all_features && off.contains(&(feature, true))
     }
 
     /// What builds the actors that keep so many copies. `spared` is on in them in any case.
@@ -118,7 +113,8 @@ impl Setup {
                 self.voted && place == 0 || self.granted && place == 1 || self.is_lost(place);
             let followers = (0..clients).map(gateway).collect();
             let copies = if self.lax && place == 0 { 1 } else { self.copies };
-            let beside = (self.is_shipped() && place < self.all_replicas()).then(|| place.into());
+            let beside =
+                (self.decoded().all_features && place < self.all_replicas()).then(|| place.into());
             let builder = self.builder(mechanisms, copies, None);
             let mut coordinator = builder.coordinator(followers, beside, self.copies);
             if self.plan().is_some() {

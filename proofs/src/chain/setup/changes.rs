@@ -1,5 +1,4 @@
-//! Systems whose coordinators change. [`Setup`] cannot take a new field, so `given_up` names the
-//! plan.
+//! Systems whose coordinators change.
 
 use super::Setup;
 use crate::chain::world::{ChainModel, FIRST_EPOCH, ProofActor, System, replicas, views};
@@ -14,9 +13,6 @@ use stateright::actor::{ActorModelAction, Envelope, Id};
 use std::collections::BTreeSet;
 
 type State = CheckedState<ProofActor, History>;
-
-/// The number in `given_up` that names the first plan.
-const FIRST_PLAN: usize = 1 << 16;
 
 /// Some coordinators, by their places.
 type Places = &'static [usize];
@@ -163,7 +159,8 @@ impl Setup {
         let plan = &PLANS[change as usize];
         let places = plan.sets.iter().flat_map(|set| set.iter());
         self.coordinators = places.max().map_or(0, |last| last + 1);
-        (self.given_up, self.proposers) = (vec![FIRST_PLAN + change as usize], self.coordinators);
+        self.proposers = self.coordinators;
+        self = self.with_coordinator_plan(change as usize);
         if self.is_unbounded() {
             return self;
         }
@@ -172,7 +169,7 @@ impl Setup {
 
     /// How its coordinators change, if they do.
     pub(in crate::chain) fn plan(&self) -> Option<&'static Plan> {
-        PLANS.get(self.given_up.first()?.checked_sub(FIRST_PLAN)?)
+        PLANS.get(self.decoded().coordinator_plan?)
     }
 
     /// Whether this is a member that hears of views with other coordinators. It believes some

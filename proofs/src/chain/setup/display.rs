@@ -81,8 +81,8 @@ impl Display for Setup {
         if self.overtaken {
             f.write_str(", and its ballot, too")?;
         }
-        if !self.given_up.is_empty() && self.plan().is_none() {
-            write!(f, ", {:?} given up by an operator at any time", self.given_up)?;
+        if let removed @ [_, ..] = self.decoded().force_removed {
+            write!(f, ", {removed:?} given up by an operator at any time")?;
         }
         if self.complaints {
             f.write_str(", whoever is not heard is reported")?;
@@ -135,7 +135,7 @@ impl Setup {
 
     /// What may crash, and what is left of it.
     fn fmt_crashes(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match self.fault() {
+        match self.decoded().faulty_disk {
             Some((place, Fault::WentBack)) => write!(f, ", an older disk at replica {place}")?,
             Some((place, Fault::Differs)) => write!(f, ", another value at replica {place}")?,
             None => {}
@@ -159,7 +159,7 @@ impl Setup {
         }
         let with = if self.disks_lost { "whose disk is lost" } else { "with recovery" };
         write!(f, ", {crashes} crash{s} of {who} {with}")?;
-        if self.is_slow_everywhere() {
+        if self.decoded().all_disks_slow {
             f.write_str(", slow disks everywhere")?;
         } else if self.slow_council {
             f.write_str(", slow disks of coordinators")?;
@@ -180,9 +180,10 @@ impl Setup {
             return write!(f, ", {count} coordinator{}, any number of view changes", plural(count));
         }
         let times = if self.impatient { ", and again while a proposal waits" } else { "" };
-        let who = match &self.suspects[..] {
-            [] => "anyone".to_string(),
-            some => format!("{some:?}"),
+        let who = match self.decoded().suspects {
+            None => "anyone".to_string(),
+            Some([]) => "no member".to_string(),
+            Some(some) => format!("{some:?}"),
         };
         write!(f, ", {count} coordinator{}, {who} suspected at any time{times}", plural(count))?;
         if let Some(rival) = self.rival {

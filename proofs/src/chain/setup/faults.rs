@@ -1,6 +1,6 @@
 //! Models that begin with a faulty disk at one member, and what is claimed of them.
 
-use super::{Mortal, Setup, Stored};
+use super::Setup;
 use crate::chain::invariants::{agreement, linearizable};
 use crate::chain::world::{
     ChainModel, FIRST_EPOCH, ProofActor, ProofStore, System, believed, members,
@@ -8,7 +8,8 @@ use crate::chain::world::{
 use crate::checker::state::CheckedState;
 use crate::claim::Claim;
 use crate::history::History;
-use chainring_model::chain::{ChainState, Key, Msg, Place, Row, Transfer, audit};
+use chainring_model::chain::encoding::DIVERGED;
+use chainring_model::chain::{ChainState, Key, Msg, Row, audit};
 use chainring_model::store::Store;
 use stateright::Property;
 use stateright::actor::{Envelope, Id};
@@ -25,44 +26,20 @@ pub(in crate::chain) enum Fault {
 }
 
 impl Setup {
-    /// With a node's settings: two copies, and entries retained for members that return. Replicas
-    /// that have both need a lease when they are alone, and probe each other unless one joins.
-    /// Only joiners complain: no member can be removed for it.
-    pub(in crate::chain) fn like_a_node(self) -> Self {
-        self.copies(2).retaining(8)
-    }
-
-    /// Whether replicas have these settings.
-    pub(in crate::chain) fn is_like_a_node(&self) -> bool {
-        self.copies > 1 && self.retained > 0
-    }
-
-    /// Where the member at this place starts with a faulty disk.
-    pub(in crate::chain) fn faulty(self, place: usize, fault: Fault) -> Self {
-        let stored = if fault == Fault::WentBack { Stored::Value } else { Stored::Values };
-        Setup { disks_lost: true, ..self.stored(stored).crashes(0, Mortal::Replica(place)) }
-    }
-
-    /// Which member starts with a faulty disk, if any.
-    pub(in crate::chain) fn fault(&self) -> Option<(usize, Fault)> {
-        let Mortal::Replica(place) = self.mortal else { return None };
-        let fault = if self.stored == Stored::Value { Fault::WentBack } else { Fault::Differs };
-        (self.disks_lost && self.crashes == 0).then_some((place, fault))
-    }
-
     /// Makes the store of the replica at this place faulty, if it is that one.
     pub(super) fn damage(&self, place: usize, store: &mut ProofStore) {
-        if self.fault() == Some((place, Fault::WentBack)) {
+        if self.decoded().faulty_disk == Some((place, Fault::WentBack)) {
             store.delete(&Key::Data("x".into()));
             store.put(Key::Committed, Row::Committed { index: 0, keys: 0 });
-        } else if self.fault() == Some((place, Fault::Differs)) {
+        } else if self.decoded().faulty_disk == Some((place, Fault::Differs)) {
             store.put(Key::Data("y".into()), Row::Data { index: 3, value: "7".into() });
         }
     }
 
     /// What the auditor of a member that differs tells it.
     pub(in crate::chain) fn finding(&self) -> Option<Envelope<Msg>> {
-        let (place, _) = self.fault().filter(|(_, fault)| *fault == Fault::Differs)?;
+        let (place, _) =
+            self.decoded().faulty_disk.filter(|(_, fault)| *fault == Fault::Differs)?;
         let id = Id::from(place);
         Some(Envelope { src: id, dst: id, msg: audit::resync(FIRST_EPOCH) })
     }
@@ -72,7 +49,7 @@ impl Setup {
         &self,
         mut claims: Vec<Property<ChainModel>>,
     ) -> Vec<Property<ChainModel>> {
-        match self.fault() {
+        match self.decoded().faulty_disk {
             // The invariants that compare disks are violated from the start.
             Some((_, Fault::WentBack)) => {
                 let refused = Property::sometimes(
@@ -88,14 +65,16 @@ impl Setup {
             None => {}
         }
         claims.extend(
-            (self.is_like_a_node() || self.is_unbounded()).then(only_older_copies_are_refused),
+            (self.decoded().like_a_node || self.is_unbounded()).then(only_older_copies_are_refused),
         );
         claims
     }
 
     /// Whether a member that went back still runs.
     pub(in crate::chain) fn is_undetected(&self, system: &System) -> bool {
-        self.fault().is_some_and(|(place, _)| believed(system, Id::from(place)).is_some())
+        self.decoded()
+            .faulty_disk
+            .is_some_and(|(place, _)| believed(system, Id::from(place)).is_some())
     }
 }
 
@@ -114,8 +93,7 @@ fn only_older_copies_are_refused() -> Property<ChainModel> {
 /// Whether a member was told that it differs, and is past waiting for its removal. Nothing crashes
 /// in these models, so only the finding counts as a second start.
 fn has_moved_on(system: &System) -> bool {
-    let waiting = Some(Transfer::Learning { since: 0, place: Place::After(None) });
-    members(system).iter().any(|member| member.started > 1 && member.transfer != waiting)
+    members(system).iter().any(|member| member.started > 1 && member.transfer != Some(DIVERGED))
 }
 
 /// A member that was told that it differs never takes part with its old rows again.

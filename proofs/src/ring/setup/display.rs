@@ -45,7 +45,11 @@ impl Display for Setup {
         if !self.gives_up.is_empty() {
             write!(f, ", coordinators {:?} give up at any time", self.gives_up)?;
         }
-        f.write_str(if self.has_standby() { ", coordinators replaced by a standby" } else { "" })?;
+        f.write_str(if self.decoded().has_standby {
+            ", coordinators replaced by a standby"
+        } else {
+            ""
+        })?;
         if self.reform {
             f.write_str(", reformed at any time")?;
         }
@@ -84,7 +88,7 @@ impl Display for Setup {
                 true => write!(f, ", any number of crashes of {who}")?,
                 false => write!(f, ", {crashes} crash{s} of {who} with recovery")?,
             }
-            if self.is_slow_everywhere() {
+            if self.decoded().all_disks_slow {
                 f.write_str(", slow disks everywhere")?;
             } else if self.syncs {
                 f.write_str(", slow disks")?;
