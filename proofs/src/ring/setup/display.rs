@@ -45,11 +45,9 @@ impl Display for Setup {
         if !self.gives_up.is_empty() {
             write!(f, ", coordinators {:?} give up at any time", self.gives_up)?;
         }
-        f.write_str(if self.decoded().has_standby {
-            ", coordinators replaced by a standby"
-        } else {
-            ""
-        })?;
+        if self.decoded().has_standby {
+            f.write_str(", coordinators replaced by a standby")?;
+        }
         if self.reform {
             f.write_str(", reformed at any time")?;
         }
@@ -72,10 +70,7 @@ impl Display for Setup {
         if self.riders {
             f.write_str(", riders")?;
         }
-        f.write_str(", duplicating network")?;
-        if self.lossy {
-            f.write_str(" that loses")?;
-        }
+        write!(f, ", duplicating network{}", if self.lossy { " that loses" } else { "" })?;
         if self.crashes > 0 {
             let who = match self.mortal {
                 Mortal::All => "any actor",
