@@ -1,12 +1,14 @@
 //! The actors of a chain as one type, for interpreters that run many actors of one type.
 
+use super::bounds::is_believable;
+use super::encoding::{self, Message};
 use super::{
     Gateway, GatewayState, Key, Msg, Replica, ReplicaState, Report, Row, Script, ScriptState,
     Timer, View,
 };
 use crate::chain::msg::{Caught, Reply, Request};
 use crate::coordinator::{self, Coordinator, CoordinatorState};
-use crate::mechanism::{Intact, Mechanism, Mechanisms};
+use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms};
 use crate::nested::{Nested, lift, nested_store, with_part};
 use crate::release::Release;
 use crate::store::Store;
@@ -65,7 +67,7 @@ impl<S> ChainState<S> {
 ///   entry at that index.
 /// - A committed entry is in every log, so no crash takes it back. Nor does a crash take back what
 ///   the disks already have, which a `Durable` tells the successor.
-/// - A `Durable` to itself waits: by it a replica learns that its disk has the entry.
+/// - `Synced` waits: by it a replica learns that its disk has the entry.
 pub fn leaves_at_once(src: Id, dst: Id, msg: &Msg) -> bool {
     match msg {
         Msg::Update(_)
@@ -74,7 +76,7 @@ pub fn leaves_at_once(src: Id, dst: Id, msg: &Msg) -> bool {
         | Msg::Ack(_)
         | Msg::Scanned(_)
         | Msg::ScanFor(_) => true,
-        Msg::Durable(_) => src != dst,
+        Msg::Durable(_) => !encoding::is_synced(src, dst, msg),
         // From a replica. A gateway's start has to be durable before the gateway asks for anything.
         Msg::Request(Request { id, .. }) | Msg::Reply(Reply { id, .. }) => src != id.gateway,
         Msg::Opened(_)
@@ -96,52 +98,29 @@ pub fn leaves_at_once(src: Id, dst: Id, msg: &Msg) -> bool {
 /// which may change the head or the tail, and the `Caught` at which a tail hands over to its
 /// learner.
 pub fn is_barrier(msg: &Msg) -> bool {
-    match msg {
-        Msg::Views(coordinator::Msg::Install(_)) | Msg::Caught(Caught { done: true, .. }) => true,
-        Msg::Opened(_)
-        | Msg::Invoke(_)
-        | Msg::Return(_)
-        | Msg::Request(_)
-        | Msg::Reply(_)
-        | Msg::Redirect(_)
-        | Msg::Update(_)
-        | Msg::Missing(_)
-        | Msg::Unsure(_)
-        | Msg::Ack(_)
-        | Msg::Scan(_)
-        | Msg::Scanned(_)
-        | Msg::Fetch(_)
-        | Msg::Rows(_)
-        | Msg::Caught(_)
-        | Msg::Changes(_)
-        | Msg::Views(_)
-        | Msg::ScanFor(_)
-        | Msg::Resume(_)
-        | Msg::Resumed(_)
-        | Msg::Durable(_) => false,
-    }
+    matches!(msg, Msg::Views(coordinator::Msg::Install(_)) | Msg::Caught(Caught { done: true, .. }))
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Release for ChainActor<S, M> {
     fn leaves_at_once(&self, src: Id, dst: Id, msg: &Msg) -> bool {
-        let is_early = matches!(msg, Msg::Durable(_)) && self.lacks(Mechanism::SyncedThenSaid);
+        let is_early = matches!(msg, Msg::Durable(_)) && !self.keeps(Mechanism::SyncedThenSaid);
         leaves_at_once(src, dst, msg) || is_early
     }
 
     fn is_barrier(&self, msg: &Msg) -> bool {
-        let lacks = if matches!(msg, Msg::Caught(_)) {
+        let barrier = if matches!(msg, Msg::Caught(_)) {
             Mechanism::HandoverSynced
         } else {
             Mechanism::InstallSynced
         };
-        is_barrier(msg) && !self.lacks(lacks)
+        is_barrier(msg) && self.keeps(barrier)
     }
 
     fn is_covered(&self, earlier: &Msg, later: &Msg) -> bool {
         match (earlier, later) {
             (Msg::Durable(earlier), Msg::Durable(later)) => earlier <= later,
             (Msg::Ack(earlier), Msg::Ack(later)) => earlier <= later,
-            (Msg::Ack(_), Msg::Durable(_)) => self.lacks(Mechanism::AcksStay),
+            (Msg::Ack(_), Msg::Durable(_)) => !self.keeps(Mechanism::AcksStay),
             _ => false,
         }
     }
@@ -151,14 +130,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Release for ChainActor<S, M> {
     }
 
     fn starts_durably(&self) -> bool {
-        !self.lacks(Mechanism::StartSynced)
+        self.keeps(Mechanism::StartSynced)
     }
 }
 
-impl<S: Store<Key, Row>, M: Mechanisms> ChainActor<S, M> {
-    /// Whether this is a replica of a mutant that lacks a mechanism.
-    fn lacks(&self, mechanism: Mechanism) -> bool {
-        matches!(self, ChainActor::Replica(replica) if replica.mechanisms.lacks(mechanism))
+impl<S, M: Mechanisms> Keeps<Mechanism> for ChainActor<S, M> {
+    /// Asks a replica. No other actor has a mutant of its release rules.
+    fn keeps(&self, mechanism: Mechanism) -> bool {
+        !matches!(self, ChainActor::Replica(replica) if !replica.keeps(mechanism))
     }
 }
 
@@ -193,14 +172,16 @@ impl<S: Store<Key, Row>, M: Mechanisms> Actor for ChainActor<S, M> {
     ) {
         match self {
             ChainActor::Replica(replica) => {
-                if let ChainState::Replica(part) = &**state
-                    && replica.went_back(id, part, src, &msg)
-                {
+                let ChainState::Replica(part) = &**state else { return };
+                if !is_believable(&msg) {
+                    return;
+                }
+                let msg = Message::decode(msg, encoding::route(src, id, &part.view));
+                if replica.detects_rollback(id, part, src, &msg) {
                     return *state = Cow::Owned(ChainState::Stopped);
                 }
                 // A read changes nothing, and need not take the state out and put it back.
-                let is_read = matches!(&msg, Msg::Request(request) if request.op.is_read());
-                if is_read && let ChainState::Replica(part) = &**state {
+                if matches!(msg, Message::ReadBatch(_) | Message::Read(_)) {
                     return replica.on_msg(id, &mut Cow::Borrowed(part), src, msg, out);
                 }
                 with_part!(state, ChainState::Replica, |part| replica

@@ -28,7 +28,7 @@ use crate::chain::msg::{Invoke, Opened, Redirect, Reply, Request, Return};
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
 use crate::kv::{self, Op, OpId, Outcome, Refusal};
-use crate::mechanism::{Intact, Mechanism, Mechanisms};
+use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, impl_keeps};
 use crate::session::Sessions;
 use crate::store::Store;
 use stateright::actor::{Id, Out};
@@ -44,9 +44,11 @@ pub struct Gateway<S, M = Intact> {
     view: View,
     timeouts: Timeouts,
     copies: usize,
-    pub(super) mechanisms: M,
+    mechanisms: M,
     store: PhantomData<S>,
 }
+
+impl_keeps!(Gateway<S, M>);
 
 /// What a gateway knows.
 #[derive(Clone, Debug, Hash, PartialEq)]
@@ -59,7 +61,7 @@ pub struct GatewayState<S> {
     /// configured with. Invariant: its epoch never goes back.
     pub view: View,
     /// The lanes in use.
-    pub lanes: BTreeMap<u32, Lane>,
+    pub lanes: BTreeMap<u32, RequestSlot>,
 }
 
 /// An operation that is under way: its key, what it does, and which replica may answer a read.
@@ -67,7 +69,7 @@ pub type Pending = (kv::Key, Op, Reads);
 
 /// One lane of a gateway.
 #[derive(Clone, Debug, Hash, PartialEq)]
-pub struct Lane {
+pub struct RequestSlot {
     /// The newest operation of this lane. Invariant: only grows.
     pub seq: u64,
     /// What it is, while it is under way.
@@ -126,8 +128,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let Some(Row::Incarnation(started)) = store.get(&Key::Started) else {
             return ChainState::Stopped;
         };
-        let incarnation =
-            if self.mechanisms.has(Mechanism::IncarnationGrows) { started + 1 } else { 1 };
+        let incarnation = if self.keeps(Mechanism::IncarnationGrows) { started + 1 } else { 1 };
         store.put(Key::Started, Row::Incarnation(incarnation));
         out.save(store.clone());
         out.send(self.client, Msg::Opened(Opened { incarnation }));
@@ -159,22 +160,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                 }
             }
             Msg::Reply(reply) => self.on_reply(state, reply, out),
-            Msg::Redirect(Redirect { view }) => self.on_view(id, state, view, out),
-            Msg::Views(msg) => match msg {
-                coordinator::Msg::Install(Install { view }) => self.on_view(id, state, view, out),
-                // Not for gateways.
-                coordinator::Msg::Heartbeat(_)
-                | coordinator::Msg::Lease(_)
-                | coordinator::Msg::Ask(_)
-                | coordinator::Msg::Report(_)
-                | coordinator::Msg::Prepare(_)
-                | coordinator::Msg::Promise(_)
-                | coordinator::Msg::Accept(_)
-                | coordinator::Msg::Accepted(_)
-                | coordinator::Msg::Unheard(_) => {}
-            },
+            Msg::Redirect(Redirect { view })
+            | Msg::Views(coordinator::Msg::Install(Install { view })) => {
+                self.on_view(id, state, view, out)
+            }
             // Not for gateways.
             Msg::Opened(_)
+            | Msg::Views(_)
             | Msg::Return(_)
             | Msg::Request(_)
             | Msg::Update(_)
@@ -209,7 +201,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let seq = id.seq;
         let target = self.target(state, &op, reads);
         let sent = target.is_some();
-        state.to_mut().lanes.insert(id.lane, Lane { seq, pending, sent });
+        state.to_mut().lanes.insert(id.lane, RequestSlot { seq, pending, sent });
         if let Some(refusal) = refused {
             let outcome = Outcome::Refused(refusal);
             return out.send(self.client, Msg::Return(Return { id, outcome }));
@@ -289,7 +281,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
 
     /// The actor that should have told this gateway of a view may be dead: asks all coordinators.
     fn on_follow(&self, state: &GatewayState<S>, out: &mut Out<ChainActor<S, M>>) {
-        if !self.mechanisms.has(Mechanism::GatewaysFollow) {
+        if !self.keeps(Mechanism::GatewaysFollow) {
             return;
         }
         let epoch = state.view.epoch;
@@ -313,8 +305,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             return;
         };
         let target = if op.is_read() { state.view.tail() } else { self.head(state) };
-        let asks = number == 0 || self.mechanisms.has(Mechanism::RetryInEachLane);
-        if asks && self.mechanisms.has(Mechanism::Retry) {
+        let asks = number == 0 || self.keeps(Mechanism::RetryInEachLane);
+        if asks && self.keeps(Mechanism::Retry) {
             let op_id = state.op_id(id, number, lane.seq);
             let is_first = target.is_some() && !lane.sent;
             if is_first && let Some(lane) = state.to_mut().lanes.get_mut(&number) {
@@ -339,8 +331,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let Some((_, op, _)) = &lane.pending else {
             return;
         };
-        let known =
-            op.is_read() || !lane.sent || self.mechanisms.lacks(Mechanism::UnknownIsUnknown);
+        let known = op.is_read() || !lane.sent || !self.keeps(Mechanism::UnknownIsUnknown);
         let outcome = if known { Outcome::Refused(Refusal::Unavailable) } else { Outcome::Unknown };
         let op_id = state.op_id(id, number, lane.seq);
         out.cancel_timer(Timer::Retry(number));
@@ -392,7 +383,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// none.
     fn head(&self, state: &GatewayState<S>) -> Option<Id> {
         let has_copies = state.view.has_copies(self.copies);
-        let sends = has_copies || self.mechanisms.lacks(Mechanism::CopiesAwaited);
+        let sends = has_copies || !self.keeps(Mechanism::CopiesAwaited);
         state.view.head().filter(|_| sends)
     }
 }

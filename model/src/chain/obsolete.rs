@@ -1,18 +1,18 @@
 //! Which messages can matter to an actor of a chain no more. The checker alone asks.
 
+use super::encoding::{self, Message};
 use super::replica::Admission;
 use super::{
-    ChainActor, ChainState, Gateway, GatewayState, Key, Msg, Place, Replica, ReplicaState, Row,
+    ChainActor, ChainState, Cursor, Gateway, GatewayState, Key, Msg, Replica, ReplicaState, Row,
     Script, ScriptState, Term, View,
 };
 use crate::chain::msg::{
     Ack, Caught, Changes, Durable, Fetch, Invoke, Missing, Opened, Redirect, Reply, Request,
-    Resume, Resumed, Return, Rows, Scanned, Unsure, Update,
+    Resume, Resumed, Return, Rows, Scanned, Update,
 };
-use crate::chain::term::Progress;
 use crate::coordinator;
 use crate::coordinator::msg::Install;
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::prune::Prune;
 use crate::session::Sessions;
 use crate::store::Store;
@@ -68,30 +68,15 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                     && state.view.head() == Some(id)
                     && matches!(self.admission(state, op_id), Admission::Stale)
             }
-            Msg::Update(Update { term, .. }) => self.is_of_the_past(state, term),
-            // To a head it tells of an earlier term.
-            Msg::Durable(Durable { term, .. }) if src != id && state.view.head() == Some(id) => {
-                term.epoch < state.view.epoch && self.mechanisms.has(Mechanism::EpochCheck)
+            Msg::Update(Update { term, .. }) => self.is_past_term(state, term),
+            Msg::Durable(_) | Msg::Unsure(_) | Msg::Resumed(_) => {
+                self.decoded_is_obsolete(id, state, src, msg)
             }
-            Msg::Durable(Durable { term, index }) => {
-                // What the predecessor claims to have is forgotten in a crash; what is committed is
-                // not.
-                let Progress { term: own, synced, .. } = state.progress;
-                let known = if src == id { synced } else { state.committed };
-                let (is_past, is_known) = (self.is_of_the_past(state, term), *index <= known);
-                is_past && self.mechanisms.has(Mechanism::DurableOfTerm)
-                    || *term == own && is_known && self.mechanisms.has(Mechanism::Terms)
+            Msg::Fetch(_) | Msg::Rows(_) | Msg::Caught(_) | Msg::Changes(_) | Msg::Resume(_) => {
+                self.transfer_is_obsolete(id, state, msg)
             }
-            Msg::Unsure(_) if self.probes => false,
-            Msg::Resumed(Resumed { since, .. }) if src == id => *since < state.view.epoch,
-            Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Caught(_)
-            | Msg::Changes(_)
-            | Msg::Resume(_)
-            | Msg::Resumed(_) => self.transfer_is_obsolete(id, state, msg),
             Msg::Ack(Ack { epoch, index }) => {
-                *epoch < state.view.epoch && self.mechanisms.has(Mechanism::EpochCheck)
+                *epoch < state.view.epoch && self.keeps(Mechanism::EpochCheck)
                     || *epoch == state.view.epoch
                         && *index <= state.committed
                         && self.timeouts.unheard.is_none()
@@ -100,28 +85,40 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                 *epoch < state.view.epoch
                     || *epoch == state.view.epoch && self.successor(id, state) != Some(src)
             }
-            Msg::Unsure(Unsure { epoch }) => {
-                *epoch < state.view.epoch
-                    || *epoch == state.view.epoch
+            Msg::Views(msg) => self.view_is_obsolete(state, src, msg),
+            _ => false,
+        }
+    }
+
+    /// Judges the messages that have to be decoded first. They are cheap to copy.
+    fn decoded_is_obsolete(&self, id: Id, state: &ReplicaState<S>, src: Id, msg: &Msg) -> bool {
+        let adds_nothing = |term: Term, index: u64, known: u64| {
+            self.is_past_term(state, &term) && self.keeps(Mechanism::DurableOfTerm)
+                || term == state.progress.term && index <= known && self.keeps(Mechanism::Terms)
+        };
+        match Message::decode(msg.clone(), encoding::route(src, id, &state.view)) {
+            Message::Synced { term, index } => adds_nothing(term, index, state.progress.synced),
+            // A crash forgets what the predecessor has claimed, but not what is committed.
+            Message::Durable(Durable { term, index }) => adds_nothing(term, index, state.committed),
+            Message::Committed { term, .. } => {
+                term.epoch < state.view.epoch && self.keeps(Mechanism::EpochCheck)
+            }
+            Message::CommitQuery { .. } if self.probes => false,
+            Message::CommitQuery { epoch } => {
+                epoch < state.view.epoch
+                    || epoch == state.view.epoch
                         && (state.view.head() != Some(id)
                             || !state.view.chain.contains(&src)
                                 && state.view.learner() != Some(src))
             }
-            Msg::Views(msg) => self.view_is_obsolete(state, src, msg),
-            Msg::Opened(_)
-            | Msg::Invoke(_)
-            | Msg::Return(_)
-            | Msg::Reply(_)
-            | Msg::Redirect(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::ScanFor(_) => false,
+            Message::DataDiverged { epoch } => epoch < state.view.epoch,
+            _ => self.transfer_is_obsolete(id, state, msg),
         }
     }
 
     /// Whether a term is over.
-    fn is_of_the_past(&self, state: &ReplicaState<S>, term: &Term) -> bool {
-        term.epoch < state.view.epoch && self.mechanisms.has(Mechanism::EpochCheck)
+    fn is_past_term(&self, state: &ReplicaState<S>, term: &Term) -> bool {
+        term.epoch < state.view.epoch && self.keeps(Mechanism::EpochCheck)
             || term.epoch == state.view.epoch && self.is_over(state, term)
     }
 
@@ -136,31 +133,24 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             coordinator::Msg::Install(Install { view }) => view.epoch <= state.view.epoch,
             coordinator::Msg::Lease(coordinator::msg::Lease { boot, n }) => {
                 let (grant, newest) = ((*boot, *n), (state.lease.boot, state.lease.n));
-                self.mechanisms.has(Mechanism::BootCheck)
+                self.keeps(Mechanism::BootCheck)
                     && grant <= newest
                     && (*boot < state.lease.boot || !state.lease.awaits(src, *n))
             }
-            coordinator::Msg::Heartbeat(_)
-            | coordinator::Msg::Ask(_)
-            | coordinator::Msg::Report(_)
-            | coordinator::Msg::Prepare(_)
-            | coordinator::Msg::Promise(_)
-            | coordinator::Msg::Accept(_)
-            | coordinator::Msg::Accepted(_)
-            | coordinator::Msg::Unheard(_) => false,
+            _ => false,
         }
     }
 
     /// Of a message of a transfer: what began in a past epoch and is not going on never goes on
     /// again, and places and indexes only advance.
     fn transfer_is_obsolete(&self, id: Id, state: &ReplicaState<S>, msg: &Msg) -> bool {
-        if !TRANSFERS.iter().all(|mechanism| self.mechanisms.has(*mechanism)) {
+        if !TRANSFERS.iter().all(|mechanism| self.keeps(*mechanism)) {
             return false;
         }
         let is_past = |since: u64| {
             since <= state.view.epoch && state.view.learner.map(|(_, since)| since) != Some(since)
         };
-        let teaches = |since: u64| {
+        let is_transfer_source = |since: u64| {
             state.view.tail() == Some(id)
                 && state.view.learner.is_some_and(|(_, this)| this == since)
         };
@@ -169,57 +159,44 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             Msg::Fetch(Fetch { since, .. }) => {
                 // Where tails report silence, it is heard all the same.
                 is_past(*since)
-                    || teaches(*since)
+                    || is_transfer_source(*since)
                         && state.has_handed_over(id)
                         && self.timeouts.unheard.is_none()
             }
             Msg::Caught(Caught { since, upto, .. }) => {
-                is_past(*since) || teaches(*since) && upto.saturating_add(1) < state.retained
+                is_past(*since)
+                    || is_transfer_source(*since) && upto.saturating_add(1) < state.retained
             }
             Msg::Rows(Rows { since, after, .. }) => {
                 is_past(*since)
                     || learns.is_some_and(|(this, place)| {
                         this == *since
-                            && *place > Place::After(after.clone())
-                            && *place != Place::Resuming
+                            && *place > Cursor::After(after.clone())
+                            && *place != Cursor::Resuming
                     })
             }
             Msg::Changes(Changes { since, from, .. }) => {
                 is_past(*since)
                     || learns.is_some_and(|(this, place)| {
                         this == *since
-                            && *place > Place::After(None)
-                            && *place != Place::Resuming
+                            && *place > Cursor::After(None)
+                            && *place != Cursor::Resuming
                             && *from <= state.committed
                     })
             }
             Msg::Resume(Resume { since, .. }) => {
                 is_past(*since)
-                    || teaches(*since)
+                    || is_transfer_source(*since)
                         && state.has_handed_over(id)
                         && self.timeouts.unheard.is_none()
             }
             Msg::Resumed(Resumed { since, .. }) => {
                 is_past(*since)
                     || learns
-                        .is_some_and(|(this, place)| this == *since && *place != Place::Resuming)
+                        .is_some_and(|(this, place)| this == *since && *place != Cursor::Resuming)
             }
             // Of no transfer.
-            Msg::Opened(_)
-            | Msg::Invoke(_)
-            | Msg::Return(_)
-            | Msg::Request(_)
-            | Msg::Reply(_)
-            | Msg::Redirect(_)
-            | Msg::Update(_)
-            | Msg::Missing(_)
-            | Msg::Unsure(_)
-            | Msg::Ack(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::Views(_)
-            | Msg::ScanFor(_)
-            | Msg::Durable(_) => false,
+            _ => false,
         }
     }
 }
@@ -227,7 +204,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// Lanes only move on, and a new start makes every older operation foreign.
     fn is_obsolete(&self, state: &GatewayState<S>, msg: &Msg) -> bool {
-        if self.mechanisms.lacks(Mechanism::IncarnationGrows) {
+        if !self.keeps(Mechanism::IncarnationGrows) {
             return false;
         }
         match msg {
@@ -238,24 +215,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                 view.epoch <= state.view.epoch
             }
             // Not for gateways.
-            Msg::Opened(_)
-            | Msg::Return(_)
-            | Msg::Request(_)
-            | Msg::Update(_)
-            | Msg::Missing(_)
-            | Msg::Unsure(_)
-            | Msg::Ack(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Caught(_)
-            | Msg::Changes(_)
-            | Msg::Views(_)
-            | Msg::ScanFor(_)
-            | Msg::Resume(_)
-            | Msg::Resumed(_)
-            | Msg::Durable(_) => false,
+            _ => false,
         }
     }
 }
@@ -267,24 +227,7 @@ impl Script {
             Msg::Scanned(Scanned { ticket, .. }) => self.awaits(state, *ticket).is_none(),
             Msg::Opened(Opened { incarnation }) => *incarnation <= state.incarnation,
             // Not for scripts.
-            Msg::Invoke(_)
-            | Msg::Request(_)
-            | Msg::Reply(_)
-            | Msg::Redirect(_)
-            | Msg::Update(_)
-            | Msg::Missing(_)
-            | Msg::Unsure(_)
-            | Msg::Ack(_)
-            | Msg::Scan(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Caught(_)
-            | Msg::Changes(_)
-            | Msg::Views(_)
-            | Msg::ScanFor(_)
-            | Msg::Resume(_)
-            | Msg::Resumed(_)
-            | Msg::Durable(_) => false,
+            _ => false,
         }
     }
 }

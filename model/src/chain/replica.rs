@@ -34,7 +34,7 @@
 //!   fewer, or an operator has said that fewer suffice.)
 //!
 //! Some guards are *defensive*: no property needs them among honest actors. They ask whether an
-//! `Update` is from the predecessor, a `Missing` from the successor, a `Durable` or an `Unsure`
+//! `Update` is from the predecessor, a `Missing` from the successor, a `Durable` or a `CommitQuery`
 //! from a replica of the view, and `Rows` and `Changes` from the tail. They keep a node with a
 //! wrong cluster file from changing a replica.
 //!
@@ -44,6 +44,7 @@
 //! `outage` says how it grows while a member is down; `rollback` and `resync` say what a member
 //! does whose disk went back, or whose rows differ; `rescue` says what one replica has where all
 //! others are lost; `batches` says how a [`Machine`] is executed, and `overlay` which rows it sees.
+//! `compat` has the requests that nodes no longer send.
 //! `mutants` has the wrong code of mutants: skip calls into it as you read.
 //!
 //! A replica's *successor* is the next member of the chain. A tail that has handed over to a
@@ -51,6 +52,7 @@
 //! without a successor is the *last replica*: it commits, and replies.
 
 mod batches;
+mod compat;
 mod learn;
 mod leave;
 mod mutants;
@@ -64,17 +66,17 @@ mod teach;
 mod updates;
 mod views;
 
-pub use learn::Place;
+pub use compat::SCAN_KEYS;
+pub use learn::Cursor;
 pub use leave::belong;
-pub use reads::SCAN_KEYS;
 
-use super::bounds::is_believable;
+use super::encoding::{self, Message};
 use super::term::Progress;
 use super::{ChainActor, ChainState, Entry, Key, Lease, Msg, Row, Timeouts, Timer, View, Window};
-use crate::chain::msg::{Redirect, Reply, Request, Scan, ScanFor, Update};
+use crate::chain::msg::{Redirect, Reply, Request, Scan, ScanFor};
 use crate::kv::{self, Op, OpId, Outcome};
 use crate::machine::Machine;
-use crate::mechanism::{Intact, Mechanism, Mechanisms, Rule, Rules, Without};
+use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, Rule, Rules, Without, impl_keeps};
 use crate::store::Store;
 use serde::{Deserialize, Serialize};
 use stateright::actor::{Id, Out};
@@ -100,7 +102,7 @@ const KEPT_BYTES: usize = 256;
 const ROW_BYTES: usize = 64;
 
 /// Into how many stretches what is retained is divided.
-const STRETCHES: usize = 256;
+const SEGMENTS: usize = 256;
 
 /// How many rows a tail sends, and a learner removes, at a time.
 const PART_ROWS: usize = 4096;
@@ -126,10 +128,12 @@ pub struct Replica<S, M = Intact> {
     pub(super) probes: bool,
     machine: Option<&'static dyn Machine>,
     listener: Option<Id>,
-    pub(super) mechanisms: M,
+    mechanisms: M,
     rules: Rules,
     store: PhantomData<S>,
 }
+
+impl_keeps!(Replica<S, M>, rules);
 
 /// What a replica knows.
 #[derive(Clone, Debug, Hash, PartialEq)]
@@ -151,7 +155,7 @@ pub struct ReplicaState<S> {
     /// is removed a part at a time.)
     pub retained: u64,
     /// How much that is.
-    pub held: Held,
+    pub held: RetainedLog,
     /// Mirrors [`Key::Transfer`].
     pub transfer: Option<Transfer>,
     /// How far the log is that of the head's term, and on whose disks.
@@ -173,7 +177,7 @@ pub struct ReplicaState<S> {
 
 /// How much of what is committed a replica's log retains.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
-pub struct Held {
+pub struct RetainedLog {
     /// In bytes, as [`retained_bytes`] counts them.
     pub bytes: usize,
     /// From here on nothing is missing. (Something is before, where retaining was switched off for
@@ -181,7 +185,7 @@ pub struct Held {
     whole: u64,
     /// The last index of each stretch of the log, the oldest first, and how many bytes it takes: so
     /// that no row is read when it goes.
-    stretches: VecDeque<(u64, usize)>,
+    segments: VecDeque<(u64, usize)>,
 }
 
 /// What an entry that is committed counts for where a bound says how many bytes are retained: its
@@ -196,7 +200,7 @@ fn weight<'a>(keys: impl Iterator<Item = &'a kv::Key>) -> usize {
 }
 
 /// How far a replica is in the extension of its chain.
-#[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
+#[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Transfer {
     /// It is a tail that has handed over to its view's learner: it commits nothing any more but
     /// what the learner has acknowledged.
@@ -206,7 +210,7 @@ pub enum Transfer {
         /// Of which teaching: the epoch that named it.
         since: u64,
         /// How far its scan is.
-        place: Place,
+        place: Cursor,
     },
 }
 
@@ -311,7 +315,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// The same, sending each batch that it commits to an actor of its own process, as an
-    /// [`Update`]. That is how a node learns of [messages](kv::Effects::messages) and changed keys.
+    /// [`Update`](Msg::Update). That is how a node learns of [messages](kv::Effects::messages) and
+    /// changed keys.
     pub fn telling(mut self, listener: Id) -> Self {
         self.listener = Some(listener);
         self
@@ -350,7 +355,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             keys,
             window: Window::default(),
             retained: committed + 1,
-            held: Held::default(),
+            held: RetainedLog::default(),
             transfer,
             progress: Progress::default(),
             doubt: 0,
@@ -359,17 +364,17 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             unheard: 0,
             lease,
         };
-        if self.mechanisms.has(Mechanism::LogRecovery) {
-            let resumes_learning = self.mechanisms.has(Mechanism::LearnerRecovers);
+        if self.keeps(Mechanism::LogRecovery) {
+            let resumes_learning = self.keeps(Mechanism::LearnerRecovers);
             state.recover_log(self.retain_bytes, resumes_learning);
         }
-        if self.mechanisms.lacks(Mechanism::RetainedRecovered) {
-            (state.retained, state.held) = (state.committed + 1, Held::default());
+        if !self.keeps(Mechanism::RetainedRecovered) {
+            (state.retained, state.held) = (state.committed + 1, RetainedLog::default());
         }
         self.begin_doubt(id, &mut state);
         self.begin_term(id, &mut state, out);
         mutants::after_start(self, &mut state);
-        if !state.window.is_empty() && self.mechanisms.has(Mechanism::ResumeAfterRestart) {
+        if !state.window.is_empty() && self.keeps(Mechanism::ResumeAfterRestart) {
             out.set_timer(Timer::Resend, self.timeouts.resend.clone());
         }
         self.recover_transfer(id, &mut state, out);
@@ -384,52 +389,55 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         id: Id,
         state: &mut Cow<'_, ReplicaState<S>>,
         src: Id,
-        msg: Msg,
+        msg: Message,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        if !is_believable(&msg) || self.sits_out(id, state, &msg) {
+        if self.ignores_while_diverged(id, state, &msg) {
             return;
         }
         if self.is_of_older_head(id, state, &msg) {
-            return self.tell_head(state, out);
+            return self.send_committed_to_head(state, out);
         }
         outage::note_tail(id, state, src);
         match msg {
-            Msg::Request(request) if request.op.is_read() => self.on_query(id, state, request, out),
-            Msg::Request(request) => self.on_request(id, state, request, out),
-            Msg::Update(update) => self.on_update(id, state, src, update, out),
-            Msg::Missing(missing) => self.on_missing(id, state, src, missing, out),
+            Message::ReadBatch(request) => self.on_read_batch(id, state, &request, out),
+            Message::Read(request) => self.on_read(id, state, request, out),
+            Message::WriteBatch(request) | Message::Write(request) => {
+                self.on_write(id, state, request, out)
+            }
+            Message::Update(update) => self.on_update(id, state, src, update, out),
+            Message::Synced { term, index } => self.on_synced(id, state, term, index, out),
+            Message::Durable(durable) => self.on_durable(id, state, src, durable, out),
             // The log of such a tail stays as it is: see `outage`.
-            Msg::Ack(_) if state.is_in_final_term() && state.has_handed_over(id) => {}
-            Msg::Ack(ack) => self.on_ack(id, state, src, ack, out),
-            Msg::Scan(Scan { ticket, after, limit }) => {
+            Message::Ack(_) if state.is_in_final_term() && state.has_handed_over(id) => {}
+            Message::Ack(ack) => self.on_ack(id, state, src, ack, out),
+            Message::Missing(missing) => self.on_missing(id, state, src, missing, out),
+            Message::CommitQuery { epoch } => self.on_commit_query(id, state, src, epoch, out),
+            // `detects_rollback` has found nothing missing.
+            Message::Committed { .. } => {}
+            Message::Fetch(fetch) => self.on_fetch(id, state, src, fetch, out),
+            Message::Rows(rows) => self.on_rows(id, state, src, rows, out),
+            Message::Caught(caught) => self.on_caught(id, state, src, caught, out),
+            Message::Changes(changes) => self.on_changes(id, state, src, changes, out),
+            Message::Resume(resume) => self.on_resume(id, state, src, resume, out),
+            Message::Resumed(resumed) => self.on_resumed(id, state, src, resumed, out),
+            Message::DataDiverged { epoch } => self.on_diverged(id, state, epoch, out),
+            Message::Install(install) => self.on_install(id, state, src, install, out),
+            Message::Lease(lease) => self.on_lease(state, src, lease, out),
+            Message::Join => Self::on_join(state.to_mut(), out),
+            Message::Leave => Self::on_leave(state.to_mut(), out),
+            Message::Rebootstrap { epoch } => self.on_rebootstrap(id, state, epoch, out),
+            Message::Scan(Scan { ticket, after, limit }) => {
                 self.on_scan(id, state, ScanFor { client: src, ticket, after, limit }, out)
             }
-            Msg::ScanFor(scan) => self.on_scan(id, state, scan, out),
-            Msg::Fetch(fetch) => self.on_fetch(id, state, src, fetch, out),
-            Msg::Rows(rows) => self.on_rows(id, state, src, rows, out),
-            Msg::Caught(caught) => self.on_caught(id, state, src, caught, out),
-            Msg::Changes(changes) => self.on_changes(id, state, src, changes, out),
-            Msg::Resume(resume) => self.on_resume(id, state, src, resume, out),
-            Msg::Resumed(finding) if src == id => self.on_diverged(id, state, finding, out),
-            Msg::Resumed(resumed) => self.on_resumed(id, state, src, resumed, out),
-            // The answer to a probe, which has shown nothing: see `rollback`.
-            Msg::Durable(_) if src != id && state.view.head() == Some(id) => {}
-            Msg::Durable(durable) => self.on_durable(id, state, src, durable, out),
-            Msg::Unsure(unsure) => self.on_probe(id, state, src, unsure, out),
-            Msg::Views(msg) => self.on_views(id, state, src, msg, out),
+            Message::ScanFor(scan) => self.on_scan(id, state, scan, out),
             // Not for replicas.
-            Msg::Opened(_)
-            | Msg::Invoke(_)
-            | Msg::Return(_)
-            | Msg::Reply(_)
-            | Msg::Redirect(_)
-            | Msg::Scanned(_) => {}
+            Message::CommitNotice { .. } | Message::Other(_) => {}
         }
     }
 
     /// A gateway asks for an update. The head logs what it has not seen (OSDI '04, section 3).
-    fn on_request(
+    fn on_write(
         &self,
         id: Id,
         state: &mut Cow<'_, ReplicaState<S>>,
@@ -446,14 +454,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         match self.admission(state, &op_id) {
             Admission::Stale | Admission::Logged => return,
             Admission::Committed(outcome) => {
-                if self.mechanisms.has(Mechanism::RecordedOutcome) {
+                if self.keeps(Mechanism::RecordedOutcome) {
                     out.send(op_id.gateway, Msg::Reply(Reply { id: op_id, outcome }));
                 }
                 return;
             }
             Admission::Fresh => {}
         }
-        let awaits = self.mechanisms.has(Mechanism::CopiesAwaited);
+        let awaits = self.keeps(Mechanism::CopiesAwaited);
         if self.is_full(&state.window) || awaits && !state.view.has_copies(self.copies) {
             return; // its gateway asks again
         }
@@ -495,12 +503,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     fn is_of_another_epoch(&self, state: &ReplicaState<S>, epoch: u64) -> bool {
-        epoch != state.view.epoch && self.mechanisms.has(Mechanism::EpochCheck)
+        epoch != state.view.epoch && self.keeps(Mechanism::EpochCheck)
     }
 
     /// The successor of this replica; of a tail that has handed over, the learner.
     pub(super) fn successor(&self, id: Id, state: &ReplicaState<S>) -> Option<Id> {
-        let commits = self.mechanisms.has(Mechanism::LearnerCommits);
+        let commits = self.keeps(Mechanism::LearnerCommits);
         let handed_over = || state.has_handed_over(id) && commits;
         let learner = || handed_over().then(|| state.view.learner()).flatten();
         state.view.successor(id).or_else(learner)
@@ -526,7 +534,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let outcome = state.apply(index, &entry, self.lane(&entry.id));
         let returns = self.retain_bytes > 0;
         if returns || self.has_learner(id, state) && !state.has_handed_over(id) {
-            if entry.op.bytes() > KEPT_BYTES && self.mechanisms.has(Mechanism::RowsNotOperations) {
+            if entry.op.bytes() > KEPT_BYTES && self.keeps(Mechanism::RowsNotOperations) {
                 state.store.put(Key::Log(index), entry.without_values());
             }
             state.retain(index, weight(entry.keys()), self.retain_bytes);
@@ -537,7 +545,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             state.trim(index, self.retain_bytes, TRIM_ROWS);
         }
         if let Some(listener) = self.listener.filter(|_| !entry.op.is_plain()) {
-            out.send(listener, Msg::Update(Update { term: state.progress.term, index, entry }));
+            let term = state.progress.term;
+            out.send(listener, Message::CommitNotice { term, index, entry }.encode());
         }
         outcome
     }
@@ -559,25 +568,25 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     fn is_full(&self, window: &Window) -> bool {
         (window.len() >= self.window_entries || window.bytes() >= WINDOW_BYTES)
-            && self.mechanisms.has(Mechanism::WindowBound)
+            && self.keeps(Mechanism::WindowBound)
     }
 
     /// The key of an operation's lane in the operation table.
     fn lane(&self, id: &OpId) -> Key {
-        let apart = self.mechanisms.has(Mechanism::LanesApart);
+        let apart = self.keeps(Mechanism::LanesApart);
         Key::Lane(id.gateway, if apart { id.lane } else { 0 })
     }
 
     /// Whether the head may log an operation.
     pub(super) fn admission(&self, state: &ReplicaState<S>, id: &OpId) -> Admission {
-        if self.mechanisms.lacks(Mechanism::Deduplication) {
+        if !self.keeps(Mechanism::Deduplication) {
             return Admission::Fresh;
         }
-        let with_incarnation = self.mechanisms.has(Mechanism::IncarnationCheck);
+        let with_incarnation = self.keeps(Mechanism::IncarnationCheck);
         let number = |incarnation, seq| (if with_incarnation { incarnation } else { 0 }, seq);
         let newest = |logged: OpId| number(logged.incarnation, logged.seq);
         let this = newest(*id);
-        let logged = if self.mechanisms.has(Mechanism::LogAdmission) {
+        let logged = if self.keeps(Mechanism::LogAdmission) {
             state.window.newest(id).map(newest)
         } else {
             None
@@ -602,36 +611,36 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 }
 
-impl Held {
+impl RetainedLog {
     /// An entry of so many bytes is retained, of so many at the most.
-    fn add(&mut self, index: u64, bytes: usize, most: usize) {
+    fn add(&mut self, index: u64, bytes: usize, max: usize) {
         self.bytes += bytes;
-        match self.stretches.back_mut() {
-            Some((last, size)) if *last + 1 == index && *size < most / STRETCHES => {
+        match self.segments.back_mut() {
+            Some((last, size)) if *last + 1 == index && *size < max / SEGMENTS => {
                 (*last, *size) = (index, *size + bytes);
             }
             last => {
                 if last.is_none_or(|(last, _)| *last + 1 != index) {
                     self.whole = index;
                 }
-                self.stretches.push_back((index, bytes));
+                self.segments.push_back((index, bytes));
             }
         }
     }
 
     /// Everything up to an index is retained no more.
     fn remove(&mut self, upto: u64) {
-        while let Some((last, bytes)) = self.stretches.front().copied()
+        while let Some((last, bytes)) = self.segments.front().copied()
             && last <= upto
         {
-            self.stretches.pop_front();
+            self.segments.pop_front();
             self.bytes -= bytes;
         }
     }
 
     /// Whether everything from an index on is retained, up to another one.
     fn has(&self, from: u64, upto: u64) -> bool {
-        let is_last = self.stretches.back().is_some_and(|(last, _)| *last == upto);
+        let is_last = self.segments.back().is_some_and(|(last, _)| *last == upto);
         from >= self.whole && is_last || from > upto
     }
 }
@@ -643,7 +652,7 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         match &self.transfer {
             None | Some(Transfer::HandedOver) => true,
             Some(Transfer::Learning { place, .. }) => {
-                *place == Place::Resuming && self.committed >= self.whole_at()
+                *place == Cursor::Resuming && self.committed >= encoding::consistent_at(&self.store)
             }
         }
     }
@@ -668,8 +677,8 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
 
     /// Resumes with the log in the store: what is committed is retained, the rest is the window.
     /// (What a learner held before may still be about to be removed.)
-    fn recover_log(&mut self, most: usize, resumes_learning: bool) {
-        if matches!(self.transfer, Some(Transfer::Learning { place: Place::Emptying, .. })) {
+    fn recover_log(&mut self, max: usize, resumes_learning: bool) {
+        if matches!(self.transfer, Some(Transfer::Learning { place: Cursor::Emptying, .. })) {
             return;
         }
         let (first, own) = (Key::Log(0), Key::Log(self.committed));
@@ -683,7 +692,7 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
                     if self.held.bytes == 0 {
                         self.retained = *index;
                     }
-                    self.held.add(*index, weight(row.keys()), most);
+                    self.held.add(*index, weight(row.keys()), max);
                 }
             }
         }
@@ -710,34 +719,12 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         outcome
     }
 
-    fn apply_operation(&mut self, index: u64, entry: &Entry) -> Outcome {
-        let before = self.value(&entry.key);
-        let (after, outcome) = entry.op.apply(before.as_ref());
-        match (&before, after) {
-            (None, None) => {}
-            (Some(_), None) => {
-                self.keys -= 1;
-                self.store.delete(&Key::Data(entry.key.clone()));
-            }
-            (before, Some(value)) => {
-                if before.is_none() {
-                    self.keys += 1;
-                }
-                if before.as_ref() != Some(&value) {
-                    let row = Row::Data { index, value };
-                    self.store.put(Key::Data(entry.key.clone()), row);
-                }
-            }
-        }
-        outcome
-    }
-
     /// Everything up to `index` is committed, and so many bytes of that entry are retained.
-    fn retain(&mut self, index: u64, bytes: usize, most: usize) {
+    fn retain(&mut self, index: u64, bytes: usize, max: usize) {
         if self.held.bytes == 0 {
             self.retained = index;
         }
-        self.held.add(index, bytes, most);
+        self.held.add(index, bytes, max);
         self.has_committed(index);
     }
 

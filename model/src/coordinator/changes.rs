@@ -2,14 +2,10 @@
 
 use super::{Coordinator, Key, Msg, MsgOf, Row, StateOf, Timer, View};
 use crate::coordinator::msg::{Install, Prepare};
-use crate::mechanism::{Mechanisms, Rule, Rules};
+use crate::mechanism::{Keeps, Mechanisms, Rule, Rules};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::collections::BTreeSet;
-
-/// Added to the epoch of a `Reform` report, this makes it a request for other coordinators. No view
-/// has such an epoch.
-pub(crate) const REQUEST: u64 = 1 << 63;
 
 /// How many epochs a [`recovered`] view skips, so that it is newer than any view that only the lost
 /// nodes knew.
@@ -51,25 +47,18 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
 
     /// Whether its newest view does not name it, so that it only follows views.
     pub(super) fn is_standby(&self, id: Id, state: &StateOf<V, S>) -> bool {
-        !state.decided.coordinators().contains(&id) && !self.rules.lacks(Rule::StandbyAbstains)
+        !state.decided.coordinators().contains(&id) && self.keeps(Rule::StandbyAbstains)
     }
 
     /// Whether this message tells of a decided view. All coordinators that the receiver knows may
     /// have been replaced since, so the sender need not be one of them.
-    pub(super) fn tells_of_view(&self, src: Id, msg: &MsgOf<V>) -> bool {
+    pub(super) fn carries_decided_view(&self, src: Id, msg: &MsgOf<V>) -> bool {
         let view = match msg {
             Msg::Install(Install { view }) => Some(view),
             Msg::Prepare(Prepare { decided, .. }) => {
                 decided.coordinators().contains(&src).then_some(decided)
             }
-            Msg::Heartbeat(_)
-            | Msg::Lease(_)
-            | Msg::Ask(_)
-            | Msg::Report(_)
-            | Msg::Promise(_)
-            | Msg::Accept(_)
-            | Msg::Accepted(_)
-            | Msg::Unheard(_) => None,
+            _ => None,
         };
         self.is_reconfigurable && view.is_some_and(|view| view.epoch() < u64::MAX / 2)
     }
@@ -104,10 +93,10 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     /// Whether a grant for a heartbeat of this epoch could be counted towards a majority of
     /// coordinators that are replaced.
     pub(super) fn may_be_replaced(&self, state: &StateOf<V, S>, epoch: u64) -> bool {
-        let is_older = epoch < state.decided.epoch() && !self.rules.lacks(Rule::GrantsInEpoch);
+        let is_older = epoch < state.decided.epoch() && self.keeps(Rule::GrantsInEpoch);
         let is_change = |(_, view): &(_, V)| view.coordinators() != state.decided.coordinators();
-        let has_voted = state.accepted.as_ref().is_some_and(is_change)
-            && !self.rules.lacks(Rule::ChangeEndsGrants);
+        let has_voted =
+            state.accepted.as_ref().is_some_and(is_change) && self.keeps(Rule::ChangeEndsGrants);
         self.is_reconfigurable && (is_older || has_voted)
     }
 
@@ -117,9 +106,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             return;
         }
         let differs = view.coordinators() != state.decided.coordinators()
-            && !self.rules.lacks(Rule::GrantsInherited);
-        let skips =
-            view.epoch() > state.decided.epoch() + 1 && !self.rules.lacks(Rule::GrantsAfterGap);
+            && self.keeps(Rule::GrantsInherited);
+        let skips = view.epoch() > state.decided.epoch() + 1 && self.keeps(Rule::GrantsAfterGap);
         if differs || skips {
             for member in view.leased() {
                 state.leases.insert(*member, true);

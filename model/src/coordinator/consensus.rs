@@ -2,7 +2,7 @@
 
 use super::{Ballot, Coordinator, Key, Msg, Row, StateOf, Timer, View, mutants};
 use crate::coordinator::msg::{Accept, Accepted, Ask, Install, Prepare, Promise};
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -54,7 +54,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     ) {
         if decided.epoch() < state.decided.epoch() {
             let epoch = decided.epoch() + 1;
-            if self.mechanisms.lacks(Mechanism::DecidedAnswers) {
+            if !self.keeps(Mechanism::DecidedAnswers) {
                 return mutants::promise_again(src, epoch, ballot, out);
             }
             let view = state.decided.clone();
@@ -68,7 +68,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             self.install(id, state, decided, out);
         }
         state.promised = Some(ballot);
-        if self.mechanisms.has(Mechanism::PromiseSaved) {
+        if self.keeps(Mechanism::PromiseSaved) {
             state.save_vote(out);
         }
         let epoch = state.decided.epoch() + 1;
@@ -107,23 +107,23 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     ) {
         let epoch = view.epoch();
         if epoch <= state.decided.epoch() {
-            if self.mechanisms.lacks(Mechanism::DecidedAnswers) {
+            if !self.keeps(Mechanism::DecidedAnswers) {
                 return mutants::vote_again(src, epoch, ballot, out);
             }
             let view = state.decided.clone();
             return out.send(src, Msg::Install(Install { view }));
         }
-        if !self.permits(&state.decided, &view) && self.mechanisms.has(Mechanism::VotesInOrder)
+        if !self.permits(&state.decided, &view) && self.keeps(Mechanism::VotesInOrder)
             || !self.keeps_copies(state, &view)
-            || !self.hears_none(state, &view)
+            || !self.suspects_all_abandoned(state, &view)
             || Some(ballot) < state.promised
             || state.accepted.as_ref().is_some_and(|(voted, _)| *voted >= ballot)
         {
             return;
         }
         if !state.may_leave_out(&view)
-            && self.mechanisms.has(Mechanism::LeaseWait)
-            && self.mechanisms.has(Mechanism::EveryVoteWaits)
+            && self.keeps(Mechanism::LeaseWait)
+            && self.keeps(Mechanism::EveryVoteWaits)
         {
             if !state.withheld.contains(&view) {
                 state.to_mut().withheld.insert(view);
@@ -137,7 +137,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         state.accepted = Some((ballot, view));
         state.save_vote(out);
         out.send(src, Msg::Accepted(Accepted { epoch, ballot }));
-        if self.mechanisms.has(Mechanism::VotesFinished) {
+        if self.keeps(Mechanism::VotesFinished) {
             out.set_timer(Timer::Drive, self.timeouts.drive_in(ballot.round));
         }
     }
@@ -164,7 +164,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
 
     /// Proposes what it would like, unless something is under way already: then later.
     pub(super) fn propose(&self, id: Id, state: &mut StateOf<V, S>, out: &mut Out<Self>) {
-        if self.wishes(state).is_none() || self.is_standby(id, state) {
+        if self.desired_view(state).is_none() || self.is_standby(id, state) {
             return;
         }
         if state.proposal.is_none() && state.accepted.is_none() {
@@ -180,7 +180,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         let Some(round) = round.checked_add(1) else { return }; // no ballot is used twice
         let ballot = Ballot { round, proposer: id };
         state.promised = Some(ballot);
-        if self.mechanisms.has(Mechanism::PromiseSaved) {
+        if self.keeps(Mechanism::PromiseSaved) {
             state.save_vote(out);
         }
         let (promises, votes) = (BTreeMap::new(), BTreeSet::new());
@@ -203,7 +203,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         out: &mut Out<Self>,
     ) {
         let majority = self.majority(state);
-        let wishes = self.wishes(state);
+        let desired_view = self.desired_view(state);
         let Some(proposal) = &mut state.proposal else { return };
         proposal.promises.insert(src, accepted);
         if proposal.promises.len() < majority {
@@ -211,7 +211,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
         let promises = std::mem::take(&mut proposal.promises);
         let votes = promises.into_values().flatten();
-        let newest = if self.mechanisms.has(Mechanism::NewestVote) {
+        let newest = if self.keeps(Mechanism::NewestVote) {
             votes.max_by_key(|(ballot, _)| *ballot)
         } else {
             votes.min_by_key(|(ballot, _)| *ballot)
@@ -219,7 +219,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         if let Some((_, view)) = &newest {
             state.withheld.insert(view.clone());
         }
-        let Some(view) = newest.map(|(_, view)| view).or(wishes) else {
+        let Some(view) = newest.map(|(_, view)| view).or(desired_view) else {
             state.proposal = None; // what it was begun for has passed
             return;
         };
@@ -236,9 +236,9 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         };
         if votes.contains(&id)
             || state.promised != Some(*ballot)
-            || !state.may_leave_out(view) && self.mechanisms.has(Mechanism::LeaseWait)
+            || !state.may_leave_out(view) && self.keeps(Mechanism::LeaseWait)
             || !self.keeps_copies(state, view)
-            || !self.hears_none(state, view)
+            || !self.suspects_all_abandoned(state, view)
             || self.votes_last(state, view) && votes.len() + 1 < self.majority(state)
         {
             return;
@@ -308,10 +308,10 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         state.suspects.retain(|member| members.contains(member));
         state.unheard.retain(|member, _| !members.contains(member));
         state.heard.retain(|member, _| members.contains(member));
-        let remembered = self.mechanisms.has(Mechanism::GrantsRemembered);
+        let remembered = self.keeps(Mechanism::GrantsRemembered);
         state.leases.retain(|member, _| members.contains(member) && remembered);
         self.inherit(id, state, &view, out);
-        if self.mechanisms.has(Mechanism::ReportsHeeded) {
+        if self.keeps(Mechanism::ReportsHeeded) {
             state.reports.retain(|src, report| self.heeds(&view, *src, report));
         }
         state.decided = view;
@@ -319,7 +319,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         state.unserved = false;
         out.cancel_timer(Timer::GiveUp);
         self.watch(id, state, out);
-        if self.wishes(state).is_some() {
+        if self.desired_view(state).is_some() {
             out.set_timer(Timer::Drive, self.timeouts.drive.clone());
         } else {
             out.cancel_timer(Timer::Drive);
@@ -328,7 +328,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
 
     /// How many coordinators decide.
     fn majority(&self, state: &StateOf<V, S>) -> usize {
-        if self.mechanisms.lacks(Mechanism::ViewsByMajority) {
+        if !self.keeps(Mechanism::ViewsByMajority) {
             return 1;
         }
         state.decided.coordinators().len() / 2 + 1

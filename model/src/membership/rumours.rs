@@ -1,9 +1,9 @@
 //! What a member hears of others, believes, and passes on: news, suspicions, refutations.
 
 use super::{
-    Entry, Key, MOST_MEMBERS, Member, MemberState, Msg, NEWS, Part, Row, Rumour, Status, Timer,
+    Entry, Key, MAX_MEMBERS, Member, MemberState, Msg, NEWS, Part, Row, Rumour, Status, Timer,
 };
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::membership::msg::Report;
 use crate::store::Store;
 use stateright::actor::{Id, Out};
@@ -39,7 +39,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
             let state = state.to_mut();
             if rumour.member == id {
                 refuted |= self.refute(id, state, rumour);
-                stored |= refuted && self.mechanisms.has(Mechanism::RefutationSaved);
+                stored |= refuted && self.keeps(Mechanism::RefutationSaved);
                 continue;
             }
             let before = state.table.get(rumour.member).copied();
@@ -47,7 +47,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
             gone |= buried != before.is_some_and(|before| before.status.is_gone());
             stored |= before.map(Entry::settled) != Some(rumour.entry.settled());
             state.take(rumour);
-            if buried && self.mechanisms.lacks(Mechanism::TombstonesOfMembers) {
+            if buried && !self.keeps(Mechanism::TombstonesOfMembers) {
                 state.forget(rumour.member);
             }
         }
@@ -63,16 +63,15 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
     /// Whether a row changes anything here.
     fn is_news(&self, id: Id, state: &MemberState<S>, Rumour { member, entry }: &Rumour) -> bool {
         let Some(known) = state.table.get(*member) else {
-            let has_room = state.table.len() < MOST_MEMBERS;
-            return has_room
-                && (self.mechanisms.has(Mechanism::TombstonesOfMembers)
-                    || !entry.status.is_gone());
+            let has_capacity = state.table.len() < MAX_MEMBERS;
+            return has_capacity
+                && (self.keeps(Mechanism::TombstonesOfMembers) || !entry.status.is_gone());
         };
         let is_newer = entry.version() > known.version();
         if *member == id {
-            return is_newer && self.mechanisms.has(Mechanism::Refutation);
+            return is_newer && self.keeps(Mechanism::Refutation);
         }
-        if self.mechanisms.lacks(Mechanism::NewerRowsOnly) {
+        if !self.keeps(Mechanism::NewerRowsOnly) {
             return entry != known;
         }
         let is_confirmed = |by| match state.suspicions.get(member) {
@@ -93,7 +92,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
             return false; // there are no more lives, so the sender lies
         };
         state.table.insert(id, Entry { incarnation, ..own });
-        if self.mechanisms.has(Mechanism::RefutationSaved) {
+        if self.keeps(Mechanism::RefutationSaved) {
             state.store.put(Key::Own, Row::Own { incarnation });
         }
         true
@@ -109,7 +108,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
             suspicion.periods = suspicion.periods.saturating_add(1);
         }
         let over = state.suspicions.iter().filter(|(_, suspicion)| {
-            suspicion.periods >= self.patience(count, alive, suspicion.by.len())
+            suspicion.periods >= self.suspicion_timeout(count, alive, suspicion.by.len())
         });
         let dead = over.filter_map(|(member, _)| {
             let entry = *state.table.get(*member)?;
@@ -121,17 +120,17 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
     /// How many periods a suspicion lasts that so many have found right: the largest at first, and
     /// the smallest when as many as could be asked for confirm it, by the logarithm of their
     /// number.
-    pub(super) fn patience(&self, logarithm: u32, alive: usize, by: usize) -> u32 {
+    pub(super) fn suspicion_timeout(&self, logarithm: u32, alive: usize, by: usize) -> u32 {
         /// In percent, by how many could confirm and how many did.
         const SHARES: [&[u32]; CONFIRMATIONS + 1] =
             [&[100], &[0, 100], &[0, 63, 100], &[0, 50, 79, 100]];
         let Range { start, end } = self.timeouts.suspicion;
-        let (least, most) = ((start * logarithm).max(1), (end * logarithm).max(1));
+        let (lowest, max) = ((start * logarithm).max(1), (end * logarithm).max(1));
         // The suspect and the first to find out cannot confirm. Where no member can, there
         // is nothing to wait for.
         let shares = SHARES[alive.saturating_sub(2).min(CONFIRMATIONS)];
         let share = shares[by.saturating_sub(1).min(shares.len() - 1)];
-        most - most.saturating_sub(least) * share / 100
+        max - max.saturating_sub(lowest) * share / 100
     }
 
     /// Tells the coordinator which nodes are gone, and again after a while: also that none is any
@@ -175,23 +174,24 @@ impl<S: Store<Key, Row>> MemberState<S> {
     }
 
     /// The news that were told least, told once more now; what was told often enough is no news.
-    pub(super) fn tell(&mut self, dst: Id, enough: u32) -> Vec<Rumour> {
+    pub(super) fn take_rumours(&mut self, dst: Id, enough: u32) -> Vec<Rumour> {
         let others = self.rumours.iter().filter(|(member, _)| **member != dst);
-        let mut least: Vec<_> = others.map(|(member, told)| (*told, *member)).collect();
-        if NEWS < least.len() {
-            least.select_nth_unstable(NEWS);
-            least.truncate(NEWS);
+        let mut lowest: Vec<_> =
+            others.map(|(member, times_sent)| (*times_sent, *member)).collect();
+        if NEWS < lowest.len() {
+            lowest.select_nth_unstable(NEWS);
+            lowest.truncate(NEWS);
         }
-        least.sort_unstable();
-        for (told, member) in &least {
-            if told + 1 < enough {
-                self.rumours.insert(*member, told + 1);
+        lowest.sort_unstable();
+        for (times_sent, member) in &lowest {
+            if times_sent + 1 < enough {
+                self.rumours.insert(*member, times_sent + 1);
             } else {
                 self.rumours.remove(member);
             }
         }
         let row = |member| Some(Rumour { member, entry: *self.table.get(member)? });
-        least.into_iter().filter_map(|(_, member)| row(member)).collect()
+        lowest.into_iter().filter_map(|(_, member)| row(member)).collect()
     }
 }
 

@@ -17,7 +17,7 @@ mod batches;
 mod mutants;
 pub(super) mod rider;
 
-pub use rider::Kept;
+pub use rider::PiggybackedPrepare;
 
 use super::bounds::is_believable;
 use super::node::install;
@@ -26,7 +26,7 @@ use super::{Ballot, Content, Key, Machine, Msg, RingActor, RingState, Row, Timeo
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
 use crate::kv::{self, Op, OpId, Outcome, Refusal, Value};
-use crate::mechanism::{Intact, Mechanism, Mechanisms, Rule, Rules};
+use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, Rule, Rules, impl_keeps};
 use crate::ring::msg::{
     Accept, Accepted, Behind, Invoke, Opened, Prepare, Promise, Read, Refuse, Return, Vote,
 };
@@ -44,7 +44,7 @@ use std::time::Duration;
 pub(super) const STRIDE: u64 = 1 << 16;
 
 /// For each so many bytes that a message carries, replicas are given as long again to answer.
-const SLOW: usize = 128 << 10;
+const BYTES_PER_TIMEOUT: usize = 128 << 10;
 
 /// A gateway, as a value: what it is configured with. Its state is a [`GatewayState`].
 #[derive(Clone, Debug)]
@@ -54,10 +54,12 @@ pub struct Gateway<S, M = Intact> {
     attempts: Option<u32>,
     timeouts: Timeouts,
     machine: Option<&'static dyn Machine>,
-    pub(super) mechanisms: M,
+    mechanisms: M,
     rules: Rules,
     store: PhantomData<S>,
 }
+
+impl_keeps!(Gateway<S, M>, rules);
 
 /// What a gateway knows.
 #[derive(Clone, Debug, Hash, PartialEq)]
@@ -72,14 +74,14 @@ pub struct GatewayState<S> {
     /// them has used more.
     pub n: u64,
     /// The lanes in use.
-    pub lanes: BTreeMap<u32, Lane>,
+    pub lanes: BTreeMap<u32, RequestSlot>,
     /// Riders, by key. Volatile. Invariant: [`Timer::Forget`] is set while this is not empty.
-    pub kept: BTreeMap<kv::Key, Kept>,
+    pub kept: BTreeMap<kv::Key, PiggybackedPrepare>,
 }
 
 /// One lane of a gateway.
 #[derive(Clone, Debug, Hash, PartialEq)]
-pub struct Lane {
+pub struct RequestSlot {
     /// The newest operation of this lane. Invariant: only grows.
     pub seq: u64,
     /// What it is, while it is under way.
@@ -261,14 +263,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             coordinator::Msg::Install(install) => self.on_install(id, state, install, out),
             coordinator::Msg::Ask(ask) => self.on_ask(state, src, ask, out),
             // Not for gateways.
-            coordinator::Msg::Heartbeat(_)
-            | coordinator::Msg::Lease(_)
-            | coordinator::Msg::Report(_)
-            | coordinator::Msg::Prepare(_)
-            | coordinator::Msg::Promise(_)
-            | coordinator::Msg::Accept(_)
-            | coordinator::Msg::Accepted(_)
-            | coordinator::Msg::Unheard(_) => {}
+            _ => {}
         }
     }
 
@@ -285,7 +280,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
         let state = state.to_mut();
         if let Err(refusal) = self.check(&key, &op) {
-            state.lanes.insert(id.lane, Lane { seq: id.seq, pending: None, read: None });
+            state.lanes.insert(id.lane, RequestSlot { seq: id.seq, pending: None, read: None });
             let outcome = Outcome::Refused(refusal);
             return out.send(client, Msg::Return(Return { id, outcome }));
         }
@@ -294,7 +289,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let (attempts, base, proposed) = (0, None, false);
         let pending = Pending { client, key, op, attempts, base, proposed, phase };
         let pending = Some(pending);
-        state.lanes.insert(id.lane, Lane { seq: id.seq, pending, read: None });
+        state.lanes.insert(id.lane, RequestSlot { seq: id.seq, pending, read: None });
         if let Some(deadline) = self.timeouts.deadline {
             out.set_timer(Timer::Deadline(id.lane), deadline..deadline);
         }
@@ -327,12 +322,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
         let state = state.to_mut();
         let view = &state.view;
-        let Some(pending) = under_way(&mut state.lanes, &id) else { return };
+        let Some(pending) = in_flight(&mut state.lanes, &id) else { return };
         let Phase::Reading { votes } = &mut pending.phase else { return };
-        let is_large = vote.value.as_ref().is_some_and(|value| value.len() >= SLOW);
+        let is_large = vote.value.as_ref().is_some_and(|value| value.len() >= BYTES_PER_TIMEOUT);
         votes.insert(src, (ballot, vote.voted, vote.value));
         let agrees = |id: &Id| matches!(votes.get(id), Some((other, true, _)) if *other == ballot);
-        let answer = if self.mechanisms.lacks(Mechanism::ReadQuorum) {
+        let answer = if !self.keeps(Mechanism::ReadQuorum) {
             mutants::highest_vote(self, view, at, votes)
         } else if self.is_quorum(view, at, |id| agrees(&id)) {
             votes.get(&src).map(|(.., value)| value.clone())
@@ -348,7 +343,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         if view.replicas(at).iter().all(|id| votes.contains_key(id)) {
             self.attempt(gateway, state, id.lane, out);
         } else if is_large {
-            out.set_timer(Timer::Resend(id.lane), self.patience(&pending.phase));
+            out.set_timer(Timer::Resend(id.lane), self.resend_timeout(&pending.phase));
         }
     }
 
@@ -362,7 +357,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         ballot: Ballot,
         out: &mut Out<RingActor<S, M>>,
     ) {
-        let Some(Lane { pending: Some(pending), read, .. }) = state.lanes.get_mut(&id.lane) else {
+        let Some(RequestSlot { pending: Some(pending), read, .. }) = state.lanes.get_mut(&id.lane)
+        else {
             return;
         };
         let Phase::Reading { votes } = &pending.phase else { return };
@@ -411,7 +407,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
         let state = state.to_mut();
         let view = &state.view;
-        let Some(pending) = under_way(&mut state.lanes, &id) else { return };
+        let Some(pending) = in_flight(&mut state.lanes, &id) else { return };
         let Phase::Preparing { promised, accepted: highest, content: newest, agreed, .. } =
             &mut pending.phase
         else {
@@ -421,7 +417,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let is_vote = voted && accepted > Ballot::default();
         *agreed = is_vote && (promised.is_empty() || (*agreed && accepted == *highest));
         promised.insert(src);
-        let with_epoch = self.mechanisms.has(Mechanism::BallotEpoch);
+        let with_epoch = self.keeps(Mechanism::BallotEpoch);
         let rank = |ballot: Ballot| if with_epoch { ballot } else { Ballot { epoch: 0, ..ballot } };
         // Equal ballots have equal contents, but for what is missing: the highest floor counts.
         if (rank(accepted), content.version) > (rank(*highest), newest.version) {
@@ -445,44 +441,43 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     ) {
         let Some(pending) = state.pending_mut(&id) else { return };
         let found = self.recall(pending, id, &newest);
-        let (content, outcome) = if let Some(outcome) =
-            found.filter(|_| self.mechanisms.has(Mechanism::Recent))
-        {
-            if is_chosen || self.mechanisms.lacks(Mechanism::FoundAccepted) {
-                return self.end(state, id, outcome, out);
-            }
-            (newest, outcome)
-        } else {
-            let smallest = pending.base.filter(|_| self.mechanisms.has(Mechanism::SmallestBase));
-            let base = smallest.map_or(newest.version, |base| base.min(newest.version));
-            let is_told = newest.version - base <= self.recent as u64;
-            if !pending.op.is_read() && !is_told && self.mechanisms.has(Mechanism::Recent) {
-                return self.end(state, id, Outcome::Unknown, out);
-            }
-            // What is chosen without the operation is settled: no attempt that saw less can make it
-            // happen.
-            pending.base = Some(if is_chosen { newest.version } else { base });
-            let (next, outcome) = self.execute(pending, id, &newest);
-            if let Some(next) = next {
-                pending.proposed = true;
-                (next, outcome)
-            } else {
-                let is_rash = if matches!(outcome, Outcome::Refused(_)) {
-                    self.mechanisms.lacks(Mechanism::RefusalAccepted)
-                } else {
-                    self.rules.lacks(Rule::UnchangedChosen)
-                };
-                // An earlier attempt that saw more than this may still be built upon, until this is
-                // accepted.
-                let is_open = pending.proposed && self.mechanisms.has(Mechanism::RefusalOfAll);
-                // A tombstone below this promise could not be purged: it is accepted again.
-                let is_swept = newest.value.is_none() && self.timeouts.sweep.is_some();
-                if (is_chosen && !is_open && !is_swept) || is_rash {
+        let (content, outcome) =
+            if let Some(outcome) = found.filter(|_| self.keeps(Mechanism::Recent)) {
+                if is_chosen || !self.keeps(Mechanism::FoundAccepted) {
                     return self.end(state, id, outcome, out);
                 }
                 (newest, outcome)
-            }
-        };
+            } else {
+                let smallest = pending.base.filter(|_| self.keeps(Mechanism::SmallestBase));
+                let base = smallest.map_or(newest.version, |base| base.min(newest.version));
+                let is_remembered = newest.version - base <= self.recent as u64;
+                if !pending.op.is_read() && !is_remembered && self.keeps(Mechanism::Recent) {
+                    return self.end(state, id, Outcome::Unknown, out);
+                }
+                // What is chosen without the operation is settled: no attempt that saw less can
+                // make it happen.
+                pending.base = Some(if is_chosen { newest.version } else { base });
+                let (next, outcome) = self.execute(pending, id, &newest);
+                if let Some(next) = next {
+                    pending.proposed = true;
+                    (next, outcome)
+                } else {
+                    let is_rash = if matches!(outcome, Outcome::Refused(_)) {
+                        !self.keeps(Mechanism::RefusalAccepted)
+                    } else {
+                        !self.keeps(Rule::UnchangedChosen)
+                    };
+                    // An earlier attempt that saw more than this may still be built upon, until
+                    // this is accepted.
+                    let is_open = pending.proposed && self.keeps(Mechanism::RefusalOfAll);
+                    // A tombstone below this promise could not be purged: it is accepted again.
+                    let is_swept = newest.value.is_none() && self.timeouts.sweep.is_some();
+                    if (is_chosen && !is_open && !is_swept) || is_rash {
+                        return self.end(state, id, outcome, out);
+                    }
+                    (newest, outcome)
+                }
+            };
         let (accepted, rider, is_prepared) = (BTreeSet::new(), None, true);
         pending.phase = Phase::Accepting { ballot, accepted, content, outcome, rider, is_prepared };
         self.name_rider(state, id, out);
@@ -504,7 +499,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
         let state = state.to_mut();
         let view = &state.view;
-        let Some(pending) = under_way(&mut state.lanes, &id) else { return };
+        let Some(pending) = in_flight(&mut state.lanes, &id) else { return };
         let Phase::Accepting { accepted, outcome, .. } = &mut pending.phase else { return };
         accepted.insert(src);
         if self.is_quorum(view, position(&pending.key), |id| accepted.contains(&id)) {
@@ -533,10 +528,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             // The node has accepted, and refuses a `Prepare` that came late.
             Phase::Accepting { rider, .. } if *rider == Some(promised) => return,
             Phase::Accepting { ballot, is_prepared, .. } if *ballot == of => (!is_prepared, STRIDE),
-            Phase::Reading { .. }
-            | Phase::Preparing { .. }
-            | Phase::Accepting { .. }
-            | Phase::Waiting => return,
+            _ => return,
         };
         let state = state.to_mut();
         state.n = state.n.max(promised.n + leap);
@@ -570,7 +562,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         state.store.put(Key::View, Row::View(view.clone()));
         state.view = view;
         out.save(state.store.clone());
-        if self.mechanisms.has(Mechanism::RiderOfView) {
+        if self.keeps(Mechanism::RiderOfView) {
             state.kept.clear();
         }
         for number in state.lanes.keys().copied().collect::<Vec<_>>() {
@@ -606,10 +598,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         match timer {
             Timer::Resend(lane) => self.on_resend(id, state, *lane, out),
             Timer::Backoff(lane) => {
-                let waits = |lane: &Lane| {
+                let waits = |lane: &RequestSlot| {
                     matches!(&lane.pending, Some(Pending { phase: Phase::Waiting, .. }))
                 };
-                let goes_on = self.mechanisms.has(Mechanism::BackoffEnds);
+                let goes_on = self.keeps(Mechanism::BackoffEnds);
                 if goes_on && state.lanes.get(lane).is_some_and(waits) {
                     self.attempt(id, state.to_mut(), *lane, out);
                 }
@@ -643,16 +635,16 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         number: u32,
         out: &mut Out<RingActor<S, M>>,
     ) {
-        let Some(Lane { seq, pending: Some(pending), .. }) = state.lanes.get(&number) else {
+        let Some(RequestSlot { seq, pending: Some(pending), .. }) = state.lanes.get(&number) else {
             return;
         };
         let at = position(&pending.key);
         match &pending.phase {
-            _ if !self.mechanisms.has(Mechanism::AsksAgain) => {}
-            _ if number > 0 && self.mechanisms.lacks(Mechanism::AsksInEachLane) => {}
+            _ if !self.keeps(Mechanism::AsksAgain) => {}
+            _ if number > 0 && !self.keeps(Mechanism::AsksInEachLane) => {}
             Phase::Reading { votes }
                 if self.is_quorum(&state.view, at, |id| votes.contains_key(&id))
-                    && self.mechanisms.has(Mechanism::ReadsComplete) =>
+                    && self.keeps(Mechanism::ReadsComplete) =>
             {
                 self.attempt(gateway, state.to_mut(), number, out);
             }
@@ -672,7 +664,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         number: u32,
         out: &mut Out<RingActor<S, M>>,
     ) {
-        let Some(Lane { seq, pending: Some(pending), .. }) = state.lanes.get(&number) else {
+        let Some(RequestSlot { seq, pending: Some(pending), .. }) = state.lanes.get(&number) else {
             return;
         };
         let outcome = if pending.proposed {
@@ -709,9 +701,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
         pending.attempts += 1;
         rider::take(&mut state.kept, &pending.key); // this attempt outbids it
-        let shared = self.mechanisms.lacks(Mechanism::BallotPerAttempt);
+        let shared = !self.keeps(Mechanism::BallotPerAttempt);
         let n = if shared { u64::from(pending.attempts) } else { n };
-        let with_incarnation = self.mechanisms.has(Mechanism::BallotIncarnation);
+        let with_incarnation = self.keeps(Mechanism::BallotIncarnation);
         let of_start = if with_incarnation { incarnation } else { 0 };
         let ballot = Ballot { epoch, n, gateway, incarnation: of_start };
         pending.phase = Phase::Preparing {
@@ -754,12 +746,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                 out.send(node, msg);
             }
         }
-        out.set_timer(Timer::Resend(id.lane), self.patience(&pending.phase));
+        out.set_timer(Timer::Resend(id.lane), self.resend_timeout(&pending.phase));
     }
 
     /// How long an operation waits for answers before it asks again. What one replica has answered
     /// a read with, the others are likely to answer, too.
-    fn patience(&self, phase: &Phase) -> Range<Duration> {
+    fn resend_timeout(&self, phase: &Phase) -> Range<Duration> {
         let bytes = match phase {
             Phase::Reading { votes } => {
                 let values = votes.values().filter_map(|(.., value)| value.as_ref());
@@ -769,7 +761,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             Phase::Waiting => 0,
         };
         let Range { start, end } = self.timeouts.resend;
-        let times = 1 + (bytes / SLOW) as u32; // no message has gigabytes
+        let times = 1 + (bytes / BYTES_PER_TIMEOUT) as u32; // no message has gigabytes
         start * times..end * times
     }
 
@@ -795,10 +787,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
 
     /// Whether the replicas for which `has` holds are a quorum for what is at a position.
     pub fn is_quorum(&self, view: &View, at: u64, has: impl Fn(Id) -> bool) -> bool {
-        if self.mechanisms.lacks(Mechanism::QuorumMajority) {
+        if !self.keeps(Mechanism::QuorumMajority) {
             return view.replicas(at).into_iter().any(has);
         }
-        if self.mechanisms.lacks(Mechanism::QuorumJoint) {
+        if !self.keeps(Mechanism::QuorumJoint) {
             return mutants::is_quorum_of_new_ring(view, at, has);
         }
         view.is_quorum(at, has)
@@ -811,7 +803,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
 }
 
 /// What is under way in an operation's lane; whether it is that operation the caller knows.
-fn under_way<'a>(lanes: &'a mut BTreeMap<u32, Lane>, id: &OpId) -> Option<&'a mut Pending> {
+fn in_flight<'a>(lanes: &'a mut BTreeMap<u32, RequestSlot>, id: &OpId) -> Option<&'a mut Pending> {
     lanes.get_mut(&id.lane)?.pending.as_mut()
 }
 

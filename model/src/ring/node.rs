@@ -24,7 +24,7 @@ use super::{
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
 use crate::kv;
-use crate::mechanism::{Intact, Mechanism, Mechanisms, Rule, Rules, Without};
+use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, Rule, Rules, Without, impl_keeps};
 use crate::ring::msg::{
     Accept, Accepted, Behind, Belong, Compare, Compared, Copies, Fetch, Held, Outbid, Prepare,
     Promise, Read, Refuse, Rows, Scan, Sweep, Vote, Want,
@@ -45,10 +45,12 @@ pub struct Node<S, M = Intact> {
     part_rows: usize,
     /// The client that writes keys again: see `node/rewrite.rs`.
     rewriter: Option<Id>,
-    pub(super) mechanisms: M,
+    mechanisms: M,
     rules: Rules,
     store: PhantomData<S>,
 }
+
+impl_keeps!(Node<S, M>, rules);
 
 /// What a node knows.
 #[derive(Clone, Debug, Hash, PartialEq)]
@@ -67,12 +69,12 @@ pub struct NodeState<S> {
     /// The tombstone with which it goes on showing them; `None` for the first of all. Volatile.
     pub unswept: Option<Key>,
     /// Where it compares what it holds with its other replicas. Volatile.
-    pub walk: Walk,
+    pub walk: RepairCursor,
 }
 
 /// Which slice of the circle a node compares with its other replicas: see `node/repair.rs`.
 #[derive(Clone, Debug, Default, Hash, PartialEq)]
-pub struct Walk {
+pub struct RepairCursor {
     /// Behind which register the slice begins; `None` where the circle does.
     pub from: Option<(u64, kv::Key)>,
     /// With which register it ends; `None` where the circle does, and with it the round.
@@ -152,7 +154,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             _ => None,
         });
         let transfers = transfers.collect();
-        let (sweeping, walk) = (BTreeMap::new(), Walk::default());
+        let (sweeping, walk) = (BTreeMap::new(), RepairCursor::default());
         let state = NodeState { store, view, floors, transfers, sweeping, unswept: None, walk };
         if !state.view.is_stable() && !state.view.fetches(id).is_empty() {
             out.set_timer(Timer::Fetch, self.timeouts.fetch.clone());
@@ -183,7 +185,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
         if let Some(epoch) = epoch_of(&msg)
             && epoch != state.view.epoch
-            && self.mechanisms.has(Mechanism::RingEpochCheck)
+            && self.keeps(Mechanism::RingEpochCheck)
         {
             let is_answer =
                 matches!(msg, Msg::Held(_) | Msg::Rows(_) | Msg::Compared(_) | Msg::Copies(_));
@@ -235,14 +237,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             coordinator::Msg::Install(install) => self.on_install(id, state, install, out),
             coordinator::Msg::Ask(ask) => self.on_ask(state, src, ask, out),
             // Not for nodes.
-            coordinator::Msg::Heartbeat(_)
-            | coordinator::Msg::Lease(_)
-            | coordinator::Msg::Report(_)
-            | coordinator::Msg::Prepare(_)
-            | coordinator::Msg::Promise(_)
-            | coordinator::Msg::Accept(_)
-            | coordinator::Msg::Accepted(_)
-            | coordinator::Msg::Unheard(_) => {}
+            _ => {}
         }
     }
 
@@ -279,7 +274,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             return;
         }
         let Register { accepted, voted, content, .. } = state.register(at, &key);
-        let voted = voted || self.mechanisms.lacks(Mechanism::CopyIsNoVote);
+        let voted = voted || !self.keeps(Mechanism::CopyIsNoVote);
         let value = content.value;
         out.send(src, Msg::Vote(Vote { epoch, id: op_id, accepted, voted, value }));
     }
@@ -302,7 +297,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             return out.send(src, Msg::Refuse(Refuse { id: op_id, ballot, promised }));
         }
         let Register { accepted, voted, ref content, .. } = register;
-        let voted = voted || self.mechanisms.lacks(Mechanism::CopyIsNoVote);
+        let voted = voted || !self.keeps(Mechanism::CopyIsNoVote);
         let content = content.clone();
         if register.promised != ballot {
             let outbid = self.timeouts.keep.and(register.outbid_by(ballot));
@@ -332,7 +327,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
         let (register, is_missing) = state.find(at, &key);
         let accepted = Msg::Accepted(Accepted { id: op_id, ballot });
-        let rider = rider.filter(|_| self.mechanisms.has(Mechanism::RiderPromised));
+        let rider = rider.filter(|_| self.keeps(Mechanism::RiderPromised));
         let promised = register.promised.max(ballot).max(rider.unwrap_or(ballot));
         // A vote that was fetched has come without its rider. (This is defensive: a rival needs
         // the old replicas, too, and these have promised the rider.)
@@ -341,7 +336,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
         let higher = self.outranks(&register, is_missing, ballot);
         if let Some(promised) = higher
-            && (self.mechanisms.has(Mechanism::PromiseKept) || ballot < register.accepted)
+            && (self.keeps(Mechanism::PromiseKept) || ballot < register.accepted)
         {
             return out.send(src, Msg::Refuse(Refuse { id: op_id, ballot, promised }));
         }
@@ -367,14 +362,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         let last = std::mem::replace(&mut state.view, view);
         state.store.put(Key::View, Row::View(state.view.clone()));
         state.sweeping.clear();
-        state.walk = Walk::default();
+        state.walk = RepairCursor::default();
         for upto in std::mem::take(&mut state.transfers).into_keys() {
             state.store.delete(&Key::Transfer(upto));
         }
         let spans = state.view.fetches(id);
         let is_newcomer = !spans.is_empty();
         for span in spans {
-            if self.mechanisms.lacks(Mechanism::FetchEachView) && last.must_fetch(span.upto, id) {
+            if !self.keeps(Mechanism::FetchEachView) && last.must_fetch(span.upto, id) {
                 continue;
             }
             // An old replica that has to fetch, where sets of unequal size meet, is one of its own
@@ -434,7 +429,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             // Also on its way out: the next view might have it again.
             Some(false) if old.has(id) || new.has(id) => Some(Report::Leave),
             None => None,
-            Some(_) => self.mechanisms.has(Mechanism::WishTakenBack).then(|| state.stays(id)),
+            Some(_) => self.keeps(Mechanism::WishTakenBack).then(|| state.stays(id)),
         };
         if let Some(report) = report {
             out.broadcast(coordinators, &Msg::Views(coordinator::Msg::Report(report)));
@@ -452,12 +447,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         match timer {
             Timer::Sweep => self.on_sweep_timer(id, state, out),
             Timer::Repair => self.on_repair_timer(id, state, out),
-            Timer::Follow if self.mechanisms.has(Mechanism::NodesFollow) => {
+            Timer::Follow if self.keeps(Mechanism::NodesFollow) => {
                 self.follow(id, state, out);
             }
-            Timer::Fetch
-                if !state.view.is_stable() && self.mechanisms.has(Mechanism::FetchesAgain) =>
-            {
+            Timer::Fetch if !state.view.is_stable() && self.keeps(Mechanism::FetchesAgain) => {
                 out.set_timer(Timer::Fetch, self.timeouts.fetch.clone());
                 self.fetch_on(id, state, out);
             }
@@ -479,14 +472,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     fn serves(&self, id: Id, state: &NodeState<S>, at: u64) -> bool {
         let is_fetching = |(upto, transfer): (&u64, &Transfer)| transfer.from <= at && at <= *upto;
         state.view.is_replica(at, id)
-            && (self.mechanisms.lacks(Mechanism::FetchThenVote)
-                || !state.transfers.iter().any(is_fetching))
+            && (!self.keeps(Mechanism::FetchThenVote) || !state.transfers.iter().any(is_fetching))
     }
 
     /// The promise because of which a ballot is refused. Under a floor, also an equal one is: a
     /// register that was purged must not come back by a duplicate.
     fn outranks(&self, register: &Register, is_missing: bool, ballot: Ballot) -> Option<Ballot> {
-        let with_epoch = self.mechanisms.has(Mechanism::BallotEpoch);
+        let with_epoch = self.keeps(Mechanism::BallotEpoch);
         let rank = |ballot: Ballot| if with_epoch { ballot } else { Ballot { epoch: 0, ..ballot } };
         let promised = register.promised;
         let is_equal = promised == ballot && is_missing;
@@ -591,18 +583,7 @@ fn epoch_of(msg: &Msg) -> Option<u64> {
         Msg::Prepare(Prepare { ballot, .. }) | Msg::Accept(Accept { ballot, .. }) => {
             Some(ballot.epoch)
         }
-        Msg::Opened(_)
-        | Msg::Invoke(_)
-        | Msg::Return(_)
-        | Msg::Vote(_)
-        | Msg::Promise(_)
-        | Msg::Accepted(_)
-        | Msg::Refuse(_)
-        | Msg::Scanned(_)
-        | Msg::Belong(_)
-        | Msg::Views(_)
-        | Msg::Members(_)
-        | Msg::Outbid(_) => None,
+        _ => None,
     }
 }
 

@@ -8,7 +8,7 @@ use super::{
 use crate::coordinator;
 use crate::coordinator::msg::Install;
 use crate::kv::{self, OpId};
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::prune::Prune;
 use crate::ring::msg::{Accepted, Invoke, Opened, Promise, Refuse, Return, Scanned, Vote};
 use crate::session::Sessions;
@@ -57,7 +57,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     /// Old epochs stay old, what was given stays given, and what is newer here stays newer.
     fn is_obsolete(&self, id: Id, state: &NodeState<S>, src: Id, msg: &Msg) -> bool {
         let epoch = state.view.epoch;
-        let has = |mechanism| self.mechanisms.has(mechanism);
+        let has = |mechanism| self.keeps(mechanism);
         let leaves_epochs = has(Mechanism::RingEpochCheck);
         let repairs = leaves_epochs && has(Mechanism::RepairNewer) && has(Mechanism::RepairFloor);
         let is_done = |key: &kv::Key, ballot: Ballot| is_stale_copy(id, state, src, key, ballot);
@@ -85,27 +85,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
                     && copies.rows.iter().all(|row| is_done(&row.key, row.accepted))
             }
             Msg::Copies(copies) => copies.epoch < epoch && repairs,
-            Msg::Opened(_)
-            | Msg::Invoke(_)
-            | Msg::Return(_)
-            | Msg::Read(_)
-            | Msg::Vote(_)
-            | Msg::Prepare(_)
-            | Msg::Promise(_)
-            | Msg::Accept(_)
-            | Msg::Accepted(_)
-            | Msg::Refuse(_)
-            | Msg::Sweep(_)
-            | Msg::Fetch(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::Belong(_)
-            | Msg::Views(_)
-            | Msg::Members(_)
-            | Msg::Compare(_)
-            | Msg::Want(_)
-            | Msg::Behind(_)
-            | Msg::Outbid(_) => false,
+            _ => false,
         }
     }
 }
@@ -131,7 +111,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     /// Lanes only move on, an attempt's answers count while it lasts, and a new start makes every
     /// older operation foreign.
     fn is_obsolete(&self, state: &GatewayState<S>, src: Id, msg: &Msg) -> bool {
-        if !ATTEMPTS.iter().all(|mechanism| self.mechanisms.has(*mechanism)) {
+        if !ATTEMPTS.iter().all(|mechanism| self.keeps(*mechanism)) {
             return false;
         }
         let is_past = |id: &OpId| state.has_come_to(id);
@@ -175,32 +155,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                     )
             }
             // A gateway names a rider before any node promises it, and never again.
-            Msg::Outbid(outbid) => {
-                !state.keeps(outbid) && self.mechanisms.has(Mechanism::RiderFresh)
-            }
+            Msg::Outbid(outbid) => !state.has_rider(outbid) && self.keeps(Mechanism::RiderFresh),
             Msg::Views(coordinator::Msg::Install(Install { view })) => {
                 view.epoch <= state.view.epoch
             }
             // Not for gateways, or asked without end.
-            Msg::Opened(_)
-            | Msg::Return(_)
-            | Msg::Read(_)
-            | Msg::Prepare(_)
-            | Msg::Accept(_)
-            | Msg::Sweep(_)
-            | Msg::Held(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::Belong(_)
-            | Msg::Views(_)
-            | Msg::Members(_)
-            | Msg::Compare(_)
-            | Msg::Compared(_)
-            | Msg::Want(_)
-            | Msg::Copies(_)
-            | Msg::Behind(_) => false,
+            _ => false,
         }
     }
 }
@@ -212,31 +172,7 @@ impl<M: Mechanisms> Oracle<M> {
                 *epoch < state.view.epoch
                     || (*epoch == state.view.epoch && state.reported.contains(&src))
             }
-            Msg::Opened(_)
-            | Msg::Invoke(_)
-            | Msg::Return(_)
-            | Msg::Read(_)
-            | Msg::Vote(_)
-            | Msg::Prepare(_)
-            | Msg::Promise(_)
-            | Msg::Accept(_)
-            | Msg::Accepted(_)
-            | Msg::Refuse(_)
-            | Msg::Sweep(_)
-            | Msg::Held(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::Belong(_)
-            | Msg::Views(_)
-            | Msg::Members(_)
-            | Msg::Compare(_)
-            | Msg::Compared(_)
-            | Msg::Want(_)
-            | Msg::Copies(_)
-            | Msg::Behind(_)
-            | Msg::Outbid(_) => false,
+            _ => false,
         }
     }
 }
@@ -248,28 +184,7 @@ impl Script {
             Msg::Opened(Opened { incarnation }) => *incarnation <= state.incarnation,
             Msg::Scanned(Scanned { ticket, .. }) => !self.awaits(state, *ticket),
             // Not for scripts.
-            Msg::Invoke(_)
-            | Msg::Read(_)
-            | Msg::Vote(_)
-            | Msg::Prepare(_)
-            | Msg::Promise(_)
-            | Msg::Accept(_)
-            | Msg::Accepted(_)
-            | Msg::Refuse(_)
-            | Msg::Sweep(_)
-            | Msg::Held(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Scan(_)
-            | Msg::Belong(_)
-            | Msg::Views(_)
-            | Msg::Members(_)
-            | Msg::Compare(_)
-            | Msg::Compared(_)
-            | Msg::Want(_)
-            | Msg::Copies(_)
-            | Msg::Behind(_)
-            | Msg::Outbid(_) => false,
+            _ => false,
         }
     }
 }

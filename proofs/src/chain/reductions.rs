@@ -11,6 +11,7 @@ use crate::checker::checked::ActionOf;
 use crate::checker::intern::Interned;
 use crate::checker::state::EnvelopeOf;
 use crate::coordinators;
+use chainring_model::chain::encoding::is_synced;
 use chainring_model::chain::msg::Durable;
 use chainring_model::chain::{ChainActor, ChainState, Msg, Report, Timer, View};
 use chainring_model::coordinator::{self, Msg::Install};
@@ -43,24 +44,7 @@ pub fn equivalent_senders(senders: Senders, msg: &Msg) -> Option<Interned<Vec<Id
     match msg {
         Msg::Views(Install { .. }) => Some(senders.coordinators),
         Msg::Request(_) | Msg::Reply(_) | Msg::Redirect(_) => Some(senders.all),
-        Msg::Opened(_)
-        | Msg::Invoke(_)
-        | Msg::Return(_)
-        | Msg::Update(_)
-        | Msg::Missing(_)
-        | Msg::Unsure(_)
-        | Msg::Ack(_)
-        | Msg::Scan(_)
-        | Msg::Scanned(_)
-        | Msg::Fetch(_)
-        | Msg::Rows(_)
-        | Msg::Caught(_)
-        | Msg::Changes(_)
-        | Msg::Views(_)
-        | Msg::ScanFor(_)
-        | Msg::Resume(_)
-        | Msg::Resumed(_)
-        | Msg::Durable(_) => None,
+        _ => None,
     }
 }
 
@@ -78,7 +62,7 @@ pub fn is_in_order(system: &System, action: &ActionOf<ProofActor>) -> bool {
     let ActorModelAction::Deliver { src, dst, msg } = action else { return true };
     let Msg::Durable(Durable { term, index }) = &**msg else { return true };
     let ChainState::Replica(state) = &*system.actor_states[usize::from(*dst)] else { return true };
-    src == dst || *term != state.progress.term || *index <= state.progress.said
+    is_synced(*src, *dst, msg) || *term != state.progress.term || *index <= state.progress.said
 }
 
 impl Setup {
@@ -86,33 +70,13 @@ impl Setup {
     /// are swift, and otherwise still of those that the first coordinator does not suspect.
     pub(super) fn is_local(&self, Envelope { src, dst, msg }: Envelope<&Msg>) -> bool {
         use coordinator::Msg::{Heartbeat, Lease};
-        let is_slow = |replica: Id| {
-            let (place, suspects) = (usize::from(replica), &self.suspects);
-            let is_suspect = suspects.is_empty() || suspects.contains(&place);
-            !self.swift_leases && is_suspect
-        };
+        let is_slow =
+            |replica: Id| !self.swift_leases && self.decoded().may_suspect(replica.into());
         match msg {
             Msg::Opened(_) | Msg::Invoke(_) | Msg::Return(_) => !self.slow_clients,
             Msg::Views(Heartbeat { .. }) => !is_slow(src),
             Msg::Views(Lease { .. }) => !is_slow(dst),
-            Msg::Request(_)
-            | Msg::Reply(_)
-            | Msg::Redirect(_)
-            | Msg::Update(_)
-            | Msg::Missing(_)
-            | Msg::Unsure(_)
-            | Msg::Ack(_)
-            | Msg::Scan(_)
-            | Msg::Scanned(_)
-            | Msg::Fetch(_)
-            | Msg::Rows(_)
-            | Msg::Caught(_)
-            | Msg::Changes(_)
-            | Msg::Views(_)
-            | Msg::ScanFor(_)
-            | Msg::Resume(_)
-            | Msg::Resumed(_)
-            | Msg::Durable(_) => false,
+            _ => false,
         }
     }
 
@@ -241,13 +205,6 @@ pub(super) fn measured(id: Id, timer: &Timer) -> Option<Id> {
     match timer {
         Timer::Lapse(_) => Some(id),
         Timer::Views(coordinator::Timer::Expire(member)) => Some(*member),
-        Timer::Resend
-        | Timer::Heartbeat
-        | Timer::Silence
-        | Timer::Learn
-        | Timer::Follow
-        | Timer::Views(_)
-        | Timer::Retry(_)
-        | Timer::Deadline(_) => None,
+        _ => None,
     }
 }

@@ -21,21 +21,18 @@
 //! That is the case above. Any order of the members is safe, because each of them has every
 //! committed entry in its table or log, and a new tail is in doubt.
 
-use super::updates::is_heard;
-use super::{Place, Replica, ReplicaState};
+use super::updates::reset_silence;
+use super::{Cursor, Replica, ReplicaState};
 use crate::chain::msg::{Ack, Caught};
 use crate::chain::{ChainActor, Key, Msg, Progress, Row, Term, Timer};
-use crate::mechanism::{Mechanisms, Rule};
+use crate::mechanism::{Keeps, Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 
-/// The `boot` of a final term. No head starts that often.
-const FINAL: u32 = u32::MAX;
-
 /// How often a tail asks its head before it goes on without an answer. The requests are counted up
 /// to [`resend_doublings`](crate::chain::Timeouts::resend_doublings) only.
-const QUESTIONS: u32 = 2;
+const MAX_HEAD_QUERIES: u32 = 2;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Whether `min-copies` keeps every member in the chain.
@@ -48,8 +45,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         state.is_in_doubt()
             && state.view.chain.len() > 1
             && self.has_none_to_spare(state)
-            && state.resent >= self.timeouts.resend_doublings.min(QUESTIONS)
-            && !self.rules.lacks(Rule::TeachesInDoubt)
+            && state.resent >= self.timeouts.resend_doublings.min(MAX_HEAD_QUERIES)
+            && self.keeps(Rule::TeachesInDoubt)
     }
 
     /// The learner of a tail that has handed over has everything up to `upto`: the tail sends what
@@ -72,7 +69,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         // With `done` this step is a barrier, as the start of any term has to be.
         if done && self.gives_up_on_head(state) {
-            let term = Term { epoch, boot: FINAL, last };
+            let term = Term::final_of(epoch, last);
             let progress = Progress { said: last, ..Progress::since(term, state.committed) };
             if state.progress != progress {
                 let state = state.to_mut();
@@ -82,7 +79,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             }
             self.resend(learner, state, upto.saturating_add(1), out);
         }
-        upto >= state.doubt || self.rules.lacks(Rule::ReadyWithLog)
+        upto >= state.doubt || !self.keeps(Rule::ReadyWithLog)
     }
 
     /// The learner's timer has ended: it asks again, and counts how long its tail has been silent.
@@ -95,7 +92,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let (Some((since, place)), Some(tail)) = (state.learns(id), state.view.tail()) else {
             return;
         };
-        let has_asked = *place != Place::Emptying;
+        let has_asked = *place != Cursor::Emptying;
         if state.is_in_final_term() {
             // This message waits for the disk.
             out.send(tail, Msg::Caught(Caught { since, upto: state.progress.said, done: true }));
@@ -103,11 +100,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         } else {
             self.on_learn(id, state, out);
         }
-        let counts =
-            has_asked && self.has_none_to_spare(state) && !self.rules.lacks(Rule::TailMissed);
+        let counts = has_asked && self.has_none_to_spare(state) && self.keeps(Rule::TailMissed);
         match self.timeouts.unheard.filter(|_| counts) {
-            Some(patience) if state.unheard < patience => state.to_mut().unheard += 1,
-            Some(_) => self.complain(state, out),
+            Some(max_unheard) if state.unheard < max_unheard => state.to_mut().unheard += 1,
+            Some(_) => self.report_silence(state, out),
             None => {}
         }
     }
@@ -116,15 +112,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 /// Any message of its tail shows a learner that the tail is up.
 pub(super) fn note_tail<S: Store<Key, Row>>(id: Id, state: &mut Cow<'_, ReplicaState<S>>, src: Id) {
     if state.view.learner() == Some(id) && state.view.tail() == Some(src) {
-        is_heard(state);
+        reset_silence(state);
     }
 }
 
 impl<S: Store<Key, Row>> ReplicaState<S> {
     /// Whether this replica has entered the final term of its epoch.
     pub(super) fn is_in_final_term(&self) -> bool {
-        let Term { epoch, boot, .. } = self.progress.term;
-        (epoch, boot) == (self.view.epoch, FINAL)
+        self.progress.term.is_final_of(self.view.epoch)
     }
 }
 

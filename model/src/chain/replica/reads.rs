@@ -16,46 +16,36 @@
 //! acknowledged before the question has passed through this replica, and none is still in the
 //! window.
 
-use super::{Replica, ReplicaState, mutants};
-use crate::chain::msg::{Redirect, Reply, Request, ScanFor, Scanned};
+use super::{Replica, ReplicaState};
+use crate::chain::msg::{Redirect, Reply, Request};
 use crate::chain::{ChainActor, Key, Msg, Reads, Row};
 use crate::kv::Op;
-use crate::mechanism::{Mechanism, Mechanisms};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
-use std::ops::Bound;
-
-/// The most keys in one [`Msg::Scanned`].
-pub const SCAN_KEYS: u32 = 1024;
 
 /// Which replica answers a read.
-pub(super) enum Answers {
+pub(super) enum Responder {
     /// The replica that was asked.
     Here,
     /// The tail of its view.
     Tail(Id),
     /// None that it knows of, at this moment.
-    Nobody,
+    Unavailable,
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// A read: here if the key is clean or we are the tail, at the tail otherwise (ATC '09, section
     /// 2.3).
-    pub(super) fn on_query(
+    pub(super) fn on_read(
         &self,
         id: Id,
         state: &ReplicaState<S>,
         request: Request,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        let learner =
-            state.view.learner() == Some(id) && self.mechanisms.lacks(Mechanism::LearnerSilent);
-        if !state.view.chain.contains(&id) && !learner {
-            let view = state.view.clone();
-            return out.send(request.id.gateway, Msg::Redirect(Redirect { view }));
-        }
-        if let Some(batch) = request.op.batch() {
-            return self.on_reads(id, state, &request, batch, out);
+        if self.redirects_read(id, state, &request, out) {
+            return;
         }
         let Request { id: op_id, key, reads, .. } = request;
         if reads == Reads::Eventual {
@@ -63,84 +53,59 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             return out.send(op_id.gateway, Msg::Reply(Reply { id: op_id, outcome }));
         }
         let is_dirty = state.window.is_dirty(&key)
-            && (self.mechanisms.has(Mechanism::DirtyToAll)
+            && (self.keeps(Mechanism::DirtyToAll)
                 || state.window.is_written_by(op_id.gateway, &key));
-        match self.who_answers(id, state, is_dirty) {
-            Answers::Here => {
+        match self.responder(id, state, is_dirty) {
+            Responder::Here => {
                 let (_, outcome) = state.peek(&key, &Op::Get);
                 out.send(op_id.gateway, Msg::Reply(Reply { id: op_id, outcome }));
             }
-            Answers::Tail(tail) => {
+            Responder::Tail(tail) => {
                 let op = Op::Get;
                 out.send(tail, Msg::Request(Request { id: op_id, key, op, reads }));
             }
-            Answers::Nobody => {} // the gateway asks again
+            Responder::Unavailable => {} // the gateway asks again
         }
     }
 
-    /// Which replica may say how keys stand of which some are dirty here, or none.
-    pub(super) fn who_answers(&self, id: Id, state: &ReplicaState<S>, is_dirty: bool) -> Answers {
-        let learner =
-            state.view.learner() == Some(id) && self.mechanisms.lacks(Mechanism::LearnerSilent);
-        if !state.view.chain.contains(&id) && !learner {
-            return Answers::Nobody;
+    /// Redirects a read if this replica is outside the chain, and returns whether it did.
+    pub(super) fn redirects_read(
+        &self,
+        id: Id,
+        state: &ReplicaState<S>,
+        request: &Request,
+        out: &mut Out<ChainActor<S, M>>,
+    ) -> bool {
+        let learner = state.view.learner() == Some(id) && !self.keeps(Mechanism::LearnerSilent);
+        if state.view.chain.contains(&id) || learner {
+            return false;
         }
-        if !learner && !self.may_read(state) && self.mechanisms.has(Mechanism::LeaseForReads) {
-            return Answers::Nobody; // there may be a lease when it is asked again
+        out.send(request.id.gateway, Msg::Redirect(Redirect { view: state.view.clone() }));
+        true
+    }
+
+    /// Which replica may say how keys stand of which some are dirty here, or none.
+    pub(super) fn responder(&self, id: Id, state: &ReplicaState<S>, is_dirty: bool) -> Responder {
+        let learner = state.view.learner() == Some(id) && !self.keeps(Mechanism::LearnerSilent);
+        if !state.view.chain.contains(&id) && !learner {
+            return Responder::Unavailable;
+        }
+        if !learner && !self.may_read(state) && self.keeps(Mechanism::LeaseForReads) {
+            return Responder::Unavailable; // there may be a lease when it is asked again
         }
         match state.view.tail() {
-            Some(tail)
-                if tail != id && is_dirty && self.mechanisms.has(Mechanism::DirtyForwarded) =>
-            {
-                Answers::Tail(tail)
+            Some(tail) if tail != id && is_dirty && self.keeps(Mechanism::DirtyForwarded) => {
+                Responder::Tail(tail)
             }
             Some(_)
                 if state.has_handed_over(id)
                     && is_dirty
-                    && self.mechanisms.has(Mechanism::HandedOverWaits) =>
+                    && self.keeps(Mechanism::HandedOverWaits) =>
             {
-                Answers::Nobody
+                Responder::Unavailable
             }
-            Some(_) if state.is_in_doubt() && is_dirty => Answers::Nobody,
-            _ => Answers::Here,
-        }
-    }
-
-    /// A client lists keys: the first ones behind a key, or how many there are in all.
-    ///
-    /// A listing is a read of a stretch of keys, and what goes for a read of one key goes for it:
-    /// here if the whole stretch is clean, keys in between that are not there yet included; at the
-    /// tail if not.
-    pub(super) fn on_scan(
-        &self,
-        id: Id,
-        state: &ReplicaState<S>,
-        ScanFor { client, ticket, after, limit }: ScanFor,
-        out: &mut Out<ChainActor<S, M>>,
-    ) {
-        let [_, (first, end), _] = Key::copied();
-        let from = after.clone().map(Key::Data);
-        let from = from.as_ref().map_or(Bound::Included(&first), Bound::Excluded);
-        let most = limit.min(SCAN_KEYS) as usize;
-        let keys = state.store.keys(from, Bound::Excluded(&end), most).into_iter();
-        let keys: Vec<_> =
-            keys.map_while(|key| if let Key::Data(key) = key { Some(key) } else { None }).collect();
-        // A page that is not full goes to the end, and a client that asks for none wants to know of
-        // all.
-        let is_full = most > 0 && keys.len() == most;
-        let (after_all, upto) = (after.as_ref().filter(|_| most > 0), keys.last());
-        let is_dirty = state.window.is_dirty_within(after_all, upto.filter(|_| is_full))
-            && self.mechanisms.has(Mechanism::StretchClean);
-        mutants::before_listing(self, id, state, client, ticket, &keys, out);
-        match self.who_answers(id, state, is_dirty) {
-            Answers::Here => {
-                let total = state.keys;
-                out.send(client, Msg::Scanned(Scanned { ticket, keys, total }));
-            }
-            Answers::Tail(tail) => {
-                out.send(tail, Msg::ScanFor(ScanFor { client, ticket, after, limit }))
-            }
-            Answers::Nobody => {} // the client asks again
+            Some(_) if state.is_in_doubt() && is_dirty => Responder::Unavailable,
+            _ => Responder::Here,
         }
     }
 }
@@ -150,7 +115,7 @@ mod tests {
     use super::*;
     use crate::chain::msg::Scan;
     use crate::chain::replica::tests::*;
-    use crate::chain::{Entry, Timer};
+    use crate::chain::{Entry, SCAN_KEYS, Timer};
     use crate::kv::Outcome;
 
     /// A member of the chain 0, 1 that has a lease, the keys `v`, `w` and `x`, and these rows.

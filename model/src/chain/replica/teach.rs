@@ -38,13 +38,14 @@
 //! and nothing that is said in it becomes false later; so the removal of another member interrupts
 //! nothing.
 
-use super::updates::is_heard;
+use super::updates::reset_silence;
 use super::{PART_BYTES, Replica, ReplicaState, Transfer, mutants};
+use crate::chain::encoding::Change;
 use crate::chain::msg::{Caught, Changes, Fetch, Resume, Resumed, Rows};
 use crate::chain::{ChainActor, Key, Msg, Report, Row, Timer};
 use crate::coordinator;
 use crate::kv::OpId;
-use crate::mechanism::{Mechanism, Mechanisms, Rule};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -52,7 +53,7 @@ use std::ops::{Bound, Range};
 
 /// How many bytes a learner may lack when a tail hands over: 64 MiB, about a second's worth. Less
 /// might never be left under a steady load of long values.
-const LITTLE: usize = 256 * PART_BYTES;
+const MAX_HANDOVER_BYTES: usize = 256 * PART_BYTES;
 
 /// How many rows are read at a time, on the way to [`PART_BYTES`]: values may be long.
 const READ_ROWS: usize = 16;
@@ -60,14 +61,13 @@ const READ_ROWS: usize = 16;
 /// A tail waits this many times as long for the learner that it has handed over to as coordinators
 /// wait for a member. A learner that is only slow should not be dropped, for it would have to learn
 /// anew.
-const IMPATIENCE: u32 = 3;
+const LEARNER_TIMEOUT_FACTOR: u32 = 3;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Whether this is the tail that teaches this learner.
-    fn teaches(&self, id: Id, state: &ReplicaState<S>, src: Id, since: u64) -> bool {
+    fn is_transfer_source(&self, id: Id, state: &ReplicaState<S>, src: Id, since: u64) -> bool {
         let this = state.view.learner == Some((src, since))
-            || self.mechanisms.lacks(Mechanism::CaughtOfThisSince)
-                && state.view.learner() == Some(src);
+            || !self.keeps(Mechanism::CaughtOfThisSince) && state.view.learner() == Some(src);
         this && state.view.tail() == Some(id)
     }
 
@@ -81,7 +81,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         Fetch { since, after }: Fetch,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        if !self.teaches(id, state, src, since) {
+        if !self.is_transfer_source(id, state, src, since) {
             return;
         }
         self.await_learner(id, state, out);
@@ -105,7 +105,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         Resume { since, upto, last }: Resume,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        if !self.teaches(id, state, src, since) {
+        if !self.is_transfer_source(id, state, src, since) {
             return;
         }
         self.await_learner(id, state, out);
@@ -114,9 +114,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         let own = state.operation_at(upto);
         let is_retained = own.is_some() && state.held.has(upto + 1, state.committed)
-            || self.mechanisms.lacks(Mechanism::ResumeWithin);
-        let is_of_this_history = own.is_none_or(|own| own == last)
-            || self.mechanisms.lacks(Mechanism::PrefixOfThisHistory);
+            || !self.keeps(Mechanism::ResumeWithin);
+        let is_of_this_history =
+            own.is_none_or(|own| own == last) || !self.keeps(Mechanism::PrefixOfThisHistory);
         let goes_on = is_retained && is_of_this_history;
         out.send(src, Msg::Resumed(Resumed { since, goes_on }));
     }
@@ -127,7 +127,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Whether more is retained than is to be.
-    pub(super) fn is_too_much(&self, state: &ReplicaState<S>) -> bool {
+    pub(super) fn exceeds_retention(&self, state: &ReplicaState<S>) -> bool {
         self.retain_bytes == 0 || state.held.bytes > self.retain_bytes
     }
 
@@ -141,17 +141,19 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         Caught { since, upto, done }: Caught,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        if !self.teaches(id, state, src, since) || upto.saturating_add(1) < state.retained {
+        if !self.is_transfer_source(id, state, src, since)
+            || upto.saturating_add(1) < state.retained
+        {
             return;
         }
-        is_heard(state);
+        reset_silence(state);
         let lacks = state.committed.saturating_sub(upto);
         let hands_over = done
             && !state.has_handed_over(id)
-            && (!self.waits_for_head(state) || self.mechanisms.lacks(Mechanism::DoubtEndsFirst))
+            && (!self.waits_for_head(state) || !self.keeps(Mechanism::DoubtEndsFirst))
             && lacks <= self.part_rows as u64
-            && (lacks == 0 || self.is_little(state, upto + 1));
-        if upto >= state.retained && self.is_too_much(state) || hands_over {
+            && (lacks == 0 || self.is_backlog_small(state, upto + 1));
+        if upto >= state.retained && self.exceeds_retention(state) || hands_over {
             let state = state.to_mut();
             if hands_over {
                 state.transfer = Some(Transfer::HandedOver);
@@ -165,10 +167,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             }
         }
         self.await_learner(id, state, out);
-        let ready = lacks == 0 || self.mechanisms.lacks(Mechanism::ReadyWhenCaughtUp);
+        let ready = lacks == 0 || !self.keeps(Mechanism::ReadyWhenCaughtUp);
         if lacks > 0 {
             let from = upto + 1;
-            if self.mechanisms.has(Mechanism::TrimWhenCaughtUp) {
+            if self.keeps(Mechanism::TrimWhenCaughtUp) {
                 self.send_changes(state, src, since, from, out);
             } else {
                 mutants::send_and_trim(self, state, src, since, from, out);
@@ -195,7 +197,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let views = &self.timeouts.views;
         if state.has_handed_over(id) {
             let Range { start, end } = views.suspect.clone();
-            out.set_timer(Timer::Silence, start * IMPATIENCE..end * IMPATIENCE);
+            out.set_timer(
+                Timer::Silence,
+                start * LEARNER_TIMEOUT_FACTOR..end * LEARNER_TIMEOUT_FACTOR,
+            );
         } else if state.view.tail() == Some(id) && state.view.learner.is_some() {
             out.set_timer(Timer::Silence, views.suspect_newcomer.clone());
         } else {
@@ -211,14 +216,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out: &mut Out<ChainActor<S, M>>,
     ) {
         if state.view.tail() == Some(id) && state.view.learner.is_some() {
-            self.complain(state, out);
+            self.report_silence(state, out);
             self.await_learner(id, state, out);
         }
     }
 
     /// An entry is committed here: a learner that had caught up is told at once; any other will
     /// ask.
-    pub(super) fn teach(
+    pub(super) fn push_changes(
         &self,
         state: &ReplicaState<S>,
         index: u64,
@@ -232,7 +237,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Whether what was committed from this entry on is soon told: writes wait for it.
-    fn is_little(&self, state: &ReplicaState<S>, from: u64) -> bool {
+    fn is_backlog_small(&self, state: &ReplicaState<S>, from: u64) -> bool {
         let (first, to) = (Key::Log(from), Key::Log(state.committed));
         let log = state.page(Bound::Included(&first), Bound::Included(&to), self.part_rows);
         let mut bytes = 0;
@@ -242,7 +247,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             && log.iter().flat_map(|(_, row)| row.keys()).all(|key| {
                 let row = state.store.get(&Key::Data(key.clone()));
                 bytes += row.map_or(0, |row| row.bytes());
-                bytes <= LITTLE
+                bytes <= MAX_HANDOVER_BYTES
             })
     }
 
@@ -257,7 +262,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     ) {
         let (first, to) = (Key::Log(from), Key::Log(state.committed));
         let log = state.page(Bound::Included(&first), Bound::Included(&to), self.part_rows);
-        if self.mechanisms.lacks(Mechanism::RowsNotOperations) {
+        if !self.keeps(Mechanism::RowsNotOperations) {
             return mutants::send_operations(state, learner, log, out);
         }
         let mut bytes = 0;
@@ -268,11 +273,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                 break; // there is a gap, and nothing that this replica says leads here
             }
             let is_batch = matches!(&row, Row::Entry(entry) if !entry.op.is_plain())
-                && !self.rules.lacks(Rule::ReplacedRowsLeft);
+                && self.keeps(Rule::ReplacedRowsLeft);
             let mut touched = self.touched(state, &id, &row, is_batch.then_some(next));
             if self.retain_bytes > 0 {
                 let own = if let Row::Entry(entry) = &row { entry.without_values() } else { row };
-                touched.push((index, own));
+                touched.push(Change::Retained(next, own).encode());
             }
             bytes += touched.iter().map(|(key, row)| size(key, row)).sum::<usize>();
             changes.push(touched);
@@ -282,9 +287,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         let is_all = from + changes.len() as u64 > state.committed;
         if let Some(first) = changes.first_mut().filter(|_| self.machine.is_some() && !is_all)
-            && !self.rules.lacks(Rule::WholeAfterChanges)
+            && self.keeps(Rule::WholeAfterChanges)
         {
-            first.push((Key::Committed, Row::Committed { index: state.committed, keys: 0 }));
+            first.push(Change::ConsistentAt(state.committed).encode());
         }
         out.send(learner, Msg::Changes(Changes { since, from, changes }));
     }
@@ -306,7 +311,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         });
         let lane = self.lane(id);
         let row = state.store.get(&lane);
-        let row = row.filter(|_| self.mechanisms.has(Mechanism::LanesTransferred));
+        let row = row.filter(|_| self.keeps(Mechanism::LanesTransferred));
         let is_replaced = |row: &Row, at: u64| {
             matches!(row, Row::Data { index, .. } if *index > at)
                 || matches!(row, Row::Lane { incarnation, seq, .. }
@@ -322,8 +327,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let mut rows = Vec::new();
         for (first, end) in Key::copied() {
             let is_lanes = matches!(first, Key::Lane(..));
-            if after >= Some(&end) || is_lanes && self.mechanisms.lacks(Mechanism::LanesTransferred)
-            {
+            if after >= Some(&end) || is_lanes && !self.keeps(Mechanism::LanesTransferred) {
                 continue;
             }
             let from = after.filter(|after| **after >= first);
@@ -332,7 +336,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             let from = page.last().map_or(from, |(last, _)| Bound::Excluded(last));
             let has_more = !state.store.keys(from, Bound::Excluded(&end), 1).is_empty();
             rows.extend(page);
-            if has_more && (!is_lanes || self.mechanisms.has(Mechanism::TableWhole)) {
+            if has_more && (!is_lanes || self.keeps(Mechanism::TableWhole)) {
                 return (rows, false);
             }
         }

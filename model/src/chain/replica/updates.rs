@@ -4,7 +4,7 @@
 //! side by side, and a write waits once, for the slowest of them. What that takes:
 //!
 //! 1. **A replica knows what is on its own disk**, because it tells itself: with each entry that it
-//!    logs it sends itself a [`Durable`], which arrives when the disk has the entry.
+//!    logs it sends itself [`Message::Synced`], which arrives when the disk has the entry.
 //! 2. **It knows what is on the disks before it**, because its predecessor tells it. It tells its
 //!    successor in turn up to where all disks have the log, its own included. The last replica has
 //!    no successor: it commits the log up to there. The others commit only what is acknowledged.
@@ -34,15 +34,16 @@
 //! replica that starts, or installs a view, is in *doubt* until it has committed or dropped all
 //! that was in its log then. (A tail that stays the tail keeps what doubt it had: no other replica
 //! has committed anything since.) A tail in doubt answers no read of a key that these entries
-//! touch, and hands over to no learner. A replica in doubt asks the head ([`Unsure`]), which tells
-//! it what is committed, and the term, and so which entries are gone.
+//! touch, and hands over to no learner. A replica in doubt asks the head (`CommitQuery`), which
+//! tells it what is committed, and the term, and so which entries are gone.
 
 use super::{RESEND_BYTES, RESEND_ENTRIES, Replica, ReplicaState, mutants};
-use crate::chain::msg::{Ack, Durable, Missing, Reply, Unsure, Update};
+use crate::chain::encoding::Message;
+use crate::chain::msg::{Ack, Durable, Missing, Reply, Update};
 use crate::chain::term::Progress;
 use crate::chain::{ChainActor, Entry, Key, Msg, Report, Row, Term, Timer};
 use crate::coordinator;
-use crate::mechanism::{Mechanism, Mechanisms, Rule};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -64,8 +65,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         } else {
             Progress::since(self.entered(state), state.committed)
         };
-        let commits = is_head && self.mechanisms.has(Mechanism::AloneCommitsLog)
-            || state.view.tail() == Some(id) && self.mechanisms.lacks(Mechanism::NewTailWaits);
+        let commits = is_head && self.keeps(Mechanism::AloneCommitsLog)
+            || state.view.tail() == Some(id) && !self.keeps(Mechanism::NewTailWaits);
         if commits && last > state.committed && self.successor(id, state).is_none() {
             self.commit_log(id, state, last, out);
         }
@@ -81,7 +82,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// The newest term that this replica has entered.
     fn entered(&self, state: &ReplicaState<S>) -> Term {
         match state.store.get(&Key::Term) {
-            Some(Row::Term(term)) if self.mechanisms.has(Mechanism::TermRecovered) => term,
+            Some(Row::Term(term)) if self.keeps(Mechanism::TermRecovered) => term,
             _ => Term::default(),
         }
     }
@@ -92,13 +93,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             return;
         }
         state.store.put(Key::Term, Row::Term(term));
-        if self.mechanisms.lacks(Mechanism::Terms) {
+        if !self.keeps(Mechanism::Terms) {
             return mutants::note_term_only(state, term);
         }
-        if self.mechanisms.has(Mechanism::LostCut) {
+        if self.keeps(Mechanism::LostCut) {
             state.cut(term.last.saturating_add(1));
         }
-        if self.mechanisms.lacks(Mechanism::SameStays) {
+        if !self.keeps(Mechanism::SameStays) {
             state.cut(state.committed + 1);
         }
         let before = state.progress;
@@ -121,7 +122,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             out.set_timer(Timer::Resend, self.timeouts.resend.clone());
         }
         if state.window.get(index) != Some(&entry) {
-            if self.mechanisms.has(Mechanism::RestCut) {
+            if self.keeps(Mechanism::RestCut) {
                 state.cut(index);
             }
             state.store.put(Key::Log(index), Row::Entry(entry.clone()));
@@ -134,7 +135,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if let Some(successor) = successor {
             out.send(successor, Msg::Update(Update { term, index, entry }));
         }
-        out.send(id, Msg::Durable(Durable { term, index }));
+        out.send(id, Message::Synced { term, index }.encode());
         mutants::after_passing_on(self, id, state, index, out);
     }
 
@@ -154,15 +155,15 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         {
             return;
         }
-        let is_new = term > state.progress.term && self.mechanisms.has(Mechanism::Terms);
+        let is_new = term > state.progress.term && self.keeps(Mechanism::Terms);
         let next = if is_new { state.committed } else { state.progress.said } + 1;
         if index < next {
             // A duplicate: perhaps our acknowledgement was lost. Never more than we have committed.
-            let own = self.mechanisms.has(Mechanism::OwnAcknowledgement);
+            let own = self.keeps(Mechanism::OwnAcknowledgement);
             let index = if own { state.committed } else { index };
             return out.send(src, Msg::Ack(Ack { epoch, index }));
         }
-        if index > next && self.mechanisms.has(Mechanism::FifoCheck) {
+        if index > next && self.keeps(Mechanism::FifoCheck) {
             if state.early == 0 {
                 out.send(src, Msg::Missing(Missing { epoch, next }));
             }
@@ -172,7 +173,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             return;
         }
         // In a final term nothing commits, so there would never be room: see `outage`.
-        let is_bounded = !state.is_in_final_term() && !self.rules.lacks(Rule::FollowerBound);
+        let is_bounded = !state.is_in_final_term() && self.keeps(Rule::FollowerBound);
         if index > state.last() && self.is_full(&state.window) && is_bounded {
             // The head had room, so it knows of commits that this replica has forgotten, or not yet
             // heard of. The predecessor sends the update again.
@@ -187,7 +188,22 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// The log is durable, here or at every member before this one.
+    /// Notes that this replica's disk has the log up to `index`.
+    pub(super) fn on_synced(
+        &self,
+        id: Id,
+        state: &mut Cow<'_, ReplicaState<S>>,
+        term: Term,
+        index: u64,
+        out: &mut Out<ChainActor<S, M>>,
+    ) {
+        if self.is_stale(state, term, index, state.progress.synced) {
+            return;
+        }
+        self.advance(id, state.to_mut(), term, out, |progress| progress.synced = index);
+    }
+
+    /// Notes that the disks of all members before this one have the log up to `index`.
     pub(super) fn on_durable(
         &self,
         id: Id,
@@ -196,25 +212,39 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         Durable { term, index }: Durable,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        let known = if src == id { state.progress.synced } else { state.progress.claimed };
-        if self.is_of_another_epoch(state, term.epoch)
-            || self.is_over(state, &term) && self.mechanisms.has(Mechanism::DurableOfTerm)
-            || term <= state.progress.term && index <= known
-            || src != id && !state.view.chain.contains(&src)
+        if self.is_stale(state, term, index, state.progress.claimed)
+            || !state.view.chain.contains(&src)
         {
             return;
         }
-        let state = state.to_mut();
+        self.advance(id, state.to_mut(), term, out, |progress| {
+            progress.claimed = progress.claimed.max(index);
+        });
+    }
+
+    /// Tells whether a sync up to `index` is of a past term, or adds nothing to the `known` index.
+    fn is_stale(&self, state: &ReplicaState<S>, term: Term, index: u64, known: u64) -> bool {
+        self.is_of_another_epoch(state, term.epoch)
+            || self.is_over(state, &term) && self.keeps(Mechanism::DurableOfTerm)
+            || term <= state.progress.term && index <= known
+    }
+
+    /// Records a sync in `term`. If more of the log is then durable up to this replica, it tells
+    /// the successor; the last replica commits.
+    fn advance(
+        &self,
+        id: Id,
+        state: &mut ReplicaState<S>,
+        term: Term,
+        out: &mut Out<ChainActor<S, M>>,
+        record: impl FnOnce(&mut Progress),
+    ) {
         if term > state.progress.term {
             self.enter(state, term);
             out.save(state.store.clone());
         }
         let before = self.durable(state);
-        if src == id {
-            state.progress.synced = index;
-        } else {
-            state.progress.claimed = state.progress.claimed.max(index);
-        }
+        record(&mut state.progress);
         let upto = self.durable(state);
         if upto <= before {
             return;
@@ -229,14 +259,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Whether a term has been followed by another one.
     pub(in crate::chain) fn is_over(&self, state: &ReplicaState<S>, term: &Term) -> bool {
         *term < state.progress.term
-            && self.mechanisms.has(Mechanism::TermOrder)
-            && self.mechanisms.has(Mechanism::Terms)
+            && self.keeps(Mechanism::TermOrder)
+            && self.keeps(Mechanism::Terms)
     }
 
     /// Up to here the log is durable at every member up to this one.
     fn durable(&self, state: &ReplicaState<S>) -> u64 {
         let Progress { said, synced, claimed, .. } = state.progress;
-        let own = if self.mechanisms.has(Mechanism::OwnSynced) { synced } else { said };
+        let own = if self.keeps(Mechanism::OwnSynced) { synced } else { said };
         own.min(claimed)
     }
 
@@ -265,7 +295,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             out.send(predecessor, Msg::Ack(Ack { epoch, index }));
         }
         if self.has_learner(id, state) {
-            self.teach(state, first, out);
+            self.push_changes(state, first, out);
         }
     }
 
@@ -282,7 +312,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             return;
         }
         if self.successor(id, state) == Some(src) {
-            is_heard(state);
+            reset_silence(state);
         }
         if index <= state.committed || index > state.last() {
             return;
@@ -316,7 +346,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if epoch != state.view.epoch || self.successor(id, state) != Some(src) {
             return;
         }
-        is_heard(state);
+        reset_silence(state);
         let index = state.committed;
         if next <= index {
             return out.send(src, Msg::Ack(Ack { epoch, index }));
@@ -326,12 +356,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// A replica does not know what becomes of its log. The head tells it what is committed, and in
     /// which term it speaks: what the head lacked when the term began is gone.
-    pub(super) fn on_unsure(
+    pub(super) fn resolve_doubt(
         &self,
         id: Id,
         state: &ReplicaState<S>,
         src: Id,
-        Unsure { epoch }: Unsure,
+        epoch: u64,
         out: &mut Out<ChainActor<S, M>>,
     ) {
         let is_in_view = state.view.chain.contains(&src) || state.view.learner() == Some(src);
@@ -358,13 +388,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let factor = 1 << state.resent.min(16);
         let Range { start, end } = self.timeouts.resend.clone();
         out.set_timer(Timer::Resend, start * factor..end * factor);
-        let asks = state.is_in_doubt() && self.mechanisms.has(Mechanism::HeadAsked);
+        let asks = state.is_in_doubt() && self.keeps(Mechanism::HeadAsked);
         if let Some(head) = state.view.head().filter(|head| *head != id && asks) {
             let epoch = state.view.epoch;
-            out.send(head, Msg::Unsure(Unsure { epoch }));
+            out.send(head, Message::CommitQuery { epoch }.encode());
         }
         if let Some(successor) = successor
-            && self.mechanisms.has(Mechanism::Retransmission)
+            && self.keeps(Mechanism::Retransmission)
         {
             self.resend(successor, state, 0, out);
         }
@@ -373,11 +403,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         // Without an update that counts in this term, the successor has nothing to answer.
         let has_asked = successor.is_some() && state.progress.said > state.committed;
-        if let Some(patience) = self.timeouts.unheard.filter(|_| has_asked) {
-            if state.unheard < patience {
+        if let Some(max_unheard) = self.timeouts.unheard.filter(|_| has_asked) {
+            if state.unheard < max_unheard {
                 state.to_mut().unheard += 1;
             } else {
-                self.complain(state, out);
+                self.report_silence(state, out);
             }
         }
     }
@@ -410,8 +440,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Reports that nothing is heard from the next one in the chain.
-    pub(super) fn complain(&self, state: &ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
-        if self.mechanisms.lacks(Mechanism::SilenceReported) {
+    pub(super) fn report_silence(&self, state: &ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
+        if !self.keeps(Mechanism::SilenceReported) {
             return;
         }
         let epoch = state.view.epoch;
@@ -421,7 +451,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 }
 
 /// The successor says something.
-pub(super) fn is_heard<S: Store<Key, Row>>(state: &mut Cow<'_, ReplicaState<S>>) {
+pub(super) fn reset_silence<S: Store<Key, Row>>(state: &mut Cow<'_, ReplicaState<S>>) {
     if state.unheard > 0 {
         state.to_mut().unheard = 0;
     }

@@ -27,11 +27,12 @@
 //! again. Its old `Update` is still for the next index, and its old `Durable` would let the tail
 //! commit the entry.
 
-use super::{Held, Replica, ReplicaState, Transfer, mutants};
+use super::{Replica, ReplicaState, RetainedLog, Transfer, mutants};
+use crate::chain::encoding::Message;
 use crate::chain::{ChainActor, Key, Msg, Report, Row, Timer, View};
 use crate::coordinator;
 use crate::coordinator::msg::{Ask, Install};
-use crate::mechanism::{Mechanism, Mechanisms, Rule};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -42,45 +43,9 @@ use std::ops::Bound;
 const INDEX_BITS: u32 = 40;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// A coordinator speaks.
-    pub(super) fn on_views(
-        &self,
-        id: Id,
-        state: &mut Cow<'_, ReplicaState<S>>,
-        src: Id,
-        msg: coordinator::MsgOf<View>,
-        out: &mut Out<ChainActor<S, M>>,
-    ) {
-        if let coordinator::Msg::Report(Report::BeginAnew { epoch }) = msg {
-            return self.on_word(id, state, epoch, out);
-        }
-        if let coordinator::Msg::Report(report) = &msg {
-            return Self::on_belong(state.to_mut(), report, out);
-        }
-        // All coordinators that this replica knows may have been replaced.
-        let is_new = matches!(&msg, coordinator::Msg::Install(Install { view })
-            if view.coordinators.contains(&src));
-        if !state.view.coordinators.contains(&src) && !is_new {
-            return;
-        }
-        match msg {
-            coordinator::Msg::Install(install) => self.on_install(id, state, install, out),
-            coordinator::Msg::Lease(lease) => self.on_lease(state, src, lease, out),
-            // Not for replicas.
-            coordinator::Msg::Heartbeat(_)
-            | coordinator::Msg::Ask(_)
-            | coordinator::Msg::Report(_)
-            | coordinator::Msg::Prepare(_)
-            | coordinator::Msg::Promise(_)
-            | coordinator::Msg::Accept(_)
-            | coordinator::Msg::Accepted(_)
-            | coordinator::Msg::Unheard(_) => {}
-        }
-    }
-
     /// An operator wants the chain to begin anew from what is here: it tells the coordinators, if
     /// that is a whole prefix of a history, and if it knows the view that the operator saw.
-    fn on_word(
+    pub(super) fn on_rebootstrap(
         &self,
         id: Id,
         state: &ReplicaState<S>,
@@ -91,8 +56,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if epoch != state.view.epoch || is_in_view || !state.is_whole() {
             return;
         }
-        let word = Msg::Views(coordinator::Msg::Report(Report::BeginAnew { epoch }));
-        out.broadcast(&state.view.coordinators, &word);
+        out.broadcast(&state.view.coordinators, &Message::Rebootstrap { epoch }.encode());
     }
 
     /// A chain that is begun anew counts its entries from far beyond those of the history that was
@@ -112,28 +76,32 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         let first = state.view.epoch.min(u64::MAX >> (INDEX_BITS + 1)) << INDEX_BITS;
         state.has_committed(state.committed.max(first));
-        (state.retained, state.held) = (state.committed + 1, Held::default());
+        (state.retained, state.held) = (state.committed + 1, RetainedLog::default());
     }
 
     /// A newer view is decided (OSDI '04, section 3.1).
-    fn on_install(
+    pub(super) fn on_install(
         &self,
         id: Id,
         state: &mut Cow<'_, ReplicaState<S>>,
+        src: Id,
         Install { view }: Install<View>,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        if view.epoch <= state.view.epoch {
+        // All coordinators that this replica knows may have been replaced.
+        let is_coordinator =
+            state.view.coordinators.contains(&src) || view.coordinators.contains(&src);
+        if !is_coordinator || view.epoch <= state.view.epoch {
             return;
         }
         let state = state.to_mut();
         let was_member = state.view.chain.contains(&id);
         let was_last = state.view.tail() == Some(id) && self.successor(id, state).is_none();
-        let teaching = |view: &View| view.learner.filter(|_| view.tail() == Some(id));
-        let goes_on = teaching(&view).is_some()
-            && teaching(&view) == teaching(&state.view)
-            && self.mechanisms.has(Mechanism::TeachingGoesOn);
-        if view.coordinators != state.view.coordinators && !self.rules.lacks(Rule::GrantsOfOneSet) {
+        let transfer = |view: &View| view.learner.filter(|_| view.tail() == Some(id));
+        let goes_on = transfer(&view).is_some()
+            && transfer(&view) == transfer(&state.view)
+            && self.keeps(Mechanism::TeachingGoesOn);
+        if view.coordinators != state.view.coordinators && self.keeps(Rule::GrantsOfOneSet) {
             for slot in state.lease.forget_asked() {
                 out.cancel_timer(Timer::Lapse(slot));
             }
@@ -143,7 +111,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         (state.early, state.resent, state.unheard) = (0, 0, 0); // they were about another neighbour
         out.cancel_timer(Timer::Resend);
         if !goes_on {
-            self.end_teaching(state);
+            self.end_transfer(state);
         }
         self.await_learner(id, state, out);
         if !was_member {
@@ -174,7 +142,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             state.store.delete(&Key::Transfer);
             out.cancel_timer(Timer::Learn);
         }
-        self.say_again(id, state, out);
+        self.resend_log(id, state, out);
         state.save_committed(out);
         if !state.lease.is_live() {
             self.heartbeat(id, state, out); // it may be a member now for the first time
@@ -182,13 +150,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Another one may be its neighbour now: what is in the log is sent again, and asked about.
-    pub(super) fn say_again(
+    pub(super) fn resend_log(
         &self,
         id: Id,
         state: &ReplicaState<S>,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        if state.window.is_empty() || self.mechanisms.lacks(Mechanism::ResendOnInstall) {
+        if state.window.is_empty() || !self.keeps(Mechanism::ResendOnInstall) {
             return;
         }
         if let Some(successor) = self.successor(id, state) {
@@ -199,10 +167,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 
     /// It is not the tail of this learner any more: nothing is retained, and nothing was handed
     /// over.
-    fn end_teaching(&self, state: &mut ReplicaState<S>) {
-        if state.transfer == Some(Transfer::HandedOver)
-            && self.mechanisms.has(Mechanism::HandoverEnds)
-        {
+    fn end_transfer(&self, state: &mut ReplicaState<S>) {
+        if state.transfer == Some(Transfer::HandedOver) && self.keeps(Mechanism::HandoverEnds) {
             state.transfer = None;
             state.store.delete(&Key::Transfer);
         }
@@ -214,7 +180,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     fn sweep(&self, id: Id, state: &mut ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
         let retains = !self.has_learner(id, state)
             && state.retained <= state.committed
-            && self.is_too_much(state);
+            && self.exceeds_retention(state);
         if retains {
             state.trim(state.committed, self.retain_bytes, self.part_rows);
         }
@@ -238,7 +204,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let epoch = state.view.epoch;
         let is_member = state.view.chain.contains(&id);
         let is_out = !is_member && state.view.learner() != Some(id);
-        if !is_out || self.mechanisms.has(Mechanism::JoinsAgain) {
+        if !is_out || self.keeps(Mechanism::JoinsAgain) {
             out.set_timer(Timer::Heartbeat, self.timeouts.views.heartbeat.clone());
         }
         let ask = Msg::Views(coordinator::Msg::Ask(Ask { epoch }));
@@ -252,8 +218,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         let n = if is_member {
             self.sweep(id, state, out);
-            let (n, slot) = state.lease.ask(self.mechanisms.has(Mechanism::LapseEach));
-            if self.mechanisms.has(Mechanism::LeaseFromSending) {
+            let (n, slot) = state.lease.ask(self.keeps(Mechanism::LapseEach));
+            if self.keeps(Mechanism::LeaseFromSending) {
                 self.set_lapse(slot, out);
             }
             n
@@ -267,14 +233,15 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// A coordinator grants its part of a lease, for a heartbeat of this start and no other.
-    fn on_lease(
+    pub(super) fn on_lease(
         &self,
         state: &mut Cow<'_, ReplicaState<S>>,
         src: Id,
         coordinator::msg::Lease { boot, n }: coordinator::msg::Lease,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        if boot != state.lease.boot && self.mechanisms.has(Mechanism::BootCheck)
+        if boot != state.lease.boot && self.keeps(Mechanism::BootCheck)
+            || !state.view.coordinators.contains(&src)
             || !state.lease.awaits(src, n)
         {
             return;
@@ -298,14 +265,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// the same as lost messages.)
     pub(super) fn may_acknowledge(&self, id: Id, state: &ReplicaState<S>) -> bool {
         !self.alone_with_lease
-            || !self.mechanisms.has(Mechanism::AloneWithLease)
+            || !self.keeps(Mechanism::AloneWithLease)
             || !state.view.is_alone(id)
             || self.may_read(state)
     }
 
     pub(super) fn set_lapse(&self, slot: u8, out: &mut Out<ChainActor<S, M>>) {
         let coordinator::Timeouts { lease, grant, .. } = self.timeouts.views;
-        let lease = if self.mechanisms.has(Mechanism::LeaseShorter) { lease } else { grant };
+        let lease = if self.keeps(Mechanism::LeaseShorter) { lease } else { grant };
         out.set_timer(Timer::Lapse(slot), lease..lease);
     }
 }

@@ -26,8 +26,7 @@
 
 use super::NodeState;
 use super::fetch::READ;
-use crate::kv;
-use crate::mechanism::{Mechanisms, Rule, Rules};
+use crate::mechanism::{Keeps, Mechanisms, Rule, Rules};
 use crate::ring::listing::At;
 use crate::ring::msg::{Scan, Scanned};
 use crate::ring::{Ballot, Key, Listed, Msg, Node, RingActor, Row};
@@ -36,24 +35,10 @@ use stateright::actor::{Id, Out};
 use std::ops::Bound;
 
 /// How many registers are looked at for one answer at the most.
-const LOOKED_AT: usize = 1024;
+const MAX_SCAN_ROWS: usize = 1024;
 
 /// How many bytes of keys and values that is at the most, beyond the first ones read.
-const LOOKED_AT_BYTES: usize = 256 << 10;
-
-impl Listed {
-    /// The deadline of the key, if that is what this row tells. The struct is closed, so a deadline
-    /// follows the key's own row as a ballot of epoch 0, which no merge prefers to a real one.
-    pub fn deadline(&self) -> Option<i64> {
-        let Ballot { epoch: 0, n, incarnation: 0, .. } = self.accepted else { return None };
-        Some(n.cast_signed())
-    }
-
-    fn of_deadline(key: kv::Key, deadline: i64) -> Self {
-        let accepted = Ballot { n: deadline.cast_unsigned(), ..Ballot::default() };
-        Listed { key, accepted, is_live: true }
-    }
-}
+const MAX_SCAN_BYTES: usize = 256 << 10;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     /// A client lists keys: those of which this is an old replica, tombstones included.
@@ -75,8 +60,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 }
 
 impl<S: Store<Key, Row>> NodeState<S> {
-    /// The registers behind a place, and how far it has looked; `None` to the end. What is no vote
-    /// has a ballot that no gateway has, and so no other replica.
+    /// The registers behind a place, and how far it has looked; `None` to the end.
     fn list(
         &self,
         id: Id,
@@ -85,33 +69,32 @@ impl<S: Store<Key, Row>> NodeState<S> {
         rules: Rules,
     ) -> (Vec<Listed>, Option<At>) {
         let first = Key::Register(0, "".into());
-        let mut place = after.map(|(at, key)| Key::Register(at, key));
-        let (mut rows, mut looked_at, mut bytes) = (Vec::new(), 0, 0);
+        let mut cursor = after.map(|(at, key)| Key::Register(at, key));
+        let (mut rows, mut scanned, mut bytes) = (Vec::new(), 0, 0);
         loop {
-            let from = place.as_ref().map_or(Bound::Included(&first), Bound::Excluded);
+            let from = cursor.as_ref().map_or(Bound::Included(&first), Bound::Excluded);
             let found = self.store.scan(from, Bound::Unbounded, READ);
             let is_end = found.len() < READ;
             for (at, row) in found {
                 let (Key::Register(at, key), Row::Register(register)) = (at, row) else { continue };
-                looked_at += 1;
+                scanned += 1;
                 bytes += key.len() + register.content.bytes();
                 let is_something = register.accepted > Ballot::default();
                 if is_something && self.view.old_replicas(at).contains(&id) {
                     let is_current = register.accepted.epoch == self.view.epoch
-                        || rules.lacks(Rule::ListedAsVote);
+                        || !rules.keeps(Rule::ListedAsVote);
                     let is_vote =
                         register.voted || (is_current && register.promised == register.accepted);
-                    let gateway = if is_vote { register.accepted.gateway } else { id };
-                    let accepted = Ballot { gateway, ..register.accepted };
                     let is_live = register.content.value.is_some();
-                    rows.push(Listed { key: key.clone(), accepted, is_live });
+                    let row = Listed { key: key.clone(), accepted: register.accepted, is_live };
+                    rows.push(if is_vote { row } else { row.without_vote(id) });
                     let deadline = register.content.value.and_then(|value| value.deadline());
                     rows.extend(deadline.map(|it| Listed::of_deadline(key.clone(), it)));
                 }
-                if rows.len() >= limit || looked_at == LOOKED_AT || bytes > LOOKED_AT_BYTES {
+                if rows.len() >= limit || scanned == MAX_SCAN_ROWS || bytes > MAX_SCAN_BYTES {
                     return (rows, Some((at, key)));
                 }
-                place = Some(Key::Register(at, key));
+                cursor = Some(Key::Register(at, key));
             }
             if is_end {
                 return (rows, None);
@@ -123,6 +106,7 @@ impl<S: Store<Key, Row>> NodeState<S> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::kv;
     use crate::kv::Value;
     use crate::mechanism::Intact;
     use crate::ring::listing::{Page, merge};
@@ -189,7 +173,7 @@ mod tests {
     #[test]
     fn answers_are_bounded_whatever_is_asked() {
         let (rows, upto) = ask(1, 3000, 1, (None, u32::MAX)).expect("an answer");
-        assert_eq!(rows.len(), LOOKED_AT);
+        assert_eq!(rows.len(), MAX_SCAN_ROWS);
         let last = rows.last().expect("there are some");
         assert_eq!(upto, Some((position(&last.key), last.key.clone())));
         let (rows, upto) = ask(1, 100, 100_000, (None, u32::MAX)).expect("an answer");

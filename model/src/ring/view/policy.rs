@@ -2,6 +2,7 @@
 
 use super::{Report, View};
 use crate::coordinator;
+use crate::ring::encoding::{self, Reported};
 use crate::ring::place::Ring;
 use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,11 +25,11 @@ impl View {
     /// Whether a member can leave without a node coming: a ring that has as many members as
     /// replicas, or more, does not shrink below that; a smaller one goes down to one member.
     pub fn can_spare_one(&self) -> bool {
-        self.old.members().len() > self.least(true)
+        self.old.members().len() > self.min_members(true)
     }
 
     /// How many members a ring has at the least, where one leaves or not.
-    fn least(&self, leaves: bool) -> usize {
+    fn min_members(&self, leaves: bool) -> usize {
         let (members, replicas) = (self.old.members().len(), usize::from(self.old.replicas));
         if members >= replicas { replicas } else { (members - usize::from(leaves)).max(1) }
     }
@@ -51,7 +52,7 @@ impl View {
         // first the one that is on its way out.
         let leaves = leaving.iter().filter(|id| old.contains(id));
         let leaves = leaves.min_by_key(|id| self.new.has(**id)).filter(|_| !any_gone);
-        let least = self.least(leaves.is_some());
+        let min_members = self.min_members(leaves.is_some());
         let mut stay = self.members();
         stay.extend(joiner);
         stay.retain(|id| {
@@ -62,7 +63,7 @@ impl View {
         });
         let back = leaves.into_iter().chain(old.iter().filter(|id| gone.contains(id)));
         for id in back.filter(|id| !self.lost.contains(id)) {
-            if stay.len() < least {
+            if stay.len() < min_members {
                 stay.insert(*id);
             }
         }
@@ -91,12 +92,14 @@ impl coordinator::View for View {
     }
 
     fn request(epoch: u64, coordinators: BTreeSet<Id>) -> Option<Report> {
-        Some(Report::Reform { epoch: epoch.checked_add(coordinator::REQUEST)?, lost: coordinators })
+        encoding::change_coordinators(epoch, coordinators)
     }
 
     fn requested(report: &Report) -> Option<(u64, &BTreeSet<Id>)> {
-        let Report::Reform { epoch, lost } = report else { return None };
-        Some((epoch.checked_sub(coordinator::REQUEST)?, lost))
+        match Reported::decode(report) {
+            Reported::ChangeCoordinators { epoch, coordinators } => Some((epoch, coordinators)),
+            _ => None,
+        }
     }
 
     fn members(&self) -> Vec<Id> {
@@ -129,20 +132,20 @@ impl coordinator::View for View {
         let mut given_up: BTreeSet<Id> = BTreeSet::new();
         let mut votes: BTreeMap<Id, usize> = BTreeMap::new();
         for (src, report) in reports {
-            match report {
-                Report::Stabilized { .. } => {
+            match Reported::decode(report) {
+                Reported::Stabilized { .. } => {
                     reported.insert(*src);
                 }
-                Report::Join => {
+                Reported::Join => {
                     joining.insert(*src);
                 }
-                Report::Leave => {
+                Reported::Leave => {
                     leaving.insert(*src);
                 }
-                Report::Stay => {}
-                Report::Members { gone: seen } => gone.extend(seen),
-                Report::Reform { lost, .. } => given_up.extend(lost),
-                Report::GiveUp { lost, .. } => {
+                Reported::Stay | Reported::ChangeCoordinators { .. } => {}
+                Reported::Members { gone: seen } => gone.extend(seen),
+                Reported::ForceRemove { lost, .. } => given_up.extend(lost),
+                Reported::GiveUp { lost, .. } => {
                     lost.iter().for_each(|id| *votes.entry(*id).or_default() += 1);
                 }
             }
@@ -179,28 +182,26 @@ impl coordinator::View for View {
     }
 
     fn heeds(&self, src: Id, report: &Report) -> bool {
-        match report {
-            Report::Stabilized { epoch } => *epoch == self.epoch && self.newcomers().contains(&src),
-            Report::Join => !self.new.has(src),
-            Report::Leave => self.old.has(src) || self.new.has(src),
+        match Reported::decode(report) {
+            Reported::Stabilized { epoch } => {
+                epoch == self.epoch && self.newcomers().contains(&src)
+            }
+            Reported::Join => !self.new.has(src),
+            Reported::Leave => self.old.has(src) || self.new.has(src),
             // Also that no node is gone any more, and that an earlier wish is none any more.
-            Report::Members { .. } | Report::Stay => true,
-            Report::Reform { epoch, .. } => *epoch == self.epoch,
-            Report::GiveUp { epoch, .. } => {
-                *epoch == self.epoch && self.coordinators.contains(&src)
+            Reported::Members { .. } | Reported::Stay => true,
+            Reported::ChangeCoordinators { .. } => false,
+            Reported::ForceRemove { epoch, .. } => epoch == self.epoch,
+            Reported::GiveUp { epoch, .. } => {
+                epoch == self.epoch && self.coordinators.contains(&src)
             }
         }
     }
 
     fn unserved(&self, reports: &BTreeMap<Id, Report>) -> Option<BTreeSet<Id>> {
-        let gone = reports.values().filter_map(|report| match report {
-            Report::Members { gone } => Some(gone),
-            Report::Stabilized { .. }
-            | Report::Join
-            | Report::Leave
-            | Report::Stay
-            | Report::Reform { .. }
-            | Report::GiveUp { .. } => None,
+        let gone = reports.values().filter_map(|report| match Reported::decode(report) {
+            Reported::Members { gone } => Some(gone),
+            _ => None,
         });
         let gone: BTreeSet<Id> = gone.flatten().copied().collect();
         let is_lost = !gone.is_empty() && !self.without_majority(&gone).is_empty();
