@@ -102,7 +102,9 @@ mod wire;
 mod words;
 
 pub use chains::Chains;
-pub(crate) use chains::{Backend, Events, Failure, Frozen, Run};
+pub(crate) use chains::{Backend, Events, Frozen};
+#[doc(hidden)]
+pub use chains::{Failure, Run};
 pub use guard::Guard;
 pub use manual::commands_md;
 pub(crate) use monitor::Monitor;

@@ -8,6 +8,7 @@
 
 mod backup;
 mod census;
+mod detached;
 mod memory;
 mod scripts;
 mod stamps;
@@ -89,7 +90,8 @@ pub(crate) trait Backend: Send + Sync {
 }
 
 /// A run on its way to a batch.
-pub(crate) struct Run {
+#[doc(hidden)]
+pub struct Run {
     pub bytes: Value,
     /// On a ring: its register, unless it has no keys.
     pub key: Option<Key>,
@@ -105,7 +107,8 @@ pub(crate) type Ran = Result<Value, Failure>;
 
 /// Why a run has no answers.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Failure {
+#[doc(hidden)]
+pub enum Failure {
     /// Nothing of it has happened, or will.
     Unavailable,
     /// Any prefix of it may have happened, or still may.

@@ -1,11 +1,18 @@
 //! What clients may cost: memory, time, and each other's patience.
 
-use super::memory::{Client, Door, Memory, frame};
+use super::memory::{Client, Memory, Path, TIMEOUT, TestServer, eventually, frame};
 use chainring::resp::Limits;
-use chainring_model::kv::{Key, Value};
+use chainring_commands::Rows;
 use rustix::time::{ClockId, clock_gettime};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+on_both_paths!(
+    who_is_closed_has_a_reply_to_each_command_that_was_read,
+    large_replies_that_are_read_come_in_turn_and_those_that_are_not_are_closed,
+    a_reply_that_will_not_fit_is_not_read_to_its_end,
+    commands_of_many_small_arguments_let_others_work
+);
 
 const MIB: usize = 1 << 20;
 
@@ -20,11 +27,10 @@ fn small() -> Limits {
     }
 }
 
-fn with_large(values: usize) -> Memory {
-    let service = Memory::default();
+fn with_large(path: Path, values: usize) -> Memory {
+    let service = Memory::new(path);
     for at in 0..values {
-        let key = Key::from(format!("large:{at}").as_str());
-        service.state().keys.insert(key, Value::from(vec![b'x'; MIB]));
+        service.state().set(format!("large:{at}"), Some(&vec![b'x'; MIB]));
     }
     service
 }
@@ -39,15 +45,6 @@ async fn ping(client: &mut Client) {
     client.expect(b"+PONG\r\n").await;
 }
 
-/// A number that `INFO` says.
-async fn says(door: &Door, name: &str) -> usize {
-    let mut client = door.connect().await;
-    client.send(&[frame(&["INFO"]), frame(&["QUIT"])].concat()).await;
-    let text = String::from_utf8(client.rest().await).expect("text");
-    let line = text.lines().find_map(|line| line.strip_prefix(&format!("{name}:")));
-    line.expect("it is there").parse().expect("a number")
-}
-
 /// How long this thread has computed: server and clients share it.
 fn computed() -> Duration {
     let time = clock_gettime(ClockId::ThreadCPUTime);
@@ -57,26 +54,23 @@ fn computed() -> Duration {
 #[tokio::test]
 async fn a_pipeline_that_is_written_before_it_is_read_is_answered() {
     let service = Memory::default();
-    service.state().keys.insert(Key::from("k"), Value::from(vec![b'x'; 1000]));
-    let door = Door::open(service, Limits::default()).await;
+    service.state().set("k", Some(&[b'x'; 1000]));
+    let server = TestServer::open(service, Limits::default()).await;
     let value = [b"$1000\r\n".to_vec(), vec![b'x'; 1000], b"\r\n".to_vec()].concat();
     let pong = b"+PONG\r\n".to_vec();
     for (command, reply, times) in
         [(frame(&["PING"]), pong, 1_500_000), (frame(&["GET", "k"]), value, 400_000)]
     {
-        let mut client = door.connect().await;
+        let mut client = server.connect().await;
         let commands = command.repeat(times);
-        let sent = tokio::time::timeout(Duration::from_secs(60), client.0.write_all(&commands));
+        let sent = tokio::time::timeout(TIMEOUT, client.0.write_all(&commands));
         sent.await.expect("it does not stand still").expect("connected");
         let mut left = times * reply.len();
         let mut bytes = vec![0; reply.len() * 1000];
         while left > 0 {
             let some = left.min(bytes.len());
             let read = client.0.read_exact(&mut bytes[..some]);
-            tokio::time::timeout(Duration::from_secs(20), read)
-                .await
-                .expect("in time")
-                .expect("all");
+            tokio::time::timeout(TIMEOUT, read).await.expect("in time").expect("all");
             assert!(bytes[..some].chunks(reply.len()).all(|chunk| chunk == reply));
             left -= some;
         }
@@ -85,13 +79,13 @@ async fn a_pipeline_that_is_written_before_it_is_read_is_answered() {
 
 #[tokio::test]
 async fn who_sends_beyond_all_bounds_and_does_not_read_is_told_so_and_closed() {
-    let door = Door::open(Memory::default(), small()).await;
-    let mut client = door.connect().await;
+    let server = TestServer::open(Memory::default(), small()).await;
+    let mut client = server.connect().await;
     let (text, times) = (vec![b'x'; 1000], 60_000);
     let commands = frame(&[&b"ECHO"[..], &text]).repeat(times);
-    let sent = tokio::time::timeout(Duration::from_secs(30), client.0.write_all(&commands)).await;
+    let sent = tokio::time::timeout(TIMEOUT, client.0.write_all(&commands)).await;
     sent.expect("it does not stand still").expect("connected");
-    assert!(says(&door, "mem_clients").await <= 8 * MIB);
+    assert!(server.info("mem_clients").await <= 8 * MIB);
     let reply = [b"$1000\r\n".to_vec(), text, b"\r\n".to_vec()].concat();
     let bytes = client.rest().await;
     let (error, whole) = (bytes.len() % reply.len(), bytes.len() / reply.len());
@@ -102,36 +96,35 @@ async fn who_sends_beyond_all_bounds_and_does_not_read_is_told_so_and_closed() {
     assert!(error.starts_with("-ERR 2097152 bytes of commands and as many"), "{error}");
 }
 
-/// `DBSIZE` waits for the replies before it, and was read before the client was closed.
-#[tokio::test]
-async fn who_is_closed_has_a_reply_to_each_command_that_was_read() {
-    let door = Door::open(with_large(1), small()).await;
-    let mut client = door.connect().await;
+/// `KEYS` waits for the replies before it, and was read before the client was closed.
+async fn who_is_closed_has_a_reply_to_each_command_that_was_read(path: Path) {
+    let server = TestServer::open(with_large(path, 1), small()).await;
+    let mut client = server.connect().await;
     // Small answers first, so that all of the large ones are asked for at once.
     client.send(&frame(&["GET", "absent"]).repeat(20)).await;
     client.expect(&b"$-1\r\n".repeat(20)).await;
-    // With `DBSIZE`, fewer than the 16 commands after which a slow connection may yield. Otherwise
-    // the first replies could fill its buffer before `DBSIZE` is read.
+    // With `KEYS`, fewer than the 16 commands after which a slow connection may yield. Otherwise
+    // the first replies could fill its buffer before `KEYS` is read.
     let gets = 14;
     let large = frame(&["GET", "large:0"]).repeat(gets);
     let more = frame(&[&b"ECHO"[..], &[b'x'; 1000]]).repeat(60_000);
-    let commands = [large, frame(&["DBSIZE"]), more].concat();
-    let sent = tokio::time::timeout(Duration::from_secs(30), client.0.write_all(&commands)).await;
+    let commands = [large, frame(&["KEYS", "none"]), more].concat();
+    let sent = tokio::time::timeout(TIMEOUT, client.0.write_all(&commands)).await;
     sent.expect("it does not stand still").expect("connected");
     let bytes = client.rest().await;
     let values = gets * (MIB + "$1048576\r\n\r\n".len());
     let said = String::from_utf8_lossy(&bytes[values.min(bytes.len())..]);
-    assert!(said.starts_with(":1\r\n-ERR 2097152 bytes of commands and as many"), "{said}");
+    assert!(said.starts_with("*0\r\n-ERR 2097152 bytes of commands and as many"), "{said:.200}");
 }
 
 #[tokio::test]
 async fn a_command_that_was_begun_has_to_go_on_and_an_idle_connection_may_stay() {
     let limits = Limits { unfinished_time: Duration::from_millis(300), ..small() };
-    let door = Door::open(Memory::default(), limits).await;
-    let mut idle = door.connect().await;
+    let server = TestServer::open(Memory::default(), limits).await;
+    let mut idle = server.connect().await;
     ping(&mut idle).await;
     for begun in [&b"*2\r\n$4\r\nECHO\r\n$1000000\r\nabc"[..], b"*2\r\n", b"PIN"] {
-        let mut client = door.connect().await;
+        let mut client = server.connect().await;
         client.send(begun).await;
         let error = b"-ERR Protocol error: a command was incomplete and no more input arrived for 0.3 s\r\n";
         assert_eq!(client.rest().await, error);
@@ -142,60 +135,60 @@ async fn a_command_that_was_begun_has_to_go_on_and_an_idle_connection_may_stay()
 
 #[tokio::test]
 async fn unfinished_commands_of_many_share_one_bound() {
-    let door = Door::open(Memory::default(), Limits { command_bytes: 8 * MIB, ..small() }).await;
-    let mut first = door.connect().await;
+    let server =
+        TestServer::open(Memory::default(), Limits { command_bytes: 8 * MIB, ..small() }).await;
+    let mut first = server.connect().await;
     ping(&mut first).await;
     let mut clients = Vec::new();
     let begun = [b"*2\r\n$4\r\nECHO\r\n$8000000\r\n".to_vec(), vec![b'x'; 4 * MIB]].concat();
     for _ in 0..40 {
-        let mut client = door.connect().await;
+        let mut client = server.connect().await;
         // A client that is closed may see that while it sends.
         let _ = client.0.write_all(&begun).await;
         clients.push(client);
-        assert!(says(&door, "mem_clients").await <= 32 * MIB);
+        assert!(server.info("mem_clients").await <= 32 * MIB);
     }
     ping(&mut first).await;
-    let closed = says(&door, "evicted_clients").await;
+    let closed = server.info("evicted_clients").await;
     assert!((30..=36).contains(&closed), "{closed} of 40 with 4 MiB each do not fit 32 MiB");
 }
 
-#[tokio::test]
-async fn large_replies_that_are_read_come_in_turn_and_those_that_are_not_are_closed() {
+async fn large_replies_that_are_read_come_in_turn_and_those_that_are_not_are_closed(path: Path) {
+    // Only a split command gathers its reply in the server.
+    let path = if path == Path::Operations { path } else { Path::Chains(2) };
     let limits = Limits { memory_bytes: 128 * MIB, ..small() };
-    let door = Door::open(with_large(7), limits).await;
+    let server = TestServer::open(with_large(path, 7), limits).await;
     let readers = (0..20).map(async |_| {
-        let mut client = door.connect().await;
+        let mut client = server.connect().await;
         client.send(&mget(7)).await;
         let mut bytes = vec![0; "*7\r\n".len() + 7 * (MIB + "$1048576\r\n\r\n".len())];
         let read = client.0.read_exact(&mut bytes);
-        tokio::time::timeout(Duration::from_secs(20), read).await.expect("in time").expect("all");
+        tokio::time::timeout(TIMEOUT, read).await.expect("in time").expect("all");
     });
     futures_util::future::join_all(readers).await;
-    assert_eq!(says(&door, "evicted_clients").await, 0);
+    assert_eq!(server.info("evicted_clients").await, 0);
 
-    let door = Door::open(with_large(7), small()).await;
+    let server = TestServer::open(with_large(path, 7), small()).await;
     let mut unread = Vec::new();
     for _ in 0..20 {
-        let mut client = door.connect().await;
+        let mut client = server.connect().await;
         client.send(&mget(7)).await;
         unread.push(client);
     }
-    let mut other = door.connect().await;
-    let begun = Instant::now();
-    while begun.elapsed() < Duration::from_secs(4) {
-        ping(&mut other).await;
-        assert!(says(&door, "mem_clients").await <= 32 * MIB);
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    let mut other = server.connect().await;
     // Those that wait for a turn hold little, and get it when the ones before them take nothing.
-    assert!(says(&door, "evicted_clients").await > 0);
+    eventually(async || {
+        ping(&mut other).await;
+        assert!(server.info("mem_clients").await <= 32 * MIB);
+        server.info("evicted_clients").await > 0
+    })
+    .await;
 }
 
-#[tokio::test]
-async fn a_reply_that_will_not_fit_is_not_read_to_its_end() {
-    let service = with_large(1);
-    let door = Door::open(service.clone(), small()).await;
-    let mut client = door.connect().await;
+async fn a_reply_that_will_not_fit_is_not_read_to_its_end(path: Path) {
+    let service = with_large(path, 1);
+    let server = TestServer::open(service.clone(), small()).await;
+    let mut client = server.connect().await;
     let keys = [vec!["MGET"], vec!["large:0"; 100_000]].concat();
     client.send(&[frame(&keys), frame(&["PING"])].concat()).await;
     let error = b"-ERR the reply would be too large; ask for fewer keys at once\r\n+PONG\r\n";
@@ -210,15 +203,17 @@ async fn a_reply_that_will_not_fit_is_not_read_to_its_end() {
 
 #[tokio::test]
 async fn a_read_that_has_failed_already_asks_for_no_further_key() {
-    let service = Memory::default();
-    let door = Door::open(service.clone(), Limits::default()).await;
-    let mut client = door.connect().await;
-    let keys = (0..1000).map(|at| format!("away:{at}"));
-    client.send(&frame(&[vec!["MGET".to_string()], keys.collect()].concat())).await;
-    let error = client.until(b"\r\n").await;
-    assert!(error.starts_with(b"-TRYAGAIN "), "{}", error.escape_ascii());
-    let calls = service.state().calls;
-    assert!(calls <= 2, "{calls} reads, of which the first had failed");
+    for path in [Path::Chains(2), Path::Operations] {
+        let service = Memory::new(path);
+        let server = TestServer::open(service.clone(), Limits::default()).await;
+        let mut client = server.connect().await;
+        let keys = (0..1000).map(|at| format!("away:{at}"));
+        client.send(&frame(&[vec!["MGET".to_string()], keys.collect()].concat())).await;
+        let error = client.until(b"\r\n").await;
+        assert!(error.starts_with(b"-TRYAGAIN "), "{}", error.escape_ascii());
+        let calls = service.state().calls;
+        assert!(calls <= 2, "{calls} reads, of which the first had failed");
+    }
 }
 
 /// Twenty pages of long keys.
@@ -226,7 +221,7 @@ fn with_long_keys() -> Memory {
     let service = Memory::default();
     for at in 0..20_000 {
         let key = format!("{}{at:05}", "a".repeat(505));
-        service.state().keys.insert(Key::from(key.as_str()), Value::from(1));
+        service.state().set(key, Some(b"1"));
     }
     service
 }
@@ -240,9 +235,9 @@ fn long_list() -> Vec<u8> {
 #[tokio::test]
 async fn long_patterns_are_refused_and_long_lists_let_others_work() {
     let service = with_long_keys();
-    let door = Door::open(service.clone(), Limits::default()).await;
-    let mut other = door.connect().await;
-    let mut client = door.connect().await;
+    let server = TestServer::open(service.clone(), Limits::default()).await;
+    let mut other = server.connect().await;
+    let mut client = server.connect().await;
     let class = format!("*[{}", "b".repeat(131_072));
     let error = b"-ERR pattern of 131074 bytes is longer than the limit of 1024 bytes\r\n";
     for command in [
@@ -267,9 +262,7 @@ async fn long_patterns_are_refused_and_long_lists_let_others_work() {
     assert!(pages < 20, "the KEYS has ended before it was looked at");
     rustix::net::sockopt::set_socket_linger(&client.0, Some(Duration::ZERO)).expect("a socket");
     drop(client);
-    ping(&mut other).await;
-    let pages = service.state().scans;
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    eventually(async || server.info("connected_clients").await == 2).await;
     assert!(service.state().scans <= pages + 1);
 }
 
@@ -277,21 +270,19 @@ async fn long_patterns_are_refused_and_long_lists_let_others_work() {
 async fn a_long_list_does_not_keep_the_door_from_closing() {
     let service = with_long_keys();
     let limits = Limits { drain_time: Duration::from_millis(100), ..Limits::default() };
-    let door = Door::open(service.clone(), limits).await;
-    let mut client = door.connect().await;
+    let server = TestServer::open(service.clone(), limits).await;
+    let mut client = server.connect().await;
     client.send(&long_list()).await;
-    while service.state().scans == 0 {
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-    let stopped = tokio::time::timeout(Duration::from_secs(20), door.stop()).await;
+    eventually(async || service.state().scans > 0).await;
+    let stopped = tokio::time::timeout(TIMEOUT, server.stop()).await;
     stopped.expect("it closes in time").expect("no panic");
     assert!(service.state().scans < 20, "the KEYS had ended before");
 }
 
 #[tokio::test]
 async fn many_names_are_refused_and_replies_are_left_out_on_demand() {
-    let door = Door::open(Memory::default(), Limits::default()).await;
-    let mut client = door.connect().await;
+    let server = TestServer::open(Memory::default(), Limits::default()).await;
+    let mut client = server.connect().await;
     for command in ["COMMAND DOCS", "COMMAND INFO", "CONFIG GET"] {
         let words: Vec<&str> = command.split(' ').chain(vec!["x"; 100_000]).collect();
         client.send(&frame(&words)).await;
@@ -316,8 +307,8 @@ async fn many_names_are_refused_and_replies_are_left_out_on_demand() {
 
 #[tokio::test]
 async fn what_stands_behind_a_refused_multi_is_refused() {
-    let service = Memory::default();
-    let door = Door::open(service.clone(), Limits::default()).await;
+    let service = Memory::new(Path::Operations);
+    let server = TestServer::open(service.clone(), Limits::default()).await;
     for (commands, replies) in [
         (
             &["MULTI", "SET m 1", "nonsense", "EXEC", "GET m"][..],
@@ -337,7 +328,7 @@ async fn what_stands_behind_a_refused_multi_is_refused() {
         (&["MULTI", "CLIENT REPLY OFF", "RESET", "PING"], &["-ERR", "-ERR", "+RESET", "+PONG"]),
         (&["MULTI", "SET m 1", "QUIT", "SET m 1"], &["-ERR tr", "-ERR 'SET'", "+OK"]),
     ] {
-        let mut client = door.connect().await;
+        let mut client = server.connect().await;
         client.send((commands.join("\r\n") + "\r\nQUIT\r\n").as_bytes()).await;
         let said = String::from_utf8(client.rest().await).expect("text");
         for (said, expected) in said.lines().zip(replies) {
@@ -345,15 +336,14 @@ async fn what_stands_behind_a_refused_multi_is_refused() {
         }
         assert!(said.lines().count() >= replies.len(), "{said}");
     }
-    assert_eq!(service.state().keys.len(), 0);
+    assert_eq!(service.state().rows.keys(), 0);
 }
 
-#[tokio::test]
-async fn commands_of_many_small_arguments_let_others_work() {
-    let service = Memory::default();
-    let door = Door::open(service.clone(), Limits::default()).await;
-    let mut client = door.connect().await;
-    let mut other = door.connect().await;
+async fn commands_of_many_small_arguments_let_others_work(path: Path) {
+    let service = Memory::new(path);
+    let server = TestServer::open(service.clone(), Limits::default()).await;
+    let mut client = server.connect().await;
+    let mut other = server.connect().await;
     let pairs = (0..60_000).flat_map(|at| [format!("k{at}"), "v".to_string()]);
     let set = frame(&[vec!["MSET".to_string()], pairs.collect()].concat());
     let keys = (0..100_000).map(|at| format!("k{at}"));

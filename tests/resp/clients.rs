@@ -1,8 +1,10 @@
 //! What connections see of each other, and what a node says of itself.
 
-use super::memory::{Client, Door, Memory, frame};
+use super::memory::{Client, Memory, Path, TestServer, eventually, frame};
 use chainring::resp::Limits;
 use std::collections::BTreeMap;
+
+on_both_paths!(info_has_the_lines_that_clients_and_exporters_look_for);
 
 /// A bulk string that is the reply to a command.
 async fn text(client: &mut Client, words: &[&str]) -> String {
@@ -26,8 +28,8 @@ const FIELDS: &str = "id addr laddr fd name age idle flags db sub psub ssub mult
 
 #[tokio::test]
 async fn each_connection_is_listed_with_every_field_of_redis() {
-    let door = Door::open(Memory::default(), Limits::default()).await;
-    let (mut one, mut two) = (door.connect().await, door.connect().await);
+    let server = TestServer::open(Memory::default(), Limits::default()).await;
+    let (mut one, mut two) = (server.connect().await, server.connect().await);
     for (client, name) in [(&mut one, "one"), (&mut two, "two")] {
         client.send(&frame(&["CLIENT", "SETNAME", name])).await;
         client.expect(b"+OK\r\n").await;
@@ -44,7 +46,7 @@ async fn each_connection_is_listed_with_every_field_of_redis() {
         for number in ["id", "fd", "age", "idle", "qbuf", "qbuf-free", "omem", "tot-mem", "resp"] {
             assert!(fields[number].parse::<u64>().is_ok(), "{number} in {line}");
         }
-        assert_eq!(fields["laddr"], door.address.to_string());
+        assert_eq!(fields["laddr"], server.address.to_string());
     }
     let (first, second) = (fields(lines[0]), fields(lines[1]));
     assert_eq!((first["name"], first["cmd"]), ("one", "client|list"));
@@ -68,15 +70,15 @@ async fn each_connection_is_listed_with_every_field_of_redis() {
 
 #[tokio::test]
 async fn a_connection_that_is_killed_ends() {
-    let door = Door::open(Memory::default(), Limits::default()).await;
-    let (mut one, mut two) = (door.connect().await, door.connect().await);
+    let server = TestServer::open(Memory::default(), Limits::default()).await;
+    let (mut one, mut two) = (server.connect().await, server.connect().await);
     let info = text(&mut two, &["CLIENT", "INFO"]).await;
     let id = fields(info.trim_end())["id"].to_string();
     one.send(&frame(&["CLIENT", "KILL", "ID", &id])).await;
     one.expect(b":1\r\n").await;
     assert_eq!(two.rest().await, b"");
     // By its address; and itself, when it has heard of it.
-    let mut three = door.connect().await;
+    let mut three = server.connect().await;
     three.send(&frame(&["PING"])).await;
     three.expect(b"+PONG\r\n").await;
     let address = three.0.local_addr().expect("connected").to_string();
@@ -88,10 +90,9 @@ async fn a_connection_that_is_killed_ends() {
     assert_eq!(one.rest().await, b"");
 }
 
-#[tokio::test]
-async fn info_has_the_lines_that_clients_and_exporters_look_for() {
-    let door = Door::open(Memory::default(), Limits::default()).await;
-    let mut client = door.connect().await;
+async fn info_has_the_lines_that_clients_and_exporters_look_for(path: Path) {
+    let server = TestServer::open(Memory::new(path), Limits::default()).await;
+    let mut client = server.connect().await;
     assert_eq!(text(&mut client, &["INFO", "keyspace"]).await, "# Keyspace\r\n");
     client.send(&frame(&["MSET", "a", "1", "b", "2"])).await;
     client.expect(b"+OK\r\n").await;
@@ -129,12 +130,8 @@ async fn info_has_the_lines_that_clients_and_exporters_look_for() {
         }
     }
     // The number of keys is counted again after a second.
-    let end = std::time::Instant::now() + std::time::Duration::from_secs(20);
     let line = "db0:keys=2,expires=0,avg_ttl=0";
-    while !text(&mut client, &["INFO", "keyspace"]).await.contains(line) {
-        assert!(std::time::Instant::now() < end, "the keys are never counted again");
-        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-    }
+    eventually(async || text(&mut client, &["INFO", "keyspace"]).await.contains(line)).await;
     let two = text(&mut client, &["INFO", "cpu", "cluster"]).await;
     assert!(
         two.starts_with("# CPU") && two.ends_with("# Cluster\r\ncluster_enabled:0\r\n"),
@@ -144,20 +141,20 @@ async fn info_has_the_lines_that_clients_and_exporters_look_for() {
 
 #[tokio::test]
 async fn every_node_is_its_own_sentinel() {
-    let door = Door::open(Memory::default(), Limits::default()).await;
-    let mut client = door.connect().await;
+    let server = TestServer::open(Memory::default(), Limits::default()).await;
+    let mut client = server.connect().await;
     client.send(&frame(&["SENTINEL", "get-master-addr-by-name", "anything"])).await;
-    let (ip, port) = (door.address.ip().to_string(), door.address.port().to_string());
+    let (ip, port) = (server.address.ip().to_string(), server.address.port().to_string());
     let expected = format!("*2\r\n${}\r\n{ip}\r\n${}\r\n{port}\r\n", ip.len(), port.len());
     client.expect(expected.as_bytes()).await;
 }
 
 #[tokio::test]
 async fn a_node_by_itself_has_all_slots() {
-    let door = Door::open(Memory::default(), Limits::default()).await;
-    let mut client = door.connect().await;
+    let server = TestServer::open(Memory::default(), Limits::default()).await;
+    let mut client = server.connect().await;
     client.send(&frame(&["CLUSTER", "SLOTS"])).await;
-    let port = door.address.port();
+    let port = server.address.port();
     let node = format!("$9\r\n127.0.0.1\r\n:{port}\r\n$40\r\n{:020}ffff7f000001{port:08x}\r\n", 0);
     let expected = format!("*1\r\n*3\r\n:0\r\n:16383\r\n*4\r\n{node}*0\r\n");
     client.expect(expected.as_bytes()).await;

@@ -1,22 +1,24 @@
 //! Strangers, wrong passwords, and users that change.
 
-use super::memory::{Client, Door, Memory, frame};
+use super::memory::{Client, Memory, Path, TestServer, frame};
 use chainring::resp::{Guard, Limits, May, PasswordHash, Terms, User};
 use std::time::Duration;
+
+on_both_paths!(what_stands_around_a_refused_command);
 
 fn user(name: &str, password: &str, may: &[May]) -> User {
     let hash = PasswordHash::of(password.as_bytes()).expect("a password");
     User::new(name, Some(&hash), may, &[]).expect("a user")
 }
 
-async fn guarded(users: Vec<User>) -> (Door, Guard) {
+async fn guarded(users: Vec<User>) -> (TestServer, Guard) {
     let guard = Guard::of(users);
     let terms = Terms { guard: guard.clone(), ..Terms::default() };
-    (Door::open(Memory::default(), terms).await, guard)
+    (TestServer::open(Memory::default(), terms).await, guard)
 }
 
-async fn enter(door: &Door, user: &str, password: &str) -> Client {
-    let mut client = door.connect().await;
+async fn enter(server: &TestServer, user: &str, password: &str) -> Client {
+    let mut client = server.connect().await;
     client.send(&frame(&["AUTH", user, password])).await;
     client.expect(b"+OK\r\n").await;
     client
@@ -26,8 +28,8 @@ async fn enter(door: &Door, user: &str, password: &str) -> Client {
 #[tokio::test]
 async fn a_pipeline_waits_for_its_password() {
     let users = vec![user("app", "a", &[May::Read, May::Write]), user("reader", "r", &[May::Read])];
-    let (door, _) = guarded(users).await;
-    let mut client = door.connect().await;
+    let (server, _) = guarded(users).await;
+    let mut client = server.connect().await;
     let value = "v".repeat(100_000); // more than a stranger may send
     let pipeline = [
         frame(&["GET", "k"]),
@@ -60,17 +62,17 @@ async fn a_pipeline_waits_for_its_password() {
 /// any command.
 #[tokio::test]
 async fn wrong_passwords_hold_up_no_other_client() {
-    let (door, _) = guarded(vec![user("app", "a", &[May::Read, May::Admin])]).await;
-    let mut known = enter(&door, "app", "a").await;
+    let (server, _) = guarded(vec![user("app", "a", &[May::Read, May::Admin])]).await;
+    let mut known = enter(&server, "app", "a").await;
     let mut guessing = Vec::new();
     for guess in 0..40 {
-        let mut client = door.connect().await;
+        let mut client = server.connect().await;
         client.send(&frame(&["AUTH", "app", &format!("guess {guess}")])).await;
         guessing.push(client);
     }
     known.send(&frame(&["ACL", "WHOAMI"])).await;
     known.expect(b"$3\r\napp\r\n").await;
-    enter(&door, "app", "a").await;
+    enter(&server, "app", "a").await;
     // A second of waiting lies between two guesses soon, so most are not answered yet.
     let answered = guessing.iter_mut().filter(|client| {
         let mut reply = [0; 1];
@@ -91,16 +93,21 @@ async fn wrong_passwords_hold_up_no_other_client() {
 }
 
 /// A refused command is no harm to those around it; in a group it is refused with them.
-#[tokio::test]
-async fn what_stands_around_a_refused_command() {
-    let (door, _) = guarded(vec![user("reader", "r", &[May::Read])]).await;
-    let mut client = enter(&door, "reader", "r").await;
+async fn what_stands_around_a_refused_command(path: Path) {
+    let guard = Guard::of(vec![user("reader", "r", &[May::Read])]);
+    let server = TestServer::open(Memory::new(path), Terms { guard, ..Terms::default() }).await;
+    let mut client = enter(&server, "reader", "r").await;
     let commands = ["GET k", "SET k v", "GET k", "MULTI", "GET k", "SET k v", "EXEC", "GET k"];
     let pipeline = commands.map(|line| frame(&line.split(' ').collect::<Vec<_>>()));
     client.send(&pipeline.concat()).await;
     client
         .expect(b"$-1\r\n-NOPERM User reader has no permissions to run the 'set' command\r\n")
         .await;
+    if path != Path::Operations {
+        client.expect(b"$-1\r\n+OK\r\n+QUEUED\r\n-NOPERM User reader has no permissions").await;
+        client.expect(b" to run the 'set' command\r\n-EXECABORT Transaction discarded").await;
+        return client.expect(b" because of previous errors.\r\n$-1\r\n").await;
+    }
     client.expect(b"$-1\r\n-ERR transactions are not supported").await;
     let rest = client.until(b"nothing was executed\r\n$-1\r\n").await;
     let refused = String::from_utf8_lossy(&rest).matches("follows MULTI").count();
@@ -112,13 +119,13 @@ async fn strangers_may_say_little_and_have_to_say_it_soon() {
     let guard = Guard::of(vec![user("app", "a", &[])]);
     // To look at a password may take longer than strangers may stay; a known one takes no time.
     let usual = Terms { guard: guard.clone(), ..Terms::default() };
-    enter(&Door::open(Memory::default(), usual).await, "app", "a").await;
+    enter(&TestServer::open(Memory::default(), usual).await, "app", "a").await;
     let terms = Terms {
         limits: Limits { unfinished_time: Duration::from_millis(300), ..Limits::default() },
         guard,
         tls: None,
     };
-    let door = Door::open(Memory::default(), terms).await;
+    let server = TestServer::open(Memory::default(), terms).await;
     for (bytes, reply) in [
         (&b"*11\r\n"[..], &b"-ERR Protocol error: unauthenticated multibulk length\r\n"[..]),
         (b"*1\r\n$16385\r\n", b"-ERR Protocol error: unauthenticated bulk length\r\n"),
@@ -127,13 +134,14 @@ async fn strangers_may_say_little_and_have_to_say_it_soon() {
             b"-NOAUTH Authentication required.\r\n-NOAUTH the client did not log in within 0.3 s\r\n",
         ),
     ] {
-        let mut client = door.connect().await;
+        let mut client = server.connect().await;
         client.send(bytes).await;
         let said = client.rest().await;
         assert_eq!(said.escape_ascii().to_string(), reply.escape_ascii().to_string());
     }
-    let mut stays = enter(&door, "app", "a").await;
-    tokio::time::sleep(Duration::from_millis(400)).await; // longer than a stranger may stay
+    let mut stays = enter(&server, "app", "a").await;
+    // It outlasts a client that came later and did not log in.
+    assert!(server.connect().await.rest().await.starts_with(b"-NOAUTH the client did not"));
     stays.send(b"PING\r\n").await;
     stays.expect(b"+PONG\r\n").await;
 }
@@ -145,21 +153,21 @@ async fn strangers_give_their_places_to_clients_that_come() {
     const NO_AUTH: &[u8] = b"-NOAUTH Authentication required.\r\n";
     let limits = Limits { connections: 3, ..Limits::default() };
     let guard = Guard::of(vec![user("app", "a", &[May::Read])]);
-    let door = Door::open(Memory::default(), Terms { limits, guard, tls: None }).await;
-    let mut users = vec![enter(&door, "app", "a").await];
-    let mut strangers = [door.connect().await, door.connect().await];
+    let server = TestServer::open(Memory::default(), Terms { limits, guard, tls: None }).await;
+    let mut users = vec![enter(&server, "app", "a").await];
+    let mut strangers = [server.connect().await, server.connect().await];
     for stranger in &mut strangers {
         stranger.send(b"PING\r\n").await;
         stranger.expect(NO_AUTH).await;
     }
     let [mut first, mut second] = strangers;
-    users.push(enter(&door, "app", "a").await);
+    users.push(enter(&server, "app", "a").await);
     assert_eq!(first.rest().await, b"");
     second.send(b"PING\r\n").await;
     second.expect(NO_AUTH).await;
-    users.push(enter(&door, "app", "a").await);
+    users.push(enter(&server, "app", "a").await);
     assert_eq!(second.rest().await, b"");
-    let late = door.connect().await.rest().await;
+    let late = server.connect().await.rest().await;
     assert_eq!(late, b"-ERR max number of clients reached\r\n");
     for user in &mut users {
         user.send(b"PING\r\n").await;
@@ -170,9 +178,9 @@ async fn strangers_give_their_places_to_clients_that_come() {
 #[tokio::test]
 async fn users_change_while_they_are_connected() {
     let (one, other) = (user("one", "1", &[May::Read]), user("other", "2", &[May::Read]));
-    let (door, guard) = guarded(vec![one, other]).await;
-    let mut one = enter(&door, "one", "1").await;
-    let mut other = enter(&door, "other", "2").await;
+    let (server, guard) = guarded(vec![one, other]).await;
+    let mut one = enter(&server, "one", "1").await;
+    let mut other = enter(&server, "other", "2").await;
     one.send(&frame(&["SET", "k", "v"])).await;
     one.expect(b"-NOPERM User one has no permissions to run the 'set' command\r\n").await;
 
@@ -181,8 +189,8 @@ async fn users_change_while_they_are_connected() {
     assert!(guard.replace(newer()));
     assert_eq!(one.rest().await, b"");
     assert_eq!(other.rest().await, b"");
-    let mut other = enter(&door, "other", "2").await;
-    let mut gone = door.connect().await;
+    let mut other = enter(&server, "other", "2").await;
+    let mut gone = server.connect().await;
     gone.send(&frame(&["AUTH", "one", "1"])).await;
     gone.expect(b"-WRONGPASS invalid username-password pair or user is disabled.\r\n").await;
 
@@ -191,7 +199,7 @@ async fn users_change_while_they_are_connected() {
     let with = |may: &[May]| vec![User::new("other", Some(&hash), may, &[]).expect("a user")];
     guard.replace(with(&[May::Read]));
     assert_eq!(other.rest().await, b"");
-    let mut other = enter(&door, "other", "2").await;
+    let mut other = enter(&server, "other", "2").await;
     assert!(!guard.replace(with(&[May::Read])), "nothing is new");
     assert!(guard.replace(with(&[May::Read, May::Write])));
     other.send(&frame(&["SET", "k", "v"])).await;

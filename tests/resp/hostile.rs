@@ -1,11 +1,12 @@
 //! Bytes that no client sends by mistake.
 
-use super::memory::{Door, Memory, frame};
+use super::memory::{Memory, Path, TIMEOUT, TestServer, frame};
 use chainring::resp::Limits;
 use std::sync::Once;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 use tokio::io::AsyncWriteExt;
+
+on_both_paths!(random_mutated_and_truncated_frames);
 
 /// Panics since the program began, but for those of tests of other files: those of a connection's
 /// task would go unnoticed.
@@ -32,8 +33,8 @@ fn limits() -> Limits {
 }
 
 /// Sends bytes in the given pieces, and reads until the server has no more to say.
-async fn survive(door: &Door, pieces: Vec<Vec<u8>>) -> Vec<u8> {
-    let client = door.connect().await;
+async fn survive(server: &TestServer, pieces: Vec<Vec<u8>>) -> Vec<u8> {
+    let client = server.connect().await;
     let (mut input, mut output) = client.0.into_split();
     let sent = tokio::spawn(async move {
         for piece in pieces {
@@ -49,15 +50,14 @@ async fn survive(door: &Door, pieces: Vec<Vec<u8>>) -> Vec<u8> {
     let read = async {
         while tokio::io::AsyncReadExt::read_buf(&mut input, &mut replies).await.unwrap_or(0) > 0 {}
     };
-    tokio::time::timeout(Duration::from_secs(20), read).await.expect("an end");
+    tokio::time::timeout(TIMEOUT, read).await.expect("an end");
     drop(sent.await);
     replies
 }
 
-#[tokio::test]
-async fn random_mutated_and_truncated_frames() {
+async fn random_mutated_and_truncated_frames(path: Path) {
     count_panics();
-    let door = Door::open(Memory::default(), limits()).await;
+    let server = TestServer::open(Memory::new(path), limits()).await;
     let commands: [&[&str]; 10] = [
         &["SET", "k", "v", "IFEQ", "w", "GET"],
         &["MSET", "a", "1", "b", "2"],
@@ -101,16 +101,16 @@ async fn random_mutated_and_truncated_frames() {
             let length = random.usize(1..=bytes.len());
             pieces.push(bytes.drain(..length).collect());
         }
-        survive(&door, pieces).await;
+        survive(&server, pieces).await;
         assert_eq!(PANICS.load(Ordering::SeqCst), 0, "seed {seed}");
     }
-    assert_eq!(survive(&door, vec![b"PING\r\n".to_vec()]).await, b"+PONG\r\n");
+    assert_eq!(survive(&server, vec![b"PING\r\n".to_vec()]).await, b"+PONG\r\n");
 }
 
 #[tokio::test]
 async fn lengths_and_depths_beyond_reason() {
     count_panics();
-    let door = Door::open(Memory::default(), limits()).await;
+    let server = TestServer::open(Memory::default(), limits()).await;
     for (bytes, complaint) in [
         (b"*1\r\n".repeat(1 << 18), "expected '$', got '*'"),
         (b"*1000000000\r\n".to_vec(), "invalid multibulk length"),
@@ -121,25 +121,25 @@ async fn lengths_and_depths_beyond_reason() {
         (b"%1\r\n$1\r\na\r\n$1\r\nb\r\n".to_vec(), ""),
         (b"POST / HTTP/1.1\r\nHost: x\r\n\r\nSET k v\r\n".to_vec(), ""),
     ] {
-        let replies = survive(&door, vec![bytes]).await;
+        let replies = survive(&server, vec![bytes]).await;
         let replies = String::from_utf8_lossy(&replies);
         assert!(replies.contains(complaint), "{replies:?} lacks {complaint:?}");
         assert!(replies.len() < 1000, "{replies:?}");
     }
-    assert_eq!(survive(&door, vec![frame(&["EXISTS", "k"])]).await, b":0\r\n");
+    assert_eq!(survive(&server, vec![frame(&["EXISTS", "k"])]).await, b":0\r\n");
     assert_eq!(PANICS.load(Ordering::SeqCst), 0);
 }
 
 #[tokio::test]
 async fn a_value_that_drips_in_byte_by_byte() {
-    let door = Door::open(Memory::default(), limits()).await;
+    let server = TestServer::open(Memory::default(), limits()).await;
     let bytes = [frame(&["SET", "k", "a\r\nb"]), b"GET k\r\n".to_vec()].concat();
-    let replies = survive(&door, bytes.iter().map(|byte| vec![*byte]).collect()).await;
+    let replies = survive(&server, bytes.iter().map(|byte| vec![*byte]).collect()).await;
     assert_eq!(replies, b"+OK\r\n$4\r\na\r\nb\r\n");
     // Half a megabyte in pieces of 50 bytes would take minutes if each piece began at the first
     // byte.
     let frame = frame(&[&b"ECHO"[..], &vec![b'x'; 1 << 19]]);
     let pieces = frame.chunks(50).map(<[u8]>::to_vec).collect();
-    let replies = survive(&door, pieces).await;
+    let replies = survive(&server, pieces).await;
     assert_eq!(replies.len(), (1 << 19) + "$524288\r\n\r\n".len());
 }

@@ -1,78 +1,174 @@
-//! A service in memory, with knobs.
+//! A cluster in memory whose failures a test chooses, a server for it, and a client.
 
-use chainring::resp::{Position, ScanPage, Server, Service, Terms};
+use chainring::resp::{Chains, Failure, Position, Run, ScanPage, Server, Service, Terms};
+use chainring_commands::{MemoryRows, Order, Rows, Table, describe, execute, read};
 use chainring_model::chain::Reads;
-use chainring_model::kv::{Key, Op, Outcome, Refusal, Value};
-use std::collections::{BTreeMap, HashMap};
+use chainring_model::kv::{self, Effects, Key, Op, Outcome, Refusal, Value};
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
-/// A map behind a lock. The beginning of a key says how it behaves: `unknown:` a write ends as
-/// unknown, a read as unavailable; `unsure:` reads work, writes end as unknown and do happen;
-/// `busy:` another client always comes between a read and a write; `away:` no replica can be asked;
-/// `full:` there is no room for more.
-#[derive(Clone, Default)]
-pub struct Memory(Arc<Inner>);
-
-#[derive(Default)]
-struct Inner {
-    /// How long each operation takes.
-    delay: Duration,
-    state: Mutex<State>,
+/// How commands reach the data.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum Path {
+    /// In runs, as in a node. This many chains share one set of rows.
+    Chains(u32),
+    /// As single operations, as in a user's own `Service`.
+    Operations,
 }
 
-/// What happened so far.
+/// Rows behind a lock. The prefix of a key chooses a failure of its operation, or of its whole run:
+///
+/// - `unknown:` a write ends as unknown, a read as unavailable
+/// - `unsure:` reads work, writes end as unknown and do happen
+/// - `away:` no replica can be asked
+/// - `busy:` another client always comes between a read and a write (operations only)
+/// - `full:` the disk is full (operations and split commands only)
+///
+/// While the key `no replica` exists, keys can be neither listed nor counted.
+#[derive(Clone)]
+pub struct Memory {
+    path: Path,
+    /// How long each request takes.
+    delay: Duration,
+    state: Arc<Mutex<State>>,
+}
+
+/// The data, and counts of the requests so far. A request is a run or an operation.
 #[derive(Default)]
 pub struct State {
-    pub keys: BTreeMap<Key, Value>,
-    /// Operations begun.
+    pub rows: MemoryRows,
+    /// The index of the last entry.
+    index: u64,
+    /// Requests begun.
     pub calls: usize,
-    /// Operations in flight now, and the most that ever were.
+    /// Requests in flight now, and the most that ever were.
     pub flying: usize,
     pub most_flying: usize,
     flying_by_key: HashMap<Key, usize>,
-    /// The most that ever were in flight on one key.
+    /// The most that ever were in flight on one key. All runs count for one key.
     pub most_by_key: usize,
     /// Pages listed.
     pub scans: usize,
 }
 
-impl Memory {
-    pub fn slow(delay: Duration) -> Self {
-        Memory(Arc::new(Inner { delay, ..Inner::default() }))
+impl State {
+    /// Writes a string, or deletes it.
+    pub fn set(&mut self, key: impl AsRef<[u8]>, value: Option<&[u8]>) {
+        self.rows.apply(self.index, &[(Table::Strings, key.as_ref().into(), value.map(Arc::from))]);
     }
 
-    pub fn state(&self) -> MutexGuard<'_, State> {
-        self.0.state.lock().expect("no test panics while it holds the lock")
+    fn get(&self, key: &[u8]) -> Option<Value> {
+        self.rows.get(Table::Strings, key).map(|row| Value::of(row.value))
+    }
+
+    fn can_list(&self) -> bool {
+        self.get(b"no replica").is_none()
+    }
+
+    /// Does with a run what a chain does.
+    fn execute(&mut self, run: &Run, commit: &dyn Fn(u64, &Effects)) -> Result<Value, Failure> {
+        let text = describe(&run.bytes).expect("a run");
+        let text = String::from_utf8_lossy(&text);
+        self.scans += usize::from(text == "SCAN");
+        let lists = ["SCAN", "DBSIZE", "FLUSHDB"].contains(&&*text);
+        if text.contains(" away:") || lists && !self.can_list() {
+            return Err(Failure::Unavailable);
+        }
+        if text.contains(" unknown:") {
+            return Err(if run.reads.is_some() { Failure::Unavailable } else { Failure::Unknown });
+        }
+        if run.reads.is_some() {
+            return Ok(read(&run.bytes, &self.rows, 1 << 20).into());
+        }
+        self.index += 1;
+        let scripts: Vec<_> = run.scripts.iter().map(|script| &script[..]).collect();
+        let done = execute(&[&run.bytes], &scripts, self.index, &self.rows);
+        self.rows.apply(self.index, &done.writes);
+        // Only the main rows of keys wake blocked clients.
+        let rows = done.writes.into_iter().filter(|(table, ..)| *table == Table::Keys);
+        let rows =
+            rows.map(|(_, key, value)| (Key::of(kv::Table::Keys, key), value.map(Value::of)));
+        let mut effects = Effects::new(rows.collect(), done.keys, Vec::new());
+        effects.messages = done.messages.into_iter().map(Value::from).collect();
+        commit(self.index, &effects);
+        if text.contains(" unsure:") {
+            Err(Failure::Unknown)
+        } else {
+            Ok(done.replies.concat().into())
+        }
     }
 }
 
-impl Service for Memory {
-    async fn call(&self, key: Key, op: Op, _: Reads) -> Outcome {
+impl Default for Memory {
+    fn default() -> Self {
+        Memory::new(Path::Chains(1))
+    }
+}
+
+impl Memory {
+    pub fn new(path: Path) -> Self {
+        Memory::slow(path, Duration::ZERO)
+    }
+
+    pub fn slow(path: Path, delay: Duration) -> Self {
+        Memory { path, delay, state: Arc::default() }
+    }
+
+    pub fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("no test panics while it holds the lock")
+    }
+
+    /// Counts a request, and waits for the delay.
+    async fn travel(&self, key: &Key) {
         {
-            let mut state = self.state();
+            let state = &mut *self.state();
             state.calls += 1;
             state.flying += 1;
             state.most_flying = state.most_flying.max(state.flying);
             let here = state.flying_by_key.entry(key.clone()).or_default();
             *here += 1;
-            let here = *here;
-            state.most_by_key = state.most_by_key.max(here);
+            state.most_by_key = state.most_by_key.max(*here);
         }
-        if !self.0.delay.is_zero() {
-            tokio::time::sleep(self.0.delay).await;
+        if !self.delay.is_zero() {
+            tokio::time::sleep(self.delay).await;
         }
         let mut state = self.state();
         state.flying -= 1;
-        if let Some(here) = state.flying_by_key.get_mut(&key) {
-            *here -= 1;
-        }
+        *state.flying_by_key.get_mut(key).expect("it was counted") -= 1;
+    }
+}
+
+impl Service for Memory {
+    fn chains(&self) -> Option<Chains> {
+        let Path::Chains(count) = self.path else { return None };
+        let (sender, mut runs) = mpsc::unbounded_channel();
+        let (chains, commit) = Chains::detached(count, sender);
+        let (memory, commit) = (self.clone(), Arc::new(commit));
+        tokio::spawn(async move {
+            while let Some(run) = runs.recv().await {
+                let (memory, commit) = (memory.clone(), Arc::clone(&commit));
+                tokio::spawn(async move {
+                    memory.travel(&Key::from("")).await;
+                    let answers = memory.state().execute(&run, &*commit);
+                    // The client may have gone.
+                    let _ = run.tell.send(answers);
+                });
+            }
+        });
+        Some(chains)
+    }
+
+    async fn call(&self, key: Key, op: Op, _: Reads) -> Outcome {
+        assert_eq!(self.path, Path::Operations);
+        self.travel(&key).await;
+        let mut state = self.state();
         if key.starts_with(b"unknown:") {
             return if op.is_read() {
                 Outcome::Refused(Refusal::Unavailable)
@@ -89,18 +185,17 @@ impl Service for Memory {
                 _ => Refusal::Mismatch,
             });
         }
-        let (next, outcome) = op.apply(state.keys.get(&key));
+        let (next, outcome) = op.apply(state.get(&key).as_ref());
         let unsure = key.starts_with(b"unsure:") && !op.is_read();
-        match next {
-            Some(value) => state.keys.insert(key, value),
-            None => state.keys.remove(&key),
-        };
+        if !op.is_read() {
+            state.set(&key[..], next.as_deref());
+        }
         if unsure { Outcome::Unknown } else { outcome }
     }
 
     /// A slow service takes all the time that it may.
     fn deadline(&self) -> Duration {
-        if self.0.delay.is_zero() { PATIENCE } else { self.0.delay }
+        if self.delay.is_zero() { TIMEOUT } else { self.delay }
     }
 
     fn full(&self, key: &Key) -> Option<String> {
@@ -110,12 +205,14 @@ impl Service for Memory {
     async fn scan(&self, from: Position, limit: usize) -> Option<ScanPage> {
         let mut state = self.state();
         state.scans += 1;
-        if state.keys.contains_key(&Key::from("no replica")) {
+        if !state.can_list() {
             return None;
         }
-        let from = from.after.map_or(Bound::Unbounded, Bound::Excluded);
-        let mut rest = state.keys.range((from, Bound::Unbounded)).map(|(key, _)| key);
-        let keys: Vec<_> = rest.by_ref().take(limit).cloned().collect();
+        let from = from.after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
+        let rows =
+            state.rows.scan(Table::Strings, from, Bound::Unbounded, Order::Ascending, limit + 1);
+        let mut rest = rows.iter().map(|(key, _)| Key::from(&key[..]));
+        let keys: Vec<_> = rest.by_ref().take(limit).collect();
         let last = keys.last().cloned().filter(|_| rest.next().is_some());
         let next = last.map(|last| Position { part: 0, after: Some(last) });
         Some(ScanPage { keys, next })
@@ -123,7 +220,7 @@ impl Service for Memory {
 
     async fn size(&self) -> Option<u64> {
         let state = self.state();
-        (!state.keys.contains_key(&Key::from("no replica"))).then_some(state.keys.len() as u64)
+        state.can_list().then(|| state.rows.keys())
     }
 
     fn info(&self) -> Vec<(String, Vec<(String, String)>)> {
@@ -132,26 +229,35 @@ impl Service for Memory {
 }
 
 /// A server that runs until it is told to stop.
-pub struct Door {
+pub struct TestServer {
     pub address: SocketAddr,
     stop: oneshot::Sender<()>,
     serving: JoinHandle<()>,
 }
 
-impl Door {
+impl TestServer {
     pub async fn open(service: Memory, terms: impl Into<Terms>) -> Self {
         let server = Server::bind("127.0.0.1:0", service, terms).await.expect("loopback");
         let address = server.local_addr().expect("bound");
         let (stop, stopped) = oneshot::channel();
         let serving = tokio::spawn(server.serve(async {
-            // A test that forgot the door stops it too.
+            // A test that forgot the server stops it too.
             let _ = stopped.await;
         }));
-        Door { address, stop, serving }
+        TestServer { address, stop, serving }
     }
 
     pub async fn connect(&self) -> Client {
-        Client(TcpStream::connect(self.address).await.expect("the door is open"))
+        Client(TcpStream::connect(self.address).await.expect("the server is open"))
+    }
+
+    /// Returns a number from `INFO`.
+    pub async fn info(&self, name: &str) -> usize {
+        let mut client = self.connect().await;
+        client.send(b"INFO clients memory stats\r\nQUIT\r\n").await;
+        let text = String::from_utf8(client.rest().await).expect("text");
+        let line = text.lines().find_map(|line| line.strip_prefix(&format!("{name}:")));
+        line.expect("it is there").parse().expect("a number")
     }
 
     /// Begins a shutdown; the handle ends with it.
@@ -164,7 +270,8 @@ impl Door {
 /// A client that reads as little as a test wants.
 pub struct Client(pub TcpStream);
 
-const PATIENCE: Duration = Duration::from_secs(20);
+/// After how long a test that hangs fails.
+pub const TIMEOUT: Duration = Duration::from_secs(120);
 
 impl Client {
     pub async fn send(&mut self, bytes: &[u8]) {
@@ -174,7 +281,7 @@ impl Client {
     /// Reads exactly as much as is expected, and compares.
     pub async fn expect(&mut self, expected: &[u8]) {
         let mut bytes = vec![0; expected.len()];
-        let read = tokio::time::timeout(PATIENCE, self.0.read_exact(&mut bytes)).await;
+        let read = tokio::time::timeout(TIMEOUT, self.0.read_exact(&mut bytes)).await;
         read.expect("a reply in time").expect("a whole reply");
         assert_eq!(bytes.escape_ascii().to_string(), expected.escape_ascii().to_string());
     }
@@ -189,7 +296,7 @@ impl Client {
                 }
             }
         };
-        tokio::time::timeout(PATIENCE, read).await.expect("a reply in time");
+        tokio::time::timeout(TIMEOUT, read).await.expect("a reply in time");
         bytes
     }
 
@@ -197,6 +304,16 @@ impl Client {
     pub async fn rest(&mut self) -> Vec<u8> {
         self.until(b"").await
     }
+}
+
+/// Waits for a condition.
+pub async fn eventually(mut holds: impl AsyncFnMut() -> bool) {
+    let wait = async {
+        while !holds().await {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(TIMEOUT, wait).await.expect("the condition comes true");
 }
 
 /// A command as clients send it.

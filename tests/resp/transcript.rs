@@ -1,18 +1,19 @@
-//! Runs `transcript.txt`.
+//! Runs `transcript.txt` on a chain, and `operations.txt` on a user's own `Service`.
 
-use super::memory::{Client, Door, Memory, frame};
+use super::memory::{Client, Memory, Path, TestServer, frame};
 use chainring::resp::{Guard, May, PasswordHash, Terms, User};
 use std::fmt::Write;
 
-const TRANSCRIPT: &str = include_str!("transcript.txt");
-const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/resp/transcript.txt");
+on_both_paths!(every_command_gets_the_bytes_that_the_transcript_says);
 
-#[tokio::test]
-async fn every_command_gets_the_bytes_that_the_transcript_says() {
+async fn every_command_gets_the_bytes_that_the_transcript_says(path: Path) {
+    let name = if path == Path::Operations { "operations" } else { "transcript" };
+    let file = format!("{}/tests/resp/{name}.txt", env!("CARGO_MANIFEST_DIR"));
+    let transcript = std::fs::read_to_string(&file).expect("the transcript can be read");
     let mut actual = String::new();
-    let mut connected: Option<(Door, Client)> = None;
+    let mut connected: Option<(TestServer, Client)> = None;
     let mut has_users = false;
-    for line in TRANSCRIPT.lines() {
+    for line in transcript.lines() {
         if line.starts_with('<') {
             continue;
         }
@@ -21,9 +22,9 @@ async fn every_command_gets_the_bytes_that_the_transcript_says() {
             has_users = line.starts_with("== users");
             let users = if has_users { users() } else { Vec::new() };
             let terms = Terms { guard: Guard::of(users), ..Terms::default() };
-            let door = Door::open(Memory::default(), terms).await;
-            let client = door.connect().await;
-            connected = Some((door, client));
+            let server = TestServer::open(Memory::new(path), terms).await;
+            let client = server.connect().await;
+            connected = Some((server, client));
         }
         if let Some(words) = line.strip_prefix("> ") {
             let (_, client) = connected.as_mut().expect("a scene begins with ==");
@@ -35,13 +36,13 @@ async fn every_command_gets_the_bytes_that_the_transcript_says() {
         }
     }
     if std::env::var_os("UPDATE").is_some() {
-        std::fs::write(PATH, &actual).expect("the transcript can be written");
+        std::fs::write(&file, &actual).expect("the transcript can be written");
         return;
     }
-    for (number, (actual, expected)) in actual.lines().zip(TRANSCRIPT.lines()).enumerate() {
-        assert_eq!(actual, expected, "transcript.txt, line {}", number + 1);
+    for (number, (actual, expected)) in actual.lines().zip(transcript.lines()).enumerate() {
+        assert_eq!(actual, expected, "{name}.txt, line {}", number + 1);
     }
-    assert_eq!(actual.lines().count(), TRANSCRIPT.lines().count());
+    assert_eq!(actual.lines().count(), transcript.lines().count());
 }
 
 /// What is asked behind each command, and answered behind its reply.

@@ -1,0 +1,64 @@
+//! Chains without a node, so that the tests in `tests/resp/` can execute the runs themselves.
+
+use super::{Backend, Chains, Run};
+use chainring_commands::Placement;
+use chainring_model::kv::Effects;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::UNIX_EPOCH;
+use tokio::sync::mpsc::UnboundedSender;
+
+struct Detached {
+    chains: u32,
+    committed: Arc<AtomicU64>,
+    runs: UnboundedSender<Run>,
+}
+
+impl Chains {
+    /// Makes chains that send all runs to `runs`, and a function that reports a committed entry.
+    #[doc(hidden)]
+    pub fn detached(chains: u32, runs: UnboundedSender<Run>) -> (Self, impl Fn(u64, &Effects)) {
+        let committed = Arc::<AtomicU64>::default();
+        let backend = Detached { chains, committed: Arc::clone(&committed), runs };
+        let chains = Chains::new(backend, Arc::default());
+        let events = Arc::clone(chains.events());
+        (chains, move |index, effects: &Effects| {
+            committed.store(index, Relaxed);
+            events.committed(index, effects);
+        })
+    }
+}
+
+impl Backend for Detached {
+    fn placement(&self) -> Placement {
+        Placement { chains: self.chains, hash_tags: true }
+    }
+
+    fn micros(&self) -> Option<i64> {
+        UNIX_EPOCH.elapsed().ok()?.as_micros().try_into().ok()
+    }
+
+    fn full(&self, _: usize) -> Option<String> {
+        None
+    }
+
+    fn size_hint(&self, _: &[u8]) -> usize {
+        0
+    }
+
+    fn members(&self) -> usize {
+        1
+    }
+
+    fn follows(&self, _: usize) -> Option<u64> {
+        Some(self.committed.load(Relaxed))
+    }
+
+    fn expired(&self) -> u64 {
+        0
+    }
+
+    fn submit(&self, _: usize, run: Run) {
+        let _ = self.runs.send(run);
+    }
+}
