@@ -131,8 +131,7 @@ pub(crate) const DEADLINE: Duration = Duration::from_millis(2500);
 
 /// What the front door needs of the cluster behind it.
 ///
-/// A connection clones its service for every operation, so a clone should be cheap. Dropping a
-/// future gives its outcome up, not the operation: it may still happen.
+/// Dropping a future gives its outcome up, not the operation: it may still happen.
 pub trait Service: Clone + Send + Sync + 'static {
     /// The longest key that it takes, in bytes; longer ones are refused before anything is sent.
     const LONGEST_KEY: usize = kv::MAX_KEY_BYTES;

@@ -2,10 +2,12 @@
 
 use crate::rows::Bytes;
 use std::borrow::Cow;
+use std::ops::Range;
 
 /// A reply. In RESP2, the types of RESP3 are encoded as Redis encodes them.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Reply {
+#[doc(hidden)]
+pub enum Reply {
     Simple(Cow<'static, str>),
     /// The text starts with a code such as `ERR`.
     Error(Cow<'static, str>),
@@ -22,10 +24,27 @@ pub(crate) enum Reply {
     BigNumber(String),
     /// A format such as `txt`, and the text.
     Verbatim([u8; 3], Bytes),
+    /// A reply that is encoded already: this part of these bytes. Only a node makes one.
+    Encoded(Bytes, Range<u32>),
+    /// Arrays that follow each other, and that RESP3 marks as pushed. Only a node makes them.
+    Pushes(Vec<Reply>),
 }
 
 impl Reply {
     pub const OK: Reply = Reply::Simple(Cow::Borrowed("OK"));
+
+    pub const fn error(text: &'static str) -> Reply {
+        Reply::Error(Cow::Borrowed(text))
+    }
+
+    pub fn encoded(bytes: &[u8]) -> Reply {
+        Reply::Encoded(bytes.into(), 0..bytes.len() as u32)
+    }
+
+    /// Text for people, which RESP3 marks as such.
+    pub fn verbatim(text: String) -> Reply {
+        Reply::Verbatim(*b"txt", text.as_bytes().into())
+    }
 
     /// A bulk string from a slice, a vector or shared bytes.
     pub fn bulk(bytes: impl Into<Bytes>) -> Reply {
@@ -48,6 +67,42 @@ impl Reply {
     /// An array of bulk strings.
     pub fn bulks(items: impl IntoIterator<Item = impl Into<Bytes>>) -> Reply {
         Reply::Array(items.into_iter().map(Reply::bulk).collect())
+    }
+
+    /// Returns the bytes of a reply that is encoded already.
+    pub fn as_encoded(&self) -> Option<&[u8]> {
+        let Reply::Encoded(bytes, part) = self else { return None };
+        bytes.get(part.start as usize..part.end as usize)
+    }
+
+    /// Estimates the bytes that the reply holds on the heap.
+    pub fn heap_bytes(&self) -> usize {
+        let element = |reply: &Reply| size_of::<Reply>() + reply.heap_bytes();
+        match self {
+            Reply::Bulk(bytes) | Reply::Verbatim(_, bytes) => bytes.len(),
+            Reply::Encoded(_, part) => part.len(),
+            Reply::Array(items) | Reply::Set(items) | Reply::Pushes(items) => {
+                items.iter().map(element).sum()
+            }
+            Reply::Map(pairs) => {
+                pairs.iter().map(|(key, value)| element(key) + element(value)).sum()
+            }
+            _ => 0,
+        }
+    }
+
+    /// Appends the header of an array whose elements follow one by one.
+    pub fn begin_array(length: usize, out: &mut Vec<u8>) {
+        put_number(out, b'*', length as i64);
+    }
+
+    /// Appends an array that the client has not asked for.
+    pub fn encode_push(&self, resp3: bool, out: &mut Vec<u8>) {
+        let start = out.len();
+        self.encode(resp3, out, usize::MAX);
+        if resp3 {
+            out[start] = b'>';
+        }
     }
 
     /// Appends the encoding. It stops early once `out` is longer than `limit`, because a reply that
@@ -88,6 +143,8 @@ impl Reply {
                 out.extend_from_slice(&[&format[..], b":", text, b"\r\n"].concat());
             }
             Reply::Verbatim(_, text) => put_bulk(out, text),
+            Reply::Encoded(..) => out.extend_from_slice(self.as_encoded().unwrap_or_default()),
+            Reply::Pushes(arrays) => arrays.iter().for_each(|array| array.encode_push(resp3, out)),
         }
     }
 }

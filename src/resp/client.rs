@@ -8,8 +8,9 @@
 //! transactions and tracking are constant.
 
 use super::users::{Rights, User};
-use super::wire::{Protocol, Reply};
+use super::wire::Protocol;
 use super::words::printable;
+use chainring_commands::Reply;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::net::SocketAddr;

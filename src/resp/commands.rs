@@ -62,8 +62,9 @@ use super::command::Command;
 use super::left_out;
 use super::shared::Shared;
 use super::users::Rights;
-use super::wire::{Reply, Words};
+use super::wire::Words;
 use super::words::printable;
+use chainring_commands::Reply;
 use std::fmt::Write;
 use std::sync::LazyLock;
 

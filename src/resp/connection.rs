@@ -42,6 +42,7 @@ use self::running::Running;
 use self::runs::Runs;
 use self::switch::Switch;
 use self::timing::{Timing, id_of_row, id_of_spec};
+use super::Share;
 use super::budget::{BULK, Grant, ReadWindow};
 use super::chains::{Failure, Ran};
 use super::client::{Client, Seat};
@@ -49,13 +50,14 @@ use super::command::{Alone, Call, Command, Does, Done, NO_AUTH};
 use super::commands::{self, Resolved, executed, transaction};
 use super::group::{Group, Verdict};
 use super::job::Answer;
+use super::service::DynService;
 use super::settings::Settings;
 use super::shared::Shared;
 use super::stats::CommandId;
 use super::tally::Tally;
 use super::users::Rights;
-use super::wire::{Bounds, Protocol, Reader, Reply, WireError, Words};
-use super::{Service, Share};
+use super::wire::{Bounds, Protocol, Reader, WireError, Words};
+use chainring_commands::Reply;
 use chainring_model::chain::Reads;
 use chainring_model::front::Queues;
 use chainring_model::kv::Key;
@@ -134,8 +136,8 @@ enum Turn {
 }
 
 /// A connection without its socket.
-pub(super) struct Connection<S> {
-    service: S,
+pub(super) struct Connection {
+    service: Arc<dyn DynService>,
     shared: Arc<Shared>,
     seat: Seat,
     settings: Settings,
@@ -196,9 +198,9 @@ pub(super) struct Connection<S> {
     pub(super) ended: bool,
 }
 
-impl<S: Service> Connection<S> {
+impl Connection {
     /// A connection before the first byte.
-    pub(super) fn new(service: S, shared: Arc<Shared>, seat: Seat) -> Self {
+    pub(super) fn new(service: Arc<dyn DynService>, shared: Arc<Shared>, seat: Seat) -> Self {
         shared.guard.greet(&seat);
         Connection {
             service,
@@ -387,7 +389,7 @@ impl<S: Service> Connection<S> {
     pub(super) fn finish(&mut self, finished: Finished) {
         match finished {
             Finished::Reply(slot, reply) => {
-                let (weight, protocol) = (reply.weight(), self.seat.protocol());
+                let (weight, protocol) = (reply.heap_bytes(), self.seat.protocol());
                 if let Some(slot) = self.slot(slot) {
                     // Another one than before where a `HELLO` had to wait for its password.
                     slot.protocol = protocol;
@@ -476,7 +478,7 @@ impl<S: Service> Connection<S> {
         if let SlotState::Gathering(tally) = std::mem::replace(state, SlotState::Alone) {
             let held = tally.held();
             let reply = tally.reply();
-            let weight = reply.weight();
+            let weight = reply.heap_bytes();
             (*state, *grant) = (SlotState::Ready(reply), None);
             self.held = self.held + weight - held;
         }
@@ -580,20 +582,20 @@ impl<S: Service> Connection<S> {
                 }
                 SlotState::Ready(reply) => {
                     self.pipeline.has_written |= has_written;
-                    self.held -= reply.weight();
+                    self.held -= reply.heap_bytes();
                     if let Reply::Error(error) = reply {
                         self.timing.fail(self.first, error, &self.shared.stats);
                     }
                     if !*silent {
-                        reply.encode(*protocol, &mut self.out);
+                        protocol.encode(reply, &mut self.out);
                     }
                     self.slots.pop_front();
                     self.first += 1;
                 }
                 SlotState::Emitting(rest) => match rest.next() {
                     Some(element) => {
-                        self.held -= element.weight_in_list();
-                        element.encode(*protocol, &mut self.out);
+                        self.held -= size_of::<Reply>() + element.heap_bytes();
+                        protocol.encode(&element, &mut self.out);
                     }
                     None => {
                         self.slots.pop_front();
@@ -610,7 +612,7 @@ impl<S: Service> Connection<S> {
 
     /// Queues a reply that is ready.
     fn push(&mut self, reply: Reply) {
-        self.held += reply.weight();
+        self.held += reply.heap_bytes();
         self.queue(SlotState::Ready(reply), false);
     }
 
@@ -641,7 +643,7 @@ impl<S: Service> Connection<S> {
             words,
             client: &self.seat,
             settings: &mut self.settings,
-            service: &self.service,
+            service: &*self.service,
             shared: &self.shared,
         };
         let (began, mut id) = (self.began, None);
@@ -670,25 +672,14 @@ impl<S: Service> Connection<S> {
 /// What is to come of a command that is queued in a transaction, or that a chain executes whole.
 /// Sets `id` if the command counts in the statistics.
 fn for_chains(call: &mut Call<'_>, now: Instant, id: &mut Option<CommandId>) -> Option<Done> {
-    /// Most commands have no more words, and need no list on the heap.
-    const FEW: usize = 8;
     let chains = call.shared.executor()?;
     if let Some(reply) = transaction::queue(call, chains) {
         return Some(Ok(Does::Reply(reply)));
     }
-    let spec = executed::find(&call.words[0], chains)?;
+    let spec = executed::find(call.words[0], chains)?;
     call.client.asks(spec.name(), None, now);
     *id = id_of_spec(&call.shared.stats, spec, call.words);
-    if call.words.len() > FEW {
-        return executed::route(
-            call,
-            chains,
-            spec,
-            &Vec::from_iter(call.words.iter().map(|it| &**it)),
-        );
-    }
-    let words: [&[u8]; FEW] = std::array::from_fn(|at| call.words.get(at).map_or(&[][..], |it| it));
-    executed::route(call, chains, spec, &words[..call.words.len()])
+    executed::route(call, chains, spec, call.words)
 }
 
 /// What is to come of a command by its row in the node's own table.
@@ -696,7 +687,7 @@ fn run(call: &mut Call<'_>, now: Instant, id: &mut Option<CommandId>) -> Done {
     let (stats, has_chains) = (&call.shared.stats, call.shared.executor().is_some());
     let resolved = commands::resolve(call.words, has_chains);
     let Resolved { command, found } = resolved.inspect_err(|_| {
-        let command = commands::find(&call.words[0], has_chains);
+        let command = commands::find(call.words[0], has_chains);
         *id = command.and_then(|command| id_of_row(stats, command, command));
     })?;
     *id = id_of_row(stats, command, found);

@@ -4,7 +4,7 @@
 //! a [`Fold`]. What it says of all others is the same for every command, and stands here.
 
 use super::job::Answer;
-use super::wire::Reply;
+use chainring_commands::Reply;
 use chainring_model::kv::{self, Outcome, Refusal};
 
 /// How the answers for a command's keys become its reply.

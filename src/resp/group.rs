@@ -16,8 +16,9 @@
 //!   as it was, there as here: what follows goes on in database 0, and clients that pipeline know
 //!   it.
 
-use super::wire::{Reply, Words};
+use super::wire::Words;
 use super::words::printable;
+use chainring_commands::Reply;
 
 /// What earlier commands of a connection have made of later ones.
 #[derive(Debug, Default)]
@@ -109,7 +110,7 @@ impl Group {
         if alone && is("EXEC") {
             return Verdict::Reply(Reply::error(ABORTED));
         }
-        let name = printable(&words[0], 128);
+        let name = printable(words[0], 128);
         let text = format!(
             "ERR '{name}' was not executed: it follows MULTI, and transactions are not supported; \
              send EXEC or DISCARD to continue"
@@ -143,14 +144,13 @@ const NOT_ONE_MODE: &str = "ERR wrong number of arguments for 'client|reply' com
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::borrow::Cow;
 
     /// What becomes of commands: `+` carried out, else the reply; in parentheses if it is not
     /// wanted.
     fn run(lines: &[&str]) -> Vec<String> {
         let mut group = Group::default();
         let run = |line: &&str| {
-            let words: Vec<_> = line.split(' ').map(|w| Cow::Borrowed(w.as_bytes())).collect();
+            let words: Vec<_> = line.split(' ').map(|w| w.as_bytes()).collect();
             let (verdict, wanted) = group.look(&words);
             let said = match verdict {
                 Verdict::CarryOut => "+".to_string(),

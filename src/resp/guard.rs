@@ -19,7 +19,7 @@
 use super::client::{Client, Clients};
 use super::password::{Printer, of_each_cost};
 use super::users::{DEFAULT, Refusal, User};
-use super::wire::Reply;
+use chainring_commands::Reply;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 use std::net::{IpAddr, Ipv6Addr};

@@ -5,8 +5,7 @@ use super::fold::{self, Fold, Many};
 use super::job::Job;
 use super::ring;
 use super::users::User;
-use super::wire::Reply;
-use chainring_commands::{Answer, Answers, RunWriter, Spec};
+use chainring_commands::{Answer, Answers, Reply, RunWriter, Spec};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Op, Outcome, Refusal, Value};
 use std::iter::once;
@@ -95,7 +94,8 @@ pub(super) fn reply(answers: &Value, bytes: &[u8]) -> Reply {
         return Reply::Error(text.strip_suffix("\r\n").unwrap_or(text).to_string().into());
     }
     let start = bytes.as_ptr().addr() - answers.as_ptr().addr();
-    Reply::Encoded(start..start + bytes.len(), answers.clone())
+    // Answers have a few MiB at the most.
+    Reply::Encoded(answers.clone().into_shared(), start as u32..(start + bytes.len()) as u32)
 }
 
 /// The content of an integer, or of a bulk string that may stand alone in a list. All in RESP2.

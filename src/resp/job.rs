@@ -1,7 +1,7 @@
 //! What a command asks of the service about one key, and what becomes of it.
 
-use super::Service;
-use super::wire::Reply;
+use super::service::DynService;
+use chainring_commands::Reply;
 use chainring_model::Intact;
 use chainring_model::chain::Reads;
 use chainring_model::front::{Exchange, Next};
@@ -38,7 +38,7 @@ pub(super) enum Answer {
 
 impl Job {
     /// Carries the job out.
-    pub(super) async fn run<S: Service>(self, service: &S, key: &Key) -> Answer {
+    pub(super) async fn run(self, service: &dyn DynService, key: &Key) -> Answer {
         match self {
             Job::Operation(op, reads) => {
                 Answer::Outcome(service.call(key.clone(), op, reads).await)
@@ -88,8 +88,8 @@ impl Job {
 }
 
 /// Carries an exchange out. It says itself what it asks next; when to give up is decided here.
-async fn carry_out<S: Service>(
-    service: &S,
+async fn carry_out(
+    service: &dyn DynService,
     key: &Key,
     exchange: &Exchange,
     patience: Patience,

@@ -1,7 +1,7 @@
 //! The replies to commands that are left out on purpose or that need a chain, and the manual's list
 //! of the former.
 
-use super::wire::Reply;
+use chainring_commands::Reply;
 use chainring_commands::left_out::{GROUPS, Group, refusal};
 use std::fmt::Write;
 

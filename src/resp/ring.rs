@@ -2,11 +2,10 @@
 
 use super::chains::{Chains, Manner, encoded};
 use super::service::DynService;
-use super::wire::Reply;
 use super::{Position, ScanPage};
 use chainring_commands::limits::DATABASES;
 use chainring_commands::register::{self, SEVERAL_KEYS};
-use chainring_commands::{Answer, Answers};
+use chainring_commands::{Answer, Answers, Reply};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Op, Outcome, Refusal};
 use futures_util::future::BoxFuture;

@@ -3,6 +3,7 @@
 use super::Service;
 use super::connection::Connection;
 use super::monitor::Monitor;
+use super::service::DynService;
 use super::shared::{Shared, Terms};
 use super::socket::{LINGER, converse};
 use super::tls::Veil;
@@ -17,7 +18,7 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream, ToSocketAddrs};
 use tokio::runtime::Handle;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -89,58 +90,74 @@ impl<S: Service> Server<S> {
     /// flight answer for [`Limits::drain_time`](super::Limits::drain_time), and closes.
     pub async fn serve(self, shutdown: impl Future<Output = ()>) {
         let Server { listener, service, shared, elsewhere } = self;
-        let mut elsewhere = elsewhere.iter().cycle().peekable();
-        let stop = watch::Sender::new(());
-        let (mut look, mut was_cut_off) = (interval(LOOK), false);
-        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut connections = JoinSet::new();
-        let hall = Arc::new(Semaphore::new(ENTERING));
-        tokio::pin!(shutdown);
-        loop {
-            tokio::select! {
-                () = &mut shutdown => break,
-                _ = look.tick() => {
-                    let is_cut_off = service.is_cut_off();
-                    if !std::mem::replace(&mut was_cut_off, is_cut_off) && is_cut_off {
-                        stop.send_replace(());
-                    }
+        let (stop, stopped) = oneshot::channel();
+        let signal = async {
+            shutdown.await;
+            // The receiver lives until it has got this.
+            let _ = stop.send(());
+        };
+        tokio::join!(signal, serve(listener, Arc::new(service), shared, elsewhere, stopped));
+    }
+}
+
+/// Does the work of [`Server::serve`] without its type parameters.
+async fn serve(
+    listener: TcpListener,
+    service: Arc<dyn DynService>,
+    shared: Arc<Shared>,
+    elsewhere: Vec<Handle>,
+    mut shutdown: oneshot::Receiver<()>,
+) {
+    let mut elsewhere = elsewhere.iter().cycle().peekable();
+    let stop = watch::Sender::new(());
+    let (mut look, mut was_cut_off) = (interval(LOOK), false);
+    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut connections = JoinSet::new();
+    let hall = Arc::new(Semaphore::new(ENTERING));
+    loop {
+        tokio::select! {
+            _ = &mut shutdown => break,
+            _ = look.tick() => {
+                let is_cut_off = service.is_cut_off();
+                if !std::mem::replace(&mut was_cut_off, is_cut_off) && is_cut_off {
+                    stop.send_replace(());
                 }
-                Some(ended) = connections.join_next(), if !connections.is_empty() => {
-                    if let Err(error) = ended {
-                        tracing::error!(%error, "a connection's task failed");
-                    }
+            }
+            Some(ended) = connections.join_next(), if !connections.is_empty() => {
+                if let Err(error) = ended {
+                    tracing::error!(%error, "a connection's task failed");
                 }
-                accepted = accept(&listener, elsewhere.peek().copied()) => match accepted {
-                    Ok((stream, peer)) => {
-                        // The semaphore is never closed.
-                        let entering = Arc::clone(&hall).acquire_owned().await.ok();
-                        let serve = admit(
-                            (stream, entering),
-                            peer,
-                            service.clone(),
-                            shared.clone(),
-                            stop.subscribe(),
-                        );
-                        match elsewhere.next() {
-                            Some(runtime) => connections.spawn_on(serve, runtime),
-                            None => connections.spawn(serve),
-                        };
-                    }
-                    Err(error) => {
-                        // Out of descriptors, say: connected clients go on meanwhile.
-                        tracing::warn!(%error, "a connection could not be accepted");
-                        tokio::time::sleep(Duration::from_millis(50)).await;
-                    }
+            }
+            accepted = accept(&listener, elsewhere.peek().copied()) => match accepted {
+                Ok((stream, peer)) => {
+                    // The semaphore is never closed.
+                    let entering = Arc::clone(&hall).acquire_owned().await.ok();
+                    let serve = admit(
+                        (stream, entering),
+                        peer,
+                        service.clone(),
+                        shared.clone(),
+                        stop.subscribe(),
+                    );
+                    match elsewhere.next() {
+                        Some(runtime) => connections.spawn_on(serve, runtime),
+                        None => connections.spawn(serve),
+                    };
+                }
+                Err(error) => {
+                    // Out of descriptors, say: connected clients go on meanwhile.
+                    tracing::warn!(%error, "a connection could not be accepted");
+                    tokio::time::sleep(Duration::from_millis(50)).await;
                 }
             }
         }
-        shared.is_stopping.store(true, Ordering::Relaxed);
-        drop(listener);
-        drop(stop);
-        let all = async { while connections.join_next().await.is_some() {} };
-        if tokio::time::timeout(shared.limits.drain_time, all).await.is_err() {
-            tracing::warn!(left = shared.connected(), "connections closed at shutdown");
-        }
+    }
+    shared.is_stopping.store(true, Ordering::Relaxed);
+    drop(listener);
+    drop(stop);
+    let all = async { while connections.join_next().await.is_some() {} };
+    if tokio::time::timeout(shared.limits.drain_time, all).await.is_err() {
+        tracing::warn!(left = shared.connected(), "connections closed at shutdown");
     }
 }
 
@@ -171,10 +188,10 @@ async fn place(shared: &Shared) -> Option<OwnedSemaphorePermit> {
 }
 
 /// Serves a connection that may enter, if there is a place for it.
-async fn admit<S: Service>(
+async fn admit(
     (mut stream, entering): (TcpStream, Option<OwnedSemaphorePermit>),
     peer: SocketAddr,
-    service: S,
+    service: Arc<dyn DynService>,
     shared: Arc<Shared>,
     stopped: watch::Receiver<()>,
 ) {

@@ -6,40 +6,45 @@ use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Op, Outcome};
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-/// A [`Service`] behind a pointer, so that one function carries a command out whatever the service
-/// is.
-///
-/// Operations on the keys of a command do not go this way, but by
-/// [`Job::run`](super::job::Job::run), which sets nothing aside for each.
+/// A [`Service`] behind a pointer, so that the server is compiled once. The methods are the same.
 pub(super) trait DynService: Send + Sync {
-    /// See [`Service::call`].
+    fn longest_key(&self) -> usize;
+    fn deadline(&self) -> Duration;
+    fn size_hint(&self, key: &Key) -> usize;
+    fn full(&self, key: &Key) -> Option<String>;
     fn call(&self, key: Key, op: Op, reads: Reads) -> BoxFuture<'_, Outcome>;
-    /// See [`Service::scan`].
     fn scan(&self, from: Position, limit: usize) -> BoxFuture<'_, Option<ScanPage>>;
-    /// See [`Service::size`].
     fn size(&self) -> BoxFuture<'_, Option<u64>>;
-    /// See [`Service::info`].
     fn info(&self) -> Vec<(String, Lines)>;
-    /// See [`Service::doors`].
     fn doors(&self) -> Doors;
-    /// See [`Service::announced`].
     fn announced(&self, node: Option<u32>) -> Option<Address>;
-    /// See [`Service::gone`].
     fn gone(&self) -> BTreeSet<u32>;
-    /// See [`Service::is_cut_off`].
     fn is_cut_off(&self) -> bool;
-    /// See [`Service::status`].
     fn status(&self) -> Option<String>;
-    /// See [`Service::order`].
     fn order(&self, order: Order) -> Result<(), String>;
-    /// See [`Service::change_coordinators`].
     fn change_coordinators(&self, epoch: u64, actors: &[u32]) -> Result<(), String>;
-    /// See [`Service::impose_coordinators`].
     fn impose_coordinators(&self, epoch: u64, actors: &[u32]) -> Result<(), String>;
 }
 
 impl<S: Service> DynService for S {
+    fn longest_key(&self) -> usize {
+        S::LONGEST_KEY
+    }
+
+    fn deadline(&self) -> Duration {
+        Service::deadline(self)
+    }
+
+    fn size_hint(&self, key: &Key) -> usize {
+        Service::size_hint(self, key)
+    }
+
+    fn full(&self, key: &Key) -> Option<String> {
+        Service::full(self, key)
+    }
+
     fn call(&self, key: Key, op: Op, reads: Reads) -> BoxFuture<'_, Outcome> {
         Box::pin(Service::call(self, key, op, reads))
     }

@@ -5,12 +5,11 @@
 //! memory: a command of which the rest does not come, a client that sends and takes no replies, a
 //! turn that other connections wait for, and a listing whose client has closed.
 
-use super::Service;
 use super::budget::Account;
 use super::connection::{Connection, SLICE};
 use super::shared::{Limits, Shared};
 use super::tls::{TLS_ONLY, Veil};
-use super::wire::{Protocol, Reply};
+use chainring_commands::Reply;
 use futures_util::StreamExt;
 use std::future::poll_fn;
 use std::io;
@@ -39,8 +38,8 @@ const OVERRUN: Duration = Duration::from_secs(5);
 const LISTING: Duration = Duration::from_secs(5);
 
 /// A connection, its socket, and when what happened last.
-struct Conversation<'a, S> {
-    connection: Connection<S>,
+struct Conversation<'a> {
+    connection: Connection,
     input: ReadHalf<'a>,
     output: WriteHalf<'a>,
     veil: Veil,
@@ -74,8 +73,8 @@ enum Due {
 
 /// Serves a connection until it ends. `stopped` changes when the node is cut off, and is closed
 /// when the server ends.
-pub(super) async fn converse<S: Service>(
-    connection: Connection<S>,
+pub(super) async fn converse(
+    connection: Connection,
     account: Account,
     limits: &Limits,
     (stream, veil): (&mut TcpStream, Veil),
@@ -118,7 +117,7 @@ pub(super) async fn converse<S: Service>(
     }
 }
 
-impl<S: Service> Conversation<'_, S> {
+impl Conversation<'_> {
     async fn run(
         &mut self,
         account: &Account,
@@ -347,7 +346,7 @@ impl<S: Service> Conversation<'_, S> {
             )
             .into(),
         )
-        .encode(Protocol::Resp2, &mut error);
+        .encode(false, &mut error, usize::MAX);
         let Conversation { connection, mut input, mut output, mut veil, .. } = self;
         drop(connection);
         if whole {

@@ -3,7 +3,7 @@
 //!
 //! What is said here is not what is parsed: each command reads its words by itself.
 
-use super::wire::Reply;
+use chainring_commands::Reply;
 use std::borrow::Cow;
 
 /// One argument of a command, as `COMMAND DOCS` describes it.

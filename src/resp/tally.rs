@@ -12,7 +12,7 @@
 
 use super::fold::{self, Fold, Many};
 use super::job::Answer;
-use super::wire::Reply;
+use chainring_commands::Reply;
 use chainring_model::kv::{Outcome, Refusal};
 
 /// The answers to a command so far.

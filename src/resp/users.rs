@@ -5,7 +5,7 @@
 //! question, whether a user without patterns may do this, is one comparison of bits.
 
 use super::password::{self, Known, PasswordHash};
-use super::wire::Reply;
+use chainring_commands::Reply;
 use chainring_commands::glob::Pattern;
 use serde::{Deserialize, Serialize};
 

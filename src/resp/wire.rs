@@ -1,28 +1,18 @@
-//! The wire: requests out of hostile bytes, replies into bytes.
+//! Parses requests out of untrusted bytes.
 //!
-//! Replies are written by the `redis-protocol` crate. Requests are read here, because its decoder
-//! is made for clients, which trust their server. Three habits of it are not for bytes that any
-//! program may send: it calls itself for every nested array, however deep (the stack ends long
-//! before the command does); it sets up to 64 KiB aside for every array header that it meets; and
-//! it begins again at the first byte whenever a frame is incomplete, so that a frame that drips in
-//! costs the square of its length. It also takes any two bytes for the end of a bulk string.
+//! The decoders of client libraries trust their peer: they recurse into nested arrays, allocate by
+//! announced lengths, and start again whenever a frame is incomplete.
+//!
 //! [`Reader`] accepts what clients do send, a flat array of bulk strings or one line of text,
 //! measures it piecemeal without looking at a byte twice, refuses every length beyond [`Bounds`] as
 //! soon as it is announced, and takes a command apart when all of it has come.
 //!
 //! Nothing is allocated by a length that was sent: the buffer grows by what has arrived.
 
-use redis_protocol::resp2::types::{BorrowedFrame as Borrowed2, OwnedFrame as Owned2, Resp2Frame};
-use redis_protocol::resp3::types::{
-    BorrowedFrame as Borrowed3, FrameMap, FrameSet, OwnedFrame as Owned3, Resp3Frame,
-    VerbatimStringFormat,
-};
-use redis_protocol::{resp2, resp3};
+use chainring_commands::Reply;
 use std::borrow::Cow;
 use std::cell::Cell;
 use std::ops::Range;
-
-use chainring_model::kv::Value;
 
 /// The longest inline command, in bytes, as in Redis.
 const MAX_INLINE_BYTES: usize = 64 << 10;
@@ -68,11 +58,8 @@ pub(super) enum WireError {
     Http,
 }
 
-/// A command's arguments, its name first.
-pub(super) type Arguments<'a> = Vec<Cow<'a, [u8]>>;
-
-/// [`Arguments`], or some of them, to look at.
-pub(super) type Words<'a> = [Cow<'a, [u8]>];
+/// The words of a command, its name first, or some of them.
+pub(super) type Words<'a> = [&'a [u8]];
 
 /// Takes the bytes of one connection as they come and hands out its commands.
 #[derive(Debug)]
@@ -98,36 +85,12 @@ pub(super) enum Protocol {
     Resp3,
 }
 
-/// A reply, before it is known in which version of the protocol it is written.
-#[derive(Clone, Debug, PartialEq)]
-pub(super) enum Reply {
-    /// A line such as `OK`.
-    Simple(Cow<'static, str>),
-    /// An error: a code word and a sentence.
-    Error(Cow<'static, str>),
-    /// A number.
-    Integer(i64),
-    /// A stored value, shared with its other holders.
-    Value(Value),
-    /// A reply that is encoded already: this part of these bytes.
-    Encoded(Range<usize>, Value),
-    /// Other bytes.
-    Text(Vec<u8>),
-    /// Text for people, which RESP3 marks as such.
-    Verbatim(String),
-    /// No value.
-    Nil,
-    /// A list.
-    Array(Vec<Reply>),
-    /// Names and what they stand for; RESP2 writes a flat list.
-    Map(Vec<(Reply, Reply)>),
-    /// A list without order or duplicates.
-    Set(Vec<Reply>),
-    /// Lists that are written one after the other, and that RESP3 marks as pushed.
-    Pushes(Vec<Reply>),
-}
-
 impl Protocol {
+    /// Appends a reply in this version.
+    pub(super) fn encode(self, reply: &Reply, out: &mut Vec<u8>) {
+        reply.encode(self == Protocol::Resp3, out, usize::MAX);
+    }
+
     /// As `HELLO` has it.
     pub(super) fn number(self) -> i64 {
         match self {
@@ -203,7 +166,7 @@ impl Reader {
     }
 
     /// The next command, or `None` until more bytes have come.
-    pub(super) fn next(&mut self) -> Result<Option<Arguments<'_>>, WireError> {
+    pub(super) fn next(&mut self) -> Result<Option<Vec<&[u8]>>, WireError> {
         loop {
             let Some(first) = self.buffer.get(self.start) else {
                 return Ok(None);
@@ -221,7 +184,7 @@ impl Reader {
                 continue;
             }
             // Borrowed anew, for as long as the caller likes: the loop has ended.
-            let bytes = &self.buffer[frame];
+            let bytes = &mut self.buffer[frame];
             return if inline { split_line(bytes) } else { split_frame(bytes) }.map(Some);
         }
     }
@@ -304,191 +267,6 @@ impl Reader {
     }
 }
 
-impl Reply {
-    /// `OK`.
-    pub(super) const OK: Reply = Reply::Simple(Cow::Borrowed("OK"));
-
-    /// An error in fixed words.
-    pub(super) const fn error(text: &'static str) -> Reply {
-        Reply::Error(Cow::Borrowed(text))
-    }
-
-    /// A reply that is encoded already.
-    pub(super) fn encoded(bytes: &[u8]) -> Reply {
-        Reply::Encoded(0..bytes.len(), bytes.into())
-    }
-
-    /// How many there are.
-    pub(super) fn count(count: usize) -> Reply {
-        Reply::Integer(i64::try_from(count).unwrap_or(i64::MAX))
-    }
-
-    /// Text as a bulk string.
-    pub(super) fn text(text: &str) -> Reply {
-        Reply::Text(text.as_bytes().to_vec())
-    }
-
-    /// About how many bytes of memory the reply holds while it waits.
-    pub(super) fn weight(&self) -> usize {
-        match self {
-            Reply::Value(value) => value.len(),
-            Reply::Encoded(part, _) => part.len(),
-            Reply::Text(text) => text.len(),
-            Reply::Verbatim(text) => text.len(),
-            Reply::Array(list) | Reply::Set(list) | Reply::Pushes(list) => {
-                list.iter().map(Reply::weight_in_list).sum()
-            }
-            Reply::Map(pairs) => pairs.iter().map(|(k, v)| 32 + k.weight() + v.weight()).sum(),
-            Reply::Simple(_) | Reply::Error(_) | Reply::Integer(_) | Reply::Nil => 0,
-        }
-    }
-
-    /// What the reply adds to the weight of a list.
-    pub(super) fn weight_in_list(&self) -> usize {
-        size_of::<Reply>() + self.weight()
-    }
-
-    /// Writes the header of a list; its elements follow one by one. It is the same in both
-    /// protocols.
-    pub(super) fn begin_array(length: usize, out: &mut Vec<u8>) {
-        out.extend_from_slice(format!("*{length}\r\n").as_bytes());
-    }
-
-    /// Writes a list that the client has not asked for.
-    pub(super) fn encode_pushed(&self, protocol: Protocol, out: &mut Vec<u8>) {
-        let begin = out.len();
-        self.encode(protocol, out);
-        if protocol == Protocol::Resp3 {
-            out[begin] = b'>'; // in place of the `*` of a list
-        }
-    }
-
-    /// Writes the reply behind what `out` holds already.
-    pub(super) fn encode(&self, protocol: Protocol, out: &mut Vec<u8>) {
-        if let Reply::Encoded(part, bytes) = self {
-            return out.extend_from_slice(&bytes[part.clone()]);
-        }
-        if let Reply::Pushes(lists) = self {
-            return lists.iter().for_each(|list| list.encode_pushed(protocol, out));
-        }
-        let begin = out.len();
-        let written = match protocol {
-            Protocol::Resp2 => match self.leaf2() {
-                Some(frame) => {
-                    out.resize(begin + frame.encode_len(false), 0);
-                    resp2::encode::encode_borrowed(&mut out[begin..], &frame, false)
-                }
-                None => {
-                    let frame = self.owned2();
-                    out.resize(begin + frame.encode_len(false), 0);
-                    resp2::encode::encode(&mut out[begin..], &frame, false)
-                }
-            },
-            Protocol::Resp3 => match self.leaf3() {
-                Some(frame) => {
-                    out.resize(begin + frame.encode_len(false), 0);
-                    resp3::encode::complete::encode_borrowed(&mut out[begin..], &frame, false)
-                }
-                None => {
-                    let frame = self.owned3();
-                    out.resize(begin + frame.encode_len(false), 0);
-                    resp3::encode::complete::encode(&mut out[begin..], &frame, false)
-                }
-            },
-        };
-        match written {
-            // The crate estimates the length of numbers by a logarithm, never too low.
-            Ok(bytes) => out.truncate(begin + bytes),
-            Err(error) => {
-                tracing::error!(%error, "a reply could not be encoded");
-                out.truncate(begin);
-                out.extend_from_slice(b"-ERR this reply could not be encoded\r\n");
-            }
-        }
-    }
-
-    /// The reply as a frame that borrows it, if it has no parts.
-    fn leaf2(&self) -> Option<Borrowed2<'_>> {
-        Some(match self {
-            Reply::Simple(text) => Borrowed2::SimpleString(text.as_bytes()),
-            Reply::Error(text) => Borrowed2::Error(text),
-            Reply::Integer(number) => Borrowed2::Integer(*number),
-            Reply::Value(value) => Borrowed2::BulkString(value),
-            Reply::Text(text) => Borrowed2::BulkString(text),
-            Reply::Verbatim(text) => Borrowed2::BulkString(text.as_bytes()),
-            Reply::Nil => Borrowed2::Null,
-            _ => return None,
-        })
-    }
-
-    fn owned2(&self) -> Owned2 {
-        match self {
-            Reply::Simple(text) => Owned2::SimpleString(text.as_bytes().to_vec()),
-            Reply::Error(text) => Owned2::Error(text.to_string()),
-            Reply::Integer(number) => Owned2::Integer(*number),
-            Reply::Value(value) => Owned2::BulkString(value.to_vec()),
-            Reply::Text(text) => Owned2::BulkString(text.clone()),
-            Reply::Verbatim(text) => Owned2::BulkString(text.as_bytes().to_vec()),
-            Reply::Nil | Reply::Encoded(..) => Owned2::Null, // which is never a part of a reply
-            Reply::Array(list) | Reply::Set(list) | Reply::Pushes(list) => {
-                Owned2::Array(list.iter().map(Reply::owned2).collect())
-            }
-            Reply::Map(pairs) => {
-                Owned2::Array(pairs.iter().flat_map(|(k, v)| [k.owned2(), v.owned2()]).collect())
-            }
-        }
-    }
-
-    /// The reply as a frame that borrows it, if it has no parts.
-    fn leaf3(&self) -> Option<Borrowed3<'_>> {
-        let attributes = None;
-        Some(match self {
-            Reply::Simple(text) => Borrowed3::SimpleString { data: text.as_bytes(), attributes },
-            Reply::Error(text) => Borrowed3::SimpleError { data: text, attributes },
-            Reply::Integer(number) => Borrowed3::Number { data: *number, attributes },
-            Reply::Value(value) => Borrowed3::BlobString { data: value, attributes },
-            Reply::Text(text) => Borrowed3::BlobString { data: text, attributes },
-            Reply::Verbatim(text) => Borrowed3::VerbatimString {
-                data: text.as_bytes(),
-                format: VerbatimStringFormat::Text,
-                attributes,
-            },
-            Reply::Nil => Borrowed3::Null,
-            _ => return None,
-        })
-    }
-
-    fn owned3(&self) -> Owned3 {
-        let attributes = None;
-        match self {
-            Reply::Simple(text) => {
-                Owned3::SimpleString { data: text.as_bytes().to_vec(), attributes }
-            }
-            Reply::Error(text) => Owned3::SimpleError { data: text.to_string(), attributes },
-            Reply::Integer(number) => Owned3::Number { data: *number, attributes },
-            Reply::Value(value) => Owned3::BlobString { data: value.to_vec(), attributes },
-            Reply::Text(text) => Owned3::BlobString { data: text.clone(), attributes },
-            Reply::Verbatim(text) => Owned3::VerbatimString {
-                data: text.as_bytes().to_vec(),
-                format: VerbatimStringFormat::Text,
-                attributes,
-            },
-            Reply::Nil | Reply::Encoded(..) => Owned3::Null, // as above
-            Reply::Array(list) | Reply::Pushes(list) => {
-                Owned3::Array { data: list.iter().map(Reply::owned3).collect(), attributes }
-            }
-            Reply::Map(pairs) => {
-                let pairs = pairs.iter().map(|(name, reply)| (name.owned3(), reply.owned3()));
-                Owned3::Map { data: pairs.collect::<FrameMap<_, _>>(), attributes }
-            }
-            Reply::Set(list) => {
-                let members = list.iter().map(Reply::owned3).collect::<FrameSet<_>>();
-                Owned3::Set { data: members, attributes }
-            }
-        }
-    }
-}
-
 fn malformed<T>(text: &'static str) -> Result<T, WireError> {
     Err(WireError::Malformed(Cow::Borrowed(text)))
 }
@@ -544,14 +322,14 @@ fn is_empty_array(frame: &[u8]) -> bool {
 }
 
 /// A frame that was measured into its arguments.
-fn split_frame(frame: &[u8]) -> Result<Arguments<'_>, WireError> {
+fn split_frame(frame: &[u8]) -> Result<Vec<&[u8]>, WireError> {
     let other = || WireError::Malformed("expected an array of bulk strings".into());
     let (count, mut at) = header(frame, 0, "")?.ok_or_else(other)?;
     // The frame has as many.
     let mut arguments = Vec::with_capacity(count.and_then(|it| it.try_into().ok()).unwrap_or(0));
     while at < frame.len() {
         let (argument, end) = bulk_string(frame, at).ok_or_else(other)?;
-        arguments.push(Cow::Borrowed(argument));
+        arguments.push(argument);
         at = end;
     }
     Ok(arguments)
@@ -566,22 +344,22 @@ fn bulk_string(frame: &[u8], at: usize) -> Option<(&[u8], usize)> {
 
 /// A line that a person typed into its words, as Redis splits it: by white space, with "double
 /// quotes" (which know `\n`, `\x41` and so on) and 'single quotes' (which know `\'`).
-fn split_line(line: &[u8]) -> Result<Arguments<'_>, WireError> {
-    let mut words = Vec::new();
-    let mut rest = line.trim_ascii();
-    while !rest.is_empty() {
+/// Quoted words are unescaped in place, which only shortens them.
+fn split_line(line: &mut [u8]) -> Result<Vec<&[u8]>, WireError> {
+    let (mut words, mut rest) = (Vec::<&[u8]>::new(), line);
+    while let Some(start) = rest.iter().position(|byte| !byte.is_ascii_whitespace()) {
+        rest = &mut rest[start..];
         let ends = |byte: &u8| byte.is_ascii_whitespace() || matches!(byte, b'"' | b'\'');
-        let (plain, after) = rest.split_at(rest.iter().position(ends).unwrap_or(rest.len()));
-        rest = after;
-        match rest.split_first() {
-            Some((quote @ (b'"' | b'\''), quoted)) => {
-                let mut word = plain.to_vec();
-                rest = unquote(*quote, quoted, &mut word)?;
-                words.push(Cow::Owned(word));
-            }
-            _ => words.push(Cow::Borrowed(plain)),
+        let plain = rest.iter().position(ends).unwrap_or(rest.len());
+        let (mut unquoted, mut end) = (Vec::new(), plain);
+        if let [quote @ (b'"' | b'\''), quoted @ ..] = &rest[plain..] {
+            end = rest.len() - unquote(*quote, quoted, &mut unquoted)?.len();
         }
-        rest = rest.trim_ascii_start();
+        let (word, after) = rest.split_at_mut(end);
+        let word = &mut word[..plain + unquoted.len()];
+        word[plain..].copy_from_slice(&unquoted);
+        words.push(word);
+        rest = after;
     }
     let http = words.first().is_some_and(|name| {
         name.eq_ignore_ascii_case(b"post") || name.eq_ignore_ascii_case(b"host:")
@@ -643,7 +421,7 @@ mod tests {
         reader.space().extend_from_slice(bytes);
         let mut commands = Vec::new();
         while let Some(arguments) = reader.next()? {
-            commands.push(arguments.into_iter().map(Cow::into_owned).collect());
+            commands.push(arguments.into_iter().map(<[u8]>::to_vec).collect());
         }
         Ok(commands)
     }
@@ -720,7 +498,8 @@ mod tests {
     #[test]
     fn quotes_inside_a_word_are_quotes() {
         let words = |line: &str| {
-            let words = split_line(line.as_bytes())?;
+            let mut line = line.as_bytes().to_vec();
+            let words = split_line(&mut line)?;
             Ok(words.iter().map(|word| word.escape_ascii().to_string()).collect::<Vec<_>>())
         };
         assert_eq!(words(r#"SET k foo"b r""#), Ok(["SET", "k", "foob r"].map(Into::into).to_vec()));
@@ -741,16 +520,16 @@ mod tests {
         for number in numbers {
             for protocol in [Protocol::Resp2, Protocol::Resp3] {
                 let mut out = Vec::new();
-                Reply::Integer(number).encode(protocol, &mut out);
+                protocol.encode(&Reply::Integer(number), &mut out);
                 assert_eq!(out, format!(":{number}\r\n").as_bytes());
                 out.clear();
-                Reply::Array(vec![Reply::Integer(number)]).encode(protocol, &mut out);
+                protocol.encode(&Reply::Array(vec![Reply::Integer(number)]), &mut out);
                 assert_eq!(out, format!("*1\r\n:{number}\r\n").as_bytes());
             }
         }
         for length in [0, 1, 9, 10, 99, 100, 999, 1000, 9999, 10_000, 99_999, 100_000, 1 << 20] {
             let mut out = Vec::new();
-            Reply::Text(vec![b'x'; length]).encode(Protocol::Resp2, &mut out);
+            Protocol::Resp2.encode(&Reply::bulk(vec![b'x'; length]), &mut out);
             assert_eq!(out.len(), format!("${length}\r\n\r\n").len() + length);
         }
     }

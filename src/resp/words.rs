@@ -1,6 +1,7 @@
 //! The words of a command as numbers, and as text for people; the errors that many commands share.
 
-use super::wire::{Reply, Words};
+use super::wire::Words;
+use chainring_commands::Reply;
 use chainring_commands::glob::Pattern;
 use chainring_model::kv::Value;
 

@@ -1,6 +1,6 @@
 //! `maxmemory`: while a node uses more memory, it refuses its clients' commands that add data.
 
-use crate::resp::wire::Reply;
+use chainring_commands::Reply;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};

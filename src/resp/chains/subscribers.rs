@@ -6,10 +6,9 @@
 
 use crate::resp::client::Client;
 use crate::resp::users::Rights;
-use crate::resp::wire::{Protocol, Reply};
+use crate::resp::wire::Protocol;
 use chainring_commands::glob::Pattern;
-use chainring_commands::{Message, MessageKind};
-use chainring_model::kv::Value;
+use chainring_commands::{Message, MessageKind, Reply};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -48,7 +47,7 @@ struct Audience {
 struct Mailbox {
     client: Arc<Client>,
     /// Messages in RESP2, and how many bytes they have.
-    mail: Mutex<(VecDeque<Value>, usize)>,
+    mail: Mutex<(VecDeque<Reply>, usize)>,
     has_mail: Notify,
 }
 
@@ -85,9 +84,8 @@ impl Subscribers {
             for (heading, audience) in state.audiences(kind, channel) {
                 let words = heading.into_iter().flatten().chain([channel, payload]);
                 let mut mail = Vec::new();
-                Reply::Array(words.map(|word| Reply::Text(word.to_vec())).collect())
-                    .encode(Protocol::Resp2, &mut mail);
-                let mail = Value::from(mail);
+                Protocol::Resp2.encode(&Reply::bulks(words), &mut mail);
+                let mail = Reply::encoded(&mail);
                 let mailboxes = audience.mailboxes.values();
                 mailboxes.filter(|it| it.client.rights().has(needs)).for_each(|it| it.put(&mail));
             }
@@ -150,9 +148,9 @@ impl State {
 }
 
 impl Mailbox {
-    fn put(&self, message: &Value) {
+    fn put(&self, message: &Reply) {
         let (mail, bytes) = &mut *lock(&self.mail);
-        *bytes += message.len();
+        *bytes += message.heap_bytes();
         if *bytes > MOST_BYTES {
             // `bytes` stays above the bound, so that no later message follows the lost ones.
             mail.clear();
@@ -186,8 +184,8 @@ impl Listener {
     pub fn take(&self) -> Option<Reply> {
         let (mail, bytes) = &mut *lock(&self.mailbox.mail);
         let message = mail.pop_front()?;
-        *bytes -= message.len();
-        Some(Reply::Encoded(0..message.len(), message))
+        *bytes -= message.heap_bytes();
+        Some(message)
     }
 
     /// How many bytes of messages wait.

@@ -4,8 +4,8 @@ use super::command::CATEGORIES;
 use super::{every, offered};
 use crate::resp::command::{ADMIN, Call, Command, Does, Done, HELP, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
-use crate::resp::wire::Reply;
 use crate::resp::words::printable;
+use chainring_commands::Reply;
 
 pub(super) const ACL: Command = Command {
     name: "ACL",
@@ -83,7 +83,7 @@ fn cat(call: &mut Call<'_>) -> Done {
                 .collect()
         }
         _ => {
-            let name = printable(&call.words[1], 128);
+            let name = printable(call.words[1], 128);
             let text = format!(
                 "ERR unknown subcommand or wrong number of arguments for '{name}'. Try ACL HELP."
             );

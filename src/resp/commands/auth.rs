@@ -10,8 +10,8 @@ use crate::resp::guard::{Guard, Look};
 use crate::resp::password::LONGEST;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::DEFAULT;
-use crate::resp::wire::Reply;
 use crate::resp::words::SYNTAX;
+use chainring_commands::Reply;
 use std::sync::Arc;
 
 pub(super) const AUTH: Command = Command {

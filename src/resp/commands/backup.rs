@@ -6,8 +6,8 @@
 use crate::resp::command::{ADMIN, Call, Command, Does, Done, Flags};
 use crate::resp::syntax::Argument;
 use crate::resp::users::Rights;
-use crate::resp::wire::Reply;
 use crate::resp::words::SYNTAX;
+use chainring_commands::Reply;
 use std::sync::Arc;
 
 pub(super) const BACKUP: Command = Command {

@@ -5,8 +5,8 @@ use super::backup::BACKUP;
 use crate::resp::Order;
 use crate::resp::command::{ADMIN, Call, Command, Does, Done, HELP, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
-use crate::resp::wire::Reply;
 use crate::resp::words::{NO_NODE, NOT_AN_INTEGER};
+use chainring_commands::Reply;
 
 pub(super) const CHAINRING: Command = Command {
     name: "CHAINRING",

@@ -7,8 +7,9 @@ use crate::resp::chains::Unblock;
 use crate::resp::client::{Choice, client_name};
 use crate::resp::command::{ADMIN, Call, Command, Does, Done, HELP, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
-use crate::resp::wire::{Reply, Words};
+use crate::resp::wire::Words;
 use crate::resp::words::{SYNTAX, number, printable};
+use chainring_commands::Reply;
 use std::collections::BTreeSet;
 
 pub(super) const CLIENT: Command = Command {
@@ -149,7 +150,7 @@ const SETINFO: Command = Command {
             Argument::new("libver", Kind::Text).token("LIB-VER"),
         ]),
     )],
-    run: |call| call.client.note(&call.words[2], &call.words[3]).map(Does::Reply),
+    run: |call| call.client.note(call.words[2], call.words[3]).map(Does::Reply),
     ..Command::NEW
 };
 
@@ -163,7 +164,7 @@ const SETNAME: Command = Command {
     differs: Some(("CLIENT SETNAME, CLIENT SETINFO", "names and versions up to 256 bytes long")),
     arguments: &[Argument::new("connection-name", Kind::Text)],
     run: |call| {
-        call.client.rename(client_name(&call.words[2])?);
+        call.client.rename(client_name(call.words[2])?);
         Ok(Does::Reply(Reply::OK))
     },
     ..Command::NEW
@@ -215,12 +216,12 @@ fn name(call: &mut Call<'_>) -> Done {
 fn info(call: &mut Call<'_>) -> Done {
     let mut line = String::new();
     call.client.describe(&mut line);
-    Ok(Does::Reply(Reply::Verbatim(line)))
+    Ok(Does::Reply(Reply::verbatim(line)))
 }
 
 fn list(call: &mut Call<'_>) -> Done {
     let choice = to_list(&call.words[2..])?;
-    Ok(Does::Reply(Reply::Verbatim(call.shared.clients.list(&choice))))
+    Ok(Does::Reply(Reply::verbatim(call.shared.clients.list(&choice))))
 }
 
 fn kill(call: &mut Call<'_>) -> Done {

@@ -24,7 +24,7 @@ use crate::address::Address;
 use crate::resp::command::{Call, Command, Does, HELP, LOCAL};
 use crate::resp::fold::refused;
 use crate::resp::syntax::{Argument, Kind, map};
-use crate::resp::wire::Reply;
+use chainring_commands::Reply;
 use chainring_model::kv::{MAX_KEY_BYTES, Refusal};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -55,7 +55,7 @@ const INFO: Command = Command {
     since: "3.0.0",
     summary: "Returns the cluster's state and size. The state is `fail` on a node that cannot \
         reach a majority.",
-    run: |call| Ok(Does::Reply(Reply::Verbatim(Nodes::of(call).info()))),
+    run: |call| Ok(Does::Reply(Reply::verbatim(Nodes::of(call).info()))),
     ..Command::NEW
 };
 
@@ -67,7 +67,7 @@ const KEYSLOT: Command = Command {
     since: "3.0.0",
     summary: "Returns the hash slot that Redis would use for a key. Chainring does not use slots.",
     arguments: &[Argument::new("key", Kind::Text)],
-    run: |call| match &call.words[2] {
+    run: |call| match call.words[2] {
         key if key.len() > MAX_KEY_BYTES => Err(refused(Refusal::TooLarge)),
         key => Ok(Does::Reply(Reply::Integer(slot(key).into()))),
     },
@@ -81,7 +81,7 @@ const MYID: Command = Command {
     group: "cluster",
     since: "3.0.0",
     summary: "Returns this node's 40-digit id.",
-    run: |call| Ok(Does::Reply(Reply::text(&id(&own(call))))),
+    run: |call| Ok(Does::Reply(Reply::text(id(&own(call))))),
     ..Command::NEW
 };
 
@@ -165,7 +165,7 @@ impl Nodes {
         }
         let node = |node: &Address| {
             let nothing_more = Reply::Map(Vec::new());
-            Reply::Array(vec![ip(node), port(node), Reply::text(&id(node)), nothing_more])
+            Reply::Array(vec![ip(node), port(node), Reply::text(id(node)), nothing_more])
         };
         let range = range().into_iter().chain(self.all.iter().map(node));
         Reply::Array(vec![Reply::Array(range.collect())])
@@ -175,7 +175,7 @@ impl Nodes {
     fn shards(&self) -> Reply {
         let node = |(number, node): (usize, &Address)| {
             map(vec![
-                ("id", Reply::text(&id(node))),
+                ("id", Reply::text(id(node))),
                 ("port", port(node)),
                 ("ip", ip(node)),
                 ("endpoint", ip(node)),
@@ -211,7 +211,7 @@ fn range() -> [Reply; 2] {
 }
 
 fn ip(node: &Address) -> Reply {
-    Reply::text(&node.host())
+    Reply::text(node.host())
 }
 
 fn port(node: &Address) -> Reply {

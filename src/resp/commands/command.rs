@@ -6,10 +6,9 @@ use super::{every, offered};
 use crate::resp::command::{Call, Command, Does, Done, HELP, LOCAL};
 use crate::resp::syntax::{self, Argument, Kind, map, simple};
 use crate::resp::users::Rights;
-use crate::resp::wire::{Reply, Words};
+use crate::resp::wire::Words;
 use crate::resp::words::{SYNTAX, few, pattern};
-use chainring_commands::lookup;
-use std::borrow::Cow;
+use chainring_commands::{Reply, lookup};
 
 pub(super) const COMMAND: Command = Command {
     name: "COMMAND",
@@ -160,7 +159,7 @@ fn list(call: &Call<'_>, filter: &Words<'_>) -> Result<Reply, Reply> {
 /// `COMMAND GETKEYS command [arg …]`.
 fn keys_of(call: &Call<'_>, words: &Words<'_>) -> Result<Reply, Reply> {
     let (command, _) =
-        find_full(known(call), &words[0]).ok_or(Reply::error("ERR Invalid command specified"))?;
+        find_full(known(call), words[0]).ok_or(Reply::error("ERR Invalid command specified"))?;
     let found = match words.get(1).filter(|_| !command.subcommands.is_empty()) {
         Some(sub) => command.subcommand(sub),
         None => Some(command),
@@ -168,15 +167,15 @@ fn keys_of(call: &Call<'_>, words: &Words<'_>) -> Result<Reply, Reply> {
     let found = found.filter(|found| found.takes(words.len()));
     let found =
         found.ok_or(Reply::error("ERR Invalid number of arguments specified for command"))?;
-    let plain: Vec<&[u8]> = words.iter().map(|word| &**word).collect();
-    let keys: Vec<_> = match lookup(&words[0]).and_then(|spec| spec.resolve(&plain).ok()) {
+    let plain: Vec<&[u8]> = words.iter().copied().collect();
+    let keys: Vec<_> = match lookup(words[0]).and_then(|spec| spec.resolve(&plain).ok()) {
         Some(spec) => spec.keys(&plain).map(|at| plain[at]).collect(),
         None => found.keys_among(words).collect(),
     };
     if keys.is_empty() && !found.flags.words.contains(&"movablekeys") {
         return Err(Reply::error("ERR The command has no key arguments"));
     }
-    Ok(Reply::Array(keys.into_iter().map(|key| Reply::Text(key.to_vec())).collect()))
+    Ok(Reply::Array(keys.into_iter().map(|key| Reply::bulk(&key[..])).collect()))
 }
 
 /// `COMMAND INFO [name …]`, and `COMMAND` with no name.
@@ -184,7 +183,7 @@ fn info(table: Table, names: &Words<'_>) -> Reply {
     if names.is_empty() {
         return Reply::Array(table.iter().map(|command| command.info(None)).collect());
     }
-    let found = |name: &Cow<'_, [u8]>| match find_full(table, name) {
+    let found = |name: &&[u8]| match find_full(table, name) {
         Some((command, container)) => command.info(container),
         None => Reply::Nil,
     };
@@ -239,7 +238,7 @@ impl Command {
             categories.map(|category| Reply::Simple(format!("@{category}").into())).collect();
         let none = || Reply::Array(Vec::new());
         Reply::Array(vec![
-            Reply::text(&self.full_name(container)),
+            Reply::text(self.full_name(container)),
             Reply::Integer(self.arity.into()),
             Reply::Set(self.flags.words.iter().map(|flag| simple(flag)).collect()),
             Reply::Integer(first),
@@ -266,7 +265,7 @@ impl Command {
             let subcommands = self.subcommands.iter().map(|sub| sub.docs(Some(self.name)));
             docs.push(("subcommands", Reply::Map(subcommands.collect())));
         }
-        (Reply::text(&self.full_name(container)), map(docs))
+        (Reply::text(self.full_name(container)), map(docs))
     }
 }
 
@@ -276,8 +275,8 @@ mod tests {
 
     #[test]
     fn keys_are_found_by_the_rows() {
-        assert_eq!(said("COMMAND GETKEYS GET k"), r#"Array([Text([107])])"#);
-        assert_eq!(said("COMMAND GETKEYS MSET a 1 b 2"), "Array([Text([97]), Text([98])])");
+        assert_eq!(said("COMMAND GETKEYS GET k"), r#"Array([Bulk([107])])"#);
+        assert_eq!(said("COMMAND GETKEYS MSET a 1 b 2"), "Array([Bulk([97]), Bulk([98])])");
         assert_eq!(said("COMMAND GETKEYS PING"), "ERR The command has no key arguments");
         let number = "ERR Invalid number of arguments specified for command";
         assert_eq!(said("COMMAND GETKEYS GET"), number);

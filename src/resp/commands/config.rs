@@ -7,10 +7,9 @@ use crate::resp::shared::Shared;
 use crate::resp::stats::SlowLog;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
-use crate::resp::wire::Reply;
 use crate::resp::words::{SYNTAX, few, number, pattern, printable};
 use chainring_commands::glob::Pattern;
-use chainring_commands::{Answer, Answers};
+use chainring_commands::{Answer, Answers, Reply};
 use chainring_model::chain::Reads;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -204,7 +203,7 @@ async fn notifications(chains: &Chains) -> Option<Reply> {
     let item = encoded(|run| run.notifications(None));
     let answers = chains.ask(0, Some(Reads::Any), &item).await.ok()?;
     let Answer::Reply(reply) = Answers::new(&answers).next()? else { return None };
-    Some(Reply::Text(content(reply)?.to_vec()))
+    Some(Reply::bulk(&content(reply)?[..]))
 }
 
 /// Changes settings: all that are named, or none.

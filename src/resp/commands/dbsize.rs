@@ -3,7 +3,7 @@
 use crate::resp::command::{Command, Does, READ};
 use crate::resp::fold::UNAVAILABLE;
 use crate::resp::keyspace;
-use crate::resp::wire::Reply;
+use chainring_commands::Reply;
 
 pub(super) const DBSIZE: Command = Command {
     name: "DBSIZE",

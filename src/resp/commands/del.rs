@@ -4,7 +4,7 @@ use crate::resp::command::{ALL_KEYS, Command, Flags};
 use crate::resp::fold::{Fold, Many};
 use crate::resp::syntax::KEYS;
 use crate::resp::users::Rights;
-use crate::resp::wire::Reply;
+use chainring_commands::Reply;
 use chainring_model::kv::{Op, Outcome, Refusal};
 
 pub(super) const DEL: Command = Command {

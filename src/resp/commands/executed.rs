@@ -12,9 +12,8 @@ use crate::resp::job::too_large;
 use crate::resp::ring;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::{Refusal, Rights};
-use crate::resp::wire::Reply;
 use chainring_commands::limits::{ENTRY_BYTES, VALUE_BYTES};
-use chainring_commands::{MessageKind, Spec, main_row, register};
+use chainring_commands::{MessageKind, Reply, Spec, main_row, register};
 use chainring_model::chain::Reads;
 use chainring_model::kv::Key;
 

@@ -3,7 +3,7 @@
 use crate::resp::command::{ALL_KEYS, Command, READ};
 use crate::resp::fold::{Fold, Many};
 use crate::resp::syntax::KEYS;
-use crate::resp::wire::Reply;
+use chainring_commands::Reply;
 use chainring_model::kv::{Op, Outcome, Refusal};
 
 pub(super) const EXISTS: Command = Command {

@@ -3,7 +3,7 @@
 use crate::resp::command::{Command, ONE_KEY, READ};
 use crate::resp::fold::{Fold, Many};
 use crate::resp::syntax::KEY;
-use crate::resp::wire::Reply;
+use chainring_commands::Reply;
 use chainring_model::kv::{Op, Outcome, Refusal};
 
 pub(super) const GET: Command = Command {
@@ -23,7 +23,7 @@ const VALUE: Fold = Fold { is_read: true, each: value, many: Many::One };
 /// The reply to a read: the value, or nil.
 pub(super) fn value(outcome: Outcome) -> Result<Reply, Outcome> {
     match outcome {
-        Outcome::Value(value) => Ok(Reply::Value(value)),
+        Outcome::Value(value) => Ok(Reply::Bulk(value.into_shared())),
         Outcome::Refused(Refusal::Absent) => Ok(Reply::Nil),
         other => Err(other),
     }

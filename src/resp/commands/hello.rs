@@ -5,8 +5,9 @@ use crate::resp::client::{Client, client_name};
 use crate::resp::command::{Call, Command, Does, Done, OPEN};
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
-use crate::resp::wire::{Protocol, Reply, Words};
+use crate::resp::wire::{Protocol, Words};
 use crate::resp::words::{number, printable};
+use chainring_commands::Reply;
 
 pub(super) const HELLO: Command = Command {
     name: "HELLO",

@@ -3,7 +3,7 @@
 use crate::resp::command::{Call, Command, Done, ONE_KEY, WRITE_FAST};
 use crate::resp::fold::{Fold, Many};
 use crate::resp::syntax::{Argument, KEY, Kind};
-use crate::resp::wire::Reply;
+use chainring_commands::Reply;
 use chainring_model::kv::{Op, Outcome};
 
 pub(super) const INCR: Command = Command {

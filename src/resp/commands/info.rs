@@ -20,8 +20,9 @@ use crate::resp::memo::Count;
 use crate::resp::service::DynService;
 use crate::resp::shared::Shared;
 use crate::resp::syntax::{Argument, Kind};
-use crate::resp::wire::{Reply, Words};
+use crate::resp::wire::Words;
 use crate::resp::{Lines, keyspace};
+use chainring_commands::Reply;
 use std::fs;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -210,7 +211,7 @@ fn reply(
             text.push_str(&format!("{name}:{value}\r\n"));
         }
     }
-    Reply::Verbatim(text)
+    Reply::verbatim(text)
 }
 
 /// The fields that metrics and the live page are made of. Counters are totals since the start.
@@ -394,13 +395,11 @@ fn keyspace(keys: Option<u64>) -> Lines {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::borrow::Cow;
 
     #[test]
     fn sections_are_chosen_by_name_whatever_the_case() {
         let wanted = |words: &[&'static str]| {
-            let words: Vec<Cow<'_, [u8]>> =
-                words.iter().map(|word| Cow::Borrowed(word.as_bytes())).collect();
+            let words: Vec<_> = words.iter().map(|word| word.as_bytes()).collect();
             Wanted::of(&words)
         };
         assert!(wanted(&[]).has("CPU") && wanted(&[]).has("keyspace"));

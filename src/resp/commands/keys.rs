@@ -8,8 +8,8 @@ use crate::resp::keyspace::Listed;
 use crate::resp::service::DynService;
 use crate::resp::shared::Shared;
 use crate::resp::syntax::PATTERN;
-use crate::resp::wire::Reply;
 use crate::resp::words::pattern;
+use chainring_commands::Reply;
 
 pub(super) const KEYS: Command = Command {
     name: "KEYS",
@@ -20,7 +20,7 @@ pub(super) const KEYS: Command = Command {
     differs: Some(("KEYS", "refused if too many keys match")),
     arguments: &[PATTERN],
     run: |call| {
-        let wanted = Wanted::of(call, Some(pattern(&call.words[1])?));
+        let wanted = Wanted::of(call, Some(pattern(call.words[1])?));
         Does::alone(|service, shared| async move { list(&*service, &shared, &wanted).await })
     },
     ..Command::NEW

@@ -1,7 +1,7 @@
 //! `MODULE LIST`, which tools send to find out what a server has.
 
 use crate::resp::command::{Command, Does, HELP, LOCAL};
-use crate::resp::wire::Reply;
+use chainring_commands::Reply;
 
 pub(super) const MODULE: Command = Command {
     name: "MODULE",

@@ -4,7 +4,8 @@ use crate::resp::command::{Call, Command, Does, Done, WRITE};
 use crate::resp::fold::{Fold, Many};
 use crate::resp::job::Job;
 use crate::resp::syntax::{Argument, KEY, Kind, VALUE};
-use crate::resp::wire::{Reply, Words};
+use crate::resp::wire::Words;
+use chainring_commands::Reply;
 use chainring_model::kv::{Op, Outcome};
 use std::collections::HashSet;
 

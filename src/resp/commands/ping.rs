@@ -3,7 +3,8 @@
 use crate::resp::command::{Call, Command, Does, Done, Flags, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
-use crate::resp::wire::{Protocol, Reply};
+use crate::resp::wire::Protocol;
+use chainring_commands::Reply;
 use chainring_model::chain::Reads;
 use std::borrow::Cow;
 
@@ -26,7 +27,7 @@ pub(super) const ECHO: Command = Command {
     group: "connection",
     summary: "Returns the message.",
     arguments: &[Argument::new("message", Kind::Text)],
-    run: |call| Ok(Does::Reply(Reply::Text(call.words[1].to_vec()))),
+    run: |call| Ok(Does::Reply(Reply::bulk(call.words[1]))),
     ..Command::NEW
 };
 
@@ -41,11 +42,11 @@ fn ping(call: &mut Call<'_>) -> Done {
         !call.settings.subscriptions.is_empty() && call.client.protocol() == Protocol::Resp2;
     match &call.words[1..] {
         message @ ([] | [_]) if is_listening => {
-            let message = Reply::Text(message.concat());
+            let message = Reply::bulk(message.concat());
             Ok(Does::Reply(Reply::Array(vec![Reply::text("pong"), message])))
         }
         [] => Ok(Does::Reply(Reply::Simple(Cow::Borrowed("PONG")))),
-        [message] => Ok(Does::Reply(Reply::Text(message.to_vec()))),
+        [message] => Ok(Does::Reply(Reply::bulk(&message[..]))),
         _ => call.wrong_arity(),
     }
 }
@@ -57,8 +58,8 @@ mod tests {
     #[test]
     fn a_message_comes_back() {
         assert_eq!(said("PING"), r#"Simple("PONG")"#);
-        assert_eq!(said("PING a"), "Text([97])");
-        assert_eq!(said("ECHO a"), "Text([97])");
+        assert_eq!(said("PING a"), "Bulk([97])");
+        assert_eq!(said("ECHO a"), "Bulk([97])");
         assert_eq!(said("PING a b"), "ERR wrong number of arguments for 'ping' command");
     }
 }

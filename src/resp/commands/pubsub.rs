@@ -5,8 +5,8 @@ use crate::resp::command::{Call, Command, Does, Done, Flags, HELP, LOCAL};
 use crate::resp::item::{TOO_LARGE, failed};
 use crate::resp::syntax::{Argument, Kind, PATTERN};
 use crate::resp::users::Rights;
-use crate::resp::wire::Reply;
 use crate::resp::words::pattern;
+use chainring_commands::Reply;
 
 const ROW: Command = Command {
     arity: -2,
@@ -83,7 +83,7 @@ fn channels(call: &Call<'_>, topic: Topic) -> Done {
     };
     let mut names = call.chains()?.events().subscribers.names(topic);
     names.retain(|name| wanted.as_ref().is_none_or(|pattern| pattern.matches(name)));
-    Ok(Does::Reply(Reply::Array(names.into_iter().map(Reply::Text).collect())))
+    Ok(Does::Reply(Reply::Array(names.into_iter().map(Reply::bulk).collect())))
 }
 
 fn counts(call: &Call<'_>, topic: Topic) -> Done {
@@ -105,6 +105,6 @@ fn counts(call: &Call<'_>, topic: Topic) -> Done {
 }
 
 fn pairs(counts: Vec<u64>, names: Vec<Vec<u8>>) -> Reply {
-    let pair = |(name, count)| [Reply::Text(name), Reply::count(count as usize)];
+    let pair = |(name, count)| [Reply::bulk(name), Reply::count(count as usize)];
     Reply::Array(names.into_iter().zip(counts).flat_map(pair).collect())
 }

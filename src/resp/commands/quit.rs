@@ -1,7 +1,7 @@
 //! `QUIT`: closes the connection.
 
 use crate::resp::command::{Command, Does, OPEN};
-use crate::resp::wire::Reply;
+use chainring_commands::Reply;
 
 pub(super) const QUIT: Command = Command {
     name: "QUIT",

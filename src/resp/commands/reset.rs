@@ -2,7 +2,7 @@
 
 use crate::resp::command::{Call, Command, Does, Done, OPEN};
 use crate::resp::settings::Settings;
-use crate::resp::wire::Reply;
+use chainring_commands::Reply;
 use std::borrow::Cow;
 
 pub(super) const RESET: Command = Command {

@@ -1,7 +1,7 @@
 //! `ROLE`: every node is a master to clients.
 
 use crate::resp::command::{Call, Command, Does, Done, LOCAL};
-use crate::resp::wire::Reply;
+use chainring_commands::Reply;
 
 pub(super) const ROLE: Command = Command {
     name: "ROLE",

@@ -7,9 +7,9 @@ use crate::resp::service::DynService;
 use crate::resp::shared::Shared;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::User;
-use crate::resp::wire::Reply;
 use crate::resp::words::{self, SYNTAX};
 use crate::resp::{Position, ScanPage};
+use chainring_commands::Reply;
 use chainring_commands::glob::Pattern;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -85,7 +85,7 @@ const NO_CURSOR: Reply = Reply::error(
 
 impl Page {
     fn of(call: &Call<'_>) -> Result<Self, Reply> {
-        let cursor = std::str::from_utf8(&call.words[1]).ok();
+        let cursor = std::str::from_utf8(call.words[1]).ok();
         let cursor = cursor.filter(|cursor| cursor.bytes().all(|digit| digit.is_ascii_digit()));
         let cursor = cursor.and_then(|cursor| cursor.parse::<u64>().ok());
         let cursor = cursor.ok_or(Reply::error("ERR invalid cursor"))?;
@@ -132,7 +132,7 @@ impl Page {
         let next = page.next.clone().map_or(0, |at| shared.cursors().remember(at));
         let mut keys = Vec::new();
         matching(&page, &self.wanted, &mut keys).await;
-        Reply::Array(vec![Reply::text(&next.to_string()), Reply::Array(keys)])
+        Reply::Array(vec![Reply::text(next.to_string()), Reply::Array(keys)])
     }
 }
 
@@ -141,7 +141,7 @@ pub(super) async fn matching(page: &ScanPage, wanted: &Wanted, into: &mut Vec<Re
     let mut end = Instant::now() + SLICE;
     for key in &page.keys {
         if wanted.has(key) {
-            into.push(Reply::Text(key.to_vec()));
+            into.push(Reply::bulk(&key[..]));
         }
         if Instant::now() >= end {
             tokio::task::yield_now().await;

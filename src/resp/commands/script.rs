@@ -4,8 +4,7 @@ use crate::resp::chains::Chains;
 use crate::resp::command::{Call, Command, Does, Done, Flags, HELP, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
-use crate::resp::wire::Reply;
-use chainring_commands::Spec;
+use chainring_commands::{Reply, Spec};
 use chainring_model::kv::Value;
 
 pub(super) const SCRIPT: Command = Command {
@@ -27,7 +26,7 @@ const LOAD: Command = Command {
     arity: 3,
     summary: "Compiles a script, remembers it, and returns its SHA-1.",
     arguments: &[Argument::new("script", Kind::Text)],
-    run: |call| Ok(Does::Reply(Reply::Text(load(call.chains()?, &call.words[2])?[..SHA].to_vec()))),
+    run: |call| Ok(Does::Reply(Reply::bulk(load(call.chains()?, call.words[2])?[..SHA].to_vec()))),
     ..ROW
 };
 

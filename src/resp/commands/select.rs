@@ -2,7 +2,7 @@
 
 use crate::resp::command::{Call, Command, Does, Done, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
-use crate::resp::wire::Reply;
+use chainring_commands::Reply;
 
 pub(super) const SELECT: Command = Command {
     name: "SELECT",

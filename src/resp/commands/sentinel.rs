@@ -20,8 +20,8 @@ use crate::address::Address;
 use crate::resp::command::{Call, Command, Does, Done, HELP, LOCAL};
 use crate::resp::memo;
 use crate::resp::syntax::{Argument, Kind};
-use crate::resp::wire::Reply;
 use crate::resp::words::printable;
+use chainring_commands::Reply;
 
 pub(super) const SENTINEL: Command = Command {
     name: "SENTINEL",
@@ -78,7 +78,7 @@ const MASTER: Command = Command {
         note(call);
         match call.service.is_cut_off() {
             true => Err(Reply::error("ERR No such master with that name")),
-            false => Ok(Does::Reply(master(call, &call.words[2]))),
+            false => Ok(Does::Reply(master(call, call.words[2]))),
         }
     },
     ..Command::NEW

@@ -10,8 +10,8 @@ use crate::resp::fold::{Fold, Many};
 use crate::resp::job::Job;
 use crate::resp::syntax::{Argument, KEY, Kind, VALUE};
 use crate::resp::users::Rights;
-use crate::resp::wire::Reply;
 use crate::resp::words::SYNTAX;
+use chainring_commands::Reply;
 use chainring_model::front::Exchange;
 use chainring_model::kv::{Op, Outcome, Refusal, Value};
 

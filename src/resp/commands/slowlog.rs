@@ -3,7 +3,7 @@
 use crate::resp::command::{ADMIN, Call, Command, Does, Done, HELP, LOCAL};
 use crate::resp::stats::SlowCommand;
 use crate::resp::syntax::{Argument, Kind};
-use crate::resp::wire::Reply;
+use chainring_commands::Reply;
 use std::time::UNIX_EPOCH;
 
 pub(super) const SLOWLOG: Command = Command {
@@ -72,8 +72,8 @@ fn entry((id, command): (u64, SlowCommand)) -> Reply {
         integer(id),
         integer(command.at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()),
         integer(command.took.as_micros()),
-        Reply::Array(command.words().into_iter().map(Reply::Text).collect()),
-        Reply::text(&command.peer.to_string()),
+        Reply::Array(command.words().into_iter().map(Reply::bulk).collect()),
+        Reply::text(command.peer.to_string()),
         Reply::text(&command.client),
     ])
 }

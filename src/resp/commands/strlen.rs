@@ -3,7 +3,7 @@
 use crate::resp::command::{Command, ONE_KEY, READ};
 use crate::resp::fold::{Fold, Many};
 use crate::resp::syntax::KEY;
-use crate::resp::wire::Reply;
+use chainring_commands::Reply;
 use chainring_model::kv::{Op, Outcome, Refusal};
 
 pub(super) const STRLEN: Command = Command {

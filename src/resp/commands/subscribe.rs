@@ -13,8 +13,8 @@ use crate::resp::command::{Call, Command, Does, Done, LOCAL};
 use crate::resp::left_out;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
-use crate::resp::wire::Reply;
 use crate::resp::words::pattern;
+use chainring_commands::Reply;
 
 pub(super) const SUBSCRIBE: Command = Command {
     name: "SUBSCRIBE",
@@ -162,7 +162,7 @@ fn subscribe(call: &mut Call<'_>, topic: Topic) -> Done {
     let (mut confirmations, mut patterns) = (Vec::new(), patterns.into_iter());
     for name in names {
         call.settings.subscriptions.add(topic, name, patterns.next());
-        confirmations.push(confirmation(call, topic, Reply::Text(name.to_vec())));
+        confirmations.push(confirmation(call, topic, Reply::bulk(&name[..])));
     }
     Ok(Does::Reply(Reply::Pushes(confirmations)))
 }
@@ -192,7 +192,7 @@ fn unsubscribe(call: &mut Call<'_>, topic: Topic) -> Done {
     let mut confirmations = Vec::new();
     for name in names {
         call.settings.subscriptions.remove(topic, &name);
-        confirmations.push(confirmation(call, topic, Reply::Text(name)));
+        confirmations.push(confirmation(call, topic, Reply::bulk(name)));
     }
     if confirmations.is_empty() {
         confirmations.push(confirmation(call, topic, Reply::Nil));
@@ -214,5 +214,5 @@ fn count(call: &Call<'_>, topic: Topic) -> usize {
 /// The command, the name, and how many subscriptions the connection has.
 fn confirmation(call: &Call<'_>, topic: Topic, name: Reply) -> Reply {
     let count = Reply::count(count(call, topic));
-    Reply::Array(vec![Reply::text(&call.command.full_name(None)), name, count])
+    Reply::Array(vec![Reply::text(call.command.full_name(None)), name, count])
 }

@@ -9,11 +9,11 @@ use crate::resp::settings::Settings;
 use crate::resp::shared::{Limits, Shared};
 use crate::resp::tally::Tally;
 use crate::resp::users::Rights;
-use crate::resp::wire::{Reply, Words};
+use crate::resp::wire::Words;
 use crate::resp::{Lines, Position, ScanPage, Service};
+use chainring_commands::Reply;
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Op, Outcome, Refusal, Value};
-use std::borrow::Cow;
 use std::net::{Ipv4Addr, SocketAddr};
 
 /// No cluster.
@@ -82,7 +82,7 @@ fn asks(line: &str) -> (&'static Fold, Vec<(Key, Job)>) {
 }
 
 fn done(line: &str) -> Done {
-    let words: Vec<_> = line.split(' ').map(|word| Cow::Borrowed(word.as_bytes())).collect();
+    let words: Vec<_> = line.split(' ').map(|word| word.as_bytes()).collect();
     let words: &Words<'_> = &words;
     let Resolved { command, found } = resolve(words, false)?;
     let shared = Shared::new(Limits::default().into(), None);
@@ -101,8 +101,7 @@ fn text(reply: Reply) -> String {
 }
 
 fn complaint(words: &str) -> Option<String> {
-    let words: Vec<Cow<'_, [u8]>> =
-        words.split(' ').map(|word| Cow::Borrowed(word.as_bytes())).collect();
+    let words: Vec<_> = words.split(' ').map(|word| word.as_bytes()).collect();
     match resolve(&words, false) {
         Err(Reply::Error(text)) => Some(text.into_owned()),
         _ => None,

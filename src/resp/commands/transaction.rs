@@ -12,14 +12,12 @@ use crate::resp::ring;
 use crate::resp::settings::Transaction;
 use crate::resp::syntax::KEYS;
 use crate::resp::users::Rights;
-use crate::resp::wire::{Protocol, Reply, Words};
 use crate::resp::words::number;
 use chainring_commands::limits::{DATABASES, ENTRY_BYTES};
 use chainring_commands::register::SEVERAL_KEYS;
-use chainring_commands::{RunWriter, Spec};
+use chainring_commands::{Reply, RunWriter, Spec};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Value};
-use std::borrow::Cow;
 
 const ROW: Command = Command { flags: LOCAL, group: "transactions", ..Command::NEW };
 
@@ -118,7 +116,7 @@ pub(in crate::resp) fn queue(call: &mut Call<'_>, chains: &Chains) -> Option<Rep
 
 /// Refuses what is unknown, has the wrong number of words, or is not allowed.
 fn check(call: &Call<'_>, chains: &Chains) -> Result<(), Reply> {
-    let words: Vec<&[u8]> = call.words.iter().map(|word| &**word).collect();
+    let words: Vec<&[u8]> = call.words.iter().copied().collect();
     if let Some(spec) = executed::step(words[0]) {
         let is_of_all = matches!(spec.name(), "keys" | "scan" | "dbsize");
         if is_of_all && chains.node().count() > 1 {
@@ -146,7 +144,7 @@ fn watch(call: &mut Call<'_>) -> Done {
     }
     let (db, keys) = (call.settings.db, &call.words[1..]);
     let bytes = transaction.bytes + keys.iter().map(|key| key.len()).sum::<usize>();
-    let chain = executed::place(call.chains()?, keys.iter().map(|key| &**key));
+    let chain = executed::place(call.chains()?, keys.iter().copied());
     let chain = chain.and_then(|chain| chain.filter(|_| bytes <= ENTRY_BYTES).ok_or(TOO_LARGE));
     let chain = chain.inspect_err(|_| call.settings.transaction.fail_watch())?;
     let key = ring::register(call.chains()?, keys.iter().map(|key| (db, &**key)));
@@ -167,8 +165,7 @@ fn exec(call: &mut Call<'_>) -> Done {
         return Err(Reply::error("EXECABORT Transaction discarded because of previous errors."));
     }
     if is_unwatched {
-        let is_resp3 = call.client.protocol() == Protocol::Resp3;
-        return Ok(Does::Reply(Reply::encoded(if is_resp3 { b"_\r\n" } else { b"*-1\r\n" })));
+        return Ok(Does::Reply(Reply::NilArray));
     }
     let (chains, steps) = (call.chains()?, steps.unwrap_or_default());
     let steps: Vec<Vec<&[u8]>> =
@@ -232,7 +229,7 @@ impl Made {
             Err(reply) => reply,
         };
         let mut bytes = Vec::new();
-        reply.encode(call.client.protocol(), &mut bytes);
+        call.client.protocol().encode(&reply, &mut bytes);
         run.literal(&bytes);
     }
 
@@ -265,8 +262,6 @@ impl Made {
 
 /// The reply to a step that the node carries out by itself.
 fn at_the_node(call: &mut Call<'_>, words: &[&[u8]]) -> Result<Reply, Reply> {
-    let words: Vec<_> = words.iter().copied().map(Cow::Borrowed).collect();
-    let words: &Words<'_> = &words;
     let Resolved { command, found } = resolve(words, true)?;
     let Call { client, service, shared, .. } = *call;
     let mut call = Call { command, words, client, settings: call.settings, service, shared };

@@ -2,7 +2,7 @@
 
 use crate::resp::command::{Call, Command, Does, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
-use crate::resp::wire::Reply;
+use chainring_commands::Reply;
 
 const REPLICAS: Argument = Argument::new("numreplicas", Kind::Integer);
 const TIMEOUT: Argument = Argument::new("timeout", Kind::Integer);

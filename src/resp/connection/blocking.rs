@@ -8,11 +8,9 @@
 //! try first. The first in line skips the read when a write wakes it.
 
 use super::{Connection, Finished};
-use crate::resp::Service;
 use crate::resp::chains::{Moves, Purpose, Unblock, Waiter, encoded};
 use crate::resp::item::{Item, Then};
-use crate::resp::wire::Reply;
-use chainring_commands::{Blocked, main_row};
+use chainring_commands::{Blocked, Reply, main_row};
 use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -44,7 +42,7 @@ pub(super) struct Blocking {
     turns: u8,
 }
 
-impl<S: Service> Connection<S> {
+impl Connection {
     /// A blocking command is among the waiters before its first try, so that it misses no write.
     /// Returns whether others have waited longer for one of its keys.
     pub(super) fn prepare_to_block(&mut self, item: &Item) -> bool {

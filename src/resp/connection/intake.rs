@@ -6,7 +6,6 @@
 //! ([`Connection::give_up_intake`]), so that it holds up no other.
 
 use super::{Connection, Finished, SlotState};
-use crate::resp::Service;
 use crate::resp::budget::{BULK, Grant};
 use std::sync::Arc;
 use std::time::Instant;
@@ -25,7 +24,7 @@ pub(super) struct Intake {
     pub(super) is_waiting: bool,
 }
 
-impl<S: Service> Connection<S> {
+impl Connection {
     /// Asks for more if the command that has begun to come is longer than allowed.
     pub(super) fn ask_for_intake(&mut self) {
         let lacking = self.reader.announced().saturating_sub(FREE + self.intake.allowed);

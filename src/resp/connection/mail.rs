@@ -1,11 +1,11 @@
 //! Published messages, on their way from a connection's mailbox to its client.
 
 use super::{Connection, Finished, SlotState};
-use crate::resp::Service;
 use crate::resp::chains::Listener;
-use crate::resp::wire::Reply;
+use crate::resp::wire::Protocol;
+use chainring_commands::Reply;
 
-impl<S: Service> Connection<S> {
+impl Connection {
     /// Writes messages between two replies, up to so many bytes in `out`; whether there were any.
     /// They pass neither the confirmation of a subscription, nor the reply to a command that was
     /// under way when they came: it may have published them.
@@ -36,7 +36,7 @@ impl<S: Service> Connection<S> {
         while self.out.len() < most
             && let Some(message) = listener.take()
         {
-            message.encode_pushed(self.seat.protocol(), &mut self.out);
+            message.encode_push(self.seat.protocol() == Protocol::Resp3, &mut self.out);
         }
         self.out.len() > before
     }

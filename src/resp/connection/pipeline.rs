@@ -12,8 +12,7 @@
 //! is all that a client sends until it has all replies.
 
 use super::{Connection, Slot, SlotState};
-use crate::resp::Service;
-use crate::resp::wire::Reply;
+use chainring_commands::Reply;
 use std::time::Instant;
 
 const TRY_AGAIN: &str = "TRYAGAIN ";
@@ -64,7 +63,7 @@ pub(super) fn invites_retry(reply: &Reply) -> bool {
     matches!(reply, Reply::Error(text) if text.starts_with(TRY_AGAIN))
 }
 
-impl<S: Service> Connection<S> {
+impl Connection {
     /// Whether it has to know if bytes wait in its socket.
     pub(in crate::resp) fn wants_peek(&self) -> bool {
         self.pipeline.is_in_doubt || self.pipeline.sheds_until.is_some()

@@ -7,14 +7,14 @@
 //! [`Queues`]: chainring_model::front::Queues
 
 use super::{Connection, Finished, Piece, Slot, SlotState, Turn};
+use crate::resp::LARGE;
 use crate::resp::budget::BULK;
 use crate::resp::command::Alone;
 use crate::resp::fold::{Fold, Many};
 use crate::resp::item;
 use crate::resp::job::{Answer, Job};
 use crate::resp::tally::Tally;
-use crate::resp::wire::Reply;
-use crate::resp::{LARGE, Service};
+use chainring_commands::Reply;
 use chainring_commands::limits::KEY_BYTES;
 use chainring_model::Intact;
 use chainring_model::kv::{Key, Outcome, Refusal};
@@ -60,11 +60,12 @@ fn no_room(why: String) -> Reply {
     Reply::Error(format!("OOM command not allowed while {why}").into())
 }
 
-impl<S: Service> Connection<S> {
+impl Connection {
     /// Queues a command on keys, unless one of them is too large, or there is no room for more.
     /// Then nothing of it is done.
     pub(super) fn submit(&mut self, fold: &'static Fold, jobs: Vec<(Key, Job)>) {
-        let longest = if self.shared.executor().is_some() { KEY_BYTES } else { S::LONGEST_KEY };
+        let longest =
+            if self.shared.executor().is_some() { KEY_BYTES } else { self.service.longest_key() };
         let refusal = jobs.iter().find_map(|(key, job)| match job.check(key, longest) {
             Ok(()) if job.adds() => self.service.full(key).map(no_room),
             checked => checked.err(),
@@ -158,7 +159,8 @@ impl<S: Service> Connection<S> {
 
     fn start(&mut self, piece: Waiting) {
         let Waiting { slot, of, index, key, job, size, stored, .. } = piece;
-        let (service, began, is_shed) = (self.service.clone(), self.began, self.pipeline.sheds());
+        let (service, began, is_shed) =
+            (Arc::clone(&self.service), self.began, self.pipeline.sheds());
         let lately = self.window.expects().filter(|_| size.reads > 0);
         let expects = if stored > 0 && job.fetches() { Some(stored) } else { lately };
         let shared = expects.map(|_| Arc::clone(&self.shared));
@@ -167,7 +169,7 @@ impl<S: Service> Connection<S> {
         self.running.push_operation(Box::pin(async move {
             let run = async |key: &Key| match &chains {
                 Some(chains) => Answer::Outcome(Box::pin(item::piece(chains, of, key, job)).await),
-                None => job.run(&service, key).await,
+                None => job.run(&*service, key).await,
             };
             let answer = match (expects, shared) {
                 _ if is_shed => UNSENT,
@@ -204,7 +206,7 @@ impl<S: Service> Connection<S> {
 
     fn start_alone(&mut self, alone: Alone) {
         let slot = self.first;
-        let work = alone(Arc::new(self.service.clone()), Arc::clone(&self.shared));
+        let work = alone(Arc::clone(&self.service), Arc::clone(&self.shared));
         self.running.push(Box::pin(async move { Finished::Reply(slot, work.await) }));
     }
 

@@ -12,13 +12,13 @@
 //! everything goes through the log.
 
 use super::{Connection, Finished, SlotState};
+use crate::resp::Share;
 use crate::resp::chains::{Chains, Failure, Manner, Ran, Stamps};
 use crate::resp::item::{self, Item, TOO_LARGE, Then};
 use crate::resp::job::Job;
 use crate::resp::tally::Tally;
-use crate::resp::wire::{Protocol, Reply};
-use crate::resp::{Service, Share};
-use chainring_commands::{Answer, Answers};
+use crate::resp::wire::Protocol;
+use chainring_commands::{Answer, Answers, Reply};
 use chainring_model::kv::{Op, Value};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -161,7 +161,7 @@ impl Queue {
     }
 }
 
-impl<S: Service> Connection<S> {
+impl Connection {
     /// Queues a command for its chain.
     pub(super) fn enqueue(&mut self, mut item: Item) {
         if self.shared.ring.is_some() {
@@ -303,8 +303,8 @@ impl<S: Service> Connection<S> {
         match (item.then, &reply) {
             (Then::Watch(..), Reply::Error(_)) => self.settings.transaction.fail_watch(),
             // Only a transaction that has run has an array of replies.
-            (Then::Select(db), Reply::Encoded(at, bytes))
-                if matches!(&bytes[at.clone()], [b'*', b'0'..=b'9', ..]) =>
+            (Then::Select(db), _)
+                if matches!(reply.as_encoded(), Some([b'*', b'0'..=b'9', ..])) =>
             {
                 self.settings.select(&self.seat, db);
             }
@@ -312,7 +312,7 @@ impl<S: Service> Connection<S> {
             (Then::Block(..), _) => self.blocking = None,
             _ => {}
         }
-        self.held += reply.weight();
+        self.held += reply.heap_bytes();
         if let Some(slot) = self.slot(slot) {
             (slot.state, slot.grant) = (SlotState::Ready(reply), None);
         }

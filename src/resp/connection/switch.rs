@@ -6,11 +6,12 @@
 
 use super::{Connection, Finished};
 use crate::address::Address;
+use crate::resp::Doors;
 use crate::resp::chains::Topic;
-use crate::resp::wire::Reply;
 use crate::resp::words::pattern;
-use crate::resp::{Doors, Service};
+use chainring_commands::Reply;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 const CHANNEL: &str = "+switch-master";
@@ -21,7 +22,7 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// The address of the old master, and that of the new one.
 pub(in crate::resp) type Switch = [Address; 2];
 
-impl<S: Service> Connection<S> {
+impl Connection {
     /// Begins to watch the nodes if the connection has subscribed to the channel.
     pub(super) fn watch_switches(&mut self) {
         if std::mem::take(&mut self.settings.subscriptions.has_new)
@@ -56,7 +57,7 @@ impl<S: Service> Connection<S> {
     }
 
     fn watch_from(&mut self, before: BTreeSet<u32>) {
-        let (service, local) = (self.service.clone(), self.seat.local);
+        let (service, local) = (Arc::clone(&self.service), self.seat.local);
         self.awaits_switch = true;
         self.running.push(Box::pin(async move {
             let mut gone = before.clone();
@@ -86,7 +87,7 @@ impl<S: Service> Connection<S> {
         let is_meant = |text: &&Vec<u8>| self.settings.is_of_sentinel || text.starts_with(b"+s");
         let patterns = names(Topic::Pattern).iter().filter(is_meant).filter(covers);
         let mut all: Vec<_> =
-            patterns.map(|text| vec![Reply::text("pmessage"), Reply::Text(text.clone())]).collect();
+            patterns.map(|text| vec![Reply::text("pmessage"), Reply::bulk(text.clone())]).collect();
         if names(Topic::Channel).contains(CHANNEL.as_bytes()) {
             all.push(vec![Reply::text("message")]);
         }

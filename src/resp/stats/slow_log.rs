@@ -141,10 +141,9 @@ impl SlowCommand {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::borrow::Cow;
 
     fn shown(line: &str) -> Vec<String> {
-        let words: Vec<_> = line.split(' ').map(|word| Cow::Borrowed(word.as_bytes())).collect();
+        let words: Vec<_> = line.split(' ').map(|word| word.as_bytes()).collect();
         let mut packed = Vec::new();
         pack(&words, &mut packed);
         let (at, took, peer) = (SystemTime::now(), Duration::ZERO, ([127, 0, 0, 1], 1).into());
