@@ -70,6 +70,8 @@ pub use layout::{EXPIRED_ROW, main_row};
 pub use message::{Message, MessageKind, decode_signal};
 pub use placement::{Placement, hash_tag};
 pub use recreate::recreate;
+#[doc(hidden)]
+pub use reply::Reply;
 pub use rows::{Bytes, MemoryRows, Order, Row, Rows, Table};
 pub use run::{Header, OVER_MEMORY, Rights, RunWriter, Version, describe};
 pub use scripts::{SCRIPT_BYTES, check_script, script_sha};

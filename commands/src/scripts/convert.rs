@@ -65,6 +65,7 @@ pub(super) fn to_value(call: &Call, reply: &Reply, resp3: bool) -> Outcome<Value
         (Reply::Bulk(bytes), _) | (Reply::Verbatim(_, bytes), false) => call.text(bytes),
         (Reply::Nil | Reply::NilArray, false) => Ok(Value::Boolean(false)),
         (Reply::Nil | Reply::NilArray, true) => Ok(Value::Nil),
+        (Reply::Encoded(..) | Reply::Pushes(_), _) => unreachable!("no command returns these"),
         (Reply::Array(items), _) | (Reply::Set(items), false) => list(&mut items.iter()),
         (Reply::Set(items), true) => {
             keyed("set", &mut items.iter().map(|item| (item, &Reply::Boolean(true))))

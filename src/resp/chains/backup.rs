@@ -4,8 +4,7 @@
 //! later writes in memory. So a backup ends if these grow too large, or if its client is idle.
 
 use super::{Chains, Events, encoded};
-use crate::resp::wire::Reply;
-use chainring_commands::{Rows, recreate};
+use chainring_commands::{Reply, Rows, recreate};
 use chainring_model::kv::Effects;
 use std::io;
 use std::sync::Arc;
@@ -135,8 +134,8 @@ fn read(rows: &dyn Rows, meter: &Meter, pages: &mpsc::Sender<Vec<Reply>>) -> io:
     let (mut page, mut bytes) = (Vec::new(), 0);
     recreate(rows, |db, _, words| {
         bytes += words.iter().map(|word| word.len() + OVERHEAD).sum::<usize>();
-        let words = words.iter().map(|word| Reply::Text(word.to_vec()));
-        page.push(Reply::Array([Reply::text(&db.to_string())].into_iter().chain(words).collect()));
+        let words = words.iter().map(|word| Reply::bulk(&word[..]));
+        page.push(Reply::Array([Reply::text(db.to_string())].into_iter().chain(words).collect()));
         if bytes < PAGE_BYTES {
             return Ok(());
         }
