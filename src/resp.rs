@@ -3,15 +3,14 @@
 //! A [`Server`] listens on a TCP port, speaks RESP2 and RESP3, and hands commands to a [`Service`],
 //! which is the cluster. What a command *means* is not decided here. There are two ways:
 //!
-//! - **Batches**, where the service has [`Chains`]. A command travels as its words, and the chain
-//!   executes it by [`chainring_commands`]. Each command, transaction and script is atomic. The
-//!   commands of a connection take effect in the order in which they were sent, across all keys of
-//!   a chain.
-//! - **Operations**, for a ring and any other service. `GET`, `SET`, `DEL`, `INCR` and a few more
-//!   are translated into [`Op`]s, and their [`Outcome`]s back into replies. Operations of one
-//!   connection on the *same* key happen in order, and those on different keys side by side.
-//!   `MGET`, `MSET`, `DEL k…` and `EXISTS k…` are one operation for each key. (They are split in
-//!   the same way where they span chains, or are too large for one batch.)
+//! - **Batches**, in a node, whose service has [`Chains`]. A command travels as its words, and the
+//!   replicas execute it by [`chainring_commands`]. Each command, transaction and script is atomic.
+//!   The commands of a connection take effect in the order in which they were sent, across all keys
+//!   of a chain, or for each key of a ring. `MGET`, `MSET`, `DEL` and `EXISTS` are split by keys if
+//!   they span chains or keys of a ring, or are too large for one batch.
+//! - **Operations**, for a service of your own. `GET`, `SET`, `DEL`, `INCR` and a few more are
+//!   translated into one [`Op`] for each key, and the [`Outcome`]s back into replies. Operations of
+//!   one connection on the *same* key happen in order, and those on different keys side by side.
 //!
 //! Replies come in the order of the commands. `SCAN`, `KEYS` and `FLUSHALL` wait for every command
 //! sent before them, and hold up those sent after.
@@ -73,13 +72,11 @@ mod chains;
 mod client;
 mod command;
 mod commands;
+mod compat;
 mod connection;
 mod cursor;
-mod fold;
-mod group;
 mod guard;
 mod item;
-mod job;
 mod keyspace;
 mod left_out;
 mod manual;
@@ -92,9 +89,9 @@ mod service;
 mod settings;
 mod shared;
 mod socket;
+mod split;
 mod stats;
 mod syntax;
-mod tally;
 mod tls;
 mod users;
 mod window;

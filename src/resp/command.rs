@@ -1,28 +1,25 @@
-//! What a command is: a row of the table, and the function that carries it out.
+//! A row of the command table, and what its function works with.
 //!
-//! A [`Command`] says what clients are told of it (its name, arity, flags, keys, arguments,
-//! summary, what differs from Redis) and has the function that carries it out. The function looks
-//! at a [`Call`], and says by [`Does`] what is to come of it: a reply, a question to the cluster
-//! about some keys with the [`Fold`] that makes the reply of the answers, or work that has the
-//! connection to itself. What is done with that is the connection's matter: no command knows of
-//! slots, queues or sockets.
-//!
-//! The table is in [`commands`](super::commands), one file for each command or small family.
+//! A [`Command`] has what clients are told about it, the rights that it needs, and a function. That
+//! function looks at a [`Call`] and returns an [`Does`], which the connection carries out. So no
+//! command knows of slots, queues or sockets. The rows are in [`commands`](super::commands).
+
+mod table;
+
+pub(super) use table::Table;
 
 use super::chains::Chains;
 use super::client::Client;
-use super::fold::Fold;
 use super::item::Item;
-use super::job::Job;
 use super::service::DynService;
 use super::settings::Settings;
 use super::shared::Shared;
-use super::syntax::{self, Argument};
-use super::users::{Refusal, Rights, User};
+use super::split::Split;
+use super::syntax::{self, Argument, Kind};
+use super::users::{Refusal, Rights};
 use super::wire::Words;
-use super::words;
-use chainring_commands::Reply;
-use chainring_model::kv::{Key, Op, Value};
+use super::{left_out, words};
+use chainring_commands::{Reply, Spec};
 use futures_util::future::BoxFuture;
 use std::future::Future;
 use std::sync::Arc;
@@ -30,7 +27,7 @@ use std::sync::Arc;
 /// A command, or a subcommand of one.
 #[derive(Clone, Debug)]
 pub(super) struct Command {
-    /// Its name in upper case.
+    /// Its name, without that of its container. The case does not matter.
     pub(super) name: &'static str,
     /// How many arguments it takes, its name included; if negative, at least so many.
     pub(super) arity: i32,
@@ -50,6 +47,9 @@ pub(super) struct Command {
     pub(super) arguments: &'static [Argument],
     /// For a command that is only the first word of several.
     pub(super) subcommands: &'static [Command],
+    /// The definition of a command that replicas execute. It stands in for the flags' words, the
+    /// arguments and `differs`, and knows the keys and rights that depend on the arguments.
+    pub(super) spec: Option<&'static Spec>,
     /// What carries it out, once its arity was found right.
     pub(super) run: fn(&mut Call<'_>) -> Done,
 }
@@ -67,6 +67,8 @@ pub(super) struct Flags {
 pub(super) struct Call<'a> {
     /// The command of the first word.
     pub(super) command: &'static Command,
+    /// Its subcommand, or else the command again.
+    pub(super) row: &'static Command,
     /// All of its words, the name first. They fit the arity of the row.
     pub(super) words: &'a Words<'a>,
     /// The connection that it came by.
@@ -74,7 +76,9 @@ pub(super) struct Call<'a> {
     /// What the client has set of its connection.
     pub(super) settings: &'a mut Settings,
     /// The cluster.
-    pub(super) service: &'a dyn DynService,
+    pub(super) service: &'a Arc<dyn DynService>,
+    /// The commands of this server.
+    pub(super) table: &'static Table,
     /// What all connections share.
     pub(super) shared: &'a Shared,
 }
@@ -88,8 +92,8 @@ pub(super) enum Does {
     Reply(Reply),
     /// The client gets this reply, and it is the last one.
     LastReply(Reply),
-    /// The cluster is asked something of each of these keys, and the fold makes the reply.
-    Ask(&'static Fold, Vec<(Key, Job)>),
+    /// The command runs as one item for each key.
+    Split(Split),
     /// A chain executes this, in a run.
     Run(Item),
     /// When everything before it is answered, this work begins, and what comes after waits for it.
@@ -108,10 +112,6 @@ pub(super) const NO_AUTH: Reply = Reply::error("NOAUTH Authentication required."
 pub(super) const READ: Flags = Flags::new(&["readonly", "fast"], Rights::READ);
 /// The same, of one that takes longer the more keys there are.
 pub(super) const READ_SLOW: Flags = Flags::new(&["readonly"], Rights::READ);
-/// Of a command that writes values.
-pub(super) const WRITE: Flags = Flags::new(&["write", "denyoom"], Rights::WRITE);
-/// The same, of one that Redis calls fast.
-pub(super) const WRITE_FAST: Flags = Flags::new(&["write", "denyoom", "fast"], Rights::WRITE);
 /// Of a command that the node answers by itself.
 pub(super) const LOCAL: Flags = Flags::new(&["loading", "stale", "fast"], Rights::ENTER);
 /// Of a command for operators.
@@ -119,8 +119,6 @@ pub(super) const ADMIN: Flags = Flags::new(&["admin", "loading", "stale"], Right
 /// Of a command that strangers may use, too.
 pub(super) const OPEN: Flags = Flags::new(&["loading", "stale", "fast", "no_auth"], Rights::NONE);
 
-/// The keys of a command that has one: the word behind its name.
-pub(super) const ONE_KEY: (i64, i64, i64) = (1, 1, 1);
 /// The keys of a command that has nothing but keys.
 pub(super) const ALL_KEYS: (i64, i64, i64) = (1, -1, 1);
 
@@ -155,6 +153,7 @@ impl Command {
         differs: None,
         arguments: &[],
         subcommands: &[],
+        spec: None,
         run: |call| Ok(Does::Reply(call.command.help())),
     };
 
@@ -174,6 +173,24 @@ impl Command {
         self.subcommands.iter().find(|sub| sub.is_called(name))
     }
 
+    /// Returns the subcommand that `words` name, or else this command.
+    pub(super) fn row_for(&'static self, words: &Words<'_>) -> &'static Command {
+        words.get(1).and_then(|name| self.subcommand(name)).unwrap_or(self)
+    }
+
+    /// Returns the flags, as `COMMAND` lists them.
+    pub(super) fn flag_words(&self) -> Vec<&'static str> {
+        self.spec.map_or_else(|| self.flags.words.to_vec(), |spec| spec.flags().collect())
+    }
+
+    /// Returns the arguments, as `COMMAND DOCS` and the manual list them.
+    pub(super) fn syntax(&self) -> Vec<Argument> {
+        match self.spec.map(Spec::syntax) {
+            None | Some("") => self.arguments.to_vec(),
+            Some(line) => vec![Argument::new(line, Kind::Text)],
+        }
+    }
+
     /// Whether it takes so many arguments, its name included.
     pub(super) fn takes(&self, arguments: usize) -> bool {
         // A count beyond 32 bits cannot come from the wire; it would be wrong in any case but `at
@@ -183,7 +200,10 @@ impl Command {
     }
 
     /// Those of its words that are keys.
-    pub(super) fn keys_among<'a>(&self, words: &'a Words<'_>) -> impl Iterator<Item = &'a [u8]> {
+    pub(super) fn keys_among<'a>(&self, words: &Words<'a>) -> Vec<&'a [u8]> {
+        if let Some(spec) = self.spec {
+            return spec.keys(words).map(|at| words[at]).collect();
+        }
         let (first, last, step) = self.keys;
         let place = |at: i64| usize::try_from(at).unwrap_or(usize::MAX);
         let end = match last {
@@ -192,16 +212,7 @@ impl Command {
             last => place(last) + 1,
         };
         let keys = words.iter().take(end).skip(place(first)).step_by(place(step).max(1));
-        keys.map(|key| &**key)
-    }
-
-    /// Why this user may not say this; `None` if that is allowed.
-    fn refusal(&self, container: Option<&str>, user: &User, words: &Words<'_>) -> Option<Refusal> {
-        if !user.rights().has(self.flags.needs) {
-            return Some(user.may_not(&self.full_name(container)));
-        }
-        let may = self.keys_among(words).all(|key| user.may_use(key));
-        (!may).then_some(Refusal::Key)
+        keys.copied().collect()
     }
 
     /// Redis' words for too many arguments, or too few.
@@ -228,56 +239,57 @@ impl Command {
 impl<'a> Call<'a> {
     /// The chains, or the ring, for a command that is in the table only where there are some.
     pub(super) fn chains(&self) -> Result<&'a Chains, Reply> {
-        if self.shared.ring.is_some() && self.command.group == "pubsub" {
-            return Err(super::left_out::needs_chain(self.command.name));
-        }
         self.shared.executor().ok_or(words::NO_NODE)
     }
 
-    /// Refuses a command, or its subcommand, that the client may not say.
-    pub(super) fn permit(&self, command: &Command, found: &Command) -> Result<(), Reply> {
-        // Where a user may use every key nothing more is asked.
-        if self.client.rights().has(found.flags.needs.and(Rights::EVERY_KEY)) {
+    /// Looks the words up in the table, and checks their number and the client's rights.
+    pub(super) fn resolve(&mut self) -> Result<(), Reply> {
+        self.command = self.table.resolve(self.words)?;
+        self.row = self.command.row_for(self.words);
+        if let ([_, ..], Some(sub)) = (self.row.subcommands, self.words.get(1)) {
+            let name = self.command.name.to_ascii_uppercase();
+            return Err(left_out::reply(sub, Some(&name)).unwrap_or_else(|| {
+                let sub = words::printable(sub, 128);
+                Reply::Error(format!("ERR unknown subcommand '{sub}'. Try {name} HELP.").into())
+            }));
+        }
+        if !self.row.takes(self.words.len()) {
+            return Err(self.row.wrong_arity(self.container()));
+        }
+        self.permit()
+    }
+
+    /// Returns the name of the command, if the words name one of its subcommands.
+    pub(super) fn container(&self) -> Option<&'static str> {
+        (!std::ptr::eq(self.command, self.row)).then_some(self.command.name)
+    }
+
+    /// Refuses a command that the client may not run, or not on these keys.
+    fn permit(&self) -> Result<(), Reply> {
+        let mut needs = self.row.flags.needs;
+        if self.row.spec.is_some_and(|spec| spec.needs_read(self.words)) {
+            needs = needs.and(Rights::READ);
+        }
+        // The usual case takes no lock.
+        if self.client.rights().has(needs.and(Rights::EVERY_KEY)) {
             return Ok(());
         }
         let Some(user) = self.client.user() else {
-            return if found.flags.needs == Rights::NONE { Ok(()) } else { Err(NO_AUTH) };
+            return if needs == Rights::NONE { Ok(()) } else { Err(NO_AUTH) };
         };
-        let container = (!std::ptr::eq(command, found)).then_some(command.name);
-        let refusal = found.refusal(container, &user, self.words);
-        refusal.map_or(Ok(()), |refusal| Err(self.shared.guard.refuse(refusal)))
-    }
-
-    /// A word as a key; empty where there is none.
-    pub(super) fn key(&self, at: usize) -> Key {
-        self.words.get(at).map_or_else(|| Key::from(&[][..]), |word| Key::from(&**word))
-    }
-
-    /// A word as a value; empty where there is none.
-    pub(super) fn value(&self, at: usize) -> Value {
-        self.words.get(at).map_or_else(|| Value::from(&[][..]), |word| Value::from(&**word))
+        let refusal = if !user.rights().has(needs) {
+            user.may_not(&self.row.full_name(self.container()))
+        } else if !self.row.keys_among(self.words).iter().all(|key| user.may_use(key)) {
+            Refusal::Key
+        } else {
+            return Ok(());
+        };
+        Err(self.shared.guard.refuse(refusal))
     }
 
     /// A word as a number, spelled as Redis wants it.
     pub(super) fn integer(&self, at: usize) -> Result<i64, Reply> {
         words::integer(self.words, at)
-    }
-
-    /// An operation on the key behind the command's name.
-    pub(super) fn ask(&self, fold: &'static Fold, op: Op) -> Done {
-        self.ask_job(fold, Job::Operation(op, self.settings.reads))
-    }
-
-    /// A job on the key behind the command's name.
-    pub(super) fn ask_job(&self, fold: &'static Fold, job: Job) -> Done {
-        Ok(Does::Ask(fold, vec![(self.key(1), job)]))
-    }
-
-    /// The same operation on every key behind the command's name.
-    pub(super) fn ask_each(&self, fold: &'static Fold, op: Op) -> Done {
-        let job = Job::Operation(op, self.settings.reads);
-        let jobs = (1..self.words.len()).map(|at| (self.key(at), job.clone()));
-        Ok(Does::Ask(fold, jobs.collect()))
     }
 
     /// Asks for a right that only this form of the command needs.

@@ -1,20 +1,10 @@
-//! One connection: from commands to runs or operations, from their answers to replies in order.
+//! One connection: from commands to runs, and from their answers to replies in order.
 //!
 //! [`Connection`] is all of it but the socket: bytes are put into its [`Reader`], and bytes
-//! are taken from its `out`. It spawns no tasks. A command has a *slot*, and slots stand in the
-//! order of commands. A command for a chain or a ring goes in a [run](runs).
+//! are taken from its `out`. It spawns no tasks. Each command has a *slot*, and replies leave in
+//! the order of the slots. A command on data goes in a [run](runs), whole or in [`parts`].
 //!
-//! Any other command on keys is split. What it asks of one of its keys is a *piece*. Pieces go into
-//! the *queue* of their key; the first in a queue runs, as one of the futures in [`Running`], and
-//! hands the queue to the next when it has its answer. A slot whose pieces are all answered becomes
-//! a reply, and replies leave from the first slot on.
-//!
-//! Invariants: at most [`Limits::operations`](super::shared::Limits::operations) pieces are in
-//! queues, and as many slots stand; the rest of a command with more keys than that waits in
-//! `backlog`, and no command is read before it is empty. A key has a queue exactly while one of its
-//! pieces runs. Pieces that read are further bounded by a [`ReadWindow`], and a command whose
-//! answers grow large goes on when it has a turn ([`budget`](super::budget)). Pieces that move
-//! large values enter queues a few at a time.
+//! No command is read while [`Limits::operations`](super::Limits::operations) slots are taken.
 //!
 //! A client may send everything before it reads anything. While replies wait that it does not take
 //! (`stalled`), commands are therefore still taken from the socket, up to
@@ -27,8 +17,8 @@
 mod blocking;
 mod intake;
 mod mail;
+mod parts;
 mod pipeline;
-mod queues;
 mod running;
 mod runs;
 mod switch;
@@ -36,31 +26,25 @@ mod timing;
 
 use self::blocking::Blocking;
 use self::intake::Intake;
+use self::parts::Backlog;
 use self::pipeline::{Pipeline, invites_retry};
-use self::queues::{Size, Waiting};
 use self::running::Running;
 use self::runs::Runs;
 use self::switch::Switch;
-use self::timing::{Timing, id_of_row, id_of_spec};
-use super::Share;
+use self::timing::Timing;
 use super::budget::{BULK, Grant, ReadWindow};
 use super::chains::{Failure, Ran};
 use super::client::{Client, Seat};
-use super::command::{Alone, Call, Command, Does, Done, NO_AUTH};
-use super::commands::{self, Resolved, executed, transaction};
-use super::group::{Group, Verdict};
-use super::job::Answer;
+use super::command::{Alone, Call, Command, Does, NO_AUTH, Table};
 use super::service::DynService;
-use super::settings::Settings;
+use super::settings::{Replies, Settings};
 use super::shared::Shared;
-use super::stats::CommandId;
-use super::tally::Tally;
+use super::split::Tally;
 use super::users::Rights;
 use super::wire::{Bounds, Protocol, Reader, WireError, Words};
+use super::{Share, commands, compat};
 use chainring_commands::Reply;
 use chainring_model::chain::Reads;
-use chainring_model::front::Queues;
-use chainring_model::kv::Key;
 use futures_util::FutureExt;
 use futures_util::stream::StreamExt;
 use std::collections::{BTreeSet, VecDeque};
@@ -71,8 +55,8 @@ use tokio::sync::OwnedSemaphorePermit;
 
 /// What a connection's futures end with.
 pub(super) enum Finished {
-    /// One key of a command is answered.
-    Piece(u64, Piece),
+    /// The operation at the front of this queue has its reply, and has read so many bytes.
+    Operation(usize, Reply, usize),
     /// A run to this chain has ended, which was sent then.
     Run(usize, Ran, Instant),
     /// A run to this chain has room for its large answers, or the cluster has stalled.
@@ -89,16 +73,6 @@ pub(super) enum Finished {
     Turn(Option<OwnedSemaphorePermit>),
     /// More of a long command may be read; that was asked for then.
     Intake(Grant, Instant),
-}
-
-/// One key of a command, answered.
-pub(super) struct Piece {
-    index: usize,
-    key: Key,
-    answer: Answer,
-    size: Size,
-    /// About when it began to run.
-    began: Instant,
 }
 
 /// The place of a command's reply in the queue.
@@ -119,7 +93,7 @@ enum SlotState {
     /// When the beginning of a long reply is in `out`, and these elements are not.
     Emitting(std::vec::IntoIter<Reply>),
     /// When some of the command's keys are not answered for.
-    Gathering(Tally),
+    Gathering(Box<Tally>),
     /// When the command waits for its chain.
     Executing,
     /// When the whole reply is made by one future.
@@ -139,6 +113,7 @@ enum Turn {
 pub(super) struct Connection {
     service: Arc<dyn DynService>,
     shared: Arc<Shared>,
+    table: &'static Table,
     seat: Seat,
     settings: Settings,
     /// When it began to do what can be done without waiting.
@@ -160,28 +135,16 @@ pub(super) struct Connection {
     mail_behind: Option<u64>,
     /// Whether a future waits for nodes to go.
     awaits_switch: bool,
-    backlog: VecDeque<Waiting>,
-    queues: Queues<Waiting>,
-    /// How many pieces are in queues.
-    admitted: usize,
-    /// The slot of the newest of them.
-    admitted_slot: u64,
-    /// How many of them read.
-    reading: usize,
-    /// How many bytes of large values they move.
-    moving: usize,
+    backlog: Option<Backlog>,
+    /// The slots of split commands whose unsent parts are to be dropped.
+    given_up: Vec<u64>,
     window: ReadWindow,
     intake: Intake,
     pipeline: Pipeline,
     timing: Timing,
     turn: Turn,
-    /// About how many bytes the pieces hold that wait or run.
-    pending: usize,
     /// How many bytes the answers and replies in the queue hold.
     held: usize,
-    group: Group,
-    /// Whether the client wants a reply to the command that is looked at.
-    wanted: bool,
     /// Whether the client has not taken any of its replies for a while.
     pub(super) stalled: bool,
     /// Whether commands wait in the reader only because others are to have the thread.
@@ -202,13 +165,18 @@ impl Connection {
     /// A connection before the first byte.
     pub(super) fn new(service: Arc<dyn DynService>, shared: Arc<Shared>, seat: Seat) -> Self {
         shared.guard.greet(&seat);
+        let table = match shared.executor() {
+            Some(chains) if chains.is_ring() => &*commands::OF_RING,
+            Some(_) => &*commands::OF_CHAINS,
+            None => &*compat::TABLE,
+        };
         Connection {
             service,
             seat,
             settings: Settings::default(),
             began: Instant::now(),
             reader: Reader::new(shared.limits.bounds()),
-            group: Group::new(shared.executor().is_some()),
+            table,
             shared,
             out: Vec::new(),
             running: Running::default(),
@@ -219,20 +187,14 @@ impl Connection {
             awaits_mail: false,
             mail_behind: None,
             awaits_switch: false,
-            backlog: VecDeque::new(),
-            queues: Queues::default(),
-            admitted: 0,
-            admitted_slot: 0,
-            reading: 0,
-            moving: 0,
+            backlog: None,
+            given_up: Vec::new(),
             window: ReadWindow::new(),
             intake: Intake::default(),
             pipeline: Pipeline::new(),
             timing: Timing::default(),
             turn: Turn::None,
-            pending: 0,
             held: 0,
-            wanted: true,
             stalled: false,
             paused: false,
             alone: None,
@@ -258,7 +220,7 @@ impl Connection {
     pub(super) fn advance(&mut self, began: Instant) {
         let end = began + SLICE;
         (self.began, self.paused) = (began, false);
-        let was_idle = self.admitted == 0 && self.runs.is_empty();
+        let was_idle = self.runs.is_empty();
         loop {
             self.abandon_blocking();
             let read = self.read_commands(end) | self.send_runs();
@@ -272,9 +234,11 @@ impl Connection {
                     break;
                 }
             }
+            self.paused |= self.backlog.is_some() && Instant::now() >= end;
             let emitted = self.emit();
             // Answers and written replies make room for what was left behind, if anything was.
-            let has_left = self.full || !self.backlog.is_empty() || self.alone.is_some();
+            let has_left = self.full || self.backlog.is_some() || self.alone.is_some();
+            let has_left = has_left || !self.given_up.is_empty();
             let has_left = has_left || !self.runs.is_empty() && (answers > 0 || emitted);
             if self.paused || !has_left || (answers == 0 && !read && !emitted) {
                 break;
@@ -356,7 +320,8 @@ impl Connection {
 
     /// About how many bytes the connection holds.
     pub(super) fn weight(&self) -> usize {
-        let bytes = self.reader.capacity() + self.out.capacity() + self.pending + self.held;
+        let backlog = self.backlog.as_ref().map_or(0, |backlog| backlog.bytes);
+        let bytes = self.reader.capacity() + self.out.capacity() + backlog + self.held;
         let bytes = bytes + self.runs.bytes + self.settings.weight() + self.mail();
         let bytes = bytes + self.timing.weight();
         // Small changes are not worth counting.
@@ -365,7 +330,7 @@ impl Connection {
 
     /// Whether it keeps a turn for a large reply that is gathered.
     pub(super) fn keeps_turn(&self) -> bool {
-        matches!(self.turn, Turn::Had(..)) && self.backlog.is_empty()
+        matches!(self.turn, Turn::Had(..)) && !self.is_gathering(self.first)
     }
 
     /// Lets others gather large replies: its own is gathered, and its client does not take it.
@@ -380,7 +345,6 @@ impl Connection {
 
     /// Carries out no further command, and says why.
     pub(super) fn close(&mut self, why: String) {
-        self.wanted = true;
         self.push(Reply::Error(why.into()));
         self.closing = true;
     }
@@ -411,21 +375,8 @@ impl Connection {
             Finished::Switched(switches, gone) => self.tell_switches(&switches, gone),
             Finished::Turn(permit) => self.take_turn(permit),
             Finished::Intake(grant, asked) => self.take_intake(grant, asked),
-            Finished::Piece(slot, Piece { index, key, answer, size, began }) => {
-                let is_late = answer.is_late();
-                if size.reads > 0 && is_late {
-                    self.window.note_failure();
-                } else if size.reads > 0 {
-                    self.window.note(answer.weight(), self.shared.limits.operations);
-                }
-                self.pipeline.has_progressed |= !is_late;
-                self.take_answer((slot, index), answer, size);
-                if is_late && self.note_failure(began) {
-                    self.refuse_queue(&key);
-                    self.leave_if_cut_off();
-                } else {
-                    self.pass_queue(&key);
-                }
+            Finished::Operation(chain, reply, fetched) => {
+                self.take_operation(chain, reply, fetched)
             }
         }
     }
@@ -436,52 +387,19 @@ impl Connection {
         self.closing |= self.is_sent_away;
     }
 
-    /// Takes the answer for a key of the command in a slot.
-    fn take_answer(&mut self, (slot, index): (u64, usize), answer: Answer, size: Size) {
-        self.leave(size);
-        let limit = self.shared.limits.reply_bytes;
-        if let Some(SlotState::Gathering(tally)) = self.state(slot) {
-            let (before, given_up) = (tally.held(), tally.is_given_up());
-            tally.take(index, answer, limit);
-            let (after, gives_up) = (tally.held(), tally.is_given_up() && !given_up);
-            self.held = self.held + after - before;
-            if gives_up {
-                self.forget(slot);
-            }
-            self.settle(slot);
-        }
-    }
-
-    /// The slot of this number.
+    /// Returns the slot with this number, unless its reply has been written.
     fn slot(&mut self, slot: u64) -> Option<&mut Slot> {
-        let at = usize::try_from(slot - self.first).unwrap_or(usize::MAX);
-        let slot = self.slots.get_mut(at);
-        if slot.is_none() {
-            // A slot leaves only when all of its pieces are answered.
-            tracing::error!("got a result for a command that is not pending");
-        }
-        slot
+        self.slots.get_mut(slot.checked_sub(self.first)? as usize)
     }
 
-    /// What is in this slot.
-    fn state(&mut self, slot: u64) -> Option<&mut SlotState> {
-        self.slot(slot).map(|slot| &mut slot.state)
-    }
-
-    /// Makes the reply of a command if all of its keys are answered for.
-    fn settle(&mut self, slot: u64) {
-        let Some(Slot { state, grant, .. }) = self.slot(slot) else { return };
-        if !matches!(state, SlotState::Gathering(tally) if tally.is_whole()) {
-            return;
-        }
-        // What stands there meanwhile is replaced at once.
-        if let SlotState::Gathering(tally) = std::mem::replace(state, SlotState::Alone) {
-            let held = tally.held();
-            let reply = tally.reply();
-            let weight = reply.heap_bytes();
-            (*state, *grant) = (SlotState::Ready(reply), None);
-            self.held = self.held + weight - held;
-        }
+    /// Queues the parts of a split command, or starts a command that has waited for all before it.
+    /// Returns whether there was any.
+    fn admit(&mut self) -> bool {
+        let is_first = self.is_listing();
+        let Some(alone) = self.alone.take_if(|_| is_first) else { return self.queue_parts() };
+        let (slot, work) = (self.first, alone(Arc::clone(&self.service), self.shared()));
+        self.running.push(Box::pin(async move { Finished::Reply(slot, work.await) }));
+        true
     }
 
     /// Reads commands while there is room; whether there was any.
@@ -537,8 +455,8 @@ impl Connection {
         let alone = matches!(self.slots.back(), Some(Slot { state: SlotState::Alone, .. }));
         !alone
             && self.runs.has_room()
-            && self.backlog.is_empty()
-            && self.admitted < limits.operations
+            && self.backlog.is_none()
+            && self.runs.len() < limits.operations
             && self.slots.len() < limits.operations
             && self.has_room_for_replies(waiting)
     }
@@ -618,40 +536,38 @@ impl Connection {
 
     fn queue(&mut self, state: SlotState, writes: bool) -> u64 {
         let is_pushed = matches!(state, SlotState::Ready(Reply::Pushes(_)));
-        let (protocol, silent) = (self.seat.protocol(), !self.wanted && !is_pushed);
+        let (protocol, silent) = (self.seat.protocol(), self.settings.is_silent && !is_pushed);
         self.slots.push_back(Slot { protocol, silent, writes, grant: None, state });
         self.first + (self.slots.len() as u64 - 1)
     }
 
-    fn execute(&mut self, arguments: &Words<'_>) {
-        // Before it can change what others mean.
-        if self.is_stranger() && !commands::are_open(arguments) {
+    /// Gives a command its slot, and does what its row in the table says.
+    fn execute(&mut self, words: &Words<'_>) {
+        let is_open = |command: &Command| command.flags.needs == Rights::NONE;
+        if self.is_stranger() && !self.table.find(words[0]).is_some_and(is_open) {
             return self.push(NO_AUTH);
         }
-        let (verdict, wanted) = self.group.look(arguments);
-        self.wanted = wanted;
-        match verdict {
-            Verdict::CarryOut => self.carry_out(arguments),
-            Verdict::Reply(reply) => self.push(reply),
+        self.settings.is_silent = self.settings.replies != Replies::On;
+        if self.settings.replies == Replies::SkipNext {
+            self.settings.replies = Replies::On;
         }
-        self.wanted = true;
-    }
-
-    fn carry_out(&mut self, words: &Words<'_>) {
         let mut call = Call {
             command: &Command::NEW,
+            row: &Command::NEW,
             words,
             client: &self.seat,
             settings: &mut self.settings,
-            service: &*self.service,
+            service: &self.service,
+            table: self.table,
             shared: &self.shared,
         };
-        let (began, mut id) = (self.began, None);
-        let done = for_chains(&mut call, began, &mut id);
-        let done = done.unwrap_or_else(|| run(&mut call, began, &mut id));
-        if let Some(id) = id {
-            self.timing.begin(self.first + self.slots.len() as u64, id, began, words);
-        }
+        let done = if let Some(reply) = (self.table.intercept)(&mut call) {
+            Ok(Does::Reply(reply))
+        } else {
+            let resolved = call.resolve();
+            self.timing.begin(self.first + self.slots.len() as u64, self.began, &call);
+            resolved.and_then(|()| (call.row.run)(&mut call))
+        };
         let writes = call.command.flags.needs.has(Rights::WRITE);
         match done {
             Ok(Does::Reply(reply)) | Err(reply) => self.push(reply),
@@ -659,43 +575,21 @@ impl Connection {
                 self.push(reply);
                 self.closing = true;
             }
-            Ok(Does::Run(item)) => self.enqueue(item),
-            Ok(Does::Ask(fold, jobs)) => self.submit(fold, jobs),
+            Ok(Does::Run(item)) => {
+                let slot = self.queue(SlotState::Executing, item.writes);
+                self.enqueue(slot, item);
+            }
+            Ok(Does::Split(split)) => {
+                let slot = self.queue(SlotState::Executing, writes);
+                self.backlog = Some(self.gather(slot, split));
+            }
             Ok(Does::Alone(alone)) => {
                 self.queue(SlotState::Alone, writes);
                 self.alone = Some(alone);
             }
         }
+        self.settings.is_silent = false;
     }
-}
-
-/// What is to come of a command that is queued in a transaction, or that a chain executes whole.
-/// Sets `id` if the command counts in the statistics.
-fn for_chains(call: &mut Call<'_>, now: Instant, id: &mut Option<CommandId>) -> Option<Done> {
-    let chains = call.shared.executor()?;
-    if let Some(reply) = transaction::queue(call, chains) {
-        return Some(Ok(Does::Reply(reply)));
-    }
-    let spec = executed::find(call.words[0], chains)?;
-    call.client.asks(spec.name(), None, now);
-    *id = id_of_spec(&call.shared.stats, spec, call.words);
-    executed::route(call, chains, spec, call.words)
-}
-
-/// What is to come of a command by its row in the node's own table.
-fn run(call: &mut Call<'_>, now: Instant, id: &mut Option<CommandId>) -> Done {
-    let (stats, has_chains) = (&call.shared.stats, call.shared.executor().is_some());
-    let resolved = commands::resolve(call.words, has_chains);
-    let Resolved { command, found } = resolved.inspect_err(|_| {
-        let command = commands::find(call.words[0], has_chains);
-        *id = command.and_then(|command| id_of_row(stats, command, command));
-    })?;
-    *id = id_of_row(stats, command, found);
-    let is_sub = !std::ptr::eq(command, found);
-    call.client.asks(command.name, is_sub.then_some(found.name), now);
-    call.command = command;
-    call.permit(command, found)?;
-    (found.run)(call)
 }
 
 /// How long a connection works before others have the thread.

@@ -1,14 +1,11 @@
 //! A command for a chain, from when it is read until it is answered.
 
-use super::chains::{Chains, Failure, Manner, Moves, encoded};
-use super::fold::{self, Fold, Many};
-use super::job::Job;
-use super::ring;
+use super::chains::{Failure, Moves, encoded};
 use super::users::User;
-use chainring_commands::{Answer, Answers, Reply, RunWriter, Spec};
+use chainring_commands::{Reply, RunWriter, Spec};
 use chainring_model::chain::Reads;
-use chainring_model::kv::{Key, Op, Outcome, Refusal, Value};
-use std::iter::once;
+use chainring_model::kv::{Key, Value};
+use futures_util::future::BoxFuture;
 use std::sync::Arc;
 
 /// A command, or a transaction, encoded for a run.
@@ -25,6 +22,16 @@ pub(super) struct Item {
     pub(super) stored: usize,
     pub(super) inner: Option<Box<Inner>>,
     pub(super) then: Then,
+    /// Stands in for `bytes` where the service takes no runs.
+    pub(super) operation: Option<Box<dyn Operation>>,
+}
+
+/// A command on one key of a user's own service. See [`compat`](super::compat).
+pub(super) trait Operation: Send {
+    /// Returns how many bytes of key and values it holds.
+    fn size(&self) -> usize;
+    /// Executes it. The result has the reply, and the size of the value that was read for it.
+    fn start(&self) -> BoxFuture<'static, Result<(Reply, usize), Failure>>;
 }
 
 /// Of a script or a transaction: its user, and the scripts that it calls.
@@ -33,8 +40,10 @@ type Inner = (Option<Arc<User>>, Vec<Value>);
 /// What the connection does beside passing the reply on.
 pub(super) enum Then {
     Nothing,
-    /// If it is too large as a whole, it is split into one job for each key, in this database.
-    Split(&'static Fold, u8, Vec<Key>),
+    /// If it is too large as a whole, it is split into one item for each key, in this database.
+    Split(&'static Spec, u8, Vec<Key>),
+    /// It is the part with this index of a command that was split.
+    Part(usize),
     /// It notes the versions of these keys of this database.
     Watch(u8, Vec<Key>),
     /// A transaction that is carried out leaves the connection in this database.
@@ -51,6 +60,16 @@ pub(super) const TOO_LARGE: Reply = Reply::error(
      nothing was changed: work on fewer elements at once",
 );
 
+/// The reply where no replica could be asked.
+pub(super) const UNAVAILABLE: Reply =
+    Reply::error("TRYAGAIN no replica could answer before the deadline; nothing was changed");
+
+/// The reply where a write's deadline passed.
+pub(super) const UNKNOWN: Reply = Reply::error(
+    "UNKNOWN the operation may or may not have happened: its outcome was not known before the \
+     deadline",
+);
+
 impl Item {
     /// The item that `write` adds to a run.
     pub(super) fn new(
@@ -59,7 +78,17 @@ impl Item {
         write: impl FnOnce(&mut RunWriter),
     ) -> Self {
         let (bytes, writes) = (encoded(write), reads.is_none());
-        Item { chain, key: None, bytes, reads, writes, stored: 0, inner: None, then: Then::Nothing }
+        Item {
+            chain,
+            key: None,
+            bytes,
+            reads,
+            writes,
+            stored: 0,
+            inner: None,
+            then: Then::Nothing,
+            operation: None,
+        }
     }
 
     /// Whether the commands behind it depend on its answer, and are not read before.
@@ -74,15 +103,16 @@ impl Item {
 
     /// How many bytes it adds to a batch.
     pub(super) fn size(&self) -> usize {
-        self.bytes.len() + self.scripts().iter().map(|script| script.len()).sum::<usize>()
+        let own = self.operation.as_ref().map_or(self.bytes.len(), |it| it.size());
+        own + self.scripts().iter().map(|script| script.len()).sum::<usize>()
     }
 }
 
 /// The reply to a command whose run has failed.
 pub(super) fn failed(failure: Failure, writes: bool) -> Reply {
     match failure {
-        Failure::Unknown if writes => fold::UNKNOWN,
-        Failure::Unknown | Failure::Unavailable => fold::UNAVAILABLE,
+        Failure::Unknown if writes => UNKNOWN,
+        Failure::Unknown | Failure::Unavailable => UNAVAILABLE,
         Failure::TooLarge => TOO_LARGE,
     }
 }
@@ -105,37 +135,5 @@ pub(super) fn content(reply: &[u8]) -> Option<&[u8]> {
         (b':', number) => Some(number),
         (b'$', rest) => rest.get(rest.iter().position(|byte| *byte == b'\n')? + 1..),
         _ => None,
-    }
-}
-
-/// Carries out, for one of its keys, a command on several keys that was split.
-pub(super) async fn piece(
-    chains: &Chains,
-    (fold, db): (&Fold, u8),
-    key: &Key,
-    job: Job,
-) -> Outcome {
-    let Job::Operation(op, reads) = job else { return Outcome::Refused(Refusal::Unavailable) };
-    let words: Vec<&[u8]> = match &op {
-        Op::Put(value) => vec![b"SET", key, value],
-        Op::Delete => vec![b"DEL", key],
-        _ if fold.many == Many::List => vec![b"MGET", key],
-        _ => vec![b"EXISTS", key],
-    };
-    let item = encoded(|run| run.command(db, words, false, 0));
-    let register = ring::register(chains, once((db, &key[..]))).unwrap_or_default();
-    let reads = fold.is_read.then_some(reads);
-    let manner = Manner { reads, key: register.as_ref(), ..Manner::default() };
-    let answers = chains.ask_as(chains.node().place(key), manner, &item).await;
-    match answers.as_ref().map(|answers| Answers::new(answers).next()) {
-        Ok(Some(Answer::Reply(b":0\r\n" | b"*1\r\n$-1\r\n"))) => Outcome::Refused(Refusal::Absent),
-        Ok(Some(Answer::Reply([b'+' | b':', ..]))) if !fold.is_read => Outcome::Done,
-        Ok(Some(Answer::Reply(reply))) => match content(reply) {
-            Some(value) => Outcome::Value(value.into()),
-            None => Outcome::Refused(Refusal::Unavailable), // a disk has filled up meanwhile
-        },
-        Err(Failure::Unknown) => Outcome::Unknown,
-        Err(Failure::Unavailable) => Outcome::Refused(Refusal::Unavailable),
-        Ok(_) | Err(Failure::TooLarge) => Outcome::Refused(Refusal::TooLarge),
     }
 }

@@ -13,6 +13,7 @@ pub(super) fn reply(name: &[u8], container: Option<&str>) -> Option<Reply> {
 
 /// The reply to a command that only chains have.
 pub(super) fn needs_chain(name: &str) -> Reply {
+    let name = name.to_ascii_uppercase();
     let text = format!("ERR {name} is not supported here: it needs a chain, see docs/commands.md");
     Reply::Error(text.into())
 }
@@ -37,10 +38,7 @@ mod tests {
     fn the_list_names_nothing_that_is_there_and_nothing_twice() {
         let names = || GROUPS.iter().flat_map(|group| group.names);
         for name in names() {
-            assert!(
-                commands::table(true).iter().all(|command| command.name != *name),
-                "{name} is there"
-            );
+            assert!(commands::OF_CHAINS.find(name.as_bytes()).is_none(), "{name} is there");
             assert_eq!(names().filter(|other| *other == name).count(), 1, "{name} is named twice");
             assert!(reply(name.as_bytes(), None).is_some());
         }
@@ -49,7 +47,7 @@ mod tests {
     #[test]
     fn a_script_knows_of_every_command() {
         use chainring_commands::{Header, MemoryRows, RunWriter, execute};
-        for command in commands::table(true) {
+        for command in &commands::OF_CHAINS.commands {
             let mut run = RunWriter::new(&Header::default());
             run.command(0, ["EVAL", "return redis.pcall(ARGV[1])", "0", command.name], false, 0);
             let replies = execute(&[run.as_bytes()], &[], 1, &MemoryRows::default()).replies;

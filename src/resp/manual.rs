@@ -4,7 +4,7 @@
 //! with `UPDATE=1` in its environment.
 
 use super::command::Command;
-use super::commands::{of_ring, table};
+use super::commands::{OF_CHAINS, OF_RING};
 use super::left_out;
 use super::syntax;
 use std::fmt::Write;
@@ -64,10 +64,14 @@ const EVERYWHERE: &[(&str, &str)] = &[
 /// table.
 fn differences() -> String {
     let mut table = String::from("| where | what is different |\n|---|---|\n");
-    let of_commands = every().filter_map(|(_, command)| command.differs);
-    let rows: Vec<_> = EVERYWHERE.iter().copied().chain(of_commands).collect();
+    let of_commands = every().filter_map(|(name, command)| match command.spec {
+        Some(spec) => Some((name, spec.differs()?)),
+        None => command.differs.map(|(names, how)| (names.to_string(), how)),
+    });
+    let everywhere = EVERYWHERE.iter().map(|(names, how)| (names.to_string(), *how));
+    let rows: Vec<_> = everywhere.chain(of_commands).collect();
     for alike in rows.chunk_by(|one, next| one.1 == next.1) {
-        let places: Vec<_> = alike.iter().map(|(place, _)| *place).collect();
+        let places: Vec<_> = alike.iter().map(|(place, _)| &place[..]).collect();
         // Writing to a string cannot fail.
         let _ = writeln!(table, "| {} | {} |", places.join(", "), alike[0].1);
     }
@@ -80,10 +84,10 @@ fn commands() -> String {
     // A container without arguments of its own is only the first word of others.
     let rows = every().filter(|(_, row)| row.subcommands.is_empty() || row.arity == -1);
     for (name, command) in rows {
-        let arguments = syntax::join(command.arguments, " ");
+        let arguments = syntax::join(&command.syntax(), " ");
         let syntax = format!("{name} {arguments}").trim_end().replace('|', "\\|");
         let first = name.split(' ').next().unwrap_or_default();
-        let ring = if of_ring().iter().any(|command| command.name == first) { "yes" } else { "" };
+        let ring = if OF_RING.find(first.as_bytes()).is_some() { "yes" } else { "" };
         let _ = writeln!(table, "| `{syntax}` | {} | {ring} |", command.summary);
     }
     table
@@ -91,11 +95,7 @@ fn commands() -> String {
 
 /// Every command and subcommand with its whole name, in the order of the table.
 fn every() -> impl Iterator<Item = (String, &'static Command)> {
-    table(true).iter().copied().flat_map(|command| {
-        let sub = |sub: &'static Command| (format!("{} {}", command.name, sub.name), sub);
-        std::iter::once((command.name.to_string(), command))
-            .chain(command.subcommands.iter().map(sub))
-    })
+    OF_CHAINS.rows().map(|(name, row)| (name.replace('|', " ").to_ascii_uppercase(), row))
 }
 
 /// docs/commands.md with its tables written anew; each stands where one with the same header stood.

@@ -17,6 +17,9 @@ const OVERHEAD: usize = 128;
 pub(super) struct Settings {
     /// Which replica may answer its reads: `CONFIG SET read-policy`.
     pub(super) reads: Reads,
+    pub(super) replies: Replies,
+    /// Whether the command that is being read gets no reply.
+    pub(super) is_silent: bool,
     /// Its database.
     pub(super) db: u8,
     /// Whether it has asked `SENTINEL` for a master.
@@ -25,6 +28,15 @@ pub(super) struct Settings {
     pub(super) transaction: Transaction,
     /// The backup that it reads.
     pub(super) backup: Option<Arc<tokio::sync::Mutex<Option<Pages>>>>,
+}
+
+/// The mode of `CLIENT REPLY`.
+#[derive(Clone, Copy, Default, Eq, PartialEq)]
+pub(super) enum Replies {
+    #[default]
+    On,
+    SkipNext,
+    Off,
 }
 
 /// What a connection has subscribed to.

@@ -5,7 +5,6 @@ use super::chains::Chains;
 use super::client::Clients;
 use super::cursor::Cursors;
 use super::guard::Guard;
-use super::job::Patience;
 use super::memo::Memo;
 use super::stats::Stats;
 use super::tls::Tls;
@@ -139,11 +138,6 @@ impl Limits {
     /// What a request may measure.
     pub(super) fn bounds(&self) -> Bounds {
         Bounds { bytes: self.command_bytes, arguments: self.arguments }
-    }
-
-    /// When an exchange gives up.
-    pub(super) fn patience(&self) -> Patience {
-        Patience { tries: self.exchange_tries.max(1), time: self.exchange_time }
     }
 }
 

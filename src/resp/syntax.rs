@@ -7,7 +7,7 @@ use chainring_commands::Reply;
 use std::borrow::Cow;
 
 /// One argument of a command, as `COMMAND DOCS` describes it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Argument {
     name: &'static str,
     kind: Kind,
@@ -17,7 +17,7 @@ pub(super) struct Argument {
     many: bool,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Kind {
     Key,
     Text,
@@ -104,9 +104,7 @@ impl Argument {
     }
 }
 
-pub(super) const KEY: Argument = Argument::new("key", Kind::Key);
 pub(super) const KEYS: Argument = Argument::new("key", Kind::Key).many();
-pub(super) const VALUE: Argument = Argument::new("value", Kind::Text);
 pub(super) const PATTERN: Argument = Argument::new("pattern", Kind::Pattern);
 
 /// The arguments of a command, as `COMMAND DOCS` has them.

@@ -29,6 +29,19 @@ pub(super) fn integer(words: &Words<'_>, at: usize) -> Result<i64, Reply> {
     words.get(at).and_then(|text| number(text)).ok_or(NOT_AN_INTEGER)
 }
 
+/// Refuses a key or a value that is too long.
+#[inline]
+pub(super) fn check_length(what: &str, word: &[u8], limit: usize) -> Result<(), Reply> {
+    let length = word.len();
+    if length <= limit {
+        return Ok(());
+    }
+    let text = format!(
+        "ERR {what} of {length} bytes is longer than the limit of {limit} bytes; nothing was stored"
+    );
+    Err(Reply::Error(text.into()))
+}
+
 /// A word as a glob pattern, unless it is too long.
 pub(super) fn pattern(text: &[u8]) -> Result<Pattern, Reply> {
     Pattern::new(text).map_err(|why| Reply::Error(why.into()))

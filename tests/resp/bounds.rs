@@ -298,11 +298,16 @@ async fn many_names_are_refused_and_replies_are_left_out_on_demand() {
         &["SET", "a", "2"],
         &["MGET", "a", "b"],
         &["nonsense"],
+        &["CLIENT", "REPLY", "SKIP"],
+        &["PING"],
+        &["PING"],
         &["CLIENT", "REPLY", "ON"],
         &["GET", "a"],
+        &["CLIENT", "REPLY", "OFF"],
+        &["RESET"],
     ];
     client.send(&commands.map(frame).concat()).await;
-    client.expect(b"$1\r\n1\r\n+OK\r\n$1\r\n2\r\n").await;
+    client.expect(b"$1\r\n1\r\n+OK\r\n$1\r\n2\r\n+RESET\r\n").await;
 }
 
 #[tokio::test]

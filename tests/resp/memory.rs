@@ -283,7 +283,7 @@ impl Client {
         let mut bytes = vec![0; expected.len()];
         let read = tokio::time::timeout(TIMEOUT, self.0.read_exact(&mut bytes)).await;
         read.expect("a reply in time").expect("a whole reply");
-        assert_eq!(bytes.escape_ascii().to_string(), expected.escape_ascii().to_string());
+        assert!(bytes == expected, "{} is not {}", bytes.escape_ascii(), expected.escape_ascii());
     }
 
     /// Reads until `end` has come, or the connection ends.

@@ -376,3 +376,47 @@ async fn clients_of_sentinels_can_subscribe_to_their_events(path: Path) {
         }
     }
 }
+
+#[tokio::test]
+async fn a_command_that_is_split_after_it_was_sent_keeps_its_place() {
+    let (service, value) = (Memory::default(), "x".repeat(MAX_VALUE_BYTES));
+    service.state().set("k", Some(value.as_bytes()));
+    let server = TestServer::open(service, Limits { operations: 4, ..Limits::default() }).await;
+    let mut client = server.connect().await;
+    // Only the replica finds that the reply is too large for one read.
+    let get = format!("MGET{} n absent", " k".repeat(13));
+    client.send(format!("SET n 1\n{get}\nINCR n\nMSET k 1 n 3\nMGET k n\n").as_bytes()).await;
+    client.expect(b"+OK\r\n*15\r\n").await;
+    for _ in 0..13 {
+        client.expect(format!("${MAX_VALUE_BYTES}\r\n{value}\r\n").as_bytes()).await;
+    }
+    client.expect(b"$1\r\n1\r\n$-1\r\n:2\r\n+OK\r\n*2\r\n$1\r\n1\r\n$1\r\n3\r\n").await;
+}
+
+#[tokio::test]
+async fn random_pipelines_get_the_same_replies_whether_or_not_they_are_split() {
+    for seed in 0..20 {
+        let (mut random, mut commands) =
+            (fastrand::Rng::with_seed(seed), format!("HELLO {}\n", 2 + seed % 2));
+        for number in 0..200 {
+            let name = random.choice(["MGET", "MSET", "DEL", "EXISTS", "INCR", "GET"]).unwrap();
+            commands += name;
+            for _ in 0..if ["INCR", "GET"].contains(&name) { 1 } else { random.u8(1..12) } {
+                commands += &format!(" {}", random.char('a'..='j'));
+                if name == "MSET" {
+                    commands += &format!(" {number}");
+                }
+            }
+            commands += "\n";
+        }
+        let (operations, mut replies) = (random.usize(1..40), BTreeSet::new());
+        for path in [Path::Chains(1), Path::Chains(3), Path::Operations] {
+            let limits = Limits { operations, ..Limits::default() };
+            let server = TestServer::open(Memory::new(path), limits).await;
+            let mut client = server.connect().await;
+            client.send(format!("{commands}QUIT\n").as_bytes()).await;
+            replies.insert(client.rest().await);
+        }
+        assert_eq!(replies.len(), 1, "seed {seed}");
+    }
+}

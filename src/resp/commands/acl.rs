@@ -1,7 +1,6 @@
 //! `ACL`: the users. They stand in the cluster file, and no command changes them.
 
 use super::command::CATEGORIES;
-use super::{every, offered};
 use crate::resp::command::{ADMIN, Call, Command, Does, Done, HELP, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::words::printable;
@@ -77,7 +76,8 @@ fn cat(call: &mut Call<'_>) -> Done {
                 let category = printable(category, 128);
                 return Err(Reply::Error(format!("ERR Unknown category '{category}'").into()));
             };
-            every(offered(call.shared))
+            call.table
+                .rows()
                 .filter(|(_, command)| command.categories().contains(known))
                 .map(|it| it.0)
                 .collect()
@@ -114,7 +114,7 @@ mod tests {
 
     #[test]
     fn a_category_without_commands_is_known_all_the_same() {
-        assert_eq!(said("ACL CAT Scripting"), "Array([])");
+        assert_eq!(said("ACL CAT Geo"), "Array([])");
         assert_eq!(said("ACL CAT wat"), "ERR Unknown category 'wat'");
         let number = "ERR unknown subcommand or wrong number of arguments for 'cat'. Try ACL HELP.";
         assert_eq!(said("ACL cat a b"), number);
@@ -123,7 +123,8 @@ mod tests {
     #[test]
     fn what_only_operators_do_is_dangerous_and_the_rest_is_not() {
         let of = |category| {
-            let of = every(crate::resp::commands::COMMANDS)
+            let of = crate::resp::commands::OF_RING
+                .rows()
                 .filter(|(_, command)| command.categories().contains(&category));
             of.map(|(name, _)| name).collect::<Vec<_>>()
         };

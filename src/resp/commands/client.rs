@@ -1,11 +1,9 @@
 //! `CLIENT`: about this connection, and others of this node.
-//!
-//! `CLIENT REPLY` is not here, because it changes what becomes of the commands behind it:
-//! [`group`](crate::resp::group) looks at it before the table does.
 
 use crate::resp::chains::Unblock;
 use crate::resp::client::{Choice, client_name};
 use crate::resp::command::{ADMIN, Call, Command, Does, Done, HELP, LOCAL};
+use crate::resp::settings::Replies;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::wire::Words;
 use crate::resp::words::{SYNTAX, number, printable};
@@ -20,7 +18,7 @@ pub(super) const CLIENT: Command = Command {
     since: "2.4.0",
     summary: "Inspects and manages the connections of this node.",
     subcommands: &[
-        GETNAME, ID, INFO, KILL, LIST, NO_EVICT, NO_TOUCH, SETINFO, SETNAME, UNBLOCK, HELP,
+        GETNAME, ID, INFO, KILL, LIST, NO_EVICT, NO_TOUCH, REPLY, SETINFO, SETNAME, UNBLOCK, HELP,
     ],
     run: HELP.run,
     ..Command::NEW
@@ -134,6 +132,26 @@ const NO_TOUCH: Command = Command {
         Ok(Does::Reply(Reply::OK))
     },
     ..Command::NEW
+};
+
+const REPLY: Command = Command {
+    name: "REPLY",
+    arity: 3,
+    since: "3.2.0",
+    summary: "Turns the connection's replies on or off, or skips the next one.",
+    arguments: &[Argument::new("ON|OFF|SKIP", Kind::Text)],
+    run: |call| {
+        let settings = &mut *call.settings;
+        settings.replies = match &call.words[2].to_ascii_uppercase()[..] {
+            b"ON" => Replies::On,
+            b"SKIP" if settings.replies != Replies::Off => Replies::SkipNext,
+            b"OFF" | b"SKIP" => Replies::Off,
+            _ => return Err(SYNTAX),
+        };
+        settings.is_silent = settings.replies != Replies::On;
+        Ok(Does::Reply(Reply::OK))
+    },
+    ..ID
 };
 
 const SETINFO: Command = Command {
@@ -301,7 +319,7 @@ fn to_kill(words: &Words<'_>, own: u64, users: &[String]) -> Result<(Choice, boo
             b"type" => choose_type(&mut choice, value)?,
             b"addr" => choice.peer = Some(value.to_vec()),
             b"laddr" => choice.local = Some(value.to_vec()),
-            b"user" if users.iter().any(|user| user.as_bytes() == &value[..]) => {
+            b"user" if users.iter().any(|user| user.as_bytes() == *value) => {
                 choice.user = Some(value.to_vec());
             }
             b"user" => {

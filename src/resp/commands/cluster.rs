@@ -22,10 +22,10 @@
 use super::sentinel::{others, own};
 use crate::address::Address;
 use crate::resp::command::{Call, Command, Does, HELP, LOCAL};
-use crate::resp::fold::refused;
 use crate::resp::syntax::{Argument, Kind, map};
+use crate::resp::words::check_length;
 use chainring_commands::Reply;
-use chainring_model::kv::{MAX_KEY_BYTES, Refusal};
+use chainring_commands::limits::KEY_BYTES;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use xxhash_rust::xxh3::xxh3_128;
@@ -67,9 +67,9 @@ const KEYSLOT: Command = Command {
     since: "3.0.0",
     summary: "Returns the hash slot that Redis would use for a key. Chainring does not use slots.",
     arguments: &[Argument::new("key", Kind::Text)],
-    run: |call| match call.words[2] {
-        key if key.len() > MAX_KEY_BYTES => Err(refused(Refusal::TooLarge)),
-        key => Ok(Does::Reply(Reply::Integer(slot(key).into()))),
+    run: |call| {
+        check_length("key", call.words[2], KEY_BYTES)?;
+        Ok(Does::Reply(Reply::Integer(slot(call.words[2]).into())))
     },
     ..Command::NEW
 };

@@ -2,13 +2,12 @@
 //!
 //! `redis-cli` takes its hints from `COMMAND DOCS` while one types.
 
-use super::{every, offered};
-use crate::resp::command::{Call, Command, Does, Done, HELP, LOCAL};
+use crate::resp::command::{Call, Command, Does, Done, HELP, LOCAL, Table};
 use crate::resp::syntax::{self, Argument, Kind, map, simple};
 use crate::resp::users::Rights;
 use crate::resp::wire::Words;
 use crate::resp::words::{SYNTAX, few, pattern};
-use chainring_commands::{Reply, lookup};
+use chainring_commands::Reply;
 
 pub(super) const COMMAND: Command = Command {
     name: "COMMAND",
@@ -19,7 +18,7 @@ pub(super) const COMMAND: Command = Command {
     summary: "Describes the commands.",
     differs: Some(("COMMAND", "the commands in the table below; no key specifications")),
     subcommands: &[COUNT, DOCS, INFO, GETKEYS, LIST, HELP],
-    run: |call| Ok(Does::Reply(info(known(call), &[]))),
+    run: |call| Ok(Does::Reply(info(call.table, &[]))),
     ..Command::NEW
 };
 
@@ -42,7 +41,7 @@ const DOCS: Command = Command {
     since: "7.0.0",
     summary: "Returns the documentation of commands.",
     arguments: &[Argument::new("command-name", Kind::Text).optional().many()],
-    run: |call| Ok(Does::Reply(docs(known(call), few(&call.words[2..])?))),
+    run: |call| Ok(Does::Reply(docs(call.table, few(&call.words[2..])?))),
     ..Command::NEW
 };
 
@@ -54,7 +53,7 @@ const INFO: Command = Command {
     since: "2.8.13",
     summary: "Returns the arity, flags and key positions of commands.",
     arguments: &[Argument::new("command-name", Kind::Text).optional().many()],
-    run: |call| Ok(Does::Reply(info(known(call), few(&call.words[2..])?))),
+    run: |call| Ok(Does::Reply(info(call.table, few(&call.words[2..])?))),
     ..Command::NEW
 };
 
@@ -120,20 +119,13 @@ pub(super) const CATEGORIES: [&str; 21] = [
     "scripting",
 ];
 
-type Table = &'static [&'static Command];
-
-/// The commands of this node.
-fn known(call: &Call<'_>) -> Table {
-    offered(call.shared)
-}
-
 fn count(call: &mut Call<'_>) -> Done {
-    Ok(Does::Reply(Reply::count(known(call).len())))
+    Ok(Does::Reply(Reply::count(call.table.commands.len())))
 }
 
 /// `COMMAND LIST [FILTERBY …]`.
 fn list(call: &Call<'_>, filter: &Words<'_>) -> Result<Reply, Reply> {
-    let all = every(offered(call.shared));
+    let all = call.table.rows();
     let chosen: Vec<_> = match filter {
         [] => all.collect(),
         [word, kind, value] if word.eq_ignore_ascii_case(b"filterby") => {
@@ -159,7 +151,7 @@ fn list(call: &Call<'_>, filter: &Words<'_>) -> Result<Reply, Reply> {
 /// `COMMAND GETKEYS command [arg …]`.
 fn keys_of(call: &Call<'_>, words: &Words<'_>) -> Result<Reply, Reply> {
     let (command, _) =
-        find_full(known(call), words[0]).ok_or(Reply::error("ERR Invalid command specified"))?;
+        find_full(call.table, words[0]).ok_or(Reply::error("ERR Invalid command specified"))?;
     let found = match words.get(1).filter(|_| !command.subcommands.is_empty()) {
         Some(sub) => command.subcommand(sub),
         None => Some(command),
@@ -167,21 +159,17 @@ fn keys_of(call: &Call<'_>, words: &Words<'_>) -> Result<Reply, Reply> {
     let found = found.filter(|found| found.takes(words.len()));
     let found =
         found.ok_or(Reply::error("ERR Invalid number of arguments specified for command"))?;
-    let plain: Vec<&[u8]> = words.iter().copied().collect();
-    let keys: Vec<_> = match lookup(words[0]).and_then(|spec| spec.resolve(&plain).ok()) {
-        Some(spec) => spec.keys(&plain).map(|at| plain[at]).collect(),
-        None => found.keys_among(words).collect(),
-    };
-    if keys.is_empty() && !found.flags.words.contains(&"movablekeys") {
+    let keys = found.keys_among(words);
+    if keys.is_empty() && !found.flag_words().contains(&"movablekeys") {
         return Err(Reply::error("ERR The command has no key arguments"));
     }
-    Ok(Reply::Array(keys.into_iter().map(|key| Reply::bulk(&key[..])).collect()))
+    Ok(Reply::bulks(keys))
 }
 
 /// `COMMAND INFO [name …]`, and `COMMAND` with no name.
-fn info(table: Table, names: &Words<'_>) -> Reply {
+fn info(table: &Table, names: &Words<'_>) -> Reply {
     if names.is_empty() {
-        return Reply::Array(table.iter().map(|command| command.info(None)).collect());
+        return Reply::Array(table.commands.iter().map(|command| command.info(None)).collect());
     }
     let found = |name: &&[u8]| match find_full(table, name) {
         Some((command, container)) => command.info(container),
@@ -191,17 +179,17 @@ fn info(table: Table, names: &Words<'_>) -> Reply {
 }
 
 /// `COMMAND DOCS [name …]`; names that are not known are left out.
-fn docs(table: Table, names: &Words<'_>) -> Reply {
+fn docs(table: &Table, names: &Words<'_>) -> Reply {
     if names.is_empty() {
-        return Reply::Map(table.iter().map(|command| command.docs(None)).collect());
+        return Reply::Map(table.commands.iter().map(|command| command.docs(None)).collect());
     }
     let found = names.iter().filter_map(|name| find_full(table, name));
     Reply::Map(found.map(|(command, container)| command.docs(container)).collect())
 }
 
 /// Finds `get` and `client|id`.
-fn find_full(table: Table, name: &[u8]) -> Option<(&'static Command, Option<&'static str>)> {
-    let find = |name| table.iter().copied().find(|command| command.is_called(name));
+fn find_full(table: &Table, name: &[u8]) -> Option<(&'static Command, Option<&'static str>)> {
+    let find = |name| table.find(name);
     match name.iter().position(|byte| *byte == b'|') {
         None => find(name).map(|command| (command, None)),
         Some(bar) => {
@@ -219,12 +207,12 @@ impl Command {
             "read" => self.flags.needs.has(Rights::READ),
             "write" => self.flags.needs.has(Rights::WRITE),
             "admin" | "dangerous" => self.flags.needs.has(Rights::ADMIN),
-            "fast" => self.flags.words.contains(&"fast"),
-            "slow" => !self.flags.words.contains(&"fast"),
+            "fast" => self.flag_words().contains(&"fast"),
+            "slow" => !self.flag_words().contains(&"fast"),
             "keyspace" => self.group == "generic",
             "sortedset" => self.group == "sorted-set",
             "transaction" => self.group == "transactions",
-            "blocking" => self.flags.words.contains(&"blocking"),
+            "blocking" => self.flag_words().contains(&"blocking"),
             group => self.group == group,
         };
         CATEGORIES.into_iter().filter(|category| belongs(category)).collect()
@@ -240,7 +228,7 @@ impl Command {
         Reply::Array(vec![
             Reply::text(self.full_name(container)),
             Reply::Integer(self.arity.into()),
-            Reply::Set(self.flags.words.iter().map(|flag| simple(flag)).collect()),
+            Reply::Set(self.flag_words().iter().map(|flag| simple(flag)).collect()),
             Reply::Integer(first),
             Reply::Integer(last),
             Reply::Integer(step),
@@ -258,8 +246,9 @@ impl Command {
             ("since", Reply::text(self.since)),
             ("group", Reply::text(self.group)),
         ];
-        if !self.arguments.is_empty() {
-            docs.push(("arguments", syntax::docs(self.arguments)));
+        let arguments = self.syntax();
+        if !arguments.is_empty() {
+            docs.push(("arguments", syntax::docs(&arguments)));
         }
         if !self.subcommands.is_empty() {
             let subcommands = self.subcommands.iter().map(|sub| sub.docs(Some(self.name)));

@@ -203,7 +203,7 @@ async fn notifications(chains: &Chains) -> Option<Reply> {
     let item = encoded(|run| run.notifications(None));
     let answers = chains.ask(0, Some(Reads::Any), &item).await.ok()?;
     let Answer::Reply(reply) = Answers::new(&answers).next()? else { return None };
-    Some(Reply::bulk(&content(reply)?[..]))
+    Some(Reply::bulk(content(reply)?))
 }
 
 /// Changes settings: all that are named, or none.

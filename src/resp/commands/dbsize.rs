@@ -1,7 +1,7 @@
 //! `DBSIZE`: how many keys there are in the whole cluster.
 
 use crate::resp::command::{Command, Does, READ};
-use crate::resp::fold::UNAVAILABLE;
+use crate::resp::item::{Item, UNAVAILABLE};
 use crate::resp::keyspace;
 use chainring_commands::Reply;
 
@@ -14,6 +14,10 @@ pub(super) const DBSIZE: Command = Command {
         it is the sum of their counts; on a ring it takes a walk through all keys.",
     run: |call| {
         let db = call.settings.db;
+        if call.shared.chains.as_ref().is_some_and(|chains| chains.node().count() == 1) {
+            let reads = Some(call.settings.reads);
+            return Ok(Does::Run(Item::new(0, reads, |run| run.command(db, call.words, false, 0))));
+        }
         Does::alone(move |service, shared| async move {
             let size = match shared.executor() {
                 Some(chains) => keyspace::size(chains, db).await,

@@ -1,19 +1,18 @@
 //! The commands that a chain executes: those of [`chainring_commands`].
 //!
-//! Nothing here says what one means. A command is checked against its user's rights and the limits,
-//! and becomes an [`Item`] for the chain of its keys.
+//! Nothing here says what one means. A command is checked against the limits, and becomes an
+//! [`Item`] for the chain of its keys.
 
-use super::{del, exists, mget, script};
+use super::script;
 use crate::resp::chains::{Chains, OVER_MEMORY};
 use crate::resp::command::{Call, Command, Does, Done, Flags};
-use crate::resp::fold::Fold;
 use crate::resp::item::{Item, TOO_LARGE, Then};
-use crate::resp::job::too_large;
 use crate::resp::ring;
-use crate::resp::syntax::{Argument, Kind};
-use crate::resp::users::{Refusal, Rights};
-use chainring_commands::limits::{ENTRY_BYTES, VALUE_BYTES};
-use chainring_commands::{MessageKind, Reply, Spec, main_row, register};
+use crate::resp::split::{self, Kind, Split};
+use crate::resp::users::Rights;
+use crate::resp::words::{NO_NODE, check_length};
+use chainring_commands::limits::{ENTRY_BYTES, KEY_BYTES, VALUE_BYTES};
+use chainring_commands::{MessageKind, Reply, Spec, main_row};
 use chainring_model::chain::Reads;
 use chainring_model::kv::Key;
 
@@ -33,73 +32,62 @@ pub(super) const CROSS_SLOT: Reply = Reply::error(
 pub(super) const SEVERAL_CHAINS: Reply =
     Reply::error("ERR this command needs a cluster of one chain, and this one has several");
 
-/// The command of this name, unless the node carries it out by itself outside of transactions.
-pub(in crate::resp) fn find(name: &[u8], chains: &Chains) -> Option<&'static Spec> {
-    let is_partial =
-        |spec: &Spec| spec.name() == "dbsize" && (chains.node().count() > 1 || chains.is_ring());
-    chainring_commands::lookup(name).filter(|spec| !is_the_nodes(spec) && !is_partial(spec))
+/// Makes the row of a command, without its subcommands.
+pub(super) fn row(spec: &'static Spec) -> Command {
+    let fewest = vec![&[][..]; spec.arity().unsigned_abs() as usize];
+    let right = |is_needed, right| if is_needed { right } else { Rights::ENTER };
+    let needs = right(spec.needs_read(&fewest), Rights::READ)
+        .and(right(spec.needs_write(), Rights::WRITE))
+        .and(right(spec.needs_admin(), Rights::ADMIN.and(Rights::EVERY_KEY)));
+    let (first, last, step) = spec.key_range();
+    Command {
+        name: spec.name().rsplit('|').next().unwrap_or_default(),
+        arity: spec.arity(),
+        flags: Flags::new(&[], needs),
+        keys: (first.into(), last.into(), step.into()),
+        group: spec.group(),
+        since: spec.since(),
+        summary: spec.summary(),
+        spec: Some(spec),
+        run: route,
+        ..Command::NEW
+    }
 }
 
-/// All of these commands.
-pub(super) fn all() -> impl Iterator<Item = &'static Spec> {
-    chainring_commands::all().filter(|spec| !is_the_nodes(spec))
-}
-
-/// The command of this name, if the chain executes it as a step of a transaction.
-pub(super) fn step(name: &[u8]) -> Option<&'static Spec> {
-    chainring_commands::lookup(name).filter(|spec| !is_no_step(spec))
-}
-
-fn is_the_nodes(spec: &Spec) -> bool {
-    matches!(spec.name(), "ping" | "echo" | "select" | "scan" | "keys" | "flushall" | "flushdb")
-        || is_no_step(spec)
-}
-
-fn is_no_step(spec: &Spec) -> bool {
-    matches!(spec.name(), "wait" | "waitaof")
-}
-
-/// What is to come of a command. `None` if it is to be split by keys.
-pub(in crate::resp) fn route(
-    call: &Call<'_>,
-    chains: &Chains,
-    spec: &'static Spec,
-    words: &[&[u8]],
-) -> Option<Done> {
-    let spec = match admit(call, chains, spec, words) {
-        Ok(spec) => spec,
-        Err(reply) => return Some(Err(reply)),
-    };
+/// Makes the item of a command, or splits the command by keys.
+fn route(call: &mut Call<'_>) -> Done {
+    let (chains, spec, words) = (call.chains()?, call.row.spec.ok_or(NO_NODE)?, call.words);
+    check_limits(call, chains, spec)?;
     let keys = || spec.keys(words).map(|at| words[at]);
     let register = ring::register(chains, keys().map(|key| (call.settings.db, key)));
     let chain = register.and_then(|key| Ok((place(chains, keys())?, key)));
     let bytes: usize = words.iter().map(|word| word.len()).sum();
     let fetches = matches!(spec.name(), "get" | "mget");
     let stored = if fetches { keys().map(|key| chains.node().size_hint(key)).sum() } else { 0 };
-    let is_splittable = words.len() > 2 && (spec.name() == "mset" || fold(spec).is_some());
-    let is_large = || bytes + stored > ATOMIC_BYTES || keys().nth(ATOMIC_KEYS).is_some();
-    if is_splittable && (chain.is_err() || is_large()) {
-        return None;
+    let (db, kind) = (call.settings.db, Kind::of(spec.name()).filter(|_| words.len() > 2));
+    if let Some(kind) = kind
+        && (chain.is_err() || bytes + stored > ATOMIC_BYTES || keys().nth(ATOMIC_KEYS).is_some())
+    {
+        let parts = split::parts(kind, words, &**call.service, KEY_BYTES)?;
+        return Ok(Does::Split(Split::new(chains, kind, db, call.settings.reads, parts)));
     }
-    Some(chain.and_then(|(chain, key)| {
-        if bytes > ENTRY_BYTES {
-            return Err(TOO_LARGE);
-        }
-        let db = call.settings.db;
-        let mut item = item(call, chains, (spec, chain.unwrap_or(0)), words)?;
-        let keys = || keys().map(Key::from).collect();
-        if spec.may_block() {
-            item.then = Then::Block(spec, db, keys());
-        } else if let Some(fold) = fold(spec).filter(|_| is_splittable) {
-            item.then = Then::Split(fold, db, keys());
-        } else if chains.events().waiters.blocked() > 0
-            && matches!(spec.name(), "lpush" | "rpush")
-            && let Some(moves) = chains.events().waiters.moves_from(main_row(db, words[1]))
-        {
-            item.then = Then::Feed(moves);
-        }
-        Ok(Does::Run(Item { stored, key, ..item }))
-    }))
+    let (chain, key) = chain?;
+    if bytes > ENTRY_BYTES {
+        return Err(TOO_LARGE);
+    }
+    let mut item = item(call, chains, (spec, chain.unwrap_or(0)), words)?;
+    let keys = || keys().map(Key::from).collect();
+    if spec.may_block() {
+        item.then = Then::Block(spec, db, keys());
+    } else if kind.is_some_and(|kind| kind != Kind::Set) {
+        item.then = Then::Split(spec, db, keys());
+    } else if chains.events().waiters.blocked() > 0
+        && matches!(spec.name(), "lpush" | "rpush")
+        && let Some(moves) = chains.events().waiters.moves_from(main_row(db, words[1]))
+    {
+        item.then = Then::Feed(moves);
+    }
+    Ok(Does::Run(Item { stored, key, ..item }))
 }
 
 fn item(
@@ -126,32 +114,9 @@ fn item(
     Ok(Item { writes, ..item })
 }
 
-/// The subcommand that the words name, or the command itself, if the client may say them.
-pub(super) fn admit(
-    call: &Call<'_>,
-    chains: &Chains,
-    spec: &'static Spec,
-    words: &[&[u8]],
-) -> Result<&'static Spec, Reply> {
-    if chains.is_ring() && !register::takes(spec) {
-        return Err(Reply::Error(register::refusal(spec).into()));
-    }
-    let spec = spec.resolve(words).map_err(|text| Reply::Error(text.into()))?;
-    let needs = needs(spec, words);
-    // Where a user may use every key nothing more is asked.
-    if !call.client.rights().has(needs.and(Rights::EVERY_KEY))
-        && let Some(user) = call.client.user()
-    {
-        if !user.rights().has(needs) {
-            return Err(call.shared.guard.refuse(user.may_not(spec.name())));
-        }
-        if !spec.keys(words).all(|at| user.may_use(words[at])) {
-            return Err(call.shared.guard.refuse(Refusal::Key));
-        }
-    }
-    if let Some(long) = words.iter().find(|word| word.len() > VALUE_BYTES) {
-        return Err(too_large("value", long.len(), VALUE_BYTES));
-    }
+/// Refuses a command that is too large, needs a single chain, or needs memory that is not there.
+pub(super) fn check_limits(call: &Call<'_>, chains: &Chains, spec: &Spec) -> Result<(), Reply> {
+    call.words.iter().try_for_each(|word| check_length("value", word, VALUE_BYTES))?;
     if (spec.group() == "pubsub" || spec.needs_admin()) && chains.node().count() > 1 {
         return Err(SEVERAL_CHAINS);
     }
@@ -159,14 +124,7 @@ pub(super) fn admit(
     if spec.denies_oom() && !call.settings.transaction.is_running && chains.memory().is_exceeded() {
         return Err(OVER_MEMORY);
     }
-    Ok(spec)
-}
-
-fn needs(spec: &Spec, words: &[&[u8]]) -> Rights {
-    let right = |is_needed, right| if is_needed { right } else { Rights::ENTER };
-    right(spec.needs_read(words), Rights::READ)
-        .and(right(spec.needs_write(), Rights::WRITE))
-        .and(right(spec.needs_admin(), Rights::ADMIN.and(Rights::EVERY_KEY)))
+    Ok(())
 }
 
 /// The chain that has all of these keys; `None` if there are no keys.
@@ -190,37 +148,4 @@ pub(super) fn receivers(chains: &Chains, spec: &Spec, words: &[&[u8]]) -> u32 {
         _ => return 0,
     };
     u32::try_from(chains.events().subscribers.receivers(kind, words[1])).unwrap_or(u32::MAX)
-}
-
-/// How the answers for single keys make the reply, of a command that has nothing but keys.
-fn fold(spec: &Spec) -> Option<&'static Fold> {
-    match spec.name() {
-        "mget" => Some(&mget::VALUES),
-        "exists" => Some(&exists::FOUND),
-        "del" | "unlink" => Some(&del::REMOVED),
-        _ => None,
-    }
-}
-
-/// A command's row, as `COMMAND` and the manual show it. It lives for good, so it is made once.
-pub(super) fn row(spec: &'static Spec) -> Command {
-    let name = spec.name().rsplit('|').next().unwrap_or_default().to_ascii_uppercase();
-    let (name, (first, last, step)): (&'static str, _) = (name.leak(), spec.key_range());
-    let syntax = Some(spec.syntax()).filter(|syntax| !syntax.is_empty());
-    let arguments = syntax.map(|syntax| Argument::new(syntax, Kind::Text));
-    let whole: &'static str = spec.name().replace('|', " ").to_ascii_uppercase().leak();
-    let fewest = vec![&[][..]; spec.arity().unsigned_abs() as usize];
-    Command {
-        name,
-        arity: spec.arity(),
-        flags: Flags::new(spec.flags().collect::<Vec<_>>().leak(), needs(spec, &fewest)),
-        keys: (first.into(), last.into(), step.into()),
-        group: spec.group(),
-        since: spec.since(),
-        summary: spec.summary(),
-        differs: spec.differs().map(|how| (whole, how)),
-        arguments: Vec::from_iter(arguments).leak(),
-        subcommands: spec.subcommands().iter().map(row).collect::<Vec<_>>().leak(),
-        ..Command::NEW
-    }
 }

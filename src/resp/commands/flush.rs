@@ -9,7 +9,7 @@
 
 use crate::resp::chains::{Chains, Failure};
 use crate::resp::command::{Call, Command, Does, Done, Flags};
-use crate::resp::fold::UNAVAILABLE;
+use crate::resp::item::UNAVAILABLE;
 use crate::resp::service::DynService;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;

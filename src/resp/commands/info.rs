@@ -94,7 +94,13 @@ fn info(call: &mut Call<'_>) -> Done {
             reply(&wanted, &*service, &shared, local, &keys)
         });
     }
-    Ok(Does::Reply(reply(&wanted, call.service, call.shared, local, &call.shared.memo.databases())))
+    Ok(Does::Reply(reply(
+        &wanted,
+        &**call.service,
+        call.shared,
+        local,
+        &call.shared.memo.databases(),
+    )))
 }
 
 impl Wanted {

@@ -3,7 +3,7 @@
 use super::scan::{Wanted, matching};
 use crate::resp::Position;
 use crate::resp::command::{Command, Does, READ_SLOW};
-use crate::resp::fold::UNAVAILABLE;
+use crate::resp::item::UNAVAILABLE;
 use crate::resp::keyspace::Listed;
 use crate::resp::service::DynService;
 use crate::resp::shared::Shared;

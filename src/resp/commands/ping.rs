@@ -46,7 +46,7 @@ fn ping(call: &mut Call<'_>) -> Done {
             Ok(Does::Reply(Reply::Array(vec![Reply::text("pong"), message])))
         }
         [] => Ok(Does::Reply(Reply::Simple(Cow::Borrowed("PONG")))),
-        [message] => Ok(Does::Reply(Reply::bulk(&message[..]))),
+        [message] => Ok(Does::Reply(Reply::bulk(*message))),
         _ => call.wrong_arity(),
     }
 }

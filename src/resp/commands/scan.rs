@@ -1,7 +1,7 @@
 //! `SCAN`: a page of keys.
 
 use crate::resp::command::{Call, Command, Does, READ_SLOW};
-use crate::resp::fold::UNAVAILABLE;
+use crate::resp::item::UNAVAILABLE;
 use crate::resp::keyspace::Listed;
 use crate::resp::service::DynService;
 use crate::resp::shared::Shared;

@@ -26,9 +26,9 @@ mod tests {
     use crate::resp::commands::tests::said;
 
     #[test]
-    fn there_is_one_database() {
-        assert_eq!(said("SELECT 0"), r#"Simple("OK")"#);
-        assert_eq!(said("SELECT 1"), "ERR DB index is out of range");
+    fn there_are_sixteen_databases() {
+        assert_eq!(said("SELECT 15"), r#"Simple("OK")"#);
+        assert_eq!(said("SELECT 16"), "ERR DB index is out of range");
         assert_eq!(said("SELECT x"), "ERR value is not an integer or out of range");
     }
 }

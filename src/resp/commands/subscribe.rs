@@ -162,7 +162,7 @@ fn subscribe(call: &mut Call<'_>, topic: Topic) -> Done {
     let (mut confirmations, mut patterns) = (Vec::new(), patterns.into_iter());
     for name in names {
         call.settings.subscriptions.add(topic, name, patterns.next());
-        confirmations.push(confirmation(call, topic, Reply::bulk(&name[..])));
+        confirmations.push(confirmation(call, topic, Reply::bulk(*name)));
     }
     Ok(Does::Reply(Reply::Pushes(confirmations)))
 }

@@ -1,20 +1,18 @@
 //! The tests of the table, and what the tests of a command ask of it, without a connection and
 //! without a cluster.
 
-use super::{COMMANDS, Resolved, resolve};
-use crate::resp::command::{Call, Does, Done};
-use crate::resp::fold::Fold;
-use crate::resp::job::{Answer, Job};
+use super::{COMMANDS, OF_CHAINS};
+use crate::resp::command::{Call, Command, Does, Done};
+use crate::resp::service::DynService;
 use crate::resp::settings::Settings;
 use crate::resp::shared::{Limits, Shared};
-use crate::resp::tally::Tally;
 use crate::resp::users::Rights;
-use crate::resp::wire::Words;
-use crate::resp::{Lines, Position, ScanPage, Service};
+use crate::resp::{Chains, Lines, Position, ScanPage, Service, compat};
 use chainring_commands::Reply;
 use chainring_model::chain::Reads;
-use chainring_model::kv::{Key, Op, Outcome, Refusal, Value};
+use chainring_model::kv::{Key, Op, Outcome, Refusal};
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
 
 /// No cluster.
 #[derive(Clone)]
@@ -40,57 +38,35 @@ impl Service for Nowhere {
 
 /// What a new connection, number 1, says at once: an error's text, or the reply.
 pub(super) fn said(line: &str) -> String {
-    match done(line) {
+    match done(line, true) {
         Ok(Does::Reply(reply)) | Err(reply) => text(reply),
         Ok(Does::LastReply(reply)) => format!("{}, and closes", text(reply)),
         Ok(Does::Alone(_)) => "alone".to_string(),
-        Ok(Does::Ask(..) | Does::Run(_)) => panic!("{line} asks the cluster"),
+        Ok(Does::Split(_) | Does::Run(_)) => panic!("{line} asks the cluster"),
     }
 }
 
-/// What is asked of the cluster: a line for each key.
-pub(super) fn asked(line: &str) -> Vec<String> {
-    let show = |(key, job): (Key, Job)| match job {
-        Job::Operation(op, _) => format!("{key:?} {op:?}"),
-        Job::Exchange(exchange, _) => format!("{key:?} {exchange:?}"),
-    };
-    asks(line).1.into_iter().map(show).collect()
-}
-
-/// What is said when the operations end so: an error's text, or the reply.
-pub(super) fn replied(line: &str, outcomes: &[Outcome]) -> String {
-    let (fold, jobs) = asks(line);
-    assert_eq!(jobs.len(), outcomes.len(), "{line} is about another number of keys");
-    let mut tally = Tally::new(fold, jobs.len());
-    for (index, outcome) in outcomes.iter().enumerate() {
-        tally.take(index, Answer::Outcome(outcome.clone()), 1 << 20);
-    }
-    text(tally.reply())
-}
-
-/// The outcome of a read that found this value.
-pub(super) fn found(value: &str) -> Outcome {
-    Outcome::Value(Value::from(value))
-}
-
-fn asks(line: &str) -> (&'static Fold, Vec<(Key, Job)>) {
-    match done(line) {
-        Ok(Does::Ask(fold, jobs)) => (fold, jobs),
-        Err(reply) => panic!("{line} is refused: {}", text(reply)),
-        Ok(_) => panic!("{line} asks nothing of the cluster"),
-    }
-}
-
-fn done(line: &str) -> Done {
-    let words: Vec<_> = line.split(' ').map(|word| word.as_bytes()).collect();
-    let words: &Words<'_> = &words;
-    let Resolved { command, found } = resolve(words, false)?;
-    let shared = Shared::new(Limits::default().into(), None);
+fn done(line: &str, has_chains: bool) -> Done {
+    let words: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+    let chains =
+        has_chains.then(|| Chains::detached(1, tokio::sync::mpsc::unbounded_channel().0).0);
+    let shared = Shared::new(Limits::default().into(), chains);
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 6379));
     let seat = shared.clients.seat(1, 0, (address, address));
     shared.guard.greet(&seat);
-    let (client, settings) = (&*seat, &mut Settings::default());
-    (found.run)(&mut Call { command, words, client, settings, service: &Nowhere, shared: &shared })
+    let service: Arc<dyn DynService> = Arc::new(Nowhere);
+    let mut call = Call {
+        command: &Command::NEW,
+        row: &Command::NEW,
+        words: &words,
+        client: &seat,
+        settings: &mut Settings::default(),
+        service: &service,
+        table: if has_chains { &OF_CHAINS } else { &compat::TABLE },
+        shared: &shared,
+    };
+    call.resolve()?;
+    (call.row.run)(&mut call)
 }
 
 fn text(reply: Reply) -> String {
@@ -100,12 +76,8 @@ fn text(reply: Reply) -> String {
     }
 }
 
-fn complaint(words: &str) -> Option<String> {
-    let words: Vec<_> = words.split(' ').map(|word| word.as_bytes()).collect();
-    match resolve(&words, false) {
-        Err(Reply::Error(text)) => Some(text.into_owned()),
-        _ => None,
-    }
+fn complaint(line: &str) -> Option<String> {
+    done(line, true).err().map(text)
 }
 
 #[test]
@@ -124,7 +96,7 @@ fn the_table_has_no_name_twice_and_says_something_of_each() {
 #[test]
 fn what_reads_or_writes_names_its_keys_or_is_known_to_concern_all() {
     let all = ["KEYS", "SCAN", "DBSIZE", "FLUSHALL", "FLUSHDB"];
-    for command in COMMANDS {
+    for command in &compat::TABLE.commands {
         let needs = command.flags.needs;
         let touches = needs.has(Rights::READ) || needs.has(Rights::WRITE);
         let names = command.keys.0 > 0;
@@ -135,18 +107,16 @@ fn what_reads_or_writes_names_its_keys_or_is_known_to_concern_all() {
 /// What a row promises by its arity its function may rely on, and on no more.
 #[test]
 fn no_command_panics_at_the_fewest_words_that_its_row_allows_or_at_a_few_more() {
-    for command in COMMANDS {
-        let itself = (command.name.to_string(), *command);
-        let subs = command.subcommands.iter();
-        let subs = subs.map(|sub| (format!("{} {}", command.name, sub.name), sub));
-        for (name, row) in std::iter::once(itself).chain(subs) {
+    for (table, has_chains) in [(&OF_CHAINS, true), (&compat::TABLE, false)] {
+        for (name, row) in table.rows() {
+            let name = name.replace('|', " ");
             let fewest = row.arity.unsigned_abs() as usize;
             for filler in ["1", "x", "get"] {
                 for more in 0..4 {
                     let given = name.split(' ').count();
                     let fillers = (fewest + more).saturating_sub(given);
                     let line = format!("{name}{}", format!(" {filler}").repeat(fillers));
-                    let _ = done(&line);
+                    let _ = done(&line, has_chains);
                 }
             }
         }

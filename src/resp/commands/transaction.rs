@@ -4,7 +4,7 @@
 //! versions that `WATCH` has read, so the head executes all or none, with nothing in between.
 //! Commands that the node carries out by itself run at `EXEC`, and their replies travel along.
 
-use super::{Resolved, executed, resolve, script};
+use super::{executed, script};
 use crate::resp::chains::Chains;
 use crate::resp::command::{ALL_KEYS, Call, Command, Does, Done, Flags, LOCAL};
 use crate::resp::item::{Item, TOO_LARGE, Then};
@@ -14,7 +14,7 @@ use crate::resp::syntax::KEYS;
 use crate::resp::users::Rights;
 use crate::resp::words::number;
 use chainring_commands::limits::{DATABASES, ENTRY_BYTES};
-use chainring_commands::register::SEVERAL_KEYS;
+use chainring_commands::register::{self, SEVERAL_KEYS};
 use chainring_commands::{Reply, RunWriter, Spec};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Value};
@@ -84,18 +84,18 @@ pub(super) const UNWATCH: Command = Command {
     ..ROW
 };
 
-/// The commands that are carried out at once behind `MULTI`.
-const IMMEDIATE: [&str; 6] = ["MULTI", "EXEC", "DISCARD", "WATCH", "QUIT", "RESET"];
+/// The commands that are carried out at once behind `MULTI`. The last is `CLIENT REPLY`.
+const IMMEDIATE: [&str; 7] = ["MULTI", "EXEC", "DISCARD", "WATCH", "QUIT", "RESET", "REPLY"];
 
 const NOT_INSIDE: Reply = Reply::error("ERR Command not allowed inside a transaction");
 
 /// The reply to a command that is queued, or refused, behind `MULTI`. `None` for any other.
-pub(in crate::resp) fn queue(call: &mut Call<'_>, chains: &Chains) -> Option<Reply> {
+pub(super) fn queue(call: &mut Call<'_>) -> Option<Reply> {
     call.settings.transaction.steps.as_ref()?;
-    let is_immediate =
-        IMMEDIATE.iter().any(|name| call.words[0].eq_ignore_ascii_case(name.as_bytes()));
-    let checked = check(call, chains);
-    if is_immediate && checked.is_ok() {
+    let checked = check(call).map(drop);
+    // `SLOWLOG RESET` is not `RESET`.
+    let name = if call.command.name == "CLIENT" { call.row.name } else { call.command.name };
+    if checked.is_ok() && IMMEDIATE.contains(&name) {
         return None;
     }
     let transaction = &mut call.settings.transaction;
@@ -115,19 +115,27 @@ pub(in crate::resp) fn queue(call: &mut Call<'_>, chains: &Chains) -> Option<Rep
 }
 
 /// Refuses what is unknown, has the wrong number of words, or is not allowed.
-fn check(call: &Call<'_>, chains: &Chains) -> Result<(), Reply> {
-    let words: Vec<&[u8]> = call.words.iter().copied().collect();
-    if let Some(spec) = executed::step(words[0]) {
-        let is_of_all = matches!(spec.name(), "keys" | "scan" | "dbsize");
-        if is_of_all && chains.node().count() > 1 {
-            return Err(executed::SEVERAL_CHAINS);
-        }
-        return executed::admit(call, chains, spec, &words).map(drop);
+/// Returns the command's [`step`].
+fn check(call: &mut Call<'_>) -> Result<Option<&'static Spec>, Reply> {
+    call.resolve()?;
+    if ["SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "AUTH", "HELLO"].contains(&call.command.name) {
+        return Err(NOT_INSIDE);
     }
-    let Resolved { command, found } = resolve(call.words, true)?;
-    let is_refused =
-        ["SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "AUTH", "HELLO"].contains(&command.name);
-    if is_refused { Err(NOT_INSIDE) } else { call.permit(command, found) }
+    let Some(spec) = call.row.spec.or_else(|| step(call.words)) else { return Ok(None) };
+    let chains = call.chains()?;
+    if chains.is_ring() && !register::takes(spec) {
+        return Err(Reply::Error(register::refusal(spec).into()));
+    }
+    if matches!(spec.name(), "keys" | "scan" | "dbsize") && chains.node().count() > 1 {
+        return Err(executed::SEVERAL_CHAINS);
+    }
+    executed::check_limits(call, chains, spec).map(|()| Some(spec))
+}
+
+/// Finds the command that replicas execute for a step. `None` if the node answers the step.
+fn step(words: &[&[u8]]) -> Option<&'static Spec> {
+    let spec = chainring_commands::lookup(words[0])?.resolve(words).ok();
+    spec.filter(|spec| !matches!(spec.name(), "wait" | "waitaof"))
 }
 
 fn forget(call: &mut Call<'_>) -> Done {
@@ -147,11 +155,11 @@ fn watch(call: &mut Call<'_>) -> Done {
     let chain = executed::place(call.chains()?, keys.iter().copied());
     let chain = chain.and_then(|chain| chain.filter(|_| bytes <= ENTRY_BYTES).ok_or(TOO_LARGE));
     let chain = chain.inspect_err(|_| call.settings.transaction.fail_watch())?;
-    let key = ring::register(call.chains()?, keys.iter().map(|key| (db, &**key)));
+    let key = ring::register(call.chains()?, keys.iter().map(|key| (db, *key)));
     let key = key.inspect_err(|_| call.settings.transaction.fail_watch())?;
     // Only a proposer sees the version of a register.
     let item = Item::new(chain, key.is_none().then_some(Reads::Any), |run| run.watch(db, keys));
-    let then = Then::Watch(db, keys.iter().map(|key| Key::from(&**key)).collect());
+    let then = Then::Watch(db, keys.iter().map(|key| Key::from(*key)).collect());
     Ok(Does::Run(Item { then, key, writes: false, ..item }))
 }
 
@@ -170,9 +178,7 @@ fn exec(call: &mut Call<'_>) -> Done {
     let (chains, steps) = (call.chains()?, steps.unwrap_or_default());
     let steps: Vec<Vec<&[u8]>> =
         steps.iter().map(|words| words.iter().map(Vec::as_slice).collect()).collect();
-    let specs = steps.iter().filter_map(|words| {
-        executed::step(words[0]).and_then(|spec| spec.resolve(words).ok()).zip(Some(words))
-    });
+    let specs = steps.iter().filter_map(|words| step(words).zip(Some(words)));
     let keys = specs.flat_map(|(spec, words)| spec.keys(words).map(|at| words[at]));
     let chain = executed::place(chains, keys.chain(watched.keys().map(|(_, key)| &key[..])))?;
     let of_watches = watched.keys().map(|(db, key)| (*db, &key[..]));
@@ -202,7 +208,7 @@ fn keys_in_databases<'a>(
     steps: &'a [Vec<&'a [u8]>],
 ) -> impl Iterator<Item = (u8, &'a [u8])> {
     steps.iter().flat_map(move |words| {
-        let spec = executed::step(words[0]).and_then(|spec| spec.resolve(words).ok());
+        let spec = step(words);
         db = spec.and_then(|spec| selected(spec, words)).unwrap_or(db);
         let db = db;
         spec.into_iter().flat_map(|spec| spec.keys(words)).map(move |at| (db, words[at]))
@@ -242,9 +248,12 @@ impl Made {
         words: &[&[u8]],
         run: &mut RunWriter,
     ) -> Result<(), Reply> {
-        let Some(spec) = executed::step(words[0]) else { return Err(at_the_node(call, words)?) };
+        let call = &mut Call { words, settings: call.settings, ..*call };
         // Its user may have lost rights since it was queued.
-        let spec = executed::admit(call, chains, spec, words)?;
+        let Some(spec) = check(call)? else {
+            let Does::Reply(reply) = (call.row.run)(call)? else { return Err(NOT_INSIDE) };
+            return Err(reply);
+        };
         self.writes |= !spec.is_read_only();
         if spec.group() == "scripting" {
             let script = script::called(chains, spec, words)?;
@@ -257,17 +266,5 @@ impl Made {
         run.command(self.db, words, false, executed::receivers(chains, spec, words));
         self.db = selected(spec, words).unwrap_or(self.db);
         Ok(())
-    }
-}
-
-/// The reply to a step that the node carries out by itself.
-fn at_the_node(call: &mut Call<'_>, words: &[&[u8]]) -> Result<Reply, Reply> {
-    let Resolved { command, found } = resolve(words, true)?;
-    let Call { client, service, shared, .. } = *call;
-    let mut call = Call { command, words, client, settings: call.settings, service, shared };
-    call.permit(command, found)?;
-    match (found.run)(&mut call)? {
-        Does::Reply(reply) => Ok(reply),
-        Does::LastReply(_) | Does::Ask(..) | Does::Run(_) | Does::Alone(_) => Err(NOT_INSIDE),
     }
 }

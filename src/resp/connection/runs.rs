@@ -6,20 +6,20 @@
 //! commands: the others were not executed, and go again.
 //!
 //! On a ring there is a queue for each key that has commands, so the order holds for each key. The
-//! number of that queue stands where the number of a chain does.
+//! number of that queue stands where the number of a chain does. The same goes for a user's own
+//! service, whose runs are single operations.
 //!
 //! Reads at the front of a queue go to a replica as a run of their own. From the first write on,
 //! everything goes through the log.
 
-use super::{Connection, Finished, SlotState};
+use super::{Connection, Finished, SlotState, Turn};
 use crate::resp::Share;
-use crate::resp::chains::{Chains, Failure, Manner, Ran, Stamps};
+use crate::resp::chains::{Failure, Manner, Ran, Stamps};
 use crate::resp::item::{self, Item, TOO_LARGE, Then};
-use crate::resp::job::Job;
-use crate::resp::tally::Tally;
+use crate::resp::split::{Kind, Split};
 use crate::resp::wire::Protocol;
 use chainring_commands::{Answer, Answers, Reply};
-use chainring_model::kv::{Op, Value};
+use chainring_model::kv::Value;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Instant;
@@ -30,6 +30,10 @@ const RUN_BYTES: usize = 256 << 10;
 /// After how many bytes of commands in its queues a connection reads no further one.
 const QUEUED_BYTES: usize = 2 << 20;
 
+/// After how many bytes of commands and stored values the queues take no further part of a split
+/// command. So other connections wait behind a few large values, and not behind all of them.
+const PART_BYTES: usize = 4 << 20;
+
 /// The commands of a connection that wait for their chains.
 #[derive(Default)]
 pub(super) struct Runs {
@@ -38,6 +42,8 @@ pub(super) struct Runs {
     /// How many commands are in all of them, and how many bytes.
     count: usize,
     pub(super) bytes: usize,
+    /// The sum of their [`Item::stored`].
+    stored: usize,
     /// Whether the last one [holds up](Item::holds_up) those behind it.
     is_held_up: bool,
     stamps: Stamps,
@@ -69,14 +75,31 @@ impl Runs {
         self.count == 0
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.count
+    }
+
     /// Whether another command may be read.
     pub(super) fn has_room(&self) -> bool {
         !self.is_held_up && self.bytes < QUEUED_BYTES
     }
 
-    /// Whether a command waits that came before the one in this slot.
-    pub(super) fn has_earlier(&self, slot: u64) -> bool {
-        self.queues.iter().filter_map(|queue| queue.commands.front()).any(|it| it.slot < slot)
+    /// Whether another part of a split command may be queued.
+    pub(super) fn has_room_for_part(&self, max_items: usize) -> bool {
+        self.count < max_items && self.bytes + self.stored < PART_BYTES
+    }
+
+    /// Removes the parts of the command in a slot that are not in flight. Returns their number.
+    pub(super) fn drop_unsent(&mut self, slot: u64) -> usize {
+        let mut dropped = Vec::new();
+        for Queue { commands, under_way, room, .. } in &mut self.queues {
+            let start = commands.partition_point(|it| it.slot < slot).max(*under_way);
+            let end = commands.partition_point(|it| it.slot <= slot).max(start);
+            dropped.extend(commands.drain(start..end));
+            room.take_if(|_| commands.is_empty());
+        }
+        dropped.iter().for_each(|queued| self.count_out(&queued.item));
+        dropped.len()
     }
 
     /// The slot of the first command of a chain.
@@ -128,10 +151,21 @@ impl Runs {
         free
     }
 
+    fn count_in(&mut self, item: &Item) {
+        self.count += 1;
+        self.bytes += item.size();
+        self.stored += item.stored;
+    }
+
+    fn count_out(&mut self, item: &Item) {
+        self.count -= 1;
+        self.bytes -= item.size();
+        self.stored -= item.stored;
+    }
+
     fn pop(&mut self, chain: usize) -> Option<Queued> {
         let first = self.queues[chain].commands.pop_front()?;
-        self.count -= 1;
-        self.bytes -= first.item.size();
+        self.count_out(&first.item);
         self.is_held_up &= !first.item.holds_up();
         Some(first)
     }
@@ -146,6 +180,7 @@ impl Queue {
         for Queued { slot, item, protocol, reads_first, .. } in &self.commands {
             let its = item.inner.as_ref().and_then(|inner| inner.0.as_ref());
             let fits = bytes + item.size() + item.stored <= RUN_BYTES
+                && item.operation.is_none()
                 && *slot < before
                 && *protocol == first.protocol
                 && (if reads.is_none() { !reads_first } else { item.reads == reads })
@@ -162,18 +197,17 @@ impl Queue {
 }
 
 impl Connection {
-    /// Queues a command for its chain.
-    pub(super) fn enqueue(&mut self, mut item: Item) {
-        if self.shared.ring.is_some() {
+    /// Queues the command in a slot, or a part of it, for its chain.
+    pub(super) fn enqueue(&mut self, slot: u64, mut item: Item) {
+        if self.shared.chains.is_none() {
             item.chain = self.runs.queue_of_key(&item);
         }
-        let slot = self.queue(SlotState::Executing, item.writes);
         let reads_first = self.prepare_to_block(&item);
         let (runs, protocol) = (&mut self.runs, self.seat.protocol());
         if runs.queues.len() <= item.chain {
             runs.queues.resize_with(item.chain + 1, Queue::default);
         }
-        (runs.count, runs.bytes) = (runs.count + 1, runs.bytes + item.size());
+        runs.count_in(&item);
         runs.is_held_up = item.holds_up();
         let commands = &mut runs.queues[item.chain].commands;
         commands.push_back(Queued { slot, item, protocol, needs_write: false, reads_first });
@@ -181,22 +215,20 @@ impl Connection {
 
     /// Sends a run to each chain that has none under way; whether there was any.
     pub(super) fn send_runs(&mut self) -> bool {
-        // The pieces of a command that was split keep their place in the order.
-        if self.runs.is_empty() || self.admitted > 0 {
+        if self.runs.is_empty() {
             return false;
         }
-        let before = self.backlog.front().map_or(u64::MAX, |piece| piece.slot);
+        let before = self.awaits_turn().unwrap_or(u64::MAX);
         // The first command in line is sent in any case: replies that wait may wait for it.
         let has_room = self.has_room_for_replies(self.reader.waiting());
         let before = if has_room { before } else { before.min(self.first + 1) };
-        let (mut any, shared) = (false, Arc::clone(&self.shared));
-        let Some(chains) = shared.executor() else { return false };
+        let mut any = false;
         // Each key of a ring has a run of its own, and any of them may bring a large value.
-        let width = if shared.ring.is_some() { self.window.width() } else { usize::MAX };
+        let width = if self.shared.chains.is_none() { self.window.width() } else { usize::MAX };
         let is_reading = |queue: &Queue| queue.under_way > 0 && !queue.is_logged;
         let mut reading = self.runs.queues.iter().filter(|queue| is_reading(queue)).count();
         for chain in 0..self.runs.queues.len() {
-            if self.send_run(chains, chain, before, reading < width) {
+            if self.send_run(chain, before, reading < width) {
                 (any, reading) =
                     (true, reading + usize::from(is_reading(&self.runs.queues[chain])));
             }
@@ -204,7 +236,7 @@ impl Connection {
         any
     }
 
-    fn send_run(&mut self, chains: &Chains, chain: usize, before: u64, may_read: bool) -> bool {
+    fn send_run(&mut self, chain: usize, before: u64, may_read: bool) -> bool {
         let room = self.runs.queues[chain].room.take();
         let queue = &self.runs.queues[chain];
         let may_leave = |manner: &Manner| may_read || room.is_some() || manner.reads.is_none();
@@ -212,7 +244,7 @@ impl Connection {
             return false;
         };
         if self.pipeline.sheds() {
-            self.fail(chain, count, Failure::Unavailable);
+            self.fail(chain, usize::MAX, Failure::Unavailable);
             return true;
         }
         let items = queue.commands.range(..count).map(|queued| &queued.item);
@@ -225,22 +257,31 @@ impl Connection {
             }
         }
         let (is_logged, began) = (manner.reads.is_none(), self.began);
-        let room = room.filter(|_| !is_logged);
+        let (room, deadline) = (room.filter(|_| !is_logged), self.service.deadline());
         if let Some(bytes) = expects.filter(|_| !is_logged && room.is_none()) {
             // Large answers are asked for a few at a time.
-            let shared = Arc::clone(&self.shared);
+            let (shared, has_turn) = (Arc::clone(&self.shared), matches!(self.turn, Turn::Had(..)));
             self.running.push(Box::pin(async move {
-                Finished::Room(chain, shared.budget.room(bytes, false).await)
+                Finished::Room(chain, shared.budget.room(bytes, has_turn).await)
             }));
-        } else {
+        } else if let Some(chains) = self.shared.executor() {
             let of = if self.shared.ring.is_some() { 0 } else { chain };
             let items = &mut items.map(|item| &item.bytes[..]);
             let ran = chains.send(of, manner, items, scripts, &mut self.runs.stamps);
-            let deadline = self.service.deadline();
             self.running.push_operation(Box::pin(async move {
                 let ran = ran.await;
                 room.into_iter().for_each(|room| room.leave(ran.is_ok(), deadline));
                 Finished::Run(chain, ran, began)
+            }));
+        } else if let Some(operation) = &queue.commands[0].item.operation {
+            let result = operation.start();
+            self.running.push_operation(Box::pin(async move {
+                let result = result.await;
+                room.into_iter().for_each(|room| room.leave(result.is_ok(), deadline));
+                match result {
+                    Ok((reply, fetched)) => Finished::Operation(chain, reply, fetched),
+                    Err(failure) => Finished::Run(chain, Err(failure), began),
+                }
             }));
         }
         let queue = &mut self.runs.queues[chain];
@@ -255,7 +296,7 @@ impl Connection {
             Ok(answers) => answers,
             Err(Failure::TooLarge) => return self.fail(chain, 1, Failure::TooLarge),
             Err(failure) => {
-                if !self.runs.queues[chain].is_logged && self.shared.ring.is_some() {
+                if !self.runs.queues[chain].is_logged && self.shared.chains.is_none() {
                     self.window.note_failure();
                 }
                 self.fail(chain, count, failure);
@@ -297,10 +338,22 @@ impl Connection {
         }
     }
 
+    /// Takes the reply to an operation, for which so many bytes were read.
+    pub(super) fn take_operation(&mut self, chain: usize, reply: Reply, fetched: usize) {
+        self.runs.release(chain);
+        self.pipeline.has_progressed = true;
+        self.window.note(fetched, self.shared.limits.operations);
+        self.answer(chain, reply);
+    }
+
     /// The first command of a chain has its reply.
     pub(super) fn answer(&mut self, chain: usize, reply: Reply) {
         let Some(Queued { slot, item, .. }) = self.runs.pop(chain) else { return };
         match (item.then, &reply) {
+            (Then::Part(index), _) => {
+                let limit = self.shared.limits.reply_bytes;
+                return self.update_tally(slot, |tally| tally.take(index, reply, limit));
+            }
             (Then::Watch(..), Reply::Error(_)) => self.settings.transaction.fail_watch(),
             // Only a transaction that has run has an array of replies.
             (Then::Select(db), _)
@@ -328,17 +381,27 @@ impl Connection {
 
     /// The first command of a chain is too large as a whole: it is split by keys, or refused.
     fn split(&mut self, chain: usize) {
-        let first = self.runs.queues[chain].commands.front();
-        if !first.is_some_and(|first| matches!(first.item.then, Then::Split(..))) {
+        let Some(&Queued { slot, ref item, protocol, .. }) =
+            self.runs.queues[chain].commands.front()
+        else {
+            return;
+        };
+        let split = if let Then::Split(spec, db, keys) = &item.then
+            && let Some((chains, kind)) = self.shared.executor().zip(Kind::of(spec.name()))
+        {
+            let parts = keys.iter().map(|key| (key.clone(), None)).collect();
+            Split::new(chains, kind, *db, item.reads.unwrap_or_default(), parts)
+        } else {
             return self.answer(chain, TOO_LARGE);
+        };
+        self.runs.pop(chain);
+        // All parts take the command's place at once, since later commands are queued already.
+        let later = std::mem::take(&mut self.runs.queues[chain].commands);
+        for item in self.gather(slot, split) {
+            self.runs.count_in(&item);
+            let part = Queued { slot, item, protocol, needs_write: false, reads_first: false };
+            self.runs.queues[chain].commands.push_back(part);
         }
-        let Some(Queued { slot, item, .. }) = self.runs.pop(chain) else { return };
-        let Then::Split(fold, db, keys) = item.then else { return };
-        let op = if fold.is_read { Op::Get } else { Op::Delete };
-        let job = Job::Operation(op, item.reads.unwrap_or_default());
-        if let Some(state) = self.state(slot) {
-            *state = SlotState::Gathering(Tally::new(fold, keys.len()));
-        }
-        self.add_pieces(slot, (fold, db), keys.into_iter().map(|key| (key, job.clone())).collect());
+        self.runs.queues[chain].commands.extend(later);
     }
 }

@@ -7,10 +7,8 @@
 //! once.
 
 use crate::resp::client::Client;
-use crate::resp::command::Command;
+use crate::resp::command::Call;
 use crate::resp::stats::{CommandId, SlowCommand, Stats, pack};
-use crate::resp::wire::Words;
-use chainring_commands::Spec;
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Instant, SystemTime};
@@ -40,34 +38,16 @@ struct Timed {
     is_rejected: bool,
 }
 
-/// The id of a command that a chain executes, or of its subcommand.
-#[inline]
-pub(super) fn id_of_spec(
-    stats: &Stats,
-    spec: &'static Spec,
-    words: &Words<'_>,
-) -> Option<CommandId> {
-    let is_named = |sub: &&Spec| {
-        let name = &sub.name().as_bytes()[spec.name().len() + 1..];
-        words.get(1).is_some_and(|word| word.eq_ignore_ascii_case(name))
-    };
-    let spec = spec.subcommands().iter().find(is_named).unwrap_or(spec);
-    stats.id(spec, || spec.name().to_string())
-}
-
-/// The id of a command of the node's own table. `found` is the command itself, or its subcommand.
-pub(super) fn id_of_row(
-    stats: &Stats,
-    command: &Command,
-    found: &'static Command,
-) -> Option<CommandId> {
-    stats.id(found, || found.full_name((!std::ptr::eq(command, found)).then_some(command.name)))
-}
-
 impl Timing {
-    /// The command in this slot was read at `since`.
+    /// Starts to time the command in this slot, unless it is unknown.
     #[inline]
-    pub(super) fn begin(&mut self, slot: u64, id: CommandId, since: Instant, words: &Words<'_>) {
+    pub(super) fn begin(&mut self, slot: u64, since: Instant, call: &Call<'_>) {
+        let (Call { command, row, words, .. }, container) = (call, call.container());
+        if row.name.is_empty() {
+            return;
+        }
+        call.client.asks(command.name, container.and(Some(row.name)), since);
+        let Some(id) = call.shared.stats.id(*row, || row.full_name(container)) else { return };
         let before = self.words.len();
         pack(words, &mut self.words);
         let bytes = (self.words.len() - before) as u32; // a few KiB at the most
