@@ -1,13 +1,12 @@
 //! The front door of a node: what Redis clients talk to, wherever their keys are.
 //!
 //! Every node has a gateway to each chain, or one to the ring, so any node serves any key.
-//! Operations go to the door of their key's chain ([`Context::place`]); how keys are listed is the
-//! protocol's business.
+//! Operations go to the door of their key's chain ([`Context::place`]).
 
 use crate::address::Address;
 use crate::node::operate::{Context, Operate};
 use crate::node::session::door::Door;
-use crate::resp::{Chains, DEADLINE, Doors, Lines, Order, Position, ScanPage, Service};
+use crate::resp::{Chains, DEADLINE, Doors, Lines, Order, Position, ScanPage, Service, Stored};
 use chainring_model::chain::Reads;
 use chainring_model::coordinator::View as _;
 use chainring_model::kv::{Key, Op, Outcome, Refusal};
@@ -62,12 +61,15 @@ impl<P: Operate> Service for Front<P> {
         self.0.full(key)
     }
 
+    /// Only a ring is asked: the server lists the keys of a chain by runs.
     async fn scan(&self, from: Position, limit: usize) -> Option<ScanPage> {
-        P::list(&self.0, from, limit).await
+        let Stored { keys, next } = self.1.as_ref()?.node().registers()?.list(from, limit).await?;
+        Some(ScanPage { keys: keys.into_iter().map(|(key, _)| key).collect(), next })
     }
 
+    /// The server counts the keys of a node by its [`Chains`].
     async fn size(&self) -> Option<u64> {
-        P::size(&self.0).await
+        None
     }
 
     fn info(&self) -> Vec<(String, Lines)> {

@@ -34,7 +34,7 @@ use std::fmt;
 use std::iter::once;
 use std::sync::Arc;
 use subscribers::Subscribers;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 use waiters::Waiters;
 
 /// The chains of a cluster, or its ring, which execute batches of commands. Only a node makes one.
@@ -43,6 +43,9 @@ pub struct Chains(Arc<Inner>);
 
 struct Inner {
     node: Box<dyn Backend>,
+    /// For each chain, the queue of the task that makes its batches. That task answers or drops a
+    /// run by its deadline. A connection has few runs in flight, which bounds the queue.
+    queues: Vec<mpsc::UnboundedSender<Run>>,
     events: Arc<Events>,
     scripts: Scripts,
     memory: MemoryLimit,
@@ -64,8 +67,6 @@ pub(crate) trait Backend: Send + Sync {
     fn follows(&self, chain: usize) -> Option<u64>;
     /// How many keys have expired in the chain of the node's replica since the node started.
     fn expired(&self) -> u64;
-    /// Puts a run into the next batch. Its `tell` is used or dropped by the deadline.
-    fn submit(&self, chain: usize, run: Run);
 
     /// The rows of the node's replica, with every write that has been acknowledged so far. `None`
     /// if it is no member with a lease. It waits for as long as entries do not commit.
@@ -158,12 +159,16 @@ impl Events {
 }
 
 impl Chains {
-    pub(crate) fn new(node: impl Backend + 'static, events: Arc<Events>) -> Self {
+    pub(crate) fn new(
+        node: impl Backend + 'static,
+        queues: Vec<mpsc::UnboundedSender<Run>>,
+        events: Arc<Events>,
+    ) -> Self {
         let (scripts, memory) = Default::default();
-        Chains(Arc::new(Inner { node: Box::new(node), events, scripts, memory }))
+        Chains(Arc::new(Inner { node: Box::new(node), queues, events, scripts, memory }))
     }
 
-    pub(super) fn node(&self) -> &dyn Backend {
+    pub(crate) fn node(&self) -> &dyn Backend {
         &*self.0.node
     }
 
@@ -205,7 +210,8 @@ impl Chains {
         items.for_each(|item| run.append(item));
         let (tell, told) = oneshot::channel();
         let (bytes, key) = (run.as_bytes().into(), key.cloned());
-        self.node().submit(chain, Run { bytes, key, scripts, reads, tell });
+        // The task ends only with the node. Then the run is dropped, which is handled below.
+        let _ = self.0.queues[chain].send(Run { bytes, key, scripts, reads, tell });
         let dropped = if reads.is_some() { Failure::Unavailable } else { Failure::Unknown };
         async move { told.await.unwrap_or(Err(dropped)) }
     }

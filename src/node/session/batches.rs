@@ -14,6 +14,7 @@ use chainring_model::chain::Reads;
 use chainring_model::kv::{Batch, Op, Outcome, Value};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::collections::VecDeque;
+use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -37,10 +38,13 @@ const QUEUES: [(Option<Reads>, usize); 5] = [
 /// batch costs the chain as much as ten writes in it.
 const LOOKS: usize = 2;
 
-/// The runs of one kind that wait for a batch, each with the moment when it came.
+/// Runs, each with the moment when it came.
+pub(crate) type Runs = VecDeque<(Run, Instant)>;
+
+/// The runs of one kind that wait for a batch.
 #[derive(Default)]
 struct Queue {
-    runs: VecDeque<(Run, Instant)>,
+    runs: Runs,
     under_way: usize,
 }
 
@@ -68,7 +72,7 @@ pub(crate) async fn gather<P: Traffic>(door: Door<P>, mut runs: mpsc::UnboundedR
         for (number, (queue, (reads, most))) in queues.iter_mut().zip(QUEUES).enumerate() {
             while queue.under_way < most && !queue.runs.is_empty() {
                 queue.under_way += 1;
-                let (op, batch) = queue.next_batch(reads);
+                let (op, batch) = take_batch(&mut queue.runs);
                 let outcome = door.call("".into(), op, reads.unwrap_or_default());
                 under_way.push(async move { (number, batch, outcome.await) });
             }
@@ -81,25 +85,37 @@ fn queue_of(run: &Run) -> usize {
     first + usize::from(run.reads.is_none() && run.bytes.len() > LARGE_RUN)
 }
 
-impl Queue {
-    /// The first runs as a batch. A script travels once in it.
-    fn next_batch(&mut self, reads: Option<Reads>) -> (Op, Vec<(Run, Instant)>) {
-        let (mut taken, mut scripts, mut bytes) = (Vec::new(), Vec::<Value>::new(), 0);
-        while let Some((run, _)) = self.runs.front() {
-            let is_new = |script: &&Value| scripts.iter().all(|it| it.as_ptr() != script.as_ptr());
-            let new: Vec<_> = run.scripts.iter().filter(is_new).cloned().collect();
-            bytes += run.bytes.len() + new.iter().map(|script| script.len()).sum::<usize>();
-            if bytes > BATCH_BYTES && !taken.is_empty() {
-                break;
-            }
-            scripts.extend(new);
-            taken.extend(self.runs.pop_front());
+/// Takes the first runs as a batch, in which a script travels once. It reads if all of them do.
+pub(crate) fn take_batch(waiting: &mut Runs) -> (Op, Runs) {
+    let (mut runs, mut scripts, mut bytes) = (Vec::new(), Vec::<Value>::new(), 0);
+    for (run, _) in &*waiting {
+        let is_new = |script: &&Value| scripts.iter().all(|it| it.as_ptr() != script.as_ptr());
+        let new: Vec<_> = run.scripts.iter().filter(is_new).cloned().collect();
+        bytes += run.bytes.len() + new.iter().map(|script| script.len()).sum::<usize>();
+        if bytes > BATCH_BYTES && !runs.is_empty() {
+            break;
         }
-        let runs = taken.iter().map(|(run, _)| run.bytes.clone()).collect();
-        let batch =
-            if reads.is_some() { Batch::reading(runs) } else { Batch::writing(runs, scripts) };
-        (Op::of_batch(batch), taken)
+        scripts.extend(new);
+        runs.push(run.bytes.clone());
     }
+    let taken = if runs.len() == waiting.len() {
+        std::mem::take(waiting)
+    } else {
+        waiting.drain(..runs.len()).collect()
+    };
+    let is_read = taken.iter().all(|(run, _)| run.reads.is_some());
+    let batch = if is_read { Batch::reading(runs) } else { Batch::writing(runs, scripts) };
+    (Op::of_batch(batch), taken)
+}
+
+/// Fails the runs of a batch that has no replies. Also refuses the runs that have waited long for
+/// it, since they would add a deadline of their own.
+pub(crate) fn fail_batch(batch: Runs, outcome: &Outcome, waiting: &mut Runs, deadline: Duration) {
+    let failure =
+        if *outcome == Outcome::Unknown { Failure::Unknown } else { Failure::Unavailable };
+    batch.into_iter().for_each(|(run, _)| drop(run.tell.send(Err(failure))));
+    let late = waiting.iter().take_while(|(_, came)| came.elapsed() > deadline / 8).count();
+    waiting.drain(..late).for_each(|(run, _)| drop(run.tell.send(Err(Failure::Unavailable))));
 }
 
 /// Tells the runs of a batch what has become of them, and queues those that go again.
@@ -107,21 +123,12 @@ fn settle<P: Traffic>(
     door: &Door<P>,
     queues: &mut [Queue],
     number: usize,
-    batch: Vec<(Run, Instant)>,
+    batch: Runs,
     outcome: &Outcome,
 ) {
     queues[number].under_way -= 1;
-    // In all of these, the client may have gone.
     let Some(replies) = outcome.replies() else {
-        let failure =
-            if *outcome == Outcome::Unknown { Failure::Unknown } else { Failure::Unavailable };
-        batch.into_iter().for_each(|(run, _)| drop(run.tell.send(Err(failure))));
-        // Those that have waited for it would add a deadline of their own.
-        let waiting = &mut queues[number].runs;
-        let late =
-            waiting.iter().take_while(|(_, came)| came.elapsed() > door.deadline() / 8).count();
-        waiting.drain(..late).for_each(|(run, _)| drop(run.tell.send(Err(Failure::Unavailable))));
-        return;
+        return fail_batch(batch, outcome, &mut queues[number].runs, door.deadline());
     };
     let mut again = Vec::new();
     for (place, (mut run, came)) in batch.into_iter().enumerate() {

@@ -11,7 +11,6 @@ use tokio::sync::mpsc::UnboundedSender;
 struct Detached {
     chains: u32,
     committed: Arc<AtomicU64>,
-    runs: UnboundedSender<Run>,
 }
 
 impl Chains {
@@ -19,8 +18,8 @@ impl Chains {
     #[doc(hidden)]
     pub fn detached(chains: u32, runs: UnboundedSender<Run>) -> (Self, impl Fn(u64, &Effects)) {
         let committed = Arc::<AtomicU64>::default();
-        let backend = Detached { chains, committed: Arc::clone(&committed), runs };
-        let chains = Chains::new(backend, Arc::default());
+        let backend = Detached { chains, committed: Arc::clone(&committed) };
+        let chains = Chains::new(backend, vec![runs; chains as usize], Arc::default());
         let events = Arc::clone(chains.events());
         (chains, move |index, effects: &Effects| {
             committed.store(index, Relaxed);
@@ -56,9 +55,5 @@ impl Backend for Detached {
 
     fn expired(&self) -> u64 {
         0
-    }
-
-    fn submit(&self, _: usize, run: Run) {
-        let _ = self.runs.send(run);
     }
 }

@@ -4,7 +4,7 @@ use crate::node::chain::ChainProtocol;
 use crate::node::operate::Context;
 use crate::node::protocol::Role;
 use crate::node::session::batches::gather;
-use crate::resp::{Backend, Chains, Events, Frozen, Run};
+use crate::resp::{Backend, Chains, Events, Frozen};
 use crate::status::nearly_full;
 use chainring_commands::Placement;
 use chainring_model::kv::Table;
@@ -28,19 +28,16 @@ const SMALL_SLICE: usize = 512;
 #[derive(Clone)]
 struct Node {
     context: Arc<Context<ChainProtocol>>,
-    /// To the task that gathers the batches of each chain.
-    runs: Vec<mpsc::UnboundedSender<Run>>,
 }
 
 /// Starts the tasks that batches need.
 pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<()>) -> Chains {
-    // A connection has one run under way for each chain, which bounds these queues.
     let runs = context.doors.iter().map(|door| {
         let (runs, gathered) = mpsc::unbounded_channel();
         tasks.spawn(gather(door.clone(), gathered));
         runs
     });
-    let node = Node { context: Arc::clone(context), runs: runs.collect() };
+    let (node, queues) = (Node { context: Arc::clone(context) }, runs.collect());
     let events = Arc::new(Events::default());
     let (told, sizes) = (Arc::clone(&events), Arc::clone(context.board.sizes()));
     let was_large = Arc::<AtomicBool>::default();
@@ -55,7 +52,7 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
         }
         told.committed(index, effects);
     });
-    let chains = Chains::new(node.clone(), Arc::clone(&events));
+    let chains = Chains::new(node.clone(), queues, Arc::clone(&events));
     tasks.spawn(sweep(node.clone(), chains.clone(), was_large));
     tasks.spawn(chains.clone().tell_subscribers());
     tasks.spawn(async move {
@@ -137,10 +134,5 @@ impl Backend for Node {
             let rows = super::frozen::take(&lookout, || self.follows(self.own()).is_some()).await?;
             Some(Frozen { chain: self.context.node.chain, index: rows.committed, rows })
         })
-    }
-
-    fn submit(&self, chain: usize, run: Run) {
-        // The task ends only with the node. Then the run is dropped, which its client hears.
-        let _ = self.runs[chain].send(run);
     }
 }

@@ -6,32 +6,28 @@
 
 use super::pace::Pace;
 use crate::node::ring::RingProtocol;
+use crate::node::session::batches::{Runs, fail_batch, take_batch};
 use crate::node::session::door::Door;
 use crate::node::session::sizes::Sizes;
 use crate::resp::{Failure, LARGE, Run};
+use chainring_commands::register::Register;
 use chainring_commands::{Answer, Answers};
 use chainring_model::chain::Reads;
-use chainring_model::kv::{Batch, Key, Op, Outcome, Value};
+use chainring_model::kv::{Key, Outcome};
 use futures_util::future::OptionFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
-
-/// After how many bytes a batch takes no further run.
-const BATCH_BYTES: usize = 256 << 10;
 
 /// How long a key rests after a batch of several writers that took [`SLOW`]. Their next commands
 /// then join the next batch, and the gateways that compete for the key get a round undisturbed.
 const REST: Duration = Duration::from_micros(500);
 
 const SLOW: Duration = Duration::from_millis(2);
-
-/// Runs, each with the moment when it came.
-type Runs = VecDeque<(Run, Instant)>;
 
 /// The runs that wait, by the keys that are busy.
 struct Queues<'a> {
@@ -58,7 +54,7 @@ struct Ended {
 pub(super) async fn gather(
     door: Door<RingProtocol>,
     sizes: Arc<Sizes>,
-    mut runs: mpsc::UnboundedReceiver<(Key, Run)>,
+    mut runs: mpsc::UnboundedReceiver<Run>,
 ) {
     let (door, sizes) = (&door, &*sizes);
     let (waiting, paces) = Default::default();
@@ -87,12 +83,17 @@ pub(super) async fn gather(
             Some(()) = OptionFuture::from(due.map(sleep_until)) => {}
         }
         let now = Instant::now();
-        for (key, run) in arrived.drain(..).chain(std::iter::from_fn(|| runs.try_recv().ok())) {
-            queues.add(key, (run, now));
+        for mut run in arrived.drain(..).chain(std::iter::from_fn(|| runs.try_recv().ok())) {
+            match run.key.take() {
+                Some(key) => queues.add(key, (run, now)),
+                None => execute_here(run),
+            }
         }
         for pace in 0..queues.paces.len() {
             for key in queues.paces[pace].next_group(now) {
-                let Some((op, batch)) = queues.next_batch(&key) else { continue };
+                let Some((op, batch)) = queues.waiting.get_mut(&key).map(take_batch) else {
+                    continue;
+                };
                 under_way.push(async move {
                     let may_rest = batch.len() > 1 && !op.is_read();
                     let outcome = door.call(key.clone(), op, Reads::Any).await;
@@ -101,6 +102,13 @@ pub(super) async fn gather(
             }
         }
     }
+}
+
+/// Executes commands without a key, which need no other node.
+fn execute_here(run: Run) {
+    let scripts: Vec<_> = run.scripts.iter().map(|script| &script[..]).collect();
+    let (_, replies) = Register::default().execute(&[&run.bytes], &scripts);
+    drop(run.tell.send(Ok(replies.concat().into())));
 }
 
 impl Queues<'_> {
@@ -136,42 +144,13 @@ impl Queues<'_> {
         }
     }
 
-    /// The first runs of a key as a batch, in which a script travels once.
-    fn next_batch(&mut self, key: &Key) -> Option<(Op, Runs)> {
-        let waiting = self.waiting.get_mut(key)?;
-        let (mut runs, mut scripts, mut bytes) = (Vec::new(), Vec::<Value>::new(), 0);
-        for (run, _) in &*waiting {
-            let is_new = |script: &&Value| scripts.iter().all(|it| it.as_ptr() != script.as_ptr());
-            let new: Vec<_> = run.scripts.iter().filter(is_new).cloned().collect();
-            bytes += run.bytes.len() + new.iter().map(|script| script.len()).sum::<usize>();
-            if bytes > BATCH_BYTES && !runs.is_empty() {
-                break;
-            }
-            scripts.extend(new);
-            runs.push(run.bytes.clone());
-        }
-        let rest = waiting.split_off(runs.len());
-        let taken = std::mem::replace(waiting, rest);
-        let is_read = taken.iter().all(|(run, _)| run.reads.is_some());
-        let batch = if is_read { Batch::reading(runs) } else { Batch::writing(runs, scripts) };
-        Some((Op::of_batch(batch), taken))
-    }
-
     /// Tells the runs of a batch what has become of them, and queues those that go again. In all
     /// of these, the client may have gone.
     fn settle(&mut self, key: &Key, batch: Runs, outcome: &Outcome) {
         let (deadline, waiting) = (self.door.deadline(), self.waiting.get_mut(key));
         let Some(waiting) = waiting else { return };
         let Some(replies) = outcome.replies() else {
-            let failure =
-                if *outcome == Outcome::Unknown { Failure::Unknown } else { Failure::Unavailable };
-            batch.into_iter().for_each(|(run, _)| drop(run.tell.send(Err(failure))));
-            // Those that have waited for it would add a deadline of their own.
-            let late = waiting.iter().take_while(|(_, came)| came.elapsed() > deadline / 8).count();
-            for (run, _) in waiting.drain(..late) {
-                drop(run.tell.send(Err(Failure::Unavailable)));
-            }
-            return;
+            return fail_batch(batch, outcome, waiting, deadline);
         };
         let mut again = 0;
         for (place, (run, came)) in batch.into_iter().enumerate() {

@@ -5,9 +5,8 @@ use super::lists;
 use crate::node::operate::Context;
 use crate::node::protocol::Role;
 use crate::node::ring::RingProtocol;
-use crate::resp::{Backend, Chains, Position, Registers, Run, Stored};
+use crate::resp::{Backend, Chains, Position, Registers, Stored};
 use chainring_commands::Placement;
-use chainring_commands::register::Register;
 use chainring_model::coordinator::{self, msg::Ask};
 use chainring_model::kv::Key;
 use chainring_model::ring::Msg;
@@ -27,15 +26,13 @@ const SIDE_BY_SIDE: usize = 32;
 
 struct Node {
     context: Arc<Context<RingProtocol>>,
-    /// To the task that gathers batches. A connection has few runs under way, which bounds it.
-    runs: mpsc::UnboundedSender<(Key, Run)>,
 }
 
 /// Starts the tasks that batches need.
 pub(super) fn start(context: &Arc<Context<RingProtocol>>, tasks: &mut JoinSet<()>) -> Chains {
     let (runs, gathered) = mpsc::unbounded_channel();
     tasks.spawn(gather(context.doors[0].clone(), Arc::clone(context.board.sizes()), gathered));
-    let ring = Chains::new(Node { context: Arc::clone(context), runs }, Arc::default());
+    let ring = Chains::new(Node { context: Arc::clone(context) }, vec![runs], Arc::default());
     tasks.spawn(delete_due_keys(Arc::clone(context), ring.clone()));
     ring
 }
@@ -93,18 +90,6 @@ impl Backend for Node {
     /// A ring does not count them.
     fn expired(&self) -> u64 {
         0
-    }
-
-    fn submit(&self, _: usize, mut run: Run) {
-        if let Some(key) = run.key.take() {
-            // The task ends only with the node. Then the run is dropped, which its client hears.
-            let _ = self.runs.send((key, run));
-            return;
-        }
-        // Commands without a key need no other node.
-        let scripts: Vec<_> = run.scripts.iter().map(|script| &script[..]).collect();
-        let (_, replies) = Register::default().execute(&[&run.bytes], &scripts);
-        let _ = run.tell.send(Ok(replies.concat().into()));
     }
 
     fn registers(&self) -> Option<&dyn Registers> {
