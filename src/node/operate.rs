@@ -27,7 +27,7 @@ pub(crate) use stopping::Stopping;
 
 use crate::node::board::Observe;
 use crate::node::shaper::Heartbeats;
-use crate::resp::{Chains, Lines, Order, Position, ScanPage};
+use crate::resp::{Chains, Lines, Order};
 use crate::status::NodeHealth;
 use chainring_runtime::driver::Inbox;
 use stateright::actor::Id;
@@ -46,16 +46,6 @@ pub(crate) struct AuditLink<Msg> {
 
 /// How a protocol's nodes are operated.
 pub(crate) trait Operate: Observe {
-    /// A page of keys: see [`Service::scan`](crate::resp::Service::scan).
-    fn list(
-        node: &Context<Self>,
-        from: Position,
-        limit: usize,
-    ) -> impl Future<Output = Option<ScanPage>> + Send;
-
-    /// How many keys there are: see [`Service::size`](crate::resp::Service::size).
-    fn size(node: &Context<Self>) -> impl Future<Output = Option<u64>> + Send;
-
     /// See [`Service::chains`](crate::resp::Service::chains). Starts the tasks that they need.
     fn chains(_node: &Arc<Context<Self>>, _tasks: &mut JoinSet<()>) -> Option<Chains> {
         None

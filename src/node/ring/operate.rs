@@ -11,7 +11,7 @@ use crate::node::board::ActorStatus;
 use crate::node::operate::{Context, Operate};
 use crate::node::protocol::Role;
 use crate::node::ring::RingProtocol;
-use crate::resp::{Chains, Lines, Order, Position, ScanPage};
+use crate::resp::{Chains, Lines, Order};
 use crate::status::me;
 use chainring_model::coordinator;
 use chainring_model::ring::msg::Belong;
@@ -22,14 +22,6 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 
 impl Operate for RingProtocol {
-    async fn list(node: &Context<Self>, from: Position, limit: usize) -> Option<ScanPage> {
-        lists::list(node, from, limit).await
-    }
-
-    async fn size(node: &Context<Self>) -> Option<u64> {
-        lists::size(node).await
-    }
-
     fn chains(node: &Arc<Context<Self>>, tasks: &mut JoinSet<()>) -> Option<Chains> {
         Some(registers::start(node, tasks))
     }

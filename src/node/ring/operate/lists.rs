@@ -11,7 +11,7 @@ use crate::node::operate::Context;
 use crate::node::protocol::has;
 use crate::node::ring::RingProtocol;
 use crate::node::session::door::Enquiry;
-use crate::resp::{Position, ScanPage, Stored};
+use crate::resp::{Position, Stored};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Op, Outcome, Refusal};
 use chainring_model::ring::listing::{At, Found, Page, merge};
@@ -31,17 +31,7 @@ const SPARE: usize = 8;
 /// How many keys on which replicas disagree are read side by side.
 const SIDE_BY_SIDE: usize = 64;
 
-/// A page of the registers' keys behind one of them.
-pub(super) async fn list(
-    node: &Context<RingProtocol>,
-    from: Position,
-    limit: usize,
-) -> Option<ScanPage> {
-    let Stored { keys, next } = stored(node, from, limit).await?;
-    Some(ScanPage { keys: keys.into_iter().map(|(key, _)| key).collect(), next })
-}
-
-/// The same, with their deadlines.
+/// A page of the registers' keys behind one of them, with their deadlines.
 pub(super) async fn stored(
     node: &Context<RingProtocol>,
     from: Position,
@@ -68,19 +58,6 @@ pub(super) async fn stored(
     let keys = looked.into_iter().flatten().collect();
     let next = end.map(|key| Position { part: 0, after: Some(key) });
     Some(Stored { keys, next })
-}
-
-/// How many keys there are: it takes a walk through all of them, page by page.
-pub(super) async fn size(node: &Context<RingProtocol>) -> Option<u64> {
-    let (mut size, mut from) = (0, Position::default());
-    loop {
-        let page = list(node, from, PAGE).await?;
-        size += page.keys.len() as u64;
-        match page.next {
-            Some(next) => from = next,
-            None => return Some(size),
-        }
-    }
 }
 
 /// A page under way.
