@@ -226,3 +226,24 @@ fn clients_show_certificates_where_they_have_to() {
     assert!(comes(Some("stranger")).is_err() && comes(None).is_err());
     assert_eq!(redis::cmd("PING").query::<String>(&mut cluster.connect(0)).unwrap(), "PONG");
 }
+
+#[test]
+fn channel_patterns_hold_in_a_running_node_and_after_its_restart() {
+    let mut cluster = Cluster::start(1);
+    let publish = |cluster: &Cluster, channel: &str| {
+        let mut client = cluster.connect(0);
+        redis::cmd("AUTH").arg("app").arg(PASSWORD).exec(&mut client)?;
+        let script = "return redis.call('PUBLISH', ARGV[1], 'message')";
+        redis::cmd("EVAL").arg(script).arg(0).arg(channel).exec(&mut client)
+    };
+    let check = |cluster: &Cluster| {
+        eventually("the user may publish", || publish(cluster, "app:1").is_ok());
+        let refused = publish(cluster, "other").unwrap_err().to_string();
+        assert!(refused.contains("No permissions to access a channel"), "{refused}");
+    };
+    user(&cluster.file(), "app", &["--channels", "app:*"]);
+    check(&cluster);
+    cluster.kill(0);
+    cluster.restart(0);
+    check(&cluster);
+}

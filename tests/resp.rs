@@ -28,4 +28,5 @@ mod guard;
 mod hostile;
 mod memory;
 mod pipelining;
+mod rights;
 mod transcript;

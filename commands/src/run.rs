@@ -1,6 +1,8 @@
 //! The encoding of a run: a header, then items.
 
+use crate::channel;
 use crate::codec::{Reader, put_bytes, put_counted, put_list, put_optional};
+use crate::glob::Pattern;
 use crate::limits::DATABASES;
 use crate::placement::Placement;
 use std::ops::Range;
@@ -68,11 +70,30 @@ pub struct Rights<'a> {
     pub is_admin: bool,
     /// Glob patterns of which each key must match one, or `None` for all keys.
     pub patterns: Option<Vec<&'a [u8]>>,
+    /// The same for channels. Release 0.1.8 cannot decode a run that has any, and so refuses it.
+    pub channels: Option<Vec<&'a [u8]>>,
+}
+
+impl Rights<'_> {
+    /// Whether the patterns allow a message.
+    pub(crate) fn may_publish(&self, channel: &[u8], payload: &[u8]) -> bool {
+        let [keys, channels] = [&self.patterns, &self.channels].map(|texts| {
+            Some(Vec::from_iter(texts.as_ref()?.iter().filter_map(|it| Pattern::new(it).ok())))
+        });
+        channel::allows(keys.as_deref(), channels.as_deref(), channel, Some(payload))
+    }
 }
 
 impl Default for Rights<'_> {
     fn default() -> Self {
-        Rights { user: "default", may_read: true, may_write: true, is_admin: true, patterns: None }
+        Rights {
+            user: "default",
+            may_read: true,
+            may_write: true,
+            is_admin: true,
+            patterns: None,
+            channels: None,
+        }
     }
 }
 
@@ -97,8 +118,8 @@ impl RunWriter {
         out.extend_from_slice(&seed.to_be_bytes());
         put_optional(&mut out, full.map(str::as_bytes));
         put_bytes(&mut out, rights.user.as_bytes());
-        out.push(rights.patterns.is_some().into());
-        if let Some(patterns) = &rights.patterns {
+        out.push(u8::from(rights.patterns.is_some()) | u8::from(rights.channels.is_some()) << 1);
+        for patterns in rights.patterns.iter().chain(&rights.channels) {
             put_list(&mut out, patterns);
         }
         out.push(home.is_some().into());
@@ -328,9 +349,17 @@ fn header<'a>(reader: &mut Reader<'a>) -> Option<Header<'a>> {
     let (now, seed) = (reader.i64()?, reader.u64()?);
     let full = reader.optional()?.map(str::from_utf8).transpose().ok()?;
     let user = str::from_utf8(reader.bytes()?).ok()?;
-    let patterns = if reader.bool()? { Some(reader.list()?) } else { None };
-    let rights =
-        Rights { user, may_read: flag(3), may_write: flag(4), is_admin: flag(5), patterns };
+    let lists = reader.u8().filter(|lists| *lists < 4)?;
+    let patterns = if lists & 1 != 0 { Some(reader.list()?) } else { None };
+    let channels = if lists & 2 != 0 { Some(reader.list()?) } else { None };
+    let rights = Rights {
+        user,
+        may_read: flag(3),
+        may_write: flag(4),
+        is_admin: flag(5),
+        patterns,
+        channels,
+    };
     let now = flag(0).then_some(now);
     let mut home = None;
     if reader.bool()? {

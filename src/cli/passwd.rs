@@ -25,6 +25,10 @@ pub struct PasswdArgs {
     /// --write, an existing user's current patterns]
     #[arg(long = "keys", value_name = "PATTERN")]
     keys: Vec<String>,
+    /// Restrict the user to Pub/Sub channels that match this pattern; may be repeated. [default:
+    /// all channels; with --write, an existing user's current patterns]
+    #[arg(long, value_name = "PATTERN")]
+    channels: Vec<String>,
     /// Write the user into the cluster file instead of printing it.
     #[arg(long)]
     write: bool,
@@ -33,7 +37,7 @@ pub struct PasswdArgs {
     add: bool,
     /// Remove the older of the user's two passwords, and close the connections that used it. No
     /// password is read.
-    #[arg(long, requires = "write", conflicts_with_all = ["add", "may", "keys"])]
+    #[arg(long, requires = "write", conflicts_with_all = ["add", "may", "keys", "channels"])]
     retire: bool,
     #[command(flatten)]
     cluster: Where,
@@ -70,8 +74,7 @@ pub fn run(args: &PasswdArgs) -> Result<ExitCode, String> {
     };
     if !args.write {
         change(&mut user, args);
-        user.user()?;
-        say!("{}", user.to_text().trim_end());
+        say!("{}", with_channels(user.to_text(), &user, args)?.trim_end());
         tell::complain(
             "note: no file was changed. Put this into the cluster file, or pass --write",
         );
@@ -89,7 +92,7 @@ pub fn run(args: &PasswdArgs) -> Result<ExitCode, String> {
         user = UserConfig { password: user.password, ..known };
     }
     change(&mut user, args);
-    let text = Cluster::with_user(&text, &user)?;
+    let text = with_channels(Cluster::with_user(&text, &user)?, &user, args)?;
     config::write(&file, &text)
         .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
     say!("user {} is in {}.", user.name, file.display());
@@ -152,6 +155,20 @@ fn change(user: &mut UserConfig, args: &PasswdArgs) {
     if !args.keys.is_empty() {
         user.keys = Some(args.keys.clone());
     }
+}
+
+/// Checks the user, and writes the patterns of `--channels` into its table in `text`.
+fn with_channels(text: String, user: &UserConfig, args: &PasswdArgs) -> Result<String, String> {
+    user.user()?.with_channels(&args.channels)?;
+    if args.channels.is_empty() {
+        return Ok(text);
+    }
+    let mut file = text.parse::<toml_edit::DocumentMut>().map_err(|error| error.to_string())?;
+    let tables = file["user"].as_array_of_tables_mut().into_iter().flat_map(|it| it.iter_mut());
+    for table in tables.filter(|table| table["name"].as_str() == Some(&user.name)) {
+        table["channels"] = toml_edit::value(toml_edit::Array::from_iter(&args.channels));
+    }
+    Ok(file.to_string())
 }
 
 /// Asks for a password, which is not shown, or reads a line where there is no terminal. It is never

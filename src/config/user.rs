@@ -1,10 +1,11 @@
 //! What the cluster file says of users: the tables `[[user]]`.
 
-use super::{Cluster, NodeConfig, UNRESOLVED};
+use super::{Cluster, NodeConfig, Tuning, UNRESOLVED};
 use crate::resp::{May, PasswordHash, User};
 use crate::status::me;
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
 
 /// A user of the front doors.
 ///
@@ -25,6 +26,42 @@ pub struct UserConfig {
     /// Patterns that keys have to match, one of them at least; every key, where it is left out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<Vec<String>>,
+}
+
+/// A `[[user]]` table. It has the keys of [`UserConfig`], which cannot grow, and `channels`, which
+/// [`Tuning`] holds.
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct UserTable {
+    pub name: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    password: Option<PasswordHash>,
+    #[serde(default, alias = "permissions")]
+    may: Vec<May>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    keys: Option<Vec<String>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub channels: Option<Vec<String>>,
+}
+
+impl UserTable {
+    pub fn new(user: &UserConfig, tuning: &Tuning) -> Self {
+        let UserConfig { name, password, may, keys } = user.clone();
+        UserTable { channels: tuning.channels.get(&name).cloned(), name, password, may, keys }
+    }
+
+    pub fn config(&self) -> UserConfig {
+        let (name, password) = (self.name.clone(), self.password.clone());
+        UserConfig { name, password, may: self.may.clone(), keys: self.keys.clone() }
+    }
+
+    pub fn user(&self) -> Result<User, String> {
+        let user = self.config().user()?;
+        match &self.channels {
+            Some(patterns) => user.with_channels(patterns),
+            None => Ok(user),
+        }
+    }
 }
 
 impl UserConfig {
@@ -48,11 +85,20 @@ impl UserConfig {
 
 impl Cluster {
     /// The users that the front door of a node knows; none if every client may do everything.
+    /// They may use all channels: see [`users_with`](Self::users_with).
     ///
     /// # Errors
     /// When every client could that reaches the node's address, which is not loopback, and the file
     /// does not say that this is meant: a sentence.
     pub fn users_at(&self, node: &NodeConfig) -> Result<Vec<User>, String> {
+        self.users_with(node, &Tuning::default())
+    }
+
+    /// Returns the same users, restricted to the `channels` of their tables.
+    ///
+    /// # Errors
+    /// As [`users_at`](Self::users_at).
+    pub fn users_with(&self, node: &NodeConfig, tuning: &Tuning) -> Result<Vec<User>, String> {
         let is_local = node.resp.ip().is_loopback();
         if self.users.is_empty() && !is_local && !self.door.without_passwords {
             let is_named = node.resp == UNRESOLVED;
@@ -64,7 +110,7 @@ impl Cluster {
                 me()
             ));
         }
-        self.users.iter().map(UserConfig::user).collect()
+        self.users.iter().map(|user| UserTable::new(user, tuning).user()).collect()
     }
 
     /// Eight hexadecimal digits that are the same for two files with the same users, password
@@ -86,6 +132,17 @@ impl Cluster {
         tables.sort_unstable();
         let digest = digest(&SHA256, tables.concat().as_bytes());
         digest.as_ref()[..4].iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat()
+    }
+
+    /// Returns the fingerprint of the users, followed by one of their channels if any has some.
+    pub(crate) fn users_fingerprint_with(&self, tuning: &Tuning) -> String {
+        let (users, mut channels) = (self.users_fingerprint(), tuning.channels.clone());
+        if channels.is_empty() {
+            return users;
+        }
+        channels.values_mut().for_each(|patterns| patterns.sort_unstable());
+        let text = toml::to_string(&channels).unwrap_or_default();
+        format!("{users}+{:08x}", xxh3_64(text.as_bytes()) as u32)
     }
 
     /// The same without what is secret in it, for what others may see.
@@ -118,7 +175,7 @@ impl Cluster {
         match known.and_then(|at| users.get_mut(at)) {
             Some(known) => {
                 let may = if known.contains_key("permissions") { "permissions" } else { "may" };
-                known.retain(|key, _| key == may || new.contains_key(key));
+                known.retain(|key, _| key == may || key == "channels" || new.contains_key(key));
                 for (key, value) in new {
                     known.insert(if key == "may" { may } else { key }, value.clone());
                 }
@@ -210,6 +267,17 @@ door = 4
         assert_eq!(users(&FILE.replace("resp = \"10.0.0.1", "resp = \"127.0.0.1")), Ok(0));
         assert_eq!(users(&format!("{FILE}[door]\nwithout-passwords = true\n")), Ok(0));
         assert_eq!(users(&Cluster::with_user(FILE, &user("app", &[])).unwrap()), Ok(1));
+    }
+
+    #[test]
+    fn channels_outlast_a_new_password_and_a_rewrite_and_change_the_fingerprint() {
+        let text = Cluster::with_user(FILE, &user("app", &[])).unwrap() + "channels = ['a*']\n";
+        let text = Cluster::with_user(&text, &user("app", &[May::Read])).unwrap();
+        let (cluster, tuning) = (Cluster::parse(&text).unwrap(), Tuning::parse(&text).unwrap());
+        assert_eq!(tuning.channels["app"], ["a*"]);
+        assert_eq!(Tuning::parse(&cluster.to_text_with(&tuning)).unwrap(), tuning);
+        assert_ne!(cluster.users_fingerprint_with(&tuning), cluster.users_fingerprint());
+        assert_eq!(cluster.users_fingerprint_with(&Tuning::default()), cluster.users_fingerprint());
     }
 
     #[test]

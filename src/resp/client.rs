@@ -10,7 +10,7 @@
 use super::users::{Rights, User};
 use super::wire::Protocol;
 use super::words::printable;
-use chainring_commands::Reply;
+use chainring_commands::{Reply, channel};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::net::SocketAddr;
@@ -241,6 +241,14 @@ impl Client {
     /// Its user.
     pub(super) fn user(&self) -> Option<Arc<User>> {
         self.says().user.clone()
+    }
+
+    /// Whether its user may publish or receive a message, or without a payload subscribe.
+    pub(super) fn may_use_channel(&self, name: &[u8], payload: Option<&[u8]>) -> bool {
+        if self.rights().has(Rights::NO_PATTERNS) {
+            return channel::allows(None, None, name, payload);
+        }
+        self.user().is_some_and(|user| user.may_use_channel(name, payload))
     }
 
     /// What it may do.

@@ -35,6 +35,8 @@ pub(super) struct Command {
     pub(super) flags: Flags,
     /// Which arguments are keys: the first, the last (negative: from the end) and the step.
     pub(super) keys: (i64, i64, i64),
+    /// Which arguments are channels that the user needs the right to.
+    pub(super) channels: Channels,
     /// The group that `COMMAND DOCS` files it under.
     pub(super) group: &'static str,
     /// The Redis version that has had it since.
@@ -52,6 +54,16 @@ pub(super) struct Command {
     pub(super) spec: Option<&'static Spec>,
     /// What carries it out, once its arity was found right.
     pub(super) run: fn(&mut Call<'_>) -> Done,
+}
+
+/// Which arguments of a command are channels.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Channels {
+    None,
+    /// The first one, and the second is a message for it.
+    Message,
+    /// All from this index on.
+    From(usize),
 }
 
 /// What kind of command it is.
@@ -147,6 +159,7 @@ impl Command {
         arity: 1,
         flags: ADMIN, // what says nothing is for operators only
         keys: (0, 0, 0),
+        channels: Channels::None,
         group: "string",
         since: "1.0.0",
         summary: "",
@@ -207,7 +220,8 @@ impl Command {
         let (first, last, step) = self.keys;
         let place = |at: i64| usize::try_from(at).unwrap_or(usize::MAX);
         let end = match last {
-            _ if first == 0 => 0,
+            // A shard channel has the position of a key only so that clients can route by it.
+            _ if first == 0 || self.group == "pubsub" => 0,
             last if last < 0 => words.len().saturating_sub(place(-last)) + 1,
             last => place(last) + 1,
         };
@@ -256,7 +270,14 @@ impl<'a> Call<'a> {
         if !self.row.takes(self.words.len()) {
             return Err(self.row.wrong_arity(self.container()));
         }
-        self.permit()
+        self.permit()?;
+        let (client, words) = (self.client, self.words);
+        let is_allowed = match self.row.channels {
+            Channels::None => true,
+            Channels::Message => client.may_use_channel(words[1], Some(words[2])),
+            Channels::From(at) => words[at..].iter().all(|name| client.may_use_channel(name, None)),
+        };
+        if is_allowed { Ok(()) } else { Err(self.shared.guard.refuse(Refusal::Channel)) }
     }
 
     /// Returns the name of the command, if the words name one of its subcommands.

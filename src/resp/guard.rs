@@ -86,6 +86,7 @@ pub(super) struct Denied {
     pub(super) passwords: AtomicU64,
     pub(super) commands: AtomicU64,
     pub(super) keys: AtomicU64,
+    pub(super) channels: AtomicU64,
 }
 
 /// What is known of a name and a password without looking long.
@@ -158,6 +159,13 @@ impl Guard {
             let Some(user) = client.user() else { return };
             let mut same = named(&newer, user.name().as_bytes());
             match same.find(|newer| newer.password() == user.password()) {
+                // It would miss messages without knowing.
+                Some(newer)
+                    if client.listens.load(Ordering::Relaxed) && !newer.receives_all_of(&user) =>
+                {
+                    client.is(Some(Arc::clone(newer)));
+                    client.kill();
+                }
                 Some(newer) => client.is(Some(Arc::clone(newer))),
                 None => client.kill(),
             }
@@ -360,8 +368,12 @@ impl Guard {
 
     /// Counts what a user was not allowed; its reply.
     pub(super) fn refuse(&self, refusal: Refusal) -> Reply {
-        let Denied { commands, keys, .. } = &self.0.denied;
-        let counter = if refusal == Refusal::Key { keys } else { commands };
+        let Denied { commands, keys, channels, .. } = &self.0.denied;
+        let counter = match refusal {
+            Refusal::Command(_) => commands,
+            Refusal::Key => keys,
+            Refusal::Channel => channels,
+        };
         counter.fetch_add(1, Ordering::Relaxed);
         refusal.reply()
     }

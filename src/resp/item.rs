@@ -34,7 +34,7 @@ pub(super) trait Operation: Send {
     fn start(&self) -> BoxFuture<'static, Result<(Reply, usize), Failure>>;
 }
 
-/// Of a script or a transaction: its user, and the scripts that it calls.
+/// The user, where replicas check its rights, and the scripts that the item calls.
 type Inner = (Option<Arc<User>>, Vec<Value>);
 
 /// What the connection does beside passing the reply on.

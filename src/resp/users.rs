@@ -1,12 +1,12 @@
 //! Users, and what each may do.
 //!
 //! A user has a name, a password (its hash, to be exact), [`Rights`], and perhaps patterns that
-//! keys have to match. What a command needs stands in its row of the table, so that the usual
-//! question, whether a user without patterns may do this, is one comparison of bits.
+//! keys and channels have to match. What a command needs stands in its row of the table, so for a
+//! user without patterns the check is one comparison of bits.
 
 use super::password::{self, Known, PasswordHash};
-use chainring_commands::Reply;
 use chainring_commands::glob::Pattern;
+use chainring_commands::{Reply, channel};
 use serde::{Deserialize, Serialize};
 
 /// What a user is allowed to do, as the cluster file has it.
@@ -38,8 +38,10 @@ impl Rights {
     pub(super) const ADMIN: Rights = Rights(8).and(Rights::ENTER);
     /// To do so with every key there is.
     pub(super) const EVERY_KEY: Rights = Rights(16);
-    /// Everything.
-    const ALL: Rights = Rights(31);
+    /// To do so with every key and every channel.
+    pub(super) const NO_PATTERNS: Rights = Rights(32).and(Rights::EVERY_KEY);
+    /// To read, write and operate.
+    const ALL: Rights = Rights(15);
 
     /// Both.
     #[inline]
@@ -71,10 +73,48 @@ pub struct User {
     /// Without one every client is this user that says so.
     password: Option<PasswordHash>,
     rights: Rights,
-    /// What keys have to match, as it was written and compiled; nothing if every key will do.
-    keys: Vec<(String, Pattern)>,
+    keys: Patterns,
+    channels: Patterns,
     /// The password that was right, so that the next one costs no time.
     pub(super) known: Known,
+}
+
+/// The patterns of which a name has to match one, as written and compiled. `None` allows all names.
+#[derive(Clone, Debug)]
+struct Patterns(Option<(Vec<String>, Vec<Pattern>)>);
+
+impl Patterns {
+    const ALL: Patterns = Patterns(None);
+
+    fn new(texts: &[String]) -> Result<Self, String> {
+        let compiled = texts.iter().map(|text| {
+            Pattern::new(text.as_bytes())
+                .map_err(|_| format!("a pattern of {} bytes is too long", text.len()))
+        });
+        let compiled = compiled.collect::<Result<_, _>>()?;
+        let matches_all = |text: &String| !text.is_empty() && text.bytes().all(|byte| byte == b'*');
+        Ok(Patterns((!texts.iter().any(matches_all)).then(|| (texts.to_vec(), compiled))))
+    }
+
+    fn texts(&self) -> Option<Vec<&[u8]>> {
+        self.0.as_ref().map(|(texts, _)| texts.iter().map(String::as_bytes).collect())
+    }
+
+    fn compiled(&self) -> Option<&[Pattern]> {
+        self.0.as_ref().map(|(_, compiled)| &compiled[..])
+    }
+
+    /// Whether these allow all names, or have each pattern of `other`.
+    fn includes(&self, other: &Patterns) -> bool {
+        let Some(own) = self.texts() else { return true };
+        other.texts().is_some_and(|others| others.iter().all(|text| own.contains(text)))
+    }
+
+    /// Writes the patterns as `ACL LIST` does, each behind `sign`.
+    fn rules(&self, sign: char) -> String {
+        let Some((texts, _)) = &self.0 else { return format!(" {sign}*") };
+        texts.iter().map(|text| format!(" {sign}{text}")).collect::<Vec<_>>().concat()
+    }
 }
 
 /// The user of clients that give no name.
@@ -111,11 +151,7 @@ impl User {
                  clients that do not log in: set one with `chainring passwd {name}`"
             ));
         }
-        let compiled = keys.iter().map(|key| match Pattern::new(key.as_bytes()) {
-            Ok(pattern) => Ok((key.clone(), pattern)),
-            Err(_) => Err(format!("a pattern of {} bytes is too long", key.len())),
-        });
-        let every = if keys.is_empty() { Rights::EVERY_KEY } else { Rights::NONE };
+        let keys = if keys.is_empty() { Patterns::ALL } else { Patterns::new(keys)? };
         let rights = may.iter().map(|may| match may {
             May::Read => Rights::READ,
             May::Write => Rights::WRITE,
@@ -124,10 +160,20 @@ impl User {
         Ok(User {
             name: name.to_string(),
             password: password.cloned(),
-            rights: rights.fold(Rights::ENTER.and(every), Rights::and),
-            keys: compiled.collect::<Result<_, _>>()?,
+            rights: rights.fold(Rights::ENTER, Rights::and),
+            keys,
+            channels: Patterns::ALL,
             known: Known::default(),
         })
+    }
+
+    /// Restricts the user to the channels that match one of the patterns. An empty list allows
+    /// none. Without this call, a user may use all channels.
+    ///
+    /// # Errors
+    /// When a pattern is too long: a sentence.
+    pub fn with_channels(self, patterns: &[String]) -> Result<Self, String> {
+        Ok(User { channels: Patterns::new(patterns)?, ..self })
     }
 
     /// The user of every client where the file has none: it may do everything.
@@ -136,7 +182,8 @@ impl User {
             name: DEFAULT.to_string(),
             password: None,
             rights: Rights::ALL,
-            keys: Vec::new(),
+            keys: Patterns::ALL,
+            channels: Patterns::ALL,
             known: Known::default(),
         }
     }
@@ -149,6 +196,7 @@ impl User {
             password: Some(password),
             rights: self.rights,
             keys: self.keys.clone(),
+            channels: self.channels.clone(),
             known: Known::default(),
         };
         passwords.each().map(with).collect()
@@ -156,7 +204,9 @@ impl User {
 
     /// Whether this is the user of every client where the file has none.
     pub(super) fn is_anybody(&self) -> bool {
-        self.password.is_none() && self.rights == Rights::ALL && self.name == DEFAULT
+        self.password.is_none()
+            && self.rights() == Rights::ALL.and(Rights::NO_PATTERNS)
+            && self.name == DEFAULT
     }
 
     /// The name.
@@ -169,21 +219,35 @@ impl User {
     }
 
     pub(super) fn rights(&self) -> Rights {
-        self.rights
+        self.rights.and(match (&self.keys.0, &self.channels.0) {
+            (None, None) => Rights::NO_PATTERNS,
+            (None, Some(_)) => Rights::EVERY_KEY,
+            (Some(_), _) => Rights::NONE,
+        })
     }
 
     /// Whether the cluster file says the same of both.
     pub(super) fn is_as(&self, other: &User) -> bool {
-        let words =
-            |user: &User| user.keys.iter().map(|(word, _)| word.clone()).collect::<Vec<_>>();
         (&self.name, &self.password, self.rights) == (&other.name, &other.password, other.rights)
-            && words(self) == words(other)
+            && self.keys.texts() == other.keys.texts()
+            && self.channels.texts() == other.channels.texts()
     }
 
     /// Whether this user may use a key.
     pub(super) fn may_use(&self, key: &[u8]) -> bool {
-        self.rights.has(Rights::EVERY_KEY)
-            || self.keys.iter().any(|(_, pattern)| pattern.matches(key))
+        self.keys.compiled().is_none_or(|patterns| patterns.iter().any(|it| it.matches(key)))
+    }
+
+    /// Whether this user's patterns allow a message, or without a payload a subscription.
+    pub(super) fn may_use_channel(&self, name: &[u8], payload: Option<&[u8]>) -> bool {
+        channel::allows(self.keys.compiled(), self.channels.compiled(), name, payload)
+    }
+
+    /// Whether this user is sure to get every message that `other` gets.
+    pub(super) fn receives_all_of(&self, other: &User) -> bool {
+        self.rights.has(Rights::READ)
+            && self.keys.includes(&other.keys)
+            && self.channels.includes(&other.channels)
     }
 
     /// What this user may do inside scripts and transactions.
@@ -193,8 +257,7 @@ impl User {
         rights.may_read = self.rights.has(Rights::READ);
         rights.may_write = self.rights.has(Rights::WRITE);
         rights.is_admin = self.rights.has(Rights::ADMIN);
-        let patterns = || self.keys.iter().map(|(text, _)| text.as_bytes()).collect();
-        rights.patterns = (!self.rights.has(Rights::EVERY_KEY)).then(patterns);
+        (rights.patterns, rights.channels) = (self.keys.texts(), self.channels.texts());
         rights
     }
 
@@ -212,13 +275,12 @@ impl User {
         if self.password.is_none() {
             rules.push_str(" nopass");
         }
-        if self.keys.is_empty() {
-            rules.push_str(" ~*");
+        rules.push_str(&self.keys.rules('~'));
+        if self.channels.0.is_some() {
+            rules.push_str(" resetchannels");
         }
-        for (key, _) in &self.keys {
-            rules.push_str(&format!(" ~{key}"));
-        }
-        rules.push_str(" resetchannels -@all +@connection");
+        rules.push_str(&self.channels.rules('&'));
+        rules.push_str(" -@all +@connection");
         let rights =
             [(Rights::READ, " +@read"), (Rights::WRITE, " +@write"), (Rights::ADMIN, " +@admin")];
         for (_, rule) in rights.iter().filter(|(right, _)| self.rights.has(*right)) {
@@ -235,6 +297,8 @@ pub(super) enum Refusal {
     Command(String),
     /// When one of its keys is not.
     Key,
+    /// When one of its channels is not.
+    Channel,
 }
 
 impl Refusal {
@@ -243,6 +307,7 @@ impl Refusal {
         match self {
             Refusal::Command(text) => Reply::Error(text.into()),
             Refusal::Key => Reply::error("NOPERM No permissions to access a key"),
+            Refusal::Channel => Reply::error("NOPERM No permissions to access a channel"),
         }
     }
 }

@@ -300,6 +300,15 @@ impl Client {
         bytes
     }
 
+    /// Sends inline commands. Returns all that comes up to their last reply, with spaces for CRLF.
+    pub async fn ask(&mut self, lines: &str) -> String {
+        const MARK: &str = "$5\r\n-end-\r\n";
+        self.send(format!("{lines}\r\nECHO -end-\r\n").as_bytes()).await;
+        let replies = self.until(MARK.as_bytes()).await;
+        let replies = String::from_utf8_lossy(&replies);
+        replies.strip_suffix(MARK).expect("it stays open").replace("\r\n", " ").trim_end().into()
+    }
+
     /// Reads until the connection ends.
     pub async fn rest(&mut self) -> Vec<u8> {
         self.until(b"").await

@@ -240,6 +240,9 @@ fn user(_: &Cluster) -> Table {
         key("keys", "list of strings", "all keys")
             .rules(Should, Live)
             .means("Glob patterns. The user may access only keys that match one."),
+        key("channels", "list of strings", "all channels")
+            .rules(Should, Live)
+            .means("Glob patterns. The user may use only channels that match one."),
     ];
     Table { header: "[[user]]", about, keys }
 }

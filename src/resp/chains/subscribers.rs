@@ -78,16 +78,17 @@ impl Subscribers {
         }
         state.next = state.next.max(index + 1);
         for Message { kind, channel, payload } in messages {
-            // Notifications name keys.
-            let needs =
-                if channel.starts_with(b"__key") { Rights::EVERY_KEY } else { Rights::NONE };
+            // Asked for each message: a subscriber can log in as another user.
+            let may_get = |client: &Client| {
+                client.rights().has(Rights::READ) && client.may_use_channel(channel, Some(payload))
+            };
             for (heading, audience) in state.audiences(kind, channel) {
                 let words = heading.into_iter().flatten().chain([channel, payload]);
                 let mut mail = Vec::new();
                 Protocol::Resp2.encode(&Reply::bulks(words), &mut mail);
                 let mail = Reply::encoded(&mail);
                 let mailboxes = audience.mailboxes.values();
-                mailboxes.filter(|it| it.client.rights().has(needs)).for_each(|it| it.put(&mail));
+                mailboxes.filter(|it| may_get(&it.client)).for_each(|it| it.put(&mail));
             }
         }
     }

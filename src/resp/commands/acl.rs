@@ -105,9 +105,8 @@ mod tests {
     #[test]
     fn whoever_says_nothing_is_the_default_user() {
         assert_eq!(said("ACL WHOAMI"), format!("{:?}", Reply::text("default")));
-        let rules = Reply::text(
-            "user default on nopass ~* resetchannels -@all +@connection +@read +@write +@admin",
-        );
+        let rules =
+            Reply::text("user default on nopass ~* &* -@all +@connection +@read +@write +@admin");
         assert_eq!(said("ACL LIST"), format!("{:?}", Reply::Array(vec![rules])));
         assert!(said("ACL SETUSER x on").contains("left out on purpose"));
     }

@@ -5,7 +5,7 @@
 
 use super::script;
 use crate::resp::chains::{Chains, OVER_MEMORY};
-use crate::resp::command::{Call, Command, Does, Done, Flags};
+use crate::resp::command::{Call, Channels, Command, Does, Done, Flags};
 use crate::resp::item::{Item, TOO_LARGE, Then};
 use crate::resp::ring;
 use crate::resp::split::{self, Kind, Split};
@@ -39,12 +39,13 @@ pub(super) fn row(spec: &'static Spec) -> Command {
     let needs = right(spec.needs_read(&fewest), Rights::READ)
         .and(right(spec.needs_write(), Rights::WRITE))
         .and(right(spec.needs_admin(), Rights::ADMIN.and(Rights::EVERY_KEY)));
-    let (first, last, step) = spec.key_range();
+    let (first, last, step) = if spec.name() == "spublish" { (1, 1, 1) } else { spec.key_range() };
     Command {
         name: spec.name().rsplit('|').next().unwrap_or_default(),
         arity: spec.arity(),
         flags: Flags::new(&[], needs),
         keys: (first.into(), last.into(), step.into()),
+        channels: if spec.group() == "pubsub" { Channels::Message } else { Channels::None },
         group: spec.group(),
         since: spec.since(),
         summary: spec.summary(),
@@ -111,7 +112,10 @@ fn item(
     };
     let receivers = receivers(chains, spec, words);
     let item = Item::new(chain, reads, |run| run.command(db, words, spec.may_block(), receivers));
-    Ok(Item { writes, ..item })
+    // A read that names no key, such as `RANDOMKEY`, finds keys by itself.
+    let filters = !writes && spec.key_range().0 == 0;
+    let inner = filters.then(|| Box::new((call.client.user(), Vec::new())));
+    Ok(Item { writes, inner, ..item })
 }
 
 /// Refuses a command that is too large, needs a single chain, or needs memory that is not there.

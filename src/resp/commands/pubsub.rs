@@ -1,7 +1,7 @@
 //! `PUBSUB`: what clients have subscribed to.
 
 use crate::resp::chains::Topic;
-use crate::resp::command::{Call, Command, Does, Done, Flags, HELP, LOCAL};
+use crate::resp::command::{Call, Channels, Command, Does, Done, Flags, HELP, LOCAL};
 use crate::resp::item::{TOO_LARGE, failed};
 use crate::resp::syntax::{Argument, Kind, PATTERN};
 use crate::resp::users::Rights;
@@ -10,7 +10,7 @@ use chainring_commands::Reply;
 
 const ROW: Command = Command {
     arity: -2,
-    flags: Flags::new(LOCAL.words, Rights::READ),
+    flags: Flags::new(&["pubsub", "loading", "stale"], Rights::READ),
     group: "pubsub",
     since: "2.8.0",
     ..Command::NEW
@@ -47,6 +47,7 @@ const SHARDCHANNELS: Command = Command {
 
 const NUMSUB: Command = Command {
     name: "NUMSUB",
+    channels: Channels::From(2),
     summary: "Returns the number of subscribers of each channel.",
     arguments: &[Argument::new("channel", Kind::Text).optional().many()],
     run: |call| counts(call, Topic::Channel),
@@ -82,6 +83,7 @@ fn channels(call: &Call<'_>, topic: Topic) -> Done {
         _ => return Err(Reply::error("ERR unknown subcommand or wrong number of arguments")),
     };
     let mut names = call.chains()?.events().subscribers.names(topic);
+    names.retain(|name| call.client.may_use_channel(name, None));
     names.retain(|name| wanted.as_ref().is_none_or(|pattern| pattern.matches(name)));
     Ok(Does::Reply(Reply::Array(names.into_iter().map(Reply::bulk).collect())))
 }

@@ -1,8 +1,9 @@
 //! `SLOWLOG`: the newest commands that took long at this node.
 
-use crate::resp::command::{ADMIN, Call, Command, Does, Done, HELP, LOCAL};
+use crate::resp::command::{ADMIN, Call, Command, Does, Done, Flags, HELP, LOCAL};
 use crate::resp::stats::SlowCommand;
 use crate::resp::syntax::{Argument, Kind};
+use crate::resp::users::Rights;
 use chainring_commands::Reply;
 use std::time::UNIX_EPOCH;
 
@@ -26,7 +27,8 @@ pub(super) const SLOWLOG: Command = Command {
 const GET: Command = Command {
     name: "GET",
     arity: -2,
-    flags: ADMIN,
+    // Entries have other users' keys, values and messages.
+    flags: Flags::new(ADMIN.words, Rights::ADMIN.and(Rights::NO_PATTERNS)),
     group: "server",
     since: "2.2.12",
     summary: "Returns the newest entries: 10 by default, and all for -1. Each has an id, the Unix \
@@ -38,6 +40,7 @@ const GET: Command = Command {
 
 const LEN: Command = Command {
     name: "LEN",
+    flags: ADMIN,
     arity: 2,
     summary: "Returns the number of entries.",
     arguments: &[],

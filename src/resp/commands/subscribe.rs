@@ -9,17 +9,19 @@
 
 use super::executed::SEVERAL_CHAINS;
 use crate::resp::chains::Topic;
-use crate::resp::command::{Call, Command, Does, Done, LOCAL};
+use crate::resp::command::{ALL_KEYS, Call, Channels, Command, Does, Done, Flags};
 use crate::resp::left_out;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
 use crate::resp::words::pattern;
 use chainring_commands::Reply;
+use chainring_commands::channel::SENTINEL_EVENTS;
 
 pub(super) const SUBSCRIBE: Command = Command {
     name: "SUBSCRIBE",
     arity: -2,
-    flags: LOCAL,
+    flags: Flags::new(&["pubsub", "noscript", "loading", "stale"], Rights::ENTER),
+    channels: Channels::From(1),
     group: "pubsub",
     since: "2.0.0",
     summary: "Subscribes to channels. While the connection stays open, it gets every message \
@@ -37,6 +39,7 @@ pub(super) const SUBSCRIBE: Command = Command {
 
 pub(super) const PSUBSCRIBE: Command = Command {
     name: "PSUBSCRIBE",
+    channels: Channels::None, // each message is checked
     summary: "Like SUBSCRIBE, for the channels that match patterns.",
     differs: None,
     arguments: &[PATTERN.many()],
@@ -46,6 +49,7 @@ pub(super) const PSUBSCRIBE: Command = Command {
 
 pub(super) const SSUBSCRIBE: Command = Command {
     name: "SSUBSCRIBE",
+    keys: ALL_KEYS,
     since: "7.0.0",
     summary: "Like SUBSCRIBE, for the messages of SPUBLISH.",
     differs: None,
@@ -55,6 +59,7 @@ pub(super) const SSUBSCRIBE: Command = Command {
 
 pub(super) const UNSUBSCRIBE: Command = Command {
     name: "UNSUBSCRIBE",
+    channels: Channels::None,
     arity: -1,
     summary: "Unsubscribes from the given channels, or from all.",
     differs: None,
@@ -73,6 +78,7 @@ pub(super) const PUNSUBSCRIBE: Command = Command {
 
 pub(super) const SUNSUBSCRIBE: Command = Command {
     name: "SUNSUBSCRIBE",
+    keys: ALL_KEYS,
     since: "7.0.0",
     summary: "Unsubscribes from the given shard channels, or from all.",
     run: |call| unsubscribe(call, Topic::Shard),
@@ -82,25 +88,7 @@ pub(super) const SUNSUBSCRIBE: Command = Command {
 const CHANNEL: Argument = Argument::new("channel", Kind::Text);
 const PATTERN: Argument = Argument::new("pattern", Kind::Text);
 
-/// The events that libraries ask for. A channel is one of them, mostly behind `+` or `-`.
-const EVENTS: [&str; 14] = [
-    "switch-master",
-    "sdown",
-    "odown",
-    "slave",
-    "replica",
-    "sentinel",
-    "slave-reconf-done",
-    "replica-reconf-done",
-    "convert-to-slave",
-    "reboot",
-    "reset-master",
-    "try-failover",
-    "failover-end",
-    "failover-end-for-timeout",
-];
-
-/// How many subscriptions to such events a connection may have, and one command may name.
+/// How many subscriptions to Sentinel's events a connection may have, and one command may name.
 const MOST_EVENTS: usize = 64;
 
 /// The longest channel or pattern of these.
@@ -119,7 +107,7 @@ const NO_LEASE: Reply = Reply::error(
 
 fn is_of_sentinels(name: &[u8], topic: Topic) -> bool {
     let channels =
-        EVENTS.iter().flat_map(|event| ["", "+", "-"].map(|sign| [sign, event].concat()));
+        SENTINEL_EVENTS.iter().flat_map(|event| ["", "+", "-"].map(|sign| [sign, event].concat()));
     let mut channels = channels.map(String::into_bytes);
     name.len() <= LONGEST_EVENT
         && match topic {

@@ -9,7 +9,9 @@
 
 use super::{Connection, Finished};
 use crate::resp::chains::{Moves, Purpose, Unblock, Waiter, encoded};
+use crate::resp::client::Client;
 use crate::resp::item::{Item, Then};
+use crate::resp::users::{Refusal, Rights};
 use chainring_commands::{Blocked, Reply, main_row};
 use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -150,6 +152,11 @@ impl Connection {
         let Some(blocking) = self.blocking.as_mut().filter(|it| it.is_resting) else { return };
         blocking.is_resting = false;
         self.runs.release(blocking.chain);
+        if let Some(refusal) =
+            self.runs.first(blocking.chain).and_then(|first| lost_right(&self.seat, &first.item))
+        {
+            return self.stop_blocking(self.shared.guard.refuse(refusal));
+        }
         let unblocked = blocking.waiter.unblocked();
         let is_up = |end: Option<Instant>| end.is_some_and(|end| end <= Instant::now());
         match (blocking.end.take_if(|(end, _)| unblocked.is_some() || is_up(*end)), unblocked) {
@@ -165,7 +172,7 @@ impl Connection {
     pub(super) fn abandon_blocking(&mut self) {
         let Some(Blocking { chain, is_resting: true, .. }) = self.blocking else { return };
         if self.ended || self.closing {
-            let slot = self.runs.first_slot(chain);
+            let slot = self.runs.first(chain).map(|first| first.slot);
             if let Some(slot) = slot.and_then(|slot| self.slot(slot)) {
                 slot.silent = true;
             }
@@ -181,4 +188,14 @@ impl Connection {
             self.answer(chain, reply);
         }
     }
+}
+
+/// Checks a blocking command again, because its user may have changed while it waited.
+fn lost_right(client: &Client, item: &Item) -> Option<Refusal> {
+    let (Then::Block(spec, _, keys), Some(user)) = (&item.then, client.user()) else { return None };
+    let needs = if spec.needs_write() { Rights::READ.and(Rights::WRITE) } else { Rights::READ };
+    if !client.rights().has(needs) {
+        return Some(user.may_not(spec.name()));
+    }
+    keys.iter().any(|key| !user.may_use(key)).then_some(Refusal::Key)
 }

@@ -102,9 +102,9 @@ impl Runs {
         dropped.len()
     }
 
-    /// The slot of the first command of a chain.
-    pub(super) fn first_slot(&self, chain: usize) -> Option<u64> {
-        self.queues[chain].commands.front().map(|first| first.slot)
+    /// Returns the first command of a chain.
+    pub(super) fn first(&self, chain: usize) -> Option<&Queued> {
+        self.queues[chain].commands.front()
     }
 
     /// The first command of a chain is not to be sent until it is [released](Self::release).

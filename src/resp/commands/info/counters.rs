@@ -8,9 +8,9 @@ use crate::resp::stats::{Baseline, CommandStats};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The counters of `# Stats`, since the start.
-pub(in crate::resp) fn totals(shared: &Shared) -> [(&'static str, u64); 12] {
+pub(in crate::resp) fn totals(shared: &Shared) -> [(&'static str, u64); 13] {
     let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-    let Denied { passwords, commands, keys } = shared.guard.denied();
+    let Denied { passwords, commands, keys, channels } = shared.guard.denied();
     [
         ("total_connections_received", load(&shared.connections)),
         ("total_commands_processed", load(&shared.commands)),
@@ -22,6 +22,7 @@ pub(in crate::resp) fn totals(shared: &Shared) -> [(&'static str, u64); 12] {
         ("acl_access_denied_auth", load(passwords)),
         ("acl_access_denied_cmd", load(commands)),
         ("acl_access_denied_key", load(keys)),
+        ("acl_access_denied_channel", load(channels)),
         ("expired_keys", shared.chains.as_ref().map_or(0, |chains| chains.node().expired())),
         ("evicted_keys", 0),
     ]

@@ -1,0 +1,178 @@
+//! A user's rights and patterns hold for every way in which data leaves a node.
+
+use super::memory::{Client, Memory, TestServer, eventually};
+use chainring::resp::{Guard, May, PasswordHash, Terms, User};
+use chainring_commands::{Spec, lookup};
+use std::collections::BTreeSet;
+use std::sync::LazyLock;
+
+const ALL: &[May] = &[May::Read, May::Write, May::Admin];
+const NO_CHANNEL: &str = "No permissions to access a channel";
+
+fn user(name: &str, may: &[May], keys: &str, channels: &str) -> User {
+    static HASH: LazyLock<PasswordHash> = LazyLock::new(|| PasswordHash::of(b"p").unwrap());
+    let user = User::new(name, (name != "default").then(|| &*HASH), may, &[keys.into()]);
+    user.unwrap().with_channels(&[channels.into()]).unwrap()
+}
+
+/// Returns the user `app`, beside a `default` that may do everything.
+fn users(may: &[May], keys: &str, channels: &str) -> Vec<User> {
+    vec![user("default", ALL, "*", "*"), user("app", may, keys, channels)]
+}
+
+async fn start(users: Vec<User>) -> (TestServer, Guard, Memory) {
+    let (guard, memory) = (Guard::of(users), Memory::default());
+    let terms = Terms { guard: guard.clone(), ..Terms::default() };
+    (TestServer::open(memory.clone(), terms).await, guard, memory)
+}
+
+async fn app(server: &TestServer) -> Client {
+    let mut client = server.connect().await;
+    assert_eq!(client.ask("AUTH app p").await, "+OK");
+    client
+}
+
+/// Returns a command alone, in a transaction and in a script.
+fn three_ways(line: &str) -> [String; 3] {
+    [
+        line.into(),
+        format!("MULTI\n{line}\nEXEC"),
+        format!("EVAL 'return redis.call(unpack(ARGV))' 0 {line}"),
+    ]
+}
+
+/// Runs each command of the table with many arguments. Returns those that show the word `hidden`,
+/// which is in the contents of the keys that are named, and in the names of a key and of channels.
+async fn leaks(users: Vec<User>) -> BTreeSet<String> {
+    const ARGUMENTS: &str =
+        ",*,0,-1,K,K 0,K 0 -1,K f,K - +,K 0 9,K v GET,1 K,1 K LEFT,1 K MIN,STREAMS K 0";
+    // These change the connection or the evidence. Subscriptions have their own test.
+    const SKIPPED: [&str; 9] = [
+        "quit",
+        "reset",
+        "auth",
+        "multi",
+        "watch",
+        "client|kill",
+        "slowlog|reset",
+        "subscribe",
+        "psubscribe",
+    ];
+    let (server, _, memory) = start(users).await;
+    let (mut owner, mut client) = (server.connect().await, app(&server).await);
+    owner.ask("CONFIG SET slowlog-log-slower-than 0\nSET string hidden\nRPUSH list hidden").await;
+    owner.ask("CONFIG SET slowlog-log-slower-than -1\nHSET hash f hidden\nSADD set hidden").await;
+    owner.ask("ZADD sorted-set 1 hidden\nXADD stream 1 f hidden\nSET hidden 1").await;
+    owner.ask("SUBSCRIBE __keyspace@0__:hidden\nSSUBSCRIBE hidden").await;
+    let (rows, names) = (memory.state().rows.clone(), owner.ask("COMMAND LIST").await);
+    owner.ask("FLUSHALL\nSET hidden 1").await;
+    let (one_key, mut leaks) = (memory.state().rows.clone(), BTreeSet::new());
+    for name in names.split(' ').skip(2).step_by(2).filter(|it| !SKIPPED.contains(it)) {
+        let spec = lookup(name.split('|').next().unwrap().as_bytes());
+        // Each key has the name of the group of commands that reads it.
+        let arguments = ARGUMENTS.replace('K', spec.map_or("string", Spec::group));
+        for arguments in arguments.split(',') {
+            let line = format!("{} {arguments}", name.replace('|', " "));
+            let words: Vec<_> = line.split_whitespace().map(str::as_bytes).collect();
+            if spec.map_or(arguments.contains(' '), |spec| spec.resolve(&words).is_err()) {
+                continue;
+            }
+            for lines in three_ways(&line) {
+                memory.state().rows.clone_from(if arguments.is_empty() { &one_key } else { &rows });
+                if client.ask(&lines).await.contains("hidden") {
+                    leaks.insert(name.to_string());
+                }
+            }
+        }
+    }
+    leaks
+}
+
+#[tokio::test]
+async fn no_command_of_the_table_shows_what_a_user_may_not_read() {
+    let control = leaks(users(ALL, "*", "*")).await;
+    for name in [
+        "get",
+        "set",
+        "blpop",
+        "hgetall",
+        "spop",
+        "zmpop",
+        "xread",
+        "keys",
+        "scan",
+        "randomkey",
+        "slowlog|get",
+        "pubsub|channels",
+        "pubsub|shardchannels",
+    ] {
+        assert!(control.contains(name), "the test does not see {name} show data: {control:?}");
+    }
+    assert_eq!(leaks(users(ALL, "app:*", "__key*")).await, BTreeSet::new());
+    assert_eq!(leaks(users(&[May::Write], "*", "*")).await, BTreeSet::new());
+}
+
+#[tokio::test]
+async fn a_user_publishes_only_on_its_channels_and_about_its_keys() {
+    for (keys, channels, allowed, refused) in [
+        ("*", "*", "reboot m", "+switch-master m"),
+        ("*", "app:*", "app:1 m", "other m"),
+        ("app:*", "*", "other m", "__keyfake__:other m"),
+        ("app:*", "*", "__keyspace@0__:app:1 del", "__keyspace@0__:other del"),
+        ("app:*", "*", "__keyevent@0__:expired app:1", "__keyevent@0__:expired other"),
+    ] {
+        let (server, ..) = start(users(ALL, keys, channels)).await;
+        let (mut listener, mut client) = (server.connect().await, app(&server).await);
+        listener.ask("PSUBSCRIBE *").await;
+        for (name, message) in
+            ["PUBLISH", "SPUBLISH"].into_iter().flat_map(|it| [(it, refused), (it, allowed)])
+        {
+            for lines in three_ways(&format!("{name} {message}")) {
+                let reply = client.ask(&lines).await;
+                assert_eq!(reply.contains(NO_CHANNEL), message == refused, "{lines}: {reply}");
+            }
+        }
+        assert_eq!(listener.ask("PUNSUBSCRIBE").await.matches("pmessage").count(), 3, "{allowed}");
+    }
+}
+
+#[tokio::test]
+async fn a_subscriber_gets_only_its_channels_and_the_notifications_of_its_keys() {
+    let (server, ..) = start(users(ALL, "app:*", "[_a]*")).await;
+    let (mut owner, mut client) = (server.connect().await, server.connect().await);
+    // A subscription that another user has made gives no more.
+    client.ask("PSUBSCRIBE *\nAUTH app p").await;
+    for name in ["SUBSCRIBE", "SSUBSCRIBE", "PUBSUB NUMSUB", "PUBSUB SHARDNUMSUB"] {
+        for channel in ["other", "__keyspace@0__:other"] {
+            assert_eq!(
+                client.ask(&format!("{name} a {channel}")).await,
+                format!("-NOPERM {NO_CHANNEL}")
+            );
+        }
+    }
+    assert!(client.ask("SUBSCRIBE +switch-master").await.ends_with(":2"));
+    owner.ask("CONFIG SET notify-keyspace-events KEA\nMSET other 1 app:1 1").await;
+    owner.ask("PUBLISH other m\nPUBLISH app:1 m").await;
+    let got = client.ask("PUNSUBSCRIBE").await;
+    assert!(got.matches("app:1").count() == 3 && !got.contains("other"), "{got}");
+    assert!(owner.ask("ACL LIST").await.contains("app on ~app:* resetchannels &[_a]* -@all"));
+}
+
+#[tokio::test]
+async fn a_user_that_loses_rights_stops_waiting_for_data() {
+    for narrower in [users(&[May::Write], "*", "*"), users(ALL, "app:*", "*")] {
+        let (server, guard, _) = start(users(ALL, "*", "*")).await;
+        let (mut listener, mut worker) = (app(&server).await, app(&server).await);
+        listener.ask("SUBSCRIBE news").await;
+        worker.send(b"BLPOP jobs 0\r\n").await;
+        eventually(async || server.info("blocked_clients").await == 1).await;
+        guard.replace(users(&[May::Read, May::Write], "*", "*"));
+        assert_eq!(listener.ask("GET k").await, "$-1", "it has lost nothing that it needs");
+        guard.replace(narrower);
+        let mut owner = server.connect().await;
+        owner.ask("PUBLISH news m\nRPUSH jobs j").await;
+        assert_eq!(listener.rest().await, b"");
+        worker.expect(b"-NOPERM ").await;
+        assert_eq!(owner.ask("LLEN jobs").await, ":1");
+    }
+}
