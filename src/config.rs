@@ -257,7 +257,7 @@ struct File {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     tls: Option<TlsConfig>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    user: Vec<Spanned<UserConfig>>,
+    user: Vec<Spanned<user::UserTable>>,
     #[serde(default)]
     node: Vec<Spanned<NodeTable>>,
 }
@@ -329,7 +329,7 @@ impl Cluster {
             given_out: file.given_out.unwrap_or_default(),
             door: file.door.map(Spanned::into_inner).unwrap_or_default(),
             tls: file.tls,
-            users: file.user.into_iter().map(Spanned::into_inner).collect(),
+            users: file.user.iter().map(|table| table.get_ref().config()).collect(),
             nodes: file.node.into_iter().map(|table| table.into_inner().node).collect(),
         })
     }
@@ -362,7 +362,7 @@ impl Cluster {
             door: door.map(|door| Spanned::new(unspanned.clone(), door)),
             tls: self.tls.clone(),
             user: (self.users.iter())
-                .map(|user| Spanned::new(unspanned.clone(), user.clone()))
+                .map(|user| Spanned::new(unspanned.clone(), user::UserTable::new(user, tuning)))
                 .collect(),
             node: (self.nodes.iter())
                 .map(|node| NodeTable::new(node, tuning.addresses(node)))

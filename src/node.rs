@@ -356,7 +356,7 @@ impl<P: Operate> Running<P> {
         let level = Level::open(&node.directory(base)).map_err(StoresError::Disk)?;
         let deadline = tuning.deadline(cluster);
         let configs = actors_with::<P>(cluster, node, deadline);
-        let mut terms = terms::of(cluster, node, base, configs.len())?;
+        let mut terms = terms::of(cluster, tuning, node, base, configs.len())?;
         terms.limits.exchange_time = deadline;
         let hash_tags = placement::hash_tags(cluster, tuning, node, base)?;
         let http = http::Port::open(tuning.http.unwrap_or_default(), node.id).await?;
@@ -511,7 +511,8 @@ fn follow_files(
     beside: &mut JoinSet<()>,
 ) -> Arc<Access> {
     let cluster = members.cluster();
-    let access = Arc::new(Access::new(terms.tls.clone(), cluster.users_fingerprint()));
+    let access =
+        Arc::new(Access::new(terms.tls.clone(), cluster.users_fingerprint_with(&members.tuning)));
     if let Some(file) = file {
         let follower = terms::Follower::new(&cluster, &members.own, base, terms, &access);
         beside.spawn(follow::follow(file, Arc::clone(members), follower));

@@ -239,6 +239,11 @@ impl<'a> Context<'a> {
             let (user, name) = (rights.user, spec.name());
             return Err(format!("User {user} has no permissions to run the '{name}' command"));
         }
+        if let ("pubsub", [_, channel, payload]) = (spec.group(), words)
+            && !rights.may_publish(channel, payload)
+        {
+            return Err("No permissions to access a channel".into());
+        }
         match spec.keys(words).find(|place| !self.may_access(words[*place])) {
             Some(_) => Err("No permissions to access a key".into()),
             None => Ok(()),

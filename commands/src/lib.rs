@@ -22,6 +22,8 @@
 mod answer;
 mod args;
 mod buffer;
+#[doc(hidden)]
+pub mod channel;
 mod codec;
 mod collection;
 mod context;

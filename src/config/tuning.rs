@@ -47,6 +47,8 @@ pub struct Tuning {
     socket_buffer: Option<u32>,
     /// Of the nodes whose [`NodeConfig`] does not say all.
     addresses: BTreeMap<u32, Addresses>,
+    /// The channel patterns of the users that have any, by name.
+    pub(super) channels: BTreeMap<String, Vec<String>>,
     pub(crate) http: Option<Http>,
     /// From the command line, not from the file.
     #[cfg(feature = "otlp")]
@@ -59,12 +61,14 @@ impl Tuning {
     /// # Errors
     /// As of [`Cluster::parse`].
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
-        let File { timeouts, hash_tags, socket_buffer, http, node, .. } = File::parse(text)?;
+        let File { timeouts, hash_tags, socket_buffer, http, node, user, .. } = File::parse(text)?;
         let deadline = timeouts.and_then(|table| table.into_inner().deadline);
         let tables = node.into_iter().map(toml::Spanned::into_inner);
         let tables = tables.filter(|table| table.addresses != Addresses::of(table));
         let addresses = tables.map(|table| (table.id, table.addresses)).collect();
+        let users = user.into_iter().map(toml::Spanned::into_inner);
         Ok(Tuning {
+            channels: users.filter_map(|user| Some((user.name, user.channels?))).collect(),
             deadline,
             hash_tags: hash_tags.map(toml::Spanned::into_inner),
             socket_buffer: socket_buffer.map(toml::Spanned::into_inner),

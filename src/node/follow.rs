@@ -1,7 +1,7 @@
 //! Notices changes of the cluster file while the node runs.
 
 use super::terms::Follower;
-use crate::config::Cluster;
+use crate::config::{Cluster, Tuning};
 use crate::files;
 use crate::node::members::Membership;
 use crate::node::operate::Unapplied;
@@ -77,7 +77,7 @@ fn apply(
          settings and users"
     })?;
     // Also where the rest of it is refused.
-    clients.follow(&newer);
+    clients.follow(&newer, &Tuning::parse(text).map_err(|error| error.to_string())?);
     members.follow(text).map_err(|why| {
         format!(
             "cluster file change ignored: only users, joining nodes and addresses can change \

@@ -1,7 +1,7 @@
 //! On which terms a node serves clients, and how these change while it runs.
 
 use super::{NodeError, descriptors};
-use crate::config::{Cluster, DoorConfig, NodeConfig};
+use crate::config::{Cluster, DoorConfig, NodeConfig, Tuning};
 use crate::node::operate::{Access, Unapplied};
 use crate::resp::{Guard, Limits, Terms, Tls, TlsFiles};
 use std::path::{Path, PathBuf};
@@ -18,11 +18,12 @@ const REMIND: Duration = Duration::from_secs(6 * 60 * 60);
 /// What the cluster file says of the front door of a node with so many stores.
 pub(super) fn of(
     cluster: &Cluster,
+    tuning: &Tuning,
     node: &NodeConfig,
     base: &Path,
     stores: usize,
 ) -> Result<Terms, NodeError> {
-    let users = cluster.users_at(node).map_err(NodeError::Door)?;
+    let users = cluster.users_with(node, tuning).map_err(NodeError::Door)?;
     let tls = cluster.tls.as_ref().map(|tls| Tls::read(tls.at(base).files()));
     let tls = tls.transpose().map_err(NodeError::Door)?;
     let is_open = tls.is_none() || cluster.tls.as_ref().is_some_and(|tls| tls.also_plain);
@@ -83,9 +84,9 @@ impl Follower {
     }
 
     /// Takes the users of a newer file.
-    pub fn follow(&mut self, newer: &Cluster) {
-        let is_locked = self.follow_users(newer);
-        self.access.set_users(newer.users_fingerprint());
+    pub fn follow(&mut self, newer: &Cluster, tuning: &Tuning) {
+        let is_locked = self.follow_users(newer, tuning);
+        self.access.set_users(newer.users_fingerprint_with(tuning));
         let mut unapplied = Vec::new();
         if is_locked {
             unapplied.push(
@@ -101,10 +102,10 @@ impl Follower {
 
     /// Whether no client is let in from now on. A file that loses its last user revokes that user,
     /// and does not open the node to all: it may be one that an editor has half written.
-    fn follow_users(&mut self, newer: &Cluster) -> bool {
+    fn follow_users(&mut self, newer: &Cluster, tuning: &Tuning) -> bool {
         self.had_users |= !newer.users.is_empty();
         // Users were checked when the file was parsed, so an error says that there have to be some.
-        let users = newer.users_at(&self.node).ok();
+        let users = newer.users_with(&self.node, tuning).ok();
         let Some(users) = users.filter(|users| !users.is_empty() || !self.had_users) else {
             self.guard.revoke_all();
             return true;

@@ -125,7 +125,8 @@ impl Health {
     /// file without users is not compared: the command line needs no hashes.
     fn other_users(&self, of_file: &str) -> Option<String> {
         let groups = self.groups(|said| said.health.users.clone());
-        let is_as_file = of_file.is_empty() || groups.keys().all(|users| users == of_file);
+        // A node's fingerprint may go on with one of the users' channels.
+        let is_as_file = groups.keys().all(|users| users.starts_with(of_file));
         if groups.len() <= 1 && is_as_file {
             return None;
         }
