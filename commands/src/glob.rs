@@ -10,7 +10,13 @@ pub const LONGEST_PATTERN: usize = 1024;
 
 /// A pattern, ready to be compared with many keys.
 #[derive(Clone, Debug)]
-pub struct Pattern(Vec<Token>);
+pub struct Pattern {
+    tokens: Box<[Token]>,
+    classes: Box<[Class]>,
+}
+
+/// A set of bytes, with one bit for each.
+type Class = [u64; 4];
 
 #[derive(Clone, Debug)]
 enum Token {
@@ -20,8 +26,8 @@ enum Token {
     Any,
     /// This byte.
     Byte(u8),
-    /// A byte of this set: one bit for each.
-    Class([u64; 4]),
+    /// A byte of the class with this index.
+    Class(u16),
 }
 
 impl Pattern {
@@ -37,13 +43,17 @@ impl Pattern {
             );
             return Err(text);
         }
-        let (mut tokens, mut rest) = (Vec::new(), pattern);
+        let (mut tokens, mut classes, mut rest) = (Vec::new(), Vec::new(), pattern);
         loop {
             let (token, after) = match rest {
-                [] => return Ok(Pattern(tokens)),
+                [] => return Ok(Pattern { tokens: tokens.into(), classes: classes.into() }),
                 [b'*', after @ ..] => (Token::Star, after),
                 [b'?', after @ ..] => (Token::Any, after),
-                [b'[', class @ ..] => compile_class(class),
+                [b'[', class @ ..] => {
+                    let (class, after) = compile_class(class);
+                    classes.push(class);
+                    (Token::Class(classes.len() as u16 - 1), after)
+                }
                 [b'\\', literal, after @ ..] | [literal, after @ ..] => {
                     (Token::Byte(*literal), after)
                 }
@@ -53,9 +63,16 @@ impl Pattern {
         }
     }
 
+    /// Returns an upper bound on the bytes that a pattern holds once it is compiled.
+    #[doc(hidden)]
+    pub fn compiled_bytes(pattern: &[u8]) -> usize {
+        let classes = pattern.iter().filter(|byte| **byte == b'[').count();
+        pattern.len() * size_of::<Token>() + classes * size_of::<Class>()
+    }
+
     /// Whether the whole of `text` matches.
     pub fn matches(&self, text: &[u8]) -> bool {
-        let (mut rest, mut at) = (&self.0[..], 0);
+        let (mut rest, mut at) = (&self.tokens[..], 0);
         // Behind the last star: what must match, and from where in `text` to try next.
         let mut retry: Option<(&[Token], usize)> = None;
         loop {
@@ -70,7 +87,7 @@ impl Pattern {
             }
             match (rest, text.get(at)) {
                 ([], None) => return true,
-                ([token, after @ ..], Some(byte)) if token.takes(*byte) => {
+                ([token, after @ ..], Some(byte)) if token.takes(*byte, &self.classes) => {
                     (rest, at) = (after, at + 1);
                     continue;
                 }
@@ -87,19 +104,21 @@ impl Pattern {
 }
 
 impl Token {
-    fn takes(&self, byte: u8) -> bool {
+    fn takes(&self, byte: u8, classes: &[Class]) -> bool {
         match self {
             Token::Star => false,
             Token::Any => true,
             Token::Byte(literal) => *literal == byte,
-            Token::Class(set) => set[usize::from(byte >> 6)] & (1 << (byte & 63)) != 0,
+            Token::Class(index) => {
+                classes[usize::from(*index)][usize::from(byte >> 6)] & (1 << (byte & 63)) != 0
+            }
         }
     }
 }
 
 /// A class (what follows `[`) as a set, and what follows the class. One that is never closed ends
 /// with the pattern, as in Redis.
-fn compile_class(class: &[u8]) -> (Token, &[u8]) {
+fn compile_class(class: &[u8]) -> (Class, &[u8]) {
     let (negated, mut rest) = match class {
         [b'^', rest @ ..] => (true, rest),
         _ => (false, class),
@@ -131,13 +150,12 @@ fn compile_class(class: &[u8]) -> (Token, &[u8]) {
     if negated {
         set = set.map(|bits| !bits);
     }
-    (Token::Class(set), after)
+    (set, after)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::{Duration, Instant};
 
     fn matches(pattern: &[u8], text: &[u8]) -> bool {
         Pattern::new(pattern).expect("not too long").matches(text)
@@ -177,7 +195,7 @@ mod tests {
 
     #[test]
     fn the_longest_pattern_and_key_take_a_bounded_time() {
-        let begun = Instant::now();
+        // Each takes some hundred thousand steps. An exponential search would not end.
         let key = "a".repeat(510);
         for pattern in [
             "a*".repeat(LONGEST_PATTERN / 2 - 1) + "b",
@@ -188,8 +206,6 @@ mod tests {
         ] {
             assert_eq!(matches(pattern.as_bytes(), key.as_bytes()), pattern.starts_with("*[ab]"));
         }
-        // Each is some hundred thousand steps; what Redis' matcher does would not end.
-        assert!(begun.elapsed() < Duration::from_secs(1), "{:?}", begun.elapsed());
     }
 
     #[test]

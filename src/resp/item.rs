@@ -101,6 +101,19 @@ impl Item {
         self.inner.as_ref().map_or(&[], |inner| &inner.1)
     }
 
+    /// Estimates the memory that it holds while it waits.
+    pub(super) fn memory(&self) -> usize {
+        let keys = match &self.then {
+            // Each key is also in the node's map of waiters, and in the waiter.
+            Then::Block(_, _, keys) => keys.iter().map(|key| 3 * key.len() + 512).sum(),
+            Then::Split(_, _, keys) | Then::Watch(_, keys) => {
+                keys.iter().map(|key| key.len() + 48).sum()
+            }
+            _ => 0,
+        };
+        self.size() + keys
+    }
+
     /// How many bytes it adds to a batch.
     pub(super) fn size(&self) -> usize {
         let own = self.operation.as_ref().map_or(self.bytes.len(), |it| it.size());

@@ -9,8 +9,11 @@ use chainring_model::kv::Key;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// What a subscription or a watched key counts for, beside its name.
+/// What a subscription or a watched key counts for against its limit, beside its name.
 const OVERHEAD: usize = 128;
+
+/// The memory of a subscription's entries in the maps of its connection and its node.
+const SUBSCRIPTION_BYTES: usize = 512;
 
 /// What a client can set of its connection.
 #[derive(Default)]
@@ -44,7 +47,10 @@ pub(super) enum Replies {
 pub(super) struct Subscriptions {
     /// The names, by [`Topic`].
     names: [BTreeSet<Vec<u8>>; 3],
+    /// What they count for against the limit of one connection.
     bytes: usize,
+    /// About how much memory they hold.
+    memory: usize,
     /// Whether one has been added that the connection has not looked at.
     pub(super) has_new: bool,
     /// Where messages come. The events of sentinels need none.
@@ -77,7 +83,7 @@ impl Settings {
 
     /// About how many bytes it holds.
     pub(super) fn weight(&self) -> usize {
-        self.subscriptions.bytes + self.transaction.bytes
+        self.subscriptions.memory + self.transaction.bytes
     }
 }
 
@@ -112,6 +118,7 @@ impl Subscriptions {
     pub(super) fn add(&mut self, topic: Topic, name: &[u8], pattern: Option<Pattern>) {
         if self.names[topic as usize].insert(name.to_vec()) {
             self.bytes += name.len() + OVERHEAD;
+            self.memory += memory(topic, name);
             self.has_new = true;
         }
         if let Some(listener) = &self.listener {
@@ -122,9 +129,16 @@ impl Subscriptions {
     pub(super) fn remove(&mut self, topic: Topic, name: &[u8]) {
         if self.names[topic as usize].remove(name) {
             self.bytes -= name.len() + OVERHEAD;
+            self.memory -= memory(topic, name);
             self.listener.iter().for_each(|listener| listener.remove(topic, name));
         }
     }
+}
+
+/// Estimates the memory of a subscription. The connection and the node each have the name.
+fn memory(topic: Topic, name: &[u8]) -> usize {
+    let compiled = if topic == Topic::Pattern { Pattern::compiled_bytes(name) } else { 0 };
+    SUBSCRIPTION_BYTES + 2 * name.len() + compiled
 }
 
 impl Drop for Subscriptions {

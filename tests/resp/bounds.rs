@@ -369,3 +369,35 @@ async fn commands_of_many_small_arguments_let_others_work(path: Path) {
     // Parsing one of these is the longest step, and takes some ms.
     assert!(slowest < Duration::from_millis(500), "a PING took {slowest:?}");
 }
+
+#[tokio::test]
+async fn a_transaction_of_the_nodes_own_commands_stops_at_its_limits() {
+    let server = TestServer::open(Memory::default(), Limits::default()).await;
+    let mut client = server.connect().await;
+    client.send(&frame(&["SUBSCRIBE", &"c".repeat(MIB)])).await;
+    let slow = format!("PUBSUB CHANNELS *{}x\n", "?".repeat(8));
+    for (step, error) in [("PUBSUB CHANNELS\n", "than one command may"), (&slow, "of CPU time")] {
+        let steps = step.repeat(500);
+        let replies =
+            client.ask(&format!("MULTI\nSET k v\n{steps}CLIENT SETNAME last\nEXEC")).await;
+        assert!(replies.contains(error), "{step}");
+        assert_eq!(client.ask("GET k\nCLIENT GETNAME").await, "$-1 $-1");
+    }
+}
+
+#[tokio::test]
+async fn subscriptions_and_blocked_commands_count_for_the_memory_that_they_hold() {
+    let classes = "[]".repeat(100);
+    // Each has less than 1 MiB of text, and holds more than 2 MiB.
+    for (name, count, suffix) in
+        [("PSUBSCRIBE", 1000, &classes[..]), ("SUBSCRIBE", 6000, ""), ("BLPOP", 6000, "")]
+    {
+        let limits = Limits { memory_bytes: 2 * MIB, ..small() };
+        let server = TestServer::open(Memory::default(), limits).await;
+        let mut client = server.connect().await;
+        let names = (0..count).map(|number| format!("{number}{suffix}"));
+        client.send(&frame(&[vec![name.to_string()], names.collect()].concat())).await;
+        client.rest().await;
+        assert_eq!(server.info("evicted_clients").await, 1, "{name}");
+    }
+}

@@ -18,6 +18,8 @@ use chainring_commands::register::{self, SEVERAL_KEYS};
 use chainring_commands::{Reply, RunWriter, Spec};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Value};
+use rustix::time::{ClockId, clock_gettime};
+use std::time::{Duration, Instant};
 
 const ROW: Command = Command { flags: LOCAL, group: "transactions", ..Command::NEW };
 
@@ -28,7 +30,8 @@ pub(super) const MULTI: Command = Command {
     differs: Some((
         "MULTI",
         "AUTH, HELLO and the commands that subscribe are refused inside; a command that the node \
-         answers by itself, such as CLIENT or UNSUBSCRIBE, runs even if WATCH aborts the rest",
+         answers by itself, such as CLIENT or UNSUBSCRIBE, runs even if WATCH or a limit \
+         aborts the rest",
     )),
     run: |call| match &mut call.settings.transaction.steps {
         Some(_) => Err(Reply::error("ERR MULTI calls can not be nested")),
@@ -189,12 +192,17 @@ fn exec(call: &mut Call<'_>) -> Done {
         key.map_err(|_| Reply::Error(format!("EXECABORT Transaction discarded: {why}").into()))?;
     let mut made = Made { db: call.settings.db, scripts: Vec::new(), writes: false };
     call.settings.transaction.is_running = true;
+    let (mut timer, mut added) = (Timer { began: Instant::now(), cpu_began: None }, Ok(()));
     let item = Item::new(chain.unwrap_or(0), None, |run| {
         let watched = watched.iter().map(|((db, key), version)| (*db, &key[..], *version));
         run.exec(made.db, watched, steps.len());
-        steps.iter().for_each(|words| made.add(call, chains, words, run));
+        added = steps.iter().try_for_each(|words| {
+            made.add(call, chains, words, run);
+            if run.as_bytes().len() > ENTRY_BYTES { Err(TOO_LARGE) } else { timer.check() }
+        });
     });
     call.settings.transaction.is_running = false;
+    added?;
     let Made { db, scripts, writes } = made;
     let then = if db == call.settings.db { Then::Nothing } else { Then::Select(db) };
     let (reads, inner) = ((!writes).then_some(Reads::Any), (call.client.user(), scripts));
@@ -219,6 +227,35 @@ fn keys_in_databases<'a>(
 fn selected(spec: &Spec, words: &[&[u8]]) -> Option<u8> {
     let db = number(words.get(1).filter(|_| spec.name() == "select")?)?;
     u8::try_from(db).ok().filter(|db| *db < DATABASES)
+}
+
+/// Bounds the CPU time that `EXEC` takes at the client's node, which does nothing else meanwhile.
+struct Timer {
+    began: Instant,
+    /// Reading the CPU time is a system call, so that waits until a millisecond has passed.
+    cpu_began: Option<Duration>,
+}
+
+impl Timer {
+    const LIMIT: Duration = Duration::from_millis(150);
+    const EXCEEDED: Reply = Reply::error(
+        "ERR the transaction takes more than 150 ms of CPU time at this node; no key was changed: \
+         send commands such as INFO, COMMAND and CLIENT LIST outside of it",
+    );
+
+    fn check(&mut self) -> Result<(), Reply> {
+        let cpu = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
+        let passed = self.began.elapsed();
+        if passed < Duration::from_millis(1) {
+            return Ok(());
+        }
+        let began = *self.cpu_began.get_or_insert_with(cpu);
+        if passed > Self::LIMIT && cpu() > began + Self::LIMIT {
+            Err(Self::EXCEEDED)
+        } else {
+            Ok(())
+        }
+    }
 }
 
 /// What the steps of a transaction have come to so far.

@@ -153,13 +153,13 @@ impl Runs {
 
     fn count_in(&mut self, item: &Item) {
         self.count += 1;
-        self.bytes += item.size();
+        self.bytes += item.memory();
         self.stored += item.stored;
     }
 
     fn count_out(&mut self, item: &Item) {
         self.count -= 1;
-        self.bytes -= item.size();
+        self.bytes -= item.memory();
         self.stored -= item.stored;
     }
 
