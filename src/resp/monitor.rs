@@ -25,7 +25,7 @@ impl Monitor {
 
     /// The number of error replies, by code.
     pub fn errors(&self) -> BTreeMap<String, u64> {
-        self.0.stats.errors()
+        self.0.stats.own_errors()
     }
 
     /// Whether the server has been told to shut down.

@@ -19,6 +19,10 @@ const SLOTS: usize = 1024;
 /// How many error codes are counted apart. Scripts can make up any number of them.
 const ERROR_CODES: usize = 128;
 
+/// The codes of the server's own errors. They are always counted apart, since alerts rest on them.
+const OWN_CODES: &str = "BUSYGROUP CROSSSLOT ERR EXECABORT MASTERDOWN NOAUTH NOGROUP NOPERM \
+    NOPROTO NOQUORUM NOSCRIPT NOTBUSY OOM TRYAGAIN UNBLOCKED UNKNOWN WRONGPASS WRONGTYPE";
+
 /// The longest error code.
 const CODE_BYTES: usize = 32;
 
@@ -122,7 +126,7 @@ impl Stats {
         if let Some(count) = errors.get_mut(code) {
             *count += 1;
         } else {
-            let code = if errors.len() < ERROR_CODES { code } else { OTHER };
+            let code = if errors.len() < ERROR_CODES || is_own(code) { code } else { OTHER };
             *errors.entry(code.to_string()).or_default() += 1;
         }
     }
@@ -130,6 +134,15 @@ impl Stats {
     /// How many error replies there were, by code.
     pub(super) fn errors(&self) -> BTreeMap<String, u64> {
         lock(&self.errors).clone()
+    }
+
+    /// Returns the same with all codes of scripts as one, since those may be a user's data.
+    pub(super) fn own_errors(&self) -> BTreeMap<String, u64> {
+        let mut own = BTreeMap::new();
+        for (code, count) in self.errors() {
+            *own.entry(if is_own(&code) { code } else { OTHER.into() }).or_default() += count;
+        }
+        own
     }
 
     pub(super) fn baseline(&self) -> MutexGuard<'_, Baseline> {
@@ -154,6 +167,10 @@ impl CommandStats {
             failed: self.failed.saturating_sub(earlier.failed),
         }
     }
+}
+
+fn is_own(code: &str) -> bool {
+    OWN_CODES.split(' ').any(|own| own == code)
 }
 
 /// Each change is one assignment, so a poisoned lock is sound.
@@ -188,5 +205,8 @@ mod tests {
         (0..1000).for_each(|number| stats.count_error(&format!("E{number} text")));
         assert_eq!(stats.errors().len(), ERROR_CODES);
         assert_eq!(stats.errors().values().sum::<u64>(), 1005);
+        stats.count_error("UNKNOWN outcome");
+        let own = [("ERR", 2), (OTHER, 1003), ("UNKNOWN", 1)];
+        assert_eq!(stats.own_errors(), own.map(|(code, count)| (code.to_string(), count)).into());
     }
 }
