@@ -39,7 +39,8 @@ const EVERYWHERE: &[(&str, &str)] = &[
         "the waiters of one node are served in the order in which they came, but just after the \
          push and not in the same step, so a command that does not block, or a waiter of another \
          node, may take the element first; the reply to LPUSH or RPUSH waits for a BLMOVE or \
-         BRPOPLPUSH of the same node that it wakes",
+         BRPOPLPUSH of the same node that it wakes; a command that waits for several keys ends \
+         with `WRONGTYPE` if one of them gets another type",
     ),
     (
         "`TRYAGAIN` in a pipeline",

@@ -420,3 +420,20 @@ async fn random_pipelines_get_the_same_replies_whether_or_not_they_are_split() {
         assert_eq!(replies.len(), 1, "seed {seed}");
     }
 }
+
+#[tokio::test]
+async fn a_key_of_another_type_does_not_hide_the_other_keys_of_a_blocked_command() {
+    for (wait, push) in [
+        ("BLPOP a b 0", "RPUSH b 1"),
+        ("BLMPOP 0 2 a b LEFT", "RPUSH b 1"),
+        ("BZPOPMIN a b 0", "ZADD b 1 1"),
+        ("XREAD BLOCK 0 STREAMS a b $ $", "XADD b * f 1"),
+    ] {
+        let server = TestServer::open(Memory::default(), Limits::default()).await;
+        let (mut worker, mut other) = (server.connect().await, server.connect().await);
+        worker.send(format!("{wait}\r\n").as_bytes()).await;
+        eventually(async || server.info("blocked_clients").await == 1).await;
+        other.ask(&format!("SET a text\n{push}")).await;
+        worker.expect(b"-WRONGTYPE ").await;
+    }
+}

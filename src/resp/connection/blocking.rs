@@ -34,7 +34,8 @@ pub(super) struct Blocking {
     chain: usize,
     db: u8,
     /// Whether it goes on waiting when its key has become one of another type, as in Redis. A move
-    /// does not: the error may be about its destination.
+    /// does not: the error may be about its destination. Nor does a command on several keys: each
+    /// try would fail at that key, and never see the others.
     outlasts_types: bool,
     /// When its time is up, if ever, and the reply then. Known from the first try on.
     end: Option<(Option<Instant>, Reply)>,
@@ -66,7 +67,9 @@ impl Connection {
             waiter,
             chain: item.chain,
             db: *db,
-            outlasts_types: !is_move && purpose != Purpose::ReadInGroup,
+            outlasts_types: !is_move
+                && purpose != Purpose::ReadInGroup
+                && keys.iter().all(|key| *key == keys[0]),
             end: None,
             is_resting: false,
             turns: 0,
