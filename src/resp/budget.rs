@@ -35,13 +35,13 @@ const INTAKE: usize = 64 << 10;
 const SLOW_CLIENTS: Duration = Duration::from_secs(2);
 
 /// How often it looks at the memory meanwhile.
-const LOOK: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Which part of the bound strangers may hold before users are closed for them: an eighth.
-const OF_STRANGERS: usize = 8;
+const BEFORE_LOGIN: usize = 8;
 
 /// How long a turn is waited for while no other connection gets one.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What the connections of a server may hold together.
 #[derive(Debug)]
@@ -142,12 +142,12 @@ impl Budget {
 
     /// A turn to gather a large reply, or to list keys; `None` if turns do not move for long, or
     /// the cluster has stalled meanwhile.
-    pub(super) async fn turn(&self) -> Option<OwnedSemaphorePermit> {
+    pub(super) async fn permit(&self) -> Option<OwnedSemaphorePermit> {
         let asked = Instant::now();
         let mut turn = std::pin::pin!(Arc::clone(&self.turns).acquire_owned());
         loop {
             let given = self.turns_given.load(Ordering::Relaxed);
-            if let Ok(turn) = tokio::time::timeout(PATIENCE, &mut turn).await {
+            if let Ok(turn) = tokio::time::timeout(TIMEOUT, &mut turn).await {
                 self.turns_given.fetch_add(1, Ordering::Relaxed);
                 return turn.ok().filter(|_| !self.has_stalled(asked));
             }
@@ -159,15 +159,15 @@ impl Budget {
 
     /// Room for an answer of about so many bytes to be under way; `None` if the cluster has stalled
     /// meanwhile. A connection with a turn has its memory already.
-    pub(super) async fn room(&self, bytes: usize, has_turn: bool) -> Option<Share> {
+    pub(super) async fn room(&self, bytes: usize, has_permit: bool) -> Option<Share> {
         let asked = Instant::now();
-        if has_turn {
+        if has_permit {
             return self.reads.enter(bytes, asked).await;
         }
         let mut is_hoarded = self.is_hoarded.lock().await;
         let end = Instant::now() + SLOW_CLIENTS;
         while self.is_tight() && !*is_hoarded && Instant::now() < end {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         *is_hoarded = self.is_tight();
         self.reads.enter(bytes, asked).await
@@ -215,10 +215,10 @@ impl Budget {
         while self.used() > self.limit {
             let bytes = |entry: &Entry| entry.bytes.load(Ordering::Relaxed);
             let open = || accounts.iter().filter(|(_, entry)| !entry.is_closing());
-            let strangers = || open().filter(|(_, entry)| entry.is_of_a_stranger());
-            let of_strangers: usize = strangers().map(|(_, entry)| bytes(entry)).sum();
-            let largest = if of_strangers > self.limit / OF_STRANGERS {
-                strangers().max_by_key(|(_, entry)| bytes(entry))
+            let unauthenticated = || open().filter(|(_, entry)| entry.is_unauthenticated());
+            let of_strangers: usize = unauthenticated().map(|(_, entry)| bytes(entry)).sum();
+            let largest = if of_strangers > self.limit / BEFORE_LOGIN {
+                unauthenticated().max_by_key(|(_, entry)| bytes(entry))
             } else {
                 open().max_by_key(|(_, entry)| bytes(entry))
             };
@@ -229,7 +229,7 @@ impl Budget {
             let closed = self.closed.fetch_add(1, Ordering::Relaxed) + 1;
             entry.told.notify_one();
             // Strangers can come as often as they like, and are not to fill the log.
-            if entry.is_of_a_stranger() && !closed.is_power_of_two() {
+            if entry.is_unauthenticated() && !closed.is_power_of_two() {
                 continue;
             }
             let limit = self.limit;
@@ -254,7 +254,7 @@ impl Entry {
         self.closing.load(Ordering::Relaxed)
     }
 
-    fn is_of_a_stranger(&self) -> bool {
+    fn is_unauthenticated(&self) -> bool {
         self.of_a_stranger.load(Ordering::Relaxed)
     }
 }
@@ -281,8 +281,8 @@ impl Account {
     }
 
     /// Notes whether its client still has to become a user.
-    pub(super) fn note_stranger(&self, is_stranger: bool) {
-        self.entry.of_a_stranger.store(is_stranger, Ordering::Relaxed);
+    pub(super) fn set_needs_login(&self, needs_login: bool) {
+        self.entry.of_a_stranger.store(needs_login, Ordering::Relaxed);
     }
 
     /// Waits until the connection is to close because it holds the most.
@@ -338,8 +338,8 @@ impl ReadWindow {
     pub(super) fn note(&mut self, bytes: usize, widest: usize) {
         if bytes > Self::LARGE {
             self.expected = self.expected.max(bytes);
-            let most = (Self::BYTES / self.expected).clamp(1, widest);
-            self.width = (self.width + 1).min(most);
+            let max = (Self::BYTES / self.expected).clamp(1, widest);
+            self.width = (self.width + 1).min(max);
         } else {
             self.expected = self.expected * 3 / 4;
             if self.expects().is_none() {
@@ -390,16 +390,16 @@ mod tests {
         let budget = Arc::new(Budget::new(1000, 100));
         let user = budget.open(0);
         user.note(700);
-        let strangers: Vec<_> = (1..=20).map(|number| budget.open(number)).collect();
-        for stranger in &strangers {
-            stranger.note_stranger(true);
+        let unauthenticated: Vec<_> = (1..=20).map(|number| budget.open(number)).collect();
+        for stranger in &unauthenticated {
+            stranger.set_needs_login(true);
             stranger.note(16);
         }
         assert_eq!((budget.used(), budget.closed()), (700 + 18 * 16, 2));
         assert!(!user.entry.is_closing());
-        drop(strangers);
+        drop(unauthenticated);
         let stranger = budget.open(21);
-        stranger.note_stranger(true);
+        stranger.set_needs_login(true);
         stranger.note(100);
         user.note(950);
         assert!(user.entry.is_closing() && !stranger.entry.is_closing());

@@ -100,11 +100,11 @@ pub struct Run {
     pub scripts: Vec<Value>,
     /// Which replica may answer it; `None` if it goes through the log.
     pub reads: Option<Reads>,
-    pub tell: oneshot::Sender<Ran>,
+    pub reply_to: oneshot::Sender<RunResult>,
 }
 
 /// The answers to a run, at least one, or why there are none.
-pub(crate) type Ran = Result<Value, Failure>;
+pub(crate) type RunResult = Result<Value, Failure>;
 
 /// Why a run has no answers.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -120,7 +120,7 @@ pub enum Failure {
 
 /// What is the same for all items of a run.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Manner<'a> {
+pub(super) struct RunOptions<'a> {
     pub(super) resp3: bool,
     /// As [`Run::reads`].
     pub(super) reads: Option<Reads>,
@@ -148,7 +148,7 @@ impl Events {
         self.subscribers.deliver(index, messages);
         self.backup.note(effects);
         let signals = effects.messages.iter().filter_map(|bytes| decode_signal(bytes));
-        signals.for_each(|signal| self.census.hear(signal));
+        signals.for_each(|signal| self.census.receive(signal));
     }
 
     /// Closes the connections of subscribers if the replica has skipped entries, or may do so. It
@@ -188,12 +188,12 @@ impl Chains {
     pub(super) fn send(
         &self,
         chain: usize,
-        manner: Manner<'_>,
+        options: RunOptions<'_>,
         items: &mut dyn ExactSizeIterator<Item = &[u8]>,
         scripts: Vec<Value>,
         stamps: &mut Stamps,
-    ) -> impl Future<Output = Ran> + use<> {
-        let Manner { resp3, reads, key, user } = manner;
+    ) -> impl Future<Output = RunResult> + use<> {
+        let RunOptions { resp3, reads, key, user } = options;
         // Every read of a ring is a quorum's.
         let reads = if key.is_some() { reads.and(Some(Reads::Any)) } else { reads };
         let full = if reads.is_none() { self.node().full(chain) } else { None };
@@ -208,29 +208,35 @@ impl Chains {
         header.home = (placement.chains > 1).then_some((placement, chain as u32)); // of those
         let mut run = RunWriter::new(&header);
         items.for_each(|item| run.append(item));
-        let (tell, told) = oneshot::channel();
+        let (reply_to, answers) = oneshot::channel();
         let (bytes, key) = (run.as_bytes().into(), key.cloned());
         // The task ends only with the node. Then the run is dropped, which is handled below.
-        let _ = self.0.queues[chain].send(Run { bytes, key, scripts, reads, tell });
+        let _ = self.0.queues[chain].send(Run { bytes, key, scripts, reads, reply_to });
         let dropped = if reads.is_some() { Failure::Unavailable } else { Failure::Unknown };
-        async move { told.await.unwrap_or(Err(dropped)) }
+        async move { answers.await.unwrap_or(Err(dropped)) }
     }
 
     /// Executes one item: as a read if `reads` allows that and it needs no write, and otherwise
     /// through the log.
-    pub(super) async fn ask(&self, chain: usize, reads: Option<Reads>, item: &[u8]) -> Ran {
-        self.ask_as(chain, Manner { reads, ..Manner::default() }, item).await
+    pub(super) async fn ask(&self, chain: usize, reads: Option<Reads>, item: &[u8]) -> RunResult {
+        self.ask_as(chain, RunOptions { reads, ..RunOptions::default() }, item).await
     }
 
     /// The same, in any manner.
-    pub(super) async fn ask_as(&self, chain: usize, manner: Manner<'_>, item: &[u8]) -> Ran {
-        let send =
-            |manner| self.send(chain, manner, &mut once(item), Vec::new(), &mut Stamps::default());
-        let answers = send(manner).await?;
+    pub(super) async fn ask_as(
+        &self,
+        chain: usize,
+        options: RunOptions<'_>,
+        item: &[u8],
+    ) -> RunResult {
+        let send = |options| {
+            self.send(chain, options, &mut once(item), Vec::new(), &mut Stamps::default())
+        };
+        let answers = send(options).await?;
         if Answers::new(&answers).next() != Some(Answer::NeedsWrite) {
             return Ok(answers);
         }
-        send(Manner { reads: None, ..manner }).await
+        send(RunOptions { reads: None, ..options }).await
     }
 
     /// Has a chain commit an entry that writes nothing, and says whether it did.

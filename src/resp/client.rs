@@ -1,10 +1,10 @@
 //! The clients that are connected: what `CLIENT LIST` tells of each connection, and how
 //! `CLIENT KILL` ends one.
 //!
-//! Each connection has a [`Seat`] among the [`Clients`] of its door for as long as it lives. What
-//! others may know of it is in its [`Client`], which it keeps up to date by itself; a list of
-//! clients is a look at all of these. Lines have the fields of Redis 7.2, because client libraries
-//! take them apart by name and stumble over one that is missing. Those of subscriptions,
+//! Each connection has a [`Registration`] among the [`Clients`] of its door for as long as it
+//! lives. What others may know of it is in its [`Client`], which it keeps up to date by itself; a
+//! list of clients is a look at all of these. Lines have the fields of Redis 7.2, because client
+//! libraries take them apart by name and stumble over one that is missing. Those of subscriptions,
 //! transactions and tracking are constant.
 
 use super::users::{Rights, User};
@@ -24,7 +24,7 @@ use tokio::sync::Notify;
 pub(super) struct Clients {
     all: Mutex<BTreeMap<u64, Arc<Client>>>,
     /// Those of clients that have to become users and are none yet.
-    strangers: Mutex<BTreeMap<u64, Arc<Client>>>,
+    unauthenticated: Mutex<BTreeMap<u64, Arc<Client>>>,
 }
 
 /// A connection, as others see it.
@@ -38,7 +38,7 @@ pub(super) struct Client {
     /// What its user may do: the bits of [`Rights`], which each command asks for.
     rights: AtomicU8,
     /// Whether it speaks RESP3.
-    speaks3: AtomicBool,
+    is_resp3: AtomicBool,
     /// Its database.
     db: AtomicU8,
     /// Whether published messages reach it.
@@ -46,7 +46,7 @@ pub(super) struct Client {
     /// When it is to end.
     killed: Notify,
     weight: Weight,
-    says: Mutex<Says>,
+    details: Mutex<Details>,
 }
 
 /// How many bytes wait.
@@ -64,7 +64,7 @@ struct Weight {
 
 /// What a client has said of itself, and asked.
 #[derive(Debug)]
-struct Says {
+struct Details {
     name: String,
     library: String,
     library_version: String,
@@ -75,19 +75,19 @@ struct Says {
     /// The command of its last request, and the subcommand; nothing if there was none.
     last: Option<(&'static str, Option<&'static str>)>,
     /// When that came.
-    heard: Instant,
+    received: Instant,
 }
 
 /// A connection's place among the clients, until it ends.
 #[derive(Debug)]
-pub(super) struct Seat {
+pub(super) struct Registration {
     clients: Arc<Clients>,
     client: Arc<Client>,
 }
 
 /// Which connections are meant; all by default.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Choice {
+pub(super) struct Filter {
     /// One of these, which may be as many as a command has words.
     pub(super) numbers: Option<BTreeSet<u64>>,
     pub(super) peer: Option<Vec<u8>>,
@@ -104,14 +104,14 @@ pub(super) struct Choice {
 
 impl Clients {
     /// Seats a new connection.
-    pub(super) fn seat(
+    pub(super) fn register(
         self: &Arc<Self>,
         number: u64,
         descriptor: i32,
         (peer, local): (SocketAddr, SocketAddr),
-    ) -> Seat {
+    ) -> Registration {
         let now = Instant::now();
-        let says = Says {
+        let details = Details {
             name: String::new(),
             library: String::new(),
             library_version: String::new(),
@@ -119,7 +119,7 @@ impl Clients {
             keeps_memory: false,
             touches_nothing: false,
             last: None,
-            heard: now,
+            received: now,
         };
         let client = Arc::new(Client {
             number,
@@ -128,19 +128,19 @@ impl Clients {
             descriptor,
             since: now,
             rights: AtomicU8::new(Rights::NONE.bits()),
-            speaks3: AtomicBool::new(false),
+            is_resp3: AtomicBool::new(false),
             db: AtomicU8::new(0),
             listens: AtomicBool::new(false),
             killed: Notify::new(),
             weight: Weight::default(),
-            says: Mutex::new(says),
+            details: Mutex::new(details),
         });
         self.all().insert(number, Arc::clone(&client));
-        Seat { clients: Arc::clone(self), client }
+        Registration { clients: Arc::clone(self), client }
     }
 
     /// The lines of `CLIENT LIST`.
-    pub(super) fn list(&self, choice: &Choice) -> String {
+    pub(super) fn list(&self, choice: &Filter) -> String {
         let mut lines = String::new();
         for client in self.all().values().filter(|client| choice.takes(client)) {
             client.describe(&mut lines);
@@ -149,7 +149,7 @@ impl Clients {
     }
 
     /// Ends connections; how many, and whether `own` is one of them.
-    pub(super) fn kill(&self, choice: &Choice, own: u64) -> (usize, bool) {
+    pub(super) fn kill(&self, choice: &Filter, own: u64) -> (usize, bool) {
         let all = self.all();
         let (mut killed, mut itself) = (0, false);
         for client in all.values().filter(|client| choice.takes(client)) {
@@ -164,19 +164,19 @@ impl Clients {
     }
 
     /// Notes whether a client still has to become a user.
-    pub(super) fn note(&self, client: &Arc<Client>, is_stranger: bool) {
-        let mut strangers = self.strangers();
-        if is_stranger {
-            strangers.insert(client.number, Arc::clone(client));
+    pub(super) fn note(&self, client: &Arc<Client>, needs_login: bool) {
+        let mut unauthenticated = self.unauthenticated();
+        if needs_login {
+            unauthenticated.insert(client.number, Arc::clone(client));
         } else {
-            strangers.remove(&client.number);
+            unauthenticated.remove(&client.number);
         }
     }
 
     /// Ends the oldest connection of a stranger, so that another client has its place; whether
     /// there was one.
-    pub(super) fn end_a_stranger(&self) -> bool {
-        let oldest = self.strangers().pop_first();
+    pub(super) fn close_unauthenticated(&self) -> bool {
+        let oldest = self.unauthenticated().pop_first();
         oldest.is_some_and(|(_, client)| {
             client.kill();
             true
@@ -193,13 +193,13 @@ impl Clients {
         self.all.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn strangers(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Client>>> {
+    fn unauthenticated(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Client>>> {
         // As above.
-        self.strangers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.unauthenticated.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl std::ops::Deref for Seat {
+impl std::ops::Deref for Registration {
     type Target = Arc<Client>;
 
     fn deref(&self) -> &Arc<Client> {
@@ -207,7 +207,7 @@ impl std::ops::Deref for Seat {
     }
 }
 
-impl Drop for Seat {
+impl Drop for Registration {
     fn drop(&mut self) {
         self.clients.all().remove(&self.client.number);
         self.clients.note(&self.client, false);
@@ -228,8 +228,8 @@ impl Client {
     /// It is this user from now on, or a stranger.
     pub(super) fn is(&self, user: Option<Arc<User>>) {
         let rights = user.as_ref().map_or(Rights::NONE, |user| user.rights());
-        let mut says = self.says();
-        says.user = user;
+        let mut details = self.details();
+        details.user = user;
         self.rights.store(rights.bits(), Ordering::Relaxed);
     }
 
@@ -240,7 +240,7 @@ impl Client {
 
     /// Its user.
     pub(super) fn user(&self) -> Option<Arc<User>> {
-        self.says().user.clone()
+        self.details().user.clone()
     }
 
     /// Whether its user may publish or receive a message, or without a payload subscribe.
@@ -258,15 +258,25 @@ impl Client {
     }
 
     /// It asks for something, at this moment.
-    pub(super) fn asks(&self, command: &'static str, sub: Option<&'static str>, now: Instant) {
-        let mut says = self.says();
-        says.last = Some((command, sub));
-        says.heard = now;
+    pub(super) fn note_command(
+        &self,
+        command: &'static str,
+        sub: Option<&'static str>,
+        now: Instant,
+    ) {
+        let mut details = self.details();
+        details.last = Some((command, sub));
+        details.received = now;
     }
 
     /// So many bytes wait: of input, and the room for more; of replies that are written, and of
     /// others.
-    pub(super) fn weighs(&self, (input, room): (usize, usize), output: usize, held: usize) {
+    pub(super) fn set_buffer_sizes(
+        &self,
+        (input, room): (usize, usize),
+        output: usize,
+        held: usize,
+    ) {
         let Weight { input: i, room: r, output: o, held: h } = &self.weight;
         for (place, now) in [(i, input), (r, room), (o, output), (h, held)] {
             place.store(now, Ordering::Relaxed);
@@ -274,57 +284,57 @@ impl Client {
     }
 
     /// It speaks another version of the protocol.
-    pub(super) fn speaks(&self, protocol: Protocol) {
-        self.speaks3.store(protocol == Protocol::Resp3, Ordering::Relaxed);
+    pub(super) fn set_protocol(&self, protocol: Protocol) {
+        self.is_resp3.store(protocol == Protocol::Resp3, Ordering::Relaxed);
     }
 
     /// It goes on in this database.
-    pub(super) fn selects(&self, db: u8) {
+    pub(super) fn set_db(&self, db: u8) {
         self.db.store(db, Ordering::Relaxed);
     }
 
     /// What it speaks.
     #[inline]
     pub(super) fn protocol(&self) -> Protocol {
-        if self.speaks3.load(Ordering::Relaxed) { Protocol::Resp3 } else { Protocol::Resp2 }
+        if self.is_resp3.load(Ordering::Relaxed) { Protocol::Resp3 } else { Protocol::Resp2 }
     }
 
     /// Its name; empty for none.
     pub(super) fn name(&self) -> String {
-        self.says().name.clone()
+        self.details().name.clone()
     }
 
     /// `CLIENT SETNAME`.
     pub(super) fn rename(&self, name: String) {
-        self.says().name = name;
+        self.details().name = name;
     }
 
     /// `RESET`: it is as it was when it connected, but for its library.
     pub(super) fn reset(&self) {
-        let mut says = self.says();
-        says.name.clear();
-        self.speaks(Protocol::Resp2);
-        self.selects(0);
-        (says.keeps_memory, says.touches_nothing) = (false, false);
+        let mut details = self.details();
+        details.name.clear();
+        self.set_protocol(Protocol::Resp2);
+        self.set_db(0);
+        (details.keeps_memory, details.touches_nothing) = (false, false);
     }
 
     /// `CLIENT NO-EVICT`. A client that holds the most is closed all the same; the flag
     /// shows in its line.
     pub(super) fn keep_memory(&self, on: bool) {
-        self.says().keeps_memory = on;
+        self.details().keeps_memory = on;
     }
 
     /// `CLIENT NO-TOUCH`. No access is noted here; the flag shows in its line.
     pub(super) fn touch_nothing(&self, on: bool) {
-        self.says().touches_nothing = on;
+        self.details().touches_nothing = on;
     }
 
     /// `CLIENT SETINFO`.
     pub(super) fn note(&self, attribute: &[u8], value: &[u8]) -> Result<Reply, Reply> {
-        let mut says = self.says();
+        let mut details = self.details();
         let (field, name) = match &attribute.to_ascii_lowercase()[..] {
-            b"lib-name" => (&mut says.library, "lib-name"),
-            b"lib-ver" => (&mut says.library_version, "lib-ver"),
+            b"lib-name" => (&mut details.library, "lib-name"),
+            b"lib-ver" => (&mut details.library_version, "lib-ver"),
             _ => {
                 let attribute = printable(attribute, 128);
                 return Err(Reply::Error(format!("ERR Unrecognized option '{attribute}'").into()));
@@ -337,14 +347,14 @@ impl Client {
     /// The line of `CLIENT INFO`, in which every field of Redis 7.2 is.
     pub(super) fn describe(&self, lines: &mut String) {
         let Client { number, peer, local, descriptor, since, .. } = self;
-        let says = self.says();
+        let details = self.details();
         let load = |bytes: &AtomicUsize| bytes.load(Ordering::Relaxed);
         let Weight { input, room, output, held } = &self.weight;
         let (input, room, output, held) = (load(input), load(room), load(output), load(held));
         let mut flags = String::new();
         let listens = self.listens.load(Ordering::Relaxed);
         for (flag, is_set) in
-            [('P', listens), ('e', says.keeps_memory), ('T', says.touches_nothing)]
+            [('P', listens), ('e', details.keeps_memory), ('T', details.touches_nothing)]
         {
             if is_set {
                 flags.push(flag);
@@ -354,13 +364,13 @@ impl Client {
             flags.push('N');
         }
         let events = if output > 0 { "rw" } else { "r" };
-        let command = match says.last {
+        let command = match details.last {
             None => "NULL".to_string(),
             Some((command, None)) => command.to_ascii_lowercase(),
             Some((command, Some(sub))) => format!("{command}|{sub}").to_ascii_lowercase(),
         };
-        let (age, idle) = (since.elapsed().as_secs(), says.heard.elapsed().as_secs());
-        let Says { name, library, library_version, user, .. } = &*says;
+        let (age, idle) = (since.elapsed().as_secs(), details.received.elapsed().as_secs());
+        let Details { name, library, library_version, user, .. } = &*details;
         let user = user.as_ref().map_or("(none)", |user| user.name());
         let db = self.db.load(Ordering::Relaxed);
         let total = input + room + output + held;
@@ -377,13 +387,13 @@ impl Client {
         );
     }
 
-    fn says(&self) -> MutexGuard<'_, Says> {
+    fn details(&self) -> MutexGuard<'_, Details> {
         // Each field is replaced as a whole.
-        self.says.lock().unwrap_or_else(PoisonError::into_inner)
+        self.details.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Choice {
+impl Filter {
     fn takes(&self, client: &Client) -> bool {
         let is = |address: SocketAddr, wanted: &Option<Vec<u8>>| {
             wanted.as_ref().is_none_or(|wanted| address.to_string().as_bytes() == &wanted[..])

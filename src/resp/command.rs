@@ -1,7 +1,7 @@
 //! A row of the command table, and what its function works with.
 //!
 //! A [`Command`] has what clients are told about it, the rights that it needs, and a function. That
-//! function looks at a [`Call`] and returns an [`Does`], which the connection carries out. So no
+//! function looks at a [`Call`] and returns an [`Action`], which the connection carries out. So no
 //! command knows of slots, queues or sockets. The rows are in [`commands`](super::commands).
 
 mod table;
@@ -53,7 +53,7 @@ pub(super) struct Command {
     /// arguments and `differs`, and knows the keys and rights that depend on the arguments.
     pub(super) spec: Option<&'static Spec>,
     /// What carries it out, once its arity was found right.
-    pub(super) run: fn(&mut Call<'_>) -> Done,
+    pub(super) run: fn(&mut Call<'_>) -> CommandResult,
 }
 
 /// Which arguments of a command are channels.
@@ -96,10 +96,10 @@ pub(super) struct Call<'a> {
 }
 
 /// What is to come of a command; an error is a reply too.
-pub(super) type Done = Result<Does, Reply>;
+pub(super) type CommandResult = Result<Action, Reply>;
 
 /// What is to come of a command.
-pub(super) enum Does {
+pub(super) enum Action {
     /// The client gets this reply.
     Reply(Reply),
     /// The client gets this reply, and it is the last one.
@@ -109,12 +109,12 @@ pub(super) enum Does {
     /// A chain executes this, in a run.
     Run(Item),
     /// When everything before it is answered, this work begins, and what comes after waits for it.
-    Alone(Alone),
+    Exclusive(Exclusive),
 }
 
 /// Work on the whole cluster that ends with a reply. It is to let others have the thread every few
 /// milliseconds.
-pub(super) type Alone =
+pub(super) type Exclusive =
     Box<dyn FnOnce(Arc<dyn DynService>, Arc<Shared>) -> BoxFuture<'static, Reply> + Send>;
 
 /// The error that a stranger hears.
@@ -125,7 +125,7 @@ pub(super) const READ: Flags = Flags::new(&["readonly", "fast"], Rights::READ);
 /// The same, of one that takes longer the more keys there are.
 pub(super) const READ_SLOW: Flags = Flags::new(&["readonly"], Rights::READ);
 /// Of a command that the node answers by itself.
-pub(super) const LOCAL: Flags = Flags::new(&["loading", "stale", "fast"], Rights::ENTER);
+pub(super) const LOCAL: Flags = Flags::new(&["loading", "stale", "fast"], Rights::LOGIN);
 /// Of a command for operators.
 pub(super) const ADMIN: Flags = Flags::new(&["admin", "loading", "stale"], Rights::ADMIN);
 /// Of a command that strangers may use, too.
@@ -142,7 +142,7 @@ pub(super) const HELP: Command = Command {
     group: "server",
     since: "5.0.0",
     summary: "Lists the subcommands.",
-    run: |call| Ok(Does::Reply(call.command.help())),
+    run: |call| Ok(Action::Reply(call.command.help())),
     ..Command::NEW
 };
 
@@ -167,7 +167,7 @@ impl Command {
         arguments: &[],
         subcommands: &[],
         spec: None,
-        run: |call| Ok(Does::Reply(call.command.help())),
+        run: |call| Ok(Action::Reply(call.command.help())),
     };
 
     /// Its name in lower case, behind that of its container.
@@ -324,19 +324,19 @@ impl<'a> Call<'a> {
     }
 
     /// Redis' words for a number of arguments that the row cannot say.
-    pub(super) fn wrong_arity(&self) -> Done {
+    pub(super) fn wrong_arity(&self) -> CommandResult {
         Err(self.command.wrong_arity(None))
     }
 }
 
-impl Does {
+impl Action {
     /// Work that has the connection to itself.
-    pub(super) fn alone<R>(
+    pub(super) fn exclusive<R>(
         work: impl FnOnce(Arc<dyn DynService>, Arc<Shared>) -> R + Send + 'static,
-    ) -> Done
+    ) -> CommandResult
     where
         R: Future<Output = Reply> + Send + 'static,
     {
-        Ok(Does::Alone(Box::new(|service, shared| Box::pin(work(service, shared)))))
+        Ok(Action::Exclusive(Box::new(|service, shared| Box::pin(work(service, shared)))))
     }
 }

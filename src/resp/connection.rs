@@ -33,9 +33,9 @@ use self::runs::Runs;
 use self::switch::Switch;
 use self::timing::Timing;
 use super::budget::{BULK, Grant, ReadWindow};
-use super::chains::{Failure, Ran};
-use super::client::{Client, Seat};
-use super::command::{Alone, Call, Command, Does, NO_AUTH, Table};
+use super::chains::{Failure, RunResult};
+use super::client::{Client, Registration};
+use super::command::{Action, Call, Command, Exclusive, NO_AUTH, Table};
 use super::service::DynService;
 use super::settings::{Replies, Settings};
 use super::shared::Shared;
@@ -58,7 +58,7 @@ pub(super) enum Finished {
     /// The operation at the front of this queue has its reply, and has read so many bytes.
     Operation(usize, Reply, usize),
     /// A run to this chain has ended, which was sent then.
-    Run(usize, Ran, Instant),
+    Run(usize, RunResult, Instant),
     /// A run to this chain has room for its large answers, or the cluster has stalled.
     Room(usize, Option<Share>),
     /// A blocking command is to be looked at again.
@@ -70,7 +70,7 @@ pub(super) enum Finished {
     /// The whole reply of a command is there.
     Reply(u64, Reply),
     /// A large reply has its turn to be gathered, or has waited too long for it.
-    Turn(Option<OwnedSemaphorePermit>),
+    Permit(Option<OwnedSemaphorePermit>),
     /// More of a long command may be read; that was asked for then.
     Intake(Grant, Instant),
 }
@@ -97,16 +97,16 @@ enum SlotState {
     /// When the command waits for its chain.
     Executing,
     /// When the whole reply is made by one future.
-    Alone,
+    Exclusive,
 }
 
 /// Whether a large reply may be gathered now.
-enum Turn {
+enum Permit {
     None,
     /// By the command in this slot.
     Asked(u64),
     /// For the command in this slot.
-    Had(u64, #[allow(dead_code, reason = "it is held, and never looked at")] OwnedSemaphorePermit),
+    Held(u64, #[allow(dead_code, reason = "it is held, and never looked at")] OwnedSemaphorePermit),
 }
 
 /// A connection without its socket.
@@ -114,7 +114,7 @@ pub(super) struct Connection {
     service: Arc<dyn DynService>,
     shared: Arc<Shared>,
     table: &'static Table,
-    seat: Seat,
+    client: Registration,
     settings: Settings,
     /// When it began to do what can be done without waiting.
     began: Instant,
@@ -142,7 +142,7 @@ pub(super) struct Connection {
     intake: Intake,
     pipeline: Pipeline,
     timing: Timing,
-    turn: Turn,
+    permit: Permit,
     /// How many bytes the answers and replies in the queue hold.
     held: usize,
     /// Whether the client has not taken any of its replies for a while.
@@ -150,7 +150,7 @@ pub(super) struct Connection {
     /// Whether commands wait in the reader only because others are to have the thread.
     pub(super) paused: bool,
     /// A command that wants the connection for itself.
-    alone: Option<Alone>,
+    exclusive: Option<Exclusive>,
     /// Whether there may be a command in the reader that was not looked at for want of room.
     full: bool,
     /// Whether no further command is carried out.
@@ -163,8 +163,12 @@ pub(super) struct Connection {
 
 impl Connection {
     /// A connection before the first byte.
-    pub(super) fn new(service: Arc<dyn DynService>, shared: Arc<Shared>, seat: Seat) -> Self {
-        shared.guard.greet(&seat);
+    pub(super) fn new(
+        service: Arc<dyn DynService>,
+        shared: Arc<Shared>,
+        client: Registration,
+    ) -> Self {
+        shared.guard.log_in_default(&client);
         let table = match shared.executor() {
             Some(chains) if chains.is_ring() => &*commands::OF_RING,
             Some(_) => &*commands::OF_CHAINS,
@@ -172,7 +176,7 @@ impl Connection {
         };
         Connection {
             service,
-            seat,
+            client,
             settings: Settings::default(),
             began: Instant::now(),
             reader: Reader::new(shared.limits.bounds()),
@@ -193,11 +197,11 @@ impl Connection {
             intake: Intake::default(),
             pipeline: Pipeline::new(),
             timing: Timing::default(),
-            turn: Turn::None,
+            permit: Permit::None,
             held: 0,
             stalled: false,
             paused: false,
-            alone: None,
+            exclusive: None,
             full: false,
             closing: false,
             is_sent_away: false,
@@ -207,7 +211,7 @@ impl Connection {
 
     /// The connection, as others see it.
     pub(super) fn client(&self) -> Arc<Client> {
-        Arc::clone(&self.seat)
+        Arc::clone(&self.client)
     }
 
     /// What it shares with the other connections.
@@ -237,19 +241,23 @@ impl Connection {
             self.paused |= self.backlog.is_some() && Instant::now() >= end;
             let emitted = self.emit();
             // Answers and written replies make room for what was left behind, if anything was.
-            let has_left = self.full || self.backlog.is_some() || self.alone.is_some();
+            let has_left = self.full || self.backlog.is_some() || self.exclusive.is_some();
             let has_left = has_left || !self.given_up.is_empty();
             let has_left = has_left || !self.runs.is_empty() && (answers > 0 || emitted);
             if self.paused || !has_left || (answers == 0 && !read && !emitted) {
                 break;
             }
         }
-        self.seat.weighs((self.reader.waiting(), self.reader.room()), self.out.len(), self.held);
-        if let Turn::Had(slot, _) = self.turn
+        self.client.set_buffer_sizes(
+            (self.reader.waiting(), self.reader.room()),
+            self.out.len(),
+            self.held,
+        );
+        if let Permit::Held(slot, _) = self.permit
             && self.first > slot
             && self.held + self.out.len() < BULK
         {
-            self.turn = Turn::None;
+            self.permit = Permit::None;
         }
         self.follow_pipeline(was_idle);
         self.ask_for_intake();
@@ -260,21 +268,21 @@ impl Connection {
     pub(super) fn sent(&mut self) {
         self.out.clear();
         self.out.shrink_to(4 << 10);
-        self.seat.weighs((self.reader.waiting(), self.reader.room()), 0, self.held);
+        self.client.set_buffer_sizes((self.reader.waiting(), self.reader.room()), 0, self.held);
     }
 
     /// Whether there is nothing to do, nor to say, before more bytes come.
     pub(super) fn is_at_rest(&self) -> bool {
         let has_left = self.full || self.paused || !self.slots.is_empty() || !self.out.is_empty();
         let is_ending = self.closing || self.ended;
-        !has_left && !is_ending && self.mail() == 0 && matches!(self.turn, Turn::None)
+        !has_left && !is_ending && self.mail() == 0 && matches!(self.permit, Permit::None)
     }
 
     /// Whether more bytes are of use now. Where the client does not read, it may be busy sending.
     pub(super) fn wants_input(&self) -> bool {
         let ahead = self.stalled
             && self.reader.waiting() < self.shared.limits.waiting_bytes
-            && !self.is_stranger();
+            && !self.needs_login();
         // Only a read shows that a blocked client has gone.
         let ahead = ahead || self.blocking.is_some() && self.reader.waiting() < BULK;
         !self.closing && !self.ended && !self.intake.is_waiting && (!self.full || ahead)
@@ -292,8 +300,8 @@ impl Connection {
     }
 
     /// Whether the client is no user yet, and has to be one.
-    pub(super) fn is_stranger(&self) -> bool {
-        !self.seat.rights().has(Rights::ENTER)
+    pub(super) fn needs_login(&self) -> bool {
+        !self.client.rights().has(Rights::LOGIN)
     }
 
     /// Whether a command has begun to come, and all before it is looked at.
@@ -310,7 +318,7 @@ impl Connection {
 
     /// Whether keys are being listed.
     pub(super) fn is_listing(&self) -> bool {
-        matches!(self.slots.front(), Some(Slot { state: SlotState::Alone, .. }))
+        matches!(self.slots.front(), Some(Slot { state: SlotState::Exclusive, .. }))
     }
 
     /// Whether the last byte in `out` is the last one of a reply.
@@ -329,13 +337,13 @@ impl Connection {
     }
 
     /// Whether it keeps a turn for a large reply that is gathered.
-    pub(super) fn keeps_turn(&self) -> bool {
-        matches!(self.turn, Turn::Had(..)) && !self.is_gathering(self.first)
+    pub(super) fn keeps_permit(&self) -> bool {
+        matches!(self.permit, Permit::Held(..)) && !self.is_gathering(self.first)
     }
 
     /// Lets others gather large replies: its own is gathered, and its client does not take it.
-    pub(super) fn let_go(&mut self) {
-        self.turn = Turn::None;
+    pub(super) fn release_permit(&mut self) {
+        self.permit = Permit::None;
     }
 
     /// Whether its client can do without a majority: it has asked for reads that may be stale.
@@ -353,7 +361,7 @@ impl Connection {
     pub(super) fn finish(&mut self, finished: Finished) {
         match finished {
             Finished::Reply(slot, reply) => {
-                let (weight, protocol) = (reply.heap_bytes(), self.seat.protocol());
+                let (weight, protocol) = (reply.heap_bytes(), self.client.protocol());
                 if let Some(slot) = self.slot(slot) {
                     // Another one than before where a `HELLO` had to wait for its password.
                     slot.protocol = protocol;
@@ -361,7 +369,7 @@ impl Connection {
                     self.held += weight;
                 }
             }
-            Finished::Run(chain, ran, began) => self.take_run(chain, ran, began),
+            Finished::Run(chain, result, began) => self.take_run(chain, result, began),
             Finished::Room(chain, room) => {
                 if !self.runs.give_room(chain, room) {
                     self.fail(chain, usize::MAX, Failure::Unavailable);
@@ -372,8 +380,8 @@ impl Connection {
                 self.wake();
             }
             Finished::Mail => self.awaits_mail = false,
-            Finished::Switched(switches, gone) => self.tell_switches(&switches, gone),
-            Finished::Turn(permit) => self.take_turn(permit),
+            Finished::Switched(switches, gone) => self.publish_switches(&switches, gone),
+            Finished::Permit(permit) => self.take_permit(permit),
             Finished::Intake(grant, asked) => self.take_intake(grant, asked),
             Finished::Operation(chain, reply, fetched) => {
                 self.take_operation(chain, reply, fetched)
@@ -396,8 +404,10 @@ impl Connection {
     /// Returns whether there was any.
     fn admit(&mut self) -> bool {
         let is_first = self.is_listing();
-        let Some(alone) = self.alone.take_if(|_| is_first) else { return self.queue_parts() };
-        let (slot, work) = (self.first, alone(Arc::clone(&self.service), self.shared()));
+        let Some(exclusive) = self.exclusive.take_if(|_| is_first) else {
+            return self.queue_parts();
+        };
+        let (slot, work) = (self.first, exclusive(Arc::clone(&self.service), self.shared()));
         self.running.push(Box::pin(async move { Finished::Reply(slot, work.await) }));
         true
     }
@@ -426,13 +436,13 @@ impl Connection {
                 Ok(Some(arguments)) => {
                     any = true;
                     self.shared.commands.fetch_add(1, Ordering::Relaxed);
-                    self.seat.weighs(waiting, self.out.len(), self.held);
+                    self.client.set_buffer_sizes(waiting, self.out.len(), self.held);
                     self.execute(&arguments);
                     self.pass_intake_on();
                     self.admit();
                 }
                 Err(WireError::Http) => {
-                    tracing::warn!(peer = %self.seat.peer, "received an HTTP request on the Redis port");
+                    tracing::warn!(peer = %self.client.peer, "received an HTTP request on the Redis port");
                     self.closing = true;
                 }
                 Err(error) => {
@@ -447,13 +457,13 @@ impl Connection {
 
     /// What the next request may measure.
     fn bounds(&self) -> Bounds {
-        if self.is_stranger() { Bounds::OF_STRANGERS } else { self.shared.limits.bounds() }
+        if self.needs_login() { Bounds::BEFORE_LOGIN } else { self.shared.limits.bounds() }
     }
 
     fn has_room(&self, waiting: usize) -> bool {
         let limits = &self.shared.limits;
-        let alone = matches!(self.slots.back(), Some(Slot { state: SlotState::Alone, .. }));
-        !alone
+        let exclusive = matches!(self.slots.back(), Some(Slot { state: SlotState::Exclusive, .. }));
+        !exclusive
             && self.runs.has_room()
             && self.backlog.is_none()
             && self.runs.len() < limits.operations
@@ -462,17 +472,17 @@ impl Connection {
     }
 
     fn has_room_for_replies(&self, waiting: usize) -> bool {
-        self.held + self.out.len() < self.most_replies(waiting)
+        self.held + self.out.len() < self.max_reply_bytes(waiting)
     }
 
     /// How many bytes of replies may wait, where so many bytes of commands do. A client that does
     /// not read is to be able to send, so that it can come to read: when it has sent much, its
     /// commands are carried out up to a higher bound.
-    fn most_replies(&self, waiting: usize) -> usize {
+    fn max_reply_bytes(&self, waiting: usize) -> usize {
         let limits = &self.shared.limits;
         let ahead = self.stalled && waiting > limits.waiting_bytes / 2;
-        if self.is_stranger() {
-            Bounds::OF_STRANGERS.bytes.min(limits.buffered_bytes)
+        if self.needs_login() {
+            Bounds::BEFORE_LOGIN.bytes.min(limits.buffered_bytes)
         } else if ahead {
             limits.waiting_bytes
         } else {
@@ -483,8 +493,8 @@ impl Connection {
     /// Writes what is ready at the front of the queue; whether anything was.
     fn emit(&mut self) -> bool {
         let mut any = false;
-        let most = self.most_replies(self.reader.waiting());
-        while self.out.len() < most
+        let max = self.max_reply_bytes(self.reader.waiting());
+        while self.out.len() < max
             && let Some(slot) = self.slots.front()
         {
             let is_retry = matches!(&slot.state, SlotState::Ready(reply) if invites_retry(reply));
@@ -520,12 +530,12 @@ impl Connection {
                         self.first += 1;
                     }
                 },
-                SlotState::Gathering(_) | SlotState::Executing | SlotState::Alone => break,
+                SlotState::Gathering(_) | SlotState::Executing | SlotState::Exclusive => break,
             }
             any = true;
         }
-        self.timing.finish(self.first, &self.shared.stats, &self.seat);
-        self.emit_mail(most) || any
+        self.timing.finish(self.first, &self.shared.stats, &self.client);
+        self.emit_mail(max) || any
     }
 
     /// Queues a reply that is ready.
@@ -536,7 +546,7 @@ impl Connection {
 
     fn queue(&mut self, state: SlotState, writes: bool) -> u64 {
         let is_pushed = matches!(state, SlotState::Ready(Reply::Pushes(_)));
-        let (protocol, silent) = (self.seat.protocol(), self.settings.is_silent && !is_pushed);
+        let (protocol, silent) = (self.client.protocol(), self.settings.is_silent && !is_pushed);
         self.slots.push_back(Slot { protocol, silent, writes, grant: None, state });
         self.first + (self.slots.len() as u64 - 1)
     }
@@ -544,7 +554,7 @@ impl Connection {
     /// Gives a command its slot, and does what its row in the table says.
     fn execute(&mut self, words: &Words<'_>) {
         let is_open = |command: &Command| command.flags.needs == Rights::NONE;
-        if self.is_stranger() && !self.table.find(words[0]).is_some_and(is_open) {
+        if self.needs_login() && !self.table.find(words[0]).is_some_and(is_open) {
             return self.push(NO_AUTH);
         }
         self.settings.is_silent = self.settings.replies != Replies::On;
@@ -555,14 +565,14 @@ impl Connection {
             command: &Command::NEW,
             row: &Command::NEW,
             words,
-            client: &self.seat,
+            client: &self.client,
             settings: &mut self.settings,
             service: &self.service,
             table: self.table,
             shared: &self.shared,
         };
         let done = if let Some(reply) = (self.table.intercept)(&mut call) {
-            Ok(Does::Reply(reply))
+            Ok(Action::Reply(reply))
         } else {
             let resolved = call.resolve();
             self.timing.begin(self.first + self.slots.len() as u64, self.began, &call);
@@ -570,22 +580,22 @@ impl Connection {
         };
         let writes = call.command.flags.needs.has(Rights::WRITE);
         match done {
-            Ok(Does::Reply(reply)) | Err(reply) => self.push(reply),
-            Ok(Does::LastReply(reply)) => {
+            Ok(Action::Reply(reply)) | Err(reply) => self.push(reply),
+            Ok(Action::LastReply(reply)) => {
                 self.push(reply);
                 self.closing = true;
             }
-            Ok(Does::Run(item)) => {
+            Ok(Action::Run(item)) => {
                 let slot = self.queue(SlotState::Executing, item.writes);
                 self.enqueue(slot, item);
             }
-            Ok(Does::Split(split)) => {
+            Ok(Action::Split(split)) => {
                 let slot = self.queue(SlotState::Executing, writes);
                 self.backlog = Some(self.gather(slot, split));
             }
-            Ok(Does::Alone(alone)) => {
-                self.queue(SlotState::Alone, writes);
-                self.alone = Some(alone);
+            Ok(Action::Exclusive(exclusive)) => {
+                self.queue(SlotState::Exclusive, writes);
+                self.exclusive = Some(exclusive);
             }
         }
         self.settings.is_silent = false;

@@ -17,7 +17,7 @@
 //! once with each.
 
 use super::client::{Client, Clients};
-use super::password::{Printer, of_each_cost};
+use super::password::{Fingerprinter, of_each_cost};
 use super::users::{DEFAULT, Refusal, User};
 use chainring_commands::Reply;
 use std::collections::HashMap;
@@ -37,7 +37,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(1);
 const FORGIVEN: Duration = Duration::from_secs(600);
 
 /// How long a client waits for its password to be looked at.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How many origins are remembered whose passwords are not looked at just now.
 const ORIGINS: usize = 4096;
@@ -51,13 +51,13 @@ const GUESSES: u32 = 100;
 
 /// The guard of a front door. Clones are the same one.
 #[derive(Clone, Debug)]
-pub struct Guard(Arc<Post>);
+pub struct Guard(Arc<GuardState>);
 
 #[derive(Debug)]
-struct Post {
+struct GuardState {
     users: RwLock<Vec<Arc<User>>>,
     clients: Arc<Clients>,
-    printer: Printer,
+    fingerprinter: Fingerprinter,
     /// Whose turn it is to have a password looked at.
     turn: Arc<Semaphore>,
     /// Says in which lane a name is.
@@ -91,11 +91,11 @@ pub(super) struct Denied {
 
 /// What is known of a name and a password without looking long.
 #[derive(Debug)]
-pub(super) enum Look {
+pub(super) enum CacheLookup {
     /// They are this user's.
-    Known(Arc<User>),
+    Hit(Arc<User>),
     /// It has to be looked at.
-    Unsure,
+    Miss,
 }
 
 /// The error of a wrong password, and of a user that is not there.
@@ -115,10 +115,10 @@ impl Default for Guard {
 impl Guard {
     /// A guard that knows these users. Where there are none, every client may do everything.
     pub fn of(users: Vec<User>) -> Self {
-        Guard(Arc::new(Post {
+        Guard(Arc::new(GuardState {
             users: RwLock::new(or_anybody(users)),
             clients: Arc::default(),
-            printer: Printer::default(),
+            fingerprinter: Fingerprinter::default(),
             turn: Arc::new(Semaphore::new(1)),
             lanes: RandomState::new(),
             origins: Mutex::default(),
@@ -199,7 +199,7 @@ impl Guard {
     }
 
     /// Makes a client the user that it is as long as it says nothing: `default`, or none.
-    pub(super) fn greet(&self, client: &Client) {
+    pub(super) fn log_in_default(&self, client: &Client) {
         let users = self.users();
         client.is(open_to_all(&users).cloned());
     }
@@ -210,19 +210,20 @@ impl Guard {
     }
 
     /// Says at once whose name and password these are, if that is known.
-    pub(super) fn look(&self, client: &Client, name: &[u8], password: &[u8]) -> Look {
+    pub(super) fn look(&self, client: &Client, name: &[u8], password: &[u8]) -> CacheLookup {
         let address = network(client.peer.ip());
         if self.has_guessed(address, false) {
-            return Look::Unsure;
+            return CacheLookup::Miss;
         }
         let users = self.users();
-        let fits =
-            |it: &&Arc<User>| it.password().is_none() || it.known.is(password, &self.0.printer);
+        let fits = |it: &&Arc<User>| {
+            it.password().is_none() || it.known.is(password, &self.0.fingerprinter)
+        };
         match named(&users, name).find(fits) {
-            Some(user) => Look::Known(Arc::clone(user)),
+            Some(user) => CacheLookup::Hit(Arc::clone(user)),
             None => {
                 self.has_guessed(address, true);
-                Look::Unsure
+                CacheLookup::Miss
             }
         }
     }
@@ -266,7 +267,7 @@ impl Guard {
     ///
     /// # Errors
     /// The reply to a wrong one, and where too many others wait.
-    pub(super) async fn judge(
+    pub(super) async fn verify_password(
         &self,
         client: &Client,
         name: &[u8],
@@ -282,7 +283,7 @@ impl Guard {
             // The semaphore is never closed.
             turn.ok().map(|turn| (tries, turn))
         };
-        let Ok(Some((mut tries, turn))) = timeout(PATIENCE, turn).await else { return Err(BUSY) };
+        let Ok(Some((mut tries, turn))) = timeout(TIMEOUT, turn).await else { return Err(BUSY) };
         // What has begun goes on where its client does not wait for it, and counts.
         let guard = self.clone();
         let judged = tokio::task::spawn_blocking(move || {
@@ -304,7 +305,7 @@ impl Guard {
     /// Whether this is the user's password. It takes as long for every name, also for one that no
     /// user has.
     fn is_right(&self, user: Option<&User>, password: &[u8]) -> bool {
-        if user.is_some_and(|user| user.known.is(password, &self.0.printer)) {
+        if user.is_some_and(|user| user.known.is(password, &self.0.fingerprinter)) {
             return true; // another client came in by it while this one waited
         }
         let own = user.and_then(User::password);
@@ -312,7 +313,7 @@ impl Guard {
         let mut right = hashes.iter().filter(|hash| hash.is_of(password));
         let fits = right.any(|hash| own == Some(hash));
         if let Some(user) = user.filter(|_| fits) {
-            user.known.learn(password, &self.0.printer);
+            user.known.learn(password, &self.0.fingerprinter);
         }
         // Of a user without a password every one is right.
         fits || user.is_some() && own.is_none()
@@ -423,7 +424,7 @@ mod tests {
         let hash = PasswordHash::of(b"a").unwrap();
         let guard = Guard::of(vec![User::new("app", Some(&hash), &[], &[]).unwrap()]);
         let at = SocketAddr::from(([127, 0, 0, 1], 1));
-        let client = guard.clients().seat(1, 0, (at, at));
+        let client = guard.clients().register(1, 0, (at, at));
         let origin = |name: &str| guard.origin(at.ip(), name.as_bytes());
         let mut names = (0..).map(|number| format!("no-user-{number}"));
         let stranger = names.find(|name| origin(name) == origin("app")).unwrap();
@@ -434,7 +435,8 @@ mod tests {
             ("app", "a", true, 2),
             (stranger.as_str(), "a", false, 3),
         ] {
-            let judged = guard.judge(&client, name.as_bytes(), password.as_bytes().to_vec()).await;
+            let judged =
+                guard.verify_password(&client, name.as_bytes(), password.as_bytes().to_vec()).await;
             assert_eq!((judged.is_ok(), wrong().await), (is_right, expected), "{name} {password}");
         }
     }

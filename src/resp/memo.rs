@@ -13,7 +13,7 @@ const SPAN: Duration = Duration::from_secs(1);
 pub(super) const MASTERS: [&str; 2] = ["mymaster", "chainring"];
 
 /// How many names of masters are remembered.
-const MOST_MASTERS: usize = 16;
+const MAX_MASTERS: usize = 16;
 
 /// What a door remembers for `INFO` and `SENTINEL`.
 #[derive(Debug)]
@@ -79,7 +79,7 @@ impl Memo {
         if !names.contains(&name) {
             names.push(name);
         }
-        if names.len() > MOST_MASTERS {
+        if names.len() > MAX_MASTERS {
             names.remove(MASTERS.len());
         }
     }

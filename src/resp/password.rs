@@ -55,9 +55,9 @@ impl Debug for PasswordHash {
 
 /// The most that a hash may ask for, so that one line of a file does not stop a node: memory in
 /// KiB, passes, and both together.
-const MOST_MEMORY: u32 = 256 << 10;
-const MOST_PASSES: u32 = 64;
-const MOST_WORK: u32 = 1 << 20;
+const MAX_MEMORY: u32 = 256 << 10;
+const MAX_PASSES: u32 = 64;
+const MAX_WORK: u32 = 1 << 20;
 
 /// The longest password, in bytes.
 pub const LONGEST: usize = 1024;
@@ -138,7 +138,7 @@ pub(super) fn check(hash: &PasswordHash) -> Result<(), String> {
     let params =
         Params::try_from(&hash).map_err(|error| format!("has an invalid hash: {error}"))?;
     let (memory, passes) = (params.m_cost(), params.t_cost());
-    if memory > MOST_MEMORY || passes > MOST_PASSES || memory * passes > MOST_WORK {
+    if memory > MAX_MEMORY || passes > MAX_PASSES || memory * passes > MAX_WORK {
         return Err(format!(
             "would take {memory} KiB and {passes} passes for each login, which would stall the \
              node: create a cheaper hash with `chainring passwd`"
@@ -149,31 +149,31 @@ pub(super) fn check(hash: &PasswordHash) -> Result<(), String> {
 
 /// What right passwords are printed with.
 #[derive(Debug)]
-pub(super) struct Printer(hmac::Key);
+pub(super) struct Fingerprinter(hmac::Key);
 
 /// The print of the right password of a user, once it has come.
 #[derive(Debug, Default)]
-pub(super) struct Known(OnceLock<hmac::Tag>);
+pub(super) struct CachedPassword(OnceLock<hmac::Tag>);
 
-impl Default for Printer {
+impl Default for Fingerprinter {
     fn default() -> Self {
         let random = rand::SystemRandom::new();
         let drawn = hmac::Key::generate(hmac::HMAC_SHA256, &random);
         // Without random numbers no hash table of the standard library would exist either.
-        Printer(drawn.expect("the system has random numbers"))
+        Fingerprinter(drawn.expect("the system has random numbers"))
     }
 }
 
-impl Known {
+impl CachedPassword {
     /// Whether this is the password that was right before.
-    pub(super) fn is(&self, password: &[u8], printer: &Printer) -> bool {
+    pub(super) fn is(&self, password: &[u8], fingerprinter: &Fingerprinter) -> bool {
         let tag = self.0.get();
-        tag.is_some_and(|tag| hmac::verify(&printer.0, password, tag.as_ref()).is_ok())
+        tag.is_some_and(|tag| hmac::verify(&fingerprinter.0, password, tag.as_ref()).is_ok())
     }
 
     /// Remembers the right password; there is one.
-    pub(super) fn learn(&self, password: &[u8], printer: &Printer) {
-        self.0.get_or_init(|| hmac::sign(&printer.0, password));
+    pub(super) fn learn(&self, password: &[u8], fingerprinter: &Fingerprinter) {
+        self.0.get_or_init(|| hmac::sign(&fingerprinter.0, password));
     }
 }
 
@@ -191,11 +191,13 @@ mod tests {
         assert_eq!(format!("{hash:?}"), "PasswordHash(…)");
         assert!(PasswordHash::of(b"").is_err() && PasswordHash::of(&[b'x'; 1025]).is_err());
 
-        let (known, printer) = (Known::default(), Printer::default());
-        assert!(!known.is(b"open sesame", &printer));
-        known.learn(b"open sesame", &printer);
-        assert!(known.is(b"open sesame", &printer) && !known.is(b"open barley", &printer));
-        assert!(!known.is(b"open sesame", &Printer::default()), "another start, another key");
+        let (known, fingerprinter) = (CachedPassword::default(), Fingerprinter::default());
+        assert!(!known.is(b"open sesame", &fingerprinter));
+        known.learn(b"open sesame", &fingerprinter);
+        assert!(
+            known.is(b"open sesame", &fingerprinter) && !known.is(b"open barley", &fingerprinter)
+        );
+        assert!(!known.is(b"open sesame", &Fingerprinter::default()), "another start, another key");
     }
 
     #[test]
@@ -229,8 +231,8 @@ mod tests {
             (format!("$argon2id$v=19$m=4194304,t=1,p=1{end}"), "4194304 KiB"),
             (format!("$argon2id$v=19$m=262144,t=64,p=1{end}"), "64 passes"),
         ] {
-            let said = check(&PasswordHash(text.clone(), None)).expect_err(&text);
-            assert!(said.contains(why), "{text}: {said}");
+            let reply_to = check(&PasswordHash(text.clone(), None)).expect_err(&text);
+            assert!(reply_to.contains(why), "{text}: {reply_to}");
         }
         assert_eq!(
             check(&PasswordHash(format!("$argon2id$v=19$m=4096,t=3,p=1{end}"), None)),

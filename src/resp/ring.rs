@@ -1,6 +1,6 @@
 //! What connections do differently on a ring, where a command works on the register of one key.
 
-use super::chains::{Chains, Manner, encoded};
+use super::chains::{Chains, RunOptions, encoded};
 use super::service::DynService;
 use super::{Position, ScanPage};
 use chainring_commands::limits::DATABASES;
@@ -12,7 +12,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 
 /// How many keys of a page are looked at side by side.
-const SIDE_BY_SIDE: usize = 64;
+const CONCURRENCY: usize = 64;
 
 /// The most keys on a page that is only counted.
 const PAGE: usize = 1000;
@@ -52,8 +52,8 @@ impl Chains {
     pub(crate) async fn expire(&self, db: u8, name: &[u8]) -> Option<bool> {
         let item = encoded(|run| run.command(db, [b"EXISTS", name], false, 0));
         let key = Key::from(&*register::key(db, name));
-        let manner = Manner { key: Some(&key), ..Manner::default() };
-        let answers = self.ask_as(0, manner, &item).await.ok()?;
+        let options = RunOptions { key: Some(&key), ..RunOptions::default() };
+        let answers = self.ask_as(0, options, &item).await.ok()?;
         Some(Answers::new(&answers).next()? == Answer::Reply(b":1\r\n"))
     }
 }
@@ -80,7 +80,7 @@ pub(super) async fn page(
         let is_due = deadline.zip(now).is_some_and(|(deadline, now)| now > deadline);
         Ok((!is_due || ring.expire(db, &name).await.ok_or(())?).then_some(name))
     });
-    let names: Vec<_> = looked.buffered(SIDE_BY_SIDE).try_collect().await.ok()?;
+    let names: Vec<_> = looked.buffered(CONCURRENCY).try_collect().await.ok()?;
     Some(ScanPage { keys: names.into_iter().flatten().collect(), next })
 }
 

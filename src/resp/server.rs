@@ -5,8 +5,8 @@ use super::connection::Connection;
 use super::monitor::Monitor;
 use super::service::DynService;
 use super::shared::{Shared, Terms};
-use super::socket::{LINGER, converse};
-use super::tls::Veil;
+use super::socket::{LINGER, serve_socket};
+use super::tls::Encryption;
 use std::future::Future;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -34,7 +34,7 @@ const ENTERING: usize = 64;
 const BACKLOG: i32 = 65_535;
 
 /// How often the service is asked whether it is cut off.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A front door that is bound to its address.
 #[derive(Debug)]
@@ -110,10 +110,10 @@ async fn serve(
 ) {
     let mut elsewhere = elsewhere.iter().cycle().peekable();
     let stop = watch::Sender::new(());
-    let (mut look, mut was_cut_off) = (interval(LOOK), false);
+    let (mut look, mut was_cut_off) = (interval(POLL_INTERVAL), false);
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut connections = JoinSet::new();
-    let hall = Arc::new(Semaphore::new(ENTERING));
+    let admissions = Arc::new(Semaphore::new(ENTERING));
     loop {
         tokio::select! {
             _ = &mut shutdown => break,
@@ -131,7 +131,7 @@ async fn serve(
             accepted = accept(&listener, elsewhere.peek().copied()) => match accepted {
                 Ok((stream, peer)) => {
                     // The semaphore is never closed.
-                    let entering = Arc::clone(&hall).acquire_owned().await.ok();
+                    let entering = Arc::clone(&admissions).acquire_owned().await.ok();
                     let serve = admit(
                         (stream, entering),
                         peer,
@@ -178,7 +178,7 @@ async fn place(shared: &Shared) -> Option<OwnedSemaphorePermit> {
     if let Ok(place) = Arc::clone(&shared.places).try_acquire_owned() {
         return Some(place);
     }
-    if !shared.clients.end_a_stranger() {
+    if !shared.clients.close_unauthenticated() {
         return None;
     }
     shared.rejected.fetch_add(1, Ordering::Relaxed);
@@ -210,11 +210,11 @@ async fn admit(
         rustix::net::sockopt::set_socket_keepalive(&stream, true)?;
         rustix::net::sockopt::set_tcp_keepidle(&stream, KEEP_ALIVE)?;
         let at = (plain(peer), plain(stream.local_addr()?));
-        let seat = shared.clients.seat(number, stream.as_raw_fd(), at);
+        let client = shared.clients.register(number, stream.as_raw_fd(), at);
         let account = shared.budget.open(number);
-        let veil = Veil::of(shared.tls.as_ref());
-        let connection = Connection::new(service, Arc::clone(&shared), seat);
-        converse(connection, account, &shared.limits, (&mut stream, veil), stopped).await
+        let encryption = Encryption::of(shared.tls.as_ref());
+        let connection = Connection::new(service, Arc::clone(&shared), client);
+        serve_socket(connection, account, &shared.limits, (&mut stream, encryption), stopped).await
     };
     if let Err(error) = served.await {
         tracing::debug!(%peer, %error, "a connection broke");

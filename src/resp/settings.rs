@@ -78,7 +78,7 @@ impl Settings {
     /// Goes on in another database.
     pub(super) fn select(&mut self, client: &Client, db: u8) {
         self.db = db;
-        client.selects(db);
+        client.set_db(db);
     }
 
     /// About how many bytes it holds.

@@ -8,7 +8,7 @@
 use super::budget::Account;
 use super::connection::{Connection, SLICE};
 use super::shared::{Limits, Shared};
-use super::tls::{TLS_ONLY, Veil};
+use super::tls::{Encryption, TLS_ONLY};
 use chainring_commands::Reply;
 use futures_util::StreamExt;
 use std::future::poll_fn;
@@ -29,7 +29,7 @@ pub(super) const LINGER: Duration = Duration::from_millis(500);
 const STALL: Duration = Duration::from_millis(100);
 
 /// For so long it may keep a turn, or a grant for a MiB of a command.
-const TURN: Duration = Duration::from_secs(1);
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// For so long it may take nothing with as much sent as may wait.
 const OVERRUN: Duration = Duration::from_secs(5);
@@ -38,11 +38,11 @@ const OVERRUN: Duration = Duration::from_secs(5);
 const LISTING: Duration = Duration::from_secs(5);
 
 /// A connection, its socket, and when what happened last.
-struct Conversation<'a> {
+struct Socket<'a> {
     connection: Connection,
     input: ReadHalf<'a>,
     output: WriteHalf<'a>,
-    veil: Veil,
+    encryption: Encryption,
     /// Since when the client is no user, or has not agreed on keys.
     unknown: Option<Instant>,
     /// How much of the connection's `out` is written; the rest is kept in place, so that a slow
@@ -51,19 +51,19 @@ struct Conversation<'a> {
     /// Whether the first byte of `out` is the first one of a reply.
     clean: bool,
     /// When bytes last came.
-    heard: Instant,
+    received: Instant,
     /// When the client last took bytes, or had none to take.
     taken: Instant,
     /// Whether what comes is dropped.
-    deaf: bool,
+    discards_input: bool,
 }
 
 /// What is due when a deadline passes.
 #[derive(Clone, Copy, Debug)]
 enum Due {
     Stall,
-    Introduction,
-    Turn,
+    Login,
+    Permit,
     Intake,
     Overrun,
     Unfinished,
@@ -73,26 +73,26 @@ enum Due {
 
 /// Serves a connection until it ends. `stopped` changes when the node is cut off, and is closed
 /// when the server ends.
-pub(super) async fn converse(
+pub(super) async fn serve_socket(
     connection: Connection,
     account: Account,
     limits: &Limits,
-    (stream, veil): (&mut TcpStream, Veil),
+    (stream, encryption): (&mut TcpStream, Encryption),
     stopped: watch::Receiver<()>,
 ) -> io::Result<()> {
     let (input, output) = stream.split();
     let now = Instant::now();
-    let mut here = Conversation {
+    let mut here = Socket {
         connection,
         input,
         output,
-        veil,
+        encryption,
         unknown: None,
         written: 0,
         clean: true,
-        heard: now,
+        received: now,
         taken: now,
-        deaf: false,
+        discards_input: false,
     };
     let client = here.connection.client();
     let talk = async {
@@ -117,7 +117,7 @@ pub(super) async fn converse(
     }
 }
 
-impl Conversation<'_> {
+impl Socket<'_> {
     async fn run(
         &mut self,
         account: &Account,
@@ -143,32 +143,32 @@ impl Conversation<'_> {
             }
             connection.advance(began.into_std());
             worked += began.elapsed();
-            let hides = self.veil.wants_write();
+            let hides = self.encryption.wants_write();
             if connection.out.is_empty() && connection.is_finished() && !hides {
                 if connection.is_sent_away {
                     self.await_next_command().await;
                 }
                 return Ok(());
             }
-            let is_unknown = self.veil.is_beginning() || connection.is_stranger();
+            let is_unknown = self.encryption.is_beginning() || connection.needs_login();
             if is_unknown != self.unknown.is_some() {
                 self.unknown = is_unknown.then(Instant::now);
                 shared.clients.note(&client, is_unknown);
-                account.note_stranger(is_unknown);
+                account.set_needs_login(is_unknown);
             }
-            account.note(connection.weight() + self.veil.weight());
-            let reads = connection.wants_input() || self.deaf;
+            account.note(connection.weight() + self.encryption.weight());
+            let reads = connection.wants_input() || self.discards_input;
             let waits = !connection.running.is_empty();
             // Most of the time the client takes all there is, and nothing was left to do.
             if self.written < connection.out.len()
                 && let Some(bytes) =
-                    self.veil.try_write(&self.output, &connection.out[self.written..])?
+                    self.encryption.try_write(&self.output, &connection.out[self.written..])?
             {
                 self.wrote(bytes, &shared);
                 if !self.connection.is_at_rest() {
                     continue;
                 }
-                account.note(self.connection.weight() + self.veil.weight());
+                account.note(self.connection.weight() + self.encryption.weight());
             }
             let writes = self.written < self.connection.out.len();
             let (stoppable, paused) = (!self.connection.closing, self.connection.paused);
@@ -182,7 +182,7 @@ impl Conversation<'_> {
                     Some(again) if connection.stays_when_cut_off() => stopped.set(signal(again)),
                     _ => connection.closing = true,
                 },
-                result = self.veil.write(&mut self.output, &connection.out[self.written..]),
+                result = self.encryption.write(&mut self.output, &connection.out[self.written..]),
                     if writes || hides =>
                 {
                     let bytes = result?;
@@ -237,28 +237,28 @@ impl Conversation<'_> {
     /// Takes what has come: so many bytes.
     fn read(&mut self) -> io::Result<usize> {
         let mut dropped = Vec::new();
-        let into = if self.deaf {
+        let into = if self.discards_input {
             dropped.reserve(4096);
             &mut dropped
         } else {
             self.connection.reader.space()
         };
-        let bytes = match self.veil.read(&mut self.input, into) {
+        let bytes = match self.encryption.read(&mut self.input, into) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(0),
             Err(error) if error.kind() == io::ErrorKind::Unsupported => {
                 self.connection.close(TLS_ONLY.to_string());
                 return Ok(0);
             }
             Err(error) => {
-                self.veil.complain(&self.output);
+                self.encryption.complain(&self.output);
                 return Err(error);
             }
             Ok(bytes) => bytes,
         };
         if bytes == 0 {
-            (self.connection.ended, self.deaf) = (true, false);
+            (self.connection.ended, self.discards_input) = (true, false);
         }
-        self.heard = Instant::now();
+        self.received = Instant::now();
         Ok(bytes)
     }
 
@@ -270,19 +270,21 @@ impl Conversation<'_> {
             holds.then(|| (since + after, due))
         };
         let stalls = writes && connection.is_held_up() && !connection.stalled;
-        let keeps_turn = writes && connection.keeps_turn();
+        let keeps_permit = writes && connection.keeps_permit();
         let unknown = self.unknown.filter(|_| !connection.closing);
-        let introduction = |since| (since + limits.unfinished_time, Due::Introduction);
+        let login = |since| (since + limits.unfinished_time, Due::Login);
         [
-            unknown.map(introduction),
+            unknown.map(login),
             at(stalls, self.taken, STALL, Due::Stall),
-            connection.intake_since().map(|since| (Instant::from_std(since) + TURN, Due::Intake)),
-            at(keeps_turn, self.taken, TURN, Due::Turn),
+            connection
+                .intake_since()
+                .map(|since| (Instant::from_std(since) + PERMIT_TIMEOUT, Due::Intake)),
+            at(keeps_permit, self.taken, PERMIT_TIMEOUT, Due::Permit),
             at(writes && connection.is_overrun(), self.taken, OVERRUN, Due::Overrun),
-            at(connection.is_unfinished(), self.heard, limits.unfinished_time, Due::Unfinished),
-            at(connection.ended && connection.is_listing(), self.heard, LISTING, Due::Listing),
+            at(connection.is_unfinished(), self.received, limits.unfinished_time, Due::Unfinished),
+            at(connection.ended && connection.is_listing(), self.received, LISTING, Due::Listing),
             at(
-                (writes || self.veil.wants_write()) && connection.closing,
+                (writes || self.encryption.wants_write()) && connection.closing,
                 self.taken,
                 limits.unfinished_time,
                 Due::Cut,
@@ -298,12 +300,12 @@ impl Conversation<'_> {
         let connection = &mut self.connection;
         match due {
             Due::Stall => connection.stalled = true,
-            Due::Introduction if self.veil.is_beginning() => return true,
-            Due::Introduction => connection.close(format!(
+            Due::Login if self.encryption.is_beginning() => return true,
+            Due::Login => connection.close(format!(
                 "NOAUTH the client did not log in within {} s",
                 limits.unfinished_time.as_secs_f32()
             )),
-            Due::Turn => connection.let_go(),
+            Due::Permit => connection.release_permit(),
             Due::Intake => connection.give_up_intake(),
             Due::Overrun => {
                 connection.close(format!(
@@ -312,7 +314,7 @@ impl Conversation<'_> {
                     limits.waiting_bytes
                 ));
                 // What it still sends is dropped, so that it can come to read this.
-                self.deaf = true;
+                self.discards_input = true;
             }
             Due::Unfinished => connection.close(format!(
                 "ERR Protocol error: a command was incomplete and no more input arrived for {} s",
@@ -326,7 +328,7 @@ impl Conversation<'_> {
     /// Says goodbye.
     async fn end(mut self) -> io::Result<()> {
         // A client that takes nothing does not hold up its end.
-        tokio::time::timeout(LINGER, self.veil.shutdown(&mut self.output)).await??;
+        tokio::time::timeout(LINGER, self.encryption.shutdown(&mut self.output)).await??;
         if !self.connection.ended {
             drain(&mut self.input).await;
         }
@@ -347,13 +349,13 @@ impl Conversation<'_> {
             .into(),
         )
         .encode(false, &mut error, usize::MAX);
-        let Conversation { connection, mut input, mut output, mut veil, .. } = self;
+        let Socket { connection, mut input, mut output, mut encryption, .. } = self;
         drop(connection);
         if whole {
             // A client that does not read will not have it.
-            let _ = tokio::time::timeout(LINGER, veil.write_all(&mut output, &error)).await;
+            let _ = tokio::time::timeout(LINGER, encryption.write_all(&mut output, &error)).await;
         }
-        let _ = tokio::time::timeout(LINGER, veil.shutdown(&mut output)).await;
+        let _ = tokio::time::timeout(LINGER, encryption.shutdown(&mut output)).await;
         drain(&mut input).await;
         Ok(())
     }

@@ -1,9 +1,9 @@
 //! TLS in front of a connection.
 //!
 //! [`Tls`] is what a door needs for it: certificate and key, read from files, and read again when
-//! they change. [`Veil`] is what stands between one socket and its connection: nothing, or rustls,
-//! which takes bytes and gives bytes and knows no socket. So a connection without TLS goes the way
-//! that it always went, and one with it waits for its socket in the same loop.
+//! they change. [`Encryption`] is what stands between one socket and its connection: nothing, or
+//! rustls, which takes bytes and gives bytes and knows no socket. So a connection without TLS goes
+//! the way that it always went, and one with it waits for its socket in the same loop.
 //!
 //! A client without TLS that comes to a door with it is told so in words. The first byte shows it:
 //! no command begins as a TLS handshake does.
@@ -39,10 +39,10 @@ pub struct TlsFiles {
 
 /// What a door needs to speak TLS. Clones are the same.
 #[derive(Clone, Debug)]
-pub struct Tls(Arc<Shown>);
+pub struct Tls(Arc<Credentials>);
 
 #[derive(Debug)]
-struct Shown {
+struct Credentials {
     files: TlsFiles,
     current: RwLock<Current>,
 }
@@ -75,7 +75,7 @@ impl Tls {
         let clients = (verifier(files.client_ca.as_deref())?, of_clients);
         let config = configure(&identity.0, &clients.0)?;
         let current = RwLock::new(Current { config, identity, clients });
-        Ok(Tls(Arc::new(Shown { files, current })))
+        Ok(Tls(Arc::new(Credentials { files, current })))
     }
 
     /// Reads them again if the files have changed, for connections that begin from now on; whether
@@ -138,7 +138,7 @@ fn hashes(files: &TlsFiles) -> (u64, u64) {
 
 /// What stands between a socket and its connection.
 #[derive(Debug)]
-pub(super) enum Veil {
+pub(super) enum Encryption {
     /// When bytes are what they look like.
     None,
     /// Before the first byte of a connection to a door that speaks TLS.
@@ -152,33 +152,33 @@ pub(super) enum Veil {
 pub(super) const TLS_ONLY: &str =
     "ERR this port accepts TLS only: connect with TLS, for example with `redis-cli --tls`";
 
-impl Veil {
+impl Encryption {
     /// Before a connection.
     pub(super) fn of(tls: Option<&Tls>) -> Self {
-        tls.map_or(Veil::None, |tls| Veil::Unknown(tls.clone()))
+        tls.map_or(Encryption::None, |tls| Encryption::Unknown(tls.clone()))
     }
 
     /// Whether it is still open what the client speaks, or by which keys.
     pub(super) fn is_beginning(&self) -> bool {
         match self {
-            Veil::None => false,
-            Veil::Unknown(_) => true,
-            Veil::Sealed(tls, _) => tls.is_handshaking(),
+            Encryption::None => false,
+            Encryption::Unknown(_) => true,
+            Encryption::Sealed(tls, _) => tls.is_handshaking(),
         }
     }
 
     /// About how many bytes it holds.
     pub(super) fn weight(&self) -> usize {
         match self {
-            Veil::None | Veil::Unknown(_) => 0,
+            Encryption::None | Encryption::Unknown(_) => 0,
             // Small changes are not worth counting.
-            Veil::Sealed(_, held) => held / 4096 * 4096,
+            Encryption::Sealed(_, held) => held / 4096 * 4096,
         }
     }
 
     /// Whether something is to be written beside what the connection says.
     pub(super) fn wants_write(&self) -> bool {
-        matches!(self, Veil::Sealed(tls, _) if tls.wants_write())
+        matches!(self, Encryption::Sealed(tls, _) if tls.wants_write())
     }
 
     /// Takes what has come, as far as it is for the connection; 0 at its end.
@@ -195,11 +195,11 @@ impl Veil {
         match self {
             // This way a socket that had less than there was room for is not asked again before
             // there is more.
-            Veil::None => (input.read_buf(into).now_or_never())
+            Encryption::None => (input.read_buf(into).now_or_never())
                 .unwrap_or_else(|| Err(io::ErrorKind::WouldBlock.into())),
-            Veil::Sealed(tls, held) => unseal(tls, held, &mut Raw(&*input), into)
+            Encryption::Sealed(tls, held) => unseal(tls, held, &mut Raw(&*input), into)
                 .inspect_err(|error| log_refusal(input, error)),
-            Veil::Unknown(tls) => {
+            Encryption::Unknown(tls) => {
                 let mut first = [0; 4096];
                 let bytes = input.try_read(&mut first)?;
                 let first = &first[..bytes];
@@ -208,12 +208,12 @@ impl Veil {
                     Some(&HANDSHAKE) => {
                         let (mut begun, mut held) = (begin(tls)?, 0);
                         let taken = unseal(&mut begun, &mut held, &mut Begun(first), into);
-                        *self = Veil::Sealed(Box::new(begun), held);
+                        *self = Encryption::Sealed(Box::new(begun), held);
                         taken
                     }
                     Some(_) => {
                         let is_welcome = tls.0.files.also_plain;
-                        *self = Veil::None;
+                        *self = Encryption::None;
                         if !is_welcome {
                             return Err(io::ErrorKind::Unsupported.into());
                         }
@@ -235,7 +235,7 @@ impl Veil {
         output: &WriteHalf<'_>,
         bytes: &[u8],
     ) -> io::Result<Option<usize>> {
-        let Veil::None = self else { return Ok(None) };
+        let Encryption::None = self else { return Ok(None) };
         match output.try_write(bytes) {
             Ok(0) => Err(io::ErrorKind::WriteZero.into()),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
@@ -250,7 +250,7 @@ impl Veil {
         output: &mut WriteHalf<'_>,
         bytes: &[u8],
     ) -> io::Result<usize> {
-        let Veil::Sealed(tls, _) = self else {
+        let Encryption::Sealed(tls, _) = self else {
             return match output.write(bytes).await? {
                 0 => Err(io::ErrorKind::WriteZero.into()),
                 written => Ok(written),
@@ -282,7 +282,7 @@ impl Veil {
 
     /// Says that nothing more will be said.
     pub(super) async fn shutdown(&mut self, output: &mut WriteHalf<'_>) -> io::Result<()> {
-        if let Veil::Sealed(tls, _) = self {
+        if let Encryption::Sealed(tls, _) = self {
             tls.send_close_notify();
             self.write_all(output, &[]).await?;
         }
@@ -291,7 +291,7 @@ impl Veil {
 
     /// After an error of [`read`](Self::read): says why, if that can be done at once.
     pub(super) fn complain(&mut self, output: &WriteHalf<'_>) {
-        if let Veil::Sealed(tls, _) = self {
+        if let Encryption::Sealed(tls, _) = self {
             // The connection ends whether or not this is heard.
             let _ = tls.write_tls(&mut Raw(output));
         }

@@ -4,7 +4,7 @@
 //! keys and channels have to match. What a command needs stands in its row of the table, so for a
 //! user without patterns the check is one comparison of bits.
 
-use super::password::{self, Known, PasswordHash};
+use super::password::{self, CachedPassword, PasswordHash};
 use chainring_commands::glob::Pattern;
 use chainring_commands::{Reply, channel};
 use serde::{Deserialize, Serialize};
@@ -29,13 +29,13 @@ impl Rights {
     /// Of a stranger; and what a command needs that strangers may use.
     pub(super) const NONE: Rights = Rights(0);
     /// To be a user, whichever.
-    pub(super) const ENTER: Rights = Rights(1);
+    pub(super) const LOGIN: Rights = Rights(1);
     /// To read.
-    pub(super) const READ: Rights = Rights(2).and(Rights::ENTER);
+    pub(super) const READ: Rights = Rights(2).and(Rights::LOGIN);
     /// To write.
-    pub(super) const WRITE: Rights = Rights(4).and(Rights::ENTER);
+    pub(super) const WRITE: Rights = Rights(4).and(Rights::LOGIN);
     /// To operate the cluster.
-    pub(super) const ADMIN: Rights = Rights(8).and(Rights::ENTER);
+    pub(super) const ADMIN: Rights = Rights(8).and(Rights::LOGIN);
     /// To do so with every key there is.
     pub(super) const EVERY_KEY: Rights = Rights(16);
     /// To do so with every key and every channel.
@@ -76,7 +76,7 @@ pub struct User {
     keys: Patterns,
     channels: Patterns,
     /// The password that was right, so that the next one costs no time.
-    pub(super) known: Known,
+    pub(super) known: CachedPassword,
 }
 
 /// The patterns of which a name has to match one, as written and compiled. `None` allows all names.
@@ -160,10 +160,10 @@ impl User {
         Ok(User {
             name: name.to_string(),
             password: password.cloned(),
-            rights: rights.fold(Rights::ENTER, Rights::and),
+            rights: rights.fold(Rights::LOGIN, Rights::and),
             keys,
             channels: Patterns::ALL,
-            known: Known::default(),
+            known: CachedPassword::default(),
         })
     }
 
@@ -184,7 +184,7 @@ impl User {
             rights: Rights::ALL,
             keys: Patterns::ALL,
             channels: Patterns::ALL,
-            known: Known::default(),
+            known: CachedPassword::default(),
         }
     }
 
@@ -197,7 +197,7 @@ impl User {
             rights: self.rights,
             keys: self.keys.clone(),
             channels: self.channels.clone(),
-            known: Known::default(),
+            known: CachedPassword::default(),
         };
         passwords.each().map(with).collect()
     }

@@ -17,10 +17,10 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 pub(crate) const LARGE: usize = 8 << 10;
 
 /// The widest window, in KiB.
-const MOST: u32 = 8 << 10;
+const MAX_WIDTH: u32 = 8 << 10;
 
 /// The narrowest, and the first: the largest value.
-const LEAST: u32 = 1 << 10;
+const MIN_WIDTH: u32 = 1 << 10;
 
 /// An operation is quick if it takes less than the deadline divided by this.
 const QUICK: u32 = 16;
@@ -30,7 +30,7 @@ const QUICK: u32 = 16;
 pub(crate) struct Window {
     /// Held by the first in the queue, so that it is charged by the width of that moment.
     first: tokio::sync::Mutex<()>,
-    /// [`MOST`] permits. The narrower the window, the more of them a KiB takes.
+    /// [`MAX_WIDTH`] permits. The narrower the window, the more of them a KiB takes.
     permits: Arc<Semaphore>,
     state: Mutex<State>,
 }
@@ -59,8 +59,8 @@ impl Window {
     pub(crate) fn new() -> Arc<Self> {
         Arc::new(Window {
             first: tokio::sync::Mutex::new(()),
-            permits: Arc::new(Semaphore::new(MOST as usize)),
-            state: Mutex::new(State { width: LEAST, answered: None, stalled: None }),
+            permits: Arc::new(Semaphore::new(MAX_WIDTH as usize)),
+            state: Mutex::new(State { width: MIN_WIDTH, answered: None, stalled: None }),
         })
     }
 
@@ -70,8 +70,8 @@ impl Window {
         if self.has_stalled(asked) {
             return None;
         }
-        let kibibytes = u32::try_from(bytes.div_ceil(1024)).unwrap_or(MOST).min(MOST);
-        let permits = (kibibytes * MOST / self.state().width).clamp(1, MOST);
+        let kibibytes = u32::try_from(bytes.div_ceil(1024)).unwrap_or(MAX_WIDTH).min(MAX_WIDTH);
+        let permits = (kibibytes * MAX_WIDTH / self.state().width).clamp(1, MAX_WIDTH);
         // The semaphore is never closed.
         let permit = Arc::clone(&self.permits).acquire_many_owned(permits).await.ok()?;
         let (window, since) = (Arc::clone(self), Instant::now());
@@ -110,7 +110,7 @@ impl State {
         let step = kibibytes.div_ceil(2);
         let is_quick = is_answered && took < deadline / QUICK;
         let width = if is_quick { self.width + step } else { self.width.saturating_sub(step) };
-        self.width = width.clamp(LEAST, MOST);
+        self.width = width.clamp(MIN_WIDTH, MAX_WIDTH);
         let is_long_ago = |answered: Instant| now.duration_since(answered) > deadline / 2;
         if is_answered {
             self.answered = Some(now);
@@ -132,12 +132,12 @@ mod tests {
     /// A cluster that takes so long for each value of 1 MiB, one after the other, gets as many as
     /// fit. How many of 200 miss their deadline, and how many are under way in the end.
     fn late_where_each_takes(millis: u64) -> (usize, u32) {
-        let mut state = State { width: MOST, answered: None, stalled: None };
-        let (mut now, mut under_way, mut late) = (Instant::now(), VecDeque::new(), 0);
+        let mut state = State { width: MAX_WIDTH, answered: None, stalled: None };
+        let (mut now, mut in_flight, mut late) = (Instant::now(), VecDeque::new(), 0);
         for _ in 0..200 {
-            under_way.resize(under_way.len().max(state.width as usize / 1024), now);
+            in_flight.resize(in_flight.len().max(state.width as usize / 1024), now);
             now += Duration::from_millis(millis);
-            let took = now - under_way.pop_front().unwrap();
+            let took = now - in_flight.pop_front().unwrap();
             late += usize::from(took >= DEADLINE);
             state.note(1024, (now, took), took < DEADLINE, DEADLINE);
         }

@@ -40,7 +40,7 @@ pub(super) struct Bounds {
 
 impl Bounds {
     /// Of a client that is no user yet, as in Redis: enough for a name and a password.
-    pub(super) const OF_STRANGERS: Bounds = Bounds { bytes: 16 << 10, arguments: 10 };
+    pub(super) const BEFORE_LOGIN: Bounds = Bounds { bytes: 16 << 10, arguments: 10 };
 }
 
 /// Why the bytes of a connection make no sense (any more); its text is Redis' own where it has one.
@@ -220,7 +220,7 @@ impl Reader {
             };
             if count > self.bounds.arguments {
                 return match self.bounds {
-                    Bounds::OF_STRANGERS => malformed("unauthenticated multibulk length"),
+                    Bounds::BEFORE_LOGIN => malformed("unauthenticated multibulk length"),
                     _ => malformed("invalid multibulk length"),
                 };
             }
@@ -245,7 +245,7 @@ impl Reader {
             };
             if length > self.bounds.bytes {
                 return match self.bounds {
-                    Bounds::OF_STRANGERS => malformed("unauthenticated bulk length"),
+                    Bounds::BEFORE_LOGIN => malformed("unauthenticated bulk length"),
                     _ => malformed("invalid bulk length"),
                 };
             }

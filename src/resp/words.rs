@@ -6,7 +6,7 @@ use chainring_commands::glob::Pattern;
 use chainring_model::kv::Value;
 
 /// How many commands or settings may be asked for at once.
-const MOST_NAMES: usize = 256;
+const MAX_NAMES: usize = 256;
 
 /// The error of options that make no sense.
 pub(super) const SYNTAX: Reply = Reply::error("ERR syntax error");
@@ -49,10 +49,10 @@ pub(super) fn pattern(text: &[u8]) -> Result<Pattern, Reply> {
 
 /// The words of a command that makes so much of each that they have to be few.
 pub(super) fn few<'a, 'b>(words: &'a Words<'b>) -> Result<&'a Words<'b>, Reply> {
-    if words.len() > MOST_NAMES {
+    if words.len() > MAX_NAMES {
         return Err(Reply::Error(
             format!(
-                "ERR {} names exceed the limit of {MOST_NAMES}: ask for fewer at once",
+                "ERR {} names exceed the limit of {MAX_NAMES}: ask for fewer at once",
                 words.len()
             )
             .into(),

@@ -158,7 +158,7 @@ impl Service for Memory {
                     memory.travel(&Key::from("")).await;
                     let answers = memory.state().execute(&run, &*commit);
                     // The client may have gone.
-                    let _ = run.tell.send(answers);
+                    let _ = run.reply_to.send(answers);
                 });
             }
         });

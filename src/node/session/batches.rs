@@ -36,7 +36,7 @@ const QUEUES: [(Option<Reads>, usize); 5] = [
 
 /// How often small writes let the node read its sockets before they leave behind earlier ones. A
 /// batch costs the chain as much as ten writes in it.
-const LOOKS: usize = 2;
+const YIELDS: usize = 2;
 
 /// Runs, each with the moment when it came.
 pub(crate) type Runs = VecDeque<(Run, Instant)>;
@@ -45,23 +45,23 @@ pub(crate) type Runs = VecDeque<(Run, Instant)>;
 #[derive(Default)]
 struct Queue {
     runs: Runs,
-    under_way: usize,
+    in_flight: usize,
 }
 
 /// Takes runs until their senders are gone.
 pub(crate) async fn gather<P: Traffic>(door: Door<P>, mut runs: mpsc::UnboundedReceiver<Run>) {
     let mut queues: [Queue; QUEUES.len()] = Default::default();
-    let (mut under_way, mut arrived) = (FuturesUnordered::new(), Vec::new());
+    let (mut in_flight, mut arrived) = (FuturesUnordered::new(), Vec::new());
     loop {
         tokio::select! {
             biased;
-            Some((number, batch, outcome)) = under_way.next() => {
+            Some((number, batch, outcome)) = in_flight.next() => {
                 settle(&door, &mut queues, number, batch, &outcome);
             }
             count = runs.recv_many(&mut arrived, usize::MAX) => if count == 0 { return },
         }
-        if queues[0].under_way > 0 && arrived.iter().any(|run| queue_of(run) == 0) {
-            for _ in 0..LOOKS {
+        if queues[0].in_flight > 0 && arrived.iter().any(|run| queue_of(run) == 0) {
+            for _ in 0..YIELDS {
                 tokio::task::yield_now().await;
             }
         }
@@ -69,12 +69,12 @@ pub(crate) async fn gather<P: Traffic>(door: Door<P>, mut runs: mpsc::UnboundedR
         for run in arrived.drain(..).chain(std::iter::from_fn(|| runs.try_recv().ok())) {
             queues[queue_of(&run)].runs.push_back((run, now));
         }
-        for (number, (queue, (reads, most))) in queues.iter_mut().zip(QUEUES).enumerate() {
-            while queue.under_way < most && !queue.runs.is_empty() {
-                queue.under_way += 1;
+        for (number, (queue, (reads, max))) in queues.iter_mut().zip(QUEUES).enumerate() {
+            while queue.in_flight < max && !queue.runs.is_empty() {
+                queue.in_flight += 1;
                 let (op, batch) = take_batch(&mut queue.runs);
                 let outcome = door.call("".into(), op, reads.unwrap_or_default());
-                under_way.push(async move { (number, batch, outcome.await) });
+                in_flight.push(async move { (number, batch, outcome.await) });
             }
         }
     }
@@ -113,9 +113,10 @@ pub(crate) fn take_batch(waiting: &mut Runs) -> (Op, Runs) {
 pub(crate) fn fail_batch(batch: Runs, outcome: &Outcome, waiting: &mut Runs, deadline: Duration) {
     let failure =
         if *outcome == Outcome::Unknown { Failure::Unknown } else { Failure::Unavailable };
-    batch.into_iter().for_each(|(run, _)| drop(run.tell.send(Err(failure))));
-    let late = waiting.iter().take_while(|(_, came)| came.elapsed() > deadline / 8).count();
-    waiting.drain(..late).for_each(|(run, _)| drop(run.tell.send(Err(Failure::Unavailable))));
+    batch.into_iter().for_each(|(run, _)| drop(run.reply_to.send(Err(failure))));
+    let late =
+        waiting.iter().take_while(|(_, arrived_at)| arrived_at.elapsed() > deadline / 8).count();
+    waiting.drain(..late).for_each(|(run, _)| drop(run.reply_to.send(Err(Failure::Unavailable))));
 }
 
 /// Tells the runs of a batch what has become of them, and queues those that go again.
@@ -126,25 +127,25 @@ fn settle<P: Traffic>(
     batch: Runs,
     outcome: &Outcome,
 ) {
-    queues[number].under_way -= 1;
+    queues[number].in_flight -= 1;
     let Some(replies) = outcome.replies() else {
         return fail_batch(batch, outcome, &mut queues[number].runs, door.deadline());
     };
     let mut again = Vec::new();
-    for (place, (mut run, came)) in batch.into_iter().enumerate() {
-        let ran = match replies.get(place) {
+    for (place, (mut run, arrived_at)) in batch.into_iter().enumerate() {
+        let result = match replies.get(place) {
             Some(Some(reply)) if !reply.is_empty() => Ok(reply.clone()),
             Some(Some(_)) | None if place == 0 => Err(Failure::TooLarge),
-            _ if came.elapsed() > door.deadline() * 4 => Err(Failure::Unavailable),
+            _ if arrived_at.elapsed() > door.deadline() * 4 => Err(Failure::Unavailable),
             reply => {
                 run.reads = if reply == Some(&None) { Some(Reads::Tail) } else { run.reads };
-                again.push((run, came));
+                again.push((run, arrived_at));
                 continue;
             }
         };
-        drop(run.tell.send(ran));
+        drop(run.reply_to.send(result));
     }
-    for (run, came) in again.into_iter().rev() {
-        queues[queue_of(&run)].runs.push_front((run, came));
+    for (run, arrived_at) in again.into_iter().rev() {
+        queues[queue_of(&run)].runs.push_front((run, arrived_at));
     }
 }

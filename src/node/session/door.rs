@@ -13,7 +13,7 @@
 //! A node has a door for each chain; [`Front`](crate::node::service::Front) puts them together.
 
 use super::sizes::Sizes;
-use super::turns::Turns;
+use super::turns::KeyLocks;
 use crate::node::protocol::{Heard, Protocol, Traffic};
 use crate::resp::{LARGE, Share, Window};
 use chainring_model::chain::Reads;
@@ -34,7 +34,7 @@ use tokio::time::{Instant, timeout_at};
 const LANES: u32 = 1024;
 
 /// How long those that were asked for keys may take before others are.
-const SCAN_PATIENCE: Duration = Duration::from_millis(500);
+const SCAN_RETRY: Duration = Duration::from_millis(500);
 
 /// How many answers to one question wait at the most; more are lost.
 const ANSWERS: usize = 64;
@@ -74,7 +74,7 @@ struct Inner<P: Protocol> {
     sizes: Arc<Sizes>,
     /// How many operations have failed for want of an answer.
     late: AtomicU64,
-    turns: Turns,
+    turns: KeyLocks,
     /// How many runs wait for the batches of one key: of the hottest key.
     hottest: AtomicUsize,
     committed: OnceLock<Box<Committed>>,
@@ -104,7 +104,7 @@ struct Lane {
 }
 
 struct Operation {
-    tell: oneshot::Sender<Outcome>,
+    notify: oneshot::Sender<Outcome>,
     is_write: bool,
     share: Option<Box<Share>>,
 }
@@ -135,7 +135,7 @@ impl<P: Traffic> Door<P> {
             writes: Window::new(),
             sizes,
             late: AtomicU64::new(0),
-            turns: Turns::default(),
+            turns: KeyLocks::default(),
             hottest: AtomicUsize::new(0),
             committed: OnceLock::new(),
             tickets: AtomicU64::new(0),
@@ -160,8 +160,8 @@ impl<P: Traffic> Door<P> {
     }
 
     /// Has this called for each batch that the node's replica commits. The first call counts.
-    pub fn on_commit(&self, tell: impl Fn(u64, &Effects) + Send + Sync + 'static) {
-        self.0.committed.get_or_init(|| Box::new(tell));
+    pub fn on_commit(&self, notify: impl Fn(u64, &Effects) + Send + Sync + 'static) {
+        self.0.committed.get_or_init(|| Box::new(notify));
     }
 
     /// Takes what is said to the door.
@@ -172,16 +172,16 @@ impl<P: Traffic> Door<P> {
             }
             Some(Heard::Returned(id, outcome)) => self.returned(id, outcome),
             Some(Heard::Committed(index, op)) => {
-                if let Some((tell, effects)) = self.0.committed.get().zip(op.effects()) {
-                    tell(index, effects);
+                if let Some((notify, effects)) = self.0.committed.get().zip(op.effects()) {
+                    notify(index, effects);
                 }
             }
             Some(Heard::Listed(ticket, page)) => {
                 let mut state = self.0.state();
                 state.heard.insert(src);
-                if let Some(tell) = state.questions.get(&ticket) {
+                if let Some(notify) = state.questions.get(&ticket) {
                     // The client may have gone, or have enough to read; then this is lost.
-                    let _ = tell.try_send((src, page));
+                    let _ = notify.try_send((src, page));
                 }
             }
             None => drop(self.0.state().heard.insert(src)),
@@ -214,7 +214,8 @@ impl<P: Traffic> Door<P> {
         let mut state = self.0.state();
         let lane = state.lanes.get_mut(id.lane as usize).filter(|lane| lane.newest == id.seq);
         // Of an earlier start of the gateway there is nothing: door and gateway start together.
-        let Some(Operation { tell, is_write, share }) = lane.and_then(|lane| lane.operation.take())
+        let Some(Operation { notify, is_write, share }) =
+            lane.and_then(|lane| lane.operation.take())
         else {
             return;
         };
@@ -230,7 +231,7 @@ impl<P: Traffic> Door<P> {
             share.leave(!is_late, self.0.deadline);
         }
         self.0.lanes.add_permits(1);
-        let _ = tell.send(outcome); // as above
+        let _ = notify.send(outcome); // as above
     }
 
     /// How many operations are under way.
@@ -284,12 +285,12 @@ impl<P: Traffic> Door<P> {
         // goes away: until then they are taken.
         lane.forget();
         let written = op.values()[0].map_or(0, |value| value.len());
-        let (id, told) = door.begin(incarnation, is_write, share);
+        let (id, replies) = door.begin(incarnation, is_write, share);
         if !door.to_gateway.try_deliver(door.id, P::invoke(id, key.clone(), op, reads)) {
             // The gateway has not seen it.
             self.returned(id, UNSENT);
         }
-        let outcome = told.await.unwrap_or(Outcome::Unknown);
+        let outcome = replies.await.unwrap_or(Outcome::Unknown);
         match &outcome {
             _ if outcome.replies().is_some() => {}
             Outcome::Value(value) => door.sizes.note(&key, value.len()),
@@ -304,16 +305,16 @@ impl<P: Traffic> Door<P> {
     pub async fn enquire<E: Enquiry<P>>(&self, mut enquiry: E) -> Option<E::Answer> {
         let door = &self.0;
         let ticket = door.tickets.fetch_add(1, Ordering::Relaxed);
-        let (tell, mut told) = mpsc::channel(ANSWERS);
-        door.state().questions.insert(ticket, tell);
+        let (notify, mut replies) = mpsc::channel(ANSWERS);
+        door.state().questions.insert(ticket, notify);
         let _forget = Forget { door, ticket };
         let end = Instant::now() + door.deadline;
         while Instant::now() < end {
             for (dst, msg) in enquiry.ask(ticket) {
                 self.send(dst, msg);
             }
-            let again = end.min(Instant::now() + SCAN_PATIENCE);
-            while let Ok(Some((src, page))) = timeout_at(again, told.recv()).await {
+            let again = end.min(Instant::now() + SCAN_RETRY);
+            while let Ok(Some((src, page))) = timeout_at(again, replies.recv()).await {
                 if let Some(answer) = enquiry.take(src, page) {
                     return Some(answer);
                 }
@@ -361,7 +362,7 @@ impl<P: Protocol> Inner<P> {
         is_write: bool,
         share: Option<Box<Share>>,
     ) -> (OpId, oneshot::Receiver<Outcome>) {
-        let (tell, told) = oneshot::channel();
+        let (notify, replies) = oneshot::channel();
         let mut state = self.state();
         let lane = state.free.pop().unwrap_or_else(|| {
             state.lanes.push(Lane::default());
@@ -369,8 +370,8 @@ impl<P: Protocol> Inner<P> {
         });
         let Lane { newest, operation } = &mut state.lanes[lane as usize];
         *newest += 1;
-        *operation = Some(Operation { tell, is_write, share });
-        (OpId { gateway: self.gateway, incarnation, lane, seq: *newest }, told)
+        *operation = Some(Operation { notify, is_write, share });
+        (OpId { gateway: self.gateway, incarnation, lane, seq: *newest }, replies)
     }
 }
 

@@ -13,7 +13,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// How many keys are remembered at the most, in about 4 MiB.
-const MOST: usize = 200_000;
+const MAX_KEYS: usize = 200_000;
 
 /// The sizes of large values, by the hashes of their keys.
 #[derive(Default)]
@@ -41,7 +41,7 @@ impl Sizes {
         if bytes <= LARGE {
             sizes.remove(&hash);
         } else {
-            if sizes.len() >= MOST {
+            if sizes.len() >= MAX_KEYS {
                 forget_smaller_half(&mut sizes);
             }
             sizes.insert(hash, u32::try_from(bytes).unwrap_or(u32::MAX));
@@ -73,10 +73,10 @@ mod tests {
             sizes.note(&key, bytes);
             assert_eq!(sizes.of(&key), known);
         }
-        for number in 0..MOST {
+        for number in 0..MAX_KEYS {
             sizes.note(&Key::from(&number.to_le_bytes()[..]), LARGE + 1);
         }
-        assert!(sizes.sizes().len() < MOST);
+        assert!(sizes.sizes().len() < MAX_KEYS);
         assert_eq!(sizes.of(&key), 1 << 19);
     }
 }

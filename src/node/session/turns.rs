@@ -13,11 +13,11 @@ use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
 
 /// The keys that an operation works on, or waits for.
 #[derive(Default)]
-pub(super) struct Turns(Mutex<HashMap<Key, Arc<RwLock<()>>>>);
+pub(super) struct KeyLocks(Mutex<HashMap<Key, Arc<RwLock<()>>>>);
 
 /// One's turn; it is the next one's when this goes.
-pub(super) struct Turn<'a> {
-    turns: &'a Turns,
+pub(super) struct KeyLock<'a> {
+    locks: &'a KeyLocks,
     key: Key,
     guard: Option<Guard>,
 }
@@ -28,18 +28,18 @@ enum Guard {
     Write(OwnedRwLockWriteGuard<()>),
 }
 
-impl Turns {
+impl KeyLocks {
     /// Waits for one's turn: reads go together, a write goes alone.
-    pub async fn wait(&self, key: Key, is_read: bool) -> Turn<'_> {
+    pub async fn wait(&self, key: Key, is_read: bool) -> KeyLock<'_> {
         let lock = Arc::clone(self.keys().entry(key.clone()).or_default());
         // From here on, also if no operation waits any more, the key is forgotten when it is free.
-        let mut turn = Turn { turns: self, key, guard: None };
-        turn.guard = Some(if is_read {
+        let mut held = KeyLock { locks: self, key, guard: None };
+        held.guard = Some(if is_read {
             Guard::Read(lock.read_owned().await)
         } else {
             Guard::Write(lock.write_owned().await)
         });
-        turn
+        held
     }
 
     /// How many operations work on one key, or wait for it: of the key that has most.
@@ -54,10 +54,10 @@ impl Turns {
     }
 }
 
-impl Drop for Turn<'_> {
+impl Drop for KeyLock<'_> {
     fn drop(&mut self) {
         self.guard = None;
-        let mut keys = self.turns.keys();
+        let mut keys = self.locks.keys();
         // An operation that waits holds another pointer, which it got under this lock.
         if keys.get(&self.key).is_some_and(|lock| Arc::strong_count(lock) == 1) {
             keys.remove(&self.key);
@@ -73,19 +73,19 @@ mod tests {
 
     #[tokio::test]
     async fn writes_of_a_key_go_one_by_one_and_nothing_is_remembered() {
-        let turns = Turns::default();
+        let locks = KeyLocks::default();
         let key = || Key::from("k");
         let soon = Duration::from_millis(20);
-        let first = turns.wait(key(), false).await;
-        assert!(timeout(soon, turns.wait(key(), false)).await.is_err());
-        assert!(timeout(soon, turns.wait(key(), true)).await.is_err());
-        let other = turns.wait(Key::from("other"), false).await;
-        assert_eq!(turns.keys().len(), 2);
+        let first = locks.wait(key(), false).await;
+        assert!(timeout(soon, locks.wait(key(), false)).await.is_err());
+        assert!(timeout(soon, locks.wait(key(), true)).await.is_err());
+        let other = locks.wait(Key::from("other"), false).await;
+        assert_eq!(locks.keys().len(), 2);
         drop(first);
-        let reads = (turns.wait(key(), true).await, turns.wait(key(), true).await);
-        assert!(timeout(soon, turns.wait(key(), false)).await.is_err());
-        assert_eq!(turns.longest(), 2);
+        let reads = (locks.wait(key(), true).await, locks.wait(key(), true).await);
+        assert!(timeout(soon, locks.wait(key(), false)).await.is_err());
+        assert_eq!(locks.longest(), 2);
         drop((reads, other));
-        assert_eq!(turns.keys().len(), 0);
+        assert_eq!(locks.keys().len(), 0);
     }
 }

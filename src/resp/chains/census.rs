@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
 
 /// How long a member may take to answer, after the question has committed.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How many bytes of questions may wait for this node's answer. Further ones get none.
 const WAITING_BYTES: usize = 8 << 20;
@@ -42,7 +42,7 @@ struct State {
 
 impl Census {
     /// An entry with this signal has committed.
-    pub(super) fn hear(&self, signal: &[u8]) {
+    pub(super) fn receive(&self, signal: &[u8]) {
         let (decoded, mut state) = (decode(signal), self.state());
         match decoded {
             Ok(Signal::Counts { number, counts }) => {
@@ -89,14 +89,14 @@ impl Chains {
         }
         let is_sharded = topic == Topic::Shard;
         self.signal(&Signal::Question { number, is_sharded, channels: channels.to_vec() }).await?;
-        let (mut sums, mut heard) = (self.subscribers_here(topic, channels), 1);
-        let end = tokio::time::Instant::now() + PATIENCE;
+        let (mut sums, mut answered) = (self.subscribers_here(topic, channels), 1);
+        let end = tokio::time::Instant::now() + TIMEOUT;
         // The chain may lose a member meanwhile.
-        while heard < self.node().members() {
-            match tokio::time::timeout(PATIENCE / 50, answers.recv()).await {
+        while answered < self.node().members() {
+            match tokio::time::timeout(TIMEOUT / 50, answers.recv()).await {
                 Ok(Some(counts)) => {
                     sums.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
-                    heard += 1;
+                    answered += 1;
                 }
                 Err(_) if tokio::time::Instant::now() < end => {}
                 _ => return Err(Failure::Unavailable),

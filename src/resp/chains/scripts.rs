@@ -5,7 +5,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// How many bytes of scripts are remembered. The oldest ones go first.
-const MOST_BYTES: usize = 32 << 20;
+const MAX_BYTES: usize = 32 << 20;
 
 /// What a script counts for beside its text.
 const OVERHEAD: usize = 128;
@@ -70,7 +70,7 @@ impl Cache {
             self.by_age.push_back(sha);
             self.bytes += bytes;
         }
-        while self.bytes > MOST_BYTES
+        while self.bytes > MAX_BYTES
             && let Some(oldest) = self.by_age.pop_front()
         {
             self.bytes -= self.by_sha.remove(&oldest).map_or(0, |script| script.len() + OVERHEAD);

@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
 /// How many bytes of messages may wait for one connection, as in Redis.
-const MOST_BYTES: usize = 32 << 20;
+const MAX_BYTES: usize = 32 << 20;
 
 /// What a subscription is to.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -152,7 +152,7 @@ impl Mailbox {
     fn put(&self, message: &Reply) {
         let (mail, bytes) = &mut *lock(&self.mail);
         *bytes += message.heap_bytes();
-        if *bytes > MOST_BYTES {
+        if *bytes > MAX_BYTES {
             // `bytes` stays above the bound, so that no later message follows the lost ones.
             mail.clear();
             return self.client.kill();

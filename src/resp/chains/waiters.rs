@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use tokio::sync::{Notify, watch};
 
 /// For the main row of each key, its waiters in the order in which they came.
-type ByRow = HashMap<Vec<u8>, BTreeMap<u64, Arc<Bell>>>;
+type ByRow = HashMap<Vec<u8>, BTreeMap<u64, Arc<WaiterState>>>;
 
 /// All waiters of a node. Clones are the same.
 #[derive(Clone, Default)]
@@ -46,13 +46,13 @@ pub(in crate::resp) enum Unblock {
 }
 
 #[derive(Default)]
-struct Bell {
+struct WaiterState {
     /// The number of its client.
     client: u64,
     purpose: Purpose,
     /// The row to which it moves the element, if it does.
     destination: Option<Vec<u8>>,
-    rung: Notify,
+    woken: Notify,
     /// Whether its client has no try under way, and was not woken since its last one.
     is_idle: AtomicBool,
     /// Whether a try has found nothing.
@@ -77,32 +77,32 @@ pub(in crate::resp) struct Waiter {
     all: Waiters,
     ticket: u64,
     rows: Vec<Vec<u8>>,
-    bell: Arc<Bell>,
+    state: Arc<WaiterState>,
 }
 
 /// Blocked moves, of which each waits for the destination of the one before it.
-pub(in crate::resp) struct Moves(Vec<Arc<Bell>>);
+pub(in crate::resp) struct Moves(Vec<Arc<WaiterState>>);
 
 /// How many moves in a row a push waits for.
-const MOST_MOVES: usize = 4;
+const MAX_MOVES: usize = 4;
 
 impl Moves {
     /// Ends when they have passed an element on, as far as it goes.
     pub async fn made(self) {
-        for bell in self.0 {
-            if !bell.leaves().await {
+        for state in self.0 {
+            if !state.leaves().await {
                 break;
             }
         }
     }
 }
 
-impl Bell {
+impl WaiterState {
     /// Asks its waiter for a new try, and says whether that leaves before such a try has failed.
     async fn leaves(&self) -> bool {
         let mut tries = self.tries.subscribe();
         let begun = tries.borrow().begun;
-        self.rung.notify_one();
+        self.woken.notify_one();
         let tried = tries.wait_for(|it| it.has_left || it.failed > begun).await;
         tried.is_ok_and(|tries| tries.has_left)
     }
@@ -118,12 +118,13 @@ impl Waiters {
         destination: Option<Vec<u8>>,
     ) -> Waiter {
         let ticket = self.0.tickets.fetch_add(1, Relaxed);
-        let bell = Arc::new(Bell { client, purpose, destination, ..Bell::default() });
+        let state =
+            Arc::new(WaiterState { client, purpose, destination, ..WaiterState::default() });
         let mut by_row = self.by_row();
         for row in &rows {
-            by_row.entry(row.clone()).or_default().insert(ticket, Arc::clone(&bell));
+            by_row.entry(row.clone()).or_default().insert(ticket, Arc::clone(&state));
         }
-        Waiter { all: self.clone(), ticket, rows, bell }
+        Waiter { all: self.clone(), ticket, rows, state }
     }
 
     /// These main rows were written; for each, whether it is still there.
@@ -134,14 +135,14 @@ impl Waiters {
         }
         for (row, is_there) in rows {
             let mut is_offered = is_there;
-            for bell in by_row.get(row).into_iter().flat_map(BTreeMap::values) {
+            for state in by_row.get(row).into_iter().flat_map(BTreeMap::values) {
                 // A try that is under way may have come too early.
-                if bell.purpose != Purpose::Pop || is_there && !bell.is_idle.load(Relaxed) {
-                    bell.rung.notify_one();
+                if state.purpose != Purpose::Pop || is_there && !state.is_idle.load(Relaxed) {
+                    state.woken.notify_one();
                 } else if std::mem::take(&mut is_offered) {
-                    bell.is_idle.store(false, Relaxed);
-                    bell.is_offered.store(true, Relaxed);
-                    bell.rung.notify_one();
+                    state.is_idle.store(false, Relaxed);
+                    state.is_offered.store(true, Relaxed);
+                    state.woken.notify_one();
                 }
             }
         }
@@ -155,20 +156,20 @@ impl Waiters {
     /// How many keys clients wait for, and for how many of them a delete would end a command.
     pub fn keys(&self) -> (usize, usize) {
         let by_row = self.by_row();
-        let count = |test: fn(&Bell) -> bool| {
-            let is_meant = |bell: &Arc<Bell>| bell.is_blocked.load(Relaxed) && test(bell);
-            by_row.values().filter(|bells| bells.values().any(is_meant)).count()
+        let count = |test: fn(&WaiterState) -> bool| {
+            let is_meant = |state: &Arc<WaiterState>| state.is_blocked.load(Relaxed) && test(state);
+            by_row.values().filter(|states| states.values().any(is_meant)).count()
         };
-        (count(|_| true), count(|bell| bell.purpose == Purpose::ReadInGroup))
+        (count(|_| true), count(|state| state.purpose == Purpose::ReadInGroup))
     }
 
     /// Ends the command of a client, unless a try that is under way does. Says whether it waits.
     pub fn unblock(&self, client: u64, how: Unblock) -> bool {
         let by_row = self.by_row();
-        let mut bells = by_row.values().flat_map(BTreeMap::values);
-        bells.find(|bell| bell.client == client).is_some_and(|bell| {
-            let is_first = bell.is_blocked.load(Relaxed) && bell.unblock.set(how).is_ok();
-            bell.rung.notify_one();
+        let mut states = by_row.values().flat_map(BTreeMap::values);
+        states.find(|state| state.client == client).is_some_and(|state| {
+            let is_first = state.is_blocked.load(Relaxed) && state.unblock.set(how).is_ok();
+            state.woken.notify_one();
             is_first
         })
     }
@@ -176,7 +177,7 @@ impl Waiters {
     /// The blocked moves that an element pushed to this row would pass through, if there are any.
     pub fn moves_from(&self, row: Vec<u8>) -> Option<Moves> {
         let (mut moves, mut row) = (Vec::new(), row);
-        while moves.len() < MOST_MOVES
+        while moves.len() < MAX_MOVES
             && let Some(first) = self.first_before(&row, u64::MAX)
             && let Some(destination) = &first.destination
         {
@@ -187,10 +188,12 @@ impl Waiters {
     }
 
     /// The blocked pop that has waited longest for a row, among those before this ticket.
-    fn first_before(&self, row: &[u8], ticket: u64) -> Option<Arc<Bell>> {
+    fn first_before(&self, row: &[u8], ticket: u64) -> Option<Arc<WaiterState>> {
         let by_row = self.by_row();
-        let mut earlier = by_row.get(row)?.range(..ticket).map(|(_, bell)| bell);
-        earlier.find(|bell| bell.purpose == Purpose::Pop && bell.is_blocked.load(Relaxed)).cloned()
+        let mut earlier = by_row.get(row)?.range(..ticket).map(|(_, state)| state);
+        earlier
+            .find(|state| state.purpose == Purpose::Pop && state.is_blocked.load(Relaxed))
+            .cloned()
     }
 
     fn by_row(&self) -> MutexGuard<'_, ByRow> {
@@ -202,25 +205,25 @@ impl Waiters {
 impl Waiter {
     /// Its try has found nothing. The future ends when another one is worthwhile.
     pub fn rest(&self) -> impl Future<Output = ()> + use<> {
-        if !self.bell.is_blocked.swap(true, Relaxed) {
+        if !self.state.is_blocked.swap(true, Relaxed) {
             self.all.0.blocked.fetch_add(1, Relaxed);
         }
-        self.bell.is_idle.store(true, Relaxed);
-        self.bell.tries.send_modify(|tries| tries.failed = tries.begun);
-        let bell = Arc::clone(&self.bell);
-        async move { bell.rung.notified().await }
+        self.state.is_idle.store(true, Relaxed);
+        self.state.tries.send_modify(|tries| tries.failed = tries.begun);
+        let state = Arc::clone(&self.state);
+        async move { state.woken.notified().await }
     }
 
     /// It tries again. Returns whether a write has left an element, and no other waiter is first.
-    pub fn stir(&self) -> bool {
-        self.bell.is_idle.store(false, Relaxed);
-        self.bell.tries.send_modify(|tries| tries.begun += 1);
-        self.bell.is_offered.swap(false, Relaxed) && !self.is_behind()
+    pub fn begin_try(&self) -> bool {
+        self.state.is_idle.store(false, Relaxed);
+        self.state.tries.send_modify(|tries| tries.begun += 1);
+        self.state.is_offered.swap(false, Relaxed) && !self.is_behind()
     }
 
     /// Whether it pops, and another client has waited longer for one of its keys.
     pub fn is_behind(&self) -> bool {
-        self.bell.purpose == Purpose::Pop
+        self.state.purpose == Purpose::Pop
             && self.all.blocked() > 0
             && self.rows.iter().any(|row| self.all.first_before(row, self.ticket).is_some())
     }
@@ -242,12 +245,12 @@ impl Waiter {
 
     /// How `CLIENT UNBLOCK` has ended it, if that is so.
     pub fn unblocked(&self) -> Option<Unblock> {
-        self.bell.unblock.get().copied()
+        self.state.unblock.get().copied()
     }
 
     /// It leaves without a try. If it was woken, the next waiter is.
     pub fn give_up(self) {
-        let (all, was_woken) = (self.all.clone(), !self.bell.is_idle.load(Relaxed));
+        let (all, was_woken) = (self.all.clone(), !self.state.is_idle.load(Relaxed));
         let rows = if was_woken { self.rows.clone() } else { Vec::new() };
         drop(self);
         all.wake(rows.iter().map(|row| (&row[..], true)));
@@ -256,7 +259,7 @@ impl Waiter {
 
 impl Drop for Waiter {
     fn drop(&mut self) {
-        self.all.0.blocked.fetch_sub(self.bell.is_blocked.load(Relaxed).into(), Relaxed);
+        self.all.0.blocked.fetch_sub(self.state.is_blocked.load(Relaxed).into(), Relaxed);
         let mut by_row = self.all.by_row();
         for row in &self.rows {
             let Some(waiters) = by_row.get_mut(row) else { continue };
@@ -265,7 +268,7 @@ impl Drop for Waiter {
                 by_row.remove(row);
             }
         }
-        self.bell.tries.send_modify(|tries| tries.has_left = true);
+        self.state.tries.send_modify(|tries| tries.has_left = true);
     }
 }
 
@@ -298,14 +301,14 @@ mod tests {
         assert!(!last.is_behind(), "only those count that have found nothing");
         let _resting = (first.rest(), second.rest());
         assert!(last.is_behind() && !first.is_behind());
-        second.stir();
+        second.begin_try();
         let mut turn = last.turn().boxed();
         assert!((&mut turn).now_or_never().is_none());
         drop(first);
         assert!((&mut turn).now_or_never().is_none());
         assert!(second.rest().now_or_never().is_some(), "it is asked to try");
         assert!((&mut turn).now_or_never().is_none(), "its last try began too early");
-        second.stir();
+        second.begin_try();
         let _resting = second.rest();
         assert!(turn.now_or_never().is_some());
     }

@@ -1,7 +1,7 @@
 //! `ACL`: the users. They stand in the cluster file, and no command changes them.
 
 use super::command::CATEGORIES;
-use crate::resp::command::{ADMIN, Call, Command, Does, Done, HELP, LOCAL};
+use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::words::printable;
 use chainring_commands::Reply;
@@ -38,7 +38,7 @@ const LIST: Command = Command {
     group: "server",
     since: "6.0.0",
     summary: "Lists the users and their rules, without passwords.",
-    run: |call| Ok(Does::Reply(texts(call.shared.guard.rules()))),
+    run: |call| Ok(Action::Reply(texts(call.shared.guard.rules()))),
     ..Command::NEW
 };
 
@@ -49,7 +49,7 @@ const USERS: Command = Command {
     group: "server",
     since: "6.0.0",
     summary: "Lists the user names.",
-    run: |call| Ok(Does::Reply(texts(call.shared.guard.names()))),
+    run: |call| Ok(Action::Reply(texts(call.shared.guard.names()))),
     ..Command::NEW
 };
 
@@ -62,12 +62,12 @@ const WHOAMI: Command = Command {
     summary: "Returns the name of this connection's user.",
     run: |call| {
         let user = call.client.user();
-        Ok(Does::Reply(user.map_or(Reply::Nil, |user| Reply::text(user.name()))))
+        Ok(Action::Reply(user.map_or(Reply::Nil, |user| Reply::text(user.name()))))
     },
     ..Command::NEW
 };
 
-fn cat(call: &mut Call<'_>) -> Done {
+fn cat(call: &mut Call<'_>) -> CommandResult {
     let names = match &call.words[2..] {
         [] => CATEGORIES.map(str::to_string).to_vec(),
         [category] => {
@@ -90,7 +90,7 @@ fn cat(call: &mut Call<'_>) -> Done {
             return Err(Reply::Error(text.into()));
         }
     };
-    Ok(Does::Reply(texts(names)))
+    Ok(Action::Reply(texts(names)))
 }
 
 fn texts(of: Vec<String>) -> Reply {
@@ -100,23 +100,23 @@ fn texts(of: Vec<String>) -> Reply {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resp::commands::tests::said;
+    use crate::resp::commands::tests::reply_to;
 
     #[test]
     fn whoever_says_nothing_is_the_default_user() {
-        assert_eq!(said("ACL WHOAMI"), format!("{:?}", Reply::text("default")));
+        assert_eq!(reply_to("ACL WHOAMI"), format!("{:?}", Reply::text("default")));
         let rules =
             Reply::text("user default on nopass ~* &* -@all +@connection +@read +@write +@admin");
-        assert_eq!(said("ACL LIST"), format!("{:?}", Reply::Array(vec![rules])));
-        assert!(said("ACL SETUSER x on").contains("left out on purpose"));
+        assert_eq!(reply_to("ACL LIST"), format!("{:?}", Reply::Array(vec![rules])));
+        assert!(reply_to("ACL SETUSER x on").contains("left out on purpose"));
     }
 
     #[test]
     fn a_category_without_commands_is_known_all_the_same() {
-        assert_eq!(said("ACL CAT Geo"), "Array([])");
-        assert_eq!(said("ACL CAT wat"), "ERR Unknown category 'wat'");
+        assert_eq!(reply_to("ACL CAT Geo"), "Array([])");
+        assert_eq!(reply_to("ACL CAT wat"), "ERR Unknown category 'wat'");
         let number = "ERR unknown subcommand or wrong number of arguments for 'cat'. Try ACL HELP.";
-        assert_eq!(said("ACL cat a b"), number);
+        assert_eq!(reply_to("ACL cat a b"), number);
     }
 
     #[test]

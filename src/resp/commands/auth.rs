@@ -5,8 +5,8 @@
 //! pipeline may be allowed or not.
 
 use crate::resp::client::Client;
-use crate::resp::command::{Call, Command, Does, Done, OPEN};
-use crate::resp::guard::{Guard, Look};
+use crate::resp::command::{Action, Call, Command, CommandResult, OPEN};
+use crate::resp::guard::{CacheLookup, Guard};
 use crate::resp::password::LONGEST;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::DEFAULT;
@@ -37,7 +37,7 @@ const NO_PASSWORD: Reply = Reply::error(
      your configuration is correct?",
 );
 
-fn auth(call: &mut Call<'_>) -> Done {
+fn auth(call: &mut Call<'_>) -> CommandResult {
     let login = match &call.words[1..] {
         [_] if call.shared.guard.is_open() => return Err(NO_PASSWORD),
         [password] => Login::new(DEFAULT.as_bytes(), password),
@@ -68,15 +68,15 @@ impl Login {
         self,
         call: &Call<'_>,
         reply: impl FnOnce(&Client) -> Reply + Send + 'static,
-    ) -> Done {
+    ) -> CommandResult {
         let guard: &Guard = &call.shared.guard;
-        if let Look::Known(user) = guard.look(call.client, &self.user, &self.password) {
+        if let CacheLookup::Hit(user) = guard.look(call.client, &self.user, &self.password) {
             guard.admit(call.client, &user)?;
-            return Ok(Does::Reply(reply(call.client)));
+            return Ok(Action::Reply(reply(call.client)));
         }
         let client = Arc::clone(call.client);
-        Does::alone(|_, shared| async move {
-            match shared.guard.judge(&client, &self.user, self.password).await {
+        Action::exclusive(|_, shared| async move {
+            match shared.guard.verify_password(&client, &self.user, self.password).await {
                 Ok(()) => reply(&client),
                 Err(refused) => refused,
             }
@@ -86,13 +86,13 @@ impl Login {
 
 #[cfg(test)]
 mod tests {
-    use crate::resp::commands::tests::said;
+    use crate::resp::commands::tests::reply_to;
 
     #[test]
     fn without_users_any_password_is_that_of_the_default_one() {
-        assert_eq!(said("AUTH default x"), r#"Simple("OK")"#);
-        assert_eq!(said("AUTH me x"), "alone", "it takes as long as for a user that there is");
-        assert!(said("AUTH x").starts_with("ERR AUTH <password> called without any password"));
-        assert_eq!(said("AUTH a b c"), "ERR syntax error");
+        assert_eq!(reply_to("AUTH default x"), r#"Simple("OK")"#);
+        assert_eq!(reply_to("AUTH me x"), "alone", "it takes as long as for a user that there is");
+        assert!(reply_to("AUTH x").starts_with("ERR AUTH <password> called without any password"));
+        assert_eq!(reply_to("AUTH a b c"), "ERR syntax error");
     }
 }

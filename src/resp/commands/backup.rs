@@ -3,7 +3,7 @@
 //! It needs an administrator who may use every key, and not the right to read. A ring has no
 //! snapshot. There the connection gets the right to read, and the client walks through the keys.
 
-use crate::resp::command::{ADMIN, Call, Command, Does, Done, Flags};
+use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, Flags};
 use crate::resp::syntax::Argument;
 use crate::resp::users::Rights;
 use crate::resp::words::SYNTAX;
@@ -27,13 +27,13 @@ pub(super) const BACKUP: Command = Command {
     ..Command::NEW
 };
 
-fn begin(call: &mut Call<'_>) -> Done {
+fn begin(call: &mut Call<'_>) -> CommandResult {
     let Some(chains) = call.shared.chains.clone() else {
         call.client.grant(Rights::READ);
-        return Ok(Does::Reply(Reply::OK));
+        return Ok(Action::Reply(Reply::OK));
     };
     let backup = Arc::clone(call.settings.backup.get_or_insert_default());
-    Does::alone(|_, _| async move {
+    Action::exclusive(|_, _| async move {
         match chains.back_up().await {
             Ok((chain, index, pages)) => {
                 *backup.lock().await = Some(pages);
@@ -44,10 +44,10 @@ fn begin(call: &mut Call<'_>) -> Done {
     })
 }
 
-fn next(call: &mut Call<'_>) -> Done {
+fn next(call: &mut Call<'_>) -> CommandResult {
     const NONE: Reply = Reply::error("ERR this connection has begun no backup");
     let backup = call.settings.backup.clone().ok_or(NONE)?;
-    Does::alone(|_, _| async move {
+    Action::exclusive(|_, _| async move {
         let mut backup = backup.lock().await;
         let Some(mut pages) = backup.take() else { return NONE };
         match pages.next().await {

@@ -3,7 +3,7 @@
 
 use super::backup::BACKUP;
 use crate::resp::Order;
-use crate::resp::command::{ADMIN, Call, Command, Does, Done, HELP, LOCAL};
+use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::words::{NO_NODE, NOT_AN_INTEGER};
 use chainring_commands::Reply;
@@ -123,12 +123,12 @@ const RECOVER: Command = Command {
     ..COORDINATORS
 };
 
-fn status(call: &mut Call<'_>) -> Done {
+fn status(call: &mut Call<'_>) -> CommandResult {
     let status = call.service.status().ok_or(NO_NODE)?;
-    Ok(Does::Reply(Reply::text(&status)))
+    Ok(Action::Reply(Reply::text(&status)))
 }
 
-fn reform(call: &mut Call<'_>) -> Done {
+fn reform(call: &mut Call<'_>) -> CommandResult {
     order(call, Order::Reform(epoch(call)?, actors(call)?))
 }
 
@@ -143,20 +143,20 @@ fn epoch(call: &Call<'_>) -> Result<u64, Reply> {
 }
 
 /// Passes on what an operator wants.
-fn order(call: &Call<'_>, order: Order) -> Done {
+fn order(call: &Call<'_>, order: Order) -> CommandResult {
     done(call.service.order(order))
 }
 
-fn done(result: Result<(), String>) -> Done {
+fn done(result: Result<(), String>) -> CommandResult {
     match result {
-        Ok(()) => Ok(Does::Reply(Reply::OK)),
+        Ok(()) => Ok(Action::Reply(Reply::OK)),
         Err(why) => Err(Reply::Error(format!("ERR {why}").into())),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::resp::commands::tests::said;
+    use crate::resp::commands::tests::reply_to;
 
     #[test]
     fn without_a_node_nobody_takes_orders() {
@@ -172,7 +172,7 @@ mod tests {
             "CHAINRING COORDINATORS 1 2",
             "CHAINRING RECOVER 1 2",
         ] {
-            assert_eq!(said(line), no_node, "{line}");
+            assert_eq!(reply_to(line), no_node, "{line}");
         }
         for line in [
             "CHAINRING REFORM -1",
@@ -180,7 +180,7 @@ mod tests {
             "CHAINRING REFORM x",
             "CHAINRING REFORM 1 4294967296",
         ] {
-            assert_eq!(said(line), "ERR value is not an integer or out of range", "{line}");
+            assert_eq!(reply_to(line), "ERR value is not an integer or out of range", "{line}");
         }
     }
 }

@@ -1,8 +1,8 @@
 //! `CLIENT`: about this connection, and others of this node.
 
 use crate::resp::chains::Unblock;
-use crate::resp::client::{Choice, client_name};
-use crate::resp::command::{ADMIN, Call, Command, Does, Done, HELP, LOCAL};
+use crate::resp::client::{Filter, client_name};
+use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, LOCAL};
 use crate::resp::settings::Replies;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::wire::Words;
@@ -42,7 +42,7 @@ const ID: Command = Command {
     group: "connection",
     since: "5.0.0",
     summary: "Returns the connection's id.",
-    run: |call| Ok(Does::Reply(integer(call.client.number))),
+    run: |call| Ok(Action::Reply(integer(call.client.number))),
     ..Command::NEW
 };
 
@@ -114,7 +114,7 @@ const NO_EVICT: Command = Command {
     arguments: &[ON_OR_OFF],
     run: |call| {
         call.client.keep_memory(on_or_off(call)?);
-        Ok(Does::Reply(Reply::OK))
+        Ok(Action::Reply(Reply::OK))
     },
     ..Command::NEW
 };
@@ -129,7 +129,7 @@ const NO_TOUCH: Command = Command {
     arguments: &[ON_OR_OFF],
     run: |call| {
         call.client.touch_nothing(on_or_off(call)?);
-        Ok(Does::Reply(Reply::OK))
+        Ok(Action::Reply(Reply::OK))
     },
     ..Command::NEW
 };
@@ -149,7 +149,7 @@ const REPLY: Command = Command {
             _ => return Err(SYNTAX),
         };
         settings.is_silent = settings.replies != Replies::On;
-        Ok(Does::Reply(Reply::OK))
+        Ok(Action::Reply(Reply::OK))
     },
     ..ID
 };
@@ -168,7 +168,7 @@ const SETINFO: Command = Command {
             Argument::new("libver", Kind::Text).token("LIB-VER"),
         ]),
     )],
-    run: |call| call.client.note(call.words[2], call.words[3]).map(Does::Reply),
+    run: |call| call.client.note(call.words[2], call.words[3]).map(Action::Reply),
     ..Command::NEW
 };
 
@@ -183,7 +183,7 @@ const SETNAME: Command = Command {
     arguments: &[Argument::new("connection-name", Kind::Text)],
     run: |call| {
         call.client.rename(client_name(call.words[2])?);
-        Ok(Does::Reply(Reply::OK))
+        Ok(Action::Reply(Reply::OK))
     },
     ..Command::NEW
 };
@@ -224,25 +224,25 @@ const ON_OR_OFF: Argument = Argument::new(
     Kind::OneOf(&[Argument::word("on", "ON"), Argument::word("off", "OFF")]),
 );
 
-fn name(call: &mut Call<'_>) -> Done {
-    Ok(Does::Reply(match &call.client.name()[..] {
+fn name(call: &mut Call<'_>) -> CommandResult {
+    Ok(Action::Reply(match &call.client.name()[..] {
         "" => Reply::Nil,
         name => Reply::text(name),
     }))
 }
 
-fn info(call: &mut Call<'_>) -> Done {
+fn info(call: &mut Call<'_>) -> CommandResult {
     let mut line = String::new();
     call.client.describe(&mut line);
-    Ok(Does::Reply(Reply::verbatim(line)))
+    Ok(Action::Reply(Reply::verbatim(line)))
 }
 
-fn list(call: &mut Call<'_>) -> Done {
+fn list(call: &mut Call<'_>) -> CommandResult {
     let choice = to_list(&call.words[2..])?;
-    Ok(Does::Reply(Reply::verbatim(call.shared.clients.list(&choice))))
+    Ok(Action::Reply(Reply::verbatim(call.shared.clients.list(&choice))))
 }
 
-fn kill(call: &mut Call<'_>) -> Done {
+fn kill(call: &mut Call<'_>) -> CommandResult {
     let own = call.client.number;
     let (choice, by_address) = to_kill(&call.words[2..], own, &call.shared.guard.names())?;
     let (killed, itself) = call.shared.clients.kill(&choice, own);
@@ -251,10 +251,10 @@ fn kill(call: &mut Call<'_>) -> Done {
         (true, _) => Reply::OK,
         (false, killed) => integer(killed as u64),
     };
-    Ok(if itself { Does::LastReply(reply) } else { Does::Reply(reply) })
+    Ok(if itself { Action::LastReply(reply) } else { Action::Reply(reply) })
 }
 
-fn unblock(call: &mut Call<'_>) -> Done {
+fn unblock(call: &mut Call<'_>) -> CommandResult {
     let how = match &call.words[3..] {
         [] => Unblock::Timeout,
         [how] if how.eq_ignore_ascii_case(b"timeout") => Unblock::Timeout,
@@ -265,7 +265,7 @@ fn unblock(call: &mut Call<'_>) -> Done {
     let client = u64::try_from(call.integer(2)?).ok();
     let found = call.shared.chains.as_ref().zip(client);
     let was_blocked = found.is_some_and(|(chains, it)| chains.events().waiters.unblock(it, how));
-    Ok(Does::Reply(Reply::Integer(was_blocked.into())))
+    Ok(Action::Reply(Reply::Integer(was_blocked.into())))
 }
 
 fn on_or_off(call: &Call<'_>) -> Result<bool, Reply> {
@@ -277,8 +277,8 @@ fn on_or_off(call: &Call<'_>) -> Result<bool, Reply> {
 }
 
 /// The arguments of `CLIENT LIST`.
-fn to_list(words: &Words<'_>) -> Result<Choice, Reply> {
-    let mut choice = Choice::default();
+fn to_list(words: &Words<'_>) -> Result<Filter, Reply> {
+    let mut choice = Filter::default();
     match words {
         [] => {}
         [word, kind] if word.eq_ignore_ascii_case(b"type") => {
@@ -297,8 +297,8 @@ fn to_list(words: &Words<'_>) -> Result<Choice, Reply> {
 }
 
 /// The arguments of `CLIENT KILL`, and whether they are of the old form, an address by itself.
-fn to_kill(words: &Words<'_>, own: u64, users: &[String]) -> Result<(Choice, bool), Reply> {
-    let mut choice = Choice::default();
+fn to_kill(words: &Words<'_>, own: u64, users: &[String]) -> Result<(Filter, bool), Reply> {
+    let mut choice = Filter::default();
     if let [peer] = words {
         choice.peer = Some(peer.to_vec());
         return Ok((choice, true));
@@ -335,7 +335,7 @@ fn to_kill(words: &Words<'_>, own: u64, users: &[String]) -> Result<(Choice, boo
 }
 
 /// Narrows a choice to the clients of a type. None here is a master or a replica.
-fn choose_type(choice: &mut Choice, kind: &[u8]) -> Result<(), Reply> {
+fn choose_type(choice: &mut Filter, kind: &[u8]) -> Result<(), Reply> {
     match &kind.to_ascii_lowercase()[..] {
         b"normal" => choice.listens = Some(false),
         b"pubsub" => choice.listens = Some(true),
@@ -354,28 +354,28 @@ fn integer(number: u64) -> Reply {
 
 #[cfg(test)]
 mod tests {
-    use crate::resp::commands::tests::said;
+    use crate::resp::commands::tests::reply_to;
 
     #[test]
     fn connections_are_chosen_in_redis_words() {
-        assert_eq!(said("CLIENT ID"), "Integer(1)");
-        assert_eq!(said("CLIENT GETNAME"), "Nil");
-        assert_eq!(said("CLIENT KILL ID 7"), "Integer(0)");
-        assert_eq!(said("CLIENT KILL ID 1 SKIPME no"), "Integer(1), and closes");
-        assert_eq!(said("CLIENT KILL 127.0.0.1:1"), "ERR No such client");
-        assert_eq!(said("CLIENT KILL ID 0"), "ERR client-id should be greater than 0");
-        assert_eq!(said("CLIENT LIST ID x"), "ERR Invalid client ID");
-        assert_eq!(said("CLIENT LIST TYPE wat"), "ERR Unknown client type 'wat'");
-        assert_eq!(said("CLIENT NO-EVICT maybe"), "ERR syntax error");
+        assert_eq!(reply_to("CLIENT ID"), "Integer(1)");
+        assert_eq!(reply_to("CLIENT GETNAME"), "Nil");
+        assert_eq!(reply_to("CLIENT KILL ID 7"), "Integer(0)");
+        assert_eq!(reply_to("CLIENT KILL ID 1 SKIPME no"), "Integer(1), and closes");
+        assert_eq!(reply_to("CLIENT KILL 127.0.0.1:1"), "ERR No such client");
+        assert_eq!(reply_to("CLIENT KILL ID 0"), "ERR client-id should be greater than 0");
+        assert_eq!(reply_to("CLIENT LIST ID x"), "ERR Invalid client ID");
+        assert_eq!(reply_to("CLIENT LIST TYPE wat"), "ERR Unknown client type 'wat'");
+        assert_eq!(reply_to("CLIENT NO-EVICT maybe"), "ERR syntax error");
     }
 
     #[test]
     fn a_name_that_is_too_long_hears_so() {
         let (fits, long) = ("x".repeat(256), "x".repeat(257));
-        assert_eq!(said(&format!("CLIENT SETNAME {fits}")), r#"Simple("OK")"#);
+        assert_eq!(reply_to(&format!("CLIENT SETNAME {fits}")), r#"Simple("OK")"#);
         let error = |what: &str| format!("ERR {what} cannot be longer than 256 bytes.");
-        assert_eq!(said(&format!("CLIENT SETNAME {long}")), error("Client names"));
-        assert_eq!(said(&format!("HELLO 3 SETNAME {long}")), error("Client names"));
-        assert_eq!(said(&format!("CLIENT SETINFO LIB-NAME {long}")), error("lib-name"));
+        assert_eq!(reply_to(&format!("CLIENT SETNAME {long}")), error("Client names"));
+        assert_eq!(reply_to(&format!("HELLO 3 SETNAME {long}")), error("Client names"));
+        assert_eq!(reply_to(&format!("CLIENT SETINFO LIB-NAME {long}")), error("lib-name"));
     }
 }

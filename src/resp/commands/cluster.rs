@@ -21,7 +21,7 @@
 
 use super::sentinel::{others, own};
 use crate::address::Address;
-use crate::resp::command::{Call, Command, Does, HELP, LOCAL};
+use crate::resp::command::{Action, Call, Command, HELP, LOCAL};
 use crate::resp::syntax::{Argument, Kind, map};
 use crate::resp::words::check_length;
 use chainring_commands::Reply;
@@ -55,7 +55,7 @@ const INFO: Command = Command {
     since: "3.0.0",
     summary: "Returns the cluster's state and size. The state is `fail` on a node that cannot \
         reach a majority.",
-    run: |call| Ok(Does::Reply(Reply::verbatim(Nodes::of(call).info()))),
+    run: |call| Ok(Action::Reply(Reply::verbatim(Nodes::of(call).info()))),
     ..Command::NEW
 };
 
@@ -69,7 +69,7 @@ const KEYSLOT: Command = Command {
     arguments: &[Argument::new("key", Kind::Text)],
     run: |call| {
         check_length("key", call.words[2], KEY_BYTES)?;
-        Ok(Does::Reply(Reply::Integer(slot(call.words[2]).into())))
+        Ok(Action::Reply(Reply::Integer(slot(call.words[2]).into())))
     },
     ..Command::NEW
 };
@@ -81,7 +81,7 @@ const MYID: Command = Command {
     group: "cluster",
     since: "3.0.0",
     summary: "Returns this node's 40-digit id.",
-    run: |call| Ok(Does::Reply(Reply::text(id(&own(call))))),
+    run: |call| Ok(Action::Reply(Reply::text(id(&own(call))))),
     ..Command::NEW
 };
 
@@ -92,7 +92,7 @@ const SHARDS: Command = Command {
     group: "cluster",
     since: "7.0.0",
     summary: "Returns the live nodes as one shard: a master with all slots, and its replicas.",
-    run: |call| Ok(Does::Reply(Nodes::of(call).shards())),
+    run: |call| Ok(Action::Reply(Nodes::of(call).shards())),
     ..Command::NEW
 };
 
@@ -103,7 +103,7 @@ const SLOTS: Command = Command {
     group: "cluster",
     since: "3.0.0",
     summary: "Returns the live nodes as the owners of slots 0 to 16383, the master first.",
-    run: |call| Ok(Does::Reply(Nodes::of(call).slots())),
+    run: |call| Ok(Action::Reply(Nodes::of(call).slots())),
     ..Command::NEW
 };
 
@@ -113,7 +113,7 @@ pub(super) const READONLY: Command = Command {
     group: "cluster",
     since: "3.0.0",
     summary: "Returns `OK` and has no effect: every node accepts reads and writes.",
-    run: |_| Ok(Does::Reply(Reply::OK)),
+    run: |_| Ok(Action::Reply(Reply::OK)),
     ..Command::NEW
 };
 
@@ -123,7 +123,7 @@ pub(super) const READWRITE: Command = Command {
     group: "cluster",
     since: "3.0.0",
     summary: "The same as READONLY.",
-    run: |_| Ok(Does::Reply(Reply::OK)),
+    run: |_| Ok(Action::Reply(Reply::OK)),
     ..Command::NEW
 };
 
@@ -245,7 +245,7 @@ fn slot(key: &[u8]) -> u16 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resp::commands::tests::said;
+    use crate::resp::commands::tests::reply_to;
 
     fn address(text: &str) -> Address {
         text.parse().expect("an address")
@@ -272,7 +272,7 @@ mod tests {
     fn slots_are_those_of_redis() {
         let slots = [("foo", 12182), ("123456789", 12739), ("a{foo}b", 12182), ("{}foo", 9500)];
         for (key, slot) in slots {
-            assert_eq!(said(&format!("CLUSTER KEYSLOT {key}")), format!("Integer({slot})"));
+            assert_eq!(reply_to(&format!("CLUSTER KEYSLOT {key}")), format!("Integer({slot})"));
         }
     }
 }

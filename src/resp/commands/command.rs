@@ -2,7 +2,7 @@
 //!
 //! `redis-cli` takes its hints from `COMMAND DOCS` while one types.
 
-use crate::resp::command::{Call, Command, Does, Done, HELP, LOCAL, Table};
+use crate::resp::command::{Action, Call, Command, CommandResult, HELP, LOCAL, Table};
 use crate::resp::syntax::{self, Argument, Kind, map, simple};
 use crate::resp::users::Rights;
 use crate::resp::wire::Words;
@@ -18,7 +18,7 @@ pub(super) const COMMAND: Command = Command {
     summary: "Describes the commands.",
     differs: Some(("COMMAND", "the commands in the table below; no key specifications")),
     subcommands: &[COUNT, DOCS, INFO, GETKEYS, LIST, HELP],
-    run: |call| Ok(Does::Reply(info(call.table, &[]))),
+    run: |call| Ok(Action::Reply(info(call.table, &[]))),
     ..Command::NEW
 };
 
@@ -41,7 +41,7 @@ const DOCS: Command = Command {
     since: "7.0.0",
     summary: "Returns the documentation of commands.",
     arguments: &[Argument::new("command-name", Kind::Text).optional().many()],
-    run: |call| Ok(Does::Reply(docs(call.table, few(&call.words[2..])?))),
+    run: |call| Ok(Action::Reply(docs(call.table, few(&call.words[2..])?))),
     ..Command::NEW
 };
 
@@ -53,7 +53,7 @@ const INFO: Command = Command {
     since: "2.8.13",
     summary: "Returns the arity, flags and key positions of commands.",
     arguments: &[Argument::new("command-name", Kind::Text).optional().many()],
-    run: |call| Ok(Does::Reply(info(call.table, few(&call.words[2..])?))),
+    run: |call| Ok(Action::Reply(info(call.table, few(&call.words[2..])?))),
     ..Command::NEW
 };
 
@@ -68,7 +68,7 @@ const GETKEYS: Command = Command {
         Argument::new("command", Kind::Text),
         Argument::new("arg", Kind::Text).optional().many(),
     ],
-    run: |call| keys_of(call, &call.words[2..]).map(Does::Reply),
+    run: |call| keys_of(call, &call.words[2..]).map(Action::Reply),
     ..Command::NEW
 };
 
@@ -90,7 +90,7 @@ const LIST: Command = Command {
     )
     .token("FILTERBY")
     .optional()],
-    run: |call| list(call, &call.words[2..]).map(Does::Reply),
+    run: |call| list(call, &call.words[2..]).map(Action::Reply),
     ..Command::NEW
 };
 
@@ -119,8 +119,8 @@ pub(super) const CATEGORIES: [&str; 21] = [
     "scripting",
 ];
 
-fn count(call: &mut Call<'_>) -> Done {
-    Ok(Does::Reply(Reply::count(call.table.commands.len())))
+fn count(call: &mut Call<'_>) -> CommandResult {
+    Ok(Action::Reply(Reply::count(call.table.commands.len())))
 }
 
 /// `COMMAND LIST [FILTERBY …]`.
@@ -260,17 +260,17 @@ impl Command {
 
 #[cfg(test)]
 mod tests {
-    use crate::resp::commands::tests::said;
+    use crate::resp::commands::tests::reply_to;
 
     #[test]
     fn keys_are_found_by_the_rows() {
-        assert_eq!(said("COMMAND GETKEYS GET k"), r#"Array([Bulk([107])])"#);
-        assert_eq!(said("COMMAND GETKEYS MSET a 1 b 2"), "Array([Bulk([97]), Bulk([98])])");
-        assert_eq!(said("COMMAND GETKEYS PING"), "ERR The command has no key arguments");
+        assert_eq!(reply_to("COMMAND GETKEYS GET k"), r#"Array([Bulk([107])])"#);
+        assert_eq!(reply_to("COMMAND GETKEYS MSET a 1 b 2"), "Array([Bulk([97]), Bulk([98])])");
+        assert_eq!(reply_to("COMMAND GETKEYS PING"), "ERR The command has no key arguments");
         let number = "ERR Invalid number of arguments specified for command";
-        assert_eq!(said("COMMAND GETKEYS GET"), number);
-        assert_eq!(said("COMMAND GETKEYS WAT"), "ERR Invalid command specified");
-        assert_eq!(said("COMMAND LIST FILTERBY MODULE json"), "Array([])");
-        assert_eq!(said("COMMAND LIST FILTERBY WAT x"), "ERR syntax error");
+        assert_eq!(reply_to("COMMAND GETKEYS GET"), number);
+        assert_eq!(reply_to("COMMAND GETKEYS WAT"), "ERR Invalid command specified");
+        assert_eq!(reply_to("COMMAND LIST FILTERBY MODULE json"), "Array([])");
+        assert_eq!(reply_to("COMMAND LIST FILTERBY WAT x"), "ERR syntax error");
     }
 }

@@ -1,7 +1,7 @@
 //! `CONFIG`: the settings of this connection, and a few more to read.
 
 use crate::resp::chains::{Chains, MemoryLimit, encoded};
-use crate::resp::command::{ADMIN, Call, Command, Does, Done, HELP, LOCAL};
+use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, LOCAL};
 use crate::resp::item::{Item, content};
 use crate::resp::shared::Shared;
 use crate::resp::stats::SlowLog;
@@ -72,7 +72,7 @@ const RESETSTAT: Command = Command {
         metrics go on counting.",
     run: |call| {
         super::info::reset(call.shared);
-        Ok(Does::Reply(Reply::OK))
+        Ok(Action::Reply(Reply::OK))
     },
     ..Command::NEW
 };
@@ -164,7 +164,7 @@ impl Parameter {
     }
 }
 
-fn get(call: &mut Call<'_>) -> Done {
+fn get(call: &mut Call<'_>) -> CommandResult {
     let patterns = few(&call.words[2..])?.iter();
     let patterns = patterns.map(|text| pattern(&text.to_ascii_lowercase()));
     let patterns: Vec<Pattern> = patterns.collect::<Result<_, _>>()?;
@@ -181,9 +181,9 @@ fn get(call: &mut Call<'_>) -> Done {
     let Some(chains) =
         one_chain(call).filter(|_| is_asked && !call.settings.transaction.is_running)
     else {
-        return Ok(Does::Reply(Reply::Map(pairs)));
+        return Ok(Action::Reply(Reply::Map(pairs)));
     };
-    Does::alone(|_, _| async move {
+    Action::exclusive(|_, _| async move {
         // The other settings are told while the chain is down, too.
         let flags = tokio::time::timeout(NOTIFY_TIME, notifications(&chains)).await;
         pairs.extend(flags.ok().flatten().map(|flags| (Reply::text(NOTIFY), flags)));
@@ -207,7 +207,7 @@ async fn notifications(chains: &Chains) -> Option<Reply> {
 }
 
 /// Changes settings: all that are named, or none.
-fn set(call: &mut Call<'_>) -> Done {
+fn set(call: &mut Call<'_>) -> CommandResult {
     // A name without a value is found before any name is looked at, as with Redis.
     let (settings, []) = call.words[2..].as_chunks::<2>() else {
         return Err(SYNTAX);
@@ -218,7 +218,7 @@ fn set(call: &mut Call<'_>) -> Done {
         && one_chain(call).is_some()
     {
         call.needs(Rights::ADMIN)?;
-        return Ok(Does::Run(Item::new(0, None, |run| run.notifications(Some(flags)))));
+        return Ok(Action::Run(Item::new(0, None, |run| run.notifications(Some(flags)))));
     }
     let (mut reads, mut is_set) = (call.settings.reads, false);
     let mut memory = None;
@@ -254,8 +254,8 @@ fn set(call: &mut Call<'_>) -> Done {
                 None => "argument must be a number of microseconds, or -1",
             },
             Parameter::SlowLogLength => match number(value).map(usize::try_from) {
-                Some(Ok(most @ 0..=SlowLog::LONGEST)) if length.is_none() => {
-                    length = Some(most);
+                Some(Ok(max @ 0..=SlowLog::LONGEST)) if length.is_none() => {
+                    length = Some(max);
                     continue;
                 }
                 Some(Ok(0..=SlowLog::LONGEST)) => "duplicate parameter",
@@ -272,12 +272,12 @@ fn set(call: &mut Call<'_>) -> Done {
     }
     let slow_log = &call.shared.stats.slow_log;
     slower_than.inspect(|micros| slow_log.slower_than.store(*micros, Relaxed));
-    length.inspect(|most| slow_log.set_max_len(*most));
+    length.inspect(|max| slow_log.set_max_len(*max));
     if let Some(bytes) = memory {
         call.chains()?.memory().set(bytes);
     }
     call.settings.reads = reads;
-    Ok(Does::Reply(Reply::OK))
+    Ok(Action::Reply(Reply::OK))
 }
 
 fn policy(word: &[u8]) -> Option<Reads> {
@@ -295,25 +295,25 @@ fn unknown_option(name: &[u8]) -> Reply {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resp::commands::tests::said;
+    use crate::resp::commands::tests::reply_to;
     use crate::resp::shared::Limits;
 
     #[test]
     fn only_the_read_policy_can_be_set() {
         for (name, _) in POLICIES {
-            assert_eq!(said(&format!("CONFIG SET read-policy {name}")), r#"Simple("OK")"#);
+            assert_eq!(reply_to(&format!("CONFIG SET read-policy {name}")), r#"Simple("OK")"#);
         }
         let failed = |argument: &str, why: &str| {
             format!("ERR CONFIG SET failed (possibly related to argument '{argument}') - {why}")
         };
         let must = failed("read-policy", "argument must be one of tail, any, eventual");
-        assert_eq!(said("CONFIG SET Read-Policy wat"), must);
+        assert_eq!(reply_to("CONFIG SET Read-Policy wat"), must);
         let twice = failed("read-policy", "duplicate parameter");
-        assert_eq!(said("CONFIG SET read-policy any read-policy tail"), twice);
-        assert_eq!(said("CONFIG SET save x"), failed("save", "can't set immutable config"));
+        assert_eq!(reply_to("CONFIG SET read-policy any read-policy tail"), twice);
+        assert_eq!(reply_to("CONFIG SET save x"), failed("save", "can't set immutable config"));
         let unknown = "ERR Unknown option or number of arguments for CONFIG SET - 'wat'";
-        assert_eq!(said("CONFIG SET wat x"), unknown);
-        assert_eq!(said("CONFIG SET wat x save"), "ERR syntax error");
+        assert_eq!(reply_to("CONFIG SET wat x"), unknown);
+        assert_eq!(reply_to("CONFIG SET wat x save"), "ERR syntax error");
     }
 
     #[test]

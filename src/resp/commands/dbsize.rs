@@ -1,6 +1,6 @@
 //! `DBSIZE`: how many keys there are in the whole cluster.
 
-use crate::resp::command::{Command, Does, READ};
+use crate::resp::command::{Action, Command, READ};
 use crate::resp::item::{Item, UNAVAILABLE};
 use crate::resp::keyspace;
 use chainring_commands::Reply;
@@ -16,9 +16,11 @@ pub(super) const DBSIZE: Command = Command {
         let db = call.settings.db;
         if call.shared.chains.as_ref().is_some_and(|chains| chains.node().count() == 1) {
             let reads = Some(call.settings.reads);
-            return Ok(Does::Run(Item::new(0, reads, |run| run.command(db, call.words, false, 0))));
+            return Ok(Action::Run(Item::new(0, reads, |run| {
+                run.command(db, call.words, false, 0)
+            })));
         }
-        Does::alone(move |service, shared| async move {
+        Action::exclusive(move |service, shared| async move {
             let size = match shared.executor() {
                 Some(chains) => keyspace::size(chains, db).await,
                 None => service.size().await,

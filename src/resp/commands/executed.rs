@@ -5,7 +5,7 @@
 
 use super::script;
 use crate::resp::chains::{Chains, OVER_MEMORY};
-use crate::resp::command::{Call, Channels, Command, Does, Done, Flags};
+use crate::resp::command::{Action, Call, Channels, Command, CommandResult, Flags};
 use crate::resp::item::{Item, TOO_LARGE, Then};
 use crate::resp::ring;
 use crate::resp::split::{self, Kind, Split};
@@ -35,7 +35,7 @@ pub(super) const SEVERAL_CHAINS: Reply =
 /// Makes the row of a command, without its subcommands.
 pub(super) fn row(spec: &'static Spec) -> Command {
     let fewest = vec![&[][..]; spec.arity().unsigned_abs() as usize];
-    let right = |is_needed, right| if is_needed { right } else { Rights::ENTER };
+    let right = |is_needed, right| if is_needed { right } else { Rights::LOGIN };
     let needs = right(spec.needs_read(&fewest), Rights::READ)
         .and(right(spec.needs_write(), Rights::WRITE))
         .and(right(spec.needs_admin(), Rights::ADMIN.and(Rights::EVERY_KEY)));
@@ -56,7 +56,7 @@ pub(super) fn row(spec: &'static Spec) -> Command {
 }
 
 /// Makes the item of a command, or splits the command by keys.
-fn route(call: &mut Call<'_>) -> Done {
+fn route(call: &mut Call<'_>) -> CommandResult {
     let (chains, spec, words) = (call.chains()?, call.row.spec.ok_or(NO_NODE)?, call.words);
     check_limits(call, chains, spec)?;
     let keys = || spec.keys(words).map(|at| words[at]);
@@ -70,7 +70,7 @@ fn route(call: &mut Call<'_>) -> Done {
         && (chain.is_err() || bytes + stored > ATOMIC_BYTES || keys().nth(ATOMIC_KEYS).is_some())
     {
         let parts = split::parts(kind, words, &**call.service, KEY_BYTES)?;
-        return Ok(Does::Split(Split::new(chains, kind, db, call.settings.reads, parts)));
+        return Ok(Action::Split(Split::new(chains, kind, db, call.settings.reads, parts)));
     }
     let (chain, key) = chain?;
     if bytes > ENTRY_BYTES {
@@ -88,7 +88,7 @@ fn route(call: &mut Call<'_>) -> Done {
     {
         item.then = Then::Feed(moves);
     }
-    Ok(Does::Run(Item { stored, key, ..item }))
+    Ok(Action::Run(Item { stored, key, ..item }))
 }
 
 fn item(

@@ -8,7 +8,7 @@
 //! page in one entry.
 
 use crate::resp::chains::{Chains, Failure};
-use crate::resp::command::{Call, Command, Does, Done, Flags};
+use crate::resp::command::{Action, Call, Command, CommandResult, Flags};
 use crate::resp::item::UNAVAILABLE;
 use crate::resp::service::DynService;
 use crate::resp::syntax::{Argument, Kind};
@@ -49,7 +49,7 @@ pub(super) const FLUSHDB: Command = Command {
     ..Command::NEW
 };
 
-/// One word that empties a cluster is an operator's, also where every key may be written.
+/// A flush needs `admin`, even for a user who may write every key.
 const FLUSH: Flags =
     Flags::new(&["write"], Rights::WRITE.and(Rights::ADMIN).and(Rights::EVERY_KEY));
 
@@ -60,7 +60,7 @@ pub(super) const FLUSH_HOW: Argument = Argument::new(
 .optional();
 
 /// How many keys are deleted side by side.
-const SIDE_BY_SIDE: usize = 64;
+const CONCURRENCY: usize = 64;
 
 /// What became of the keys so far.
 #[derive(Clone, Copy, Debug, Default)]
@@ -77,12 +77,12 @@ pub(super) fn is_how(words: &Words<'_>) -> bool {
     words.len() <= 1 && words.iter().all(|how| is_known(how))
 }
 
-fn start(call: &mut Call<'_>) -> Done {
+fn start(call: &mut Call<'_>) -> CommandResult {
     if !is_how(&call.words[1..]) {
         return Err(SYNTAX);
     }
     let db = (call.command.name == FLUSHDB.name).then_some(call.settings.db);
-    Does::alone(move |service, shared| async move {
+    Action::exclusive(move |service, shared| async move {
         match &shared.chains {
             Some(chains) => flush_chains(chains, db).await,
             None => {
@@ -118,7 +118,7 @@ async fn flush(service: &dyn DynService, db: Option<u8>, page: usize) -> Reply {
         let mut keys = listed.keys.into_iter().filter(is_meant);
         let delete = |key| service.call(key, Op::Delete, Reads::Any);
         let mut running: FuturesUnordered<_> =
-            keys.by_ref().take(SIDE_BY_SIDE).map(delete).collect();
+            keys.by_ref().take(CONCURRENCY).map(delete).collect();
         while let Some(outcome) = running.next().await {
             tally.count(&outcome);
             running.extend(keys.next().map(delete));
@@ -162,29 +162,29 @@ impl Tally {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resp::commands::tests::said;
+    use crate::resp::commands::tests::reply_to;
 
     #[test]
     fn try_again_means_that_no_key_was_deleted() {
-        let said = |deleted, refused, unknown| {
+        let reply_to = |deleted, refused, unknown| {
             let Reply::Error(error) = (Tally { deleted, refused, unknown }).stopped() else {
                 panic!("it stopped");
             };
             error.split(' ').next().unwrap_or_default().to_string()
         };
-        assert_eq!(said(0, 3, 0), "TRYAGAIN");
+        assert_eq!(reply_to(0, 3, 0), "TRYAGAIN");
         for (deleted, refused, unknown) in [(500, 3, 0), (0, 3, 1), (500, 0, 1), (500, 0, 0)] {
-            assert_eq!(said(deleted, refused, unknown), "UNKNOWN");
+            assert_eq!(reply_to(deleted, refused, unknown), "UNKNOWN");
         }
     }
 
     #[test]
     fn how_it_is_done_is_all_the_same() {
         for line in ["FLUSHALL", "FLUSHALL async", "FLUSHDB SYNC"] {
-            assert_eq!(said(line), "alone", "{line}");
+            assert_eq!(reply_to(line), "alone", "{line}");
         }
         for line in ["FLUSHALL now", "FLUSHDB SYNC SYNC"] {
-            assert_eq!(said(line), "ERR syntax error", "{line}");
+            assert_eq!(reply_to(line), "ERR syntax error", "{line}");
         }
     }
 }

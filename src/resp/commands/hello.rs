@@ -2,7 +2,7 @@
 
 use super::auth::Login;
 use crate::resp::client::{Client, client_name};
-use crate::resp::command::{Call, Command, Does, Done, OPEN};
+use crate::resp::command::{Action, Call, Command, CommandResult, OPEN};
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
 use crate::resp::wire::{Protocol, Words};
@@ -36,7 +36,7 @@ pub(super) const HELLO: Command = Command {
 
 /// What a client asks for by `HELLO`.
 #[derive(Default)]
-struct Wish {
+struct HelloOptions {
     protocol: Option<Protocol>,
     login: Option<Login>,
     name: Option<String>,
@@ -48,22 +48,22 @@ const NO_AUTH: Reply = Reply::error(
      version at the same time",
 );
 
-fn hello(call: &mut Call<'_>) -> Done {
+fn hello(call: &mut Call<'_>) -> CommandResult {
     // Nothing of it is done where anything of it is wrong.
-    let Wish { protocol, login, name } = Wish::of(&call.words[1..])?;
-    let greet = move |client: &Client| {
+    let HelloOptions { protocol, login, name } = HelloOptions::of(&call.words[1..])?;
+    let log_in_default = move |client: &Client| {
         if let Some(name) = name {
             client.rename(name);
         }
         if let Some(protocol) = protocol {
-            client.speaks(protocol);
+            client.set_protocol(protocol);
         }
         about(client)
     };
     match login {
-        Some(login) => login.then(call, greet),
-        None if !call.client.rights().has(Rights::ENTER) => Err(NO_AUTH),
-        None => Ok(Does::Reply(greet(call.client))),
+        Some(login) => login.then(call, log_in_default),
+        None if !call.client.rights().has(Rights::LOGIN) => Err(NO_AUTH),
+        None => Ok(Action::Reply(log_in_default(call.client))),
     }
 }
 
@@ -81,11 +81,11 @@ fn about(client: &Client) -> Reply {
     ])
 }
 
-impl Wish {
+impl HelloOptions {
     /// The arguments of `HELLO`.
     fn of(words: &Words<'_>) -> Result<Self, Reply> {
         let Some((version, mut options)) = words.split_first() else {
-            return Ok(Wish::default());
+            return Ok(HelloOptions::default());
         };
         let protocol = match number(version) {
             Some(2) => Protocol::Resp2,
@@ -95,15 +95,15 @@ impl Wish {
                 return Err(Reply::error("ERR Protocol version is not an integer or out of range"));
             }
         };
-        let mut wish = Wish { protocol: Some(protocol), ..Wish::default() };
+        let mut asked = HelloOptions { protocol: Some(protocol), ..HelloOptions::default() };
         while let [option, rest @ ..] = options {
             options = match rest {
                 [user, password, rest @ ..] if option.eq_ignore_ascii_case(b"auth") => {
-                    wish.login = Some(Login::new(user, password));
+                    asked.login = Some(Login::new(user, password));
                     rest
                 }
                 [chosen, rest @ ..] if option.eq_ignore_ascii_case(b"setname") => {
-                    wish.name = Some(client_name(chosen)?);
+                    asked.name = Some(client_name(chosen)?);
                     rest
                 }
                 _ => {
@@ -113,21 +113,21 @@ impl Wish {
                 }
             };
         }
-        Ok(wish)
+        Ok(asked)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::resp::commands::tests::said;
+    use crate::resp::commands::tests::reply_to;
 
     #[test]
     fn versions_and_options_are_checked() {
-        assert!(said("HELLO").contains("Integer(2)"));
-        assert!(said("HELLO 3 AUTH default x SETNAME me").contains("Integer(3)"));
-        assert_eq!(said("HELLO 4"), "NOPROTO unsupported protocol version");
-        assert_eq!(said("HELLO x"), "ERR Protocol version is not an integer or out of range");
-        assert_eq!(said("HELLO 3 WAT"), "ERR Syntax error in HELLO option 'WAT'");
-        assert_eq!(said("HELLO 3 AUTH me x"), "alone");
+        assert!(reply_to("HELLO").contains("Integer(2)"));
+        assert!(reply_to("HELLO 3 AUTH default x SETNAME me").contains("Integer(3)"));
+        assert_eq!(reply_to("HELLO 4"), "NOPROTO unsupported protocol version");
+        assert_eq!(reply_to("HELLO x"), "ERR Protocol version is not an integer or out of range");
+        assert_eq!(reply_to("HELLO 3 WAT"), "ERR Syntax error in HELLO option 'WAT'");
+        assert_eq!(reply_to("HELLO 3 AUTH me x"), "alone");
     }
 }

@@ -15,7 +15,7 @@ mod counters;
 pub(super) use counters::reset;
 
 use crate::resp::chains::Chains;
-use crate::resp::command::{Call, Command, Does, Done, LOCAL};
+use crate::resp::command::{Action, Call, Command, CommandResult, LOCAL};
 use crate::resp::memo::Count;
 use crate::resp::service::DynService;
 use crate::resp::shared::Shared;
@@ -57,8 +57,8 @@ const COUNT_TIME: Duration = Duration::from_millis(500);
 /// How old a count may be at least.
 const FRESH: Duration = Duration::from_secs(1);
 
-/// How often as long as it takes a count is told again.
-const TIMES: u32 = 20;
+/// A count of keys is cached for this multiple of the time that it took.
+const CACHE_FACTOR: u32 = 20;
 
 /// Which sections are wanted.
 #[derive(Clone, Debug)]
@@ -74,15 +74,15 @@ const LONGEST: usize = 64;
 const NOT_BY_DEFAULT: [&str; 2] = ["Commandstats", "Latencystats"];
 
 /// How many sections may be named.
-const MOST: usize = 100;
+const MAX_SECTIONS: usize = 100;
 
-fn info(call: &mut Call<'_>) -> Done {
-    if call.words.len() > MOST {
+fn info(call: &mut Call<'_>) -> CommandResult {
+    if call.words.len() > MAX_SECTIONS {
         return Err(Reply::error("ERR too many sections; `INFO all` has all of them"));
     }
     let (wanted, local) = (Wanted::of(&call.words[1..]), call.client.local);
     if wanted.has("keyspace") && !call.settings.transaction.is_running {
-        return Does::alone(move |service, shared| async move {
+        return Action::exclusive(move |service, shared| async move {
             let keys = match &shared.chains {
                 Some(chains) => databases(chains, &shared).await,
                 None if shared.ring.is_some() => {
@@ -94,7 +94,7 @@ fn info(call: &mut Call<'_>) -> Done {
             reply(&wanted, &*service, &shared, local, &keys)
         });
     }
-    Ok(Does::Reply(reply(
+    Ok(Action::Reply(reply(
         &wanted,
         &**call.service,
         call.shared,
@@ -146,7 +146,7 @@ async fn count(service: &Arc<dyn DynService>, shared: &Arc<Shared>) -> Option<u6
         let now = Instant::now();
         let is_due = count.is_none_or(|count| {
             let age = now.duration_since(count.at);
-            !count.is_counting && (!count.is_known || age > FRESH.max(TIMES * count.took))
+            !count.is_counting && (!count.is_known || age > FRESH.max(CACHE_FACTOR * count.took))
         });
         if is_due {
             begins = true;

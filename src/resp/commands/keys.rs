@@ -2,7 +2,7 @@
 
 use super::scan::{Wanted, matching};
 use crate::resp::Position;
-use crate::resp::command::{Command, Does, READ_SLOW};
+use crate::resp::command::{Action, Command, READ_SLOW};
 use crate::resp::item::UNAVAILABLE;
 use crate::resp::keyspace::Listed;
 use crate::resp::service::DynService;
@@ -21,14 +21,14 @@ pub(super) const KEYS: Command = Command {
     arguments: &[PATTERN],
     run: |call| {
         let wanted = Wanted::of(call, Some(pattern(call.words[1])?));
-        Does::alone(|service, shared| async move { list(&*service, &shared, &wanted).await })
+        Action::exclusive(|service, shared| async move { list(&*service, &shared, &wanted).await })
     },
     ..Command::NEW
 };
 
 async fn list(service: &dyn DynService, shared: &Shared, wanted: &Wanted) -> Reply {
     let limits = &shared.limits;
-    let Some(_turn) = shared.budget.turn().await else {
+    let Some(_turn) = shared.budget.permit().await else {
         return Reply::error("TRYAGAIN other large replies are being read; use SCAN");
     };
     let mut keys = Vec::new();

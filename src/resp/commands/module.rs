@@ -1,6 +1,6 @@
 //! `MODULE LIST`, which tools send to find out what a server has.
 
-use crate::resp::command::{Command, Does, HELP, LOCAL};
+use crate::resp::command::{Action, Command, HELP, LOCAL};
 use chainring_commands::Reply;
 
 pub(super) const MODULE: Command = Command {
@@ -21,6 +21,6 @@ const LIST: Command = Command {
     group: "server",
     since: "4.0.0",
     summary: "Returns an empty list.",
-    run: |_| Ok(Does::Reply(Reply::Array(Vec::new()))),
+    run: |_| Ok(Action::Reply(Reply::Array(Vec::new()))),
     ..Command::NEW
 };

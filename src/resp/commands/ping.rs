@@ -1,6 +1,6 @@
 //! `PING` and `ECHO`: whether the node answers.
 
-use crate::resp::command::{Call, Command, Does, Done, Flags, LOCAL};
+use crate::resp::command::{Action, Call, Command, CommandResult, Flags, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
 use crate::resp::wire::Protocol;
@@ -11,7 +11,7 @@ use std::borrow::Cow;
 pub(super) const PING: Command = Command {
     name: "PING",
     arity: -1,
-    flags: Flags::new(&["fast"], Rights::ENTER),
+    flags: Flags::new(&["fast"], Rights::LOGIN),
     group: "connection",
     summary: "Returns `PONG`, or the message. A node that cannot reach a majority returns a \
         `MASTERDOWN` error, unless the connection has `read-policy eventual`.",
@@ -27,14 +27,14 @@ pub(super) const ECHO: Command = Command {
     group: "connection",
     summary: "Returns the message.",
     arguments: &[Argument::new("message", Kind::Text)],
-    run: |call| Ok(Does::Reply(Reply::bulk(call.words[1]))),
+    run: |call| Ok(Action::Reply(Reply::bulk(call.words[1]))),
     ..Command::NEW
 };
 
 const CUT_OFF: &str =
     "MASTERDOWN this node cannot reach a majority of the cluster: use another node";
 
-fn ping(call: &mut Call<'_>) -> Done {
+fn ping(call: &mut Call<'_>) -> CommandResult {
     if call.settings.reads != Reads::Eventual && call.service.is_cut_off() {
         return Err(Reply::error(CUT_OFF));
     }
@@ -43,23 +43,23 @@ fn ping(call: &mut Call<'_>) -> Done {
     match &call.words[1..] {
         message @ ([] | [_]) if is_listening => {
             let message = Reply::bulk(message.concat());
-            Ok(Does::Reply(Reply::Array(vec![Reply::text("pong"), message])))
+            Ok(Action::Reply(Reply::Array(vec![Reply::text("pong"), message])))
         }
-        [] => Ok(Does::Reply(Reply::Simple(Cow::Borrowed("PONG")))),
-        [message] => Ok(Does::Reply(Reply::bulk(*message))),
+        [] => Ok(Action::Reply(Reply::Simple(Cow::Borrowed("PONG")))),
+        [message] => Ok(Action::Reply(Reply::bulk(*message))),
         _ => call.wrong_arity(),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::resp::commands::tests::said;
+    use crate::resp::commands::tests::reply_to;
 
     #[test]
     fn a_message_comes_back() {
-        assert_eq!(said("PING"), r#"Simple("PONG")"#);
-        assert_eq!(said("PING a"), "Bulk([97])");
-        assert_eq!(said("ECHO a"), "Bulk([97])");
-        assert_eq!(said("PING a b"), "ERR wrong number of arguments for 'ping' command");
+        assert_eq!(reply_to("PING"), r#"Simple("PONG")"#);
+        assert_eq!(reply_to("PING a"), "Bulk([97])");
+        assert_eq!(reply_to("ECHO a"), "Bulk([97])");
+        assert_eq!(reply_to("PING a b"), "ERR wrong number of arguments for 'ping' command");
     }
 }

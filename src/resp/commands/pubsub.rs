@@ -1,7 +1,7 @@
 //! `PUBSUB`: what clients have subscribed to.
 
 use crate::resp::chains::Topic;
-use crate::resp::command::{Call, Channels, Command, Does, Done, Flags, HELP, LOCAL};
+use crate::resp::command::{Action, Call, Channels, Command, CommandResult, Flags, HELP, LOCAL};
 use crate::resp::item::{TOO_LARGE, failed};
 use crate::resp::syntax::{Argument, Kind, PATTERN};
 use crate::resp::users::Rights;
@@ -68,7 +68,7 @@ const NUMPAT: Command = Command {
     summary: "Returns the number of patterns that have subscribers.",
     run: |call| {
         let [.., patterns] = call.chains()?.events().subscribers.totals();
-        Ok(Does::Reply(Reply::count(patterns)))
+        Ok(Action::Reply(Reply::count(patterns)))
     },
     ..ROW
 };
@@ -76,7 +76,7 @@ const NUMPAT: Command = Command {
 /// The most bytes of channel names that the other nodes are asked about at once.
 const ASKED_BYTES: usize = 1 << 20;
 
-fn channels(call: &Call<'_>, topic: Topic) -> Done {
+fn channels(call: &Call<'_>, topic: Topic) -> CommandResult {
     let wanted = match &call.words[2..] {
         [] => None,
         [text] => Some(pattern(text)?),
@@ -85,20 +85,20 @@ fn channels(call: &Call<'_>, topic: Topic) -> Done {
     let mut names = call.chains()?.events().subscribers.names(topic);
     names.retain(|name| call.client.may_use_channel(name, None));
     names.retain(|name| wanted.as_ref().is_none_or(|pattern| pattern.matches(name)));
-    Ok(Does::Reply(Reply::Array(names.into_iter().map(Reply::bulk).collect())))
+    Ok(Action::Reply(Reply::Array(names.into_iter().map(Reply::bulk).collect())))
 }
 
-fn counts(call: &Call<'_>, topic: Topic) -> Done {
+fn counts(call: &Call<'_>, topic: Topic) -> CommandResult {
     let chains = call.chains()?.clone();
     let names: Vec<_> = call.words[2..].iter().map(|name| name.to_vec()).collect();
     let has_others = chains.node().count() == 1 && chains.node().members() > 1;
     if !has_others || names.is_empty() || call.settings.transaction.is_running {
-        return Ok(Does::Reply(pairs(chains.subscribers_here(topic, &names), names)));
+        return Ok(Action::Reply(pairs(chains.subscribers_here(topic, &names), names)));
     }
     if names.iter().map(|name| name.len() + 8).sum::<usize>() > ASKED_BYTES {
         return Err(TOO_LARGE);
     }
-    Does::alone(move |_, _| async move {
+    Action::exclusive(move |_, _| async move {
         match chains.subscribers(topic, &names).await {
             Ok(counts) => pairs(counts, names),
             Err(failure) => failed(failure, false),

@@ -1,6 +1,6 @@
 //! `QUIT`: closes the connection.
 
-use crate::resp::command::{Command, Does, OPEN};
+use crate::resp::command::{Action, Command, OPEN};
 use chainring_commands::Reply;
 
 pub(super) const QUIT: Command = Command {
@@ -9,6 +9,6 @@ pub(super) const QUIT: Command = Command {
     flags: OPEN,
     group: "connection",
     summary: "Closes the connection.",
-    run: |_| Ok(Does::LastReply(Reply::OK)),
+    run: |_| Ok(Action::LastReply(Reply::OK)),
     ..Command::NEW
 };

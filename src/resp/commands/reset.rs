@@ -1,6 +1,6 @@
 //! `RESET`: the connection is as it was when it began.
 
-use crate::resp::command::{Call, Command, Does, Done, OPEN};
+use crate::resp::command::{Action, Call, Command, CommandResult, OPEN};
 use crate::resp::settings::Settings;
 use chainring_commands::Reply;
 use std::borrow::Cow;
@@ -17,9 +17,9 @@ pub(super) const RESET: Command = Command {
     ..Command::NEW
 };
 
-fn reset(call: &mut Call<'_>) -> Done {
+fn reset(call: &mut Call<'_>) -> CommandResult {
     *call.settings = Settings::default();
     call.client.reset();
-    call.shared.guard.greet(call.client);
-    Ok(Does::Reply(Reply::Simple(Cow::Borrowed("RESET"))))
+    call.shared.guard.log_in_default(call.client);
+    Ok(Action::Reply(Reply::Simple(Cow::Borrowed("RESET"))))
 }

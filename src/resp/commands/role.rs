@@ -1,6 +1,6 @@
 //! `ROLE`: every node is a master to clients.
 
-use crate::resp::command::{Call, Command, Does, Done, LOCAL};
+use crate::resp::command::{Action, Call, Command, CommandResult, LOCAL};
 use chainring_commands::Reply;
 
 pub(super) const ROLE: Command = Command {
@@ -15,13 +15,13 @@ pub(super) const ROLE: Command = Command {
     ..Command::NEW
 };
 
-fn role(call: &mut Call<'_>) -> Done {
+fn role(call: &mut Call<'_>) -> CommandResult {
     if call.service.is_cut_off() {
         // The master's host and port, the state of the link to it, and the offset.
         let (host, port) = (Reply::text("?"), Reply::Integer(0));
         let fields = [Reply::text("slave"), host, port, Reply::text("connect"), Reply::Integer(-1)];
-        return Ok(Does::Reply(Reply::Array(fields.into())));
+        return Ok(Action::Reply(Reply::Array(fields.into())));
     }
     let no_replicas = Reply::Array(Vec::new());
-    Ok(Does::Reply(Reply::Array(vec![Reply::text("master"), Reply::Integer(0), no_replicas])))
+    Ok(Action::Reply(Reply::Array(vec![Reply::text("master"), Reply::Integer(0), no_replicas])))
 }

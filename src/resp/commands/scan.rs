@@ -1,6 +1,6 @@
 //! `SCAN`: a page of keys.
 
-use crate::resp::command::{Call, Command, Does, READ_SLOW};
+use crate::resp::command::{Action, Call, Command, READ_SLOW};
 use crate::resp::item::UNAVAILABLE;
 use crate::resp::keyspace::Listed;
 use crate::resp::service::DynService;
@@ -38,7 +38,7 @@ pub(super) const SCAN: Command = Command {
     ],
     run: |call| {
         let page = Page::of(call)?;
-        Does::alone(|service, shared| async move { page.list(&*service, &shared).await })
+        Action::exclusive(|service, shared| async move { page.list(&*service, &shared).await })
     },
     ..Command::NEW
 };
@@ -152,20 +152,26 @@ pub(super) async fn matching(page: &ScanPage, wanted: &Wanted, into: &mut Vec<Re
 
 #[cfg(test)]
 mod tests {
-    use crate::resp::commands::tests::said;
+    use crate::resp::commands::tests::reply_to;
 
     #[test]
     fn mistakes_are_in_redis_words() {
-        assert_eq!(said("SCAN 0 COUNT 5 MATCH a* TYPE hash"), "alone");
+        assert_eq!(reply_to("SCAN 0 COUNT 5 MATCH a* TYPE hash"), "alone");
         for line in ["SCAN -1", "SCAN +1", "SCAN x", "SCAN 18446744073709551616"] {
-            assert_eq!(said(line), "ERR invalid cursor", "{line}");
+            assert_eq!(reply_to(line), "ERR invalid cursor", "{line}");
         }
         for line in ["SCAN 0 COUNT", "SCAN 0 COUNT 0", "SCAN 0 WAT 1"] {
-            assert_eq!(said(line), "ERR syntax error", "{line}");
+            assert_eq!(reply_to(line), "ERR syntax error", "{line}");
         }
-        assert_eq!(said("SCAN 0 COUNT x"), "ERR value is not an integer or out of range");
+        assert_eq!(reply_to("SCAN 0 COUNT x"), "ERR value is not an integer or out of range");
         let long = "x".repeat(1025);
-        assert_eq!(said(&format!("SCAN 0 MATCH {long} MATCH x")), "alone", "the last one counts");
-        assert!(said(&format!("SCAN 0 MATCH x MATCH {long}")).contains("longer than the limit"));
+        assert_eq!(
+            reply_to(&format!("SCAN 0 MATCH {long} MATCH x")),
+            "alone",
+            "the last one counts"
+        );
+        assert!(
+            reply_to(&format!("SCAN 0 MATCH x MATCH {long}")).contains("longer than the limit")
+        );
     }
 }

@@ -1,7 +1,7 @@
 //! `SCRIPT`: the scripts that this node remembers; and how `EVAL` and `EVALSHA` find theirs.
 
 use crate::resp::chains::Chains;
-use crate::resp::command::{Call, Command, Does, Done, Flags, HELP, LOCAL};
+use crate::resp::command::{Action, Call, Command, CommandResult, Flags, HELP, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
 use chainring_commands::{Reply, Spec};
@@ -26,7 +26,9 @@ const LOAD: Command = Command {
     arity: 3,
     summary: "Compiles a script, remembers it, and returns its SHA-1.",
     arguments: &[Argument::new("script", Kind::Text)],
-    run: |call| Ok(Does::Reply(Reply::bulk(load(call.chains()?, call.words[2])?[..SHA].to_vec()))),
+    run: |call| {
+        Ok(Action::Reply(Reply::bulk(load(call.chains()?, call.words[2])?[..SHA].to_vec())))
+    },
     ..ROW
 };
 
@@ -38,7 +40,7 @@ const EXISTS: Command = Command {
     run: |call| {
         let scripts = call.chains()?.scripts();
         let known = call.words[2..].iter().map(|sha| scripts.get(sha).is_some());
-        Ok(Does::Reply(Reply::Array(known.map(|known| Reply::Integer(known.into())).collect())))
+        Ok(Action::Reply(Reply::Array(known.map(|known| Reply::Integer(known.into())).collect())))
     },
     ..ROW
 };
@@ -64,12 +66,12 @@ const KILL: Command = Command {
 /// How many hex digits a SHA-1 has.
 const SHA: usize = 40;
 
-fn flush(call: &mut Call<'_>) -> Done {
+fn flush(call: &mut Call<'_>) -> CommandResult {
     if !super::flush::is_how(&call.words[2..]) {
         return Err(Reply::error("ERR SCRIPT FLUSH only support SYNC|ASYNC option"));
     }
     call.chains()?.scripts().flush();
-    Ok(Does::Reply(Reply::OK))
+    Ok(Action::Reply(Reply::OK))
 }
 
 fn load(chains: &Chains, text: &[u8]) -> Result<Value, Reply> {

@@ -1,6 +1,6 @@
 //! `SELECT`: one of the databases.
 
-use crate::resp::command::{Call, Command, Does, Done, LOCAL};
+use crate::resp::command::{Action, Call, Command, CommandResult, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
 use chainring_commands::Reply;
 
@@ -15,20 +15,20 @@ pub(super) const SELECT: Command = Command {
     ..Command::NEW
 };
 
-fn select(call: &mut Call<'_>) -> Done {
+fn select(call: &mut Call<'_>) -> CommandResult {
     let db = u8::try_from(call.integer(1)?).ok().filter(|db| *db < call.shared.databases());
     call.settings.select(call.client, db.ok_or(Reply::error("ERR DB index is out of range"))?);
-    Ok(Does::Reply(Reply::OK))
+    Ok(Action::Reply(Reply::OK))
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::resp::commands::tests::said;
+    use crate::resp::commands::tests::reply_to;
 
     #[test]
     fn there_are_sixteen_databases() {
-        assert_eq!(said("SELECT 15"), r#"Simple("OK")"#);
-        assert_eq!(said("SELECT 16"), "ERR DB index is out of range");
-        assert_eq!(said("SELECT x"), "ERR value is not an integer or out of range");
+        assert_eq!(reply_to("SELECT 15"), r#"Simple("OK")"#);
+        assert_eq!(reply_to("SELECT 16"), "ERR DB index is out of range");
+        assert_eq!(reply_to("SELECT x"), "ERR value is not an integer or out of range");
     }
 }

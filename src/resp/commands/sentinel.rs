@@ -17,7 +17,7 @@
 //! is gone.
 
 use crate::address::Address;
-use crate::resp::command::{Call, Command, Does, Done, HELP, LOCAL};
+use crate::resp::command::{Action, Call, Command, CommandResult, HELP, LOCAL};
 use crate::resp::memo;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::words::printable;
@@ -78,7 +78,7 @@ const MASTER: Command = Command {
         note(call);
         match call.service.is_cut_off() {
             true => Err(Reply::error("ERR No such master with that name")),
-            false => Ok(Does::Reply(master(call, call.words[2]))),
+            false => Ok(Action::Reply(master(call, call.words[2]))),
         }
     },
     ..Command::NEW
@@ -102,7 +102,7 @@ const MYID: Command = Command {
     group: "sentinel",
     since: "6.2.0",
     summary: "Returns a 40-digit id that changes when this node restarts.",
-    run: |call| Ok(Does::Reply(Reply::text(call.shared.memo.run()))),
+    run: |call| Ok(Action::Reply(Reply::text(call.shared.memo.run()))),
     ..Command::NEW
 };
 
@@ -114,7 +114,7 @@ const REPLICAS: Command = Command {
     since: "5.0.0",
     summary: "Returns an empty list: every node is a master.",
     arguments: &[MASTER_NAME],
-    run: |_| Ok(Does::Reply(Reply::Array(Vec::new()))),
+    run: |_| Ok(Action::Reply(Reply::Array(Vec::new()))),
     ..Command::NEW
 };
 
@@ -138,7 +138,7 @@ const SLAVES: Command = Command {
     since: "2.8.4",
     summary: "The same as SENTINEL REPLICAS.",
     arguments: &[MASTER_NAME],
-    run: |_| Ok(Does::Reply(Reply::Array(Vec::new()))),
+    run: |_| Ok(Action::Reply(Reply::Array(Vec::new()))),
     ..Command::NEW
 };
 
@@ -167,22 +167,22 @@ fn note(call: &mut Call<'_>) {
     }
 }
 
-fn address(call: &mut Call<'_>) -> Done {
+fn address(call: &mut Call<'_>) -> CommandResult {
     note(call);
     if call.service.is_cut_off() {
-        return Ok(Does::Reply(Reply::Nil));
+        return Ok(Action::Reply(Reply::Nil));
     }
     let own = own(call);
     let (ip, port) = (own.host(), own.port().to_string());
-    Ok(Does::Reply(Reply::Array(vec![Reply::text(&ip), Reply::text(&port)])))
+    Ok(Action::Reply(Reply::Array(vec![Reply::text(&ip), Reply::text(&port)])))
 }
 
-fn masters(call: &mut Call<'_>) -> Done {
+fn masters(call: &mut Call<'_>) -> CommandResult {
     note(call);
     if call.service.is_cut_off() {
-        return Ok(Does::Reply(Reply::Array(Vec::new())));
+        return Ok(Action::Reply(Reply::Array(Vec::new())));
     }
-    Ok(Does::Reply(Reply::Array(memo::MASTERS.map(|name| master(call, name.as_bytes())).into())))
+    Ok(Action::Reply(Reply::Array(memo::MASTERS.map(|name| master(call, name.as_bytes())).into())))
 }
 
 /// This node, by the name that the client has for its master.
@@ -204,7 +204,7 @@ fn master(call: &Call<'_>, name: &[u8]) -> Reply {
 }
 
 /// The other nodes.
-fn sentinels(call: &mut Call<'_>) -> Done {
+fn sentinels(call: &mut Call<'_>) -> CommandResult {
     note(call);
     let others = others(call).into_iter();
     let each = |(node, address): (u32, Address)| {
@@ -212,16 +212,16 @@ fn sentinels(call: &mut Call<'_>) -> Done {
         let name = format!("node-{node}");
         Reply::Map(instance(&name, &address, &run, "sentinel"))
     };
-    Ok(Does::Reply(Reply::Array(others.map(each).collect())))
+    Ok(Action::Reply(Reply::Array(others.map(each).collect())))
 }
 
-fn quorum(call: &mut Call<'_>) -> Done {
+fn quorum(call: &mut Call<'_>) -> CommandResult {
     if call.service.is_cut_off() {
         return Err(Reply::error("NOQUORUM this node cannot reach a majority of the cluster"));
     }
     let usable = call.service.doors().others.len() + 1;
     let quorum = "Quorum and failover authorization can be reached";
-    Ok(Does::Reply(Reply::Simple(format!("OK {usable} usable Sentinels. {quorum}").into())))
+    Ok(Action::Reply(Reply::Simple(format!("OK {usable} usable Sentinels. {quorum}").into())))
 }
 
 fn field(name: &str, value: &str) -> (Reply, Reply) {
@@ -246,14 +246,14 @@ fn instance(name: &str, address: &Address, run: &str, flags: &str) -> Vec<(Reply
 
 #[cfg(test)]
 mod tests {
-    use crate::resp::commands::tests::said;
+    use crate::resp::commands::tests::reply_to;
 
     #[test]
     fn a_node_is_its_own_sentinel_and_master() {
         let quorum = "OK 1 usable Sentinels. Quorum and failover authorization can be reached";
-        assert_eq!(said("SENTINEL CKQUORUM any"), format!("Simple({quorum:?})"));
-        assert_eq!(said("SENTINEL REPLICAS any"), said("SENTINEL SLAVES any"));
-        assert_eq!(said("SENTINEL SENTINELS any"), "Array([])");
-        assert!(said("SENTINEL GET-MASTER-ADDR-BY-NAME any").starts_with("Array([Text("));
+        assert_eq!(reply_to("SENTINEL CKQUORUM any"), format!("Simple({quorum:?})"));
+        assert_eq!(reply_to("SENTINEL REPLICAS any"), reply_to("SENTINEL SLAVES any"));
+        assert_eq!(reply_to("SENTINEL SENTINELS any"), "Array([])");
+        assert!(reply_to("SENTINEL GET-MASTER-ADDR-BY-NAME any").starts_with("Array([Text("));
     }
 }

@@ -1,6 +1,6 @@
 //! `SLOWLOG`: the newest commands that took long at this node.
 
-use crate::resp::command::{ADMIN, Call, Command, Does, Done, Flags, HELP, LOCAL};
+use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, Flags, HELP, LOCAL};
 use crate::resp::stats::SlowCommand;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
@@ -44,7 +44,7 @@ const LEN: Command = Command {
     arity: 2,
     summary: "Returns the number of entries.",
     arguments: &[],
-    run: |call| Ok(Does::Reply(integer(call.shared.stats.slow_log.len()))),
+    run: |call| Ok(Action::Reply(integer(call.shared.stats.slow_log.len()))),
     ..GET
 };
 
@@ -53,21 +53,21 @@ const RESET: Command = Command {
     summary: "Removes all entries.",
     run: |call| {
         call.shared.stats.slow_log.clear();
-        Ok(Does::Reply(Reply::OK))
+        Ok(Action::Reply(Reply::OK))
     },
     ..LEN
 };
 
 const BAD_COUNT: Reply = Reply::error("ERR count should be greater than or equal to -1");
 
-fn get(call: &mut Call<'_>) -> Done {
+fn get(call: &mut Call<'_>) -> CommandResult {
     let count = match call.words.len() {
         2 => 10,
         3 => call.integer(2).ok().filter(|count| *count >= -1).ok_or(BAD_COUNT)?,
         _ => return Err(GET.wrong_arity(Some("SLOWLOG"))),
     };
     let newest = call.shared.stats.slow_log.newest(usize::try_from(count).unwrap_or(usize::MAX));
-    Ok(Does::Reply(Reply::Array(newest.into_iter().map(entry).collect())))
+    Ok(Action::Reply(Reply::Array(newest.into_iter().map(entry).collect())))
 }
 
 fn entry((id, command): (u64, SlowCommand)) -> Reply {

@@ -9,7 +9,7 @@
 
 use super::executed::SEVERAL_CHAINS;
 use crate::resp::chains::Topic;
-use crate::resp::command::{ALL_KEYS, Call, Channels, Command, Does, Done, Flags};
+use crate::resp::command::{ALL_KEYS, Action, Call, Channels, Command, CommandResult, Flags};
 use crate::resp::left_out;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
@@ -20,7 +20,7 @@ use chainring_commands::channel::SENTINEL_EVENTS;
 pub(super) const SUBSCRIBE: Command = Command {
     name: "SUBSCRIBE",
     arity: -2,
-    flags: Flags::new(&["pubsub", "noscript", "loading", "stale"], Rights::ENTER),
+    flags: Flags::new(&["pubsub", "noscript", "loading", "stale"], Rights::LOGIN),
     channels: Channels::From(1),
     group: "pubsub",
     since: "2.0.0",
@@ -89,16 +89,16 @@ const CHANNEL: Argument = Argument::new("channel", Kind::Text);
 const PATTERN: Argument = Argument::new("pattern", Kind::Text);
 
 /// How many subscriptions to Sentinel's events a connection may have, and one command may name.
-const MOST_EVENTS: usize = 64;
+const MAX_EVENTS: usize = 64;
 
 /// The longest channel or pattern of these.
 const LONGEST_EVENT: usize = 64;
 
 /// How many bytes all subscriptions of a connection may take: about 100,000 channels.
-const MOST_BYTES: usize = 16 << 20;
+const MAX_BYTES: usize = 16 << 20;
 
 /// How many patterns a connection may have. Each message is compared with each.
-const MOST_PATTERNS: usize = 1024;
+const MAX_PATTERNS: usize = 1024;
 
 const NO_LEASE: Reply = Reply::error(
     "TRYAGAIN this node gets no messages while it is no member of the chain with a lease; nothing \
@@ -117,14 +117,14 @@ fn is_of_sentinels(name: &[u8], topic: Topic) -> bool {
         }
 }
 
-fn subscribe(call: &mut Call<'_>, topic: Topic) -> Done {
+fn subscribe(call: &mut Call<'_>, topic: Topic) -> CommandResult {
     let (names, has) = (&call.words[1..], &call.settings.subscriptions);
     let patterns = if topic == Topic::Pattern { names } else { &[] };
-    if has.bytes_with(names) > MOST_BYTES
-        || has.names(Topic::Pattern).len() + patterns.len() > MOST_PATTERNS
+    if has.bytes_with(names) > MAX_BYTES
+        || has.names(Topic::Pattern).len() + patterns.len() > MAX_PATTERNS
     {
         let text = format!(
-            "ERR a connection can have at most {MOST_PATTERNS} patterns, and {MOST_BYTES} bytes of \
+            "ERR a connection can have at most {MAX_PATTERNS} patterns, and {MAX_BYTES} bytes of \
              subscriptions"
         );
         return Err(Reply::Error(text.into()));
@@ -132,8 +132,8 @@ fn subscribe(call: &mut Call<'_>, topic: Topic) -> Done {
     let patterns = patterns.iter().map(|text| pattern(text)).collect::<Result<Vec<_>, _>>()?;
     if let Err(refusal) = listen(call) {
         let has = &call.settings.subscriptions;
-        if names.len() + count(call, topic) > MOST_EVENTS {
-            let text = format!("ERR a connection can have at most {MOST_EVENTS} subscriptions");
+        if names.len() + count(call, topic) > MAX_EVENTS {
+            let text = format!("ERR a connection can have at most {MAX_EVENTS} subscriptions");
             return Err(if call.shared.chains.is_some() {
                 refusal
             } else {
@@ -152,7 +152,7 @@ fn subscribe(call: &mut Call<'_>, topic: Topic) -> Done {
         call.settings.subscriptions.add(topic, name, patterns.next());
         confirmations.push(confirmation(call, topic, Reply::bulk(*name)));
     }
-    Ok(Does::Reply(Reply::Pushes(confirmations)))
+    Ok(Action::Reply(Reply::Pushes(confirmations)))
 }
 
 /// Makes sure that messages reach the connection.
@@ -172,7 +172,7 @@ fn listen(call: &mut Call<'_>) -> Result<(), Reply> {
     Ok(())
 }
 
-fn unsubscribe(call: &mut Call<'_>, topic: Topic) -> Done {
+fn unsubscribe(call: &mut Call<'_>, topic: Topic) -> CommandResult {
     let mut names: Vec<_> = call.words[1..].iter().map(|name| name.to_vec()).collect();
     if names.is_empty() {
         names.extend(call.settings.subscriptions.names(topic).iter().cloned());
@@ -190,7 +190,7 @@ fn unsubscribe(call: &mut Call<'_>, topic: Topic) -> Done {
     let listener = call.settings.subscriptions.listener().filter(|_| !is_step);
     let pushes = std::iter::from_fn(|| listener?.take()).chain(confirmations).collect();
     call.settings.subscriptions.stop_if_empty();
-    Ok(Does::Reply(Reply::Pushes(pushes)))
+    Ok(Action::Reply(Reply::Pushes(pushes)))
 }
 
 /// How many subscriptions the connection has. Shard channels are counted apart.

@@ -2,7 +2,7 @@
 //! without a cluster.
 
 use super::{COMMANDS, OF_CHAINS};
-use crate::resp::command::{Call, Command, Does, Done};
+use crate::resp::command::{Action, Call, Command, CommandResult};
 use crate::resp::service::DynService;
 use crate::resp::settings::Settings;
 use crate::resp::shared::{Limits, Shared};
@@ -37,29 +37,29 @@ impl Service for Nowhere {
 }
 
 /// What a new connection, number 1, says at once: an error's text, or the reply.
-pub(super) fn said(line: &str) -> String {
+pub(super) fn reply_to(line: &str) -> String {
     match done(line, true) {
-        Ok(Does::Reply(reply)) | Err(reply) => text(reply),
-        Ok(Does::LastReply(reply)) => format!("{}, and closes", text(reply)),
-        Ok(Does::Alone(_)) => "alone".to_string(),
-        Ok(Does::Split(_) | Does::Run(_)) => panic!("{line} asks the cluster"),
+        Ok(Action::Reply(reply)) | Err(reply) => text(reply),
+        Ok(Action::LastReply(reply)) => format!("{}, and closes", text(reply)),
+        Ok(Action::Exclusive(_)) => "alone".to_string(),
+        Ok(Action::Split(_) | Action::Run(_)) => panic!("{line} asks the cluster"),
     }
 }
 
-fn done(line: &str, has_chains: bool) -> Done {
+fn done(line: &str, has_chains: bool) -> CommandResult {
     let words: Vec<_> = line.split(' ').map(str::as_bytes).collect();
     let chains =
         has_chains.then(|| Chains::detached(1, tokio::sync::mpsc::unbounded_channel().0).0);
     let shared = Shared::new(Limits::default().into(), chains);
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 6379));
-    let seat = shared.clients.seat(1, 0, (address, address));
-    shared.guard.greet(&seat);
+    let client = shared.clients.register(1, 0, (address, address));
+    shared.guard.log_in_default(&client);
     let service: Arc<dyn DynService> = Arc::new(Nowhere);
     let mut call = Call {
         command: &Command::NEW,
         row: &Command::NEW,
         words: &words,
-        client: &seat,
+        client: &client,
         settings: &mut Settings::default(),
         service: &service,
         table: if has_chains { &OF_CHAINS } else { &compat::TABLE },

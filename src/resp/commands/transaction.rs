@@ -6,7 +6,7 @@
 
 use super::{executed, script};
 use crate::resp::chains::Chains;
-use crate::resp::command::{ALL_KEYS, Call, Command, Does, Done, Flags, LOCAL};
+use crate::resp::command::{ALL_KEYS, Action, Call, Command, CommandResult, Flags, LOCAL};
 use crate::resp::item::{Item, TOO_LARGE, Then};
 use crate::resp::ring;
 use crate::resp::settings::Transaction;
@@ -37,7 +37,7 @@ pub(super) const MULTI: Command = Command {
         Some(_) => Err(Reply::error("ERR MULTI calls can not be nested")),
         steps @ None => {
             *steps = Some(Vec::new());
-            Ok(Does::Reply(Reply::OK))
+            Ok(Action::Reply(Reply::OK))
         }
     },
     ..ROW
@@ -141,14 +141,14 @@ fn step(words: &[&[u8]]) -> Option<&'static Spec> {
     spec.filter(|spec| !matches!(spec.name(), "wait" | "waitaof"))
 }
 
-fn forget(call: &mut Call<'_>) -> Done {
+fn forget(call: &mut Call<'_>) -> CommandResult {
     if !call.settings.transaction.is_running {
         call.settings.transaction = Transaction::default();
     }
-    Ok(Does::Reply(Reply::OK))
+    Ok(Action::Reply(Reply::OK))
 }
 
-fn watch(call: &mut Call<'_>) -> Done {
+fn watch(call: &mut Call<'_>) -> CommandResult {
     let transaction = &call.settings.transaction;
     if transaction.steps.is_some() {
         return Err(Reply::error("ERR WATCH inside MULTI is not allowed"));
@@ -163,10 +163,10 @@ fn watch(call: &mut Call<'_>) -> Done {
     // Only a proposer sees the version of a register.
     let item = Item::new(chain, key.is_none().then_some(Reads::Any), |run| run.watch(db, keys));
     let then = Then::Watch(db, keys.iter().map(|key| Key::from(*key)).collect());
-    Ok(Does::Run(Item { then, key, writes: false, ..item }))
+    Ok(Action::Run(Item { then, key, writes: false, ..item }))
 }
 
-fn exec(call: &mut Call<'_>) -> Done {
+fn exec(call: &mut Call<'_>) -> CommandResult {
     if call.settings.transaction.steps.is_none() {
         return Err(Reply::error("ERR EXEC without MULTI"));
     }
@@ -176,7 +176,7 @@ fn exec(call: &mut Call<'_>) -> Done {
         return Err(Reply::error("EXECABORT Transaction discarded because of previous errors."));
     }
     if is_unwatched {
-        return Ok(Does::Reply(Reply::NilArray));
+        return Ok(Action::Reply(Reply::NilArray));
     }
     let (chains, steps) = (call.chains()?, steps.unwrap_or_default());
     let steps: Vec<Vec<&[u8]>> =
@@ -190,7 +190,7 @@ fn exec(call: &mut Call<'_>) -> Done {
     let why = &SEVERAL_KEYS["ERR ".len()..];
     let key =
         key.map_err(|_| Reply::Error(format!("EXECABORT Transaction discarded: {why}").into()))?;
-    let mut made = Made { db: call.settings.db, scripts: Vec::new(), writes: false };
+    let mut made = Steps { db: call.settings.db, scripts: Vec::new(), writes: false };
     call.settings.transaction.is_running = true;
     let (mut timer, mut added) = (Timer { began: Instant::now(), cpu_began: None }, Ok(()));
     let item = Item::new(chain.unwrap_or(0), None, |run| {
@@ -203,11 +203,11 @@ fn exec(call: &mut Call<'_>) -> Done {
     });
     call.settings.transaction.is_running = false;
     added?;
-    let Made { db, scripts, writes } = made;
+    let Steps { db, scripts, writes } = made;
     let then = if db == call.settings.db { Then::Nothing } else { Then::Select(db) };
     let (reads, inner) = ((!writes).then_some(Reads::Any), (call.client.user(), scripts));
     let item = Item { key, reads, writes, inner: Some(Box::new(inner)), then, ..item };
-    if item.size() > ENTRY_BYTES { Err(TOO_LARGE) } else { Ok(Does::Run(item)) }
+    if item.size() > ENTRY_BYTES { Err(TOO_LARGE) } else { Ok(Action::Run(item)) }
 }
 
 /// The keys of the steps of a transaction that begins in `db`, each with its database.
@@ -259,13 +259,13 @@ impl Timer {
 }
 
 /// What the steps of a transaction have come to so far.
-struct Made {
+struct Steps {
     db: u8,
     scripts: Vec<Value>,
     writes: bool,
 }
 
-impl Made {
+impl Steps {
     fn add(&mut self, call: &mut Call<'_>, chains: &Chains, words: &[&[u8]], run: &mut RunWriter) {
         let reply = match self.add_command(call, chains, words, run) {
             Ok(()) => return,
@@ -288,7 +288,7 @@ impl Made {
         let call = &mut Call { words, settings: call.settings, ..*call };
         // Its user may have lost rights since it was queued.
         let Some(spec) = check(call)? else {
-            let Does::Reply(reply) = (call.row.run)(call)? else { return Err(NOT_INSIDE) };
+            let Action::Reply(reply) = (call.row.run)(call)? else { return Err(NOT_INSIDE) };
             return Err(reply);
         };
         self.writes |= !spec.is_read_only();

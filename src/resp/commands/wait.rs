@@ -1,6 +1,6 @@
 //! `WAIT` and `WAITAOF`. They answer at once: an acknowledged write is on every member's disk.
 
-use crate::resp::command::{Call, Command, Does, LOCAL};
+use crate::resp::command::{Action, Call, Command, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
 use chainring_commands::Reply;
 
@@ -20,7 +20,7 @@ pub(super) const WAIT: Command = Command {
         "answer at once, because a write is acknowledged only when it is on every member's disk",
     )),
     arguments: &[REPLICAS, TIMEOUT],
-    run: |call| Ok(Does::Reply(replicas(call)?)),
+    run: |call| Ok(Action::Reply(replicas(call)?)),
     ..Command::NEW
 };
 
@@ -31,7 +31,7 @@ pub(super) const WAITAOF: Command = Command {
     summary: "Returns 1, and the same number as WAIT.",
     differs: None,
     arguments: &[Argument::new("numlocal", Kind::Integer), REPLICAS, TIMEOUT],
-    run: |call| Ok(Does::Reply(Reply::Array(vec![Reply::Integer(1), replicas(call)?]))),
+    run: |call| Ok(Action::Reply(Reply::Array(vec![Reply::Integer(1), replicas(call)?]))),
     ..WAIT
 };
 

@@ -1,7 +1,7 @@
 //! The commands on keys that single operations can express, and their replies.
 
 use super::operation::{each, exchange, one};
-use crate::resp::command::{ALL_KEYS, Call, Command, Done, Flags, READ};
+use crate::resp::command::{ALL_KEYS, Call, Command, CommandResult, Flags, READ};
 use crate::resp::split;
 use crate::resp::syntax::{Argument, KEYS, Kind};
 use crate::resp::users::Rights;
@@ -161,7 +161,7 @@ const NO_EXPIRY: Reply = Reply::error(
     "ERR keys do not expire here: EX, PX, EXAT, PXAT and KEEPTTL need a chain; nothing was stored",
 );
 
-fn set(call: &mut Call<'_>) -> Done {
+fn set(call: &mut Call<'_>) -> CommandResult {
     let new = Value::from(call.words[2]);
     let (mut op, mut gets, mut options) = (Op::Put(new.clone()), false, call.words[3..].iter());
     while let Some(option) = options.next() {
@@ -200,7 +200,7 @@ fn set(call: &mut Call<'_>) -> Done {
     one(call, op, written)
 }
 
-fn add(call: &Call<'_>, increment: i64) -> Done {
+fn add(call: &Call<'_>, increment: i64) -> CommandResult {
     one(call, Op::Increment(increment), |outcome| match outcome {
         Outcome::Number(number) => Ok(Reply::Integer(number)),
         other => Err(other),

@@ -4,7 +4,7 @@
 //! [`Exchange`] of several operations, which is linearizable all the same.
 
 use crate::resp::chains::Failure;
-use crate::resp::command::{Call, Does, Done};
+use crate::resp::command::{Action, Call, CommandResult};
 use crate::resp::item::{Item, Operation, UNAVAILABLE};
 use crate::resp::service::DynService;
 use crate::resp::split::{self, Kind, Part, Split, check_space};
@@ -36,25 +36,25 @@ struct Request {
 }
 
 /// Runs an operation on the command's key.
-pub(super) fn one(call: &Call<'_>, op: Op, reply: ToReply) -> Done {
+pub(super) fn one(call: &Call<'_>, op: Op, reply: ToReply) -> CommandResult {
     Request::new(call, op, reply).checked()
 }
 
 /// Runs a write on the command's key. `reply` gets what a read would have found just before.
-pub(super) fn exchange(call: &Call<'_>, op: Op, reply: ToReply) -> Done {
+pub(super) fn exchange(call: &Call<'_>, op: Op, reply: ToReply) -> CommandResult {
     let exchange = Some((call.shared.limits.exchange_tries, call.shared.limits.exchange_time));
     Request { exchange, ..Request::new(call, op, reply) }.checked()
 }
 
 /// Runs an operation on each of the command's keys.
-pub(super) fn each(call: &Call<'_>, kind: Kind, reply: ToReply) -> Done {
+pub(super) fn each(call: &Call<'_>, kind: Kind, reply: ToReply) -> CommandResult {
     let parts = split::parts(kind, call.words, &**call.service, call.service.longest_key())?;
     let first = Request::new(call, if kind.is_read() { Op::Get } else { Op::Delete }, reply);
     let item = move |(key, value): Part| {
         let request = first.clone();
         Request { key, op: value.map_or(request.op, Op::Put), ..request }.into_item()
     };
-    Ok(Does::Split(Split { kind, parts, item: Box::new(item) }))
+    Ok(Action::Split(Split { kind, parts, item: Box::new(item) }))
 }
 
 impl Request {
@@ -63,7 +63,7 @@ impl Request {
         Request { service, key, op, reads: call.settings.reads, exchange: None, reply }
     }
 
-    fn checked(self) -> Done {
+    fn checked(self) -> CommandResult {
         check_length("key", &self.key, self.service.longest_key())?;
         for value in self.op.values().into_iter().flatten() {
             check_length("value", value, kv::MAX_VALUE_BYTES)?;
@@ -71,7 +71,7 @@ impl Request {
         if !self.op.is_read() {
             check_space(&*self.service, &self.key)?;
         }
-        Ok(Does::Run(self.into_item()))
+        Ok(Action::Run(self.into_item()))
     }
 
     fn into_item(self) -> Item {

@@ -61,7 +61,7 @@ impl Connection {
         // A move does not wait for its destination.
         let mut rows: Vec<_> = keys.iter().map(|key| main_row(*db, key)).collect();
         let destination = rows.pop_if(|_| is_move);
-        let waiter = chains.events().waiters.enter(self.seat.number, rows, purpose, destination);
+        let waiter = chains.events().waiters.enter(self.client.number, rows, purpose, destination);
         let is_behind = waiter.is_behind();
         self.blocking = Some(Blocking {
             waiter,
@@ -156,7 +156,7 @@ impl Connection {
         blocking.is_resting = false;
         self.runs.release(blocking.chain);
         if let Some(refusal) =
-            self.runs.first(blocking.chain).and_then(|first| lost_right(&self.seat, &first.item))
+            self.runs.first(blocking.chain).and_then(|first| lost_right(&self.client, &first.item))
         {
             return self.stop_blocking(self.shared.guard.refuse(refusal));
         }
@@ -165,7 +165,7 @@ impl Connection {
         match (blocking.end.take_if(|(end, _)| unblocked.is_some() || is_up(*end)), unblocked) {
             (Some(_), Some(Unblock::Error)) => self.stop_blocking(UNBLOCKED),
             (Some((_, on_timeout)), _) => self.stop_blocking(on_timeout),
-            (None, _) if blocking.waiter.stir() => self.runs.skip_read(blocking.chain),
+            (None, _) if blocking.waiter.begin_try() => self.runs.skip_read(blocking.chain),
             (None, _) => {}
         }
     }

@@ -28,7 +28,7 @@ impl Connection {
     /// Asks for more if the command that has begun to come is longer than allowed.
     pub(super) fn ask_for_intake(&mut self) {
         let lacking = self.reader.announced().saturating_sub(FREE + self.intake.allowed);
-        if lacking == 0 || !self.is_unfinished() || self.is_stranger() {
+        if lacking == 0 || !self.is_unfinished() || self.needs_login() {
             return;
         }
         let bytes = lacking.min(BULK) + FREE;

@@ -9,7 +9,7 @@ impl Connection {
     /// Writes messages between two replies, up to so many bytes in `out`; whether there were any.
     /// They pass neither the confirmation of a subscription, nor the reply to a command that was
     /// under way when they came: it may have published them.
-    pub(super) fn emit_mail(&mut self, most: usize) -> bool {
+    pub(super) fn emit_mail(&mut self, max: usize) -> bool {
         let Some(listener) = self.settings.subscriptions.listener() else { return false };
         if !std::mem::replace(&mut self.awaits_mail, true) {
             let mail = listener.mail();
@@ -33,10 +33,10 @@ impl Connection {
             return false;
         }
         let before = self.out.len();
-        while self.out.len() < most
+        while self.out.len() < max
             && let Some(message) = listener.take()
         {
-            message.encode_push(self.seat.protocol() == Protocol::Resp3, &mut self.out);
+            message.encode_push(self.client.protocol() == Protocol::Resp3, &mut self.out);
         }
         self.out.len() > before
     }

@@ -4,7 +4,7 @@
 //! further command is read meanwhile. A command whose reply grows large goes on only when it has a
 //! permit from the [`budget`](crate::resp::budget).
 
-use super::{Connection, Finished, Slot, SlotState, Turn};
+use super::{Connection, Finished, Permit, Slot, SlotState};
 use crate::resp::budget::BULK;
 use crate::resp::item::{Item, Then};
 use crate::resp::split::{Kind, Part, Split, Tally};
@@ -13,7 +13,7 @@ use std::iter::Enumerate;
 use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 
-const NO_TURN: &str = "TRYAGAIN other large replies are being read; nothing was changed: ask for \
+const NO_PERMIT: &str = "TRYAGAIN other large replies are being read; nothing was changed: ask for \
                        fewer keys at once";
 
 /// The parts of a command that are in no queue yet.
@@ -47,7 +47,7 @@ impl Connection {
         }
         let hints = parts.iter().map(|(key, _)| self.service.size_hint(key));
         if kind == Kind::Get && hints.sum::<usize>() > 2 * BULK {
-            self.ask_for_turn(slot);
+            self.request_permit(slot);
         }
         let bytes = parts.iter().map(size).sum();
         Backlog { slot, parts: parts.into_iter().enumerate(), item, bytes }
@@ -90,14 +90,14 @@ impl Connection {
             // The queues must not change while the answers to a run are taken from them.
             self.given_up.push(slot);
         } else if held > BULK {
-            self.ask_for_turn(slot);
+            self.request_permit(slot);
         }
         self.held = self.held + held - before;
     }
 
     /// Returns the slot of the command that waits for a permit. Nothing is sent from there on.
-    pub(super) fn awaits_turn(&self) -> Option<u64> {
-        let Turn::Asked(slot) = self.turn else { return None };
+    pub(super) fn awaits_permit(&self) -> Option<u64> {
+        let Permit::Asked(slot) = self.permit else { return None };
         self.is_gathering(slot).then_some(slot)
     }
 
@@ -106,28 +106,28 @@ impl Connection {
         matches!(slot, Some(Slot { state: SlotState::Gathering(_), .. }))
     }
 
-    fn ask_for_turn(&mut self, slot: u64) {
-        let first = self.awaits_turn().map_or(slot, |waiting| waiting.min(slot));
-        match &mut self.turn {
-            Turn::Had(last, _) => *last = slot.max(*last),
-            Turn::Asked(waiting) => *waiting = first,
-            Turn::None => {
-                self.turn = Turn::Asked(slot);
+    fn request_permit(&mut self, slot: u64) {
+        let first = self.awaits_permit().map_or(slot, |waiting| waiting.min(slot));
+        match &mut self.permit {
+            Permit::Held(last, _) => *last = slot.max(*last),
+            Permit::Asked(waiting) => *waiting = first,
+            Permit::None => {
+                self.permit = Permit::Asked(slot);
                 let shared = Arc::clone(&self.shared);
                 self.running
-                    .push(Box::pin(async move { Finished::Turn(shared.budget.turn().await) }));
+                    .push(Box::pin(async move { Finished::Permit(shared.budget.permit().await) }));
             }
         }
     }
 
     /// Takes the permit, or gives up the command that has waited too long for it.
-    pub(super) fn take_turn(&mut self, permit: Option<OwnedSemaphorePermit>) {
-        let waiting = self.awaits_turn();
-        self.turn = Turn::None;
+    pub(super) fn take_permit(&mut self, permit: Option<OwnedSemaphorePermit>) {
+        let waiting = self.awaits_permit();
+        self.permit = Permit::None;
         match (waiting, permit) {
-            (Some(slot), Some(permit)) => self.turn = Turn::Had(slot, permit),
+            (Some(slot), Some(permit)) => self.permit = Permit::Held(slot, permit),
             (Some(slot), None) => {
-                self.update_tally(slot, |tally| tally.give_up(Reply::error(NO_TURN)))
+                self.update_tally(slot, |tally| tally.give_up(Reply::error(NO_PERMIT)))
             }
             (None, _) => {}
         }

@@ -12,9 +12,9 @@
 //! Reads at the front of a queue go to a replica as a run of their own. From the first write on,
 //! everything goes through the log.
 
-use super::{Connection, Finished, SlotState, Turn};
+use super::{Connection, Finished, Permit, SlotState};
 use crate::resp::Share;
-use crate::resp::chains::{Failure, Manner, Ran, Stamps};
+use crate::resp::chains::{Failure, RunOptions, RunResult, Stamps};
 use crate::resp::item::{self, Item, TOO_LARGE, Then};
 use crate::resp::split::{Kind, Split};
 use crate::resp::wire::Protocol;
@@ -53,7 +53,7 @@ pub(super) struct Runs {
 struct Queue {
     commands: VecDeque<Queued>,
     /// How many of the first ones are in a run, or wait to be tried again.
-    under_way: usize,
+    in_flight: usize,
     /// Whether that run goes through the log.
     is_logged: bool,
     /// Room for the answers of the next run.
@@ -92,8 +92,8 @@ impl Runs {
     /// Removes the parts of the command in a slot that are not in flight. Returns their number.
     pub(super) fn drop_unsent(&mut self, slot: u64) -> usize {
         let mut dropped = Vec::new();
-        for Queue { commands, under_way, room, .. } in &mut self.queues {
-            let start = commands.partition_point(|it| it.slot < slot).max(*under_way);
+        for Queue { commands, in_flight, room, .. } in &mut self.queues {
+            let start = commands.partition_point(|it| it.slot < slot).max(*in_flight);
             let end = commands.partition_point(|it| it.slot <= slot).max(start);
             dropped.extend(commands.drain(start..end));
             room.take_if(|_| commands.is_empty());
@@ -110,7 +110,7 @@ impl Runs {
     /// The first command of a chain is not to be sent until it is [released](Self::release).
     pub(super) fn hold(&mut self, chain: usize, bytes: Option<Vec<u8>>) {
         let queue = &mut self.queues[chain];
-        queue.under_way = 1;
+        queue.in_flight = 1;
         if let (Some(first), Some(bytes)) = (queue.commands.front_mut(), bytes) {
             self.bytes = self.bytes - first.item.bytes.len() + bytes.len();
             first.item.bytes = bytes;
@@ -118,7 +118,7 @@ impl Runs {
     }
 
     pub(super) fn release(&mut self, chain: usize) {
-        self.queues[chain].under_way = 0;
+        self.queues[chain].in_flight = 0;
     }
 
     /// The next try of the first command of a chain goes through the log.
@@ -131,7 +131,7 @@ impl Runs {
     /// The next run of a chain has waited for room for its answers. Whether it has got any.
     pub(super) fn give_room(&mut self, chain: usize, room: Option<Share>) -> bool {
         let queue = &mut self.queues[chain];
-        (queue.under_way, queue.room) = (0, room);
+        (queue.in_flight, queue.room) = (0, room);
         queue.room.is_some()
     }
 
@@ -173,8 +173,8 @@ impl Runs {
 
 impl Queue {
     /// How many of its first commands make the next run, and in which manner.
-    fn next_run(&self, before: u64) -> Option<(usize, Manner<'_>)> {
-        let first = self.commands.front().filter(|it| self.under_way == 0 && it.slot < before)?;
+    fn next_run(&self, before: u64) -> Option<(usize, RunOptions<'_>)> {
+        let first = self.commands.front().filter(|it| self.in_flight == 0 && it.slot < before)?;
         let reads = first.item.reads.filter(|_| !first.needs_write);
         let (mut user, mut bytes, mut count) = (None, 0, 0);
         for Queued { slot, item, protocol, reads_first, .. } in &self.commands {
@@ -192,7 +192,7 @@ impl Queue {
                 (user.or(its), bytes + item.bytes.len() + item.stored, count + 1);
         }
         let (resp3, user) = (first.protocol == Protocol::Resp3, user.map(|user| &**user));
-        Some((count, Manner { resp3, reads, key: first.item.key.as_ref(), user }))
+        Some((count, RunOptions { resp3, reads, key: first.item.key.as_ref(), user }))
     }
 }
 
@@ -203,7 +203,7 @@ impl Connection {
             item.chain = self.runs.queue_of_key(&item);
         }
         let reads_first = self.prepare_to_block(&item);
-        let (runs, protocol) = (&mut self.runs, self.seat.protocol());
+        let (runs, protocol) = (&mut self.runs, self.client.protocol());
         if runs.queues.len() <= item.chain {
             runs.queues.resize_with(item.chain + 1, Queue::default);
         }
@@ -218,14 +218,14 @@ impl Connection {
         if self.runs.is_empty() {
             return false;
         }
-        let before = self.awaits_turn().unwrap_or(u64::MAX);
+        let before = self.awaits_permit().unwrap_or(u64::MAX);
         // The first command in line is sent in any case: replies that wait may wait for it.
         let has_room = self.has_room_for_replies(self.reader.waiting());
         let before = if has_room { before } else { before.min(self.first + 1) };
         let mut any = false;
         // Each key of a ring has a run of its own, and any of them may bring a large value.
         let width = if self.shared.chains.is_none() { self.window.width() } else { usize::MAX };
-        let is_reading = |queue: &Queue| queue.under_way > 0 && !queue.is_logged;
+        let is_reading = |queue: &Queue| queue.in_flight > 0 && !queue.is_logged;
         let mut reading = self.runs.queues.iter().filter(|queue| is_reading(queue)).count();
         for chain in 0..self.runs.queues.len() {
             if self.send_run(chain, before, reading < width) {
@@ -239,8 +239,9 @@ impl Connection {
     fn send_run(&mut self, chain: usize, before: u64, may_read: bool) -> bool {
         let room = self.runs.queues[chain].room.take();
         let queue = &self.runs.queues[chain];
-        let may_leave = |manner: &Manner| may_read || room.is_some() || manner.reads.is_none();
-        let Some((count, manner)) = queue.next_run(before).filter(|(_, it)| may_leave(it)) else {
+        let may_leave =
+            |options: &RunOptions| may_read || room.is_some() || options.reads.is_none();
+        let Some((count, options)) = queue.next_run(before).filter(|(_, it)| may_leave(it)) else {
             return false;
         };
         if self.pipeline.sheds() {
@@ -256,22 +257,23 @@ impl Connection {
                 scripts.push(script.clone());
             }
         }
-        let (is_logged, began) = (manner.reads.is_none(), self.began);
+        let (is_logged, began) = (options.reads.is_none(), self.began);
         let (room, deadline) = (room.filter(|_| !is_logged), self.service.deadline());
         if let Some(bytes) = expects.filter(|_| !is_logged && room.is_none()) {
             // Large answers are asked for a few at a time.
-            let (shared, has_turn) = (Arc::clone(&self.shared), matches!(self.turn, Turn::Had(..)));
+            let (shared, has_permit) =
+                (Arc::clone(&self.shared), matches!(self.permit, Permit::Held(..)));
             self.running.push(Box::pin(async move {
-                Finished::Room(chain, shared.budget.room(bytes, has_turn).await)
+                Finished::Room(chain, shared.budget.room(bytes, has_permit).await)
             }));
         } else if let Some(chains) = self.shared.executor() {
             let of = if self.shared.ring.is_some() { 0 } else { chain };
             let items = &mut items.map(|item| &item.bytes[..]);
-            let ran = chains.send(of, manner, items, scripts, &mut self.runs.stamps);
+            let result = chains.send(of, options, items, scripts, &mut self.runs.stamps);
             self.running.push_operation(Box::pin(async move {
-                let ran = ran.await;
-                room.into_iter().for_each(|room| room.leave(ran.is_ok(), deadline));
-                Finished::Run(chain, ran, began)
+                let result = result.await;
+                room.into_iter().for_each(|room| room.leave(result.is_ok(), deadline));
+                Finished::Run(chain, result, began)
             }));
         } else if let Some(operation) = &queue.commands[0].item.operation {
             let result = operation.start();
@@ -285,14 +287,14 @@ impl Connection {
             }));
         }
         let queue = &mut self.runs.queues[chain];
-        (queue.under_way, queue.is_logged) = (count, is_logged);
+        (queue.in_flight, queue.is_logged) = (count, is_logged);
         true
     }
 
     /// Takes what has become of the run of a chain, which was sent then.
-    pub(super) fn take_run(&mut self, chain: usize, ran: Ran, began: Instant) {
-        let count = std::mem::take(&mut self.runs.queues[chain].under_way);
-        let answers = match ran {
+    pub(super) fn take_run(&mut self, chain: usize, result: RunResult, began: Instant) {
+        let count = std::mem::take(&mut self.runs.queues[chain].in_flight);
+        let answers = match result {
             Ok(answers) => answers,
             Err(Failure::TooLarge) => return self.fail(chain, 1, Failure::TooLarge),
             Err(failure) => {
@@ -359,7 +361,7 @@ impl Connection {
             (Then::Select(db), _)
                 if matches!(reply.as_encoded(), Some([b'*', b'0'..=b'9', ..])) =>
             {
-                self.settings.select(&self.seat, db);
+                self.settings.select(&self.client, db);
             }
             (Then::Feed(moves), Reply::Encoded(..)) => return self.feed(moves, slot, reply),
             (Then::Block(..), _) => self.blocking = None,

@@ -34,7 +34,7 @@ impl Connection {
     }
 
     /// Tells the client, and goes on watching for as long as it has subscribed.
-    pub(super) fn tell_switches(&mut self, switches: &[Switch], gone: BTreeSet<u32>) {
+    pub(super) fn publish_switches(&mut self, switches: &[Switch], gone: BTreeSet<u32>) {
         let (headings, names) = (self.headings(), self.shared.memo.masters());
         self.awaits_switch = false;
         if headings.is_empty() || self.closing {
@@ -57,7 +57,7 @@ impl Connection {
     }
 
     fn watch_from(&mut self, before: BTreeSet<u32>) {
-        let (service, local) = (Arc::clone(&self.service), self.seat.local);
+        let (service, local) = (Arc::clone(&self.service), self.client.local);
         self.awaits_switch = true;
         self.running.push(Box::pin(async move {
             let mut gone = before.clone();

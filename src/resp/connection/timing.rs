@@ -46,7 +46,7 @@ impl Timing {
         if row.name.is_empty() {
             return;
         }
-        call.client.asks(command.name, container.and(Some(row.name)), since);
+        call.client.note_command(command.name, container.and(Some(row.name)), since);
         let Some(id) = call.shared.stats.id(*row, || row.full_name(container)) else { return };
         let before = self.words.len();
         pack(words, &mut self.words);

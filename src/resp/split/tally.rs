@@ -179,28 +179,35 @@ mod tests {
             let (done, unknown) = (count(&DONE), count(&UNKNOWN));
             let (refused, away) = (count(&REFUSED), count(&UNAVAILABLE));
             for kind in [Kind::Delete, Kind::Set] {
-                let said = reply(kind, &outcomes);
+                let reply_to = reply(kind, &outcomes);
                 let changed = done + unknown > 0;
                 if done == 3 {
                     let whole = [r#"Integer(3)"#, r#"Simple("OK")"#];
-                    assert!(whole.contains(&said.as_str()), "{said}");
+                    assert!(whole.contains(&reply_to.as_str()), "{reply_to}");
                     continue;
                 }
-                assert_eq!(said.contains("nothing was changed"), !changed, "{outcomes:?} {said}");
-                assert_eq!(said.starts_with("UNKNOWN "), changed, "{outcomes:?} {said}");
+                assert_eq!(
+                    reply_to.contains("nothing was changed"),
+                    !changed,
+                    "{outcomes:?} {reply_to}"
+                );
+                assert_eq!(reply_to.starts_with("UNKNOWN "), changed, "{outcomes:?} {reply_to}");
                 let again = !changed && refused == 0;
-                assert_eq!(said.starts_with("TRYAGAIN "), again, "{outcomes:?} {said}");
+                assert_eq!(reply_to.starts_with("TRYAGAIN "), again, "{outcomes:?} {reply_to}");
                 if changed {
                     let counts = format!(
                         "of 3 keys: {done} carried out, {} not carried out, {unknown} unknown;",
                         refused + away
                     );
-                    assert!(said.contains(&counts), "{outcomes:?} {said}");
+                    assert!(reply_to.contains(&counts), "{outcomes:?} {reply_to}");
                     let why = format!("({refused} refused: ERR a key is longer");
-                    assert_eq!(said.contains(&why), refused > 0, "{outcomes:?} {said}");
+                    assert_eq!(reply_to.contains(&why), refused > 0, "{outcomes:?} {reply_to}");
                 } else {
                     let which = if refused > 0 { refused } else { away };
-                    assert!(said.contains(&format!("{which} of 3 keys")), "{outcomes:?} {said}");
+                    assert!(
+                        reply_to.contains(&format!("{which} of 3 keys")),
+                        "{outcomes:?} {reply_to}"
+                    );
                 }
             }
         }

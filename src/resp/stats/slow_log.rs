@@ -24,7 +24,7 @@ struct Entries {
     /// With their ids, the newest first.
     commands: VecDeque<(u64, SlowCommand)>,
     next_id: u64,
-    most: usize,
+    max: usize,
 }
 
 /// A command that took long.
@@ -40,7 +40,7 @@ pub(in crate::resp) struct SlowCommand {
 
 impl Default for SlowLog {
     fn default() -> Self {
-        let entries = Entries { commands: VecDeque::new(), next_id: 0, most: 128 };
+        let entries = Entries { commands: VecDeque::new(), next_id: 0, max: 128 };
         SlowLog { slower_than: AtomicI64::new(10_000), entries: Mutex::new(entries) }
     }
 }
@@ -56,9 +56,9 @@ impl SlowLog {
     }
 
     pub(in crate::resp) fn push(&self, command: SlowCommand) {
-        let Entries { commands, next_id, most } = &mut *self.entries();
+        let Entries { commands, next_id, max } = &mut *self.entries();
         commands.push_front((*next_id, command));
-        commands.truncate(*most);
+        commands.truncate(*max);
         *next_id += 1;
     }
 
@@ -77,13 +77,13 @@ impl SlowLog {
 
     /// `slowlog-max-len`.
     pub(in crate::resp) fn max_len(&self) -> usize {
-        self.entries().most
+        self.entries().max
     }
 
-    pub(in crate::resp) fn set_max_len(&self, most: usize) {
+    pub(in crate::resp) fn set_max_len(&self, max: usize) {
         let mut entries = self.entries();
-        entries.most = most;
-        entries.commands.truncate(most);
+        entries.max = max;
+        entries.commands.truncate(max);
     }
 
     fn entries(&self) -> MutexGuard<'_, Entries> {

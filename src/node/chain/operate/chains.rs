@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
 /// How often the head's node looks for keys that are due, and any node at its replica's lease.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How often a small slice of a sweep begins at the most. That leaves clients most of the time.
 const SLICES: Duration = Duration::from_millis(6);
@@ -56,7 +56,7 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
     tasks.spawn(sweep(node.clone(), chains.clone(), was_large));
     tasks.spawn(chains.clone().tell_subscribers());
     tasks.spawn(async move {
-        let mut look = interval(LOOK);
+        let mut look = interval(POLL_INTERVAL);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             look.tick().await;
@@ -69,7 +69,7 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
 /// The head's node has keys deleted that are due, by ordinary requests. It does not matter if
 /// another node does so, too.
 async fn sweep(node: Node, chains: Chains, was_large: Arc<AtomicBool>) {
-    let [mut look, mut slices] = [LOOK, SLICES].map(interval);
+    let [mut look, mut slices] = [POLL_INTERVAL, SLICES].map(interval);
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
     slices.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {

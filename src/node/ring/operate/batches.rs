@@ -59,13 +59,13 @@ pub(super) async fn gather(
     let (door, sizes) = (&door, &*sizes);
     let (waiting, paces) = Default::default();
     let mut queues = Queues { door, sizes, waiting, paces, hottest: None };
-    let (mut under_way, mut resting) = (FuturesUnordered::new(), FuturesUnordered::new());
+    let (mut in_flight, mut resting) = (FuturesUnordered::new(), FuturesUnordered::new());
     let mut arrived = Vec::new();
     loop {
         let due = queues.paces.iter().filter_map(Pace::due).min();
         tokio::select! {
             biased;
-            Some(ended) = under_way.next() => {
+            Some(ended) = in_flight.next() => {
                 let Ended { key, batch, outcome, pace, group, may_rest } = ended;
                 queues.paces[pace].end(group);
                 queues.settle(&key, batch, &outcome);
@@ -94,7 +94,7 @@ pub(super) async fn gather(
                 let Some((op, batch)) = queues.waiting.get_mut(&key).map(take_batch) else {
                     continue;
                 };
-                under_way.push(async move {
+                in_flight.push(async move {
                     let may_rest = batch.len() > 1 && !op.is_read();
                     let outcome = door.call(key.clone(), op, Reads::Any).await;
                     Ended { key, batch, outcome, pace, group: now, may_rest }
@@ -108,7 +108,7 @@ pub(super) async fn gather(
 fn execute_here(run: Run) {
     let scripts: Vec<_> = run.scripts.iter().map(|script| &script[..]).collect();
     let (_, replies) = Register::default().execute(&[&run.bytes], &scripts);
-    drop(run.tell.send(Ok(replies.concat().into())));
+    drop(run.reply_to.send(Ok(replies.concat().into())));
 }
 
 impl Queues<'_> {
@@ -153,21 +153,21 @@ impl Queues<'_> {
             return fail_batch(batch, outcome, waiting, deadline);
         };
         let mut again = 0;
-        for (place, (run, came)) in batch.into_iter().enumerate() {
-            let ran = match replies.get(place) {
+        for (place, (run, arrived_at)) in batch.into_iter().enumerate() {
+            let result = match replies.get(place) {
                 Some(Some(reply)) if !reply.is_empty() => {
                     note_size(self.sizes, key, &run, reply);
                     Ok(reply.clone())
                 }
                 _ if place == 0 => Err(Failure::TooLarge),
-                _ if came.elapsed() > deadline * 4 => Err(Failure::Unavailable),
+                _ if arrived_at.elapsed() > deadline * 4 => Err(Failure::Unavailable),
                 _ => {
-                    waiting.insert(again, (run, came));
+                    waiting.insert(again, (run, arrived_at));
                     again += 1;
                     continue;
                 }
             };
-            drop(run.tell.send(ran));
+            drop(run.reply_to.send(result));
         }
     }
 }

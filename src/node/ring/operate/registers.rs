@@ -19,10 +19,10 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 /// How often a node looks whether keys of its replica are due.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How many due keys it deletes side by side.
-const SIDE_BY_SIDE: usize = 32;
+const CONCURRENCY: usize = 32;
 
 struct Node {
     context: Arc<Context<RingProtocol>>,
@@ -45,14 +45,14 @@ async fn delete_due_keys(node: Arc<Context<RingProtocol>>, ring: Chains) {
     };
     let deadlines = replica.status().deadlines;
     loop {
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
         while let Some(found) = node.now().and_then(|now| deadlines.ask(now)) {
             // The store is read in a step of the replica, which ignores this question.
             let question = Msg::Views(coordinator::Msg::Ask(Ask { epoch: u64::MAX }));
             node.doors[0].send(node.node.replica(), question);
-            let Ok(Ok((keys, has_more))) = timeout(LOOK, found).await else { break };
+            let Ok(Ok((keys, has_more))) = timeout(POLL_INTERVAL, found).await else { break };
             let delete = async |(db, name): (u8, Key)| _ = ring.expire(db, &name).await;
-            stream::iter(keys).for_each_concurrent(SIDE_BY_SIDE, delete).await;
+            stream::iter(keys).for_each_concurrent(CONCURRENCY, delete).await;
             if !has_more {
                 break;
             }
