@@ -103,7 +103,9 @@ pub(super) static OF_CHAINS: LazyLock<Table> = LazyLock::new(|| {
 pub(super) static OF_RING: LazyLock<Table> = LazyLock::new(|| {
     let (commands, lacking) = OF_CHAINS.commands.iter().copied().partition(|command| {
         let is_common = COMMANDS.iter().any(|common| common.name == command.name);
-        is_common || command.spec.map_or(command.group != "pubsub", register::takes)
+        // Libraries send `SUNSUBSCRIBE` to clean up any connection.
+        let needs_messages = matches!(command.name, "SSUBSCRIBE" | "PUBSUB");
+        is_common || command.spec.map_or(!needs_messages, register::takes)
     });
     Table::new(commands, lacking, transaction::queue)
 });
