@@ -64,14 +64,15 @@ async fn leaks(users: Vec<User>) -> BTreeSet<String> {
     owner.ask("CONFIG SET slowlog-log-slower-than -1\nHSET hash f hidden\nSADD set hidden").await;
     owner.ask("ZADD sorted-set 1 hidden\nXADD stream 1 f hidden\nSET hidden 1").await;
     owner.ask("SUBSCRIBE __keyspace@0__:hidden\nSSUBSCRIBE hidden").await;
-    let (rows, names) = (memory.state().rows.clone(), owner.ask("COMMAND LIST").await);
+    let (names, rows) = (owner.ask("COMMAND LIST").await, memory.state().rows.clone());
     owner.ask("FLUSHALL\nSET hidden 1").await;
     let (one_key, mut leaks) = (memory.state().rows.clone(), BTreeSet::new());
     for name in names.split(' ').skip(2).step_by(2).filter(|it| !SKIPPED.contains(it)) {
         let spec = lookup(name.split('|').next().unwrap().as_bytes());
         // Each key has the name of the group of commands that reads it.
         let arguments = ARGUMENTS.replace('K', spec.map_or("string", Spec::group));
-        for arguments in arguments.split(',') {
+        // `BRPOPLPUSH` would wait for a key called `STREAMS`.
+        for arguments in arguments.split(',').filter(|it| name == "xread" || !it.contains('S')) {
             let line = format!("{} {arguments}", name.replace('|', " "));
             let words: Vec<_> = line.split_whitespace().map(str::as_bytes).collect();
             if spec.map_or(arguments.contains(' '), |spec| spec.resolve(&words).is_err()) {

@@ -254,6 +254,6 @@ mod tests {
         assert_eq!(reply_to("SENTINEL CKQUORUM any"), format!("Simple({quorum:?})"));
         assert_eq!(reply_to("SENTINEL REPLICAS any"), reply_to("SENTINEL SLAVES any"));
         assert_eq!(reply_to("SENTINEL SENTINELS any"), "Array([])");
-        assert!(reply_to("SENTINEL GET-MASTER-ADDR-BY-NAME any").starts_with("Array([Text("));
+        assert!(reply_to("SENTINEL GET-MASTER-ADDR-BY-NAME any").starts_with("Array([Bulk("));
     }
 }
