@@ -8,6 +8,7 @@
 
 mod backup;
 mod census;
+mod detached;
 mod memory;
 mod scripts;
 mod stamps;
@@ -33,7 +34,7 @@ use std::fmt;
 use std::iter::once;
 use std::sync::Arc;
 use subscribers::Subscribers;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 use waiters::Waiters;
 
 /// The chains of a cluster, or its ring, which execute batches of commands. Only a node makes one.
@@ -42,6 +43,9 @@ pub struct Chains(Arc<Inner>);
 
 struct Inner {
     node: Box<dyn Backend>,
+    /// For each chain, the queue of the task that makes its batches. That task answers or drops a
+    /// run by its deadline. A connection has few runs in flight, which bounds the queue.
+    queues: Vec<mpsc::UnboundedSender<Run>>,
     events: Arc<Events>,
     scripts: Scripts,
     memory: MemoryLimit,
@@ -63,8 +67,6 @@ pub(crate) trait Backend: Send + Sync {
     fn follows(&self, chain: usize) -> Option<u64>;
     /// How many keys have expired in the chain of the node's replica since the node started.
     fn expired(&self) -> u64;
-    /// Puts a run into the next batch. Its `tell` is used or dropped by the deadline.
-    fn submit(&self, chain: usize, run: Run);
 
     /// The rows of the node's replica, with every write that has been acknowledged so far. `None`
     /// if it is no member with a lease. It waits for as long as entries do not commit.
@@ -89,7 +91,8 @@ pub(crate) trait Backend: Send + Sync {
 }
 
 /// A run on its way to a batch.
-pub(crate) struct Run {
+#[doc(hidden)]
+pub struct Run {
     pub bytes: Value,
     /// On a ring: its register, unless it has no keys.
     pub key: Option<Key>,
@@ -97,15 +100,16 @@ pub(crate) struct Run {
     pub scripts: Vec<Value>,
     /// Which replica may answer it; `None` if it goes through the log.
     pub reads: Option<Reads>,
-    pub tell: oneshot::Sender<Ran>,
+    pub reply_to: oneshot::Sender<RunResult>,
 }
 
 /// The answers to a run, at least one, or why there are none.
-pub(crate) type Ran = Result<Value, Failure>;
+pub(crate) type RunResult = Result<Value, Failure>;
 
 /// Why a run has no answers.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Failure {
+#[doc(hidden)]
+pub enum Failure {
     /// Nothing of it has happened, or will.
     Unavailable,
     /// Any prefix of it may have happened, or still may.
@@ -116,7 +120,7 @@ pub(crate) enum Failure {
 
 /// What is the same for all items of a run.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Manner<'a> {
+pub(super) struct RunOptions<'a> {
     pub(super) resp3: bool,
     /// As [`Run::reads`].
     pub(super) reads: Option<Reads>,
@@ -144,7 +148,7 @@ impl Events {
         self.subscribers.deliver(index, messages);
         self.backup.note(effects);
         let signals = effects.messages.iter().filter_map(|bytes| decode_signal(bytes));
-        signals.for_each(|signal| self.census.hear(signal));
+        signals.for_each(|signal| self.census.receive(signal));
     }
 
     /// Closes the connections of subscribers if the replica has skipped entries, or may do so. It
@@ -155,12 +159,16 @@ impl Events {
 }
 
 impl Chains {
-    pub(crate) fn new(node: impl Backend + 'static, events: Arc<Events>) -> Self {
+    pub(crate) fn new(
+        node: impl Backend + 'static,
+        queues: Vec<mpsc::UnboundedSender<Run>>,
+        events: Arc<Events>,
+    ) -> Self {
         let (scripts, memory) = Default::default();
-        Chains(Arc::new(Inner { node: Box::new(node), events, scripts, memory }))
+        Chains(Arc::new(Inner { node: Box::new(node), queues, events, scripts, memory }))
     }
 
-    pub(super) fn node(&self) -> &dyn Backend {
+    pub(crate) fn node(&self) -> &dyn Backend {
         &*self.0.node
     }
 
@@ -180,12 +188,12 @@ impl Chains {
     pub(super) fn send(
         &self,
         chain: usize,
-        manner: Manner<'_>,
+        options: RunOptions<'_>,
         items: &mut dyn ExactSizeIterator<Item = &[u8]>,
         scripts: Vec<Value>,
         stamps: &mut Stamps,
-    ) -> impl Future<Output = Ran> + use<> {
-        let Manner { resp3, reads, key, user } = manner;
+    ) -> impl Future<Output = RunResult> + use<> {
+        let RunOptions { resp3, reads, key, user } = options;
         // Every read of a ring is a quorum's.
         let reads = if key.is_some() { reads.and(Some(Reads::Any)) } else { reads };
         let full = if reads.is_none() { self.node().full(chain) } else { None };
@@ -200,28 +208,35 @@ impl Chains {
         header.home = (placement.chains > 1).then_some((placement, chain as u32)); // of those
         let mut run = RunWriter::new(&header);
         items.for_each(|item| run.append(item));
-        let (tell, told) = oneshot::channel();
+        let (reply_to, answers) = oneshot::channel();
         let (bytes, key) = (run.as_bytes().into(), key.cloned());
-        self.node().submit(chain, Run { bytes, key, scripts, reads, tell });
+        // The task ends only with the node. Then the run is dropped, which is handled below.
+        let _ = self.0.queues[chain].send(Run { bytes, key, scripts, reads, reply_to });
         let dropped = if reads.is_some() { Failure::Unavailable } else { Failure::Unknown };
-        async move { told.await.unwrap_or(Err(dropped)) }
+        async move { answers.await.unwrap_or(Err(dropped)) }
     }
 
     /// Executes one item: as a read if `reads` allows that and it needs no write, and otherwise
     /// through the log.
-    pub(super) async fn ask(&self, chain: usize, reads: Option<Reads>, item: &[u8]) -> Ran {
-        self.ask_as(chain, Manner { reads, ..Manner::default() }, item).await
+    pub(super) async fn ask(&self, chain: usize, reads: Option<Reads>, item: &[u8]) -> RunResult {
+        self.ask_as(chain, RunOptions { reads, ..RunOptions::default() }, item).await
     }
 
     /// The same, in any manner.
-    pub(super) async fn ask_as(&self, chain: usize, manner: Manner<'_>, item: &[u8]) -> Ran {
-        let send =
-            |manner| self.send(chain, manner, &mut once(item), Vec::new(), &mut Stamps::default());
-        let answers = send(manner).await?;
+    pub(super) async fn ask_as(
+        &self,
+        chain: usize,
+        options: RunOptions<'_>,
+        item: &[u8],
+    ) -> RunResult {
+        let send = |options| {
+            self.send(chain, options, &mut once(item), Vec::new(), &mut Stamps::default())
+        };
+        let answers = send(options).await?;
         if Answers::new(&answers).next() != Some(Answer::NeedsWrite) {
             return Ok(answers);
         }
-        send(Manner { reads: None, ..manner }).await
+        send(RunOptions { reads: None, ..options }).await
     }
 
     /// Has a chain commit an entry that writes nothing, and says whether it did.

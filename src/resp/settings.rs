@@ -9,14 +9,20 @@ use chainring_model::kv::Key;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// What a subscription or a watched key counts for, beside its name.
+/// What a subscription or a watched key counts for against its limit, beside its name.
 const OVERHEAD: usize = 128;
+
+/// The memory of a subscription's entries in the maps of its connection and its node.
+const SUBSCRIPTION_BYTES: usize = 512;
 
 /// What a client can set of its connection.
 #[derive(Default)]
 pub(super) struct Settings {
     /// Which replica may answer its reads: `CONFIG SET read-policy`.
     pub(super) reads: Reads,
+    pub(super) replies: Replies,
+    /// Whether the command that is being read gets no reply.
+    pub(super) is_silent: bool,
     /// Its database.
     pub(super) db: u8,
     /// Whether it has asked `SENTINEL` for a master.
@@ -27,12 +33,24 @@ pub(super) struct Settings {
     pub(super) backup: Option<Arc<tokio::sync::Mutex<Option<Pages>>>>,
 }
 
+/// The mode of `CLIENT REPLY`.
+#[derive(Clone, Copy, Default, Eq, PartialEq)]
+pub(super) enum Replies {
+    #[default]
+    On,
+    SkipNext,
+    Off,
+}
+
 /// What a connection has subscribed to.
 #[derive(Default)]
 pub(super) struct Subscriptions {
     /// The names, by [`Topic`].
     names: [BTreeSet<Vec<u8>>; 3],
+    /// What they count for against the limit of one connection.
     bytes: usize,
+    /// About how much memory they hold.
+    memory: usize,
     /// Whether one has been added that the connection has not looked at.
     pub(super) has_new: bool,
     /// Where messages come. The events of sentinels need none.
@@ -60,12 +78,12 @@ impl Settings {
     /// Goes on in another database.
     pub(super) fn select(&mut self, client: &Client, db: u8) {
         self.db = db;
-        client.selects(db);
+        client.set_db(db);
     }
 
     /// About how many bytes it holds.
     pub(super) fn weight(&self) -> usize {
-        self.subscriptions.bytes + self.transaction.bytes
+        self.subscriptions.memory + self.transaction.bytes
     }
 }
 
@@ -100,6 +118,7 @@ impl Subscriptions {
     pub(super) fn add(&mut self, topic: Topic, name: &[u8], pattern: Option<Pattern>) {
         if self.names[topic as usize].insert(name.to_vec()) {
             self.bytes += name.len() + OVERHEAD;
+            self.memory += memory(topic, name);
             self.has_new = true;
         }
         if let Some(listener) = &self.listener {
@@ -110,9 +129,16 @@ impl Subscriptions {
     pub(super) fn remove(&mut self, topic: Topic, name: &[u8]) {
         if self.names[topic as usize].remove(name) {
             self.bytes -= name.len() + OVERHEAD;
+            self.memory -= memory(topic, name);
             self.listener.iter().for_each(|listener| listener.remove(topic, name));
         }
     }
+}
+
+/// Estimates the memory of a subscription. The connection and the node each have the name.
+fn memory(topic: Topic, name: &[u8]) -> usize {
+    let compiled = if topic == Topic::Pattern { Pattern::compiled_bytes(name) } else { 0 };
+    SUBSCRIPTION_BYTES + 2 * name.len() + compiled
 }
 
 impl Drop for Subscriptions {

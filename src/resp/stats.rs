@@ -19,6 +19,10 @@ const SLOTS: usize = 1024;
 /// How many error codes are counted apart. Scripts can make up any number of them.
 const ERROR_CODES: usize = 128;
 
+/// The codes of the server's own errors. They are always counted apart, since alerts rest on them.
+const OWN_CODES: &str = "BUSYGROUP CROSSSLOT ERR EXECABORT MASTERDOWN NOAUTH NOGROUP NOPERM \
+    NOPROTO NOQUORUM NOSCRIPT NOTBUSY OOM TRYAGAIN UNBLOCKED UNKNOWN WRONGPASS WRONGTYPE";
+
 /// The longest error code.
 const CODE_BYTES: usize = 32;
 
@@ -102,15 +106,13 @@ impl Stats {
 
     /// The totals of each command that has been called, by its name in lower case.
     pub(super) fn commands(&self) -> BTreeMap<String, CommandStats> {
-        let mut all = BTreeMap::<String, CommandStats>::new();
-        for counters in self.commands.iter().filter_map(OnceLock::get) {
-            // A command may have two rows: one for a chain, and one for when it is split by keys.
-            let sum = all.entry(counters.name.clone()).or_default();
-            sum.latencies.add(&counters.latency.snapshot());
-            sum.rejected += counters.rejected.load(Relaxed);
-            sum.failed += counters.failed.load(Relaxed);
-        }
-        all
+        let totals = |counters: &Counters| CommandStats {
+            latencies: counters.latency.snapshot(),
+            rejected: counters.rejected.load(Relaxed),
+            failed: counters.failed.load(Relaxed),
+        };
+        let called = self.commands.iter().filter_map(OnceLock::get);
+        called.map(|counters| (counters.name.clone(), totals(counters))).collect()
     }
 
     /// Counts an error reply under its first word.
@@ -124,7 +126,7 @@ impl Stats {
         if let Some(count) = errors.get_mut(code) {
             *count += 1;
         } else {
-            let code = if errors.len() < ERROR_CODES { code } else { OTHER };
+            let code = if errors.len() < ERROR_CODES || is_own(code) { code } else { OTHER };
             *errors.entry(code.to_string()).or_default() += 1;
         }
     }
@@ -132,6 +134,15 @@ impl Stats {
     /// How many error replies there were, by code.
     pub(super) fn errors(&self) -> BTreeMap<String, u64> {
         lock(&self.errors).clone()
+    }
+
+    /// Returns the same with all codes of scripts as one, since those may be a user's data.
+    pub(super) fn own_errors(&self) -> BTreeMap<String, u64> {
+        let mut own = BTreeMap::new();
+        for (code, count) in self.errors() {
+            *own.entry(if is_own(&code) { code } else { OTHER.into() }).or_default() += count;
+        }
+        own
     }
 
     pub(super) fn baseline(&self) -> MutexGuard<'_, Baseline> {
@@ -158,6 +169,10 @@ impl CommandStats {
     }
 }
 
+fn is_own(code: &str) -> bool {
+    OWN_CODES.split(' ').any(|own| own == code)
+}
+
 /// Each change is one assignment, so a poisoned lock is sound.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -169,10 +184,10 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn rows_that_collide_are_counted_apart_and_rows_of_one_name_together() {
+    fn rows_that_collide_are_counted_apart() {
         static ROWS: [u64; SLOTS + 1] = [0; SLOTS + 1];
         let stats = Stats::default();
-        for (row, name) in [(0, "get"), (SLOTS, "set"), (1, "get"), (0, "not asked for")] {
+        for (row, name) in [(0, "get"), (SLOTS, "set"), (0, "get"), (0, "not asked for")] {
             let id = stats.id(&ROWS[row], || name.to_string()).unwrap();
             stats.counters(id).unwrap().latency.add(Duration::from_millis(1), 1);
         }
@@ -190,5 +205,8 @@ mod tests {
         (0..1000).for_each(|number| stats.count_error(&format!("E{number} text")));
         assert_eq!(stats.errors().len(), ERROR_CODES);
         assert_eq!(stats.errors().values().sum::<u64>(), 1005);
+        stats.count_error("UNKNOWN outcome");
+        let own = [("ERR", 2), (OTHER, 1003), ("UNKNOWN", 1)];
+        assert_eq!(stats.own_errors(), own.map(|(code, count)| (code.to_string(), count)).into());
     }
 }

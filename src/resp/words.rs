@@ -1,11 +1,12 @@
 //! The words of a command as numbers, and as text for people; the errors that many commands share.
 
-use super::wire::{Reply, Words};
+use super::wire::Words;
+use chainring_commands::Reply;
 use chainring_commands::glob::Pattern;
 use chainring_model::kv::Value;
 
 /// How many commands or settings may be asked for at once.
-const MOST_NAMES: usize = 256;
+const MAX_NAMES: usize = 256;
 
 /// The error of options that make no sense.
 pub(super) const SYNTAX: Reply = Reply::error("ERR syntax error");
@@ -28,6 +29,19 @@ pub(super) fn integer(words: &Words<'_>, at: usize) -> Result<i64, Reply> {
     words.get(at).and_then(|text| number(text)).ok_or(NOT_AN_INTEGER)
 }
 
+/// Refuses a key or a value that is too long.
+#[inline]
+pub(super) fn check_length(what: &str, word: &[u8], limit: usize) -> Result<(), Reply> {
+    let length = word.len();
+    if length <= limit {
+        return Ok(());
+    }
+    let text = format!(
+        "ERR {what} of {length} bytes is longer than the limit of {limit} bytes; nothing was stored"
+    );
+    Err(Reply::Error(text.into()))
+}
+
 /// A word as a glob pattern, unless it is too long.
 pub(super) fn pattern(text: &[u8]) -> Result<Pattern, Reply> {
     Pattern::new(text).map_err(|why| Reply::Error(why.into()))
@@ -35,10 +49,10 @@ pub(super) fn pattern(text: &[u8]) -> Result<Pattern, Reply> {
 
 /// The words of a command that makes so much of each that they have to be few.
 pub(super) fn few<'a, 'b>(words: &'a Words<'b>) -> Result<&'a Words<'b>, Reply> {
-    if words.len() > MOST_NAMES {
+    if words.len() > MAX_NAMES {
         return Err(Reply::Error(
             format!(
-                "ERR {} names exceed the limit of {MOST_NAMES}: ask for fewer at once",
+                "ERR {} names exceed the limit of {MAX_NAMES}: ask for fewer at once",
                 words.len()
             )
             .into(),

@@ -6,17 +6,16 @@
 
 use crate::resp::client::Client;
 use crate::resp::users::Rights;
-use crate::resp::wire::{Protocol, Reply};
+use crate::resp::wire::Protocol;
 use chainring_commands::glob::Pattern;
-use chainring_commands::{Message, MessageKind};
-use chainring_model::kv::Value;
+use chainring_commands::{Message, MessageKind, Reply};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
 /// How many bytes of messages may wait for one connection, as in Redis.
-const MOST_BYTES: usize = 32 << 20;
+const MAX_BYTES: usize = 32 << 20;
 
 /// What a subscription is to.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -48,7 +47,7 @@ struct Audience {
 struct Mailbox {
     client: Arc<Client>,
     /// Messages in RESP2, and how many bytes they have.
-    mail: Mutex<(VecDeque<Value>, usize)>,
+    mail: Mutex<(VecDeque<Reply>, usize)>,
     has_mail: Notify,
 }
 
@@ -79,17 +78,17 @@ impl Subscribers {
         }
         state.next = state.next.max(index + 1);
         for Message { kind, channel, payload } in messages {
-            // Notifications name keys.
-            let needs =
-                if channel.starts_with(b"__key") { Rights::EVERY_KEY } else { Rights::NONE };
+            // Asked for each message: a subscriber can log in as another user.
+            let may_get = |client: &Client| {
+                client.rights().has(Rights::READ) && client.may_use_channel(channel, Some(payload))
+            };
             for (heading, audience) in state.audiences(kind, channel) {
                 let words = heading.into_iter().flatten().chain([channel, payload]);
                 let mut mail = Vec::new();
-                Reply::Array(words.map(|word| Reply::Text(word.to_vec())).collect())
-                    .encode(Protocol::Resp2, &mut mail);
-                let mail = Value::from(mail);
+                Protocol::Resp2.encode(&Reply::bulks(words), &mut mail);
+                let mail = Reply::encoded(&mail);
                 let mailboxes = audience.mailboxes.values();
-                mailboxes.filter(|it| it.client.rights().has(needs)).for_each(|it| it.put(&mail));
+                mailboxes.filter(|it| may_get(&it.client)).for_each(|it| it.put(&mail));
             }
         }
     }
@@ -150,10 +149,10 @@ impl State {
 }
 
 impl Mailbox {
-    fn put(&self, message: &Value) {
+    fn put(&self, message: &Reply) {
         let (mail, bytes) = &mut *lock(&self.mail);
-        *bytes += message.len();
-        if *bytes > MOST_BYTES {
+        *bytes += message.heap_bytes();
+        if *bytes > MAX_BYTES {
             // `bytes` stays above the bound, so that no later message follows the lost ones.
             mail.clear();
             return self.client.kill();
@@ -186,8 +185,8 @@ impl Listener {
     pub fn take(&self) -> Option<Reply> {
         let (mail, bytes) = &mut *lock(&self.mailbox.mail);
         let message = mail.pop_front()?;
-        *bytes -= message.len();
-        Some(Reply::Encoded(0..message.len(), message))
+        *bytes -= message.heap_bytes();
+        Some(message)
     }
 
     /// How many bytes of messages wait.

@@ -1,11 +1,10 @@
 //! `ACL`: the users. They stand in the cluster file, and no command changes them.
 
 use super::command::CATEGORIES;
-use super::{every, offered};
-use crate::resp::command::{ADMIN, Call, Command, Does, Done, HELP, LOCAL};
+use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
-use crate::resp::wire::Reply;
 use crate::resp::words::printable;
+use chainring_commands::Reply;
 
 pub(super) const ACL: Command = Command {
     name: "ACL",
@@ -39,7 +38,7 @@ const LIST: Command = Command {
     group: "server",
     since: "6.0.0",
     summary: "Lists the users and their rules, without passwords.",
-    run: |call| Ok(Does::Reply(texts(call.shared.guard.rules()))),
+    run: |call| Ok(Action::Reply(texts(call.shared.guard.rules()))),
     ..Command::NEW
 };
 
@@ -50,7 +49,7 @@ const USERS: Command = Command {
     group: "server",
     since: "6.0.0",
     summary: "Lists the user names.",
-    run: |call| Ok(Does::Reply(texts(call.shared.guard.names()))),
+    run: |call| Ok(Action::Reply(texts(call.shared.guard.names()))),
     ..Command::NEW
 };
 
@@ -63,12 +62,12 @@ const WHOAMI: Command = Command {
     summary: "Returns the name of this connection's user.",
     run: |call| {
         let user = call.client.user();
-        Ok(Does::Reply(user.map_or(Reply::Nil, |user| Reply::text(user.name()))))
+        Ok(Action::Reply(user.map_or(Reply::Nil, |user| Reply::text(user.name()))))
     },
     ..Command::NEW
 };
 
-fn cat(call: &mut Call<'_>) -> Done {
+fn cat(call: &mut Call<'_>) -> CommandResult {
     let names = match &call.words[2..] {
         [] => CATEGORIES.map(str::to_string).to_vec(),
         [category] => {
@@ -77,20 +76,21 @@ fn cat(call: &mut Call<'_>) -> Done {
                 let category = printable(category, 128);
                 return Err(Reply::Error(format!("ERR Unknown category '{category}'").into()));
             };
-            every(offered(call.shared))
+            call.table
+                .rows()
                 .filter(|(_, command)| command.categories().contains(known))
                 .map(|it| it.0)
                 .collect()
         }
         _ => {
-            let name = printable(&call.words[1], 128);
+            let name = printable(call.words[1], 128);
             let text = format!(
                 "ERR unknown subcommand or wrong number of arguments for '{name}'. Try ACL HELP."
             );
             return Err(Reply::Error(text.into()));
         }
     };
-    Ok(Does::Reply(texts(names)))
+    Ok(Action::Reply(texts(names)))
 }
 
 fn texts(of: Vec<String>) -> Reply {
@@ -100,30 +100,30 @@ fn texts(of: Vec<String>) -> Reply {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resp::commands::tests::said;
+    use crate::resp::commands::tests::reply_to;
 
     #[test]
     fn whoever_says_nothing_is_the_default_user() {
-        assert_eq!(said("ACL WHOAMI"), format!("{:?}", Reply::text("default")));
-        let rules = Reply::text(
-            "user default on nopass ~* resetchannels -@all +@connection +@read +@write +@admin",
-        );
-        assert_eq!(said("ACL LIST"), format!("{:?}", Reply::Array(vec![rules])));
-        assert!(said("ACL SETUSER x on").contains("left out on purpose"));
+        assert_eq!(reply_to("ACL WHOAMI"), format!("{:?}", Reply::text("default")));
+        let rules =
+            Reply::text("user default on nopass ~* &* -@all +@connection +@read +@write +@admin");
+        assert_eq!(reply_to("ACL LIST"), format!("{:?}", Reply::Array(vec![rules])));
+        assert!(reply_to("ACL SETUSER x on").contains("left out on purpose"));
     }
 
     #[test]
     fn a_category_without_commands_is_known_all_the_same() {
-        assert_eq!(said("ACL CAT Scripting"), "Array([])");
-        assert_eq!(said("ACL CAT wat"), "ERR Unknown category 'wat'");
+        assert_eq!(reply_to("ACL CAT Geo"), "Array([])");
+        assert_eq!(reply_to("ACL CAT wat"), "ERR Unknown category 'wat'");
         let number = "ERR unknown subcommand or wrong number of arguments for 'cat'. Try ACL HELP.";
-        assert_eq!(said("ACL cat a b"), number);
+        assert_eq!(reply_to("ACL cat a b"), number);
     }
 
     #[test]
     fn what_only_operators_do_is_dangerous_and_the_rest_is_not() {
         let of = |category| {
-            let of = every(crate::resp::commands::COMMANDS)
+            let of = crate::resp::commands::OF_RING
+                .rows()
                 .filter(|(_, command)| command.categories().contains(&category));
             of.map(|(name, _)| name).collect::<Vec<_>>()
         };

@@ -21,11 +21,11 @@
 
 use super::sentinel::{others, own};
 use crate::address::Address;
-use crate::resp::command::{Call, Command, Does, HELP, LOCAL};
-use crate::resp::fold::refused;
+use crate::resp::command::{Action, Call, Command, HELP, LOCAL};
 use crate::resp::syntax::{Argument, Kind, map};
-use crate::resp::wire::Reply;
-use chainring_model::kv::{MAX_KEY_BYTES, Refusal};
+use crate::resp::words::check_length;
+use chainring_commands::Reply;
+use chainring_commands::limits::KEY_BYTES;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use xxhash_rust::xxh3::xxh3_128;
@@ -55,7 +55,7 @@ const INFO: Command = Command {
     since: "3.0.0",
     summary: "Returns the cluster's state and size. The state is `fail` on a node that cannot \
         reach a majority.",
-    run: |call| Ok(Does::Reply(Reply::Verbatim(Nodes::of(call).info()))),
+    run: |call| Ok(Action::Reply(Reply::verbatim(Nodes::of(call).info()))),
     ..Command::NEW
 };
 
@@ -67,9 +67,9 @@ const KEYSLOT: Command = Command {
     since: "3.0.0",
     summary: "Returns the hash slot that Redis would use for a key. Chainring does not use slots.",
     arguments: &[Argument::new("key", Kind::Text)],
-    run: |call| match &call.words[2] {
-        key if key.len() > MAX_KEY_BYTES => Err(refused(Refusal::TooLarge)),
-        key => Ok(Does::Reply(Reply::Integer(slot(key).into()))),
+    run: |call| {
+        check_length("key", call.words[2], KEY_BYTES)?;
+        Ok(Action::Reply(Reply::Integer(slot(call.words[2]).into())))
     },
     ..Command::NEW
 };
@@ -81,7 +81,7 @@ const MYID: Command = Command {
     group: "cluster",
     since: "3.0.0",
     summary: "Returns this node's 40-digit id.",
-    run: |call| Ok(Does::Reply(Reply::text(&id(&own(call))))),
+    run: |call| Ok(Action::Reply(Reply::text(id(&own(call))))),
     ..Command::NEW
 };
 
@@ -92,7 +92,7 @@ const SHARDS: Command = Command {
     group: "cluster",
     since: "7.0.0",
     summary: "Returns the live nodes as one shard: a master with all slots, and its replicas.",
-    run: |call| Ok(Does::Reply(Nodes::of(call).shards())),
+    run: |call| Ok(Action::Reply(Nodes::of(call).shards())),
     ..Command::NEW
 };
 
@@ -103,7 +103,7 @@ const SLOTS: Command = Command {
     group: "cluster",
     since: "3.0.0",
     summary: "Returns the live nodes as the owners of slots 0 to 16383, the master first.",
-    run: |call| Ok(Does::Reply(Nodes::of(call).slots())),
+    run: |call| Ok(Action::Reply(Nodes::of(call).slots())),
     ..Command::NEW
 };
 
@@ -113,7 +113,7 @@ pub(super) const READONLY: Command = Command {
     group: "cluster",
     since: "3.0.0",
     summary: "Returns `OK` and has no effect: every node accepts reads and writes.",
-    run: |_| Ok(Does::Reply(Reply::OK)),
+    run: |_| Ok(Action::Reply(Reply::OK)),
     ..Command::NEW
 };
 
@@ -123,7 +123,7 @@ pub(super) const READWRITE: Command = Command {
     group: "cluster",
     since: "3.0.0",
     summary: "The same as READONLY.",
-    run: |_| Ok(Does::Reply(Reply::OK)),
+    run: |_| Ok(Action::Reply(Reply::OK)),
     ..Command::NEW
 };
 
@@ -165,7 +165,7 @@ impl Nodes {
         }
         let node = |node: &Address| {
             let nothing_more = Reply::Map(Vec::new());
-            Reply::Array(vec![ip(node), port(node), Reply::text(&id(node)), nothing_more])
+            Reply::Array(vec![ip(node), port(node), Reply::text(id(node)), nothing_more])
         };
         let range = range().into_iter().chain(self.all.iter().map(node));
         Reply::Array(vec![Reply::Array(range.collect())])
@@ -175,7 +175,7 @@ impl Nodes {
     fn shards(&self) -> Reply {
         let node = |(number, node): (usize, &Address)| {
             map(vec![
-                ("id", Reply::text(&id(node))),
+                ("id", Reply::text(id(node))),
                 ("port", port(node)),
                 ("ip", ip(node)),
                 ("endpoint", ip(node)),
@@ -211,7 +211,7 @@ fn range() -> [Reply; 2] {
 }
 
 fn ip(node: &Address) -> Reply {
-    Reply::text(&node.host())
+    Reply::text(node.host())
 }
 
 fn port(node: &Address) -> Reply {
@@ -245,7 +245,7 @@ fn slot(key: &[u8]) -> u16 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resp::commands::tests::said;
+    use crate::resp::commands::tests::reply_to;
 
     fn address(text: &str) -> Address {
         text.parse().expect("an address")
@@ -272,7 +272,7 @@ mod tests {
     fn slots_are_those_of_redis() {
         let slots = [("foo", 12182), ("123456789", 12739), ("a{foo}b", 12182), ("{}foo", 9500)];
         for (key, slot) in slots {
-            assert_eq!(said(&format!("CLUSTER KEYSLOT {key}")), format!("Integer({slot})"));
+            assert_eq!(reply_to(&format!("CLUSTER KEYSLOT {key}")), format!("Integer({slot})"));
         }
     }
 }

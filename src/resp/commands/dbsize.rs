@@ -1,9 +1,9 @@
 //! `DBSIZE`: how many keys there are in the whole cluster.
 
-use crate::resp::command::{Command, Does, READ};
-use crate::resp::fold::UNAVAILABLE;
+use crate::resp::command::{Action, Command, READ};
+use crate::resp::item::{Item, UNAVAILABLE};
 use crate::resp::keyspace;
-use crate::resp::wire::Reply;
+use chainring_commands::Reply;
 
 pub(super) const DBSIZE: Command = Command {
     name: "DBSIZE",
@@ -14,7 +14,13 @@ pub(super) const DBSIZE: Command = Command {
         it is the sum of their counts; on a ring it takes a walk through all keys.",
     run: |call| {
         let db = call.settings.db;
-        Does::alone(move |service, shared| async move {
+        if call.shared.chains.as_ref().is_some_and(|chains| chains.node().count() == 1) {
+            let reads = Some(call.settings.reads);
+            return Ok(Action::Run(Item::new(0, reads, |run| {
+                run.command(db, call.words, false, 0)
+            })));
+        }
+        Action::exclusive(move |service, shared| async move {
             let size = match shared.executor() {
                 Some(chains) => keyspace::size(chains, db).await,
                 None => service.size().await,

@@ -2,14 +2,14 @@
 
 use super::scan::{Wanted, matching};
 use crate::resp::Position;
-use crate::resp::command::{Command, Does, READ_SLOW};
-use crate::resp::fold::UNAVAILABLE;
+use crate::resp::command::{Action, Command, READ_SLOW};
+use crate::resp::item::UNAVAILABLE;
 use crate::resp::keyspace::Listed;
 use crate::resp::service::DynService;
 use crate::resp::shared::Shared;
 use crate::resp::syntax::PATTERN;
-use crate::resp::wire::Reply;
 use crate::resp::words::pattern;
+use chainring_commands::Reply;
 
 pub(super) const KEYS: Command = Command {
     name: "KEYS",
@@ -20,15 +20,15 @@ pub(super) const KEYS: Command = Command {
     differs: Some(("KEYS", "refused if too many keys match")),
     arguments: &[PATTERN],
     run: |call| {
-        let wanted = Wanted::of(call, Some(pattern(&call.words[1])?));
-        Does::alone(|service, shared| async move { list(&*service, &shared, &wanted).await })
+        let wanted = Wanted::of(call, Some(pattern(call.words[1])?));
+        Action::exclusive(|service, shared| async move { list(&*service, &shared, &wanted).await })
     },
     ..Command::NEW
 };
 
 async fn list(service: &dyn DynService, shared: &Shared, wanted: &Wanted) -> Reply {
     let limits = &shared.limits;
-    let Some(_turn) = shared.budget.turn().await else {
+    let Some(_turn) = shared.budget.permit().await else {
         return Reply::error("TRYAGAIN other large replies are being read; use SCAN");
     };
     let mut keys = Vec::new();

@@ -1,15 +1,15 @@
 //! `SCAN`: a page of keys.
 
-use crate::resp::command::{Call, Command, Does, READ_SLOW};
-use crate::resp::fold::UNAVAILABLE;
+use crate::resp::command::{Action, Call, Command, READ_SLOW};
+use crate::resp::item::UNAVAILABLE;
 use crate::resp::keyspace::Listed;
 use crate::resp::service::DynService;
 use crate::resp::shared::Shared;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::User;
-use crate::resp::wire::Reply;
 use crate::resp::words::{self, SYNTAX};
 use crate::resp::{Position, ScanPage};
+use chainring_commands::Reply;
 use chainring_commands::glob::Pattern;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -38,7 +38,7 @@ pub(super) const SCAN: Command = Command {
     ],
     run: |call| {
         let page = Page::of(call)?;
-        Does::alone(|service, shared| async move { page.list(&*service, &shared).await })
+        Action::exclusive(|service, shared| async move { page.list(&*service, &shared).await })
     },
     ..Command::NEW
 };
@@ -85,7 +85,7 @@ const NO_CURSOR: Reply = Reply::error(
 
 impl Page {
     fn of(call: &Call<'_>) -> Result<Self, Reply> {
-        let cursor = std::str::from_utf8(&call.words[1]).ok();
+        let cursor = std::str::from_utf8(call.words[1]).ok();
         let cursor = cursor.filter(|cursor| cursor.bytes().all(|digit| digit.is_ascii_digit()));
         let cursor = cursor.and_then(|cursor| cursor.parse::<u64>().ok());
         let cursor = cursor.ok_or(Reply::error("ERR invalid cursor"))?;
@@ -132,7 +132,7 @@ impl Page {
         let next = page.next.clone().map_or(0, |at| shared.cursors().remember(at));
         let mut keys = Vec::new();
         matching(&page, &self.wanted, &mut keys).await;
-        Reply::Array(vec![Reply::text(&next.to_string()), Reply::Array(keys)])
+        Reply::Array(vec![Reply::text(next.to_string()), Reply::Array(keys)])
     }
 }
 
@@ -141,7 +141,7 @@ pub(super) async fn matching(page: &ScanPage, wanted: &Wanted, into: &mut Vec<Re
     let mut end = Instant::now() + SLICE;
     for key in &page.keys {
         if wanted.has(key) {
-            into.push(Reply::Text(key.to_vec()));
+            into.push(Reply::bulk(&key[..]));
         }
         if Instant::now() >= end {
             tokio::task::yield_now().await;
@@ -152,20 +152,26 @@ pub(super) async fn matching(page: &ScanPage, wanted: &Wanted, into: &mut Vec<Re
 
 #[cfg(test)]
 mod tests {
-    use crate::resp::commands::tests::said;
+    use crate::resp::commands::tests::reply_to;
 
     #[test]
     fn mistakes_are_in_redis_words() {
-        assert_eq!(said("SCAN 0 COUNT 5 MATCH a* TYPE hash"), "alone");
+        assert_eq!(reply_to("SCAN 0 COUNT 5 MATCH a* TYPE hash"), "alone");
         for line in ["SCAN -1", "SCAN +1", "SCAN x", "SCAN 18446744073709551616"] {
-            assert_eq!(said(line), "ERR invalid cursor", "{line}");
+            assert_eq!(reply_to(line), "ERR invalid cursor", "{line}");
         }
         for line in ["SCAN 0 COUNT", "SCAN 0 COUNT 0", "SCAN 0 WAT 1"] {
-            assert_eq!(said(line), "ERR syntax error", "{line}");
+            assert_eq!(reply_to(line), "ERR syntax error", "{line}");
         }
-        assert_eq!(said("SCAN 0 COUNT x"), "ERR value is not an integer or out of range");
+        assert_eq!(reply_to("SCAN 0 COUNT x"), "ERR value is not an integer or out of range");
         let long = "x".repeat(1025);
-        assert_eq!(said(&format!("SCAN 0 MATCH {long} MATCH x")), "alone", "the last one counts");
-        assert!(said(&format!("SCAN 0 MATCH x MATCH {long}")).contains("longer than the limit"));
+        assert_eq!(
+            reply_to(&format!("SCAN 0 MATCH {long} MATCH x")),
+            "alone",
+            "the last one counts"
+        );
+        assert!(
+            reply_to(&format!("SCAN 0 MATCH x MATCH {long}")).contains("longer than the limit")
+        );
     }
 }

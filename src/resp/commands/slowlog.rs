@@ -1,9 +1,10 @@
 //! `SLOWLOG`: the newest commands that took long at this node.
 
-use crate::resp::command::{ADMIN, Call, Command, Does, Done, HELP, LOCAL};
+use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, Flags, HELP, LOCAL};
 use crate::resp::stats::SlowCommand;
 use crate::resp::syntax::{Argument, Kind};
-use crate::resp::wire::Reply;
+use crate::resp::users::Rights;
+use chainring_commands::Reply;
 use std::time::UNIX_EPOCH;
 
 pub(super) const SLOWLOG: Command = Command {
@@ -26,7 +27,8 @@ pub(super) const SLOWLOG: Command = Command {
 const GET: Command = Command {
     name: "GET",
     arity: -2,
-    flags: ADMIN,
+    // Entries have other users' keys, values and messages.
+    flags: Flags::new(ADMIN.words, Rights::ADMIN.and(Rights::NO_PATTERNS)),
     group: "server",
     since: "2.2.12",
     summary: "Returns the newest entries: 10 by default, and all for -1. Each has an id, the Unix \
@@ -38,10 +40,11 @@ const GET: Command = Command {
 
 const LEN: Command = Command {
     name: "LEN",
+    flags: ADMIN,
     arity: 2,
     summary: "Returns the number of entries.",
     arguments: &[],
-    run: |call| Ok(Does::Reply(integer(call.shared.stats.slow_log.len()))),
+    run: |call| Ok(Action::Reply(integer(call.shared.stats.slow_log.len()))),
     ..GET
 };
 
@@ -50,21 +53,21 @@ const RESET: Command = Command {
     summary: "Removes all entries.",
     run: |call| {
         call.shared.stats.slow_log.clear();
-        Ok(Does::Reply(Reply::OK))
+        Ok(Action::Reply(Reply::OK))
     },
     ..LEN
 };
 
 const BAD_COUNT: Reply = Reply::error("ERR count should be greater than or equal to -1");
 
-fn get(call: &mut Call<'_>) -> Done {
+fn get(call: &mut Call<'_>) -> CommandResult {
     let count = match call.words.len() {
         2 => 10,
         3 => call.integer(2).ok().filter(|count| *count >= -1).ok_or(BAD_COUNT)?,
         _ => return Err(GET.wrong_arity(Some("SLOWLOG"))),
     };
     let newest = call.shared.stats.slow_log.newest(usize::try_from(count).unwrap_or(usize::MAX));
-    Ok(Does::Reply(Reply::Array(newest.into_iter().map(entry).collect())))
+    Ok(Action::Reply(Reply::Array(newest.into_iter().map(entry).collect())))
 }
 
 fn entry((id, command): (u64, SlowCommand)) -> Reply {
@@ -72,8 +75,8 @@ fn entry((id, command): (u64, SlowCommand)) -> Reply {
         integer(id),
         integer(command.at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()),
         integer(command.took.as_micros()),
-        Reply::Array(command.words().into_iter().map(Reply::Text).collect()),
-        Reply::text(&command.peer.to_string()),
+        Reply::Array(command.words().into_iter().map(Reply::bulk).collect()),
+        Reply::text(command.peer.to_string()),
         Reply::text(&command.client),
     ])
 }

@@ -9,17 +9,19 @@
 
 use super::executed::SEVERAL_CHAINS;
 use crate::resp::chains::Topic;
-use crate::resp::command::{Call, Command, Does, Done, LOCAL};
+use crate::resp::command::{ALL_KEYS, Action, Call, Channels, Command, CommandResult, Flags};
 use crate::resp::left_out;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
-use crate::resp::wire::Reply;
 use crate::resp::words::pattern;
+use chainring_commands::Reply;
+use chainring_commands::channel::SENTINEL_EVENTS;
 
 pub(super) const SUBSCRIBE: Command = Command {
     name: "SUBSCRIBE",
     arity: -2,
-    flags: LOCAL,
+    flags: Flags::new(&["pubsub", "noscript", "loading", "stale"], Rights::LOGIN),
+    channels: Channels::From(1),
     group: "pubsub",
     since: "2.0.0",
     summary: "Subscribes to channels. While the connection stays open, it gets every message \
@@ -37,6 +39,7 @@ pub(super) const SUBSCRIBE: Command = Command {
 
 pub(super) const PSUBSCRIBE: Command = Command {
     name: "PSUBSCRIBE",
+    channels: Channels::None, // each message is checked
     summary: "Like SUBSCRIBE, for the channels that match patterns.",
     differs: None,
     arguments: &[PATTERN.many()],
@@ -46,6 +49,7 @@ pub(super) const PSUBSCRIBE: Command = Command {
 
 pub(super) const SSUBSCRIBE: Command = Command {
     name: "SSUBSCRIBE",
+    keys: ALL_KEYS,
     since: "7.0.0",
     summary: "Like SUBSCRIBE, for the messages of SPUBLISH.",
     differs: None,
@@ -55,6 +59,7 @@ pub(super) const SSUBSCRIBE: Command = Command {
 
 pub(super) const UNSUBSCRIBE: Command = Command {
     name: "UNSUBSCRIBE",
+    channels: Channels::None,
     arity: -1,
     summary: "Unsubscribes from the given channels, or from all.",
     differs: None,
@@ -73,6 +78,7 @@ pub(super) const PUNSUBSCRIBE: Command = Command {
 
 pub(super) const SUNSUBSCRIBE: Command = Command {
     name: "SUNSUBSCRIBE",
+    keys: ALL_KEYS,
     since: "7.0.0",
     summary: "Unsubscribes from the given shard channels, or from all.",
     run: |call| unsubscribe(call, Topic::Shard),
@@ -82,35 +88,17 @@ pub(super) const SUNSUBSCRIBE: Command = Command {
 const CHANNEL: Argument = Argument::new("channel", Kind::Text);
 const PATTERN: Argument = Argument::new("pattern", Kind::Text);
 
-/// The events that libraries ask for. A channel is one of them, mostly behind `+` or `-`.
-const EVENTS: [&str; 14] = [
-    "switch-master",
-    "sdown",
-    "odown",
-    "slave",
-    "replica",
-    "sentinel",
-    "slave-reconf-done",
-    "replica-reconf-done",
-    "convert-to-slave",
-    "reboot",
-    "reset-master",
-    "try-failover",
-    "failover-end",
-    "failover-end-for-timeout",
-];
-
-/// How many subscriptions to such events a connection may have, and one command may name.
-const MOST_EVENTS: usize = 64;
+/// How many subscriptions to Sentinel's events a connection may have, and one command may name.
+const MAX_EVENTS: usize = 64;
 
 /// The longest channel or pattern of these.
 const LONGEST_EVENT: usize = 64;
 
 /// How many bytes all subscriptions of a connection may take: about 100,000 channels.
-const MOST_BYTES: usize = 16 << 20;
+const MAX_BYTES: usize = 16 << 20;
 
 /// How many patterns a connection may have. Each message is compared with each.
-const MOST_PATTERNS: usize = 1024;
+const MAX_PATTERNS: usize = 1024;
 
 const NO_LEASE: Reply = Reply::error(
     "TRYAGAIN this node gets no messages while it is no member of the chain with a lease; nothing \
@@ -119,7 +107,7 @@ const NO_LEASE: Reply = Reply::error(
 
 fn is_of_sentinels(name: &[u8], topic: Topic) -> bool {
     let channels =
-        EVENTS.iter().flat_map(|event| ["", "+", "-"].map(|sign| [sign, event].concat()));
+        SENTINEL_EVENTS.iter().flat_map(|event| ["", "+", "-"].map(|sign| [sign, event].concat()));
     let mut channels = channels.map(String::into_bytes);
     name.len() <= LONGEST_EVENT
         && match topic {
@@ -129,14 +117,14 @@ fn is_of_sentinels(name: &[u8], topic: Topic) -> bool {
         }
 }
 
-fn subscribe(call: &mut Call<'_>, topic: Topic) -> Done {
+fn subscribe(call: &mut Call<'_>, topic: Topic) -> CommandResult {
     let (names, has) = (&call.words[1..], &call.settings.subscriptions);
     let patterns = if topic == Topic::Pattern { names } else { &[] };
-    if has.bytes_with(names) > MOST_BYTES
-        || has.names(Topic::Pattern).len() + patterns.len() > MOST_PATTERNS
+    if has.bytes_with(names) > MAX_BYTES
+        || has.names(Topic::Pattern).len() + patterns.len() > MAX_PATTERNS
     {
         let text = format!(
-            "ERR a connection can have at most {MOST_PATTERNS} patterns, and {MOST_BYTES} bytes of \
+            "ERR a connection can have at most {MAX_PATTERNS} patterns, and {MAX_BYTES} bytes of \
              subscriptions"
         );
         return Err(Reply::Error(text.into()));
@@ -144,8 +132,8 @@ fn subscribe(call: &mut Call<'_>, topic: Topic) -> Done {
     let patterns = patterns.iter().map(|text| pattern(text)).collect::<Result<Vec<_>, _>>()?;
     if let Err(refusal) = listen(call) {
         let has = &call.settings.subscriptions;
-        if names.len() + count(call, topic) > MOST_EVENTS {
-            let text = format!("ERR a connection can have at most {MOST_EVENTS} subscriptions");
+        if names.len() + count(call, topic) > MAX_EVENTS {
+            let text = format!("ERR a connection can have at most {MAX_EVENTS} subscriptions");
             return Err(if call.shared.chains.is_some() {
                 refusal
             } else {
@@ -162,9 +150,9 @@ fn subscribe(call: &mut Call<'_>, topic: Topic) -> Done {
     let (mut confirmations, mut patterns) = (Vec::new(), patterns.into_iter());
     for name in names {
         call.settings.subscriptions.add(topic, name, patterns.next());
-        confirmations.push(confirmation(call, topic, Reply::Text(name.to_vec())));
+        confirmations.push(confirmation(call, topic, Reply::bulk(*name)));
     }
-    Ok(Does::Reply(Reply::Pushes(confirmations)))
+    Ok(Action::Reply(Reply::Pushes(confirmations)))
 }
 
 /// Makes sure that messages reach the connection.
@@ -184,7 +172,7 @@ fn listen(call: &mut Call<'_>) -> Result<(), Reply> {
     Ok(())
 }
 
-fn unsubscribe(call: &mut Call<'_>, topic: Topic) -> Done {
+fn unsubscribe(call: &mut Call<'_>, topic: Topic) -> CommandResult {
     let mut names: Vec<_> = call.words[1..].iter().map(|name| name.to_vec()).collect();
     if names.is_empty() {
         names.extend(call.settings.subscriptions.names(topic).iter().cloned());
@@ -192,7 +180,7 @@ fn unsubscribe(call: &mut Call<'_>, topic: Topic) -> Done {
     let mut confirmations = Vec::new();
     for name in names {
         call.settings.subscriptions.remove(topic, &name);
-        confirmations.push(confirmation(call, topic, Reply::Text(name)));
+        confirmations.push(confirmation(call, topic, Reply::bulk(name)));
     }
     if confirmations.is_empty() {
         confirmations.push(confirmation(call, topic, Reply::Nil));
@@ -202,7 +190,7 @@ fn unsubscribe(call: &mut Call<'_>, topic: Topic) -> Done {
     let listener = call.settings.subscriptions.listener().filter(|_| !is_step);
     let pushes = std::iter::from_fn(|| listener?.take()).chain(confirmations).collect();
     call.settings.subscriptions.stop_if_empty();
-    Ok(Does::Reply(Reply::Pushes(pushes)))
+    Ok(Action::Reply(Reply::Pushes(pushes)))
 }
 
 /// How many subscriptions the connection has. Shard channels are counted apart.
@@ -214,5 +202,5 @@ fn count(call: &Call<'_>, topic: Topic) -> usize {
 /// The command, the name, and how many subscriptions the connection has.
 fn confirmation(call: &Call<'_>, topic: Topic, name: Reply) -> Reply {
     let count = Reply::count(count(call, topic));
-    Reply::Array(vec![Reply::text(&call.command.full_name(None)), name, count])
+    Reply::Array(vec![Reply::text(call.command.full_name(None)), name, count])
 }

@@ -4,22 +4,22 @@
 //! versions that `WATCH` has read, so the head executes all or none, with nothing in between.
 //! Commands that the node carries out by itself run at `EXEC`, and their replies travel along.
 
-use super::{Resolved, executed, resolve, script};
+use super::{executed, script};
 use crate::resp::chains::Chains;
-use crate::resp::command::{ALL_KEYS, Call, Command, Does, Done, Flags, LOCAL};
+use crate::resp::command::{ALL_KEYS, Action, Call, Command, CommandResult, Flags, LOCAL};
 use crate::resp::item::{Item, TOO_LARGE, Then};
 use crate::resp::ring;
 use crate::resp::settings::Transaction;
 use crate::resp::syntax::KEYS;
 use crate::resp::users::Rights;
-use crate::resp::wire::{Protocol, Reply, Words};
 use crate::resp::words::number;
 use chainring_commands::limits::{DATABASES, ENTRY_BYTES};
-use chainring_commands::register::SEVERAL_KEYS;
-use chainring_commands::{RunWriter, Spec};
+use chainring_commands::register::{self, SEVERAL_KEYS};
+use chainring_commands::{Reply, RunWriter, Spec};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Value};
-use std::borrow::Cow;
+use rustix::time::{ClockId, clock_gettime};
+use std::time::{Duration, Instant};
 
 const ROW: Command = Command { flags: LOCAL, group: "transactions", ..Command::NEW };
 
@@ -30,13 +30,14 @@ pub(super) const MULTI: Command = Command {
     differs: Some((
         "MULTI",
         "AUTH, HELLO and the commands that subscribe are refused inside; a command that the node \
-         answers by itself, such as CLIENT or UNSUBSCRIBE, runs even if WATCH aborts the rest",
+         answers by itself, such as CLIENT or UNSUBSCRIBE, runs even if WATCH or a limit \
+         aborts the rest",
     )),
     run: |call| match &mut call.settings.transaction.steps {
         Some(_) => Err(Reply::error("ERR MULTI calls can not be nested")),
         steps @ None => {
             *steps = Some(Vec::new());
-            Ok(Does::Reply(Reply::OK))
+            Ok(Action::Reply(Reply::OK))
         }
     },
     ..ROW
@@ -86,18 +87,18 @@ pub(super) const UNWATCH: Command = Command {
     ..ROW
 };
 
-/// The commands that are carried out at once behind `MULTI`.
-const IMMEDIATE: [&str; 6] = ["MULTI", "EXEC", "DISCARD", "WATCH", "QUIT", "RESET"];
+/// The commands that are carried out at once behind `MULTI`. The last is `CLIENT REPLY`.
+const IMMEDIATE: [&str; 7] = ["MULTI", "EXEC", "DISCARD", "WATCH", "QUIT", "RESET", "REPLY"];
 
 const NOT_INSIDE: Reply = Reply::error("ERR Command not allowed inside a transaction");
 
 /// The reply to a command that is queued, or refused, behind `MULTI`. `None` for any other.
-pub(in crate::resp) fn queue(call: &mut Call<'_>, chains: &Chains) -> Option<Reply> {
+pub(super) fn queue(call: &mut Call<'_>) -> Option<Reply> {
     call.settings.transaction.steps.as_ref()?;
-    let is_immediate =
-        IMMEDIATE.iter().any(|name| call.words[0].eq_ignore_ascii_case(name.as_bytes()));
-    let checked = check(call, chains);
-    if is_immediate && checked.is_ok() {
+    let checked = check(call).map(drop);
+    // `SLOWLOG RESET` is not `RESET`.
+    let name = if call.command.name == "CLIENT" { call.row.name } else { call.command.name };
+    if checked.is_ok() && IMMEDIATE.contains(&name) {
         return None;
     }
     let transaction = &mut call.settings.transaction;
@@ -117,47 +118,55 @@ pub(in crate::resp) fn queue(call: &mut Call<'_>, chains: &Chains) -> Option<Rep
 }
 
 /// Refuses what is unknown, has the wrong number of words, or is not allowed.
-fn check(call: &Call<'_>, chains: &Chains) -> Result<(), Reply> {
-    let words: Vec<&[u8]> = call.words.iter().map(|word| &**word).collect();
-    if let Some(spec) = executed::step(words[0]) {
-        let is_of_all = matches!(spec.name(), "keys" | "scan" | "dbsize");
-        if is_of_all && chains.node().count() > 1 {
-            return Err(executed::SEVERAL_CHAINS);
-        }
-        return executed::admit(call, chains, spec, &words).map(drop);
+/// Returns the command's [`step`].
+fn check(call: &mut Call<'_>) -> Result<Option<&'static Spec>, Reply> {
+    call.resolve()?;
+    if ["SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "AUTH", "HELLO"].contains(&call.command.name) {
+        return Err(NOT_INSIDE);
     }
-    let Resolved { command, found } = resolve(call.words, true)?;
-    let is_refused =
-        ["SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "AUTH", "HELLO"].contains(&command.name);
-    if is_refused { Err(NOT_INSIDE) } else { call.permit(command, found) }
+    let Some(spec) = call.row.spec.or_else(|| step(call.words)) else { return Ok(None) };
+    let chains = call.chains()?;
+    if chains.is_ring() && !register::takes(spec) {
+        return Err(Reply::Error(register::refusal(spec).into()));
+    }
+    if matches!(spec.name(), "keys" | "scan" | "dbsize") && chains.node().count() > 1 {
+        return Err(executed::SEVERAL_CHAINS);
+    }
+    executed::check_limits(call, chains, spec).map(|()| Some(spec))
 }
 
-fn forget(call: &mut Call<'_>) -> Done {
+/// Finds the command that replicas execute for a step. `None` if the node answers the step.
+fn step(words: &[&[u8]]) -> Option<&'static Spec> {
+    let spec = chainring_commands::lookup(words[0])?.resolve(words).ok();
+    spec.filter(|spec| !matches!(spec.name(), "wait" | "waitaof"))
+}
+
+fn forget(call: &mut Call<'_>) -> CommandResult {
     if !call.settings.transaction.is_running {
         call.settings.transaction = Transaction::default();
     }
-    Ok(Does::Reply(Reply::OK))
+    Ok(Action::Reply(Reply::OK))
 }
 
-fn watch(call: &mut Call<'_>) -> Done {
+fn watch(call: &mut Call<'_>) -> CommandResult {
     let transaction = &call.settings.transaction;
     if transaction.steps.is_some() {
         return Err(Reply::error("ERR WATCH inside MULTI is not allowed"));
     }
     let (db, keys) = (call.settings.db, &call.words[1..]);
     let bytes = transaction.bytes + keys.iter().map(|key| key.len()).sum::<usize>();
-    let chain = executed::place(call.chains()?, keys.iter().map(|key| &**key));
+    let chain = executed::place(call.chains()?, keys.iter().copied());
     let chain = chain.and_then(|chain| chain.filter(|_| bytes <= ENTRY_BYTES).ok_or(TOO_LARGE));
     let chain = chain.inspect_err(|_| call.settings.transaction.fail_watch())?;
-    let key = ring::register(call.chains()?, keys.iter().map(|key| (db, &**key)));
+    let key = ring::register(call.chains()?, keys.iter().map(|key| (db, *key)));
     let key = key.inspect_err(|_| call.settings.transaction.fail_watch())?;
     // Only a proposer sees the version of a register.
     let item = Item::new(chain, key.is_none().then_some(Reads::Any), |run| run.watch(db, keys));
-    let then = Then::Watch(db, keys.iter().map(|key| Key::from(&**key)).collect());
-    Ok(Does::Run(Item { then, key, writes: false, ..item }))
+    let then = Then::Watch(db, keys.iter().map(|key| Key::from(*key)).collect());
+    Ok(Action::Run(Item { then, key, writes: false, ..item }))
 }
 
-fn exec(call: &mut Call<'_>) -> Done {
+fn exec(call: &mut Call<'_>) -> CommandResult {
     if call.settings.transaction.steps.is_none() {
         return Err(Reply::error("ERR EXEC without MULTI"));
     }
@@ -167,15 +176,12 @@ fn exec(call: &mut Call<'_>) -> Done {
         return Err(Reply::error("EXECABORT Transaction discarded because of previous errors."));
     }
     if is_unwatched {
-        let is_resp3 = call.client.protocol() == Protocol::Resp3;
-        return Ok(Does::Reply(Reply::encoded(if is_resp3 { b"_\r\n" } else { b"*-1\r\n" })));
+        return Ok(Action::Reply(Reply::NilArray));
     }
     let (chains, steps) = (call.chains()?, steps.unwrap_or_default());
     let steps: Vec<Vec<&[u8]>> =
         steps.iter().map(|words| words.iter().map(Vec::as_slice).collect()).collect();
-    let specs = steps.iter().filter_map(|words| {
-        executed::step(words[0]).and_then(|spec| spec.resolve(words).ok()).zip(Some(words))
-    });
+    let specs = steps.iter().filter_map(|words| step(words).zip(Some(words)));
     let keys = specs.flat_map(|(spec, words)| spec.keys(words).map(|at| words[at]));
     let chain = executed::place(chains, keys.chain(watched.keys().map(|(_, key)| &key[..])))?;
     let of_watches = watched.keys().map(|(db, key)| (*db, &key[..]));
@@ -184,19 +190,24 @@ fn exec(call: &mut Call<'_>) -> Done {
     let why = &SEVERAL_KEYS["ERR ".len()..];
     let key =
         key.map_err(|_| Reply::Error(format!("EXECABORT Transaction discarded: {why}").into()))?;
-    let mut made = Made { db: call.settings.db, scripts: Vec::new(), writes: false };
+    let mut made = Steps { db: call.settings.db, scripts: Vec::new(), writes: false };
     call.settings.transaction.is_running = true;
+    let (mut timer, mut added) = (Timer { began: Instant::now(), cpu_began: None }, Ok(()));
     let item = Item::new(chain.unwrap_or(0), None, |run| {
         let watched = watched.iter().map(|((db, key), version)| (*db, &key[..], *version));
         run.exec(made.db, watched, steps.len());
-        steps.iter().for_each(|words| made.add(call, chains, words, run));
+        added = steps.iter().try_for_each(|words| {
+            made.add(call, chains, words, run);
+            if run.as_bytes().len() > ENTRY_BYTES { Err(TOO_LARGE) } else { timer.check() }
+        });
     });
     call.settings.transaction.is_running = false;
-    let Made { db, scripts, writes } = made;
+    added?;
+    let Steps { db, scripts, writes } = made;
     let then = if db == call.settings.db { Then::Nothing } else { Then::Select(db) };
     let (reads, inner) = ((!writes).then_some(Reads::Any), (call.client.user(), scripts));
     let item = Item { key, reads, writes, inner: Some(Box::new(inner)), then, ..item };
-    if item.size() > ENTRY_BYTES { Err(TOO_LARGE) } else { Ok(Does::Run(item)) }
+    if item.size() > ENTRY_BYTES { Err(TOO_LARGE) } else { Ok(Action::Run(item)) }
 }
 
 /// The keys of the steps of a transaction that begins in `db`, each with its database.
@@ -205,7 +216,7 @@ fn keys_in_databases<'a>(
     steps: &'a [Vec<&'a [u8]>],
 ) -> impl Iterator<Item = (u8, &'a [u8])> {
     steps.iter().flat_map(move |words| {
-        let spec = executed::step(words[0]).and_then(|spec| spec.resolve(words).ok());
+        let spec = step(words);
         db = spec.and_then(|spec| selected(spec, words)).unwrap_or(db);
         let db = db;
         spec.into_iter().flat_map(|spec| spec.keys(words)).map(move |at| (db, words[at]))
@@ -218,21 +229,50 @@ fn selected(spec: &Spec, words: &[&[u8]]) -> Option<u8> {
     u8::try_from(db).ok().filter(|db| *db < DATABASES)
 }
 
+/// Bounds the CPU time that `EXEC` takes at the client's node, which does nothing else meanwhile.
+struct Timer {
+    began: Instant,
+    /// Reading the CPU time is a system call, so that waits until a millisecond has passed.
+    cpu_began: Option<Duration>,
+}
+
+impl Timer {
+    const LIMIT: Duration = Duration::from_millis(150);
+    const EXCEEDED: Reply = Reply::error(
+        "ERR the transaction takes more than 150 ms of CPU time at this node; no key was changed: \
+         send commands such as INFO, COMMAND and CLIENT LIST outside of it",
+    );
+
+    fn check(&mut self) -> Result<(), Reply> {
+        let cpu = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
+        let passed = self.began.elapsed();
+        if passed < Duration::from_millis(1) {
+            return Ok(());
+        }
+        let began = *self.cpu_began.get_or_insert_with(cpu);
+        if passed > Self::LIMIT && cpu() > began + Self::LIMIT {
+            Err(Self::EXCEEDED)
+        } else {
+            Ok(())
+        }
+    }
+}
+
 /// What the steps of a transaction have come to so far.
-struct Made {
+struct Steps {
     db: u8,
     scripts: Vec<Value>,
     writes: bool,
 }
 
-impl Made {
+impl Steps {
     fn add(&mut self, call: &mut Call<'_>, chains: &Chains, words: &[&[u8]], run: &mut RunWriter) {
         let reply = match self.add_command(call, chains, words, run) {
             Ok(()) => return,
             Err(reply) => reply,
         };
         let mut bytes = Vec::new();
-        reply.encode(call.client.protocol(), &mut bytes);
+        call.client.protocol().encode(&reply, &mut bytes);
         run.literal(&bytes);
     }
 
@@ -245,9 +285,12 @@ impl Made {
         words: &[&[u8]],
         run: &mut RunWriter,
     ) -> Result<(), Reply> {
-        let Some(spec) = executed::step(words[0]) else { return Err(at_the_node(call, words)?) };
+        let call = &mut Call { words, settings: call.settings, ..*call };
         // Its user may have lost rights since it was queued.
-        let spec = executed::admit(call, chains, spec, words)?;
+        let Some(spec) = check(call)? else {
+            let Action::Reply(reply) = (call.row.run)(call)? else { return Err(NOT_INSIDE) };
+            return Err(reply);
+        };
         self.writes |= !spec.is_read_only();
         if spec.group() == "scripting" {
             let script = script::called(chains, spec, words)?;
@@ -260,19 +303,5 @@ impl Made {
         run.command(self.db, words, false, executed::receivers(chains, spec, words));
         self.db = selected(spec, words).unwrap_or(self.db);
         Ok(())
-    }
-}
-
-/// The reply to a step that the node carries out by itself.
-fn at_the_node(call: &mut Call<'_>, words: &[&[u8]]) -> Result<Reply, Reply> {
-    let words: Vec<_> = words.iter().copied().map(Cow::Borrowed).collect();
-    let words: &Words<'_> = &words;
-    let Resolved { command, found } = resolve(words, true)?;
-    let Call { client, service, shared, .. } = *call;
-    let mut call = Call { command, words, client, settings: call.settings, service, shared };
-    call.permit(command, found)?;
-    match (found.run)(&mut call)? {
-        Does::Reply(reply) => Ok(reply),
-        Does::LastReply(_) | Does::Ask(..) | Does::Run(_) | Does::Alone(_) => Err(NOT_INSIDE),
     }
 }

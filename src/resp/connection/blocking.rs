@@ -8,11 +8,11 @@
 //! try first. The first in line skips the read when a write wakes it.
 
 use super::{Connection, Finished};
-use crate::resp::Service;
 use crate::resp::chains::{Moves, Purpose, Unblock, Waiter, encoded};
+use crate::resp::client::Client;
 use crate::resp::item::{Item, Then};
-use crate::resp::wire::Reply;
-use chainring_commands::{Blocked, main_row};
+use crate::resp::users::{Refusal, Rights};
+use chainring_commands::{Blocked, Reply, main_row};
 use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -34,7 +34,8 @@ pub(super) struct Blocking {
     chain: usize,
     db: u8,
     /// Whether it goes on waiting when its key has become one of another type, as in Redis. A move
-    /// does not: the error may be about its destination.
+    /// does not: the error may be about its destination. Nor does a command on several keys: each
+    /// try would fail at that key, and never see the others.
     outlasts_types: bool,
     /// When its time is up, if ever, and the reply then. Known from the first try on.
     end: Option<(Option<Instant>, Reply)>,
@@ -44,7 +45,7 @@ pub(super) struct Blocking {
     turns: u8,
 }
 
-impl<S: Service> Connection<S> {
+impl Connection {
     /// A blocking command is among the waiters before its first try, so that it misses no write.
     /// Returns whether others have waited longer for one of its keys.
     pub(super) fn prepare_to_block(&mut self, item: &Item) -> bool {
@@ -60,13 +61,15 @@ impl<S: Service> Connection<S> {
         // A move does not wait for its destination.
         let mut rows: Vec<_> = keys.iter().map(|key| main_row(*db, key)).collect();
         let destination = rows.pop_if(|_| is_move);
-        let waiter = chains.events().waiters.enter(self.seat.number, rows, purpose, destination);
+        let waiter = chains.events().waiters.enter(self.client.number, rows, purpose, destination);
         let is_behind = waiter.is_behind();
         self.blocking = Some(Blocking {
             waiter,
             chain: item.chain,
             db: *db,
-            outlasts_types: !is_move && purpose != Purpose::ReadInGroup,
+            outlasts_types: !is_move
+                && purpose != Purpose::ReadInGroup
+                && keys.iter().all(|key| *key == keys[0]),
             end: None,
             is_resting: false,
             turns: 0,
@@ -152,12 +155,17 @@ impl<S: Service> Connection<S> {
         let Some(blocking) = self.blocking.as_mut().filter(|it| it.is_resting) else { return };
         blocking.is_resting = false;
         self.runs.release(blocking.chain);
+        if let Some(refusal) =
+            self.runs.first(blocking.chain).and_then(|first| lost_right(&self.client, &first.item))
+        {
+            return self.stop_blocking(self.shared.guard.refuse(refusal));
+        }
         let unblocked = blocking.waiter.unblocked();
         let is_up = |end: Option<Instant>| end.is_some_and(|end| end <= Instant::now());
         match (blocking.end.take_if(|(end, _)| unblocked.is_some() || is_up(*end)), unblocked) {
             (Some(_), Some(Unblock::Error)) => self.stop_blocking(UNBLOCKED),
             (Some((_, on_timeout)), _) => self.stop_blocking(on_timeout),
-            (None, _) if blocking.waiter.stir() => self.runs.skip_read(blocking.chain),
+            (None, _) if blocking.waiter.begin_try() => self.runs.skip_read(blocking.chain),
             (None, _) => {}
         }
     }
@@ -167,7 +175,7 @@ impl<S: Service> Connection<S> {
     pub(super) fn abandon_blocking(&mut self) {
         let Some(Blocking { chain, is_resting: true, .. }) = self.blocking else { return };
         if self.ended || self.closing {
-            let slot = self.runs.first_slot(chain);
+            let slot = self.runs.first(chain).map(|first| first.slot);
             if let Some(slot) = slot.and_then(|slot| self.slot(slot)) {
                 slot.silent = true;
             }
@@ -183,4 +191,14 @@ impl<S: Service> Connection<S> {
             self.answer(chain, reply);
         }
     }
+}
+
+/// Checks a blocking command again, because its user may have changed while it waited.
+fn lost_right(client: &Client, item: &Item) -> Option<Refusal> {
+    let (Then::Block(spec, _, keys), Some(user)) = (&item.then, client.user()) else { return None };
+    let needs = if spec.needs_write() { Rights::READ.and(Rights::WRITE) } else { Rights::READ };
+    if !client.rights().has(needs) {
+        return Some(user.may_not(spec.name()));
+    }
+    keys.iter().any(|key| !user.may_use(key)).then_some(Refusal::Key)
 }

@@ -6,20 +6,20 @@
 //! commands: the others were not executed, and go again.
 //!
 //! On a ring there is a queue for each key that has commands, so the order holds for each key. The
-//! number of that queue stands where the number of a chain does.
+//! number of that queue stands where the number of a chain does. The same goes for a user's own
+//! service, whose runs are single operations.
 //!
 //! Reads at the front of a queue go to a replica as a run of their own. From the first write on,
 //! everything goes through the log.
 
-use super::{Connection, Finished, SlotState};
-use crate::resp::chains::{Chains, Failure, Manner, Ran, Stamps};
+use super::{Connection, Finished, Permit, SlotState};
+use crate::resp::Share;
+use crate::resp::chains::{Failure, RunOptions, RunResult, Stamps};
 use crate::resp::item::{self, Item, TOO_LARGE, Then};
-use crate::resp::job::Job;
-use crate::resp::tally::Tally;
-use crate::resp::wire::{Protocol, Reply};
-use crate::resp::{Service, Share};
-use chainring_commands::{Answer, Answers};
-use chainring_model::kv::{Op, Value};
+use crate::resp::split::{Kind, Split};
+use crate::resp::wire::Protocol;
+use chainring_commands::{Answer, Answers, Reply};
+use chainring_model::kv::Value;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Instant;
@@ -30,6 +30,10 @@ const RUN_BYTES: usize = 256 << 10;
 /// After how many bytes of commands in its queues a connection reads no further one.
 const QUEUED_BYTES: usize = 2 << 20;
 
+/// After how many bytes of commands and stored values the queues take no further part of a split
+/// command. So other connections wait behind a few large values, and not behind all of them.
+const PART_BYTES: usize = 4 << 20;
+
 /// The commands of a connection that wait for their chains.
 #[derive(Default)]
 pub(super) struct Runs {
@@ -38,6 +42,8 @@ pub(super) struct Runs {
     /// How many commands are in all of them, and how many bytes.
     count: usize,
     pub(super) bytes: usize,
+    /// The sum of their [`Item::stored`].
+    stored: usize,
     /// Whether the last one [holds up](Item::holds_up) those behind it.
     is_held_up: bool,
     stamps: Stamps,
@@ -47,7 +53,7 @@ pub(super) struct Runs {
 struct Queue {
     commands: VecDeque<Queued>,
     /// How many of the first ones are in a run, or wait to be tried again.
-    under_way: usize,
+    in_flight: usize,
     /// Whether that run goes through the log.
     is_logged: bool,
     /// Room for the answers of the next run.
@@ -69,25 +75,42 @@ impl Runs {
         self.count == 0
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.count
+    }
+
     /// Whether another command may be read.
     pub(super) fn has_room(&self) -> bool {
         !self.is_held_up && self.bytes < QUEUED_BYTES
     }
 
-    /// Whether a command waits that came before the one in this slot.
-    pub(super) fn has_earlier(&self, slot: u64) -> bool {
-        self.queues.iter().filter_map(|queue| queue.commands.front()).any(|it| it.slot < slot)
+    /// Whether another part of a split command may be queued.
+    pub(super) fn has_room_for_part(&self, max_items: usize) -> bool {
+        self.count < max_items && self.bytes + self.stored < PART_BYTES
     }
 
-    /// The slot of the first command of a chain.
-    pub(super) fn first_slot(&self, chain: usize) -> Option<u64> {
-        self.queues[chain].commands.front().map(|first| first.slot)
+    /// Removes the parts of the command in a slot that are not in flight. Returns their number.
+    pub(super) fn drop_unsent(&mut self, slot: u64) -> usize {
+        let mut dropped = Vec::new();
+        for Queue { commands, in_flight, room, .. } in &mut self.queues {
+            let start = commands.partition_point(|it| it.slot < slot).max(*in_flight);
+            let end = commands.partition_point(|it| it.slot <= slot).max(start);
+            dropped.extend(commands.drain(start..end));
+            room.take_if(|_| commands.is_empty());
+        }
+        dropped.iter().for_each(|queued| self.count_out(&queued.item));
+        dropped.len()
+    }
+
+    /// Returns the first command of a chain.
+    pub(super) fn first(&self, chain: usize) -> Option<&Queued> {
+        self.queues[chain].commands.front()
     }
 
     /// The first command of a chain is not to be sent until it is [released](Self::release).
     pub(super) fn hold(&mut self, chain: usize, bytes: Option<Vec<u8>>) {
         let queue = &mut self.queues[chain];
-        queue.under_way = 1;
+        queue.in_flight = 1;
         if let (Some(first), Some(bytes)) = (queue.commands.front_mut(), bytes) {
             self.bytes = self.bytes - first.item.bytes.len() + bytes.len();
             first.item.bytes = bytes;
@@ -95,7 +118,7 @@ impl Runs {
     }
 
     pub(super) fn release(&mut self, chain: usize) {
-        self.queues[chain].under_way = 0;
+        self.queues[chain].in_flight = 0;
     }
 
     /// The next try of the first command of a chain goes through the log.
@@ -108,7 +131,7 @@ impl Runs {
     /// The next run of a chain has waited for room for its answers. Whether it has got any.
     pub(super) fn give_room(&mut self, chain: usize, room: Option<Share>) -> bool {
         let queue = &mut self.queues[chain];
-        (queue.under_way, queue.room) = (0, room);
+        (queue.in_flight, queue.room) = (0, room);
         queue.room.is_some()
     }
 
@@ -128,10 +151,21 @@ impl Runs {
         free
     }
 
+    fn count_in(&mut self, item: &Item) {
+        self.count += 1;
+        self.bytes += item.memory();
+        self.stored += item.stored;
+    }
+
+    fn count_out(&mut self, item: &Item) {
+        self.count -= 1;
+        self.bytes -= item.memory();
+        self.stored -= item.stored;
+    }
+
     fn pop(&mut self, chain: usize) -> Option<Queued> {
         let first = self.queues[chain].commands.pop_front()?;
-        self.count -= 1;
-        self.bytes -= first.item.size();
+        self.count_out(&first.item);
         self.is_held_up &= !first.item.holds_up();
         Some(first)
     }
@@ -139,13 +173,14 @@ impl Runs {
 
 impl Queue {
     /// How many of its first commands make the next run, and in which manner.
-    fn next_run(&self, before: u64) -> Option<(usize, Manner<'_>)> {
-        let first = self.commands.front().filter(|it| self.under_way == 0 && it.slot < before)?;
+    fn next_run(&self, before: u64) -> Option<(usize, RunOptions<'_>)> {
+        let first = self.commands.front().filter(|it| self.in_flight == 0 && it.slot < before)?;
         let reads = first.item.reads.filter(|_| !first.needs_write);
         let (mut user, mut bytes, mut count) = (None, 0, 0);
         for Queued { slot, item, protocol, reads_first, .. } in &self.commands {
             let its = item.inner.as_ref().and_then(|inner| inner.0.as_ref());
             let fits = bytes + item.size() + item.stored <= RUN_BYTES
+                && item.operation.is_none()
                 && *slot < before
                 && *protocol == first.protocol
                 && (if reads.is_none() { !reads_first } else { item.reads == reads })
@@ -157,23 +192,22 @@ impl Queue {
                 (user.or(its), bytes + item.bytes.len() + item.stored, count + 1);
         }
         let (resp3, user) = (first.protocol == Protocol::Resp3, user.map(|user| &**user));
-        Some((count, Manner { resp3, reads, key: first.item.key.as_ref(), user }))
+        Some((count, RunOptions { resp3, reads, key: first.item.key.as_ref(), user }))
     }
 }
 
-impl<S: Service> Connection<S> {
-    /// Queues a command for its chain.
-    pub(super) fn enqueue(&mut self, mut item: Item) {
-        if self.shared.ring.is_some() {
+impl Connection {
+    /// Queues the command in a slot, or a part of it, for its chain.
+    pub(super) fn enqueue(&mut self, slot: u64, mut item: Item) {
+        if self.shared.chains.is_none() {
             item.chain = self.runs.queue_of_key(&item);
         }
-        let slot = self.queue(SlotState::Executing, item.writes);
         let reads_first = self.prepare_to_block(&item);
-        let (runs, protocol) = (&mut self.runs, self.seat.protocol());
+        let (runs, protocol) = (&mut self.runs, self.client.protocol());
         if runs.queues.len() <= item.chain {
             runs.queues.resize_with(item.chain + 1, Queue::default);
         }
-        (runs.count, runs.bytes) = (runs.count + 1, runs.bytes + item.size());
+        runs.count_in(&item);
         runs.is_held_up = item.holds_up();
         let commands = &mut runs.queues[item.chain].commands;
         commands.push_back(Queued { slot, item, protocol, needs_write: false, reads_first });
@@ -181,22 +215,20 @@ impl<S: Service> Connection<S> {
 
     /// Sends a run to each chain that has none under way; whether there was any.
     pub(super) fn send_runs(&mut self) -> bool {
-        // The pieces of a command that was split keep their place in the order.
-        if self.runs.is_empty() || self.admitted > 0 {
+        if self.runs.is_empty() {
             return false;
         }
-        let before = self.backlog.front().map_or(u64::MAX, |piece| piece.slot);
+        let before = self.awaits_permit().unwrap_or(u64::MAX);
         // The first command in line is sent in any case: replies that wait may wait for it.
         let has_room = self.has_room_for_replies(self.reader.waiting());
         let before = if has_room { before } else { before.min(self.first + 1) };
-        let (mut any, shared) = (false, Arc::clone(&self.shared));
-        let Some(chains) = shared.executor() else { return false };
+        let mut any = false;
         // Each key of a ring has a run of its own, and any of them may bring a large value.
-        let width = if shared.ring.is_some() { self.window.width() } else { usize::MAX };
-        let is_reading = |queue: &Queue| queue.under_way > 0 && !queue.is_logged;
+        let width = if self.shared.chains.is_none() { self.window.width() } else { usize::MAX };
+        let is_reading = |queue: &Queue| queue.in_flight > 0 && !queue.is_logged;
         let mut reading = self.runs.queues.iter().filter(|queue| is_reading(queue)).count();
         for chain in 0..self.runs.queues.len() {
-            if self.send_run(chains, chain, before, reading < width) {
+            if self.send_run(chain, before, reading < width) {
                 (any, reading) =
                     (true, reading + usize::from(is_reading(&self.runs.queues[chain])));
             }
@@ -204,15 +236,16 @@ impl<S: Service> Connection<S> {
         any
     }
 
-    fn send_run(&mut self, chains: &Chains, chain: usize, before: u64, may_read: bool) -> bool {
+    fn send_run(&mut self, chain: usize, before: u64, may_read: bool) -> bool {
         let room = self.runs.queues[chain].room.take();
         let queue = &self.runs.queues[chain];
-        let may_leave = |manner: &Manner| may_read || room.is_some() || manner.reads.is_none();
-        let Some((count, manner)) = queue.next_run(before).filter(|(_, it)| may_leave(it)) else {
+        let may_leave =
+            |options: &RunOptions| may_read || room.is_some() || options.reads.is_none();
+        let Some((count, options)) = queue.next_run(before).filter(|(_, it)| may_leave(it)) else {
             return false;
         };
         if self.pipeline.sheds() {
-            self.fail(chain, count, Failure::Unavailable);
+            self.fail(chain, usize::MAX, Failure::Unavailable);
             return true;
         }
         let items = queue.commands.range(..count).map(|queued| &queued.item);
@@ -224,38 +257,48 @@ impl<S: Service> Connection<S> {
                 scripts.push(script.clone());
             }
         }
-        let (is_logged, began) = (manner.reads.is_none(), self.began);
-        let room = room.filter(|_| !is_logged);
+        let (is_logged, began) = (options.reads.is_none(), self.began);
+        let (room, deadline) = (room.filter(|_| !is_logged), self.service.deadline());
         if let Some(bytes) = expects.filter(|_| !is_logged && room.is_none()) {
             // Large answers are asked for a few at a time.
-            let shared = Arc::clone(&self.shared);
+            let (shared, has_permit) =
+                (Arc::clone(&self.shared), matches!(self.permit, Permit::Held(..)));
             self.running.push(Box::pin(async move {
-                Finished::Room(chain, shared.budget.room(bytes, false).await)
+                Finished::Room(chain, shared.budget.room(bytes, has_permit).await)
             }));
-        } else {
+        } else if let Some(chains) = self.shared.executor() {
             let of = if self.shared.ring.is_some() { 0 } else { chain };
             let items = &mut items.map(|item| &item.bytes[..]);
-            let ran = chains.send(of, manner, items, scripts, &mut self.runs.stamps);
-            let deadline = self.service.deadline();
+            let result = chains.send(of, options, items, scripts, &mut self.runs.stamps);
             self.running.push_operation(Box::pin(async move {
-                let ran = ran.await;
-                room.into_iter().for_each(|room| room.leave(ran.is_ok(), deadline));
-                Finished::Run(chain, ran, began)
+                let result = result.await;
+                room.into_iter().for_each(|room| room.leave(result.is_ok(), deadline));
+                Finished::Run(chain, result, began)
+            }));
+        } else if let Some(operation) = &queue.commands[0].item.operation {
+            let result = operation.start();
+            self.running.push_operation(Box::pin(async move {
+                let result = result.await;
+                room.into_iter().for_each(|room| room.leave(result.is_ok(), deadline));
+                match result {
+                    Ok((reply, fetched)) => Finished::Operation(chain, reply, fetched),
+                    Err(failure) => Finished::Run(chain, Err(failure), began),
+                }
             }));
         }
         let queue = &mut self.runs.queues[chain];
-        (queue.under_way, queue.is_logged) = (count, is_logged);
+        (queue.in_flight, queue.is_logged) = (count, is_logged);
         true
     }
 
     /// Takes what has become of the run of a chain, which was sent then.
-    pub(super) fn take_run(&mut self, chain: usize, ran: Ran, began: Instant) {
-        let count = std::mem::take(&mut self.runs.queues[chain].under_way);
-        let answers = match ran {
+    pub(super) fn take_run(&mut self, chain: usize, result: RunResult, began: Instant) {
+        let count = std::mem::take(&mut self.runs.queues[chain].in_flight);
+        let answers = match result {
             Ok(answers) => answers,
             Err(Failure::TooLarge) => return self.fail(chain, 1, Failure::TooLarge),
             Err(failure) => {
-                if !self.runs.queues[chain].is_logged && self.shared.ring.is_some() {
+                if !self.runs.queues[chain].is_logged && self.shared.chains.is_none() {
                     self.window.note_failure();
                 }
                 self.fail(chain, count, failure);
@@ -297,22 +340,34 @@ impl<S: Service> Connection<S> {
         }
     }
 
+    /// Takes the reply to an operation, for which so many bytes were read.
+    pub(super) fn take_operation(&mut self, chain: usize, reply: Reply, fetched: usize) {
+        self.runs.release(chain);
+        self.pipeline.has_progressed = true;
+        self.window.note(fetched, self.shared.limits.operations);
+        self.answer(chain, reply);
+    }
+
     /// The first command of a chain has its reply.
     pub(super) fn answer(&mut self, chain: usize, reply: Reply) {
         let Some(Queued { slot, item, .. }) = self.runs.pop(chain) else { return };
         match (item.then, &reply) {
+            (Then::Part(index), _) => {
+                let limit = self.shared.limits.reply_bytes;
+                return self.update_tally(slot, |tally| tally.take(index, reply, limit));
+            }
             (Then::Watch(..), Reply::Error(_)) => self.settings.transaction.fail_watch(),
             // Only a transaction that has run has an array of replies.
-            (Then::Select(db), Reply::Encoded(at, bytes))
-                if matches!(&bytes[at.clone()], [b'*', b'0'..=b'9', ..]) =>
+            (Then::Select(db), _)
+                if matches!(reply.as_encoded(), Some([b'*', b'0'..=b'9', ..])) =>
             {
-                self.settings.select(&self.seat, db);
+                self.settings.select(&self.client, db);
             }
             (Then::Feed(moves), Reply::Encoded(..)) => return self.feed(moves, slot, reply),
             (Then::Block(..), _) => self.blocking = None,
             _ => {}
         }
-        self.held += reply.weight();
+        self.held += reply.heap_bytes();
         if let Some(slot) = self.slot(slot) {
             (slot.state, slot.grant) = (SlotState::Ready(reply), None);
         }
@@ -328,17 +383,27 @@ impl<S: Service> Connection<S> {
 
     /// The first command of a chain is too large as a whole: it is split by keys, or refused.
     fn split(&mut self, chain: usize) {
-        let first = self.runs.queues[chain].commands.front();
-        if !first.is_some_and(|first| matches!(first.item.then, Then::Split(..))) {
+        let Some(&Queued { slot, ref item, protocol, .. }) =
+            self.runs.queues[chain].commands.front()
+        else {
+            return;
+        };
+        let split = if let Then::Split(spec, db, keys) = &item.then
+            && let Some((chains, kind)) = self.shared.executor().zip(Kind::of(spec.name()))
+        {
+            let parts = keys.iter().map(|key| (key.clone(), None)).collect();
+            Split::new(chains, kind, *db, item.reads.unwrap_or_default(), parts)
+        } else {
             return self.answer(chain, TOO_LARGE);
+        };
+        self.runs.pop(chain);
+        // All parts take the command's place at once, since later commands are queued already.
+        let later = std::mem::take(&mut self.runs.queues[chain].commands);
+        for item in self.gather(slot, split) {
+            self.runs.count_in(&item);
+            let part = Queued { slot, item, protocol, needs_write: false, reads_first: false };
+            self.runs.queues[chain].commands.push_back(part);
         }
-        let Some(Queued { slot, item, .. }) = self.runs.pop(chain) else { return };
-        let Then::Split(fold, db, keys) = item.then else { return };
-        let op = if fold.is_read { Op::Get } else { Op::Delete };
-        let job = Job::Operation(op, item.reads.unwrap_or_default());
-        if let Some(state) = self.state(slot) {
-            *state = SlotState::Gathering(Tally::new(fold, keys.len()));
-        }
-        self.add_pieces(slot, (fold, db), keys.into_iter().map(|key| (key, job.clone())).collect());
+        self.runs.queues[chain].commands.extend(later);
     }
 }

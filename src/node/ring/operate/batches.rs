@@ -6,32 +6,28 @@
 
 use super::pace::Pace;
 use crate::node::ring::RingProtocol;
+use crate::node::session::batches::{Runs, fail_batch, take_batch};
 use crate::node::session::door::Door;
 use crate::node::session::sizes::Sizes;
 use crate::resp::{Failure, LARGE, Run};
+use chainring_commands::register::Register;
 use chainring_commands::{Answer, Answers};
 use chainring_model::chain::Reads;
-use chainring_model::kv::{Batch, Key, Op, Outcome, Value};
+use chainring_model::kv::{Key, Outcome};
 use futures_util::future::OptionFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
-
-/// After how many bytes a batch takes no further run.
-const BATCH_BYTES: usize = 256 << 10;
 
 /// How long a key rests after a batch of several writers that took [`SLOW`]. Their next commands
 /// then join the next batch, and the gateways that compete for the key get a round undisturbed.
 const REST: Duration = Duration::from_micros(500);
 
 const SLOW: Duration = Duration::from_millis(2);
-
-/// Runs, each with the moment when it came.
-type Runs = VecDeque<(Run, Instant)>;
 
 /// The runs that wait, by the keys that are busy.
 struct Queues<'a> {
@@ -58,18 +54,18 @@ struct Ended {
 pub(super) async fn gather(
     door: Door<RingProtocol>,
     sizes: Arc<Sizes>,
-    mut runs: mpsc::UnboundedReceiver<(Key, Run)>,
+    mut runs: mpsc::UnboundedReceiver<Run>,
 ) {
     let (door, sizes) = (&door, &*sizes);
     let (waiting, paces) = Default::default();
     let mut queues = Queues { door, sizes, waiting, paces, hottest: None };
-    let (mut under_way, mut resting) = (FuturesUnordered::new(), FuturesUnordered::new());
+    let (mut in_flight, mut resting) = (FuturesUnordered::new(), FuturesUnordered::new());
     let mut arrived = Vec::new();
     loop {
         let due = queues.paces.iter().filter_map(Pace::due).min();
         tokio::select! {
             biased;
-            Some(ended) = under_way.next() => {
+            Some(ended) = in_flight.next() => {
                 let Ended { key, batch, outcome, pace, group, may_rest } = ended;
                 queues.paces[pace].end(group);
                 queues.settle(&key, batch, &outcome);
@@ -87,13 +83,18 @@ pub(super) async fn gather(
             Some(()) = OptionFuture::from(due.map(sleep_until)) => {}
         }
         let now = Instant::now();
-        for (key, run) in arrived.drain(..).chain(std::iter::from_fn(|| runs.try_recv().ok())) {
-            queues.add(key, (run, now));
+        for mut run in arrived.drain(..).chain(std::iter::from_fn(|| runs.try_recv().ok())) {
+            match run.key.take() {
+                Some(key) => queues.add(key, (run, now)),
+                None => execute_here(run),
+            }
         }
         for pace in 0..queues.paces.len() {
             for key in queues.paces[pace].next_group(now) {
-                let Some((op, batch)) = queues.next_batch(&key) else { continue };
-                under_way.push(async move {
+                let Some((op, batch)) = queues.waiting.get_mut(&key).map(take_batch) else {
+                    continue;
+                };
+                in_flight.push(async move {
                     let may_rest = batch.len() > 1 && !op.is_read();
                     let outcome = door.call(key.clone(), op, Reads::Any).await;
                     Ended { key, batch, outcome, pace, group: now, may_rest }
@@ -101,6 +102,13 @@ pub(super) async fn gather(
             }
         }
     }
+}
+
+/// Executes commands without a key, which need no other node.
+fn execute_here(run: Run) {
+    let scripts: Vec<_> = run.scripts.iter().map(|script| &script[..]).collect();
+    let (_, replies) = Register::default().execute(&[&run.bytes], &scripts);
+    drop(run.reply_to.send(Ok(replies.concat().into())));
 }
 
 impl Queues<'_> {
@@ -136,59 +144,30 @@ impl Queues<'_> {
         }
     }
 
-    /// The first runs of a key as a batch, in which a script travels once.
-    fn next_batch(&mut self, key: &Key) -> Option<(Op, Runs)> {
-        let waiting = self.waiting.get_mut(key)?;
-        let (mut runs, mut scripts, mut bytes) = (Vec::new(), Vec::<Value>::new(), 0);
-        for (run, _) in &*waiting {
-            let is_new = |script: &&Value| scripts.iter().all(|it| it.as_ptr() != script.as_ptr());
-            let new: Vec<_> = run.scripts.iter().filter(is_new).cloned().collect();
-            bytes += run.bytes.len() + new.iter().map(|script| script.len()).sum::<usize>();
-            if bytes > BATCH_BYTES && !runs.is_empty() {
-                break;
-            }
-            scripts.extend(new);
-            runs.push(run.bytes.clone());
-        }
-        let rest = waiting.split_off(runs.len());
-        let taken = std::mem::replace(waiting, rest);
-        let is_read = taken.iter().all(|(run, _)| run.reads.is_some());
-        let batch = if is_read { Batch::reading(runs) } else { Batch::writing(runs, scripts) };
-        Some((Op::of_batch(batch), taken))
-    }
-
     /// Tells the runs of a batch what has become of them, and queues those that go again. In all
     /// of these, the client may have gone.
     fn settle(&mut self, key: &Key, batch: Runs, outcome: &Outcome) {
         let (deadline, waiting) = (self.door.deadline(), self.waiting.get_mut(key));
         let Some(waiting) = waiting else { return };
         let Some(replies) = outcome.replies() else {
-            let failure =
-                if *outcome == Outcome::Unknown { Failure::Unknown } else { Failure::Unavailable };
-            batch.into_iter().for_each(|(run, _)| drop(run.tell.send(Err(failure))));
-            // Those that have waited for it would add a deadline of their own.
-            let late = waiting.iter().take_while(|(_, came)| came.elapsed() > deadline / 8).count();
-            for (run, _) in waiting.drain(..late) {
-                drop(run.tell.send(Err(Failure::Unavailable)));
-            }
-            return;
+            return fail_batch(batch, outcome, waiting, deadline);
         };
         let mut again = 0;
-        for (place, (run, came)) in batch.into_iter().enumerate() {
-            let ran = match replies.get(place) {
+        for (place, (run, arrived_at)) in batch.into_iter().enumerate() {
+            let result = match replies.get(place) {
                 Some(Some(reply)) if !reply.is_empty() => {
                     note_size(self.sizes, key, &run, reply);
                     Ok(reply.clone())
                 }
                 _ if place == 0 => Err(Failure::TooLarge),
-                _ if came.elapsed() > deadline * 4 => Err(Failure::Unavailable),
+                _ if arrived_at.elapsed() > deadline * 4 => Err(Failure::Unavailable),
                 _ => {
-                    waiting.insert(again, (run, came));
+                    waiting.insert(again, (run, arrived_at));
                     again += 1;
                     continue;
                 }
             };
-            drop(run.tell.send(ran));
+            drop(run.reply_to.send(result));
         }
     }
 }

@@ -5,9 +5,8 @@ use super::lists;
 use crate::node::operate::Context;
 use crate::node::protocol::Role;
 use crate::node::ring::RingProtocol;
-use crate::resp::{Backend, Chains, Position, Registers, Run, Stored};
+use crate::resp::{Backend, Chains, Position, Registers, Stored};
 use chainring_commands::Placement;
-use chainring_commands::register::Register;
 use chainring_model::kv::Key;
 use chainring_model::ring::encoding::Message;
 use futures_util::future::BoxFuture;
@@ -19,22 +18,20 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 /// How often a node looks whether keys of its replica are due.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How many due keys it deletes side by side.
-const SIDE_BY_SIDE: usize = 32;
+const CONCURRENCY: usize = 32;
 
 struct Node {
     context: Arc<Context<RingProtocol>>,
-    /// To the task that gathers batches. A connection has few runs under way, which bounds it.
-    runs: mpsc::UnboundedSender<(Key, Run)>,
 }
 
 /// Starts the tasks that batches need.
 pub(super) fn start(context: &Arc<Context<RingProtocol>>, tasks: &mut JoinSet<()>) -> Chains {
     let (runs, gathered) = mpsc::unbounded_channel();
     tasks.spawn(gather(context.doors[0].clone(), Arc::clone(context.board.sizes()), gathered));
-    let ring = Chains::new(Node { context: Arc::clone(context), runs }, Arc::default());
+    let ring = Chains::new(Node { context: Arc::clone(context) }, vec![runs], Arc::default());
     tasks.spawn(delete_due_keys(Arc::clone(context), ring.clone()));
     ring
 }
@@ -47,13 +44,13 @@ async fn delete_due_keys(node: Arc<Context<RingProtocol>>, ring: Chains) {
     };
     let deadlines = replica.status().deadlines;
     loop {
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
         while let Some(found) = node.now().and_then(|now| deadlines.ask(now)) {
             // The store is read in a step of the replica.
             node.doors[0].send(node.node.replica(), Message::Wake.encode());
-            let Ok(Ok((keys, has_more))) = timeout(LOOK, found).await else { break };
+            let Ok(Ok((keys, has_more))) = timeout(POLL_INTERVAL, found).await else { break };
             let delete = async |(db, name): (u8, Key)| _ = ring.expire(db, &name).await;
-            stream::iter(keys).for_each_concurrent(SIDE_BY_SIDE, delete).await;
+            stream::iter(keys).for_each_concurrent(CONCURRENCY, delete).await;
             if !has_more {
                 break;
             }
@@ -91,18 +88,6 @@ impl Backend for Node {
     /// A ring does not count them.
     fn expired(&self) -> u64 {
         0
-    }
-
-    fn submit(&self, _: usize, mut run: Run) {
-        if let Some(key) = run.key.take() {
-            // The task ends only with the node. Then the run is dropped, which its client hears.
-            let _ = self.runs.send((key, run));
-            return;
-        }
-        // Commands without a key need no other node.
-        let scripts: Vec<_> = run.scripts.iter().map(|script| &script[..]).collect();
-        let (_, replies) = Register::default().execute(&[&run.bytes], &scripts);
-        let _ = run.tell.send(Ok(replies.concat().into()));
     }
 
     fn registers(&self) -> Option<&dyn Registers> {
