@@ -2,7 +2,6 @@
 
 use crate::args::shown;
 use crate::buffer::Buffer;
-use crate::dictionary::sample::Popped;
 use crate::error::{Error, Result, Wait};
 use crate::glob::Pattern;
 use crate::left_out;
@@ -34,8 +33,6 @@ pub(crate) struct Context<'a> {
     random: u64,
     /// How many items of the run have been answered.
     pub answered: u64,
-    /// The entry's last `SPOP`.
-    pub popped: Option<Popped>,
     /// The keys that the item has deleted because they were due.
     pub expired: Vec<(u8, Vec<u8>)>,
     /// The flags of keyspace notifications, once they have been read.
@@ -74,7 +71,6 @@ impl<'a> Context<'a> {
             in_script: false,
             receivers: 0,
             answered: 0,
-            popped: None,
             expired: Vec::new(),
             notifications: None,
             stopwatch: None,

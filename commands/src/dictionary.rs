@@ -17,31 +17,28 @@
 //! The type's own bytes in the main row are the next sequence number (8), and the first sequence
 //! number that was not given to a member of a set of integers only (8).
 //!
-//! The order of the hashes gives [`scan`] a cursor that needs no state, and lets [`sample`] pick
+//! The order of the hashes gives [`scan`] a cursor that needs no state, and lets [`Members`] pick
 //! entries without counting them. The sequence numbers give a small collection the order that it
 //! has in Redis: the integers that a set started with ascend, and the rest is in insertion order.
 
-pub(crate) mod sample;
 pub(crate) mod scan;
 #[cfg(test)]
 mod tests;
 
 use crate::args::parse_integer;
 use crate::codec::Reader;
-use crate::collection::{Collection, Walk};
+use crate::collection::{Collection, Element, Walk};
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::layout::{Kind, digest, is_long};
+use crate::layout::{HASH_BITS, Kind, digest, is_long};
 use crate::notify::Class;
 use crate::rows::{Bytes, Order};
+use crate::sample::Members;
 use std::ops::Bound;
 
 const ENTRY: u8 = b'e';
 const NAME: u8 = b'n';
 const VALUE: u8 = b'v';
-
-/// Scan cursors are hashes, and clients in JavaScript and Lua keep them in a double.
-const HASH_BITS: u32 = 53;
 
 /// The bytes of an id before the name.
 const ID_PREFIX: usize = 9;
@@ -87,6 +84,10 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
+    fn of_row(row: Element) -> Result<Entry> {
+        Entry::decode(Id(row.suffix()[1..].to_vec()), row.value).ok_or(Error::CORRUPT)
+    }
+
     fn decode(id: Id, row: Bytes) -> Option<Entry> {
         id.0.get(ID_PREFIX - 1)?;
         let mut reader = Reader(&row);
@@ -108,8 +109,7 @@ pub(crate) struct Entries(Walk);
 
 impl Entries {
     pub fn next(&mut self, context: &mut Context) -> Result<Option<Entry>> {
-        let Some(row) = self.0.next(context)? else { return Ok(None) };
-        Entry::decode(Id(row.suffix()[1..].to_vec()), row.value).ok_or(Error::CORRUPT).map(Some)
+        self.0.next(context)?.map(Entry::of_row).transpose()
     }
 }
 
@@ -294,6 +294,33 @@ impl Dictionary {
         }
         self.sort(&mut entries);
         Ok(entries)
+    }
+
+    /// Picks `count` different entries, or all if there are no more.
+    pub fn sample(&self, context: &mut Context, count: u64) -> Result<Vec<Entry>> {
+        if count >= self.len() {
+            return self.entries(context);
+        }
+        self.members().distinct(context, count)?.into_iter().map(Entry::of_row).collect()
+    }
+
+    /// Picks entries, and returns what `load` makes of each. A negative count allows repeats.
+    pub fn pick<T: Clone>(
+        &self,
+        context: &mut Context,
+        count: i64,
+        mut load: impl FnMut(&mut Context, &Entry) -> Result<T>,
+    ) -> Result<Vec<T>> {
+        if count >= 0 {
+            let entries = self.sample(context, count as u64)?;
+            return entries.iter().map(|entry| load(context, entry)).collect();
+        }
+        let load = |context: &mut Context, row| load(context, &Entry::of_row(row)?);
+        self.members().with_repeats(context, count.unsigned_abs(), load)
+    }
+
+    fn members(&self) -> Members<'_> {
+        Members { of: &self.collection, tag: ENTRY }
     }
 
     fn sort(&self, entries: &mut [Entry]) {

@@ -3,12 +3,12 @@
 use crate::args::{integer, is, parse_integer};
 use crate::context::Context;
 use crate::decimal;
-use crate::dictionary::sample::parse_count;
 use crate::dictionary::scan::scan;
 use crate::dictionary::{Dictionary, Entry, Id};
 use crate::error::{Error, Result};
 use crate::layout::Kind;
 use crate::reply::Reply;
+use crate::sample::parse_count;
 use crate::spec::Spec;
 
 pub(crate) static COMMANDS: &[Spec] = &[

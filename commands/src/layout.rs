@@ -50,6 +50,10 @@ pub(crate) const ROW_KEY_BYTES: usize = 509;
 /// The bytes of an element's row key before its suffix, which may have 496.
 pub(crate) const ELEMENT_PREFIX: usize = 13;
 
+/// The bits of a member's hash in a row key. Scan cursors are such hashes, and clients in
+/// JavaScript and Lua keep them in a double.
+pub(crate) const HASH_BITS: u32 = 53;
+
 pub(crate) const COUNTS: u8 = b'c';
 pub(crate) const DEADLINE: u8 = b'd';
 pub(crate) const ELEMENT: u8 = b'e';

@@ -43,6 +43,7 @@ pub mod register;
 mod reply;
 mod rows;
 mod run;
+mod sample;
 mod slices;
 mod spec;
 mod table;

@@ -4,12 +4,12 @@ mod algebra;
 
 use crate::args::positive;
 use crate::context::Context;
-use crate::dictionary::sample::parse_count;
 use crate::dictionary::scan::scan;
 use crate::dictionary::{Dictionary, Entry};
 use crate::error::{Error, Result};
 use crate::layout::Kind;
 use crate::reply::Reply;
+use crate::sample::parse_count;
 use crate::spec::{Spec, counted_keys};
 use algebra::{difference, intersection, reply, store, union};
 
@@ -172,7 +172,7 @@ fn spop(context: &mut Context, words: &[&[u8]]) -> Result {
     let count = count_word(words)?.map(positive).transpose()?;
     let mut members = Vec::new();
     if let Some(mut set) = open(context, words[1])?.filter(|_| count != Some(0)) {
-        for entry in set.sample_to_pop(context, count.unwrap_or(1))? {
+        for entry in set.sample(context, count.unwrap_or(1))? {
             members.push(member(context, &set, &entry)?);
             set.remove(context, &entry)?;
         }

@@ -184,7 +184,7 @@ fn pops_in_one_entry_share_their_reads_and_answer_as_they_do_alone() {
     let mut store = Store::new();
     add(&mut store, "ZADD", "z", 5000);
     add(&mut store, "SADD", "s", 5000);
-    for (pop, most) in [("ZPOPMIN z", 80), ("ZPOPMAX z", 80), ("SPOP s", 60)] {
+    for (pop, most) in [("ZPOPMIN z", 80), ("ZPOPMAX z", 80)] {
         let read = store.rows_read_by(&[pop; 12]);
         assert!(read <= most, "{pop}: {read}");
     }

@@ -1,20 +1,14 @@
 //! Commands that go by the hashes of members: scanning, and choosing at random.
 
-use super::order::Cut;
-use super::set::{HASH_BITS, Pair, SortedSet};
+use super::set::{MEMBER, Pair, SortedSet};
 use super::{SMALL, listing};
 use crate::args::is;
 use crate::context::Context;
-use crate::dictionary::sample::parse_count;
 use crate::dictionary::scan::{Options, PAGE_BYTES, parse_cursor};
 use crate::error::{Error, Result};
 use crate::reply::{Reply, format_double};
-use crate::rows::Order::Ascending;
-use std::collections::BTreeSet;
-
-/// A random member of a large set is one of this many that follow a random hash. More than one
-/// evens out the gaps between hashes.
-const NEIGHBOURS: usize = 8;
+use crate::rows::Order::{Ascending, Descending};
+use crate::sample::{Members, parse_count};
 
 pub(super) fn zscan(context: &mut Context, words: &[&[u8]]) -> Result {
     let reply = |next: u64, items| Reply::Array(vec![Reply::text(next.to_string()), items]);
@@ -82,34 +76,15 @@ pub(super) fn zrandmember(context: &mut Context, words: &[&[u8]]) -> Result {
     Ok(listing(pairs, with_scores, context.resp3))
 }
 
-/// `count` random members.
+/// Picks `count` random members.
 fn sample(context: &mut Context, set: &SortedSet, count: u64, repeats: bool) -> Result<Vec<Pair>> {
-    context.spend(count as usize)?;
-    let mut pairs = Vec::new();
-    if set.len() <= SMALL.max(count * NEIGHBOURS as u64) {
-        let mut left =
-            set.walk(Cut::START, Cut::END, Ascending, set.len()).take(context, u64::MAX)?;
-        let is_whole = !repeats && count == set.len();
-        for _ in 0..count {
-            let len = left.len() as u64;
-            let at = if is_whole { len - 1 } else { context.random_below(len) } as usize;
-            pairs.push(set.pair(context, &left[at])?);
-            if !repeats {
-                left.swap_remove(at);
-            }
-        }
-        return Ok(pairs);
+    let members = Members { of: &set.rows, tag: MEMBER };
+    if repeats {
+        return members.with_repeats(context, count, |context, row| set.pair_in(context, &row));
     }
-    let mut seen = BTreeSet::new();
-    while (pairs.len() as u64) < count {
-        let mut rows =
-            set.by_hash(context.random_below(1 << HASH_BITS)).take(context, NEIGHBOURS)?;
-        rows.extend(set.by_hash(0).take(context, NEIGHBOURS - rows.len())?);
-        let row =
-            rows.get(context.random_below(NEIGHBOURS as u64) as usize).ok_or(Error::CORRUPT)?;
-        if repeats || seen.insert(row.suffix().to_vec()) {
-            pairs.push(set.pair_in(context, row)?);
-        }
+    if count == set.len() {
+        let all = set.by_rank(context, Descending, 0, count)?;
+        return set.pairs(context, &all);
     }
-    Ok(pairs)
+    members.distinct(context, count)?.iter().map(|row| set.pair_in(context, row)).collect()
 }

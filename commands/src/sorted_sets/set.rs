@@ -5,19 +5,16 @@ use crate::codec::Reader;
 use crate::collection::{Collection, Element};
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::layout::{Kind, digest};
+use crate::layout::{HASH_BITS, Kind, digest};
 use crate::notify::Class;
 use crate::rows::{Bytes, Order};
 use std::ops::Bound::{Included, Unbounded};
 
 pub(super) const BODY: u8 = b'b';
 pub(super) const FENCE: u8 = b'f';
-const MEMBER: u8 = b'm';
+pub(super) const MEMBER: u8 = b'm';
 pub(super) const NODE: u8 = b'n';
 pub(super) const ORDER: u8 = b'o';
-
-/// The bits of a member's hash. A scan's cursor is such a hash, and must fit in a double.
-pub(super) const HASH_BITS: u32 = 53;
 
 const SHORT: u8 = 0;
 const LONG: u8 = 1;

@@ -1,0 +1,160 @@
+//! Random members of a hash, a set or a sorted set, at a cost that follows their number.
+//!
+//! Their rows are in the order of their hashes, and have no ranks. Taking the row after a random
+//! hash would favour rows that follow wide gaps, so this uses rejection sampling: it reads a random
+//! window of hashes, draws one of [`SLOTS`] places in it, and tries again if no row has that place.
+//! Every row lies in equally many windows, so all have the same chance.
+
+use crate::args::integer_in;
+use crate::codec::Reader;
+use crate::collection::{Collection, Element, Walk};
+use crate::context::Context;
+use crate::error::{Error, Result};
+use crate::layout::HASH_BITS;
+use crate::rows::Order::{self, Ascending, Descending};
+use std::collections::BTreeSet;
+use std::ops::Bound::{Excluded, Included};
+
+/// The number of possible hashes.
+const HASHES: u64 = 1 << HASH_BITS;
+
+/// How many rows a window has on average.
+const WINDOW_ROWS: u64 = 4;
+
+/// How many rows a window may have. With random hashes, about one in a million has more.
+const SLOTS: usize = 16;
+
+/// The average work of drawing one row: four windows of four rows, and the search for each.
+const DRAW_WORK: u64 = 24;
+
+/// The most rows of one sample that are drawn one by one.
+const MOST_DRAWS: u64 = 500;
+
+/// Parses the count of `HRANDFIELD`, `SRANDMEMBER` or `ZRANDMEMBER`. A negative one allows repeats.
+pub(crate) fn parse_count(word: &[u8]) -> Result<i64> {
+    integer_in(word, -i64::MAX, i64::MAX)
+}
+
+/// The rows of a collection whose suffixes start with `tag` and a hash. Each member has one.
+pub(crate) struct Members<'a> {
+    pub of: &'a Collection,
+    pub tag: u8,
+}
+
+impl Members<'_> {
+    /// Picks `count` different rows, in random order. The collection must have so many.
+    pub fn distinct(&self, context: &mut Context, count: u64) -> Result<Vec<Element>> {
+        let draws = count.min(MOST_DRAWS);
+        let mut rows = if self.of.len <= count + draws * DRAW_WORK {
+            self.between(0, HASHES, Ascending).take(context, self.of.len as usize)?
+        } else {
+            let mut seen = BTreeSet::new();
+            let mut rows = self.draw(context, draws as usize, &mut seen)?;
+            rows.extend(self.neighbours(context, count as usize - rows.len(), &seen)?);
+            rows
+        };
+        keep_random(context, &mut rows, count as usize)?;
+        Ok(rows)
+    }
+
+    /// Picks `count` rows that may repeat, and returns what `load` makes of each.
+    pub fn with_repeats<T: Clone>(
+        &self,
+        context: &mut Context,
+        count: u64,
+        mut load: impl FnMut(&mut Context, Element) -> Result<T>,
+    ) -> Result<Vec<T>> {
+        context.spend(usize::try_from(count).unwrap_or(usize::MAX))?;
+        // Each draw repeats an earlier row as often as it would among all rows.
+        let mut different = 0;
+        let draw = |_| {
+            let drawn = context.random_below(self.of.len).min(different);
+            different = different.max(drawn + 1);
+            drawn as usize
+        };
+        let draws: Vec<_> = (0..count).map(draw).collect();
+        let rows = self.distinct(context, different)?.into_iter();
+        let loaded = rows.map(|row| load(context, row)).collect::<Result<Vec<_>>>()?;
+        Ok(draws.into_iter().map(|drawn| loaded[drawn].clone()).collect())
+    }
+
+    /// Draws up to `count` different rows, and adds their suffixes to `seen`. It gives up if the
+    /// hashes are bunched, as when a scan has removed most members in its order.
+    fn draw(
+        &self,
+        context: &mut Context,
+        count: usize,
+        seen: &mut BTreeSet<Vec<u8>>,
+    ) -> Result<Vec<Element>> {
+        let (width, mut rows) = (HASHES / self.of.len * WINDOW_ROWS, Vec::new());
+        for _ in 0..32 + 8 * count {
+            if rows.len() == count {
+                break;
+            }
+            let end = context.random_below(HASHES + width);
+            let mut window =
+                self.between(end.saturating_sub(width), end, Ascending).take(context, SLOTS + 1)?;
+            if window.len() > SLOTS {
+                break;
+            }
+            let slot = context.random_below(SLOTS as u64) as usize;
+            if slot < window.len() && seen.insert(window[slot].suffix().to_vec()) {
+                rows.push(window.swap_remove(slot));
+            }
+        }
+        Ok(rows)
+    }
+
+    /// Picks `count` rows, other than those `seen`, from those that follow one random hash. That
+    /// is cheap and always succeeds, but is only roughly uniform.
+    fn neighbours(
+        &self,
+        context: &mut Context,
+        count: usize,
+        seen: &BTreeSet<Vec<u8>>,
+    ) -> Result<Vec<Element>> {
+        if count == 0 {
+            return Ok(Vec::new());
+        }
+        let (lowest, highest) = (self.end(context, Ascending)?, self.end(context, Descending)?);
+        let start = lowest + context.random_below(highest - lowest + 1);
+        let (wanted, mut rows) = (count + SLOTS, Vec::new());
+        for (from, to) in [(start, HASHES), (0, start)] {
+            let mut walk = self.between(from, to, Ascending).expecting(wanted - rows.len());
+            while rows.len() < wanted
+                && let Some(row) = walk.next(context)?
+            {
+                rows.extend(Some(row).filter(|row| !seen.contains(row.suffix())));
+            }
+        }
+        keep_random(context, &mut rows, count)?;
+        Ok(rows)
+    }
+
+    /// Reads the first hash in this order.
+    fn end(&self, context: &mut Context, order: Order) -> Result<u64> {
+        let row = self.between(0, HASHES, order).expecting(1).next(context)?;
+        row.and_then(|row| Reader(&row.suffix()[1..]).u64()).ok_or(Error::CORRUPT)
+    }
+
+    fn between(&self, from: u64, to: u64, order: Order) -> Walk {
+        let (from, to) = (from.to_be_bytes(), to.to_be_bytes());
+        self.of.walk_under(&[self.tag], Included(&from), Excluded(&to), order)
+    }
+}
+
+/// Keeps `count` random rows, in random order.
+fn keep_random(context: &mut Context, rows: &mut Vec<Element>, count: usize) -> Result<()> {
+    let len = rows.len();
+    if len < count {
+        return Err(Error::CORRUPT);
+    }
+    for at in 0..count {
+        rows.swap(at, at + context.random_below((len - at) as u64) as usize);
+    }
+    rows.truncate(count);
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests;

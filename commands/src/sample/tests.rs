@@ -1,0 +1,92 @@
+use crate::testing::{Store, show, split};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Makes a set `s`, a hash `h` and a sorted set `z` of the numbers below `len`.
+fn numbered(len: usize) -> Store {
+    let mut store = Store::new();
+    for (start, width) in [("SADD s", 1), ("HSET h", 2), ("ZADD z", 2)] {
+        let words: String = (0..len).map(|number| format!(" {number}").repeat(width)).collect();
+        assert_eq!(store.run(&format!("{start}{words}")), len.to_string());
+    }
+    store
+}
+
+fn numbers(answer: &str) -> Vec<u64> {
+    answer.split('"').skip(1).step_by(2).map(|word| word.parse().unwrap()).collect()
+}
+
+#[test]
+fn every_member_has_the_same_chance() {
+    let mut store = numbered(200);
+    for line in ["SRANDMEMBER s", "SRANDMEMBER s 50", "HRANDFIELD h -4", "ZRANDMEMBER z 4"] {
+        let mut counts = [0.0_f64; 200];
+        for member in std::iter::repeat_with(|| numbers(&store.run(line))).flatten().take(10_000) {
+            counts[member as usize] += 1.0;
+        }
+        // For fair draws this has a mean of 199 and a standard deviation of 20.
+        let chi_square: f64 = counts.iter().map(|count| (count - 50.0).powi(2) / 50.0).sum();
+        assert!(chi_square < 270.0, "{line}: {chi_square}");
+    }
+}
+
+#[test]
+fn members_that_are_popped_together_come_from_the_whole_set() {
+    for (len, pops) in [(52, &["SPOP s 5"][..]), (52, &["SPOP s"; 5]), (400, &["SPOP s 5"])] {
+        let (mut store, mut pairs) = (numbered(len), BTreeSet::new());
+        for _ in 0..1200 {
+            let answers =
+                store.execute(|run| pops.iter().for_each(|it| run.command(0, split(it), false, 0)));
+            let hand = numbers(&show(&answers));
+            let cards: String = hand.iter().map(|card| format!(" {card}")).collect();
+            assert_eq!(store.run(&format!("SADD s{cards}")), "5");
+            for one in &hand {
+                pairs.extend(hand.iter().filter(|other| one < other).map(|other| (*one, *other)));
+            }
+        }
+        let all = (len * (len - 1) / 2) as f64;
+        let expected = all * (1.0 - (-12_000.0 / all).exp());
+        assert!(pairs.len() as f64 > 0.98 * expected, "{len} {pops:?}: {}", pairs.len());
+    }
+}
+
+#[test]
+fn a_member_costs_about_sixteen_rows_on_average() {
+    let mut store = numbered(2000);
+    for (line, members) in [
+        ("HRANDFIELD h", 1),
+        ("HRANDFIELD h -10 WITHVALUES", 10),
+        ("SPOP s", 1),
+        ("SRANDMEMBER s 40", 40),
+        ("ZRANDMEMBER z", 1),
+    ] {
+        let rounds = 1000 / members;
+        let read = (0..rounds).map(|seed| {
+            store.header.seed = seed as u64;
+            store.rows_read(line)
+        });
+        let average = read.sum::<usize>() / rounds;
+        assert!(average <= 3 + 17 * members, "{line}: {average}");
+    }
+}
+
+#[test]
+fn a_large_sample_has_no_repeats_and_reads_a_part_of_the_set() {
+    let mut store = Store::new();
+    store.run(&(0..20_000).fold("SADD s".to_string(), |line, it| line + &format!(" {it}")));
+    assert!(store.rows_read("SPOP s 6000") < 15_000);
+    assert_eq!(BTreeSet::from_iter(numbers(&store.run("SPOP s 6000"))).len(), 6000);
+    store.check(&[("SCARD s", "14000")]);
+}
+
+#[test]
+fn members_with_bunched_hashes_are_all_picked() {
+    let mut store = numbered(2000);
+    for member in &numbers(&store.run("SSCAN s 0 COUNT 60"))[1..] {
+        store.run(&format!("SADD page {member}"));
+    }
+    let mut counts = BTreeMap::new();
+    for member in (0..1800).flat_map(|_| numbers(&store.run("SRANDMEMBER page"))) {
+        *counts.entry(member).or_insert(0) += 1;
+    }
+    assert!(counts.len() == 60 && counts.values().all(|count| *count < 120), "{counts:?}");
+}
