@@ -205,14 +205,15 @@ fn commands_know_no_protocol_socket_or_clock() {
     assert_eq!(ours(&tree("chainring-commands", "normal,build", None)), of(&[]));
     let outside = ["std::env", "std::fs", "std::net", "std::process", "std::thread"];
     // The first stops a script that takes too much CPU time; the second times a test.
-    let with_a_clock = ["scripts/meter.rs", "glob.rs"];
+    let with_a_clock = ["stopwatch.rs", "glob.rs"];
     for file in files(&root().join("commands/src")) {
         let tokens = tokens(&file);
         let mut paths = Vec::new();
         collect_paths(tokens.clone(), &["std", "rustix"], &mut paths);
         let may_time = with_a_clock.iter().any(|name| file.ends_with(name));
         for path in paths {
-            let is_clock = path.starts_with("rustix") || path.starts_with("std::time");
+            let is_clock = path.starts_with("rustix")
+                || path.starts_with("std::time") && !path.starts_with("std::time::Duration");
             let is_outside = outside.iter().any(|module| path.starts_with(module));
             assert!(!is_outside && (may_time || !is_clock), "{} names {path}", file.display());
         }
@@ -321,6 +322,7 @@ fn no_two_modules_know_each_other() {
     for (folder, without) in [
         ("model/src", &[][..]),
         ("model/store/src", &[]),
+        ("commands/src", &["testing"]),
         // `compat` only has earlier names of what the others define.
         ("proofs/src", &["compat"]),
         ("runtime/src", &["compat"]),
@@ -332,22 +334,69 @@ fn no_two_modules_know_each_other() {
     assert!(found.is_empty(), "{found:#?}");
 }
 
+/// Several modules add methods to `Context`. Calling one needs no import, but is a dependency.
+#[test]
+fn methods_of_a_commands_context_hide_no_circle() {
+    let folder = root().join("commands/src");
+    let (files, (_, mut arrows)) =
+        (module_files(&folder, &["testing"]), arrows(&folder, &["testing"]));
+    let mut homes = BTreeMap::new();
+    for (module, file) in &files {
+        homes.extend(methods(file, "Context").into_iter().map(|method| (method, module)));
+    }
+    assert_eq!(*homes["find"], ["keyspace"]);
+    for (module, file) in &files {
+        let code = without_tests(tokens(file)).to_string();
+        let has_methods = homes.values().any(|home| *home == module);
+        for (method, home) in &homes {
+            let calls = |receiver| code.contains(&format!("{receiver} . {method} ("));
+            if calls("context") || has_methods && calls("self") {
+                arrows.insert((module.clone(), home.to_vec()));
+            }
+        }
+    }
+    assert!(arrows.contains(&(vec!["strings".into()], vec!["keyspace".into()])));
+    assert_eq!(circles(&arrows), [""; 0]);
+}
+
+/// Lists the methods that a file gives to a type.
+fn methods(file: &Path, of_type: &str) -> Vec<String> {
+    let mut found = Vec::new();
+    for item in syn::parse2::<syn::File>(tokens(file)).expect("it is Rust").items {
+        if let syn::Item::Impl(block) = item
+            && let syn::Type::Path(name) = &*block.self_ty
+            && name.path.segments.last().is_some_and(|last| last.ident == of_type)
+        {
+            found.extend(block.items.iter().filter_map(|item| match item {
+                syn::ImplItem::Fn(method) => Some(method.sig.ident.to_string()),
+                _ => None,
+            }));
+        }
+    }
+    found
+}
+
 /// A module, as the names of its path from the crate.
 type Module = Vec<String>;
 
-/// The modules of a crate, and which of them names which other, tests left out.
-fn arrows(folder: &Path, without: &[&str]) -> (BTreeSet<Module>, BTreeSet<(Module, Module)>) {
+/// Finds the file of each module of a crate, tests left out.
+fn module_files(folder: &Path, without: &[&str]) -> BTreeMap<Module, PathBuf> {
     let of_file = |file: &Path| {
         let path = file.strip_prefix(folder).expect("a file in it").with_extension("");
         let names = path.iter().map(|name| name.to_string_lossy().into_owned());
-        names.filter(|name| name != "lib").collect::<Module>()
+        names.filter(|name| name != "lib" && name != "mod").collect::<Module>()
     };
     let files = files(folder).into_iter().map(|file| (of_file(&file), file));
     let is_meant = |path: &Module| {
         path.first().is_none_or(|room| !without.contains(&&**room))
-            && path.last().is_none_or(|name| name != "tests")
+            && path.iter().all(|name| name != "tests")
     };
-    let files: BTreeMap<_, _> = files.filter(|(path, _)| is_meant(path)).collect();
+    files.filter(|(path, _)| is_meant(path)).collect()
+}
+
+/// The modules of a crate, and which of them names which other, tests left out.
+fn arrows(folder: &Path, without: &[&str]) -> (BTreeSet<Module>, BTreeSet<(Module, Module)>) {
+    let files = module_files(folder, without);
     let modules: BTreeSet<_> = files.keys().cloned().collect();
     let mut arrows = BTreeSet::new();
     for (module, file) in &files {

@@ -8,7 +8,6 @@ use crate::codec::{Reader, put_bytes};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::layout::{ELEMENT_PREFIX, Kind, Object, Value, element_row, garbage_row};
-use crate::notify::Class;
 use crate::rows::{Bytes, Order, Table};
 use std::ops::Bound;
 
@@ -115,11 +114,6 @@ pub(crate) fn kept_range(garbage: &[u8]) -> Result<(&[u8], &[u8])> {
 }
 
 impl Context<'_> {
-    /// The collection at `key`, or `WRONGTYPE` for a key of another type.
-    pub fn collection(&mut self, key: &[u8], kind: Kind) -> Result<Option<Collection>> {
-        self.find_kind(key, kind)?.map(|value| Collection::decode(key, &value)).transpose()
-    }
-
     /// An empty collection without a deadline. Saving it replaces whatever `key` holds.
     pub fn new_collection(&mut self, key: &[u8], kind: Kind) -> Result<Collection> {
         let index = self.buffer.index.ok_or(Error::NeedsWrite)?;
@@ -135,30 +129,6 @@ impl Context<'_> {
             len: 0,
             extra: Vec::new(),
         })
-    }
-
-    /// Writes the main row, which every change of a collection must do, and which aborts `WATCH`.
-    /// If the collection is empty and no stream, this deletes the key instead, and notifies `del`
-    /// if it existed. The element rows of an empty collection that remain are deleted with it.
-    pub fn save(&mut self, collection: &Collection) -> Result<()> {
-        let key = &collection.key;
-        if collection.len > 0 || collection.kind == Kind::Stream {
-            self.store(key, &collection.value())
-        } else if self.delete(key)? {
-            self.notify(Class::Generic, "del", key)
-        } else {
-            Ok(())
-        }
-    }
-
-    /// Saves a collection and notifies `event`, in Redis's order: after `new`, and before `del`.
-    pub fn save_and_notify(&mut self, it: &Collection, class: Class, event: &str) -> Result<()> {
-        if it.len == 0 && it.kind != Kind::Stream {
-            self.notify(class, event, &it.key)?;
-            return self.save(it);
-        }
-        self.save(it)?;
-        self.notify(class, event, &it.key)
     }
 
     /// The value of an element row.

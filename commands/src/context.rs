@@ -1,19 +1,12 @@
 //! What a command runs in. Other modules add methods for keys, collections and notifications.
 
-use crate::args::shown;
 use crate::buffer::Buffer;
 use crate::error::{Error, Result, Wait};
 use crate::glob::Pattern;
-use crate::left_out;
-use crate::limits::VALUE_BYTES;
 use crate::message::{Message, MessageKind};
-use crate::register;
 use crate::reply::Reply;
 use crate::run::Header;
-use crate::scripts::Stopwatch;
-use crate::spec::Spec;
-use crate::table::lookup;
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use crate::stopwatch::Stopwatch;
 
 pub(crate) struct Context<'a> {
     pub buffer: Buffer<'a>,
@@ -43,18 +36,6 @@ pub(crate) struct Context<'a> {
     pub lacked_space: Option<String>,
     /// The user's key patterns, once they have been compiled.
     patterns: Option<Vec<Pattern>>,
-}
-
-/// What a script keeps between the commands that it calls.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Caller {
-    /// Follows `SELECT`.
-    pub db: u8,
-    pub resp3: bool,
-    /// Whether commands that write or publish are refused.
-    pub read_only: bool,
-    /// Whether commands with the flag `denyoom` pass a nearly full disk.
-    pub allow_oom: bool,
 }
 
 impl<'a> Context<'a> {
@@ -156,91 +137,6 @@ impl<'a> Context<'a> {
         Err(Error::Blocked(Box::new(Wait { keys, timeout_ms, on_timeout, words })))
     }
 
-    /// Runs a client's command. An error reply is `Ok`.
-    pub fn command(&mut self, words: &[&[u8]]) -> Result {
-        let Some(spec) = lookup(words[0]) else { return Ok(unknown_command(words)) };
-        match spec.resolve(words) {
-            Ok(spec) => self.invoke(spec, words, false),
-            Err(text) => Ok(Reply::Error(text.into())),
-        }
-    }
-
-    /// Runs a script's command. An error reply is `Ok`; an `Err` must end the script and be its
-    /// result.
-    pub fn call(&mut self, caller: &mut Caller, words: &[&[u8]]) -> Result {
-        self.spend(2)?;
-        let spec = match self.admit(caller, words) {
-            Ok(spec) => spec,
-            Err(text) => return Ok(Reply::Error(text.into())),
-        };
-        let outer = (self.db, self.resp3, self.may_block, self.receivers);
-        (self.db, self.resp3, self.may_block, self.receivers) = (caller.db, caller.resp3, false, 0);
-        self.in_script = true;
-        let result = self.invoke(spec, words, caller.allow_oom);
-        self.in_script = false;
-        // A script that has popped a job has to be able to push it elsewhere.
-        caller.allow_oom |= spec.is_write() && !matches!(result, Ok(Reply::Error(_)));
-        caller.db = self.db;
-        (self.db, self.resp3, self.may_block, self.receivers) = outer;
-        result
-    }
-
-    /// The command that a script calls, or the text of the error that refuses it.
-    fn admit(
-        &mut self,
-        caller: &Caller,
-        words: &[&[u8]],
-    ) -> std::result::Result<&'static Spec, String> {
-        const UNKNOWN: &str = "ERR Unknown Redis command called from script";
-        const NOT_ALLOWED: &str = "ERR This Redis command is not allowed from script";
-        let name = *words.first().ok_or(UNKNOWN)?;
-        let spec = lookup(name).ok_or_else(|| {
-            let other = if left_out::is_of_the_node(name) { NOT_ALLOWED } else { UNKNOWN };
-            left_out::refusal(name).unwrap_or_else(|| other.into())
-        })?;
-        let spec = spec.resolve(words).map_err(|text| {
-            let is_arity = text.starts_with("ERR wrong number");
-            if is_arity {
-                "ERR Wrong number of args calling Redis command from script"
-            } else {
-                UNKNOWN
-            }
-        })?;
-        if spec.flags().any(|flag| flag == "noscript") {
-            return Err(NOT_ALLOWED.into());
-        }
-        self.permit(spec, words).map_err(|why| format!("ERR ACL failure in script: {why}"))?;
-        if let Some((placement, chain)) = self.header.home
-            && (spec.keys(words).any(|place| placement.place(words[place]) != chain)
-                || spec.needs_admin()
-                || matches!(spec.name(), "keys" | "scan" | "dbsize" | "publish" | "spublish"))
-        {
-            return Err(
-                "ERR Script attempted to access a key of another chain, or all chains".into()
-            );
-        }
-        if caller.read_only && spec.needs_write() {
-            return Err("ERR Write commands are not allowed from read-only scripts.".into());
-        }
-        Ok(spec)
-    }
-
-    /// Says why the user may not run a command, if that is so.
-    pub fn permit(&mut self, spec: &Spec, words: &[&[u8]]) -> std::result::Result<(), String> {
-        let rights = &self.header.rights;
-        if (spec.needs_read(words) && !rights.may_read)
-            || (spec.needs_write() && !rights.may_write)
-            || (spec.needs_admin() && !(rights.is_admin && rights.patterns.is_none()))
-        {
-            let (user, name) = (rights.user, spec.name());
-            return Err(format!("User {user} has no permissions to run the '{name}' command"));
-        }
-        match spec.keys(words).find(|place| !self.may_access(words[*place])) {
-            Some(_) => Err("No permissions to access a key".into()),
-            None => Ok(()),
-        }
-    }
-
     /// Whether `key` matches one of the user's key patterns.
     pub fn may_access(&mut self, key: &[u8]) -> bool {
         let Some(patterns) = &self.header.rights.patterns else { return true };
@@ -253,59 +149,4 @@ impl<'a> Context<'a> {
         self.lacked_space = self.header.out_of_space();
         self.lacked_space.clone()
     }
-
-    fn invoke(&mut self, spec: &Spec, words: &[&[u8]], allow_oom: bool) -> Result {
-        if self.register.is_some() && !register::takes(spec) {
-            return Ok(Reply::Error(register::refusal(spec).into()));
-        }
-        if spec.denies_oom()
-            && !allow_oom
-            && let Some(text) = self.refuse_growth()
-        {
-            return Ok(Reply::Error(text.into()));
-        }
-        let result =
-            self.undoing(|context| match words.iter().find(|word| word.len() > VALUE_BYTES) {
-                Some(word) => Err(Error::too_long("value", word.len(), VALUE_BYTES)),
-                None => (spec.handler)(context, words),
-            });
-        match result {
-            Err(Error::Reply(text)) => Ok(Reply::Error(text)),
-            other => other,
-        }
-    }
-
-    /// Runs `action`. If that fails or panics, its writes are dropped, but the keys that it found
-    /// due stay deleted.
-    pub fn undoing<T>(&mut self, action: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
-        let (mark, expired, db) = (self.buffer.mark(), self.expired.len(), self.db);
-        let resp3 = self.resp3;
-        let result = match catch_unwind(AssertUnwindSafe(|| action(self))) {
-            Err(panic) if self.buffer.in_store => resume_unwind(panic),
-            Err(_) => Err(Error::fixed("ERR internal error; the command changed nothing")),
-            Ok(result) => result,
-        };
-        assert!(!self.buffer.in_store, "the store has failed");
-        if let Err(Error::Reply(_)) = result {
-            self.buffer.undo(mark);
-            for (db, key) in self.expired.split_off(expired) {
-                self.db = db;
-                self.find(&key)?;
-            }
-            (self.db, self.resp3) = (db, resp3);
-        }
-        result
-    }
-}
-
-fn unknown_command(words: &[&[u8]]) -> Reply {
-    let mut arguments = String::new();
-    for word in &words[1..] {
-        let Some(left @ 1..) = 128_usize.checked_sub(arguments.len()) else { break };
-        arguments += &format!("'{}' ", shown(&word[..word.len().min(left)]));
-    }
-    let name = shown(words[0]);
-    Reply::Error(
-        format!("ERR unknown command '{name}', with args beginning with: {arguments}").into(),
-    )
 }

@@ -6,11 +6,13 @@ use crate::answer::{
 use crate::buffer::Buffer;
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::invoke::undoing;
 use crate::limits::{ENTRY_BYTES, ENTRY_TARGET_BYTES, ENTRY_TARGET_WORK, READ_REPLY_BYTES};
 use crate::message::encode_signal;
 use crate::reply::Reply;
 use crate::rows::{Bytes, Rows, Table};
 use crate::run::{Header, Item, Run};
+use crate::table::dispatch;
 use crate::{notify, slices, transaction};
 
 /// How many bytes are reserved for each answer to a read.
@@ -148,7 +150,7 @@ fn answer(
     let (start, resp3) = (out.len(), context.resp3);
     let result = match item {
         Item::Command { .. } => perform(context, run, item, out, limit),
-        _ => context.undoing(|context| perform(context, run, item, out, limit)),
+        _ => undoing(context, |context| perform(context, run, item, out, limit)),
     };
     context.answered += 1;
     let goes_on = result.is_ok() || matches!(result, Err(Error::Reply(_)));
@@ -179,7 +181,7 @@ fn perform(
     let reply = match item {
         Item::Command { db, words, may_block, receivers } => {
             (context.db, context.may_block, context.receivers) = (*db, *may_block, *receivers);
-            context.command(&run.words[words.clone()])?
+            dispatch(context, &run.words[words.clone()])?
         }
         Item::Literal(reply) => {
             put_reply(out, |out| out.extend_from_slice(reply));

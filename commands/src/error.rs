@@ -5,6 +5,10 @@ use std::borrow::Cow;
 
 pub(crate) type Result<T = Reply> = std::result::Result<T, Error>;
 
+/// The error for a command, script or transaction that uses a second key.
+pub const SEVERAL_KEYS: &str = "ERR a ring works on one key at a time, which a script has to name \
+    in KEYS: atomic work on several keys needs a chain, see docs/commands.md";
+
 /// Each of these but `Blocked` undoes the command's writes and messages. Keys that it found due
 /// stay deleted.
 #[derive(Clone, Debug, PartialEq)]

@@ -1,12 +1,14 @@
 //! Keys of any type: finding, storing, deleting and expiring them.
 
 use crate::codec::Reader;
+use crate::collection::Collection;
 use crate::context::Context;
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, SEVERAL_KEYS};
 use crate::layout::{COUNTS, EXPIRED_ROW, Kind, MainRow, PLAIN_KEY_BYTES, Value};
-use crate::layout::{deadline_row, deleted_row, main_row};
+use crate::layout::{deadline_row, deleted_row, is_long, main_row};
 use crate::limits::{DATABASES, KEY_BYTES, VALUE_BYTES};
 use crate::notify::Class;
+use crate::register_layout::{self, Held, is_own_key};
 use crate::rows::{Bytes, Table};
 
 /// A key as it is stored, whether it is due or not.
@@ -41,6 +43,35 @@ impl Context<'_> {
     /// A string's value.
     pub fn string(&mut self, key: &[u8]) -> Result<Option<Bytes>> {
         Ok(self.find_kind(key, Kind::String)?.map(|value| value.body))
+    }
+
+    /// The collection at `key`, or `WRONGTYPE` for a key of another type.
+    pub fn collection(&mut self, key: &[u8], kind: Kind) -> Result<Option<Collection>> {
+        self.find_kind(key, kind)?.map(|value| Collection::decode(key, &value)).transpose()
+    }
+
+    /// Writes the main row, which every change of a collection must do, and which aborts `WATCH`.
+    /// If the collection is empty and no stream, this deletes the key instead, and notifies `del`
+    /// if it existed. The element rows of an empty collection that remain are deleted with it.
+    pub fn save(&mut self, collection: &Collection) -> Result<()> {
+        let key = &collection.key;
+        if collection.len > 0 || collection.kind == Kind::Stream {
+            self.store(key, &collection.value())
+        } else if self.delete(key)? {
+            self.notify(Class::Generic, "del", key)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Saves a collection and notifies `event`, in Redis's order: after `new`, and before `del`.
+    pub fn save_and_notify(&mut self, it: &Collection, class: Class, event: &str) -> Result<()> {
+        if it.len == 0 && it.kind != Kind::Stream {
+            self.notify(class, event, &it.key)?;
+            return self.save(it);
+        }
+        self.save(it)?;
+        self.notify(class, event, &it.key)
     }
 
     /// Makes `key` hold `value`, in place of whatever it holds.
@@ -175,5 +206,27 @@ impl Context<'_> {
         }
         let all = self.buffer.keys();
         (1..DATABASES).try_fold(all, |rest, db| Ok(rest.saturating_sub(self.counts(db)?.0)))
+    }
+}
+
+/// These take the place of the main rows where commands run on a register.
+impl Context<'_> {
+    fn stored_in_register(&mut self, name: &[u8]) -> Result<Option<Stored>> {
+        // Hashing a long key is work too.
+        self.spend(name.len() / 64)?;
+        if self.register != Some(Some(&*register_layout::key(self.db, name))) {
+            return Err(Error::fixed(SEVERAL_KEYS));
+        }
+        let Some(row) = self.buffer.get(Table::Strings, b"")? else { return Ok(None) };
+        let notes = self.buffer.get(Table::Parts, b"")?.map(|notes| notes.value);
+        let Held { value, deadline, .. } = Held::of_rows(row.value, notes);
+        Ok(Some(Stored { value: Value::string(value, deadline), index: row.index }))
+    }
+
+    /// The caller has found the key, so it is the register's.
+    fn write_register(&mut self, name: &[u8], new: Option<&Value>) -> Result<()> {
+        let name = Some(name).filter(|name| is_long(name) && !is_own_key(self.db, name));
+        self.buffer.write(Table::Strings, b"", new.map(|new| new.body.clone()))?;
+        self.buffer.write(Table::Parts, b"", new.and_then(|new| Held::notes(new.deadline, name)))
     }
 }

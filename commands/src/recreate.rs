@@ -10,6 +10,7 @@ use crate::reply::{Reply, format_double};
 use crate::rows::{Bytes, Rows};
 use crate::run::Header;
 use crate::slices::{Found, KeyWalk};
+use crate::table::dispatch;
 use std::io;
 
 /// The most elements that one command reads.
@@ -120,7 +121,7 @@ impl Key<'_> {
         let mut context = Context::new(Buffer::new(self.rows, None), &header, &[]);
         context.db = self.found.db;
         context.buffer.start_item();
-        context.command(words)
+        dispatch(&mut context, words)
     }
 
     fn read(&self, words: &[&[u8]]) -> io::Result<Reply> {

@@ -7,32 +7,38 @@
 //! | `meter` | the budgets |
 //! | `sandbox`, `library` | what scripts can call |
 //! | `api`, `convert` | the table `redis`, and replies as Lua values and back |
+//! | `caller` | runs the commands that a script calls |
+//! | `session`, `json_settings` | what lasts for one script |
 //! | `native` | the frame for functions that are written in Rust |
 
 mod api;
+mod caller;
 mod convert;
 mod engine;
+mod json_settings;
 mod library;
 mod meter;
 mod native;
 mod sandbox;
+mod session;
 mod source;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use meter::Stopwatch;
 pub use source::SCRIPT_BYTES;
 
-use crate::args::integer;
-use crate::context::{Caller, Context};
+use crate::args::{integer, is};
+use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::families;
 use crate::limits::ENTRY_TARGET_WORK;
 use crate::reply::Reply;
 use crate::spec::{Handler, Spec, counted_keys};
-use crate::table::lookup;
-use api::{Action, Request};
+use crate::stopwatch::Stopwatch;
+use caller::Caller;
 use engine::Job;
 use meter::{CPU_TIME, FULL, Stop};
+use session::{Action, Request};
 use source::Flags;
 
 /// How many steps of a script cost one unit of an entry's work.
@@ -76,6 +82,11 @@ pub(crate) static COMMANDS: &[Spec] = &[
         "Runs the cached Lua script with this SHA-1, which may not write.",
     ),
 ];
+
+/// Finds the scripting command with this name, in any case.
+pub(crate) fn lookup(name: &[u8]) -> Option<&'static Spec> {
+    COMMANDS.iter().find(|spec| is(name, spec.name()))
+}
 
 /// The name of a script: the SHA-1 of its body, in lower-case hex digits.
 pub fn script_sha(body: &[u8]) -> [u8; 40] {
@@ -168,13 +179,15 @@ fn caller(context: &mut Context, flags: Option<Flags>, read_only: bool) -> Resul
 
 fn serve(context: &mut Context, caller: &mut Caller, request: &Request) -> Result {
     let words: Vec<&[u8]> = request.words.iter().map(Vec::as_slice).collect();
+    let spec = families::lookup(words[0]).or_else(|| lookup(words[0]));
     match request.action {
         Action::Call { resp3 } => {
             caller.resp3 = resp3;
-            context.call(caller, &words)
+            caller::call(context, caller, spec, &words)
         }
-        Action::CheckRights => Ok(lookup(words[0]).map_or(Reply::Nil, |spec| {
-            Reply::Boolean(context.permit(spec.resolve(&words).unwrap_or(spec), &words).is_ok())
+        Action::CheckRights => Ok(spec.map_or(Reply::Nil, |spec| {
+            let spec = spec.resolve(&words).unwrap_or(spec);
+            Reply::Boolean(caller::permit(context, spec, &words).is_ok())
         })),
     }
 }

@@ -25,6 +25,7 @@
 
 mod algebra;
 mod bounds;
+mod change;
 mod members;
 mod order;
 mod pops;

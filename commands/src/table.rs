@@ -1,50 +1,40 @@
-//! The table of all commands.
+//! The table of all commands: those of [`families`], and the scripting commands that call them.
 
+use crate::args::shown;
+use crate::context::Context;
+use crate::error::Result;
+use crate::invoke::invoke;
+use crate::reply::Reply;
 use crate::spec::Spec;
-use crate::{
-    bits, expiry, hashes, keys, lists, memory, scripts, server, sets, sorted_sets, streams, strings,
-};
-use std::sync::LazyLock;
-
-/// The size of the hash table, which is several times the number of commands.
-const SLOTS: usize = 1024;
+use crate::{families, scripts};
 
 /// Every command, family by family.
 pub fn all() -> impl Iterator<Item = &'static Spec> {
-    let families = [
-        strings::COMMANDS,
-        bits::COMMANDS,
-        keys::COMMANDS,
-        expiry::COMMANDS,
-        server::COMMANDS,
-        memory::COMMANDS,
-        lists::COMMANDS,
-        hashes::COMMANDS,
-        sets::COMMANDS,
-        sorted_sets::COMMANDS,
-        streams::COMMANDS,
-        scripts::COMMANDS,
-    ];
-    families.into_iter().flatten()
+    families::all().chain(scripts::COMMANDS)
 }
 
 /// The command with this name, in any case.
 pub fn lookup(name: &[u8]) -> Option<&'static Spec> {
-    static TABLE: LazyLock<[Option<&Spec>; SLOTS]> = LazyLock::new(|| {
-        let mut table = [None; SLOTS];
-        for spec in all() {
-            let free = slots(spec.name().as_bytes()).find(|slot| table[*slot].is_none());
-            table[free.expect("there are more slots than commands")] = Some(spec);
-        }
-        table
-    });
-    let mut candidates = slots(name).map_while(|slot| TABLE[slot]);
-    candidates.find(|spec| name.eq_ignore_ascii_case(spec.name().as_bytes()))
+    families::lookup(name).or_else(|| scripts::lookup(name))
 }
 
-/// The slots in which a name may be, in the order of linear probing.
-fn slots(name: &[u8]) -> impl Iterator<Item = usize> + use<> {
-    let mix = |hash: usize, byte: &u8| (hash * 33 + usize::from(byte | 0x20)) % SLOTS;
-    let first = name.iter().take(32).fold(0, mix);
-    (first..SLOTS).chain(0..first)
+/// Runs a client's command. An error reply is `Ok`.
+pub(crate) fn dispatch(context: &mut Context, words: &[&[u8]]) -> Result {
+    let Some(spec) = lookup(words[0]) else { return Ok(unknown_command(words)) };
+    match spec.resolve(words) {
+        Ok(spec) => invoke(context, spec, words, false),
+        Err(text) => Ok(Reply::Error(text.into())),
+    }
+}
+
+fn unknown_command(words: &[&[u8]]) -> Reply {
+    let mut arguments = String::new();
+    for word in &words[1..] {
+        let Some(left @ 1..) = 128_usize.checked_sub(arguments.len()) else { break };
+        arguments += &format!("'{}' ", shown(&word[..word.len().min(left)]));
+    }
+    let name = shown(words[0]);
+    Reply::Error(
+        format!("ERR unknown command '{name}', with args beginning with: {arguments}").into(),
+    )
 }

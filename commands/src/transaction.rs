@@ -7,12 +7,16 @@ use crate::layout::deleted_row;
 use crate::reply::{Reply, put_number};
 use crate::rows::Table;
 use crate::run::{Item, Version};
+use crate::table::dispatch;
 
 /// A present key's version is the index of its row. An absent key's is that of the last delete in
 /// its hash bucket, so that a key that is created and deleted again has another version.
 pub(crate) fn version(context: &mut Context, key: &[u8]) -> Result<Version> {
     if context.register.is_some() {
-        return context.version_in_register(key);
+        // All absent keys have one version: a purged register does not remember its deletes.
+        context.require_head()?;
+        context.find(key)?;
+        return Ok(Version(context.stored(key)?.map_or(0, |stored| stored.index << 1 | 1)));
     }
     if let Some(stored) = context.stored(key)? {
         if !context.is_due(stored.value.deadline) {
@@ -49,7 +53,7 @@ pub(crate) fn exec(
         context.spend(1)?;
         if let Item::Command { words, receivers, .. } = step {
             context.receivers = *receivers;
-            context.command(&all_words[words.clone()])?.encode(resp3, &mut replies, limit);
+            dispatch(context, &all_words[words.clone()])?.encode(resp3, &mut replies, limit);
         } else if let Item::Literal(reply) = step {
             replies.extend_from_slice(reply);
         }

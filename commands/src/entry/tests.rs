@@ -422,8 +422,8 @@ fn a_panic_of_a_command_is_its_error_and_one_of_the_store_is_not() {
     let (rows, header) = (MemoryRows::default(), Header::default());
     let mut context = Context::new(Buffer::new(&rows, Some(1)), &header, &[]);
     context.buffer.start_item();
-    let result: Result = context.undoing(|context| {
-        context.command(&split_bytes("SET k v"))?;
+    let result: Result = undoing(&mut context, |context| {
+        dispatch(context, &split_bytes("SET k v"))?;
         panic!("a bug")
     });
     assert!(matches!(result, Err(Error::Reply(_))));

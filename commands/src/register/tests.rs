@@ -1,5 +1,6 @@
 use super::*;
-use crate::{Answer, Answers, Header, RunWriter, script_sha};
+use crate::register_layout::{KEY_BYTES, PREFIX};
+use crate::{Answer, Answers, Header, RunWriter, Version, script_sha};
 
 /// The register of one key, which takes batches of one run.
 struct Bench {

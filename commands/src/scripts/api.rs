@@ -1,10 +1,11 @@
 //! The table `redis`.
 
-use super::convert::{self, Failure, error_table};
+use super::convert::{self, error_table};
 use super::native::{Call, DECIMAL, Fail, Library, Outcome, before_nul, number, truncate};
+use super::session::{Action, Request};
 use super::source::sha1_hex;
 use crate::reply::{Reply, format_double};
-use mlua::{Function, Value};
+use mlua::Value;
 use std::rc::Rc;
 
 /// Steps for a command, besides the work that the entry counts.
@@ -22,36 +23,6 @@ const CONSTANTS: [(&str, i32); 10] = [
     ("REPL_ALL", 3),
     ("REDIS_VERSION_NUM", 0x07_02_00),
 ];
-
-/// What a script asks of the entry that runs it.
-#[derive(PartialEq)]
-pub(super) struct Request {
-    pub action: Action,
-    /// There is at least one.
-    pub words: Vec<Vec<u8>>,
-}
-
-#[derive(Clone, Copy, PartialEq)]
-pub(super) enum Action {
-    Call {
-        resp3: bool,
-    },
-    /// The reply is a boolean, or nil for an unknown command.
-    CheckRights,
-}
-
-/// The running script's connection to its entry.
-#[derive(Default)]
-pub(super) struct Session {
-    /// Takes `request` and leaves `reply`, unless it ends the script.
-    pub bridge: Option<Function>,
-    pub request: Option<Request>,
-    pub reply: Option<Rc<Reply>>,
-    /// Follows `redis.setresp`.
-    pub resp3: bool,
-    /// The error that the script did not catch.
-    pub failure: Option<Failure>,
-}
 
 pub(super) fn open(redis: &Library) -> mlua::Result<()> {
     redis.add("call", command)?;

@@ -5,6 +5,7 @@ use super::meter::Stop;
 use super::native::{
     Call, Fail, MAX_NESTING, Outcome, SCRIPT, VALUE, before_nul, number, truncate,
 };
+use super::session::Failure;
 use crate::error::Error;
 use crate::limits::ENTRY_BYTES;
 use crate::reply::{Reply, format_double};
@@ -187,14 +188,8 @@ impl Replier<'_> {
     }
 }
 
-/// An error that a script did not catch.
-pub(super) struct Failure {
-    error: Value,
-    line: Option<usize>,
-}
-
-/// The handler for such errors. It runs before the stack is unwound, and so can find the line. It
-/// must not fail, or Lua would call it again.
+/// Handles an error that a script did not catch. It runs before the stack is unwound, and so can
+/// find the line. It must not fail, or Lua would call it again.
 pub(super) fn uncaught(call: &Call) {
     match call.caught(call.arg(1)) {
         Ok(error) => {

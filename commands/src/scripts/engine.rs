@@ -12,13 +12,14 @@
 //! The collector runs only between scripts. That also keeps it from freeing the name of a chunk
 //! that is being compiled (CVE-2025-49844).
 
-use super::api::{Request, Session};
-use super::meter::{Budget, FULL, HOOK_INTERVAL, SMALL, Stop, Stopwatch};
+use super::meter::{Budget, FULL, HOOK_INTERVAL, SMALL, Stop};
 use super::native::{Call, Outcome, SCRIPT, State};
 use super::sandbox::Sandbox;
+use super::session::{Request, Session};
 use super::{Inputs, convert, source};
 use crate::error::Result;
 use crate::reply::Reply;
+use crate::stopwatch::Stopwatch;
 use mlua::chunk::ChunkMode;
 use mlua::{Function, Lua, LuaOptions, MultiValue, RegistryKey, StdLib, Value};
 use std::cell::Cell;

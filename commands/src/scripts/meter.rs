@@ -6,13 +6,13 @@
 //!
 //! Lua does not report what a single instruction costs. Comparing two long strings, or filling a
 //! table with keys of one hash, is slow and counts as one step. A limit on the thread's CPU time
-//! ends such scripts. It is the only clock in this crate.
+//! ends such scripts.
 
 use crate::error::Error;
-use rustix::time::{ClockId, clock_gettime};
+use crate::stopwatch::Stopwatch;
 use std::any::Any;
 use std::cell::{Cell, RefCell};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// What one attempt at a script may use.
 #[derive(Clone, Copy)]
@@ -37,9 +37,6 @@ pub(super) const SMALL: Budget = Budget { steps: 250_000, memory: 512 << 10 };
 /// and the tests of the other budgets must not depend on the speed of the machine.
 pub(super) const CPU_TIME: Duration =
     Duration::from_millis(if cfg!(any(debug_assertions, test)) { 3000 } else { 150 });
-
-/// How often the CPU time is read, which takes a system call.
-const CPU_TIME_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Steps of library functions between two checks of memory and time.
 const CHECK_INTERVAL: usize = 256;
@@ -71,32 +68,6 @@ pub(super) enum Stop {
 
 /// The script has been ended. The meter knows why.
 pub(super) struct Stopped;
-
-/// Measures the CPU time of an entry's scripts.
-#[derive(Clone, Copy)]
-pub(crate) struct Stopwatch {
-    next_reading: Instant,
-    first_reading: Option<Duration>,
-    used: Duration,
-}
-
-impl Stopwatch {
-    pub fn start() -> Self {
-        let next_reading = Instant::now() + CPU_TIME_INTERVAL;
-        Stopwatch { next_reading, first_reading: None, used: Duration::ZERO }
-    }
-
-    pub fn used(&mut self) -> Duration {
-        let now = Instant::now();
-        if now >= self.next_reading {
-            self.next_reading = now + CPU_TIME_INTERVAL;
-            let total =
-                Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
-            self.used = total.saturating_sub(*self.first_reading.get_or_insert(total));
-        }
-        self.used
-    }
-}
 
 /// What is left of a budget.
 pub(super) struct Meter {

@@ -4,9 +4,9 @@
 //! a table. So the function leaves the real value in [`State`], and whatever catches errors asks
 //! [`Call::caught`] for it. No script sees the userdata.
 
-use super::api::Session;
-use super::library::cjson;
+use super::json_settings;
 use super::meter::{Meter, Stop, Stopped, is_slow};
+use super::session::Session;
 use mlua::{BorrowedBytes, Function, IntoLuaMulti, Lua, LuaString, MultiValue, Table, Value};
 use mlua::{HookTriggers, VmState};
 use std::cell::{Cell, RefCell};
@@ -63,7 +63,7 @@ pub(super) struct State {
     raised: Cell<Option<Value>>,
     pub session: RefCell<Session>,
     pub random: Cell<u64>,
-    pub json: Cell<cjson::Settings>,
+    pub json: Cell<json_settings::Settings>,
     /// The numbers that `tostring` has shown in place of addresses.
     pub shown: RefCell<BTreeMap<*const c_void, usize>>,
 }

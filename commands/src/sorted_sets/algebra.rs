@@ -1,11 +1,13 @@
 //! Unions, intersections and differences of sorted sets and plain sets.
 
+use super::change::store;
 use super::listing;
 use super::order::Cut;
-use super::set::{Pair, Score, SortedSet, store};
+use super::set::{Pair, Score, SortedSet};
 use crate::args::{at_least, integer, is, parse_float};
 use crate::collection::Collection;
 use crate::context::Context;
+use crate::dictionary::Dictionary;
 use crate::error::{Error, Result};
 use crate::layout::Kind;
 use crate::reply::Reply;
@@ -31,7 +33,7 @@ enum Source {
     Absent,
     Sorted(SortedSet),
     /// Its members have the score 1.
-    Plain(Collection),
+    Plain(Dictionary),
 }
 
 impl Source {
@@ -41,7 +43,7 @@ impl Source {
             Kind::SortedSet => {
                 SortedSet::decode(Collection::decode(key, &value)?).map(Source::Sorted)
             }
-            Kind::Set => Collection::decode(key, &value).map(Source::Plain),
+            Kind::Set => Dictionary::decode(Collection::decode(key, &value)?).map(Source::Plain),
             _ => Err(Error::WRONG_TYPE),
         }
     }
@@ -50,7 +52,7 @@ impl Source {
         match self {
             Source::Absent => 0,
             Source::Sorted(set) => set.len(),
-            Source::Plain(set) => set.len,
+            Source::Plain(set) => set.len(),
         }
     }
 
@@ -72,11 +74,8 @@ impl Source {
                 }
             }
             Source::Plain(set) => {
-                let Reply::Set(members) = context.command(&[b"SMEMBERS", &set.key])? else {
-                    return Err(Error::CORRUPT);
-                };
-                for member in members {
-                    let Reply::Bulk(member) = member else { return Err(Error::CORRUPT) };
+                for entry in set.entries(context)? {
+                    let member = set.name(context, &entry)?;
                     if !visit(context, (member, 1.0))? {
                         break;
                     }
@@ -90,10 +89,7 @@ impl Source {
         match self {
             Source::Absent => context.spend(1).map(|()| None),
             Source::Sorted(set) => Ok(set.score_of(context, member)?.map(Score::number)),
-            Source::Plain(set) => match context.command(&[b"SISMEMBER", &set.key, member])? {
-                Reply::Integer(count) => Ok((count == 1).then_some(1.0)),
-                _ => Err(Error::CORRUPT),
-            },
+            Source::Plain(set) => Ok(set.get(context, member)?.map(|_| 1.0)),
         }
     }
 }

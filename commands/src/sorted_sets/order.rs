@@ -4,7 +4,7 @@
 //! chunks with compressed paths. Its root level is the whole index of a set of short members.
 //! The rows are described in the parent module.
 
-use super::set::{BODY, Digest, NODE, ORDER, Score, SortedSet};
+use super::set::{CHUNK, Digest, NODE, ORDER, Pair, Score, SortedSet};
 use crate::codec::Reader;
 use crate::collection::{self, Element};
 use crate::context::Context;
@@ -12,9 +12,6 @@ use crate::error::{Error, Result};
 use crate::rows::{Bytes, Order};
 use std::cmp::Ordering;
 use std::ops::Bound::Included;
-
-/// How many bytes of a member one row key holds. A member of this length or more is long.
-pub(super) const CHUNK: usize = 384;
 
 const LEAF: u8 = 0;
 const BRANCH: u8 = 1;
@@ -205,9 +202,12 @@ impl SortedSet {
         Ok(())
     }
 
-    /// The bytes of a long member.
-    pub(super) fn body(&self, context: &mut Context, digest: &Digest) -> Result<Bytes> {
-        context.element(&self.rows, &[&[BODY][..], digest].concat())?.ok_or(Error::CORRUPT)
+    pub fn pair(&self, context: &mut Context, found: &Found) -> Result<Pair> {
+        Ok((found.member(context, self)?, found.score.number()))
+    }
+
+    pub fn pairs(&self, context: &mut Context, found: &[Found]) -> Result<Vec<Pair>> {
+        found.iter().map(|found| self.pair(context, found)).collect()
     }
 
     /// The members between two cuts, of which the caller expects to take `expected`.

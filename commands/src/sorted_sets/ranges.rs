@@ -1,7 +1,8 @@
 //! Commands that read, copy, count or remove a range.
 
 use super::bounds::{By, Limit, Range};
-use super::set::{Pair, SortedSet, store};
+use super::change::store;
+use super::set::{Pair, SortedSet};
 use super::{SMALL, listing};
 use crate::args::{integer, is};
 use crate::context::Context;

@@ -1,12 +1,10 @@
-//! A sorted set as rows: finding, adding and removing members. The parent module has the layout.
+//! A sorted set as rows, and the scores of its members. The parent module has the layout.
 
-use super::order::{CHUNK, Found, slot};
 use crate::codec::Reader;
 use crate::collection::{Collection, Element};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::layout::{HASH_BITS, Kind, digest};
-use crate::notify::Class;
 use crate::rows::{Bytes, Order};
 use std::ops::Bound::{Included, Unbounded};
 
@@ -15,6 +13,9 @@ pub(super) const FENCE: u8 = b'f';
 pub(super) const MEMBER: u8 = b'm';
 pub(super) const NODE: u8 = b'n';
 pub(super) const ORDER: u8 = b'o';
+
+/// How many bytes of a member one row key holds. A member of this length or more is long.
+pub(super) const CHUNK: usize = 384;
 
 const SHORT: u8 = 0;
 const LONG: u8 = 1;
@@ -45,10 +46,10 @@ impl Score {
 
 /// A member's bytes, and where its score is stored.
 pub(super) struct Member<'a> {
-    bytes: &'a [u8],
+    pub bytes: &'a [u8],
     /// The digest of a long member.
-    digest: Option<Digest>,
-    suffix: Vec<u8>,
+    pub digest: Option<Digest>,
+    pub suffix: Vec<u8>,
 }
 
 impl<'a> Member<'a> {
@@ -105,13 +106,6 @@ impl SortedSet {
         self.rows.len
     }
 
-    /// Writes the main row, or deletes the key if the set is empty, and notifies `event`.
-    pub fn save(mut self, context: &mut Context, event: &str) -> Result<()> {
-        self.recount(context)?;
-        self.rows.extra = [self.unfenced, self.fences, self.nodes].map(u64::to_be_bytes).concat();
-        context.save_and_notify(&self.rows, Class::SortedSet, event)
-    }
-
     pub fn score(&self, context: &mut Context, member: &Member) -> Result<Option<Score>> {
         context.element(&self.rows, &member.suffix)?.map(|value| Score::decode(&value)).transpose()
     }
@@ -121,53 +115,9 @@ impl SortedSet {
         self.score(context, &member)
     }
 
-    /// Gives a member the score `new`. It has the score `old`, or is not in the set.
-    pub fn put(
-        &mut self,
-        context: &mut Context,
-        member: &Member,
-        old: Option<Score>,
-        new: Score,
-    ) -> Result<()> {
-        if let Some(old) = old {
-            self.unlink(context, old, member.bytes)?;
-            self.changes.push((slot(old, member.bytes), -1));
-        } else {
-            self.rows.len += 1;
-            if let Some(digest) = &member.digest {
-                context.put_element(&self.rows, &[&[BODY][..], digest].concat(), member.bytes)?;
-            }
-        }
-        context.put_element(&self.rows, &member.suffix, new.0.to_be_bytes())?;
-        self.changes.push((slot(new, member.bytes), 1));
-        self.link(context, new, member.bytes, member.digest)
-    }
-
-    /// Removes a member that has this score.
-    pub fn remove(&mut self, context: &mut Context, member: &Member, score: Score) -> Result<()> {
-        self.rows.len -= 1;
-        context.delete_element(&self.rows, &member.suffix)?;
-        if let Some(digest) = &member.digest {
-            context.delete_element(&self.rows, &[&[BODY][..], digest].concat())?;
-        }
-        self.changes.push((slot(score, member.bytes), -1));
-        self.unlink(context, score, member.bytes)
-    }
-
-    /// Removes members of the set, which have these scores.
-    pub fn remove_all(&mut self, context: &mut Context, pairs: &[Pair]) -> Result<()> {
-        pairs.iter().try_for_each(|(member, score)| {
-            let member = Member::new(context, member)?;
-            self.remove(context, &member, Score::of(*score))
-        })
-    }
-
-    pub fn pair(&self, context: &mut Context, found: &Found) -> Result<Pair> {
-        Ok((found.member(context, self)?, found.score.number()))
-    }
-
-    pub fn pairs(&self, context: &mut Context, found: &[Found]) -> Result<Vec<Pair>> {
-        found.iter().map(|found| self.pair(context, found)).collect()
+    /// The bytes of a long member.
+    pub(super) fn body(&self, context: &mut Context, digest: &Digest) -> Result<Bytes> {
+        context.element(&self.rows, &[&[BODY][..], digest].concat())?.ok_or(Error::CORRUPT)
     }
 
     /// The rows of the members whose hash is at least `hash`, in the order of their hashes.
@@ -191,17 +141,4 @@ impl SortedSet {
         };
         Ok((member, Score::decode(&row.value)?.number()))
     }
-}
-
-/// Makes `key` hold a sorted set of distinct members, or deletes it if there are none.
-pub(super) fn store(context: &mut Context, key: &[u8], pairs: &[Pair], event: &str) -> Result<()> {
-    let mut set = SortedSet::new(context, key)?;
-    if pairs.is_empty() {
-        return context.save(&set.rows);
-    }
-    for (member, score) in pairs {
-        let member = Member::new(context, member)?;
-        set.put(context, &member, None, Score::of(*score))?;
-    }
-    set.save(context, event)
 }

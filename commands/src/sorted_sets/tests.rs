@@ -1,6 +1,6 @@
 //! What a comparison with Redis on small sets cannot show.
 
-use super::order::CHUNK;
+use super::set::CHUNK;
 use crate::Answers;
 use crate::testing::Store;
 use std::collections::BTreeMap;

@@ -3,42 +3,11 @@
 mod decode;
 mod encode;
 
+use crate::scripts::json_settings::Settings;
 use crate::scripts::native::{Call, Fail, Library, MAX_NESTING, Outcome, State};
 use mlua::{Table, Value};
 use std::cell::Cell;
 use std::rc::Rc;
-
-/// What the functions of that name in `cjson` set. Each script starts with the defaults.
-#[derive(Clone, Copy)]
-pub struct Settings {
-    /// Whether an array that is too sparse becomes an object, or an error.
-    sparse_convert: i64,
-    sparse_ratio: i64,
-    sparse_safe: i64,
-    encode_max_depth: i64,
-    decode_max_depth: i64,
-    encode_number_precision: i64,
-    encode_keep_buffer: i64,
-    /// The place of the choice in `["off", "on", "null"]`.
-    encode_invalid_numbers: i64,
-    decode_invalid_numbers: i64,
-}
-
-impl Default for Settings {
-    fn default() -> Self {
-        Settings {
-            sparse_convert: 0,
-            sparse_ratio: 2,
-            sparse_safe: 10,
-            encode_max_depth: 1000,
-            decode_max_depth: 1000,
-            encode_number_precision: 14,
-            encode_keep_buffer: 1,
-            encode_invalid_numbers: 0,
-            decode_invalid_numbers: 1,
-        }
-    }
-}
 
 /// The values that a setting takes.
 #[derive(Clone, Copy)]

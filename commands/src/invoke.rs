@@ -1,0 +1,79 @@
+//! Runs the handler of a command, and undoes its writes if it fails.
+
+use crate::context::Context;
+use crate::error::{Error, Result};
+use crate::limits::VALUE_BYTES;
+use crate::reply::Reply;
+use crate::spec::Spec;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+
+/// Runs a command whose words fit its arity. An error reply is `Ok`.
+pub(crate) fn invoke(
+    context: &mut Context,
+    spec: &Spec,
+    words: &[&[u8]],
+    allow_oom: bool,
+) -> Result {
+    if context.register.is_some() && !takes(spec) {
+        return Ok(Reply::Error(refusal(spec).into()));
+    }
+    if spec.denies_oom()
+        && !allow_oom
+        && let Some(text) = context.refuse_growth()
+    {
+        return Ok(Reply::Error(text.into()));
+    }
+    let result =
+        undoing(context, |context| match words.iter().find(|word| word.len() > VALUE_BYTES) {
+            Some(word) => Err(Error::too_long("value", word.len(), VALUE_BYTES)),
+            None => (spec.handler)(context, words),
+        });
+    match result {
+        Err(Error::Reply(text)) => Ok(Reply::Error(text)),
+        other => other,
+    }
+}
+
+/// Runs `action`. If that fails or panics, its writes are dropped, but the keys that it found
+/// due stay deleted.
+pub(crate) fn undoing<T>(
+    context: &mut Context,
+    action: impl FnOnce(&mut Context) -> Result<T>,
+) -> Result<T> {
+    let (mark, expired, db) = (context.buffer.mark(), context.expired.len(), context.db);
+    let resp3 = context.resp3;
+    let result = match catch_unwind(AssertUnwindSafe(|| action(context))) {
+        Err(panic) if context.buffer.in_store => resume_unwind(panic),
+        Err(_) => Err(Error::fixed("ERR internal error; the command changed nothing")),
+        Ok(result) => result,
+    };
+    assert!(!context.buffer.in_store, "the store has failed");
+    if let Err(Error::Reply(_)) = result {
+        context.buffer.undo(mark);
+        for (db, key) in context.expired.split_off(expired) {
+            context.db = db;
+            context.find(&key)?;
+        }
+        (context.db, context.resp3) = (db, resp3);
+    }
+    result
+}
+
+/// Whether a register can execute a command.
+pub fn takes(spec: &Spec) -> bool {
+    if let "keys" | "scan" | "randomkey" | "move" | "copy" | "rename" | "renamenx" | "msetnx"
+    | "lcs" | "bitop" = spec.name()
+    {
+        return false;
+    }
+    match spec.group() {
+        "string" | "bitmap" | "connection" | "scripting" | "generic" => true,
+        _ => spec.name() == "time",
+    }
+}
+
+/// The error for a command that a register does not [take](takes).
+pub fn refusal(spec: &Spec) -> String {
+    let name = spec.name().replace('|', " ").to_uppercase();
+    format!("ERR {name} is not supported here: it needs a chain, see docs/commands.md")
+}
