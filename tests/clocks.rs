@@ -1,5 +1,6 @@
 //! The cluster's time, under clocks that are wrong and nodes that stop.
 
+use crate::batches::client::Client;
 use crate::harness::{Cluster, Setup, eventually};
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -47,6 +48,14 @@ fn one_clock_that_is_a_year_ahead_is_named_and_ignored() {
     eventually("no two clocks agree", || !has_time(&cluster, 2));
     assert!(info(&cluster, 2, "problems").contains("no key expires"));
     assert!(cluster.words().contains("DEGRADED"));
+    let mut client = Client::of(&cluster, 2);
+    client.is("MULTI; INCR n; EXPIRE n 9; SELECT 1", "OK; QUEUED; QUEUED; QUEUED");
+    for line in ["EXEC", "EVAL redis.call('INCR','n')~redis.pcall('EXPIRE','n',9) 0"] {
+        assert!(client.ask(line).starts_with("-TRYAGAIN"), "{line}");
+    }
+    let replies = client.ask("INCR n; EXPIRE n 9");
+    assert!(replies.starts_with("1; -UNKNOWN in a pipeline"), "{replies}");
+    Client::of(&cluster, 2).is("GET n", "1");
 
     (0..2).for_each(|node| shift(&cluster.file(), node, 0));
     eventually("all agree", || has_time(&cluster, 2) && info(&cluster, 2, "warnings").is_empty());

@@ -73,8 +73,7 @@ impl<'a> Context<'a> {
 
     /// The time in ms since 1970, for a command that cannot do without it.
     pub fn now(&self) -> Result<i64> {
-        self.clock()
-            .ok_or(Error::fixed("TRYAGAIN the nodes do not agree on the time; check their clocks"))
+        self.clock().ok_or(Error::NoTime)
     }
 
     /// The microseconds that `TIME` adds to [`now`](Self::now). Queues make ids of them, so they

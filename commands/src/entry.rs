@@ -152,6 +152,7 @@ fn answer(
         Item::Command { .. } => perform(context, run, item, out, limit),
         _ => undoing(context, |context| perform(context, run, item, out, limit)),
     };
+    let result = if result == Err(Error::NoTime) { Err(Error::TRY_AGAIN) } else { result };
     context.answered += 1;
     let goes_on = result.is_ok() || matches!(result, Err(Error::Reply(_)));
     match result {

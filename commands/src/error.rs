@@ -17,6 +17,9 @@ pub(crate) enum Error {
     Reply(Cow<'static, str>),
     /// The item exceeds a bound on bytes or work. All of it is undone, and no script may catch it.
     TooLarge,
+    /// The item needs the time, and the clocks cannot be trusted. All of it is undone, no script
+    /// may catch that, and its reply is [`Error::TRY_AGAIN`].
+    NoTime,
     /// The item is being read, and wants to write.
     NeedsWrite,
     /// See [`Context::block`](crate::context::Context::block). Earlier writes stay, such as the
@@ -42,6 +45,8 @@ impl Error {
     pub const NOT_FLOAT: Error = Error::fixed("ERR value is not a valid float");
     pub const NO_SUCH_KEY: Error = Error::fixed("ERR no such key");
     pub const OVERFLOW: Error = Error::fixed("ERR increment or decrement would overflow");
+    pub const TRY_AGAIN: Error =
+        Error::fixed("TRYAGAIN the nodes do not agree on the time; check their clocks");
     /// A row does not have the layout that this release writes.
     pub const CORRUPT: Error =
         Error::fixed("ERR a stored row cannot be decoded; it is damaged or from a later release");

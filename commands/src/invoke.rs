@@ -48,7 +48,7 @@ pub(crate) fn undoing<T>(
         Ok(result) => result,
     };
     assert!(!context.buffer.in_store, "the store has failed");
-    if let Err(Error::Reply(_)) = result {
+    if let Err(Error::Reply(_) | Error::NoTime) = result {
         context.buffer.undo(mark);
         for (db, key) in context.expired.split_off(expired) {
             context.db = db;

@@ -153,7 +153,17 @@ fn evaluate(
     }
     context.stopwatch = Some(stopwatch);
     match result {
-        Ok((reply, steps)) => context.spend(steps / STEPS_PER_WORK).map(|()| reply),
+        Ok((reply, steps)) => {
+            context.spend(steps / STEPS_PER_WORK)?;
+            match reply {
+                // Clients resend after this code, so a script that chooses it is undone too.
+                Reply::Error(text) if text.split_whitespace().next() == Some("TRYAGAIN") => {
+                    Err(Error::Reply(text))
+                }
+                reply => Ok(reply),
+            }
+        }
+        Err(Stop::Entry(Error::NoTime)) => Err(Error::NoTime),
         Err(stop) => {
             // The script's own error says more than that of the entry would.
             let _ = context.spend(FULL.steps / STEPS_PER_WORK);

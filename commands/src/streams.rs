@@ -191,10 +191,10 @@ static XINFO: &[Spec] = &[
         .doc("5.0.0", "", "Lists the subcommands."),
 ];
 
-/// The time, or 0 if the clocks cannot be trusted. Queues keep working then: a new ID follows the
-/// last one, and no pending entry counts as idle.
-fn now(context: &Context) -> i64 {
-    context.clock().map_or(0, |now| now.max(0))
+/// Returns the time for IDs and deliveries. No stand-in will do: an entry with too early a time
+/// would be trimmed by age, or claimed from its consumer, as soon as the clocks agree.
+fn now(context: &Context) -> Result<i64> {
+    Ok(context.now()?.max(0))
 }
 
 /// The group that a subcommand of `XGROUP` or `XINFO` names.

@@ -113,6 +113,56 @@ fn without_a_clock_nothing_expires() {
 }
 
 #[test]
+fn without_a_clock_an_item_that_needs_one_is_refused_whole_on_a_chain_and_a_ring() {
+    let refused = "1; -TRYAGAIN the nodes do not agree on the time; check their clocks; 2";
+    let check = |write: &dyn Fn(&mut RunWriter)| {
+        let mut run = RunWriter::new(&Header::default());
+        run.command(0, ["INCR", "k"], false, 0);
+        write(&mut run);
+        run.command(0, ["INCR", "k"], false, 0);
+        let (runs, shown) = ([run.as_bytes()], run.as_bytes().escape_ascii());
+        let chain = execute(&runs, &[], 1, &MemoryRows::default());
+        let (held, replies) = crate::register::Register::new(b"k", 0, None).execute(&runs, &[]);
+        assert_eq!([show(&chain.replies[0]), show(&replies[0])], [refused; 2], "{shown}");
+        assert!(chain.messages.is_empty() && *held.flatten().unwrap().value == *b"2", "{shown}");
+    };
+    for line in ["EXPIRE k 9", "SET k 7 PX 9", "SETEX k 9 7", "GETEX k EX 9", "TIME"] {
+        let scripts = [
+            "redis.call(unpack(ARGV))",
+            "redis.pcall(unpack(ARGV))",
+            "pcall(redis.call, unpack(ARGV))",
+            "xpcall(function() redis.call(unpack(ARGV)) end, tostring)",
+            "coroutine.resume(coroutine.create(function() redis.call(unpack(ARGV)) end))",
+            "string.rep(1, 1e6) redis.pcall(unpack(ARGV))",
+        ]
+        .map(|call| format!("EVAL 'redis.call(\"INCR\", KEYS[1]) {call} return 1' 1 k {line}"));
+        for step in scripts.iter().map(String::as_str).chain([line]) {
+            check(&|run| run.command(0, split(step), false, 0));
+            check(&|run| {
+                run.exec(0, None::<(u8, &str, _)>, 4);
+                for step in ["INCR k", "PUBLISH c m", step, "INCR k"] {
+                    run.command(0, split(step), false, 0);
+                }
+            });
+        }
+    }
+}
+
+#[test]
+fn a_script_that_answers_tryagain_by_itself_has_changed_nothing() {
+    for (end, exists) in [
+        ("return redis.error_reply('TRYAGAIN later')", "0"),
+        ("error({err = 'TRYAGAIN'})", "0"),
+        ("return redis.error_reply('BUSY later')", "1"),
+    ] {
+        let mut store = Store::new();
+        let script = format!("redis.call('INCR', 'k') {end}");
+        assert!(store.run_words(&["EVAL", &script, "0"]).starts_with('-'));
+        store.check(&[("EXISTS k", exists)]);
+    }
+}
+
+#[test]
 fn sweeps_delete_due_keys_in_slices_and_spare_renewed_ones() {
     let mut store = Store::new();
     fill(&mut store, 0..2000, "PX 10");

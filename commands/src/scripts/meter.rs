@@ -55,7 +55,7 @@ pub(super) enum Stop {
     Steps,
     Memory,
     CpuTime,
-    /// One of its commands, or its reply, passed a bound of the entry.
+    /// One of its commands, or its reply, passed a bound of the entry or lacked the time.
     Entry(Error),
     /// Its second attempt did not call the commands of its first.
     Diverged,

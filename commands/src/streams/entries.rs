@@ -21,7 +21,8 @@ pub(super) fn xadd(context: &mut Context, words: &[&[u8]]) -> Result {
         None if options.no_mkstream => return Ok(Reply::Nil),
         None => Stream::new(context, words[1])?,
     };
-    let id = id.after(stream.last, super::now(context) as u64)?;
+    let now = if id == NewId::Any { super::now(context)? } else { 0 };
+    let id = id.after(stream.last, now as u64)?;
     stream.append(context, id, fields)?;
     let trimmed = options.trim(context, &mut stream)?;
     stream.save(context)?;

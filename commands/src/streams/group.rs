@@ -221,7 +221,7 @@ impl<'a> Group<'a> {
 
     /// Notes that a consumer has asked for entries, creates it if need be, and returns its number.
     pub fn see(&mut self, context: &mut Context, name: &[u8]) -> Result<u64> {
-        let seen = super::now(context);
+        let seen = super::now(context)?;
         if let Some(number) = self.find_consumer(context, name)? {
             self.consumer(context, number)?.seen = seen;
             return Ok(number);

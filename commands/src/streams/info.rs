@@ -42,7 +42,7 @@ pub(super) fn groups(context: &mut Context, words: &[&[u8]]) -> Result {
 }
 
 pub(super) fn consumers(context: &mut Context, words: &[&[u8]]) -> Result {
-    let (stream, now) = (open(context, words)?, super::now(context));
+    let (stream, now) = (open(context, words)?, super::now(context)?);
     let since = |time: i64| Reply::Integer(if time < 0 { -1 } else { (now - time).max(0) });
     let consumers = named_group(context, &stream, words[3])?.all_consumers(context)?;
     let consumers = consumers.into_iter().map(|(_, consumer)| {

@@ -53,7 +53,7 @@ pub(super) fn xpending(context: &mut Context, words: &[&[u8]]) -> Result {
     let count = integer(count)?.max(0) as u64;
     let range = (Id::parse_start(start)?, Id::parse_end(end)?);
     with_group(context, words, |context, mut group| {
-        let (now, mut listed) = (super::now(context), Vec::new());
+        let (now, mut listed) = (super::now(context)?, Vec::new());
         let owner = consumer.first().map(|name| group.find_consumer(context, name)).transpose()?;
         if owner == Some(None) {
             return Ok(Reply::Array(listed));
@@ -114,7 +114,7 @@ impl Claim {
         let min_idle = parse_integer(min_idle).ok_or_else(|| {
             Error::new(format!("ERR Invalid min-idle-time argument for {command}"))
         })?;
-        let (now, last) = (super::now(context), Id::ZERO);
+        let (now, last) = (super::now(context)?, Id::ZERO);
         Ok(Claim { now, min_idle, time: now, deliveries: None, just_id: false, force: false, last })
     }
 

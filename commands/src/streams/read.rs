@@ -104,7 +104,7 @@ impl<'a> Request<'a> {
         owner: u64,
         page: &mut Page,
     ) -> Result<Vec<Reply>> {
-        let (time, mut replies) = (super::now(context), Vec::new());
+        let (time, mut replies) = (super::now(context)?, Vec::new());
         for (id, reply) in self.entries(context, group.stream, group.last, page)? {
             group.advance(id);
             if !self.no_ack {
@@ -125,7 +125,7 @@ impl<'a> Request<'a> {
         (owner, start): (u64, Id),
         page: &mut Page,
     ) -> Result<Vec<Reply>> {
-        let (time, mut replies) = (super::now(context), Vec::new());
+        let (time, mut replies) = (super::now(context)?, Vec::new());
         let mut walk = group.walk(Some(owner), (start, Id::MAX), Ascending, self.count);
         while (replies.len() as u64) < self.count
             && let Some(old) = walk.next(context, group)?

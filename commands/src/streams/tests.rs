@@ -152,7 +152,7 @@ fn an_idle_worker_writes_only_to_create_its_consumer() {
 }
 
 #[test]
-fn idle_times_follow_the_clock_and_stand_still_without_one() {
+fn idle_times_follow_the_clock_and_none_is_made_up_without_one() {
     let mut store = numbered(0);
     store.check(&[("XADD s * f v", r#""1000000-0""#), ("XADD s * f v", r#""1000000-1""#)]);
     store.run("XREADGROUP GROUP g a COUNT 1 STREAMS s >");
@@ -166,11 +166,21 @@ fn idle_times_follow_the_clock_and_stand_still_without_one() {
         ("XPENDING s g IDLE 7 - + 9", r#"[["1000000-0", "b", 7, 1]]"#),
     ]);
     store.header.now = None;
-    store.check(&[
-        ("XADD s * f v", r#""1000000-3""#),
-        ("XAUTOCLAIM s g a 1 0", r#"["0-0", [], []]"#),
-    ]);
-    assert_eq!(count_entries(&store.run("XREADGROUP GROUP g a STREAMS s >")), 3);
+    let before = store.rows.clone();
+    for line in [
+        "XADD s * f v",
+        "XREADGROUP GROUP g a STREAMS s >",
+        "XREADGROUP GROUP g b STREAMS s 0",
+        "XCLAIM s g a 0 1000000-0 TIME 1000000",
+        "XAUTOCLAIM s g a 1 0",
+        "XGROUP CREATECONSUMER s g new",
+        "XPENDING s g - + 9",
+        "XINFO CONSUMERS s g",
+    ] {
+        assert!(store.run(line).starts_with("-TRYAGAIN") && store.rows == before, "{line}");
+    }
+    store.check(&[("XADD s 1000000-* f v", r#""1000000-3""#), ("XACK s g 1000000-0", "1")]);
+    assert_eq!(count_entries(&store.run("XREAD STREAMS s 0")), 4);
 }
 
 #[test]
