@@ -203,7 +203,7 @@ fn randomkey(context: &mut Context, _: &[&[u8]]) -> Result {
     // Nearly all keys are due or hidden from the user.
     let mut walk = KeyWalk::new(Some(context.db), None);
     while let Some(found) = walk.next(context)? {
-        if context.may_access(&found.key) && context.find(&found.key)?.is_some() {
+        if context.may_access(&found.key) && found.is_live(context)? {
             return Ok(Reply::bulk(found.key));
         }
     }
@@ -262,7 +262,7 @@ fn matching(context: &mut Context, pattern: &[u8], kind: Option<&[u8]>) -> Resul
         if compiled.matches(&found.key)
             && has_type(found.value.kind, kind)
             && context.may_access(&found.key)
-            && (!context.is_due(found.value.deadline) || context.find(&found.key)?.is_some())
+            && found.is_live(context)?
         {
             names.push(Reply::bulk(found.key));
         }

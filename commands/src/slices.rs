@@ -61,6 +61,12 @@ pub(crate) struct Found {
 }
 
 impl Found {
+    /// Says whether a listing shows this key of the selected database. A due key is deleted first:
+    /// if it were only left out, a renewal that is under way would bring it back.
+    pub fn is_live(&self, context: &mut Context) -> Result<bool> {
+        Ok(!context.is_due(self.value.deadline) || context.find(&self.key)?.is_some())
+    }
+
     fn position(&self) -> Vec<u8> {
         [&[self.table as u8], &*self.row_key].concat()
     }
@@ -121,7 +127,7 @@ pub(crate) fn list(
         (seen, bytes) = (seen + 1, bytes + found.key.len());
         let is_full = seen >= count || bytes >= ENTRY_TARGET_BYTES || slice.is_full(context);
         let position = is_full.then(|| found.position());
-        if !context.is_due(found.value.deadline) && has_type(found.value.kind, kind) {
+        if has_type(found.value.kind, kind) && found.is_live(context)? {
             names.push(found.key);
         }
         if is_full {

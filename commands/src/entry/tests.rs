@@ -91,6 +91,43 @@ fn a_read_stops_at_a_write_a_message_or_a_due_key() {
 }
 
 #[test]
+fn no_read_shows_a_key_as_gone_before_it_is_deleted() {
+    let check = |write: &dyn Fn(&mut RunWriter), name: &str| {
+        let mut store = Store::new();
+        store.run("SET k 1 PX 5");
+        let [early, late] = [0, 6].map(|ms| {
+            store.advance(ms);
+            let mut run = RunWriter::new(&store.header);
+            write(&mut run);
+            show(&read(run.as_bytes(), &store.rows, READ_REPLY_BYTES))
+        });
+        store.execute(write);
+        assert!(late == early || late == "NeedsWrite" && store.rows.keys() == 0, "{name}: {late}");
+    };
+    check(&|run| run.list(0, None, 10, None), "a page");
+    check(&|run| run.list(0, None, 1, Some(b"string")), "a page of one type");
+    check(&|run| run.watch(0, ["k"]), "WATCH");
+    check(&RunWriter::keyspace, "INFO");
+    let specs = crate::all().flat_map(|spec| spec.subcommands().iter().chain([spec]));
+    for spec in specs.filter(|spec| spec.is_read_only() && spec.name() != "time") {
+        for arguments in ["", "0", "k", "1 k", "k 0", "k 0 1", "STREAMS k 0"] {
+            let line = format!("{} {arguments}", spec.name().replace('|', " "));
+            check(&|run| run.command(0, split(&line), false, 0), &line);
+        }
+    }
+}
+
+#[test]
+fn a_listing_deletes_many_due_keys_a_slice_at_a_time() {
+    let mut store = Store::new();
+    fill(&mut store, 0..2000, "PX 10");
+    store.run("PEXPIRE key:999 100");
+    store.advance(11);
+    let (names, count) = pages(&mut store, |run, after| run.list(0, after, u32::MAX, None));
+    assert!(names == [b"key:999"] && count > 1 && store.rows.keys() == 1, "{count}");
+}
+
+#[test]
 fn a_command_that_fails_still_deletes_the_due_key_that_it_saw() {
     let mut store = Store::new();
     store.run("SET k 1 PX 5");
