@@ -50,6 +50,18 @@ const MAX_CALLBACKS: usize = 24;
 /// How many values a function may take or return. This is Lua's own limit.
 pub(super) const MAX_VALUES: usize = 8000;
 
+/// The size of a value on Lua's stack.
+const SLOT_BYTES: usize = 16;
+
+/// How `unpack`, `coroutine.resume` and `table.sort` say that a stack could not grow. The words are
+/// the same whether the values were too many or the memory was spent.
+const STACK_ERRORS: [&[u8]; 4] = [
+    b"too many results to unpack",
+    b"too many arguments to resume",
+    b"too many results to resume",
+    b"stack overflow ()",
+];
+
 /// What the Rust functions of one Lua state share.
 pub(super) struct State {
     pub meter: Meter,
@@ -289,6 +301,12 @@ impl Call<'_> {
             }
             Value::String(text) => {
                 let text = text.as_bytes();
+                if STACK_ERRORS.iter().any(|error| text.ends_with(error)) {
+                    // A stack doubles, or grows by the new values. The error is the script's own
+                    // only if there was memory for either.
+                    let growth = self.lua.used_memory() + MAX_VALUES * SLOT_BYTES;
+                    meter.check_memory(self.lua, growth)?;
+                }
                 let rest = text.strip_prefix(&SANDBOX.as_bytes()[1..]).filter(|rest| {
                     rest.starts_with(b":") && rest.get(1).is_some_and(u8::is_ascii_digit)
                 });

@@ -133,3 +133,35 @@ fn unpack_fails_near_eight_thousand_values() {
     };
     check_errors(&[(&call(7900), "Wrong number of args"), (&call(7999), "too many values")]);
 }
+
+#[test]
+fn many_values_pass_wherever_the_memory_of_the_first_attempt_ends() {
+    for values in [
+        "unpack({}, 1, 7000)",
+        "select(2, pcall(unpack, {}, 1, 7000))",
+        "coroutine.wrap(function() return unpack({}, 1, 7000) end)()",
+        "select(2, coroutine.resume(coroutine.create(pass), unpack({}, 1, 7000)))",
+        "ones:byte(1, -1)",
+        "select(2, pcall(cmsgpack.unpack, ones))",
+        "struct.unpack(string.rep('b', 6999), ones)",
+    ] {
+        let mut store = Store::new();
+        for (round, filler) in (1..).zip((0..560_000).step_by(40_000)) {
+            // A new coroutine has a small stack, whatever earlier scripts have done.
+            let script = format!(
+                "local round, ones = redis.call('incr', 'n'), string.rep('\\1', 7000) \
+                 local function pass(...) return ... end string.rep('x', {filler}) \
+                 return {{round, coroutine.wrap(function() return select('#', {values}) end)()}}"
+            );
+            assert_eq!(store.eval(&script), format!("[{round}, 7000]"), "{values} {filler}");
+        }
+    }
+}
+
+#[test]
+fn a_stack_that_outgrows_the_whole_memory_stops_the_script() {
+    let grow = "coroutine.create(function() unpack({}, 1, 7000) end)";
+    stopped(&format!("while coroutine.resume({grow}) do end"), MEMORY);
+    let own = "return (pcall(error, 'too many results to unpack'))";
+    check(&[(own, "nil"), (&format!("string.rep('y', 4e5) {own}"), "nil")]);
+}
