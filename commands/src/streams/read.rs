@@ -1,13 +1,14 @@
 //! `XREAD` and `XREADGROUP`.
 
-use super::group::{Group, Pending};
+use super::group::{Group, Pending, PendingWalk};
 use super::id::Id;
-use super::stream::{Page, Stream};
+use super::stream::{Entries, PAGE_ENTRIES, Page, Stream};
 use crate::args::{integer, is, shown, timeout_ms};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::reply::Reply;
 use crate::rows::Order::Ascending;
+use std::collections::{BTreeSet, VecDeque};
 
 struct Request<'a> {
     count: u64,
@@ -73,79 +74,104 @@ impl<'a> Request<'a> {
         Ok(Request { count, timeout, group, no_ack, keys, ids })
     }
 
-    /// The entries after `after`, with their IDs.
-    fn entries(
-        &self,
-        context: &mut Context,
-        stream: &Stream,
-        after: Id,
-        page: &mut Page,
-    ) -> Result<Vec<(Id, Reply)>> {
-        let mut entries = Vec::new();
-        let Some(start) = after.next().filter(|_| after < stream.last) else { return Ok(entries) };
-        let mut walk = stream.walk(start, Id::MAX, Ascending, self.count);
-        while (entries.len() as u64) < self.count
-            && let Some(entry) = walk.next(context)?
-        {
-            let (reply, bytes) = stream.show(context, &entry)?;
-            if !page.admit(bytes) {
-                break;
-            }
-            entries.push((entry.id, reply));
-        }
-        Ok(entries)
+    /// Estimates how many entries each stream gives.
+    fn share(&self) -> u64 {
+        self.count.min(PAGE_ENTRIES / self.keys.len() as u64)
     }
 
-    /// Hands entries that the group has not had to a consumer.
-    fn deliver(
-        &self,
-        context: &mut Context,
-        group: &mut Group,
-        owner: u64,
-        page: &mut Page,
-    ) -> Result<Vec<Reply>> {
-        let (time, mut replies) = (super::now(context)?, Vec::new());
-        for (id, reply) in self.entries(context, group.stream, group.last, page)? {
-            group.advance(id);
-            if !self.no_ack {
-                let old = group.find_pending(context, id)?;
-                group.assign(context, old, Pending { id, owner, time, deliveries: 1 })?;
-                group.consumer(context, owner)?.active = time;
-            }
-            replies.push(reply);
-        }
-        Ok(replies)
+    /// Starts a walk over the entries after an ID, if there can be any.
+    fn after(&self, stream: &Stream, id: Id) -> Option<Entries> {
+        let start = id.next().filter(|_| id < stream.last)?;
+        Some(stream.walk(start, Id::MAX, Ascending, self.share()))
     }
 
-    /// Hands a consumer its pending entries again, starting with `start`.
-    fn redeliver(
+    /// Collects the entries of several streams. They take turns, so that a backlog in one does not
+    /// fill the page, and a random one begins, since a single entry may fill it. `next` gets the
+    /// place of a stream, and gives its next entry if that fits.
+    fn take_turns(
         &self,
         context: &mut Context,
-        group: &mut Group,
-        (owner, start): (u64, Id),
-        page: &mut Page,
-    ) -> Result<Vec<Reply>> {
-        let (time, mut replies) = (super::now(context)?, Vec::new());
-        let mut walk = group.walk(Some(owner), (start, Id::MAX), Ascending, self.count);
-        while (replies.len() as u64) < self.count
-            && let Some(old) = walk.next(context, group)?
-        {
-            let entry = group.stream.entry(context, old.id)?;
-            let (reply, bytes) = match &entry {
-                Some(entry) => group.stream.show(context, entry)?,
-                None => (Reply::Array(vec![old.id.reply(), Reply::NilArray]), 0),
-            };
-            // An empty list would say that nothing more is pending.
-            if !page.admit(bytes) && !replies.is_empty() {
-                break;
+        streams: usize,
+        mut next: impl FnMut(&mut Context, usize) -> Result<Option<Reply>>,
+    ) -> Result<Vec<Vec<Reply>>> {
+        let (mut taken, mut turns) = (vec![Vec::new(); streams], VecDeque::from_iter(0..streams));
+        turns.rotate_left(context.random_below(streams as u64) as usize);
+        while let Some(place) = turns.pop_front() {
+            if (taken[place].len() as u64) < self.count
+                && let Some(entry) = next(context, place)?
+            {
+                taken[place].push(entry);
+                turns.push_back(place);
             }
-            if entry.is_some() {
-                let new = Pending { time, deliveries: old.deliveries.wrapping_add(1), ..old };
-                group.assign(context, Some(old), new)?;
-            }
-            replies.push(reply);
         }
-        Ok(replies)
+        Ok(taken)
+    }
+}
+
+/// Reads the next entry of a walk, if it fits the page.
+fn next_entry(
+    context: &mut Context,
+    stream: &Stream,
+    walk: &mut Option<Entries>,
+    page: &mut Page,
+) -> Result<Option<(Id, Reply)>> {
+    let Some(walk) = walk.as_mut().filter(|_| !page.is_closed()) else { return Ok(None) };
+    let Some(entry) = walk.next(context)? else { return Ok(None) };
+    let (reply, bytes) = stream.show(context, &entry)?;
+    Ok(page.admit(bytes).then_some((entry.id, reply)))
+}
+
+/// What `XREADGROUP` hands to its consumer from one stream.
+struct Delivery<'a> {
+    group: Group<'a>,
+    /// The number of the consumer.
+    owner: u64,
+    source: Source,
+}
+
+enum Source {
+    /// The entries that the group has not had.
+    New { walk: Option<Entries>, no_ack: bool },
+    /// The consumer's pending entries.
+    Pending { walk: PendingWalk, is_first: bool },
+}
+
+impl Delivery<'_> {
+    /// Hands over the next entry, if it fits the page.
+    fn next(&mut self, context: &mut Context, page: &mut Page) -> Result<Option<Reply>> {
+        let (group, owner, time) = (&mut self.group, self.owner, super::now(context)?);
+        match &mut self.source {
+            Source::New { walk, no_ack } => {
+                let Some((id, reply)) = next_entry(context, group.stream, walk, page)? else {
+                    return Ok(None);
+                };
+                group.advance(id);
+                if !*no_ack {
+                    let old = group.find_pending(context, id)?;
+                    group.assign(context, old, Pending { id, owner, time, deliveries: 1 })?;
+                    group.consumer(context, owner)?.active = time;
+                }
+                Ok(Some(reply))
+            }
+            Source::Pending { walk, is_first } => {
+                let Some(old) = walk.next(context, group)? else { return Ok(None) };
+                let entry = group.stream.entry(context, old.id)?;
+                let (reply, bytes) = match &entry {
+                    Some(entry) => group.stream.show(context, entry)?,
+                    None => (Reply::Array(vec![old.id.reply(), Reply::NilArray]), 0),
+                };
+                // An empty list would say that nothing more is pending.
+                if !page.admit(bytes) && !*is_first {
+                    return Ok(None);
+                }
+                *is_first = false;
+                if entry.is_some() {
+                    let new = Pending { time, deliveries: old.deliveries.wrapping_add(1), ..old };
+                    group.assign(context, Some(old), new)?;
+                }
+                Ok(Some(reply))
+            }
+        }
     }
 }
 
@@ -167,7 +193,7 @@ fn by_stream(context: &Context, served: Vec<(&[u8], Vec<Reply>)>) -> Reply {
 
 pub(super) fn xread(context: &mut Context, words: &[&[u8]]) -> Result {
     let request = Request::parse(words, false, context.in_script)?;
-    let (mut page, mut served, mut resolved) = (Page::default(), Vec::new(), Vec::new());
+    let (mut page, mut streams, mut resolved) = (Page::default(), Vec::new(), Vec::new());
     for (key, id) in request.keys.iter().zip(request.ids) {
         let stream = Stream::open(context, key)?;
         let after = match *id {
@@ -181,12 +207,14 @@ pub(super) fn xread(context: &mut Context, words: &[&[u8]]) -> Result {
             _ => Id::parse(id)?,
         };
         resolved.push(after);
-        let Some(stream) = stream else { continue };
-        let entries = request.entries(context, &stream, after, &mut page)?;
-        if !entries.is_empty() {
-            served.push((*key, entries.into_iter().map(|(_, reply)| reply).collect()));
-        }
+        streams.extend(stream.map(|stream| (*key, request.after(&stream, after), stream)));
     }
+    let taken = request.take_turns(context, streams.len(), |context, place| {
+        let (_, walk, stream) = &mut streams[place];
+        Ok(next_entry(context, stream, walk, &mut page)?.map(|(_, reply)| reply))
+    })?;
+    let served = streams.iter().map(|(key, ..)| *key).zip(taken);
+    let served: Vec<_> = served.filter(|(_, entries)| !entries.is_empty()).collect();
     let Some(timeout) = request.timeout.filter(|_| served.is_empty()) else {
         return Ok(by_stream(context, served));
     };
@@ -218,24 +246,39 @@ pub(super) fn xreadgroup(context: &mut Context, words: &[&[u8]]) -> Result {
         waits = waits
             && history.is_none()
             && (last >= stream.last || stream.top(context)?.is_none_or(|top| top <= last));
-        streams.push((*key, stream, history));
+        streams.push((stream, history));
     }
     let (mut page, mut served) = (Page::default(), Vec::new());
-    for (key, stream, history) in &streams {
-        // A key may be given twice, so its group is read after the earlier changes.
-        let mut group = stream.group(context, name)?.ok_or(Error::CORRUPT)?;
-        if waits && group.find_consumer(context, consumer)?.is_some() {
-            // The consumer's time stays as it is, so that an idle worker writes nothing.
-            continue;
+    // If a key is given twice, its group must be read again after the earlier changes.
+    let has_repeats = BTreeSet::from_iter(request.keys).len() < streams.len();
+    for streams in streams.chunks(if has_repeats { 1 } else { streams.len() }) {
+        let mut deliveries = Vec::new();
+        for (stream, history) in streams {
+            let mut group = stream.group(context, name)?.ok_or(Error::CORRUPT)?;
+            if waits && group.find_consumer(context, consumer)?.is_some() {
+                // The consumer's time stays as it is, so that an idle worker writes nothing.
+                continue;
+            }
+            let owner = group.see(context, consumer)?;
+            let source = match *history {
+                Some(start) => Source::Pending {
+                    walk: group.walk(Some(owner), (start, Id::MAX), Ascending, request.share()),
+                    is_first: true,
+                },
+                None => {
+                    Source::New { walk: request.after(stream, group.last), no_ack: request.no_ack }
+                }
+            };
+            deliveries.push(Delivery { group, owner, source });
         }
-        let owner = group.see(context, consumer)?;
-        let entries = match history {
-            Some(start) => request.redeliver(context, &mut group, (owner, *start), &mut page)?,
-            None => request.deliver(context, &mut group, owner, &mut page)?,
-        };
-        group.save(context)?;
-        if history.is_some() || !entries.is_empty() {
-            served.push((*key, entries));
+        let taken = request.take_turns(context, deliveries.len(), |context, place| {
+            deliveries[place].next(context, &mut page)
+        })?;
+        for (Delivery { group, source, .. }, entries) in deliveries.into_iter().zip(taken) {
+            group.save(context)?;
+            if matches!(source, Source::Pending { .. }) || !entries.is_empty() {
+                served.push((&group.stream.rows.key[..], entries));
+            }
         }
     }
     match request.timeout.filter(|_| waits) {

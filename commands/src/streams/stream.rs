@@ -247,7 +247,7 @@ impl Stream {
 }
 
 /// The most entries that one command hands out, where the client can ask for the rest.
-const PAGE_ENTRIES: u64 = 10_000;
+pub(super) const PAGE_ENTRIES: u64 = 10_000;
 const PAGE_BYTES: usize = 3 << 20;
 
 /// What is left of the bounds of such a command. It stops early instead of failing, so that no
@@ -256,6 +256,8 @@ const PAGE_BYTES: usize = 3 << 20;
 pub(super) struct Page {
     entries: u64,
     bytes: usize,
+    /// The bytes of the entries that were read and did not fit.
+    refused: usize,
 }
 
 impl Page {
@@ -265,7 +267,14 @@ impl Page {
             self.entries == 0 || (self.entries < PAGE_ENTRIES && self.bytes + bytes <= PAGE_BYTES);
         if fits {
             (self.entries, self.bytes) = (self.entries + 1, self.bytes + bytes);
+        } else {
+            self.refused += bytes;
         }
         fits
+    }
+
+    /// Says whether to stop looking for entries that fit.
+    pub fn is_closed(&self) -> bool {
+        self.entries == PAGE_ENTRIES || self.refused > 4 * PAGE_BYTES
     }
 }

@@ -201,3 +201,41 @@ fn rows_are_as_documented() {
     ];
     assert_eq!(store.elements(), rows);
 }
+
+/// Gives each stream the group `g`, and `count` entries with `values` values of `bytes` each.
+fn with_backlogs(keys: &[&str], count: usize, (values, bytes): (usize, usize)) -> Store {
+    let (mut store, value) = (Store::new(), "v".repeat(bytes));
+    for key in keys {
+        store.run(&format!("XGROUP CREATE {key} g 0 MKSTREAM"));
+        let words = [vec!["XADD", key, "*"], ["f", &value].repeat(values)].concat();
+        (0..count).for_each(|_| drop(store.run_words(&words)));
+    }
+    store
+}
+
+#[test]
+fn streams_share_a_bounded_reply() {
+    let mut store = with_backlogs(&["a", "b", "c"], 12, (1, 300_000));
+    store.run("XTRIM c MAXLEN 2");
+    for (line, counts) in [
+        ("XREAD STREAMS a b c 0 0 0", &[4, 4, 2][..]),
+        ("XREAD STREAMS a c 0 0", &[8, 2]),
+        ("XREADGROUP GROUP g w STREAMS a b c > > >", &[4, 4, 2]),
+        ("XREADGROUP GROUP g w STREAMS a b c > > >", &[5, 5]),
+        ("XREADGROUP GROUP g w STREAMS a b c 0 0 0", &[4, 4, 2]),
+    ] {
+        let reply = store.run(line);
+        let served: Vec<_> = reply.split(", [[").skip(1).map(count_entries).collect();
+        assert_eq!(served, counts, "{line}");
+    }
+}
+
+#[test]
+fn every_stream_gets_its_turn_if_one_entry_fills_the_reply() {
+    let mut store = with_backlogs(&["a", "b"], 1, (2, 800_000));
+    for start in [r#"[["a""#, r#"[["b""#] {
+        assert!((0..20).any(|_| store.run("XREAD STREAMS a b 0 0").starts_with(start)), "{start}");
+    }
+    let many = format!("XREAD STREAMS{}{}", " a".repeat(100), " 0".repeat(100));
+    assert_eq!(count_entries(&store.run(&many)), 1);
+}
