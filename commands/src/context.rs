@@ -26,6 +26,8 @@ pub(crate) struct Context<'a> {
     random: u64,
     /// How many items of the run have been answered.
     pub answered: u64,
+    /// The name at which the run's last `SCAN` goes on, and how many keys it has passed.
+    pub scanned: Option<(Vec<u8>, usize)>,
     /// The keys that the item has deleted because they were due.
     pub expired: Vec<(u8, Vec<u8>)>,
     /// The flags of keyspace notifications, once they have been read.
@@ -52,6 +54,7 @@ impl<'a> Context<'a> {
             in_script: false,
             receivers: 0,
             answered: 0,
+            scanned: None,
             expired: Vec::new(),
             notifications: None,
             stopwatch: None,
@@ -62,7 +65,7 @@ impl<'a> Context<'a> {
 
     pub fn start_run(&mut self, header: &'a Header<'a>) {
         (self.header, self.resp3, self.patterns) = (header, header.resp3, None);
-        self.answered = 0;
+        (self.answered, self.scanned) = (0, None);
         self.random = self.random.wrapping_add(header.seed.wrapping_mul(0xda94_2042_e4dd_58b5));
     }
 

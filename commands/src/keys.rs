@@ -1,17 +1,18 @@
 //! Commands on keys of any type.
 
-use crate::args::{database, integer, is, parse_integer};
+mod listing;
+
+use crate::args::{database, is, parse_integer};
 use crate::buffer::{Cursor, prefix_end};
 use crate::collection::Collection;
 use crate::context::Context;
 use crate::dictionary::Dictionary;
 use crate::error::{Error, Result};
-use crate::glob::Pattern;
 use crate::layout::{Kind, MainRow, Value};
 use crate::notify::Class;
 use crate::reply::Reply;
 use crate::rows::{Bytes, Order, Table};
-use crate::slices::{KeyWalk, has_type};
+use crate::slices::KeyWalk;
 use crate::spec::{Handler, Spec};
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
@@ -69,15 +70,15 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .no_keys()
         .doc("1.0.0", "", "Returns the name of a random key.")
         .differing("Every key can be chosen, but not with equal probability."),
-    row("keys", 2, "readonly", |context, words| matching(context, words[1], None)).no_keys().doc(
+    row("keys", 2, "readonly", listing::keys).no_keys().doc(
         "1.0.0",
         "pattern",
         "Returns the keys that match a pattern.",
     ),
-    row("scan", -2, "readonly", scan)
+    row("scan", -2, "readonly", listing::scan)
         .no_keys()
         .doc("2.8.0", "cursor [MATCH pattern] [COUNT count] [TYPE type]", "Returns a page of keys.")
-        .differing("In a transaction or a script, the first page has all keys."),
+        .differing("In a transaction or a script, a scan starts again if its next key is deleted."),
     Spec::container("generic", "object", OBJECT).doc("2.2.3", "", "Describes how a key is kept."),
 ];
 
@@ -251,40 +252,6 @@ fn random_row(
         }
     }
     Ok(Some(low))
-}
-
-/// All keys that match a pattern, have a type, and are open to the user.
-fn matching(context: &mut Context, pattern: &[u8], kind: Option<&[u8]>) -> Result {
-    let compiled = Pattern::new(pattern).map_err(Error::new)?;
-    let (mut walk, mut names) = (KeyWalk::new(Some(context.db), None), Vec::new());
-    while let Some(found) = walk.next(context)? {
-        context.spend(found.key.len() * pattern.len() / 512)?;
-        if compiled.matches(&found.key)
-            && has_type(found.value.kind, kind)
-            && context.may_access(&found.key)
-            && found.is_live(context)?
-        {
-            names.push(Reply::bulk(found.key));
-        }
-    }
-    Ok(Reply::Array(names))
-}
-
-fn scan(context: &mut Context, words: &[&[u8]]) -> Result {
-    let is_cursor = str::from_utf8(words[1]).is_ok_and(|text| text.parse::<u64>().is_ok());
-    if !is_cursor && !words[1].is_empty() && parse_integer(words[1]).is_none() {
-        return Err(Error::fixed("ERR invalid cursor"));
-    }
-    let (mut pattern, mut kind) = (&b"*"[..], None);
-    for option in words[2..].chunks(2) {
-        match *option {
-            [name, count] if is(name, "COUNT") && integer(count)? >= 1 => {}
-            [name, word] if is(name, "MATCH") => pattern = word,
-            [name, word] if is(name, "TYPE") => kind = Some(word),
-            _ => return Err(Error::SYNTAX),
-        }
-    }
-    Ok(Reply::Array(vec![Reply::text("0"), matching(context, pattern, kind)?]))
 }
 
 fn describe(context: &mut Context, words: &[&[u8]], describe: fn(&Value) -> Result) -> Result {

@@ -61,6 +61,17 @@ pub(crate) struct Found {
 }
 
 impl Found {
+    /// Decodes a row of `Table::Strings` or `Table::Keys`.
+    pub fn decode(table: Table, row_key: Bytes, row: Bytes) -> Result<Found> {
+        let (db, key, value) = if table == Table::Strings {
+            (0, row_key.to_vec(), Value::string(row, None))
+        } else {
+            let row = MainRow::decode(&row)?;
+            (row_key[0], row.key(&row_key).to_vec(), row.value())
+        };
+        Ok(Found { table, row_key, db, key, value })
+    }
+
     /// Says whether a listing shows this key of the selected database. A due key is deleted first:
     /// if it were only left out, a renewal that is under way would bring it back.
     pub fn is_live(&self, context: &mut Context) -> Result<bool> {
@@ -96,13 +107,10 @@ impl KeyWalk {
         if let Some(strings) = &mut self.strings
             && let Some((row_key, body)) = strings.next(&mut context.buffer)?
         {
-            let (key, value) = (row_key.to_vec(), Value::string(body, None));
-            return Ok(Some(Found { table: Table::Strings, row_key, db: 0, key, value }));
+            return Found::decode(Table::Strings, row_key, body).map(Some);
         }
-        let Some((row_key, row)) = self.keys.next(&mut context.buffer)? else { return Ok(None) };
-        let row = MainRow::decode(&row)?;
-        let (db, key, value) = (row_key[0], row.key(&row_key).to_vec(), row.value());
-        Ok(Some(Found { table: Table::Keys, row_key, db, key, value }))
+        let row = self.keys.next(&mut context.buffer)?;
+        row.map(|(row_key, row)| Found::decode(Table::Keys, row_key, row)).transpose()
     }
 }
 

@@ -1,0 +1,252 @@
+//! `KEYS` and `SCAN` in a transaction or a script. Both read only the keys that start as their
+//! pattern does.
+//!
+//! Keys are stored in the order of their names, and a name does not fit into a cursor. So a cursor
+//! is the hash of the next name. Within a run that name is remembered. A later run looks for it
+//! from the start, and starts the scan again if it is gone, which repeats keys but skips none.
+
+use crate::args::{integer, is};
+use crate::buffer::{Cursor, prefix_end};
+use crate::context::Context;
+use crate::dictionary::scan::parse_cursor;
+use crate::error::{Error, Result};
+use crate::glob::Pattern;
+use crate::layout::NAME_PREFIX;
+use crate::limits::ITEM_WORK;
+use crate::reply::Reply;
+use crate::rows::{Order, Table};
+use crate::slices::{Found, has_type};
+use std::ops::Bound::Included;
+
+/// The work after which a page ends, whatever `COUNT` says.
+const PAGE_WORK: usize = ITEM_WORK / 2;
+
+/// A page has at least one key for every so many before it. That keeps the work of a whole scan
+/// linear, although each run passes over the earlier keys.
+const GROWTH: usize = 32;
+
+/// Lua prints a number of so many bits with all its digits.
+const CURSOR_BITS: u32 = 46;
+
+pub(super) fn keys(context: &mut Context, words: &[&[u8]]) -> Result {
+    let filter = Filter::new(words[1], None)?;
+    let (mut walk, mut names) = (ByName::new(context, filter.prefix, &[])?, Vec::new());
+    while let Some(found) = walk.next(context)? {
+        names.extend(filter.apply(context, &found)?);
+    }
+    Ok(Reply::Array(names))
+}
+
+pub(super) fn scan(context: &mut Context, words: &[&[u8]]) -> Result {
+    let cursor = parse_cursor(words[1])?;
+    let (mut pattern, mut kind, mut count) = (&b"*"[..], None, 10);
+    for option in words[2..].chunks(2) {
+        match *option {
+            [name, word] if is(name, "COUNT") && integer(word)? >= 1 => count = integer(word)?,
+            [name, word] if is(name, "MATCH") => pattern = word,
+            [name, word] if is(name, "TYPE") => kind = Some(word),
+            _ => return Err(Error::SYNTAX),
+        }
+    }
+    let filter = Filter::new(pattern, kind)?;
+    let (from, mut passed) = resume(context, filter.prefix, cursor)?;
+    let end = passed.saturating_add((count as usize).max(passed / GROWTH));
+    let end_work = context.buffer.work + PAGE_WORK;
+    let mut walk = ByName::new(context, filter.prefix, &from)?;
+    let (mut names, mut last, mut next) = (Vec::new(), None::<Vec<u8>>, 0);
+    while let Some(found) = walk.next(context)? {
+        let name = ordered(&found.key);
+        // A cursor must not give away the hash of another user's key.
+        if (passed >= end || context.buffer.work >= end_work)
+            && last.is_some_and(|last| ordered(&last) != name)
+            && context.may_access(&found.key)
+        {
+            (next, context.scanned) = (cursor_of(name), Some((name.to_vec(), passed)));
+            break;
+        }
+        names.extend(filter.apply(context, &found)?);
+        (last, passed) = (Some(found.key), passed + 1);
+    }
+    Ok(Reply::Array(vec![Reply::text(next.to_string()), Reply::Array(names)]))
+}
+
+/// Finds the name at which a scan goes on, and the number of keys before it.
+fn resume(context: &mut Context, prefix: &[u8], cursor: u64) -> Result<(Vec<u8>, usize)> {
+    if let Some(known) = context.scanned.take().filter(|(name, _)| cursor_of(name) == cursor) {
+        return Ok(known);
+    }
+    if cursor != 0 {
+        let (mut walk, mut passed) = (ByName::new(context, prefix, &[])?, 0);
+        while let Some(found) = walk.next(context)? {
+            if cursor_of(ordered(&found.key)) == cursor && context.may_access(&found.key) {
+                return Ok((ordered(&found.key).to_vec(), passed));
+            }
+            passed += 1;
+        }
+    }
+    Ok((Vec::new(), 0))
+}
+
+fn cursor_of(name: &[u8]) -> u64 {
+    (xxhash_rust::xxh3::xxh3_64(name) >> (64 - CURSOR_BITS)).max(1)
+}
+
+/// Cuts a name to the part by which both tables order it.
+fn ordered(name: &[u8]) -> &[u8] {
+    &name[..name.len().min(NAME_PREFIX)]
+}
+
+/// Which keys are listed.
+struct Filter<'a> {
+    pattern: Pattern,
+    pattern_len: usize,
+    /// What all matching keys start with.
+    prefix: &'a [u8],
+    kind: Option<&'a [u8]>,
+}
+
+impl<'a> Filter<'a> {
+    fn new(text: &'a [u8], kind: Option<&'a [u8]>) -> Result<Self> {
+        let pattern = Pattern::new(text).map_err(Error::new)?;
+        let literal = text.split(|byte| br"*?[\".contains(byte)).next().unwrap_or_default();
+        Ok(Filter { pattern, pattern_len: text.len(), prefix: ordered(literal), kind })
+    }
+
+    /// Returns the name of a key that matches, has the type, and is open to the user.
+    fn apply(&self, context: &mut Context, found: &Found) -> Result<Option<Reply>> {
+        context.spend(found.key.len() * self.pattern_len / 512)?;
+        let is_listed = self.pattern.matches(&found.key)
+            && has_type(found.value.kind, self.kind)
+            && context.may_access(&found.key)
+            && found.is_live(context)?;
+        Ok(is_listed.then(|| Reply::bulk(&found.key[..])))
+    }
+}
+
+/// A walk over keys of the selected database. It merges the two tables by name, because a string
+/// moves from one to the other when it gains or loses a deadline.
+struct ByName(Vec<(Found, Table, Cursor)>);
+
+impl ByName {
+    /// Starts at the first key with this prefix that is not before `from`.
+    fn new(context: &mut Context, prefix: &[u8], from: &[u8]) -> Result<ByName> {
+        let (mut walk, db) = (ByName(Vec::new()), [context.db]);
+        let strings = (db == [0]).then_some((Table::Strings, &[][..]));
+        for (table, start) in strings.into_iter().chain([(Table::Keys, &db[..])]) {
+            let from = Included([start, from.max(prefix)].concat().into());
+            let to = prefix_end(&[start, prefix].concat());
+            walk.read(context, table, Cursor::new(table, from, to, Order::Ascending))?;
+        }
+        Ok(walk)
+    }
+
+    fn next(&mut self, context: &mut Context) -> Result<Option<Found>> {
+        let least = (0..self.0.len()).min_by_key(|place| &self.0[*place].0.key);
+        let Some(place) = least else { return Ok(None) };
+        let (found, table, rest) = self.0.swap_remove(place);
+        self.read(context, table, rest)?;
+        Ok(Some(found))
+    }
+
+    /// Keeps the next key of a table, with the cursor behind it.
+    fn read(&mut self, context: &mut Context, table: Table, mut cursor: Cursor) -> Result<()> {
+        if let Some((row_key, row)) = cursor.next(&mut context.buffer)? {
+            self.0.push((Found::decode(table, row_key, row)?, table, cursor));
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::Store;
+    use std::collections::BTreeSet;
+
+    /// Adds numbered keys, of which every second one has a deadline.
+    fn fill(store: &mut Store, prefix: &str, count: usize) -> BTreeSet<String> {
+        let add = |number| {
+            store.run(&format!("SET {prefix}{number} v {}", ["", "EX 9"][number % 2]));
+            format!("{prefix}{number}")
+        };
+        (0..count).map(add).collect()
+    }
+
+    /// Scans with one page in each run, and calls `between` after each.
+    fn pages(
+        store: &mut Store,
+        options: &str,
+        mut between: impl FnMut(&mut Store, &[String]),
+    ) -> Vec<Vec<String>> {
+        let (mut pages, mut cursor) = (Vec::new(), "0".to_string());
+        while pages.is_empty() || cursor != "0" {
+            let reply = store.run(&format!("SCAN {cursor} {options}"));
+            let mut page: Vec<_> = reply.split('"').skip(1).step_by(2).map(String::from).collect();
+            cursor = page.remove(0);
+            between(store, &page);
+            pages.push(page);
+        }
+        pages
+    }
+
+    #[test]
+    fn a_listing_reads_only_its_prefix_or_its_page() {
+        for db in [0, 3] {
+            let mut store = Store { db, ..Store::new() };
+            fill(&mut store, "page:", 1000);
+            store.check(&[("SADD p[ a", "1"), (r"KEYS p\[", r#"["p["]"#)]);
+            store.check(&[("KEYS page:99[01]", r#"["page:990", "page:991"]"#)]);
+            for (line, most) in [("KEYS page:99*", 11), ("SCAN 0 MATCH q*", 0), ("SCAN 0", 48)] {
+                assert!(store.rows_read(line) <= most, "{line}: {}", store.rows_read(line));
+            }
+        }
+    }
+
+    #[test]
+    fn a_scan_that_deletes_its_pages_gets_count_keys_each_time() {
+        let mut store = Store::new();
+        fill(&mut store, "cache:", 900);
+        fill(&mut store, "other:", 7);
+        let pages = pages(&mut store, "MATCH cache:* COUNT 100", |store, page| {
+            assert_eq!(store.run(&format!("DEL {}", page.join(" "))), "100");
+        });
+        assert_eq!((pages.len(), store.run("DBSIZE")), (9, "7".into()));
+    }
+
+    #[test]
+    fn a_scan_returns_each_key_once_while_deadlines_come_and_go() {
+        let (mut store, long) = (Store::new(), "l".repeat(400));
+        let keys: Vec<_> =
+            ["a", &long, "z"].iter().flat_map(|it| fill(&mut store, it, 25)).collect();
+        let mut options = ["", "EX 9"].into_iter().cycle();
+        let pages = pages(&mut store, "COUNT 7", |store, _| {
+            for (key, option) in keys.iter().zip(&mut options) {
+                store.run(&format!("SET {key} v {option}"));
+            }
+        });
+        let mut listed = pages.concat();
+        listed.sort();
+        assert!(listed == keys && pages.len() == 8, "{}", pages.len());
+        assert_eq!(store.run(&format!("KEYS {long}2?")).matches(&long).count(), 5);
+    }
+
+    #[test]
+    fn a_scan_whose_next_key_is_deleted_skips_no_other() {
+        let mut store = Store::new();
+        let mut keys = fill(&mut store, "k", 10);
+        let pages = pages(&mut store, "COUNT 3", |store, _| drop(store.run("DEL k3")));
+        keys.remove("k3");
+        assert_eq!(BTreeSet::from_iter(pages.concat()), keys);
+    }
+
+    #[test]
+    fn a_loop_in_a_script_may_keep_its_cursor_as_a_number() {
+        let mut store = Store::new();
+        fill(&mut store, "k", 5000);
+        let line = "EVAL 'local cursor, count = 0, 0 repeat \
+                    local page = redis.call(\"SCAN\", tostring(cursor)) \
+                    cursor, count = tonumber(page[1]), count + #page[2] \
+                    until cursor == 0 return count' 0";
+        store.check(&[(line, "5000")]);
+        assert!(store.rows_read(line) < 12_000, "{}", store.rows_read(line));
+    }
+}
