@@ -1,5 +1,5 @@
-//! Turns rows back into ordinary commands. Collections are read with ordinary commands too, so this
-//! module knows no type's rows.
+//! Turns rows back into ordinary commands. Collections are read with ordinary commands too, where
+//! those have pages, so this module knows no type's rows.
 
 use crate::args::parse_integer;
 use crate::buffer::Buffer;
@@ -10,6 +10,7 @@ use crate::reply::{Reply, format_double};
 use crate::rows::{Bytes, Rows};
 use crate::run::Header;
 use crate::slices::{Found, KeyWalk};
+use crate::streams::each_consumer;
 use crate::table::dispatch;
 use std::io;
 
@@ -81,6 +82,20 @@ fn field<'a>(reply: &'a Reply, name: &str) -> io::Result<&'a Reply> {
     found.map(|(_, value)| value).ok_or_else(|| invalid(reply))
 }
 
+/// Returns the last moment at which a key is not due.
+fn last_moment(found: &Found) -> i64 {
+    found.value.deadline.unwrap_or(LATE)
+}
+
+/// Runs `action` in a key's database, with no limit on its work.
+fn reading<T>(rows: &dyn Rows, found: &Found, action: impl FnOnce(&mut Context) -> T) -> T {
+    let header = Header { now: Some(last_moment(found)), ..Header::default() };
+    let mut context = Context::new(Buffer::new(rows, None), &header, &[]);
+    context.db = found.db;
+    context.buffer.lift_work_limit();
+    action(&mut context)
+}
+
 /// The key that is being recreated.
 struct Key<'a> {
     rows: &'a dyn Rows,
@@ -111,28 +126,19 @@ impl Key<'_> {
         (self.emit)(self.found.db, &self.found.key, words)
     }
 
-    /// The last moment at which the key is not due.
-    fn now(&self) -> i64 {
-        self.found.value.deadline.unwrap_or(LATE)
-    }
-
-    fn try_read(&self, words: &[&[u8]]) -> Result<Reply, Error> {
-        let header = Header { now: Some(self.now()), ..Header::default() };
-        let mut context = Context::new(Buffer::new(self.rows, None), &header, &[]);
-        context.db = self.found.db;
-        context.buffer.start_item();
-        dispatch(&mut context, words)
-    }
-
     fn read(&self, words: &[&[u8]]) -> io::Result<Reply> {
-        self.try_read(words).map_err(invalid)
+        reading(self.rows, self.found, |context| dispatch(context, words)).map_err(invalid)
     }
 
     /// Reads with one more word, which is `base` plus a number of elements that fits the bounds.
     fn read_page(&mut self, words: &[&[u8]], base: i64) -> io::Result<Reply> {
         loop {
             let last = (base + self.page as i64).to_string();
-            match self.try_read(&[words, &[last.as_bytes()]].concat()) {
+            let page = reading(self.rows, self.found, |context| {
+                context.buffer.start_item();
+                dispatch(context, &[words, &[last.as_bytes()]].concat())
+            });
+            match page {
                 Err(Error::TooLarge) if self.page > 1 => self.page /= 2,
                 result => return result.map_err(invalid),
             }
@@ -220,10 +226,14 @@ impl Key<'_> {
         let last = word(field(info, "last-delivered-id")?)?;
         let read = word(field(info, "entries-read")?).unwrap_or_else(|_| Bytes::from(*b"-1"));
         self.emit(&[b"XGROUP", b"CREATE", key, &name, &last, b"ENTRIESREAD", &read])?;
-        for consumer in items(&self.read(&[b"XINFO", b"CONSUMERS", key, &name])?)? {
-            let consumer = word(field(consumer, "name")?)?;
-            self.emit(&[b"XGROUP", b"CREATECONSUMER", key, &name, &consumer])?;
-        }
+        let mut emitted = Ok(());
+        let read = reading(self.rows, self.found, |context| {
+            each_consumer(context, key, &name, |consumer| {
+                emitted = self.emit(&[b"XGROUP", b"CREATECONSUMER", key, &name, consumer]);
+                emitted.is_ok()
+            })
+        });
+        emitted.and(read.map_err(invalid))?;
         let (mut start, mut left) = (b"-".to_vec(), field(info, "pending")?.clone());
         while let Reply::Integer(count @ 1..) = &mut left {
             let page = self.read_page(&[b"XPENDING", key, &name, &start, b"+"], 0)?;
@@ -235,7 +245,7 @@ impl Key<'_> {
                     return Err(invalid(pending));
                 };
                 let (id, consumer, deliveries) = (word(id)?, word(consumer)?, word(deliveries)?);
-                let time = (self.now() - idle).to_string();
+                let time = (last_moment(self.found) - idle).to_string();
                 let claim = [&b"XCLAIM"[..], key, &name, &consumer, b"0", &id];
                 let how =
                     [b"TIME", time.as_bytes(), b"RETRYCOUNT", &deliveries, b"FORCE", b"JUSTID"];

@@ -197,6 +197,17 @@ fn now(context: &Context) -> Result<i64> {
     Ok(context.now()?.max(0))
 }
 
+/// Calls `visit` with the name of each consumer of a group, for as long as it returns `true`.
+pub(crate) fn each_consumer(
+    context: &mut Context,
+    key: &[u8],
+    group: &[u8],
+    visit: impl FnMut(&[u8]) -> bool,
+) -> Result<()> {
+    let stream = Stream::open(context, key)?.ok_or(Error::NO_SUCH_KEY)?;
+    named_group(context, &stream, group)?.each_consumer(context, visit)
+}
+
 /// The group that a subcommand of `XGROUP` or `XINFO` names.
 fn named_group<'a>(context: &mut Context, stream: &'a Stream, name: &[u8]) -> Result<Group<'a>> {
     stream.group(context, name)?.ok_or_else(|| {

@@ -219,6 +219,23 @@ impl<'a> Group<'a> {
         Ok(consumers)
     }
 
+    /// Calls `visit` with each consumer's name, for as long as it returns `true`. It keeps only a
+    /// page of them in memory.
+    pub fn each_consumer(
+        &self,
+        context: &mut Context,
+        mut visit: impl FnMut(&[u8]) -> bool,
+    ) -> Result<()> {
+        let mut names = self.stream.rows.walk_prefix(&self.row(NAME, &[]), Ascending);
+        while let Some(name) = names.next(context)? {
+            let row = context.element(&self.stream.rows, &self.row(CONSUMER, &name.value))?;
+            if !visit(&row.and_then(|row| Consumer::decode(&row)).ok_or(Error::CORRUPT)?.name) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
     /// Notes that a consumer has asked for entries, creates it if need be, and returns its number.
     pub fn see(&mut self, context: &mut Context, name: &[u8]) -> Result<u64> {
         let seen = super::now(context)?;

@@ -239,3 +239,24 @@ fn every_stream_gets_its_turn_if_one_entry_fills_the_reply() {
     let many = format!("XREAD STREAMS{}{}", " a".repeat(100), " 0".repeat(100));
     assert_eq!(count_entries(&store.run(&many)), 1);
 }
+
+#[test]
+fn more_groups_and_consumers_than_a_command_can_list_are_recreated() {
+    // Long names reach the limit on work with few rows.
+    let name = |number| format!("{number:03}{}", "n".repeat(1_000_000));
+    for (start, end, listing) in [
+        (&["XGROUP", "CREATECONSUMER", "s", "g"][..], &[][..], "XINFO CONSUMERS s g"),
+        (&["XGROUP", "CREATE", "s"], &["0"], "XINFO GROUPS s"),
+    ] {
+        let mut store = numbered(1);
+        (0..75).for_each(|number| drop(store.run_words(&[start, &[&name(number)], end].concat())));
+        assert_eq!(try_read(&store, listing), "TooLarge");
+        let mut count = 0;
+        let emit = |_, _: &[u8], words: &[&[u8]]| {
+            count += i32::from(words.get(start.len()) == Some(&name(count).as_bytes()));
+            Ok(())
+        };
+        crate::recreate(&store.rows, emit).unwrap();
+        assert_eq!(count, 75, "{listing}");
+    }
+}
