@@ -1,11 +1,12 @@
 //! Keys as files: out of one cluster, into another.
 
-use crate::harness::{Cluster, Protocol, answer, has_tool, not_tested, output, run};
+use crate::harness::{Cluster, Protocol, answer, chainring, has_tool, not_tested, output, run};
 use chainring_client::Connection;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
+use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 
 type Content = BTreeMap<Vec<u8>, Vec<u8>>;
 
@@ -93,6 +94,57 @@ fn a_key_that_does_not_fit_keeps_no_other_out() {
     assert!(said.contains("xxx: ") && said.contains("1 key was refused"), "{said}");
     let there: Vec<_> = read(&mut ring.connect(0)).into_keys().collect();
     assert_eq!(there, [b"a", b"z"]);
+}
+
+#[test]
+fn an_export_asks_a_redis_for_no_more_than_it_has_room_for() {
+    if !has_tool("redis-server", &["--version"]) {
+        return not_tested("redis-server is missing (`apt-get install redis-server`)");
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let mut redis = crate::outputs::Redis::start(dir.path(), &[]);
+    // Each of these has 3 MB of the sign `~`.
+    let fill = "for i = 1, 30 do local value = i .. string.rep('~', 1e5) \
+                redis.call('SET', 'string' .. i, value) redis.call('APPEND', 'long', value) \
+                redis.call('RPUSH', 'list' .. i, value) redis.call('RPUSH', 'list', value) \
+                redis.call('HSET', 'hash', i, value) redis.call('SADD', 'set', value) \
+                redis.call('ZADD', 'sorted', i, value) \
+                redis.call('XADD', 'stream', '*', 'f', value) end";
+    redis::cmd("EVAL").arg(fill).arg(0).exec(&mut redis.connection).unwrap();
+    let used: u64 = redis.ask::<redis::InfoDict>("INFO").unwrap().get("used_memory").unwrap();
+    redis.ask::<()>(&format!("CONFIG SET maxmemory {}", used + (2 << 20))).unwrap();
+    // Redis closes a connection whose replies pass this limit, however briefly.
+    let limit = ["SET", "client-output-buffer-limit", "normal 2mb 0 0"];
+    redis::cmd("CONFIG").arg(&limit).exec(&mut redis.connection).unwrap();
+    for rights in ["+memory", "-memory"] {
+        redis.ask::<()>(&format!("ACL SETUSER default {rights}")).unwrap();
+        let out = run(&["export", "-", "--from", &redis.address.to_string()]);
+        assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
+        assert_eq!(out.stdout.iter().filter(|byte| **byte == b'~').count(), 8 * 3_000_000);
+    }
+}
+
+#[test]
+fn an_export_fails_if_its_source_evicts_keys_meanwhile() {
+    if !has_tool("redis-server", &["--version"]) {
+        return not_tested("redis-server is missing (`apt-get install redis-server`)");
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let mut redis =
+        crate::outputs::Redis::start(dir.path(), &["--maxmemory-policy", "volatile-lru"]);
+    for line in ["SETRANGE large 8000000 x", "SET session 1 EX 999"] {
+        redis.ask::<()>(line).unwrap();
+    }
+    let mut export = chainring();
+    export.args(["export", "-", "--from", &redis.address.to_string()]);
+    let mut export = export.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    // The export cannot end before its output is read.
+    export.stdout.as_mut().unwrap().read_exact(&mut [0; 4096]).unwrap();
+    for line in ["CONFIG SET maxmemory 1", "CONFIG SET maxmemory 0"] {
+        redis.ask::<()>(line).unwrap();
+    }
+    let said = complaint(&export.wait_with_output().unwrap());
+    assert!(said.contains("the server evicted 1 key meanwhile"), "{said}");
 }
 
 #[test]

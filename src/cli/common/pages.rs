@@ -11,6 +11,29 @@ pub const PATIENCE: Duration = Duration::from_secs(30);
 /// How long to wait before a cluster that could not answer is asked again.
 pub const PAUSE: Duration = Duration::from_millis(50);
 
+/// The size that the replies to one request should have together. A Redis builds them in memory,
+/// and evicts keys to make room for them.
+pub const PAGE_BYTES: u64 = 1 << 20;
+
+/// The most elements on a page of a list or a stream, in which large elements may follow small ones
+/// without warning.
+pub const ORDERED_PAGE: u64 = 128;
+
+/// Works out how many elements fit into `bytes`, from the reply to a request for `count`. Pages
+/// grow step by step, since a few elements say little about the rest.
+pub fn next_count(count: u64, reply: &Value, bytes: u64) -> u64 {
+    (count * bytes / size(reply)).clamp(1, count * 4)
+}
+
+/// Estimates the bytes of a reply.
+fn size(reply: &Value) -> u64 {
+    16 + match reply {
+        Value::BulkString(bytes) => bytes.len() as u64,
+        Value::Array(items) => items.iter().map(size).sum(),
+        _ => 0,
+    }
+}
+
 /// The keys behind a cursor, and the next cursor.
 pub fn page(connection: &mut Connection, cursor: u64) -> RedisResult<(u64, Vec<Vec<u8>>)> {
     ask(connection, &redis::cmd("SCAN").arg(cursor).arg("COUNT").arg(1000).take())
@@ -52,6 +75,11 @@ pub fn fitting(
             _ => return Err(error),
         }
     }
+}
+
+/// Ends a `WATCH`, and says whether its key has changed.
+pub fn has_changed(connection: &mut Connection) -> RedisResult<bool> {
+    Ok(all(connection, ["MULTI", "EXEC"].map(redis::cmd))?.last() == Some(&Value::Nil))
 }
 
 /// A read that finds an expired key is a write, whose outcome may be unknown.

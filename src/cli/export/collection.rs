@@ -1,5 +1,6 @@
 //! Reads a list, a hash, a set or a sorted set page by page, and writes it in pieces.
 
+use super::other::Memory;
 use super::{Export, Failure};
 use crate::cli::common::keys::Word;
 use crate::cli::common::pages;
@@ -13,12 +14,9 @@ const PIECE: usize = 1000;
 /// The most bytes of elements in one command, unless a single element has more.
 const PIECE_BYTES: usize = 1 << 20;
 
-/// How many elements the first page has. Many keys' first pages are asked for at once.
-const FIRST_PAGE: u64 = 128;
-
-/// How many elements of a list are asked for at once. Its elements move when it changes, so one
-/// page is better than several.
-const LIST_PAGE: u64 = 100_000;
+/// How many elements of a list are asked for if the server has room for all of it. Its elements
+/// move when it changes, so one page is better than several.
+const WHOLE_LIST: u64 = 100_000;
 
 /// A type of collection.
 #[derive(Clone, Copy, PartialEq)]
@@ -41,13 +39,17 @@ impl Kind {
         }
     }
 
-    /// The command whose reply [`copy`] takes.
-    pub fn first_page(self, key: &[u8]) -> Cmd {
-        self.page(key, 0, FIRST_PAGE)
+    /// Chooses how many elements to ask for first, of a collection with so many bytes.
+    pub fn first_count(self, bytes: u64, memory: &Memory) -> u64 {
+        match self {
+            Kind::List if bytes <= memory.reply_bytes => WHOLE_LIST,
+            _ if bytes <= memory.page_bytes() => PIECE as u64,
+            _ => 1,
+        }
     }
 
     /// The command that reads elements from a cursor on, which for a list is an index.
-    fn page(self, key: &[u8], cursor: u64, count: u64) -> Cmd {
+    pub fn page(self, key: &[u8], cursor: u64, count: u64) -> Cmd {
         let scan = |name| redis::cmd(name).arg(key).arg(cursor).arg("COUNT").arg(count).take();
         match self {
             Kind::List => redis::cmd("LRANGE").arg(key).arg(cursor).arg(cursor + count - 1).take(),
@@ -77,40 +79,39 @@ impl Kind {
     }
 }
 
-/// Writes a collection, and says whether it had any element. `first` is the reply to its
-/// [first page](Kind::first_page).
+/// Writes a collection, and says whether it had any element. `first` is the reply to a request for
+/// its first `count` elements. Further pages have about `page_bytes`.
 pub(super) fn copy(
     connection: &mut Connection,
     export: &mut Export<impl Write>,
     kind: Kind,
     key: &[u8],
-    first: Value,
+    (first, count): (Value, u64),
+    page_bytes: u64,
 ) -> Result<bool, Failure> {
     let mut pieces = Pieces { export, kind, key, has_begun: false };
-    if let Ok((0, words)) = first.extract_error().and_then(|it| kind.parse(it, 0, FIRST_PAGE)) {
+    if let Ok((0, words)) = first.extract_error().and_then(|it| kind.parse(it, 0, count)) {
         pieces.write(words)?;
         return Ok(pieces.has_begun);
     }
     // A scan finds every element that is there all the time, but a list has only indexes.
     let is_list = kind == Kind::List;
     let is_watched = is_list && redis::cmd("WATCH").arg(key).exec(connection).is_ok();
-    let mut count = if is_list { LIST_PAGE } else { PIECE as u64 };
-    let (mut cursor, mut read) = (0, 0);
+    let most = if is_list { pages::ORDERED_PAGE } else { PIECE as u64 };
+    let (mut cursor, mut read, mut count) = (0, 0, 1);
     loop {
         let page = |count| kind.page(key, cursor, count);
         let Some(reply) = pages::fitting(connection, &mut count, page)? else { break };
+        let fitting = pages::next_count(count, &reply, page_bytes).min(most);
         let (next, words) = kind.parse(reply, cursor, count)?;
         pieces.write(words)?;
-        (cursor, read) = (next, read + 1);
+        (cursor, read, count) = (next, read + 1, fitting);
         if next == 0 {
             break;
         }
     }
-    if is_watched {
-        let replies = pages::all(connection, ["MULTI", "EXEC"].map(redis::cmd))?;
-        if read > 1 && replies.last() == Some(&Value::Nil) {
-            pieces.export.changed.add(key);
-        }
+    if is_watched && pages::has_changed(connection)? && read > 1 {
+        pieces.export.changed.add(key);
     }
     Ok(pieces.has_begun)
 }

@@ -9,9 +9,6 @@ use redis::{Cmd, FromRedisValue, RedisResult, Value, from_redis_value, from_redi
 use std::collections::HashMap;
 use std::io::Write;
 
-/// How many entries are asked for at once.
-const PAGE: u64 = 1000;
-
 /// What `XINFO` says of a stream, a group or a consumer.
 type Info = HashMap<String, Value>;
 
@@ -23,8 +20,9 @@ pub(super) fn copy(
     connection: &mut Connection,
     export: &mut Export<impl Write>,
     key: &[u8],
+    page_bytes: u64,
 ) -> Result<bool, Failure> {
-    let mut stream = Stream { connection, export, key };
+    let mut stream = Stream { connection, export, key, page_bytes };
     let groups: Option<Vec<Info>> = stream.info("GROUPS", None)?;
     let Some((groups, info)) = groups.zip(stream.info::<Info>("STREAM", None)?) else {
         return Ok(false);
@@ -45,6 +43,7 @@ struct Stream<'a, W> {
     connection: &'a mut Connection,
     export: &'a mut Export<W>,
     key: &'a [u8],
+    page_bytes: u64,
 }
 
 impl<W: Write> Stream<'_, W> {
@@ -104,11 +103,14 @@ impl<W: Write> Stream<'_, W> {
         page: impl Fn(&str, u64) -> Cmd,
         mut take: impl FnMut(&mut Export<W>, Value) -> Result<Word, Failure>,
     ) -> Result<(), Failure> {
-        let (mut from, mut count) = (Some("-".to_string()), PAGE);
+        let (mut from, mut count) = (Some("-".to_string()), 1);
         while let Some(first) = from.take() {
             let reply = pages::fitting(self.connection, &mut count, |count| page(&first, count))?;
-            let items: Vec<Value> = reply.map(parse).transpose()?.unwrap_or_default();
+            let Some(reply) = reply else { break };
+            let fitting = pages::next_count(count, &reply, self.page_bytes);
+            let items: Vec<Value> = parse(reply)?;
             let is_full = items.len() as u64 >= count;
+            count = fitting.min(pages::ORDERED_PAGE);
             for item in items {
                 from = after(&take(self.export, item)?).filter(|_| is_full);
             }

@@ -1,15 +1,23 @@
 //! Reads all keys of one database through ordinary commands, from Chainring or from another server.
 
 use super::collection::{self, Kind};
+use super::other::Memory;
 use super::{Export, Failure, now, stream};
 use crate::cli::common::keys::Word;
 use crate::cli::common::pages;
+use crate::cli::common::plural::count;
 use chainring_client::Connection;
 use redis::{Cmd, Value, from_redis_value};
 use std::io::Write;
 
-/// How many keys are asked for at once. All of their values may be as long as values can be.
-const KEYS: usize = 32;
+/// How many keys are measured at once, and read at once if they are small.
+const KEYS: usize = 128;
+
+/// How many elements `MEMORY USAGE` looks at. All of a large collection would hold the server up.
+const SAMPLES: u64 = 10_000;
+
+/// How often a string is read in pages before it is given up as always changing.
+const ATTEMPTS: usize = 3;
 
 /// The commands that tell a key's deadline, best first. A server that has neither has no expiry.
 const DEADLINES: [&str; 2] = ["PEXPIRETIME", "PTTL"];
@@ -19,79 +27,97 @@ pub(super) fn database(
     connection: &mut Connection,
     export: &mut Export<impl Write>,
 ) -> Result<(), Failure> {
-    let mut walk = Walk { connection, export, deadlines: &DEADLINES };
-    let mut cursor = 0;
+    let memory = Memory::of(connection)?;
+    let (evicted, mut cursor) = (memory.evicted, 0);
+    let mut walk = Walk { connection, export, memory, deadlines: &DEADLINES };
     loop {
         let (next, keys) = pages::page(walk.connection, cursor)?;
         keys.chunks(KEYS).try_for_each(|keys| walk.copy(keys))?;
+        walk.memory = Memory::of(walk.connection)?;
         if next == 0 {
-            return Ok(());
+            break;
         }
         cursor = next;
     }
+    if walk.memory.evicted > evicted {
+        let keys = count(walk.memory.evicted - evicted, "key", "keys");
+        export.left_out.push(format!(
+            "the server evicted {keys} meanwhile, which the file may lack: raise its maxmemory"
+        ));
+    }
+    Ok(())
 }
 
 struct Walk<'a, W> {
     connection: &'a mut Connection,
     export: &'a mut Export<W>,
+    memory: Memory,
     /// What is left of [`DEADLINES`] that the server may know.
     deadlines: &'static [&'static str],
 }
 
-/// A key with its deadline, in milliseconds since 1970.
-type Dated<'a> = (&'a Word, Option<i64>);
+/// A key that is about to be read.
+struct Found<'a> {
+    key: &'a [u8],
+    /// `None` for a string.
+    kind: Option<Kind>,
+    /// Its size, or `u64::MAX` if the server does not tell.
+    bytes: u64,
+}
+
+/// The deadline of a key that does not exist. That of a key that does not expire is -1.
+const GONE: i64 = -2;
 
 impl<W: Write> Walk<'_, W> {
+    /// Writes keys. It asks for their sizes first, and then for as many at once as fit a page.
     fn copy(&mut self, keys: &[Word]) -> Result<(), Failure> {
-        let mut others = Vec::new();
-        for (key, (value, deadline)) in keys.iter().zip(self.strings(keys)?) {
-            match value {
-                _ if deadline == -2 => self.export.deleted += 1,
-                Value::Nil => self.export.deleted += 1,
-                Value::ServerError(error) if error.code() == "WRONGTYPE" => {
-                    others.push((key, (deadline >= 0).then_some(deadline)));
+        let lengths = pages::all(self.connection, keys.iter().map(|key| of_key("STRLEN", key)))?;
+        let (mut found, mut others) = (Vec::new(), Vec::new());
+        for (key, length) in keys.iter().zip(lengths) {
+            if has_code(&length, "WRONGTYPE") {
+                others.push(&key[..]);
+                continue;
+            }
+            match parse(length) {
+                Ok(bytes) if bytes > self.memory.reply_bytes.max(pages::PAGE_BYTES) => {
+                    self.long_string(key)?;
                 }
-                value => {
-                    let (value, at): (Word, _) = (parse(value)?, deadline.to_string());
-                    let words = [b"SET", &key[..], &value, b"PXAT", at.as_bytes()];
-                    self.export.write(&words[..if deadline >= 0 { 5 } else { 3 }])?;
-                }
+                bytes => found.push(Found { key, kind: None, bytes: bytes.unwrap_or(u64::MAX) }),
             }
         }
-        if others.is_empty() { Ok(()) } else { self.collections(&others) }
-    }
-
-    /// What `GET` replies for each key, and what `PEXPIRETIME` does. Each key has commands of its
-    /// own, since a Redis Cluster takes none that spans slots.
-    fn strings(&mut self, keys: &[Word]) -> Result<Vec<(Value, i64)>, Failure> {
-        let Some((name, worse)) = self.deadlines.split_first() else {
-            let gets = keys.iter().map(|key| of_key("GET", key));
-            return Ok(pages::all(self.connection, gets)?.into_iter().map(|it| (it, -1)).collect());
-        };
-        let asks = keys.iter().flat_map(|key| [of_key("GET", key), of_key(name, key)]);
-        let mut replies = pages::all(self.connection, asks)?.into_iter();
-        let (mut found, since) = (Vec::new(), if *name == "PTTL" { now() } else { 0 });
-        while let Some((value, deadline)) = replies.next().zip(replies.next()) {
-            if matches!(&deadline, Value::ServerError(error) if error.code() == "ERR") {
-                self.deadlines = worse;
-                return self.strings(keys);
-            }
-            let deadline: i64 = parse(deadline)?;
-            found.push((value, deadline.saturating_add(if deadline < 0 { 0 } else { since })));
+        if !others.is_empty() {
+            found.extend(self.measure(&others)?);
         }
-        Ok(found)
+        let mut rest = &found[..];
+        while !rest.is_empty() {
+            let fitting = rest.iter().scan(self.memory.page_bytes(), |left, found| {
+                left.checked_sub(found.bytes).map(|less| *left = less)
+            });
+            let (page, later) = rest.split_at(fitting.count().max(1));
+            self.page(page)?;
+            rest = later;
+        }
+        Ok(())
     }
 
-    /// Most collections are small, so the first pages of all of them are asked for together.
-    fn collections(&mut self, keys: &[Dated]) -> Result<(), Failure> {
-        let types = pages::all(self.connection, keys.iter().map(|(key, _)| of_key("TYPE", key)))?;
-        let mut paged = Vec::new();
-        for (&(key, deadline), name) in keys.iter().zip(types) {
-            let name: String = parse(name)?;
+    /// Finds the types and sizes of keys that are no strings. Streams are written at once.
+    fn measure<'k>(&mut self, keys: &[&'k [u8]]) -> Result<Vec<Found<'k>>, Failure> {
+        let usage = |key| redis::cmd("MEMORY").arg(("USAGE", key, "SAMPLES", SAMPLES)).take();
+        let asks = keys.iter().flat_map(|key| [of_key("TYPE", key), usage(*key)]);
+        let mut found = Vec::new();
+        for (key, (name, bytes)) in keys.iter().zip(pairs(pages::all(self.connection, asks)?)) {
+            let (name, bytes): (String, _) = (parse(name)?, parse(bytes).unwrap_or(u64::MAX));
             match (Kind::named(&name), name.as_str()) {
-                (Some(kind), _) => paged.push((kind, key, deadline)),
+                (kind @ Some(_), _) => found.push(Found { key, kind, bytes }),
                 (None, "stream") => {
-                    let is_there = stream::copy(self.connection, self.export, key)?;
+                    let (_, deadline) = self.dated(&[(key, of_key("TYPE", key))])?.remove(0);
+                    let is_there = deadline != GONE
+                        && stream::copy(
+                            self.connection,
+                            self.export,
+                            key,
+                            self.memory.page_bytes(),
+                        )?;
                     self.end(key, is_there, deadline)?;
                 }
                 // It was deleted, and perhaps created again.
@@ -99,18 +125,91 @@ impl<W: Write> Walk<'_, W> {
                 (None, _) => self.export.other_types.add(key),
             }
         }
-        let firsts = paged.iter().map(|(kind, key, _)| kind.first_page(key));
-        for ((kind, key, deadline), first) in paged.iter().zip(pages::all(self.connection, firsts)?)
+        Ok(found)
+    }
+
+    /// Writes keys whose values, or first pages, are asked for together.
+    fn page(&mut self, keys: &[Found]) -> Result<(), Failure> {
+        let read = |found: &Found| match found.kind {
+            Some(kind) => kind.page(found.key, 0, kind.first_count(found.bytes, &self.memory)),
+            None => of_key("GET", found.key),
+        };
+        let reads: Vec<_> = keys.iter().map(|found| (found.key, read(found))).collect();
+        for (&Found { key, kind, bytes }, (value, deadline)) in keys.iter().zip(self.dated(&reads)?)
         {
-            let is_there = collection::copy(self.connection, self.export, *kind, key, first)?;
-            self.end(key, is_there, *deadline)?;
+            if deadline == GONE || value == Value::Nil || has_code(&value, "WRONGTYPE") {
+                self.export.deleted += 1;
+            } else if let Some(kind) = kind {
+                let first = (value, kind.first_count(bytes, &self.memory));
+                let page_bytes = self.memory.page_bytes();
+                let is_there =
+                    collection::copy(self.connection, self.export, kind, key, first, page_bytes)?;
+                self.end(key, is_there, deadline)?;
+            } else {
+                self.string(key, &parse::<Word>(value)?, deadline)?;
+            }
         }
         Ok(())
     }
 
-    fn end(&mut self, key: &[u8], is_there: bool, deadline: Option<i64>) -> Result<(), Failure> {
+    /// Writes a string that is too long for one reply, from pages that are all of one version.
+    fn long_string(&mut self, key: &[u8]) -> Result<(), Failure> {
+        let step = self.memory.page_bytes();
+        for _ in 0..ATTEMPTS {
+            if of_key("WATCH", key).exec(self.connection).is_err() {
+                return self.page(&[Found { key, kind: None, bytes: u64::MAX }]);
+            }
+            let (length, deadline) = self.dated(&[(key, of_key("STRLEN", key))])?.remove(0);
+            let mut value = Word::new();
+            for start in (0..parse::<u64>(length)?).step_by(step as usize) {
+                let mut range = of_key("GETRANGE", key);
+                value
+                    .extend(range.arg(start).arg(start + step - 1).query::<Word>(self.connection)?);
+            }
+            match (pages::has_changed(self.connection)?, deadline) {
+                (true, _) => {}
+                (false, GONE) => return self.end(key, false, GONE),
+                (false, _) => return self.string(key, &value, deadline),
+            }
+        }
+        let name = key[..key.len().min(64)].escape_ascii();
+        let what =
+            format!("the long string {name} kept changing while it was read, and is left out");
+        self.export.left_out.push(what);
+        Ok(())
+    }
+
+    /// Sends a command for each key, and returns its reply with the key's deadline in milliseconds
+    /// since 1970. Each key has commands of its own, since a Redis Cluster takes none that spans
+    /// slots.
+    fn dated(&mut self, reads: &[(&[u8], Cmd)]) -> Result<Vec<(Value, i64)>, Failure> {
+        let Some((name, worse)) = self.deadlines.split_first() else {
+            let asks = reads.iter().map(|(_, read)| read.clone());
+            return Ok(pages::all(self.connection, asks)?.into_iter().map(|it| (it, -1)).collect());
+        };
+        let asks = reads.iter().flat_map(|(key, read)| [read.clone(), of_key(name, key)]);
+        let replies = pages::all(self.connection, asks)?;
+        let (mut found, since) = (Vec::new(), if *name == "PTTL" { now() } else { 0 });
+        for (value, deadline) in pairs(replies) {
+            if has_code(&deadline, "ERR") {
+                self.deadlines = worse;
+                return self.dated(reads);
+            }
+            let deadline: i64 = parse(deadline)?;
+            found.push((value, deadline.saturating_add(if deadline < 0 { 0 } else { since })));
+        }
+        Ok(found)
+    }
+
+    fn string(&mut self, key: &[u8], value: &[u8], deadline: i64) -> Result<(), Failure> {
+        let at = deadline.to_string();
+        let words = [b"SET", key, value, b"PXAT", at.as_bytes()];
+        self.export.write(&words[..if deadline >= 0 { 5 } else { 3 }])
+    }
+
+    fn end(&mut self, key: &[u8], is_there: bool, deadline: i64) -> Result<(), Failure> {
         self.export.deleted += u64::from(!is_there);
-        match deadline.filter(|_| is_there) {
+        match Some(deadline).filter(|at| is_there && *at >= 0) {
             Some(at) => self.export.write(&[&b"PEXPIREAT"[..], key, at.to_string().as_bytes()]),
             None => Ok(()),
         }
@@ -119,6 +218,15 @@ impl<W: Write> Walk<'_, W> {
 
 fn of_key(name: &str, key: &[u8]) -> Cmd {
     redis::cmd(name).arg(key).take()
+}
+
+fn has_code(reply: &Value, code: &str) -> bool {
+    matches!(reply, Value::ServerError(error) if error.code() == code)
+}
+
+fn pairs(replies: Vec<Value>) -> impl Iterator<Item = (Value, Value)> {
+    let mut replies = replies.into_iter();
+    std::iter::from_fn(move || replies.next().zip(replies.next()))
 }
 
 /// A reply as a type, or the error that it is.
