@@ -34,7 +34,8 @@ pub mod certificate;
 pub mod claim;
 pub mod compat;
 pub mod history;
-mod machine;
+#[doc(hidden)]
+pub mod machine;
 pub mod mutants;
 pub mod picture;
 pub mod record;

@@ -143,7 +143,10 @@ impl Execution<'_> {
         };
         match *words {
             ["get", key] => return shown(self.live(key)?),
-            ["list"] => return Some(if self.has_y() { "y" } else { "none" }.to_string()),
+            ["list"] => {
+                let is_listed = self.has_y() && (!self.is_late || self.live("y")?.is_some());
+                return Some(if is_listed { "y" } else { "none" }.to_string());
+            }
             _ if self.is_read => return None,
             ["incr", key] => return shown(self.increment(key)),
             ["pop", key] => {

@@ -125,7 +125,7 @@ impl Course {
 
 impl Object {
     fn apply(&mut self, words: &[&str], is_late: bool) -> String {
-        let meets_y = words.contains(&"y") || matches!(words, ["swap" | "sweep"]);
+        let meets_y = words.contains(&"y") || matches!(words, ["swap" | "sweep" | "list"]);
         if meets_y && is_late && self.expires {
             self.set("y", None);
         }
