@@ -2,6 +2,7 @@
 //! compared with Redis in the crate `chainring-commands`; here is what the node adds to that.
 
 pub mod client;
+mod machines;
 mod needs;
 mod ring;
 mod waiting;
