@@ -191,10 +191,21 @@ static XINFO: &[Spec] = &[
         .doc("5.0.0", "", "Lists the subcommands."),
 ];
 
-/// The time, or 0 if the clocks cannot be trusted. Queues keep working then: a new ID follows the
-/// last one, and no pending entry counts as idle.
-fn now(context: &Context) -> i64 {
-    context.clock().map_or(0, |now| now.max(0))
+/// Returns the time for IDs and deliveries. No stand-in will do: an entry with too early a time
+/// would be trimmed by age, or claimed from its consumer, as soon as the clocks agree.
+fn now(context: &Context) -> Result<i64> {
+    Ok(context.now()?.max(0))
+}
+
+/// Calls `visit` with the name of each consumer of a group, for as long as it returns `true`.
+pub(crate) fn each_consumer(
+    context: &mut Context,
+    key: &[u8],
+    group: &[u8],
+    visit: impl FnMut(&[u8]) -> bool,
+) -> Result<()> {
+    let stream = Stream::open(context, key)?.ok_or(Error::NO_SUCH_KEY)?;
+    named_group(context, &stream, group)?.each_consumer(context, visit)
 }
 
 /// The group that a subcommand of `XGROUP` or `XINFO` names.

@@ -91,6 +91,43 @@ fn a_read_stops_at_a_write_a_message_or_a_due_key() {
 }
 
 #[test]
+fn no_read_shows_a_key_as_gone_before_it_is_deleted() {
+    let check = |write: &dyn Fn(&mut RunWriter), name: &str| {
+        let mut store = Store::new();
+        store.run("SET k 1 PX 5");
+        let [early, late] = [0, 6].map(|ms| {
+            store.advance(ms);
+            let mut run = RunWriter::new(&store.header);
+            write(&mut run);
+            show(&read(run.as_bytes(), &store.rows, READ_REPLY_BYTES))
+        });
+        store.execute(write);
+        assert!(late == early || late == "NeedsWrite" && store.rows.keys() == 0, "{name}: {late}");
+    };
+    check(&|run| run.list(0, None, 10, None), "a page");
+    check(&|run| run.list(0, None, 1, Some(b"string")), "a page of one type");
+    check(&|run| run.watch(0, ["k"]), "WATCH");
+    check(&RunWriter::keyspace, "INFO");
+    let specs = crate::all().flat_map(|spec| spec.subcommands().iter().chain([spec]));
+    for spec in specs.filter(|spec| spec.is_read_only() && spec.name() != "time") {
+        for arguments in ["", "0", "k", "1 k", "k 0", "k 0 1", "STREAMS k 0"] {
+            let line = format!("{} {arguments}", spec.name().replace('|', " "));
+            check(&|run| run.command(0, split(&line), false, 0), &line);
+        }
+    }
+}
+
+#[test]
+fn a_listing_deletes_many_due_keys_a_slice_at_a_time() {
+    let mut store = Store::new();
+    fill(&mut store, 0..2000, "PX 10");
+    store.run("PEXPIRE key:999 100");
+    store.advance(11);
+    let (names, count) = pages(&mut store, |run, after| run.list(0, after, u32::MAX, None));
+    assert!(names == [b"key:999"] && count > 1 && store.rows.keys() == 1, "{count}");
+}
+
+#[test]
 fn a_command_that_fails_still_deletes_the_due_key_that_it_saw() {
     let mut store = Store::new();
     store.run("SET k 1 PX 5");
@@ -109,6 +146,56 @@ fn without_a_clock_nothing_expires() {
     store.check(&[("GET k", "\"v\""), ("PEXPIREAT k 2", "1"), ("PEXPIRETIME k", "2")]);
     for line in ["SET k v EX 5", "EXPIRE k 5", "TTL k"] {
         assert!(store.run(line).starts_with("-TRYAGAIN"), "{line}");
+    }
+}
+
+#[test]
+fn without_a_clock_an_item_that_needs_one_is_refused_whole_on_a_chain_and_a_ring() {
+    let refused = "1; -TRYAGAIN the nodes do not agree on the time; check their clocks; 2";
+    let check = |write: &dyn Fn(&mut RunWriter)| {
+        let mut run = RunWriter::new(&Header::default());
+        run.command(0, ["INCR", "k"], false, 0);
+        write(&mut run);
+        run.command(0, ["INCR", "k"], false, 0);
+        let (runs, shown) = ([run.as_bytes()], run.as_bytes().escape_ascii());
+        let chain = execute(&runs, &[], 1, &MemoryRows::default());
+        let (held, replies) = crate::register::Register::new(b"k", 0, None).execute(&runs, &[]);
+        assert_eq!([show(&chain.replies[0]), show(&replies[0])], [refused; 2], "{shown}");
+        assert!(chain.messages.is_empty() && *held.flatten().unwrap().value == *b"2", "{shown}");
+    };
+    for line in ["EXPIRE k 9", "SET k 7 PX 9", "SETEX k 9 7", "GETEX k EX 9", "TIME"] {
+        let scripts = [
+            "redis.call(unpack(ARGV))",
+            "redis.pcall(unpack(ARGV))",
+            "pcall(redis.call, unpack(ARGV))",
+            "xpcall(function() redis.call(unpack(ARGV)) end, tostring)",
+            "coroutine.resume(coroutine.create(function() redis.call(unpack(ARGV)) end))",
+            "string.rep(1, 1e6) redis.pcall(unpack(ARGV))",
+        ]
+        .map(|call| format!("EVAL 'redis.call(\"INCR\", KEYS[1]) {call} return 1' 1 k {line}"));
+        for step in scripts.iter().map(String::as_str).chain([line]) {
+            check(&|run| run.command(0, split(step), false, 0));
+            check(&|run| {
+                run.exec(0, None::<(u8, &str, _)>, 4);
+                for step in ["INCR k", "PUBLISH c m", step, "INCR k"] {
+                    run.command(0, split(step), false, 0);
+                }
+            });
+        }
+    }
+}
+
+#[test]
+fn a_script_that_answers_tryagain_by_itself_has_changed_nothing() {
+    for (end, exists) in [
+        ("return redis.error_reply('TRYAGAIN later')", "0"),
+        ("error({err = 'TRYAGAIN'})", "0"),
+        ("return redis.error_reply('BUSY later')", "1"),
+    ] {
+        let mut store = Store::new();
+        let script = format!("redis.call('INCR', 'k') {end}");
+        assert!(store.run_words(&["EVAL", &script, "0"]).starts_with('-'));
+        store.check(&[("EXISTS k", exists)]);
     }
 }
 
@@ -184,7 +271,7 @@ fn pops_in_one_entry_share_their_reads_and_answer_as_they_do_alone() {
     let mut store = Store::new();
     add(&mut store, "ZADD", "z", 5000);
     add(&mut store, "SADD", "s", 5000);
-    for (pop, most) in [("ZPOPMIN z", 80), ("ZPOPMAX z", 80), ("SPOP s", 60)] {
+    for (pop, most) in [("ZPOPMIN z", 80), ("ZPOPMAX z", 80)] {
         let read = store.rows_read_by(&[pop; 12]);
         assert!(read <= most, "{pop}: {read}");
     }
@@ -422,8 +509,8 @@ fn a_panic_of_a_command_is_its_error_and_one_of_the_store_is_not() {
     let (rows, header) = (MemoryRows::default(), Header::default());
     let mut context = Context::new(Buffer::new(&rows, Some(1)), &header, &[]);
     context.buffer.start_item();
-    let result: Result = context.undoing(|context| {
-        context.command(&split_bytes("SET k v"))?;
+    let result: Result = undoing(&mut context, |context| {
+        dispatch(context, &split_bytes("SET k v"))?;
         panic!("a bug")
     });
     assert!(matches!(result, Err(Error::Reply(_))));

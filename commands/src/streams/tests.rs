@@ -152,7 +152,7 @@ fn an_idle_worker_writes_only_to_create_its_consumer() {
 }
 
 #[test]
-fn idle_times_follow_the_clock_and_stand_still_without_one() {
+fn idle_times_follow_the_clock_and_none_is_made_up_without_one() {
     let mut store = numbered(0);
     store.check(&[("XADD s * f v", r#""1000000-0""#), ("XADD s * f v", r#""1000000-1""#)]);
     store.run("XREADGROUP GROUP g a COUNT 1 STREAMS s >");
@@ -166,11 +166,21 @@ fn idle_times_follow_the_clock_and_stand_still_without_one() {
         ("XPENDING s g IDLE 7 - + 9", r#"[["1000000-0", "b", 7, 1]]"#),
     ]);
     store.header.now = None;
-    store.check(&[
-        ("XADD s * f v", r#""1000000-3""#),
-        ("XAUTOCLAIM s g a 1 0", r#"["0-0", [], []]"#),
-    ]);
-    assert_eq!(count_entries(&store.run("XREADGROUP GROUP g a STREAMS s >")), 3);
+    let before = store.rows.clone();
+    for line in [
+        "XADD s * f v",
+        "XREADGROUP GROUP g a STREAMS s >",
+        "XREADGROUP GROUP g b STREAMS s 0",
+        "XCLAIM s g a 0 1000000-0 TIME 1000000",
+        "XAUTOCLAIM s g a 1 0",
+        "XGROUP CREATECONSUMER s g new",
+        "XPENDING s g - + 9",
+        "XINFO CONSUMERS s g",
+    ] {
+        assert!(store.run(line).starts_with("-TRYAGAIN") && store.rows == before, "{line}");
+    }
+    store.check(&[("XADD s 1000000-* f v", r#""1000000-3""#), ("XACK s g 1000000-0", "1")]);
+    assert_eq!(count_entries(&store.run("XREAD STREAMS s 0")), 4);
 }
 
 #[test]
@@ -190,4 +200,63 @@ fn rows_are_as_documented() {
         row(&[b"r", one, b"q", one, id], &[]),
     ];
     assert_eq!(store.elements(), rows);
+}
+
+/// Gives each stream the group `g`, and `count` entries with `values` values of `bytes` each.
+fn with_backlogs(keys: &[&str], count: usize, (values, bytes): (usize, usize)) -> Store {
+    let (mut store, value) = (Store::new(), "v".repeat(bytes));
+    for key in keys {
+        store.run(&format!("XGROUP CREATE {key} g 0 MKSTREAM"));
+        let words = [vec!["XADD", key, "*"], ["f", &value].repeat(values)].concat();
+        (0..count).for_each(|_| drop(store.run_words(&words)));
+    }
+    store
+}
+
+#[test]
+fn streams_share_a_bounded_reply() {
+    let mut store = with_backlogs(&["a", "b", "c"], 12, (1, 300_000));
+    store.run("XTRIM c MAXLEN 2");
+    for (line, counts) in [
+        ("XREAD STREAMS a b c 0 0 0", &[4, 4, 2][..]),
+        ("XREAD STREAMS a c 0 0", &[8, 2]),
+        ("XREADGROUP GROUP g w STREAMS a b c > > >", &[4, 4, 2]),
+        ("XREADGROUP GROUP g w STREAMS a b c > > >", &[5, 5]),
+        ("XREADGROUP GROUP g w STREAMS a b c 0 0 0", &[4, 4, 2]),
+    ] {
+        let reply = store.run(line);
+        let served: Vec<_> = reply.split(", [[").skip(1).map(count_entries).collect();
+        assert_eq!(served, counts, "{line}");
+    }
+}
+
+#[test]
+fn every_stream_gets_its_turn_if_one_entry_fills_the_reply() {
+    let mut store = with_backlogs(&["a", "b"], 1, (2, 800_000));
+    for start in [r#"[["a""#, r#"[["b""#] {
+        assert!((0..20).any(|_| store.run("XREAD STREAMS a b 0 0").starts_with(start)), "{start}");
+    }
+    let many = format!("XREAD STREAMS{}{}", " a".repeat(100), " 0".repeat(100));
+    assert_eq!(count_entries(&store.run(&many)), 1);
+}
+
+#[test]
+fn more_groups_and_consumers_than_a_command_can_list_are_recreated() {
+    // Long names reach the limit on work with few rows.
+    let name = |number| format!("{number:03}{}", "n".repeat(1_000_000));
+    for (start, end, listing) in [
+        (&["XGROUP", "CREATECONSUMER", "s", "g"][..], &[][..], "XINFO CONSUMERS s g"),
+        (&["XGROUP", "CREATE", "s"], &["0"], "XINFO GROUPS s"),
+    ] {
+        let mut store = numbered(1);
+        (0..75).for_each(|number| drop(store.run_words(&[start, &[&name(number)], end].concat())));
+        assert_eq!(try_read(&store, listing), "TooLarge");
+        let mut count = 0;
+        let emit = |_, _: &[u8], words: &[&[u8]]| {
+            count += i32::from(words.get(start.len()) == Some(&name(count).as_bytes()));
+            Ok(())
+        };
+        crate::recreate(&store.rows, emit).unwrap();
+        assert_eq!(count, 75, "{listing}");
+    }
 }
