@@ -26,6 +26,8 @@ pub mod nested;
 pub mod prune;
 pub mod release;
 pub mod ring;
+#[doc(hidden)]
+pub mod roster;
 pub mod session;
 pub mod shipped;
 pub mod witness;

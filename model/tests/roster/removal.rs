@@ -1,0 +1,306 @@
+//! An operator runs `replace`, `forget` and `recover` on a cluster of three nodes, and may name any
+//! node. A command is interrupted once one node has taken it, and may be repeated at any node.
+//!
+//! Each step picks the group of nodes that hear each other; the rest reboot or are cut off. A group
+//! uses the newest view that one of its nodes knows.
+//!
+//! Bounds: one write, one lost disk, two removed nodes, one new node, and one new view, which is
+//! decided or imposed by `recover`. Commands do not go to the nodes that `recover` named as lost.
+//! Three more assumptions are [rules](Rule) that no code enforces.
+
+use crate::{List, prove, violates};
+use chainring_model::roster::{Objection, Standing, against_removal, may_recover, standing};
+use chainring_model::{chain, ring};
+use stateright::actor::Id;
+use stateright::{Model, Property};
+use std::collections::BTreeMap;
+
+const KEPT: &str = "a write on a surviving disk is not given up without an explicit flag";
+const SPARED: &str = "a node that its peers hear is not removed";
+const CONSENSUS: &str = "a majority of the coordinators is not bypassed";
+
+/// A set of nodes, with one bit for each.
+type Set = u8;
+
+const FOUNDERS: Set = 0b0111;
+const NEWCOMER: usize = 3;
+
+fn each(set: Set) -> impl Iterator<Item = usize> {
+    (0..=NEWCOMER).filter(move |node| set & 1 << node != 0)
+}
+
+fn ids<C: FromIterator<Id>>(set: Set) -> C {
+    each(set).map(Id::from).collect()
+}
+
+fn has_majority(group: Set, of: Set) -> bool {
+    (group & of).count_ones() * 2 > of.count_ones()
+}
+
+fn removed(list: &List) -> Set {
+    list.removed.iter().map(|node| 1 << node).sum()
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Rule {
+    Heed(Objection),
+    CheckRecovery,
+    StopWhenRemoved,
+    MergeOlderFile,
+    /// Assumed: a disk fails before the first removal, or after the data has been copied again.
+    NoFailureBeforeCopying,
+    /// Assumed: a node that checks a removal has learned of the earlier ones.
+    RemovalsSpreadFirst,
+    /// Assumed: `recover` is not run on a node that was removed without its knowledge.
+    NoRecoveryFromRemoved,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Removal {
+    is_ring: bool,
+    coordinators: Set,
+    dropped: Option<Rule>,
+}
+
+#[derive(Clone, Copy, Debug, Hash, PartialEq)]
+struct View {
+    members: Set,
+    coordinators: Set,
+}
+
+#[derive(Clone, Debug, Default, Hash, PartialEq)]
+struct State {
+    lists: [List; 4],
+    /// The second view, and the nodes that have installed it.
+    second: Option<(View, Set)>,
+    created: Set,
+    destroyed: Set,
+    /// The nodes that the write was stored on.
+    written: Set,
+    /// The nodes that `recover --yes` named as lost.
+    named_lost: Set,
+    /// The nodes whose copy of the write that flag covers.
+    given_up: Set,
+    /// The nodes whose removal was accepted, and those among them that have learned of it.
+    removed: Set,
+    notified: Set,
+    has_removed_running: bool,
+    has_bypassed_majority: bool,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+enum Action {
+    Write(Set),
+    ChangeView(Set),
+    Recover(Set),
+    Remove { at: usize, named: usize, replaces: bool, was_heard: bool },
+    Ask { node: usize, peer: usize },
+    ReadFirstFile(usize),
+    LoseDisk(usize),
+}
+
+impl Removal {
+    fn lacks(&self, rule: Rule) -> bool {
+        self.dropped == Some(rule)
+    }
+
+    fn view(&self, state: &State, group: Set) -> View {
+        match state.second {
+            Some((view, installed)) if installed & group != 0 => view,
+            _ => View { members: FOUNDERS, coordinators: self.coordinators },
+        }
+    }
+
+    fn serving(&self, state: &State) -> Set {
+        let serves = |node: &usize| {
+            let is_removed = removed(&state.lists[*node]) & 1 << node != 0;
+            standing(is_removed, true, &BTreeMap::new()) == Standing::Serves
+                || self.lacks(Rule::StopWhenRemoved)
+        };
+        each(state.created & !state.destroyed).filter(serves).map(|node| 1 << node).sum()
+    }
+
+    fn allows_removal(&self, view: View, named: usize, group: Set) -> bool {
+        let (members, coordinators): (Vec<_>, _) = (ids(view.members), ids(view.coordinators));
+        let objections = if self.is_ring {
+            let view = ring::View::stable(1, ring::Ring::with(members, 1, 3));
+            against_removal(&view.decided_by(coordinators), named.into(), &ids(group))
+        } else {
+            let view = chain::View::new(1, members);
+            against_removal(&view.decided_by(coordinators), named.into(), &ids(group))
+        };
+        objections.into_iter().all(|objection| self.lacks(Rule::Heed(objection)))
+    }
+
+    /// Adds the steps of replication and consensus that a group can take.
+    fn protocol_steps(&self, state: &State, group: Set, actions: &mut Vec<Action>) {
+        let View { members, coordinators } = self.view(state, group);
+        let (can_write, can_copy) = match self.is_ring {
+            true => (has_majority(group, members), group.count_ones() == 3),
+            false => (group == members, group & members != 0),
+        };
+        if state.written == 0 && can_write && group & !members == 0 {
+            actions.push(Action::Write(group));
+        }
+        let can_decide = state.second.is_none() && has_majority(group, coordinators);
+        if can_decide && can_copy && group != members {
+            actions.push(Action::ChangeView(group));
+        }
+    }
+
+    /// Adds the operator's commands that a group accepts.
+    fn commands(&self, state: &State, group: Set, actions: &mut Vec<Action>) {
+        let view = self.view(state, group);
+        if state.second.is_none()
+            && group & view.members != 0
+            && (group & state.removed == 0 || self.lacks(Rule::NoRecoveryFromRemoved))
+            && (may_recover(&ids::<Vec<_>>(view.coordinators), &ids(group))
+                || self.lacks(Rule::CheckRecovery))
+        {
+            actions.push(Action::Recover(group));
+        }
+        for named in each(state.created) {
+            let earlier = state.removed & !(1 << named);
+            if earlier.count_ones() == 2 || !self.allows_removal(view, named, group) {
+                continue;
+            }
+            let knows = |at: &usize| earlier & !removed(&state.lists[*at]) == 0;
+            for at in each(group).filter(|at| knows(at) || self.lacks(Rule::RemovalsSpreadFirst)) {
+                let was_heard = group & 1 << named != 0;
+                let remove = |replaces| Action::Remove { at, named, replaces, was_heard };
+                actions.extend([false, true].map(remove));
+            }
+        }
+    }
+}
+
+impl State {
+    /// Makes a group the members of the second view, and copies its data to all of them.
+    fn install(&mut self, group: Set, coordinators: Set) {
+        self.second = Some((View { members: group, coordinators }, group));
+        if self.written & group != 0 {
+            self.written |= group;
+        }
+    }
+}
+
+impl Model for Removal {
+    type State = State;
+    type Action = Action;
+
+    fn init_states(&self) -> Vec<State> {
+        // The newcomer is listed from the start, and takes no step until `replace` creates it.
+        let lists = [(); 4].map(|()| List::of_file(4));
+        vec![State { lists, created: FOUNDERS, ..State::default() }]
+    }
+
+    fn actions(&self, state: &State, actions: &mut Vec<Action>) {
+        let serving = self.serving(state);
+        for group in (1..=serving).filter(|group| group & !serving == 0) {
+            // A node drops the messages of the peers that it has removed.
+            if each(group).all(|node| removed(&state.lists[node]) & group & !(1 << node) == 0) {
+                self.protocol_steps(state, group, actions);
+                if group & state.named_lost == 0 {
+                    self.commands(state, group, actions);
+                }
+            }
+        }
+        for node in each(serving) {
+            let peers = each(serving).filter(|peer| state.lists[*peer] != state.lists[node]);
+            actions.extend(peers.map(|peer| Action::Ask { node, peer }));
+        }
+        actions.extend(each(state.created & !state.destroyed).map(Action::ReadFirstFile));
+        let members = state.second.map_or(FOUNDERS, |(view, _)| view.members);
+        let is_copied = members & state.removed == 0 && members.count_ones() >= 3;
+        let may_fail = state.removed == 0 || is_copied || self.lacks(Rule::NoFailureBeforeCopying);
+        if state.destroyed == 0 && may_fail {
+            actions.extend(each(state.created).map(Action::LoseDisk));
+        }
+    }
+
+    fn next_state(&self, before: &State, action: Action) -> Option<State> {
+        let mut state = before.clone();
+        match action {
+            Action::Write(group) => {
+                state.written = group;
+                // The flag covers the writes of a lost node only until it reaches a survivor.
+                state.given_up &= !state.notified;
+            }
+            Action::ChangeView(group) => state.install(group, self.coordinators),
+            Action::Recover(group) => {
+                state.has_bypassed_majority = has_majority(group, self.coordinators);
+                state.named_lost = state.created & !group;
+                state.given_up = state.named_lost;
+                state.install(group, group);
+            }
+            Action::Remove { at, named, replaces, was_heard } => {
+                state.lists[at].merge(&List { nodes: vec![], removed: [named as u32].into() });
+                state.removed |= 1 << named;
+                state.has_removed_running |= was_heard;
+                if replaces && state.created == FOUNDERS {
+                    state.created |= 1 << NEWCOMER;
+                    state.lists[NEWCOMER] = state.lists[at].clone();
+                }
+            }
+            Action::Ask { node, peer } => {
+                state.lists[node].merge(&before.lists[peer]);
+                state.notified |= removed(&before.lists[peer]) & 1 << node;
+            }
+            Action::ReadFirstFile(node) => {
+                state.lists[node] = List::of_file(4);
+                if !self.lacks(Rule::MergeOlderFile) {
+                    state.lists[node].merge(&before.lists[node]);
+                }
+            }
+            Action::LoseDisk(node) => state.destroyed = 1 << node,
+        }
+        Some(state)
+    }
+
+    fn properties(&self) -> Vec<Property<Self>> {
+        vec![
+            Property::<Self>::always(KEPT, |_, state| {
+                let surviving = state.written & !state.destroyed;
+                let usable = surviving & !state.removed & !state.named_lost;
+                usable != 0 || surviving & !state.given_up == 0
+            }),
+            Property::<Self>::always(SPARED, |_, state| !state.has_removed_running),
+            Property::<Self>::always(CONSENSUS, |_, state| !state.has_bypassed_majority),
+            Property::<Self>::sometimes("a lost disk is replaced without a flag", |_, state| {
+                let is_replaced = state.removed & state.destroyed & state.written != 0;
+                is_replaced && state.named_lost == 0 && state.written & 1 << NEWCOMER != 0
+            }),
+            Property::<Self>::sometimes("a node returns after `recover`, and stops", |_, state| {
+                state.notified & state.named_lost != 0
+            }),
+        ]
+    }
+}
+
+const CHAIN: Removal = Removal { is_ring: false, coordinators: FOUNDERS, dropped: None };
+const RING: Removal = Removal { is_ring: true, ..CHAIN };
+const CHAIN_WITH_ONE_COORDINATOR: Removal = Removal { coordinators: 1, ..CHAIN };
+const RING_WITH_ONE_COORDINATOR: Removal = Removal { coordinators: 1, ..RING };
+
+#[test]
+fn no_command_gives_up_a_write_without_a_flag() {
+    let models = [CHAIN, RING, CHAIN_WITH_ONE_COORDINATOR, RING_WITH_ONE_COORDINATOR];
+    assert_eq!(models.map(prove), [7979, 11831, 7348, 7348]);
+}
+
+#[test]
+fn each_rule_and_assumption_of_removal_is_needed() {
+    for (model, rule, property) in [
+        (CHAIN, Rule::Heed(Objection::Running), SPARED),
+        (CHAIN, Rule::Heed(Objection::NoMajority), KEPT),
+        (RING_WITH_ONE_COORDINATOR, Rule::Heed(Objection::Needed), KEPT),
+        (RING, Rule::CheckRecovery, CONSENSUS),
+        (RING, Rule::StopWhenRemoved, KEPT),
+        (RING, Rule::MergeOlderFile, KEPT),
+        (RING, Rule::NoFailureBeforeCopying, KEPT),
+        (RING, Rule::RemovalsSpreadFirst, KEPT),
+        (RING, Rule::NoRecoveryFromRemoved, KEPT),
+    ] {
+        assert!(violates(Removal { dropped: Some(rule), ..model }, property), "{rule:?}");
+    }
+}
