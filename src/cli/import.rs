@@ -3,6 +3,7 @@
 mod backup;
 mod fit;
 pub mod restore;
+mod staging;
 mod writes;
 
 use crate::cli::common::pages::{PATIENCE, explain, page};

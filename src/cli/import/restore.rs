@@ -5,10 +5,11 @@
 
 use super::backup::Backup;
 use super::fit::Contents;
+use super::staging::Staging;
 use super::writes::Writes;
 use super::{has_keys, write};
 use crate::cli::common::archive::Archive;
-use crate::cli::common::file::{CLUSTER_FILE, USUAL_DIR, find, read};
+use crate::cli::common::file::{USUAL_DIR, find, read};
 use crate::cli::common::keys::DATABASES;
 use crate::cli::common::pages::{self, PATIENCE, explain};
 use crate::cli::common::plan::{Plan, ProtocolName};
@@ -18,9 +19,13 @@ use crate::cli::me;
 use chainring::config::{Cluster, Protocol};
 use chainring::local::processes::{How, Processes};
 use clap::Args;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::{fs, io};
+
+/// The advice for a cluster that has a part of a backup.
+const START_OVER: &str =
+    "run FLUSHALL as a user with the permissions `admin` and `write`, and restore again";
 
 /// What to restore, and where.
 #[derive(Args, Debug)]
@@ -85,18 +90,13 @@ fn nothing(why: String) -> String {
 /// Makes a cluster on this machine, runs it until it has all keys, and moves it to `dir`.
 fn create(dir: &Path, plan: &Plan, archive: Archive) -> Result<(), String> {
     let failed = |error: io::Error| nothing(format!("cannot create {}: {error}", dir.display()));
-    if dir.exists() && fs::read_dir(dir).map_err(failed)?.next().is_some() {
+    if !Staging::make_room(dir).map_err(failed)? {
         return Err(nothing(format!("{} is not empty: choose another --dir", dir.display())));
     }
     let draft = plan.draft(dir).map_err(nothing)?;
     let mut source = Source::of(archive, plan.protocol)?;
-    // A directory that exists may be a mount point, which cannot be replaced.
-    let (exists, whole) = (dir.exists(), std::path::absolute(dir).map_err(failed)?);
-    let parent = whole.parent().filter(|_| !exists).unwrap_or(&whole);
-    fs::create_dir_all(parent).map_err(failed)?;
-    let aside = tempfile::TempDir::with_prefix_in(".chainring-restoring-", parent);
-    let aside = aside.map_err(failed)?;
-    let built = aside.path().join("cluster");
+    let staging = Staging::create(dir).map_err(failed)?;
+    let built = staging.cluster();
     let cluster = draft.settle(&built).map_err(nothing)?;
     let mut processes = Processes::new(&built, How::default());
     // The new cluster has no users, whichever the environment names for the old one.
@@ -108,16 +108,7 @@ fn create(dir: &Path, plan: &Plan, archive: Archive) -> Result<(), String> {
     if !has_stopped {
         return Err(nothing("a node of the new cluster has failed".to_string()));
     }
-    if exists { move_contents(&built, dir) } else { fs::rename(&built, dir) }.map_err(failed)?;
-    fs::File::open(parent).and_then(|parent| parent.sync_all()).map_err(failed)
-}
-
-/// The cluster file goes last, so that a directory with one has all its stores.
-fn move_contents(from: &Path, to: &Path) -> io::Result<()> {
-    let names = fs::read_dir(from)?.map(|entry| Ok(entry?.file_name()));
-    let mut names = names.collect::<io::Result<Vec<_>>>()?;
-    names.sort_by_key(|name| name == CLUSTER_FILE);
-    names.iter().try_for_each(|name| fs::rename(from.join(name), to.join(name)))
+    staging.finish().map_err(failed)
 }
 
 impl Source {
@@ -134,12 +125,12 @@ impl Source {
     /// Writes all keys into a running cluster. Only one that `stays` is left half filled.
     fn fill(&mut self, cluster: &Cluster, stays: bool) -> Result<(), String> {
         let mut connection = way::connect_to_any(cluster, PATIENCE)?;
-        let databases = match cluster.protocol {
-            Protocol::Chain => (0..DATABASES).collect(),
-            Protocol::Ring => self.contents.databases.clone(),
-        };
+        let databases = (0..DATABASES).collect();
         if has_keys(&mut connection, &databases).map_err(|error| explain(&error))? {
-            return Err(nothing("the cluster has keys, so it is not a new one".to_string()));
+            return Err(nothing(format!(
+                "the cluster has keys, so it is not a new one. If an interrupted restore left \
+                 them, {START_OVER}"
+            )));
         }
         let mut writes = Writes::new(cluster.clone(), connection);
         let written = write(&mut self.backup, &self.contents, &mut writes);
@@ -147,7 +138,7 @@ impl Source {
             0 => self.set_notifications(cluster),
             refused => Err(count(refused, "key was", "keys were") + " refused"),
         });
-        let rest = if stays { ". Empty the cluster with FLUSHALL, and restore again" } else { "" };
+        let rest = if stays { format!(". To start over, {START_OVER}") } else { String::new() };
         written.map_err(|why| format!("the restore is incomplete: {why}{rest}"))
     }
 
