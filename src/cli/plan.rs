@@ -65,18 +65,28 @@ struct Host {
     address: Address,
 }
 
+impl Host {
+    fn is_loopback(&self) -> bool {
+        let is_local_name = self.address.host().rsplit('.').next() == Some("localhost");
+        self.address.socket().map_or(is_local_name, |socket| socket.ip().is_loopback())
+    }
+}
+
 fn host(text: &str) -> Result<Host, String> {
     let (name, address) = text.split_once('=').unwrap_or((text, text));
-    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
-    if name.is_empty() || !name.chars().all(is_plain) {
-        return Err(format!(
-            "`{name}` is not a valid machine name: use letters, digits, -, _ and ."
-        ));
+    if text.contains(',') {
+        return Err("repeat --host for each machine".to_string());
     }
     if address.parse::<Address>().is_ok() {
         return Err(format!(
             "`{address}` has a port: set the ports for all machines with --udp-port and \
              --resp-port"
+        ));
+    }
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
+    if name.is_empty() || !name.chars().all(is_plain) && name.parse::<IpAddr>().is_err() {
+        return Err(format!(
+            "`{name}` is not a valid machine name: use letters, digits, -, _ and ."
         ));
     }
     let address = match address.parse::<IpAddr>() {
@@ -110,6 +120,15 @@ fn plan(args: &PlanArgs) -> Result<(Cluster, String), String> {
         if args.hosts[..place].iter().any(|other| other.name == host.name) {
             return Err(format!("two machines are called {}: give each its own name", host.name));
         }
+    }
+    if let Some(local) = args.hosts.iter().find(|host| host.is_loopback())
+        && let Some(remote) = args.hosts.iter().find(|host| !host.is_loopback())
+    {
+        return Err(format!(
+            "{} cannot reach {}, which is a loopback address: give that machine's own address",
+            remote.name,
+            local.address.host()
+        ));
     }
     let plan = Plan {
         protocol: args.protocol.into(),
@@ -208,7 +227,12 @@ mod tests {
 
         let (ring, _) = planned(&format!("ring {hosts} --replicas 2")).expect("a plan");
         assert_eq!(ring.ring.replicas, 2);
+        assert!(planned("chain --host fd00::1").unwrap().1.contains("[fd00::1]:7000"));
         for (wrong, why) in [
+            ("chain --host a.example:7000", "--udp-port"),
+            ("chain --host a,b", "repeat --host"),
+            ("chain --host localhost --host b.example", "b.example cannot reach localhost"),
+            ("chain --host 10.0.0.2 --host 127.0.0.1", "cannot reach 127.0.0.1"),
             ("chain --host a=10.0.0.256", "neither a host name nor an IP address"),
             ("chain --host a=b:7000", "has a port"),
             ("chain --host a=0.0.0.0", "cannot send to 0.0.0.0"),

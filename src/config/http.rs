@@ -8,7 +8,7 @@ const FIRST_PORT: u16 = 9380;
 
 /// Where a node listens for HTTP.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
-#[serde(try_from = "String", into = "String")]
+#[serde(try_from = "toml::Value", into = "String")]
 pub(crate) enum Http {
     /// Nowhere.
     Off,
@@ -28,6 +28,20 @@ impl Http {
 impl Default for Http {
     fn default() -> Self {
         Http::Host(Ipv4Addr::LOCALHOST.into())
+    }
+}
+
+impl TryFrom<toml::Value> for Http {
+    type Error = String;
+
+    fn try_from(value: toml::Value) -> Result<Self, String> {
+        match value {
+            toml::Value::String(text) => text.try_into(),
+            other => Err(format!(
+                "http = {other} is not an address: write one in quotes, as in \
+                 \"127.0.0.1:{FIRST_PORT}\", or \"off\""
+            )),
+        }
     }
 }
 
@@ -68,6 +82,9 @@ mod tests {
         }
         for text in ["", "9380", "localhost:9380", "10.0.0.1:70000"] {
             assert!(Http::try_from(text.to_string()).unwrap_err().contains("is not an IP address"));
+        }
+        for value in [toml::Value::Integer(9380), toml::Value::Boolean(false)] {
+            assert!(Http::try_from(value).unwrap_err().contains("\"127.0.0.1:9380\", or \"off\""));
         }
         assert_eq!([1, 3, 100, 101].map(Http::default_port), [9380, 9382, 9479, 9380]);
     }
