@@ -15,8 +15,9 @@ pub use remote::Remote;
 pub(crate) use remote::{Answer, Question};
 
 use crate::address::Address;
-use crate::config::{self, Addresses, Cluster, GivenOut, NodeConfig, NodeTable, Tuning};
+use crate::config::{self, Addresses, Cluster, GivenOut, NodeConfig, NodeTable, Protocol, Tuning};
 use crate::files;
+use chainring_model::roster::{self, Entry, Objection};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -27,6 +28,10 @@ use xxhash_rust::xxh3::xxh3_64;
 
 /// The file in a node's directory.
 const FILE: &str = "members.toml";
+
+/// Marks a node's directory until every other node has recorded its store.
+#[doc(hidden)]
+pub const UNCONFIRMED: &str = "unconfirmed";
 
 /// The nodes of a cluster, as far as one program knows them.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
@@ -70,6 +75,12 @@ impl Members {
         self.node(id).map(|node| &node.addresses)
     }
 
+    /// Returns the node of this number.
+    #[doc(hidden)]
+    pub fn config(&self, id: u32) -> Option<&NodeConfig> {
+        self.node(id).map(|table| &table.node)
+    }
+
     /// Whether this node is forgotten.
     pub fn has_forgotten(&self, node: &NodeConfig) -> bool {
         self.forgotten.contains(&node.replica)
@@ -95,22 +106,8 @@ impl Members {
         if other.cluster != self.cluster {
             return;
         }
-        self.forgotten.extend(&other.forgotten);
         self.highest_ids = highest(self.highest_ids, other.highest_ids);
-        self.nodes.retain(|node| !self.forgotten.contains(&node.replica));
-        for node in other.nodes.iter().filter(|node| !self.forgotten.contains(&node.replica)) {
-            match self.nodes.binary_search_by_key(&node.id, |known| known.id) {
-                Err(place) => self.nodes.insert(place, node.clone()),
-                Ok(place) if self.nodes[place].replica == node.replica => {
-                    let known = &mut self.nodes[place];
-                    if node.addresses.moves > known.addresses.moves {
-                        *known = NodeTable::new(&known.node, node.addresses.clone());
-                    }
-                    known.node.store = known.node.store.take().or_else(|| node.store.clone());
-                }
-                Ok(_) => {}
-            }
-        }
+        roster::merge((&mut self.nodes, &mut self.forgotten), (&other.nodes, &other.forgotten));
     }
 
     /// The text of a cluster file with what it lacks of these members. The rest of it stays as it
@@ -219,7 +216,8 @@ impl Members {
     }
 
     /// What a node has kept in this directory, if anything.
-    pub(crate) fn load(dir: &Path) -> Result<Option<Self>, String> {
+    #[doc(hidden)]
+    pub fn load(dir: &Path) -> Result<Option<Self>, String> {
         let path = dir.join(FILE);
         let read = match files::read_text(&path) {
             Ok(text) => Self::parse(&text).map(Some),
@@ -244,6 +242,57 @@ impl Members {
         self.nodes.retain(|node| node.id == id);
         self.nodes.iter_mut().for_each(|table| table.node.store = Some(identity.to_string()));
         self.save(dir)
+    }
+}
+
+impl Entry for NodeTable {
+    fn number(&self) -> u32 {
+        self.id
+    }
+
+    fn replica_id(&self) -> u32 {
+        self.replica
+    }
+
+    fn moves(&self) -> u32 {
+        self.addresses.moves
+    }
+
+    fn has_store(&self) -> bool {
+        self.store.is_some()
+    }
+
+    fn copy_addresses(&mut self, from: &Self) {
+        *self = NodeTable::new(&self.node, from.addresses.clone());
+    }
+
+    fn copy_store(&mut self, from: &Self) {
+        self.node.store.clone_from(&from.store);
+    }
+}
+
+/// Explains why a node is not removed, and what to do. The text fits into a node's refusal.
+#[doc(hidden)]
+pub fn explain_objection(objection: Objection, cluster: &Cluster, node: &NodeConfig) -> String {
+    let (id, name) = (node.id, cluster.name_of(node.chain));
+    match (objection, cluster.protocol) {
+        (Objection::Running, _) => format!(
+            "node {id} is running: stop it first. To retire a working node without losing a copy, \
+             run `chainring join` and then `chainring leave {id}`"
+        ),
+        (Objection::NoMajority, _) => format!(
+            "no majority of the coordinators of {name} answers: start them, or run `chainring \
+             recover` if they are lost for good"
+        ),
+        (Objection::Needed, Protocol::Chain) => format!(
+            "no member of {name} answers, so node {id} may have the last copy of acknowledged \
+             writes: start a member, or see `chainring help force-remove`"
+        ),
+        (Objection::Needed, Protocol::Ring) => format!(
+            "most replicas of some keys are down, so node {id} may have the last copy of \
+             acknowledged writes. Start every node that has its disk. If none has, give those \
+             writes up with `chainring force-remove --all`, and try again"
+        ),
     }
 }
 

@@ -400,12 +400,15 @@ impl<P: Operate> Running<P> {
         let transport_ref = transport.get_or_init(|| attached);
         post.get_or_init(|| Mutex::new(Router::new(Arc::clone(&routes), transport_ref.post())));
         let mut beside = members.run(&transport);
+        admit(&members, || _ = receiver.turn()).await?;
         let witness = witness.start(transport_ref.post())?;
         witness.judge(&mut receiver).await?;
+        admit(&members, || ()).await?; // a peer that was silent may have removed this node
         let turns = driver.start(Router::new(routes, transport_ref.post()))?;
         let (mut actors, farewell) = (JoinSet::new(), witness.farewell());
         actors.spawn(async { Ok(turns::turn(turns, receiver).await?) });
         actors.spawn(async { Err(witness.attend().await) });
+        actors.spawn(until_removed(Arc::clone(&members)));
         let access = follow_files(options.follow, base, &members, &terms, &transport, &mut beside);
         let context = Arc::new(Context {
             node: node.clone(),
@@ -501,6 +504,19 @@ impl<P: Operate> Running<P> {
 /// The actors of a node that runs a protocol, before they run.
 type ActorsOf<P> = Vec<(ActorConfig, <P as Protocol>::Actor)>;
 
+/// Waits until the node may serve, as far as its list of nodes goes.
+async fn admit(members: &Membership, receive: impl FnMut()) -> Result<(), NodeError> {
+    match members.admit(receive).await.map_err(NodeError::Door)? {
+        Some(witness) => Err(NodeError::OtherStores { node: members.own.id, witness }),
+        None => Ok(()),
+    }
+}
+
+/// Ends the node when it learns of its removal.
+async fn until_removed(members: Arc<Membership>) -> Result<(), NodeError> {
+    Err(NodeError::Door(members.until_removed().await))
+}
+
 /// Starts the tasks that follow the cluster file, the key file and the certificate.
 fn follow_files(
     file: Option<PathBuf>,
@@ -550,6 +566,7 @@ fn start_tasks<P: Operate>(
     beside: &mut JoinSet<()>,
     is_led: bool,
 ) -> Option<Chains> {
+    context.check_removals();
     beside.spawn(links::tell(Arc::clone(context)));
     beside.spawn(watch_disks(Arc::clone(context)));
     // Actors that are led take the steps of a model of operations, and answer when told to.

@@ -201,7 +201,7 @@ fn a_node_without_stores_refuses_to_start(protocol: Protocol) {
     let out = output(&mut cluster.command(0));
     let said = String::from_utf8_lossy(&out.stderr).into_owned();
     assert_eq!(out.status.code(), Some(1));
-    assert!(said.contains("its disk is lost") && said.contains("chainring join"), "{said}");
+    assert!(said.contains("its disk is lost") && said.contains("chainring replace 1"), "{said}");
 }
 
 /// The others start without the node whose disk is lost, and it is said how to replace it.

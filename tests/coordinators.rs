@@ -1,6 +1,8 @@
 //! Lost nodes are replaced, coordinators too; their number grows and shrinks; and a cluster is
 //! recovered when most of them are lost.
 
+mod mistakes;
+
 use crate::harness::{Cluster, Protocol, Stop, answer, connect, eventually, run};
 use chainring::config::Cluster as File;
 use chainring_model::kv::{Op, Outcome, Refusal};
@@ -182,10 +184,10 @@ fn the_coordinators_grow_from_one_to_five_and_shrink_again() {
     succeeds(&cluster, "coordinators --count 3", ": node 1, node 2, node 3\n");
     succeeds(&cluster, "coordinators --count 5", ": node 1, node 2, node 3, node 4, node 5\n");
     until_healthy(&cluster, "5 of 5 coordinators");
-    succeeds(&cluster, "coordinators 1 2 3", ": node 1, node 2, node 3\n");
+    succeeds(&cluster, "coordinators 1,2,3", ": node 1, node 2, node 3\n");
     cluster.kill(0);
     fails(&cluster, "coordinators 1", "node 1 does not answer");
-    succeeds(&cluster, "coordinators 5", ": node 5\n");
+    succeeds(&cluster, "coordinators 5", ": node 5\nwarning: node 5 is now the only coordinator");
     for node in [1, 2] {
         succeeds(&cluster, &format!("leave {}", node + 1), "may be stopped");
         cluster.kill(node);

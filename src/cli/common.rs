@@ -3,6 +3,7 @@
 pub mod addresses;
 pub mod archive;
 pub mod arguments;
+pub mod directories;
 pub mod failure;
 pub mod file;
 mod help;

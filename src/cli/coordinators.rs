@@ -1,6 +1,7 @@
 //! `chainring coordinators`: shows or changes the nodes that decide views.
 
 pub mod group;
+pub mod removal;
 
 use crate::cli::common::plural::count;
 use crate::cli::common::{Where, arguments};
@@ -16,7 +17,7 @@ use std::time::Duration;
 #[derive(Args, Debug)]
 pub struct CoordinatorsArgs {
     /// The ids of the nodes that are to be the coordinators: an odd number of nodes of one chain.
-    #[arg(value_name = "NODE")]
+    #[arg(value_name = "NODE", value_delimiter = ',')]
     nodes: Vec<u32>,
     /// Have this odd number of coordinators. Those that answer are kept, and members are added.
     #[arg(long, conflicts_with = "nodes", value_name = "NUMBER")]
@@ -54,6 +55,13 @@ pub fn run(args: &CoordinatorsArgs) -> Result<ExitCode, String> {
             group = group.change_to(&wanted, Duration::from_secs(args.timeout.into()))?;
         }
         say!("coordinators of {}: {}", cluster.name_of(chain), group.names());
+    }
+    if let [only] = named[..] {
+        chainring::tell::complain(format_args!(
+            "warning: node {only} is now the only coordinator, and a single point of failure. To \
+             choose how many there are, run `{} coordinators --count NUMBER`",
+            me()
+        ));
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -26,7 +26,8 @@ pub struct JoinArgs {
     /// The chain to join. [default: the one with the fewest nodes]
     #[arg(long)]
     chain: Option<u32>,
-    /// Address for Redis clients. [default: a free port on the --udp address]
+    /// Address for Redis clients. [default: the host of --udp, with the port that all other nodes
+    /// use, or else a free one]
     #[arg(long, value_name = "HOST:PORT")]
     resp: Option<Address>,
     /// Address for traffic between nodes. [default: a free loopback port, if all nodes are on
@@ -216,7 +217,17 @@ pub fn run(args: &JoinArgs) -> Result<ExitCode, String> {
     let (udp, resp) = (args.udp.clone(), args.resp.clone());
     let newcomer = Newcomer { chain: args.chain, udp, resp, listen: args.listen };
     let change = Change::begin(file)?;
-    let Added { cluster, node, told } = newcomer.add(file, &change, &change.text)?;
+    let is_repeated = |node: &NodeConfig| {
+        let Some(at) = change.known.members.addresses(node.id) else { return false };
+        args.udp.as_ref().map_or(change.as_read.node(node.id).is_err(), |udp| *udp == at.udp)
+            && args.resp.as_ref().is_none_or(|resp| *resp == at.resp)
+            && args.chain.is_none_or(|chain| chain == node.chain)
+            && args.listen == Listen { udp_listen: at.udp_listen, resp_listen: at.resp_listen }
+    };
+    let Added { cluster, node, told } = match Added::earlier(file, &change, "join", is_repeated) {
+        Some(added) => added,
+        None => newcomer.add(file, &change, &change.text, "join")?,
+    };
     say!("node {} is in {}, to join {}", node.id, file.display(), cluster.name_of(node.chain));
     say!("{}", spread(told));
     say!("Start it: {} node --config {} --id {}", crate::cli::me(), file.display(), node.id);
@@ -233,5 +244,5 @@ pub fn add(
 ) -> Result<(Cluster, NodeConfig), String> {
     let change = Change::begin(file)?;
     let newcomer = Newcomer { chain, udp, resp, ..Newcomer::default() };
-    newcomer.add(file, &change, &change.text).map(|added| (added.cluster, added.node))
+    newcomer.add(file, &change, &change.text, "join").map(|added| (added.cluster, added.node))
 }

@@ -1,63 +1,35 @@
 //! `chainring init`, `chainring node` and `chainring replay`.
 
+mod identify;
 mod notify;
 mod parent;
 mod refused;
 
-use crate::cli::common::Where;
+use crate::cli::common::directories;
 use crate::cli::common::file::{self, lock};
 use crate::cli::common::members::Known;
 use chainring::config::{self, Cluster, KEY_FILE, NodeConfig};
-use chainring::members::Members;
+use chainring::members::{Members, UNCONFIRMED};
 use chainring::node::{Node, NodeError, NodeOptions, stores, trace};
 use chainring::tell;
 use clap::Args;
+use identify::{Identified, WhichNode};
 use notify::tell_service_manager;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Which node of which cluster.
-#[derive(Args, Debug)]
-pub struct InitArgs {
-    #[command(flatten)]
-    cluster: Where,
-    /// The node's `id` in the cluster file.
-    #[arg(long, required_unless_present = "host")]
-    id: Option<u32>,
-    /// Instead of --id: the node whose `udp` address has this host name or IP address.
-    #[arg(long, conflicts_with = "id")]
-    host: Option<String>,
-}
-
-impl InitArgs {
-    /// The node that is meant.
-    fn of<'a>(&self, cluster: &'a Cluster, config: &Path) -> Result<&'a NodeConfig, String> {
-        let Some(host) = &self.host else {
-            return cluster.node(self.id.unwrap_or(0)).map_err(|error| error.to_string());
-        };
-        let tuning = file::read_tuning(config)?;
-        let is_there =
-            |it: &&NodeConfig| tuning.addresses(it).udp.host().eq_ignore_ascii_case(host);
-        match cluster.nodes.iter().filter(is_there).collect::<Vec<_>>()[..] {
-            [node] => Ok(node),
-            [] => Err(format!("{} has no node whose `udp` is at {host}", config.display())),
-            _ => Err(format!("{} has several nodes at {host}: give --id", config.display())),
-        }
-    }
-}
-
 /// Which node's stores to make.
 #[derive(Args, Debug)]
 pub struct StoresArgs {
     #[command(flatten)]
-    node: InitArgs,
+    node: WhichNode,
     /// Also write the store's identity into the cluster file, so that `init` refuses to run again
     /// after the disk is lost.
     #[arg(long)]
     write: bool,
     /// For a step that runs before every start: do nothing if the node has stores, and refuse if a
-    /// running node knows that it had some.
+    /// running node knows that it had some. New stores serve once all other nodes have answered.
     #[arg(long)]
     if_new: bool,
 }
@@ -66,12 +38,13 @@ pub struct StoresArgs {
 #[derive(Args, Debug)]
 pub struct NodeArgs {
     #[command(flatten)]
-    node: InitArgs,
+    node: WhichNode,
     /// Record every step of the node's actors in this file, for `chainring replay`.
     #[arg(long, value_name = "FILE")]
     trace: Option<PathBuf>,
     /// Exit with this code instead of 1 if the node's stores are damaged, outdated or from another
-    /// cluster. A restart cannot fix these, so a service manager should not retry.
+    /// cluster, or if the node was removed. A restart cannot fix these, so a service manager should
+    /// not retry.
     #[arg(long, value_name = "CODE", value_parser = clap::value_parser!(u8).range(1..))]
     refused_exit_code: Option<u8>,
     #[cfg(feature = "otlp")]
@@ -94,11 +67,9 @@ pub struct ReplayArgs {
     json: bool,
 }
 
-/// The cluster file, and the directory that its paths are relative to.
-fn read(config: &Path) -> Result<(Cluster, PathBuf), String> {
-    let cluster = file::read(config)?;
-    let base = config.parent().unwrap_or(Path::new(""));
-    Ok((cluster, base.to_path_buf()))
+/// Returns the directory that the paths in a cluster file are relative to.
+fn base(config: &Path) -> PathBuf {
+    config.parent().unwrap_or(Path::new("")).to_path_buf()
 }
 
 /// Makes a node's stores.
@@ -107,9 +78,14 @@ pub fn init(args: &StoresArgs) -> Result<ExitCode, String> {
     let config = &which.cluster.file();
     // The stores of several nodes of one file may be made at the same time.
     let _lock = if *write { Some(lock(config)?) } else { None };
-    let (cluster, base) = read(config)?;
-    let node = which.of(&cluster, config)?;
-    let (dir, has_stores) = (node.directory(&base), stores::is_initialised(&cluster, node, &base));
+    let Identified { cluster, tuning, node } = which.identify(config)?;
+    let (node, base) = (&node, base(config));
+    let dir = node.directory(&base);
+    if directories::is_incomplete(&cluster, &dir) {
+        let stores = stores::names(&cluster, node).into_iter().map(|name| dir.join(name));
+        stores.filter(|store| store.exists()).try_for_each(|store| directories::remove(&store))?;
+    }
+    let has_stores = stores::is_initialised(&cluster, node, &base);
     if node.store.is_some() && !has_stores {
         return Err(lost(config, &config.display().to_string(), node, &base));
     } else if *if_new && has_stores {
@@ -120,16 +96,21 @@ pub fn init(args: &StoresArgs) -> Result<ExitCode, String> {
         if known.store_of(node).is_some() || known.has_forgotten(node) {
             return Err(lost(config, "the cluster", node, &base));
         }
+        // The nodes that know better may be down.
+        directories::mark(&dir, UNCONFIRMED, "")?;
     }
     make_key(&cluster, node, &base)?;
-    let tuning = file::read_tuning(config)?;
-    let identity =
-        stores::init_with(&cluster, &tuning, node, &base).map_err(|error| error.to_string())?;
-    Members::of(&cluster, &tuning).record_store(node.id, &identity.to_string(), &dir)?;
+    // An earlier `init --write` may have been interrupted before it wrote the file.
+    let is_unrecorded = *write && has_stores && node.store.is_none();
+    let unused = directories::unused_list(&cluster, &dir).filter(|_| is_unrecorded);
+    let identity = match unused.as_ref().and_then(|list| list.store_of(node)) {
+        Some(identity) => identity.to_string(),
+        None => directories::create_stores((&cluster, &tuning), node, &base, "init")?,
+    };
     say!("node {} has its stores in {}", node.id, dir.display());
     if *write {
         let (text, _) = file::read_text(config)?;
-        let text = Cluster::with_store(&text, node.id, &identity.to_string())?;
+        let text = Cluster::with_store(&text, node.id, &identity)?;
         config::write(config, &text).map_err(|error| {
             format!(
                 "cannot write {}: {error}. Add this to the node's [[node]] table yourself: store \
@@ -148,10 +129,11 @@ fn lost(config: &Path, witness: &str, node: &NodeConfig, base: &Path) -> String 
     format!(
         "node {} has no stores in {}, although {witness} records that it had: its disk is lost, \
          and it must not start empty. Restore the directory, or leave the node stopped and add a \
-         replacement: `{} join --config {}`",
+         replacement: `{} replace {} --config {}`",
         node.id,
         node.directory(base).display(),
         crate::cli::me(),
+        node.id,
         config.display()
     )
 }
@@ -197,22 +179,27 @@ pub fn run_with(
             .map_err(|error| format!("cannot arrange to exit with the parent process: {error}"))?;
     }
     let config = &args.node.cluster.file();
-    let (cluster, base) = read(config)?;
-    let node = args.node.of(&cluster, config)?;
+    let Identified { cluster, tuning, node } = args.node.identify(config)?;
+    let (node, base) = (&node, base(config));
+    let dir = node.directory(&base);
+    if directories::is_incomplete(&cluster, &dir) {
+        return Err(format!("the `init` of node {} was interrupted: run it again", node.id));
+    }
     if !stores::is_initialised(&cluster, node, &base) {
         if node.store.is_some() {
             return Err(lost(config, &config.display().to_string(), node, &base));
         }
         return Err(format!(
-            "node {} has no stores in {}. If it is new, create them: `{} init --config {} --id \
-             {}`. If it has run before, its disk is lost, and it must not start empty",
-            node.id,
-            node.directory(&base).display(),
-            crate::cli::me(),
+            "node {id} has no stores in {}. If it is new, create them: `{me} init --config {} --id \
+             {id}`. If it has run before, its disk is lost, and it must not start empty: run `{me} \
+             replace {id}`",
+            dir.display(),
             config.display(),
-            node.id
+            id = node.id,
+            me = crate::cli::me(),
         ));
     }
+    directories::claim(&dir);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -220,11 +207,11 @@ pub fn run_with(
     let mut options = options(&cluster, node.id)?;
     options.trace.clone_from(&args.trace);
     options.follow = Some(config.clone());
-    let tuning = file::read_tuning(config)?;
     #[cfg(feature = "otlp")]
     let tuning = args.spans.tune(tuning)?;
+    let is_removed = || Members::load(&dir).iter().flatten().any(|it| it.has_forgotten(node));
     let failed = |error: NodeError| match args.refused_exit_code {
-        Some(code) if refused::are_stores_refused(&error) => {
+        Some(code) if refused::are_stores_refused(&error) || is_removed() => {
             tell::complain(format_args!("chainring: node {}: {error}", node.id));
             Ok(ExitCode::from(code))
         }

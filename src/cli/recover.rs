@@ -1,14 +1,17 @@
 //! `chainring recover`: continues with the surviving nodes when most coordinators are lost.
 //!
 //! It imposes a view with new coordinators and the same members. These coordinators then remove the
-//! lost members as `force-remove` does.
+//! lost members as `force-remove` does. If it is interrupted between the two steps, the next run
+//! takes the second.
 
 use crate::cli::common::Where;
 use crate::cli::coordinators::group::{AGAIN, Group, is_running, odd};
 use crate::cli::me;
 use crate::cli::status::{self, Report, RingReport};
 use chainring::config::{Cluster, Protocol};
+use chainring_model::coordinator::RECOVERY_GAP;
 use clap::Args;
+use stateright::actor::Id;
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -32,7 +35,7 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
     let chains = cluster.chains().filter(|chain| cluster.has_coordinators(*chain));
     let mut groups: Vec<_> =
         chains.map(|chain| Group::look(&cluster, chain)).collect::<Result<_, _>>()?;
-    groups.retain(|group| !group.has_majority());
+    groups.retain(|group| !group.has_majority() || is_half_recovered(group));
     if groups.is_empty() {
         return Err(format!(
             "nothing to recover: a majority of the coordinators answers. For lost nodes, use `{me} \
@@ -40,8 +43,9 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
             me = me()
         ));
     }
+    let answering = status::answering(&cluster);
     for group in &groups {
-        is_lost(group)?;
+        is_lost(group, &answering)?;
         say!(
             "{}: surviving: {}; lost: {}; new coordinators: {}.",
             cluster.name_of(group.chain),
@@ -60,8 +64,13 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
         return Err("nothing was changed".to_string());
     }
     for group in groups {
-        let (chain, lost, before) = (group.chain, lost(&group), group.coordinators.len());
-        let group = impose(group)?;
+        let (chain, lost) = (group.chain, lost(&group));
+        let (before, group) = match group.has_majority() {
+            true => {
+                (odd(cluster.nodes_of(chain).count().min(3)).max(group.coordinators.len()), group)
+            }
+            false => (group.coordinators.len(), impose(group)?),
+        };
         say!("the coordinators of {} are {}.", cluster.name_of(chain), group.names());
         remove_members(&cluster, chain, &lost)?;
         say!(
@@ -72,6 +81,12 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
         );
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns whether coordinators were imposed earlier, and writes wait for members that are down.
+fn is_half_recovered(group: &Group<'_>) -> bool {
+    group.epoch > RECOVERY_GAP
+        && matches!(awaited(group.cluster, group.chain, &lost(group)), Ok(Some(_)))
 }
 
 fn risk(protocol: Protocol) -> &'static str {
@@ -94,17 +109,28 @@ fn lost(group: &Group<'_>) -> Vec<u32> {
 }
 
 /// An error if there is a sign that the coordinators are not lost.
-fn is_lost(group: &Group<'_>) -> Result<(), String> {
+fn is_lost(group: &Group<'_>, answering: &BTreeSet<Id>) -> Result<(), String> {
     let cluster = group.cluster;
+    if !group.has_majority() {
+        group.refuse_if_heard(answering)?;
+    }
     let mut silent = cluster.nodes_of(group.chain).filter(|node| !group.live.contains(&node.id));
-    if let Some(node) = silent.find(|node| is_running(cluster, node)) {
+    if let Some(node) =
+        silent.find(|it| answering.contains(&it.replica()) || is_running(cluster, it))
+    {
         return Err(format!(
             "node {} is running, and does not answer: `{} status` shows why. Nothing was changed",
             node.id,
             me()
         ));
     }
-    if cluster.protocol == Protocol::Ring {
+    let listed = cluster.nodes.iter().flat_map(|it| [it.replica(), it.coordinator_actor()]);
+    if !answering.is_subset(&listed.collect()) {
+        return Err("a running node is missing from this cluster file: use the current file and \
+                    key. Nothing was changed"
+            .to_string());
+    }
+    if cluster.protocol == Protocol::Ring || group.has_majority() {
         return Ok(());
     }
     let report = Report::of(cluster, &status::ask_each(cluster)?);
@@ -121,6 +147,9 @@ fn is_lost(group: &Group<'_>) -> Result<(), String> {
 
 /// The nodes that become the coordinators: an odd number, and no more than there were.
 fn successors(group: &Group<'_>) -> Vec<u32> {
+    if group.has_majority() {
+        return group.coordinators.iter().map(|one| one.node).collect();
+    }
     let mut nodes = group.candidates();
     let others: Vec<_> = group.live.iter().copied().filter(|it| !nodes.contains(it)).collect();
     nodes.extend(others);

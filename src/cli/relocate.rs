@@ -34,6 +34,7 @@ pub struct MoveArgs {
 /// Changes a node's addresses.
 pub fn run(args: &MoveArgs) -> Result<ExitCode, String> {
     let (file, id) = (&args.cluster.file(), args.id);
+    check(args).map_err(|why| format!("node {id} stays: {why}"))?;
     let change = Change::begin(file)?;
     let node = change.cluster.node(id).map_err(|error| error.to_string())?;
     let old = Tuning::parse(&change.text).map_err(|error| explain(&error, file))?.addresses(node);
@@ -47,7 +48,7 @@ pub fn run(args: &MoveArgs) -> Result<ExitCode, String> {
     }
     new.udp_listen = args.listen.udp_listen.or(new.udp_listen);
     new.resp_listen = args.listen.resp_listen.or(new.resp_listen);
-    if new.udp != old.udp && change.known.answering.iter().any(|(other, _)| *other == id) {
+    if new.udp != old.udp && change.known.answers(id) {
         return Err(format!("node {id} is running at {}: stop it first", old.udp));
     }
     let mut members = change.known.members.clone();
@@ -58,4 +59,29 @@ pub fn run(args: &MoveArgs) -> Result<ExitCode, String> {
     say!("{}", spread(told));
     say!("Start it with this file: {} node --config {} --id {id}", me(), file.display());
     Ok(ExitCode::SUCCESS)
+}
+
+/// Refuses addresses at which nobody could reach the node.
+fn check(args: &MoveArgs) -> Result<(), String> {
+    let Listen { udp_listen, resp_listen } = args.listen;
+    for (flag, address, listen) in
+        [("udp", &args.udp, udp_listen), ("resp", &args.resp, resp_listen)]
+    {
+        if address.iter().any(|it| it.port() == 0) || listen.is_some_and(|it| it.port() == 0) {
+            return Err(format!("nobody can reach port 0: give its `{flag}` a fixed port"));
+        }
+        let Some(address) = address else { continue };
+        if address.socket().is_some_and(|it| it.ip().is_unspecified()) {
+            return Err(format!(
+                "nobody can reach {address}: give --{flag} the machine's own address, and pass \
+                 --{flag}-listen {address}"
+            ));
+        }
+        if listen.is_none() {
+            address.resolve().map_err(|error| {
+                format!("{error}. Correct --{flag}, or add --{flag}-listen if the name is right")
+            })?;
+        }
+    }
+    Ok(())
 }

@@ -1,13 +1,12 @@
 //! `chainring replace`: forgets a lost node, and adds a new one in its place.
 
+use crate::cli::common::Where;
 use crate::cli::common::members::{Change, fetch, spread};
 use crate::cli::common::newcomer::{Added, Listen, Newcomer};
-use crate::cli::common::{Where, addresses};
-use crate::cli::coordinators::group::{Group, is_running};
-use crate::cli::coordinators::succeed;
+use crate::cli::coordinators::{removal, succeed};
 use crate::cli::me;
 use chainring::address::Address;
-use chainring::config::{Cluster, NodeConfig, Protocol, Tuning};
+use chainring::config::{Cluster, NodeConfig, Tuning};
 use clap::Args;
 use std::path::Path;
 use std::process::ExitCode;
@@ -42,29 +41,21 @@ pub fn run(args: &ReplaceArgs) -> Result<ExitCode, String> {
     };
     let id = args.id;
     let change = Change::begin(&file)?;
-    let cluster = &change.cluster;
-    let lost = cluster.node(id).map_err(|error| error.to_string())?;
-    if is_running(cluster, lost) {
-        return Err(format!(
-            "node {id} is running at {}: stop it first. To replace a working node without losing \
-             a copy, run `{me} join` and then `{me} leave {id}`",
-            addresses::resp(lost),
+    let Added { node, told, .. } = if change.has_removed(id) {
+        let is_repeated = |node: &NodeConfig| {
+            change.known.members.addresses(node.id).is_some_and(|at| {
+                args.udp.iter().all(|it| *it == at.udp) && args.resp.iter().all(|it| *it == at.resp)
+            })
+        };
+        Added::earlier(&file, &change, &command(id), is_repeated).ok_or(format!(
+            "node {id} was removed already. `{me} status` shows the nodes, and `{me} join` adds one",
             me = me()
-        ));
-    }
-    let group = Group::look(cluster, lost.chain)?;
-    group.needs_majority()?;
-    if group.members.is_disjoint(&group.live) && cluster.protocol == Protocol::Chain {
-        return Err(format!(
-            "no member of {} answers, so a new node has nothing to copy: start one, or see `{} \
-             help force-remove`",
-            cluster.name_of(lost.chain),
-            me()
-        ));
-    }
-    succeed(group, id);
-    let Added { node, told, .. } =
-        in_place_of(&file, &change, lost, newcomer(args, &change, lost)?)?;
+        ))?
+    } else {
+        let lost = change.cluster.node(id).map_err(|error| error.to_string())?;
+        succeed(removal::check(&change, lost)?, id);
+        in_place_of(&file, &change, lost, newcomer(args, &change, lost)?)?
+    };
     say!("node {} replaces node {id} in {}.", node.id, file.display());
     say!("{}", spread(told));
     say!("Start it: {} node --config {} --id {}", me(), file.display(), node.id);
@@ -97,5 +88,10 @@ pub fn in_place_of(
     newcomer: Newcomer,
 ) -> Result<Added, String> {
     let text = Cluster::forget(&change.text, lost.id)?;
-    Newcomer { chain: Some(lost.chain), ..newcomer }.add(file, change, &text)
+    Newcomer { chain: Some(lost.chain), ..newcomer }.add(file, change, &text, &command(lost.id))
+}
+
+/// Names this command in the new node's directory.
+fn command(lost: u32) -> String {
+    format!("replace {lost}")
 }

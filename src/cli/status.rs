@@ -23,7 +23,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 use verdict::State;
 
-pub use ask::{Answer, ask_all, ask_each, order, probe, tell};
+pub use ask::{Answer, answering, ask_all, ask_each, order, probe, tell};
 #[cfg(test)]
 pub use report::Replica;
 pub use report::{Chain, Coordinator, NodeOfChain, Report, Role};
@@ -31,7 +31,7 @@ pub use ring::{NodeOfRing, RingReport};
 
 /// What is said of an actor in the view that the cluster file does not have.
 const NOT_HERE: &str = "it is missing from this copy of the cluster file: unless it was replaced, \
-     give all machines the same file";
+     use a newer copy, or put the current cluster.key beside this one";
 
 /// Which cluster to ask, and how to say it.
 #[derive(Args, Debug)]

@@ -22,6 +22,9 @@ const LONGEST: usize = 1 << 20;
 /// How long a node that has answered once may take for each further answer. It syncs a file.
 const PATIENCE: Duration = Duration::from_secs(5);
 
+/// How long a [`Question::Relay`] is repeated. Nodes try again a second later.
+const RELAY_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// New variants go to the end, and a node that does not know one gives no answer.
 #[derive(Deserialize, Serialize)]
 pub(crate) enum Question {
@@ -29,8 +32,10 @@ pub(crate) enum Question {
     Members(u32),
     /// Asks for its cluster file with those members applied, from this byte on.
     File(u32),
-    /// Tells it the text of [`Members`].
+    /// Asks it to take the text of [`Members`]. It checks the removals that are new to it.
     Tell(String),
+    /// Passes on the text of [`Members`] that another node has taken, so its removals are final.
+    Relay(String),
 }
 
 #[derive(Deserialize, Serialize)]
@@ -106,12 +111,30 @@ impl Remote {
     ///
     /// # Errors
     /// When it does not answer or refuses them: a sentence. It refuses a node whose number another
-    /// one has taken since it was asked.
+    /// one has taken since it was asked, and the removal of a node that runs or is needed.
     pub fn tell(&self, members: &Members) -> Result<(), String> {
-        let Some(news) = members.news_for(&self.members) else { return Ok(()) };
-        match ask(&self.requester, self.address, &Question::Tell(news.to_text()), PATIENCE)? {
-            Answer::Taken => Ok(()),
-            Answer::Refused(why) => Err(why),
+        self.send(Question::Tell, members, PATIENCE)?
+    }
+
+    /// Passes on members that another node has taken.
+    #[doc(hidden)]
+    pub fn relay(&self, members: &Members) -> Result<(), String> {
+        // Earlier releases ignore `Relay`, and refuse no removal.
+        let told = self.send(Question::Tell, members, PATIENCE)?;
+        told.or_else(|_| self.send(Question::Relay, members, RELAY_TIMEOUT)?)
+    }
+
+    /// Sends the members that the node lacks. The inner error is its refusal.
+    fn send(
+        &self,
+        question: fn(String) -> Question,
+        members: &Members,
+        timeout: Duration,
+    ) -> Result<Result<(), String>, String> {
+        let Some(news) = members.news_for(&self.members) else { return Ok(Ok(())) };
+        match ask(&self.requester, self.address, &question(news.to_text()), timeout)? {
+            Answer::Taken => Ok(Ok(())),
+            Answer::Refused(why) => Ok(Err(why)),
             Answer::Page { .. } => Err(unexpected(self.address)),
         }
     }

@@ -23,6 +23,8 @@ pub(super) async fn follow(path: PathBuf, members: Arc<Membership>, mut clients:
     let mut look = interval(LOOK);
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut seen, mut newest, mut was_unread) = (None, None, false);
+    // The nodes of a refused file may fit later, when a peer has answered or fallen silent.
+    let mut is_refused = false;
     loop {
         look.tick().await;
         let file = path.clone();
@@ -46,6 +48,10 @@ pub(super) async fn follow(path: PathBuf, members: Arc<Membership>, mut clients:
         };
         was_unread = false;
         if seen.as_ref() == Some(&text) {
+            if is_refused && members.follow(&text).is_ok() {
+                clients.access.set_unapplied(Unapplied::File, None);
+                is_refused = false;
+            }
             continue;
         }
         if newest.as_ref() != Some(&text) {
@@ -54,6 +60,7 @@ pub(super) async fn follow(path: PathBuf, members: Arc<Membership>, mut clients:
             continue;
         }
         let refused = apply(&text, &path, &members, &mut clients).err();
+        is_refused = refused.is_some();
         clients.access.set_unapplied(Unapplied::File, refused);
         seen = Some(text);
     }
@@ -78,10 +85,5 @@ fn apply(
     })?;
     // Also where the rest of it is refused.
     clients.follow(&newer);
-    members.follow(text).map_err(|why| {
-        format!(
-            "cluster file change ignored: only users, joining nodes and addresses can change \
-             without a restart, but {why}"
-        )
-    })
+    members.follow(text).map_err(|why| format!("cluster file change ignored: {why}"))
 }

@@ -6,14 +6,16 @@
 
 mod gossip;
 mod resolver;
+mod standing;
 
 pub(crate) use gossip::DIGEST;
 
 use crate::address::Address;
 use crate::config::{Addresses, Changes, Cluster, NodeConfig, Tuning, UNRESOLVED};
-use crate::members::Members;
+use crate::members::{Members, UNCONFIRMED};
 use crate::node::board::Roster;
-use crate::status::{NodeHealth, me};
+use crate::status::NodeHealth;
+use chainring_model::roster::Record;
 use chainring_runtime::transport::{AddressBook, Transport};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -21,6 +23,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 use tokio::sync::Notify;
 use tokio::task::{JoinSet, spawn_blocking};
+
+/// Returns why a node must not be removed now.
+type RemovalCheck = Arc<dyn Fn(&NodeConfig) -> Result<(), String> + Send + Sync>;
 
 /// What a node knows of the nodes of its cluster.
 pub(crate) struct Membership {
@@ -37,6 +42,8 @@ pub(crate) struct Membership {
     saved: tokio::sync::Mutex<Option<Members>>,
     /// Wakes the resolver when there may be a new name.
     renamed: Notify,
+    /// Wakes the task that stops the node after its removal.
+    removed: Notify,
 }
 
 struct State {
@@ -51,6 +58,12 @@ struct State {
     /// Why the node could not take what another one knows, and why it could not save.
     unlearned: Option<String>,
     unsaved: Option<String>,
+    /// Whether the node's store is known not to stand in for a lost one.
+    is_confirmed: bool,
+    /// The store that each peer has recorded for this node, by its last answer.
+    records: BTreeMap<u32, Record>,
+    /// `None` until the node's actors run.
+    check: Option<RemovalCheck>,
 }
 
 impl Membership {
@@ -65,22 +78,25 @@ impl Membership {
         base: &Path,
     ) -> Result<Arc<Self>, String> {
         let (dir, file) = (node.directory(base), cluster.to_text_with(tuning));
-        let (known, resolved) = (Members::of(cluster, tuning), BTreeMap::new());
-        let (text, unlearned, unsaved) = (file.clone(), None, None);
-        let mut state = State { file, known, text, resolved, unlearned, unsaved };
+        if Members::load(&dir).is_ok_and(|it| it.is_some_and(|it| it.has_forgotten(node))) {
+            return Err(standing::explain_removal(&dir));
+        }
+        let mut state = State {
+            text: file.clone(),
+            file,
+            known: Members::of(cluster, tuning),
+            resolved: BTreeMap::new(),
+            unlearned: None,
+            unsaved: None,
+            is_confirmed: !(cluster.sealed && dir.join(UNCONFIRMED).exists()),
+            records: BTreeMap::new(),
+            check: None,
+        };
         let (mut cluster, mut tuning) = (cluster.clone(), tuning.clone());
         let saved = state.recall(&dir, &mut cluster, &mut tuning).unwrap_or_else(|why| {
             tracing::warn!("this node starts with the nodes of its cluster file alone: {why}");
             None
         });
-        if state.known.has_forgotten(node) {
-            return Err(format!(
-                "the cluster has forgotten this node, so it cannot come back. Delete {}, and add a \
-                 new node (`{} join`)",
-                dir.display(),
-                me()
-            ));
-        }
         let announced = tuning.addresses(node);
         let own = NodeConfig {
             udp: listen(&announced.udp, announced.udp_listen, "udp-listen").await?,
@@ -88,9 +104,19 @@ impl Membership {
             store: node.store.clone().or_else(|| state.known.store_of(node).map(String::from)),
             ..node.clone()
         };
-        let (roster, book) = (Arc::new(RwLock::new(cluster.clone())), AddressBook::new());
-        let (state, saved, renamed) = (Mutex::new(state), saved.into(), Notify::new());
-        let this = Membership { own, tuning, announced, dir, roster, book, state, saved, renamed };
+        resolver::check_ip_version(&cluster, &tuning, node).await?;
+        let this = Membership {
+            own,
+            tuning,
+            announced,
+            dir,
+            roster: Arc::new(RwLock::new(cluster.clone())),
+            book: AddressBook::new(),
+            state: Mutex::new(state),
+            saved: saved.into(),
+            renamed: Notify::new(),
+            removed: Notify::new(),
+        };
         this.enter(&this.lock(), cluster);
         Ok(Arc::new(this))
     }
@@ -125,22 +151,40 @@ impl Membership {
         self.lock().known.digest()
     }
 
+    /// Sets the check that requested removals have to pass.
+    pub fn check_with(&self, check: RemovalCheck) {
+        self.lock().check = Some(check);
+    }
+
+    /// Checks each removal in `requested` that is new to this node.
+    fn check_removals(&self, requested: &Members) -> Result<(), String> {
+        let (check, nodes) = (self.lock().check.clone(), self.cluster().nodes);
+        let mut removed = nodes.iter().filter(|node| requested.has_forgotten(node));
+        removed.try_for_each(|node| check.as_ref().ok_or("this node is starting")?(node))
+    }
+
     /// Takes a newer text of the cluster file.
     ///
     /// # Errors
-    /// When it has a change that needs a restart: a sentence. Then nothing of it is taken.
+    /// When it has a change that needs a restart, or removes a node that runs or is needed. Then
+    /// nothing of it is taken.
     pub fn follow(&self, file: &str) -> Result<(), String> {
-        let mut state = self.lock();
         let newer = Cluster::parse(file).map_err(|error| error.to_string())?;
         let mut known = Members::of_file(file)?;
-        let older = Cluster::parse(&state.file).map(|older| older.nodes).unwrap_or_default();
+        let older = Cluster::parse(&self.lock().file).map(|older| older.nodes).unwrap_or_default();
         for node in older.iter().filter(|node| node.id <= newer.given_out.node) {
             if newer.node(node.id).is_err() {
                 known.forget(node);
             }
         }
+        self.check_removals(&known).map_err(|why| format!("it removes a node, but {why}"))?;
+        let mut state = self.lock();
         known.merge(&state.known);
-        self.take(&mut state, file.to_string(), known)
+        self.take(&mut state, file.to_string(), known).map_err(|why| {
+            format!(
+                "only users, joining nodes and addresses can change without a restart, but {why}"
+            )
+        })
     }
 
     /// Takes what another program knows.
@@ -155,6 +199,12 @@ impl Membership {
     }
 
     fn take(&self, state: &mut State, file: String, known: Members) -> Result<(), String> {
+        if known.has_forgotten(&self.own) {
+            // The node stops, even if the rest of the list does not fit its file.
+            state.known.forget(&self.own);
+            self.removed.notify_one();
+            return Ok(());
+        }
         let text = known.apply(&file)?;
         let newer = Cluster::parse(&text).map_err(|error| error.to_string())?;
         let older = self.cluster();

@@ -12,6 +12,7 @@ mod coordinators;
 mod greeting;
 mod health;
 mod links;
+mod removals;
 mod room;
 mod stopping;
 
@@ -29,6 +30,7 @@ use crate::node::board::Observe;
 use crate::node::shaper::Heartbeats;
 use crate::resp::{Chains, Lines, Order, Position, ScanPage};
 use crate::status::NodeHealth;
+use chainring_model::roster::Replicated;
 use chainring_runtime::driver::Inbox;
 use stateright::actor::Id;
 use std::collections::BTreeSet;
@@ -45,7 +47,7 @@ pub(crate) struct AuditLink<Msg> {
 }
 
 /// How a protocol's nodes are operated.
-pub(crate) trait Operate: Observe {
+pub(crate) trait Operate: Observe<View: Replicated> {
     /// A page of keys: see [`Service::scan`](crate::resp::Service::scan).
     fn list(
         node: &Context<Self>,

@@ -186,10 +186,21 @@ fn lacks_standby<P: Protocol>(
 /// Whether any of a node's stores is there.
 pub fn is_initialised(cluster: &Cluster, node: &NodeConfig, base: &Path) -> bool {
     let dir = node.directory(base);
-    let there = |directory: String| may_be_there(&dir, &directory);
+    names(cluster, node).iter().any(|name| may_be_there(&dir, name))
+}
+
+/// Returns whether a node has ever opened the stores in this directory.
+#[doc(hidden)]
+pub fn were_opened(dir: &Path) -> bool {
+    may_be_there(dir, JOURNAL)
+}
+
+/// Returns the names of a node's stores in its directory.
+#[doc(hidden)]
+pub fn names(cluster: &Cluster, node: &NodeConfig) -> Vec<String> {
     match cluster.protocol {
-        config::Protocol::Chain => directories::<ChainProtocol>(cluster, node).any(there),
-        config::Protocol::Ring => directories::<RingProtocol>(cluster, node).any(there),
+        config::Protocol::Chain => directories::<ChainProtocol>(cluster, node).collect(),
+        config::Protocol::Ring => directories::<RingProtocol>(cluster, node).collect(),
     }
 }
 

@@ -2,6 +2,7 @@
 //! `CHAINRING STATUS`.
 
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 /// What a node reports beside the state of its actors.
@@ -30,4 +31,7 @@ pub struct NodeHealth {
     pub http: Option<SocketAddr>,
     /// Whether it was told to leave its chain.
     pub is_leaving: bool,
+    /// The replicas and coordinators of the nodes that it has heard in about the last two seconds,
+    /// and its own. Empty if links are not encrypted.
+    pub heard_actors: BTreeSet<u32>,
 }

@@ -67,11 +67,6 @@ pub fn read_text(file: &Path) -> Result<(String, Cluster), String> {
     parse(&text, file).map(|cluster| (text, cluster))
 }
 
-/// Reads the settings of a cluster file that its [`Cluster`] does not hold.
-pub fn read_tuning(file: &Path) -> Result<Tuning, String> {
-    Tuning::parse(&read_text(file)?.0).map_err(|error| explain(&error, file))
-}
-
 /// The directory of a cluster file.
 pub fn base_of(file: &Path) -> &Path {
     match file.parent() {

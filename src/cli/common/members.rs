@@ -22,6 +22,9 @@ const GRACE: Duration = Duration::from_millis(100);
 /// How long any command waits, also for a resolver.
 const LONGEST: Duration = Duration::from_secs(5);
 
+/// How long a node may still hear a peer that has stopped, with a margin.
+pub const UNTIL_SILENT: Duration = Duration::from_secs(5);
+
 /// What a cluster file and the nodes that answer know together.
 pub struct Known {
     pub members: Members,
@@ -70,16 +73,30 @@ impl Known {
         })
     }
 
-    /// Tells these members to the nodes that answered, one after the other. Returns how many took
-    /// them.
+    /// Returns whether a node answered.
+    pub fn answers(&self, id: u32) -> bool {
+        self.answering.iter().any(|(other, _)| *other == id)
+    }
+
+    /// Asks one node to take these members, and passes them on to the others. Returns how many
+    /// took them.
     ///
-    /// # Errors
-    /// When the first node does not take them; then no other is told. So of two commands that give
-    /// one number to two nodes at the same time, one fails.
-    pub fn tell(&self, members: &Members) -> Result<usize, String> {
+    /// The node with the lowest number is asked first. So of two commands that give one number to
+    /// two nodes at the same time, one fails. If it keeps refusing a removal, it may be cut off,
+    /// and the others are asked.
+    fn tell(&self, members: &Members, has_removal: bool) -> Result<usize, String> {
         let Some(((id, first), others)) = self.answering.split_first() else { return Ok(0) };
-        first.tell(members).map_err(|why| format!("node {id} does not take the change: {why}"))?;
-        Ok(1 + others.iter().filter(|(_, other)| other.tell(members).is_ok()).count())
+        let start = Instant::now();
+        while let Err(why) = first.tell(members) {
+            if has_removal && start.elapsed() < UNTIL_SILENT {
+                std::thread::sleep(GRACE);
+            } else if has_removal && others.iter().any(|(_, other)| other.tell(members).is_ok()) {
+                break;
+            } else {
+                return Err(format!("node {id} does not take the change: {why}"));
+            }
+        }
+        Ok(self.answering.iter().filter(|(_, node)| node.relay(members).is_ok()).count())
     }
 }
 
@@ -111,8 +128,7 @@ pub fn fetch(file: &Path, from: &Address) -> Result<PathBuf, String> {
     if !remote.is_of(&Members::of_file(&text)?) {
         return Err(format!("{} describes another cluster than that at {from}", file.display()));
     }
-    config::write(file, &remote.members().apply(&text)?)
-        .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+    write(file, &remote.members().apply(&text)?)?;
     Ok(file.to_path_buf())
 }
 
@@ -124,22 +140,33 @@ pub struct Change<'a> {
     /// The file with what the running nodes know beyond it.
     pub text: String,
     pub cluster: Cluster,
+    /// The cluster as the file had it.
+    pub as_read: Cluster,
 }
 
 impl<'a> Change<'a> {
-    /// Locks and reads a cluster file, and asks its nodes.
+    /// Locks a cluster file, asks its nodes, and writes into it what it lacks. That completes a
+    /// command that was interrupted after it had told a node.
     pub fn begin(file: &'a Path) -> Result<Self, String> {
         let lock = file::lock(file)?;
-        let (mut text, _) = file::read_text(file)?;
+        let (mut text, as_read) = file::read_text(file)?;
         loop {
             let known = Known::ask(file, &text)?;
             let applied = known.applied_to(file, &text)?;
             if applied == text {
                 let cluster = file::parse(&text, file)?;
-                return Ok(Change { file, _lock: lock, known, text, cluster });
+                if !known.answering.is_empty() {
+                    write(file, &text)?; // also shows that the file can take the change
+                }
+                return Ok(Change { file, _lock: lock, known, text, cluster, as_read });
             }
             text = applied; // it may name nodes that were not asked yet
         }
+    }
+
+    /// Returns whether a node of this number was removed earlier.
+    pub fn has_removed(&self, id: u32) -> bool {
+        self.cluster.node(id).is_err() && (1..=self.cluster.given_out.node).contains(&id)
     }
 
     /// Makes this the text of the file, and tells the running nodes. Those that it lacks are
@@ -148,19 +175,17 @@ impl<'a> Change<'a> {
     /// # Errors
     /// When the file cannot be written, or the nodes refuse the change.
     pub fn commit(&self, text: &str) -> Result<usize, String> {
-        let write = |text| {
-            config::write(self.file, text)
-                .map_err(|error| format!("cannot write {}: {error}", self.file.display()))
-        };
-        if !self.known.answering.is_empty() {
-            write(&self.text)?; // so that no node is told what the file cannot take
-        }
         let (newer, mut members) = (file::parse(text, self.file)?, Members::of_file(text)?);
         let is_gone = |node: &&NodeConfig| newer.node(node.id).is_err();
-        self.cluster.nodes.iter().filter(is_gone).for_each(|node| members.forget(node));
-        let told = self.known.tell(&members)?;
-        write(text).map(|()| told)
+        let gone: Vec<_> = self.cluster.nodes.iter().filter(is_gone).collect();
+        gone.iter().for_each(|node| members.forget(node));
+        let told = self.known.tell(&members, !gone.is_empty())?;
+        write(self.file, text).map(|()| told)
     }
+}
+
+fn write(file: &Path, text: &str) -> Result<(), String> {
+    config::write(file, text).map_err(|error| format!("cannot write {}: {error}", file.display()))
 }
 
 /// What became of a change that so many nodes took, in a sentence.

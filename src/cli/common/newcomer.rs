@@ -1,12 +1,16 @@
 //! Adds a node to a cluster: chooses its ids and addresses, creates its stores, and tells the
 //! others.
+//!
+//! A command that is run again after an interruption uses the stores that it had created, because
+//! a node that is down now may have been told of them.
 
+use super::directories;
 use super::file::{base_of, explain};
 use super::members::Change;
 use chainring::address::Address;
 use chainring::config::{Addresses, Cluster, NodeConfig, Tuning, UNRESOLVED};
 use chainring::local::ports::somewhere;
-use chainring::node::stores;
+use chainring::members::Members;
 use clap::Args;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
@@ -21,11 +25,15 @@ const GAPS: u32 = 1 << 22;
 #[derive(Args, Clone, Copy, Debug, Default, PartialEq)]
 pub struct Listen {
     /// Address to listen on for other nodes, such as 0.0.0.0:7000. [default: that of --udp]
-    #[arg(long, value_name = "IP:PORT")]
+    #[arg(long, value_name = "IP:PORT", value_parser = socket)]
     pub udp_listen: Option<SocketAddr>,
     /// Address to listen on for Redis clients, such as 0.0.0.0:6379. [default: that of --resp]
-    #[arg(long, value_name = "IP:PORT")]
+    #[arg(long, value_name = "IP:PORT", value_parser = socket)]
     pub resp_listen: Option<SocketAddr>,
+}
+
+fn socket(text: &str) -> Result<SocketAddr, &'static str> {
+    text.parse().map_err(|_| "write an IP address and a port, such as 0.0.0.0:7000 or [::]:7000")
 }
 
 /// What is asked for a new node. The rest is chosen.
@@ -46,32 +54,98 @@ pub struct Added {
     pub told: usize,
 }
 
+impl Added {
+    /// Finds a node that this command has added earlier, and that has not been started yet.
+    pub fn earlier(
+        file: &Path,
+        change: &Change<'_>,
+        command: &str,
+        is_wanted: impl Fn(&NodeConfig) -> bool,
+    ) -> Option<Self> {
+        let cluster = &change.cluster;
+        let node = cluster.nodes.iter().find(|node| {
+            let dir = node.directory(base_of(file));
+            let list = directories::unused_list(cluster, &dir);
+            list.is_some_and(|list| list.store_of(node).is_some())
+                && directories::creator(cluster, &dir).is_some_and(|it| it == command)
+                && is_wanted(node)
+        })?;
+        let told = change.known.answering.len();
+        Some(Added { cluster: cluster.clone(), node: node.clone(), told })
+    }
+}
+
 impl Newcomer {
-    /// Creates the node's stores, and commits `text` with its table.
-    pub fn add(&self, file: &Path, change: &Change<'_>, text: &str) -> Result<Added, String> {
+    /// Creates the node's stores in the name of `command`, and commits `text` with its table.
+    pub fn add(
+        &self,
+        file: &Path,
+        change: &Change<'_>,
+        text: &str,
+        command: &str,
+    ) -> Result<Added, String> {
         let (base, wrong) = (base_of(file), |error| explain(&error, file));
-        let (cluster, tuning) = (Cluster::parse(text), Tuning::parse(text));
-        let (cluster, tuning) = (cluster.map_err(wrong)?, tuning.map_err(wrong)?);
-        let addresses = self.addresses(&cluster)?;
-        let gap = fastrand::u32(..GAPS);
-        let mut node = cluster.newcomer(self.chain, UNRESOLVED, UNRESOLVED, base, gap)?;
-        let (grown, _) = Cluster::append_at(text, &node, addresses.clone()).map_err(wrong)?;
+        let cluster = Cluster::parse(text).map_err(wrong)?;
+        let mut addresses = self.addresses(&cluster, &Tuning::parse(text).map_err(wrong)?)?;
+        let mut node = match self.take_leftovers(&cluster, base)? {
+            Some((node, earlier)) => {
+                addresses.moves = earlier.moves;
+                addresses.moves += u32::from(addresses != earlier);
+                node
+            }
+            None => {
+                let gap = fastrand::u32(..GAPS);
+                cluster.newcomer(self.chain, UNRESOLVED, UNRESOLVED, base, gap)?
+            }
+        };
+        let (grown, draft) = Cluster::append_at(text, &node, addresses.clone()).map_err(wrong)?;
+        let (tuning, dir) = (Tuning::parse(&draft).map_err(wrong)?, node.directory(base));
         // The file is written last, so that every node in it has stores.
-        let identity = stores::init_with(&grown, &tuning, &node, base);
-        node.store = Some(identity.map_err(|error| error.to_string())?.to_string());
+        if let Some(identity) = &node.store {
+            directories::set_creator(&grown, &dir, command)?;
+            Members::of(&grown, &tuning).record_store(node.id, identity, &dir)?;
+        } else {
+            node.store = Some(directories::create_stores((&grown, &tuning), &node, base, command)?);
+        }
         let (cluster, text) = Cluster::append_at(text, &node, addresses).map_err(wrong)?;
         let told = change.commit(&text).map_err(|why| {
-            format!(
-                "{why}. The new node's stores in {} are unused: delete them, and try again",
-                node.directory(base).display()
-            )
+            format!("{why}. The next attempt reuses or removes the stores in {}", dir.display())
         })?;
         let node = cluster.node(node.id).map_err(wrong)?.clone();
         Ok(Added { cluster, node, told })
     }
 
+    /// Returns the node that an interrupted command has created, if it can still join. Removes the
+    /// other stores that were created for a newcomer, never opened, and belong to no node.
+    fn take_leftovers(
+        &self,
+        cluster: &Cluster,
+        base: &Path,
+    ) -> Result<Option<(NodeConfig, Addresses)>, String> {
+        let highest =
+            cluster.nodes.iter().map(|node| node.id).fold(cluster.given_out.node, u32::max);
+        let mut reusable = None;
+        for dir in directories::all(cluster, base) {
+            if directories::creator(cluster, &dir).is_none_or(|command| command == "init") {
+                continue;
+            }
+            let Some(id) = directories::number(&dir) else { continue };
+            let list = Members::load(&dir)?;
+            match list.as_ref().and_then(|list| list.config(id).zip(list.addresses(id))) {
+                Some((node, addresses)) if id > highest => {
+                    if self.chain.is_none_or(|chain| chain == node.chain) {
+                        reusable = Some((node.clone(), addresses.clone()));
+                    }
+                }
+                Some((node, _)) if cluster.node(id).is_ok_and(|it| it.replica == node.replica) => {}
+                _ => directories::remove(&dir)?,
+            }
+        }
+        Ok(reusable)
+    }
+
     /// The addresses that were asked for, or free ones that the others can reach.
-    fn addresses(&self, cluster: &Cluster) -> Result<Addresses, String> {
+    fn addresses(&self, cluster: &Cluster, tuning: &Tuning) -> Result<Addresses, String> {
         let all_local = cluster.nodes.iter().all(|node| node.udp.ip().is_loopback());
         let local = all_local.then(|| SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into());
         let udp = self.udp.clone().or(local).ok_or(
@@ -79,7 +153,8 @@ impl Newcomer {
              others can reach: give --udp",
         )?;
         let Listen { udp_listen, resp_listen } = self.listen;
-        let resp = self.resp.clone().unwrap_or_else(|| udp.clone().with_port(0));
+        let usual = || usual_resp(cluster, tuning, &udp).filter(|_| resp_listen.is_none());
+        let resp = self.resp.clone().or_else(usual).unwrap_or_else(|| udp.clone().with_port(0));
         let mut addresses = Addresses::new(
             with_port(udp, udp_listen, |at| UdpSocket::bind(at)?.local_addr())?,
             with_port(resp, resp_listen, |at| TcpListener::bind(at)?.local_addr())?,
@@ -87,6 +162,14 @@ impl Newcomer {
         (addresses.udp_listen, addresses.resp_listen) = (udp_listen, resp_listen);
         Ok(addresses)
     }
+}
+
+/// Returns the host of `udp` with the client port that all nodes use, if it is free there.
+fn usual_resp(cluster: &Cluster, tuning: &Tuning, udp: &Address) -> Option<Address> {
+    let others: Vec<_> = cluster.nodes.iter().map(|node| tuning.addresses(node).resp).collect();
+    let resp = udp.clone().with_port(others.first()?.port());
+    let is_usual = others.iter().all(|other| other.port() == resp.port() && *other != resp);
+    (is_usual && TcpListener::bind(resp.resolve().ok()?[0]).is_ok()).then_some(resp)
 }
 
 /// An address with a port: its own, the one that the node listens on, or a free one.

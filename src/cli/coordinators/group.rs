@@ -4,7 +4,9 @@ use crate::cli::common::failure::Cause;
 use crate::cli::me;
 use crate::cli::status::{self, Coordinator, Report, RingReport};
 use chainring::config::{Cluster, NodeConfig, Protocol};
+use chainring_model::roster::may_recover;
 use serde_json::Value;
+use stateright::actor::Id;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -73,12 +75,30 @@ impl<'a> Group<'a> {
         if self.has_majority() {
             return Ok(());
         }
+        self.refuse_if_heard(&status::answering(self.cluster))?;
         Err(format!(
             "no majority of the coordinators of {} answers: start them, or run `{} recover` if \
              they are lost for good",
             self.cluster.name_of(self.chain),
             me()
         ))
+    }
+
+    /// Returns an error if most coordinators run, although this program cannot ask them.
+    pub fn refuse_if_heard(&self, answering: &BTreeSet<Id>) -> Result<(), String> {
+        if may_recover(&self.coordinator_ids(), answering) {
+            return Ok(());
+        }
+        Err(format!(
+            "most coordinators of {} run, but cannot be asked from here: open their client ports \
+             to this machine, and use the current cluster file and key. Nothing was changed",
+            self.cluster.name_of(self.chain)
+        ))
+    }
+
+    /// Returns the actors of the coordinators.
+    pub fn coordinator_ids(&self) -> Vec<Id> {
+        self.coordinators.iter().map(|one| Id::from(one.actor as usize)).collect()
     }
 
     /// Whether a node is a coordinator.

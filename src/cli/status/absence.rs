@@ -7,6 +7,7 @@
 use super::words::{nodes, note};
 use crate::cli::common::failure::{Cause, Failure};
 use chainring::config::NodeConfig;
+use chainring_model::coordinator::RECOVERY_GAP;
 use chainring_runtime::store::DATA;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +18,13 @@ use std::path::Path;
 
 /// The nodes that could not be asked, by their numbers.
 #[derive(Debug, Default, Serialize)]
-pub struct Absences(BTreeMap<u32, Absence>);
+#[serde(transparent)]
+pub struct Absences {
+    nodes: BTreeMap<u32, Absence>,
+    /// The actors of running nodes that the cluster file lacks.
+    #[serde(skip)]
+    unlisted: BTreeSet<u32>,
+}
 
 /// What is known of one of them.
 #[derive(Debug, Serialize)]
@@ -56,6 +63,16 @@ impl Absence {
 }
 
 impl Absences {
+    /// Starts with the actors of running nodes that the cluster file lacks.
+    pub fn with_unlisted(unlisted: BTreeSet<u32>) -> Self {
+        Absences { nodes: BTreeMap::new(), unlisted }
+    }
+
+    /// Returns whether an actor runs in a node that the cluster file lacks.
+    pub fn is_unlisted(&self, actor: u32) -> bool {
+        self.unlisted.contains(&actor)
+    }
+
     /// Adds a node. `base` is the directory of the cluster file, if that is known.
     pub fn add(
         &mut self,
@@ -65,25 +82,38 @@ impl Absences {
         base: Option<&Path>,
     ) {
         let holds_stores = base.and_then(|base| holds_stores(node, base));
-        self.0.insert(node.id, Absence { cause, why, heard_by_peers, holds_stores });
+        self.nodes.insert(node.id, Absence { cause, why, heard_by_peers, holds_stores });
     }
 
     /// Whether a node that could not be asked is taken to work.
     pub fn is_alive(&self, node: u32) -> bool {
-        self.0.get(&node).is_some_and(Absence::is_alive)
+        self.nodes.get(&node).is_some_and(Absence::is_alive)
     }
 
     /// Whether a node is taken to work only because its peers do not miss it, which may take them
     /// a moment.
     pub fn rests_on_peers(&self) -> bool {
-        self.0.values().any(|absence| absence.is_alive() && !absence.cause.is_refusal())
+        self.nodes.values().any(|absence| absence.is_alive() && !absence.cause.is_refusal())
     }
 
-    /// What a verdict says of these nodes where clients are served.
-    pub fn notes(&self, absent: &BTreeSet<u32>) -> Vec<String> {
+    /// Returns the advice on these nodes, while clients are served in a view of this epoch.
+    pub fn notes(&self, absent: &BTreeSet<u32>, epoch: u64) -> Vec<String> {
         let (stopped, unless, others) = self.sorted(absent);
-        let start = note(&stopped, "is down: start it", "are down: start them");
-        start.map(|start| start + unless).into_iter().chain(others).collect()
+        let advice = |verb, them, disks| match epoch > RECOVERY_GAP {
+            true => format!(
+                "{verb} down: `replace` {them} if {disks} lost or `recover` gave {them} up, and \
+                 start {them} otherwise"
+            ),
+            false => {
+                format!("{verb} down: start {them}{unless}, or `replace` {them} if {disks} lost")
+            }
+        };
+        let (one, several) =
+            (advice("is", "it", "its disk is"), advice("are", "them", "their disks are"));
+        let outdated = (!self.unlisted.is_empty()).then(|| {
+            "this cluster file lacks a running node: use the current file and key".to_string()
+        });
+        note(&stopped, &one, &several).into_iter().chain(others).chain(outdated).collect()
     }
 
     /// The same where they are not, as the end of a sentence.
@@ -97,11 +127,14 @@ impl Absences {
     fn sorted(&self, absent: &BTreeSet<u32>) -> (BTreeSet<u32>, &'static str, Vec<String>) {
         let mut by_advice = BTreeMap::<_, BTreeSet<u32>>::new();
         for node in absent {
-            by_advice.entry(self.0.get(node).and_then(Absence::advice)).or_default().insert(*node);
+            by_advice
+                .entry(self.nodes.get(node).and_then(Absence::advice))
+                .or_default()
+                .insert(*node);
         }
         let stopped = by_advice.remove(&None).unwrap_or_default();
         // A node listens only when it has opened its stores, which other machines cannot see.
-        let is_elsewhere = |node| self.0.get(node).is_some_and(|it| it.holds_stores.is_none());
+        let is_elsewhere = |node| self.nodes.get(node).is_some_and(|it| it.holds_stores.is_none());
         let unless = if stopped.iter().any(is_elsewhere) { " unless already starting" } else { "" };
         let others = by_advice.iter();
         let others =
@@ -118,9 +151,34 @@ fn holds_stores(node: &NodeConfig, base: &Path) -> Option<bool> {
     UdpSocket::bind((node.resp.ip(), 0)).ok()?; // only an address of this machine can be bound
     let stores = fs::read_dir(node.directory(base)).ok()?.flatten();
     let files = stores.filter_map(|store| fs::metadata(store.path().join(DATA)).ok());
-    // A lock's file is named as `major:minor:inode`. Some file systems report another device.
-    let inodes: Vec<_> = files.map(|file| format!(":{} ", file.ino())).collect();
-    let locks = fs::read_to_string("/proc/locks").ok().filter(|_| !inodes.is_empty())?;
+    let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
+    let names: Vec<_> = files.map(|file| lock_name(file.dev(), file.ino(), &mounts)).collect();
+    let locks = fs::read_to_string("/proc/locks").ok().filter(|_| !names.is_empty())?;
     let mut locks = locks.lines().filter(|lock| lock.contains("FLOCK"));
-    Some(locks.any(|lock| inodes.iter().any(|inode| lock.contains(inode))))
+    Some(locks.any(|lock| names.iter().any(|name| lock.contains(name))))
+}
+
+/// Returns a file's name in the list of locks, which has the device of its mount. Some file
+/// systems, such as btrfs, report another device for their files; then only the inode is known.
+fn lock_name(device: u64, inode: u64, mounts: &str) -> String {
+    let (major, minor) = (rustix::fs::major(device as _), rustix::fs::minor(device as _));
+    let mounted = format!("{major}:{minor}");
+    if mounts.lines().any(|mount| mount.split(' ').nth(2) == Some(&mounted)) {
+        format!(" {major:02x}:{minor:02x}:{inode} ")
+    } else {
+        format!(":{inode} ")
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_same_inode_on_another_volume_is_another_file() {
+        let mounts = "30 1 0:42 / /a rw - tmpfs none rw\n31 1 0:43 / /b rw - tmpfs none rw";
+        let lock = "1: FLOCK  ADVISORY  WRITE 900 00:2a:7 0 EOF";
+        let is_locked = |minor| lock.contains(&lock_name(rustix::fs::makedev(0, minor), 7, mounts));
+        assert_eq!([42, 43, 99].map(is_locked), [true, false, true]);
+    }
 }

@@ -1,12 +1,15 @@
 //! Asks nodes for their status, and gives them an operator's orders.
 
 use crate::cli::common::failure::{Cause, Failure};
+use crate::cli::common::members::UNTIL_SILENT;
 use crate::cli::common::{Where, way};
 use chainring::config::{Cluster, NodeConfig};
 use redis::FromRedisValue;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use std::time::Duration;
+use stateright::actor::Id;
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
 
 /// How long a node may take to accept a connection, and to answer.
 pub const PATIENCE: Duration = Duration::from_secs(2);
@@ -83,6 +86,28 @@ where
         return Err(none(format!("node {id}: {why}")));
     }
     Ok(answers)
+}
+
+/// Returns the replicas and coordinators of the nodes that answer this program or their peers. A
+/// node that only its peers hear may just have stopped, so they get time to notice that.
+pub fn answering(cluster: &Cluster) -> BTreeSet<Id> {
+    let (start, mut reached) = (Instant::now(), cluster.clone());
+    loop {
+        let is_late = start.elapsed() >= UNTIL_SILENT;
+        let replies = probe_each(&reached, |_, node| probe::<Value>(cluster, node));
+        let mut has_replied = replies.iter().map(Result::is_ok);
+        reached.nodes.retain(|_| has_replied.next() == Some(true));
+        let direct = reached.nodes.iter().flat_map(|it| [it.replica(), it.coordinator_actor()]);
+        let direct: BTreeSet<_> = direct.collect();
+        let lists =
+            replies.iter().flatten().filter_map(|it| it["health"]["heard_actors"].as_array());
+        let heard = lists.flatten().filter_map(Value::as_u64).map(|id| Id::from(id as usize));
+        let all: BTreeSet<_> = heard.chain(direct.iter().copied()).collect();
+        if all == direct || is_late {
+            return all;
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    }
 }
 
 /// Says `CHAINRING` and these words to a node.

@@ -68,6 +68,19 @@ impl Health {
         self.0.get(&node).is_some_and(|said| said.health.is_leaving)
     }
 
+    /// Returns the actors that a node hears, and that this cluster file lacks.
+    pub fn unlisted_actors(&self, cluster: &Cluster) -> BTreeSet<u32> {
+        let is_listed = |actor: u32| {
+            let id = (actor as usize).into();
+            cluster
+                .nodes
+                .iter()
+                .any(|node| [node.replica(), node.coordinator_actor()].contains(&id))
+        };
+        let heard = self.0.values().flat_map(|said| said.health.heard_actors.iter().copied());
+        heard.filter(|actor| !is_listed(*actor)).collect()
+    }
+
     /// Whether a node says that it has users.
     pub fn has_users(&self) -> bool {
         self.0.values().any(|said| said.health.users.as_ref().is_some_and(|it| !it.is_empty()))

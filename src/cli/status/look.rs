@@ -44,6 +44,9 @@ trait Survey: Display + Serialize {
 
     fn verdict(&self, cluster: &Cluster, absent: &Absences) -> Verdict;
 
+    /// Returns the chains that have one coordinator, and members enough for three.
+    fn with_one_coordinator(&self) -> Vec<u32>;
+
     fn waiting(_answers: &[Answer<Self::Status>]) -> Waiting {
         Waiting::new()
     }
@@ -72,6 +75,11 @@ impl Survey for Report {
 
     fn verdict(&self, cluster: &Cluster, absent: &Absences) -> Verdict {
         Report::verdict(self, cluster, absent)
+    }
+
+    fn with_one_coordinator(&self) -> Vec<u32> {
+        let chains = self.chains.iter().filter(|chain| chain.members().count() >= 3);
+        chains.filter(|chain| chain.coordinators.len() == 1).map(|chain| chain.chain).collect()
     }
 
     fn waiting(answers: &[Answer<NodeStatus>]) -> Waiting {
@@ -115,6 +123,11 @@ impl Survey for RingReport {
         Some(is_watched && asked.all(|one| !one.suspects.contains(&node.id)))
     }
 
+    fn with_one_coordinator(&self) -> Vec<u32> {
+        let members = self.nodes.iter().filter(|node| node.is_holder()).count();
+        Vec::from_iter((members >= 3 && self.coordinators.len() == 1).then_some(1))
+    }
+
     fn verdict(&self, _: &Cluster, absent: &Absences) -> Verdict {
         RingReport::verdict(self, absent)
     }
@@ -141,7 +154,7 @@ fn look_at<R: Survey>(cluster: &Cluster, base: Option<&Path>, json: bool) -> Res
         let (answers, health) = Health::split(cluster, &replies);
         let mut report = R::of(cluster, &answers);
         report.omit_leavers(&health);
-        let mut absent = Absences::default();
+        let mut absent = Absences::with_unlisted(health.unlisted_actors(cluster));
         for (node, reply) in cluster.nodes.iter().zip(&replies) {
             if let Err(failure) = reply {
                 absent.add(node, failure.clone(), report.hears(node), base);
@@ -160,7 +173,15 @@ fn look_at<R: Survey>(cluster: &Cluster, base: Option<&Path>, json: bool) -> Res
             let verdict = health.judged(report.verdict(cluster, &absent));
             let (state, answering) = (verdict.state, health.first_node());
             let open_to_all = cluster.users.is_empty() && !health.has_users();
-            let warnings = health.warnings(cluster);
+            let mut warnings = health.warnings(cluster);
+            warnings.extend(report.with_one_coordinator().into_iter().map(|chain| {
+                format!(
+                    "{} has one coordinator, which is a single point of failure: run `{} \
+                     coordinators --count 3`",
+                    cluster.name_of(chain),
+                    me()
+                )
+            }));
             let said = Said { verdict, warnings, open_to_all, health, absent, report };
             return Ok(Look { state, text: said.text(cluster, json), answering });
         }

@@ -174,11 +174,12 @@ impl RingReport {
             ranges: view.ranges,
             ranges_moving: view.ranges_moving,
             ranges_left: nodes.iter().map(|place| place.ranges_left).sum(),
-            without_majority: heard.without_majority(),
+            // Nodes count the range that wraps around the circle twice.
+            without_majority: heard.without_majority().min(view.ranges),
             lost_ranges: heard.lost_ranges(),
             unasked: heard.unasked,
             judged: heard.asked.len() >= heard.majority,
-            claimed: deciding().map(|one| one.without_majority).max().unwrap_or(0),
+            claimed: deciding().map(|one| one.without_majority).max().unwrap_or(0).min(view.ranges),
             copies_missing: missing,
             links: Links::of(answered()),
             nodes,
@@ -203,8 +204,10 @@ impl RingReport {
         if self.judged {
             return None;
         }
-        let unasked: Vec<_> =
+        let mut unasked: Vec<_> =
             self.unasked.iter().map(|(node, why)| format!("node {node}: {why}")).collect();
+        let unlisted = self.coordinators.iter().filter(|one| one.node == 0 && !one.reachable);
+        unasked.extend(unlisted.map(Coordinator::to_string));
         let claimed = match self.claimed {
             0 => String::new(),
             ranges => format!(
@@ -553,7 +556,7 @@ mod tests {
         assert_eq!(
             report.verdict(&Absences::default()).to_string(),
             "DOWN: 3 of 4 nodes, 1 of 1 coordinator: 5 of 257 ranges have no majority of \
-             replicas, start node 3"
+             replicas, start node 3; if disks are lost for good, run `force-remove --all`"
         );
         let said = report.to_string();
         let expected = "\
@@ -642,7 +645,7 @@ ring, epoch 7 (joint): 2 members, 3 replicas per key, 257 ranges
 
         let report =
             RingReport::of(&cluster, &[no_answer(), status(2, &[1, 3], "wait"), isolated()]);
-        assert_eq!((report.without_majority, report.suspects()), (193, vec![3]));
+        assert_eq!((report.without_majority, report.suspects()), (192, vec![3]));
         assert_eq!(report.lost_ranges[0].gone, [3]);
     }
 

@@ -87,7 +87,9 @@ impl Count {
     }
 
     fn of_coordinators(coordinators: &[Coordinator], absent: &Absences) -> Self {
-        let live = coordinators.iter().filter(|one| one.reachable || absent.is_alive(one.node));
+        let live = coordinators.iter().filter(|one| {
+            one.reachable || absent.is_alive(one.node) || absent.is_unlisted(one.actor)
+        });
         let (live, of) = (live.count(), coordinators.len());
         Count { live, of, needed: if of == 0 { 0 } else { of / 2 + 1 } }
     }
@@ -179,7 +181,9 @@ impl Chain {
 
     fn verdict(&self, needed: usize, absent: &Absences) -> Verdict {
         let is_live = |place: &&super::report::NodeOfChain| {
-            place.replica.is_some() || place.node.is_some_and(|node| absent.is_alive(node))
+            place.replica.is_some()
+                || place.node.is_some_and(|node| absent.is_alive(node))
+                || absent.is_unlisted(place.actor)
         };
         let members = || self.nodes.iter().filter(|place| place.role.is_member());
         // Without coordinators no member is ever left out, and a write waits for every member.
@@ -198,7 +202,9 @@ impl Chain {
             deciding.words()
         );
         if !(copies.is_enough() && deciding.is_enough()) {
-            return down(&counts, copies, deciding, &absent.remedy(&gone));
+            let is_asked = self.nodes.iter().any(|place| place.replica.is_some());
+            let remedy = absent.remedy(&gone) + deciding.last_resort(is_asked);
+            return down(&counts, copies, deciding, &remedy);
         }
         let without_lease: BTreeSet<u32> = members()
             .filter(|place| place.replica.as_ref().is_some_and(|it| it.lease == Some(false)))
@@ -220,7 +226,7 @@ impl Chain {
             .filter(|place| place.replica.is_some())
             .filter_map(|place| place.node)
             .collect();
-        let mut notes = absent.notes(&gone);
+        let mut notes = absent.notes(&gone, self.epoch);
         notes.extend(vacancy(&self.coordinators));
         for (who, one, several) in [
             (&learning, "is catching up", "are catching up"),
@@ -241,6 +247,15 @@ impl Chain {
 }
 
 impl Count {
+    /// Returns the advice for lost disks, with so many coordinators. It needs a node that answers.
+    fn last_resort(self, is_asked: bool) -> &'static str {
+        match (is_asked && self.of > 0, self.is_enough()) {
+            (false, _) => "",
+            (true, true) => "; if disks are lost for good, run `force-remove --all`",
+            (true, false) => "; if disks are lost for good, run `recover`",
+        }
+    }
+
     /// Of coordinators.
     fn words(self) -> String {
         match self.of {
@@ -338,6 +353,7 @@ impl RingReport {
             };
             let mut why = format!("{counts}: {what} no majority of replicas");
             why += &absent.remedy(&unasked);
+            why += deciding.last_resort(members().any(|place| place.unreachable.is_none()));
             for note in cut_off.into_iter().chain(self.links.notes()) {
                 why += &format!("; {note}");
             }
@@ -348,7 +364,14 @@ impl RingReport {
             .filter(|place| place.unreachable.is_none())
             .filter_map(|place| place.node)
             .collect();
-        let mut notes = absent.notes(&unasked);
+        // A ring that is short of copies also misses the nodes that it has removed.
+        let is_short = all < usize::from(self.replicas);
+        let silent = self.nodes.iter().filter(|place| is_short && place.unreachable.is_some());
+        let missed = &unasked | &silent.filter_map(|place| place.node).collect();
+        let mut notes = absent.notes(&missed, self.epoch);
+        if missed != unasked {
+            notes.insert(0, format!("keys have {all} of {} copies", self.replicas));
+        }
         notes.extend(vacancy(&self.coordinators));
         notes.extend(cut_off);
         if unknown().count() > 0 {
@@ -370,7 +393,8 @@ impl RingReport {
         notes.extend(self.links.notes());
         if !deciding.is_enough() {
             // Reads and writes go on: coordinators are needed only to change the ring's members.
-            notes.push(format!("replacing a failed node needs {}", coordinators(deciding.needed)));
+            let (needed, advice) = (coordinators(deciding.needed), deciding.last_resort(true));
+            notes.push(format!("replacing a failed node needs {needed}{advice}"));
         }
         if gone.is_empty() && notes.is_empty() && deciding.is_whole() {
             return healthy(counts, copies, Count { of: 0, ..deciding });

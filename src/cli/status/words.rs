@@ -303,7 +303,8 @@ mod tests {
         assert_eq!(
             report.verdict(&cluster(), &Absences::default()).to_string(),
             "DEGRADED: 2 of 5 copies, 1 of 1 coordinator: the next failure stops writes; node 2 is \
-             down: start it; node 4 is catching up; node 5 is waiting to join"
+             down: start it, or `replace` it if its disk is lost; node 4 is catching up; node 5 \
+             is waiting to join"
         );
         let said = report.to_string();
         let expected = "\
@@ -431,13 +432,13 @@ chain 1, epoch 7: 2 members
         };
         assert_eq!(verdict(&[1, 2, 3], &[1, 2, 3]), "HEALTHY: 3 of 3 copies, 3 of 3 coordinators");
         let lost = "DEGRADED: 2 of 3 copies, 2 of 3 coordinators: the next failure stops writes";
-        let start = "; node 3 is down: start it";
+        let start = "; node 3 is down: start it, or `replace` it if its disk is lost";
         assert_eq!(verdict(&[1, 2], &[1, 2]), format!("{lost}{start}"));
         assert_eq!(verdict(&[1, 2, 3], &[1, 2]), format!("{lost}{start}"));
         assert_eq!(
             verdict(&[2], &[2]),
             "DOWN: 1 of 3 copies, 1 of 3 coordinators, and 2 copies and 2 coordinators are needed, \
-             start nodes 1, 3"
+             start nodes 1, 3; if disks are lost for good, run `recover`"
         );
         assert!(verdict(&[1, 2, 3], &[]).starts_with("DOWN: 0 of 3 copies, 0 of 3 coordinators"));
     }

@@ -2,11 +2,12 @@
 //!
 //! Each node's greeting has a digest of what it knows. A node asks a peer whose digest differs,
 //! and tells it what it lacks. It also asks a peer that is silent, which may not know this node
-//! yet, or know it at an old address.
+//! yet, or know it at an old address, or have removed it.
 
 use super::{Membership, note};
 use crate::config::{Settings, UNRESOLVED};
 use crate::members::{Answer, Members, Question, Remote};
+use chainring_model::roster::Standing;
 use chainring_runtime::codec;
 use chainring_runtime::transport::Transport;
 use std::collections::HashMap;
@@ -15,13 +16,16 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{Instant, MissedTickBehavior, interval};
 
 /// The name of the digest in a greeting. It sorts before the settings, which may be cut off.
 pub(crate) const DIGEST: &str = "#members";
 
 /// How often the peers are looked at.
 const LOOK: Duration = Duration::from_secs(1);
+
+/// The same in a node's first second, in which it waits for silent peers before it serves.
+const FIRST_LOOK: Duration = Duration::from_millis(100);
 
 /// How long a peer may take to answer.
 const PATIENCE: Duration = Duration::from_millis(600);
@@ -36,30 +40,43 @@ pub(super) async fn ask(members: Arc<Membership>, transport: Arc<OnceLock<Transp
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
     // Both digests at the last exchange with each peer. Some differences stay.
     let mut exchanged: HashMap<SocketAddr, (String, u64)> = HashMap::new();
+    let started = Instant::now();
     loop {
         look.tick().await;
+        if started.elapsed() < LOOK {
+            look.reset_after(FIRST_LOOK);
+        }
+        let awaited = match members.standing() {
+            Standing::Serves => Vec::new(),
+            Standing::Waits(nodes) => nodes,
+            Standing::Removed | Standing::LostStore(_) => return,
+        };
         let (silent, greetings) = (transport.silent(), transport.greetings());
         exchanged.retain(|peer, _| greetings.contains_key(peer) && !silent.contains(peer));
         let known = members.lock().known.clone();
         let own = known.digest();
         let mut asking = JoinSet::new();
         for node in members.cluster().nodes.iter().filter(|node| node.id != members.own.id) {
-            let peer = node.udp;
+            let (id, peer) = (node.id, node.udp);
             let digests = greetings.get(&peer).and_then(|it| digest(it)).map(|said| (said, own));
             let differs = digests.as_ref().is_some_and(|digests| {
                 digests.0 != own.to_string() && exchanged.get(&peer) != Some(digests)
             });
-            if peer != UNRESOLVED && (differs || silent.contains(&peer)) {
+            if peer != UNRESOLVED && (differs || silent.contains(&peer) || awaited.contains(&id)) {
                 let (requester, known) = (transport.requester(), known.clone());
+                let own = members.own.clone();
                 asking.spawn_blocking(move || {
-                    let remote = Remote::ask(&requester, &peer.into(), PATIENCE).ok()?;
-                    let is_told = remote.tell(&known).is_ok();
-                    Some((peer, digests.filter(|_| is_told), remote))
+                    let remote = Remote::ask(&requester, &peer.into(), PATIENCE).ok();
+                    let remote = remote.filter(|remote| remote.is_of(&known))?;
+                    let is_removed = remote.members().has_forgotten(&own);
+                    let is_told = !is_removed && remote.relay(&known).is_ok();
+                    Some((id, peer, digests.filter(|_| is_told), remote))
                 });
             }
         }
         while let Some(asked) = asking.join_next().await {
-            let Ok(Some((peer, digests, remote))) = asked else { continue };
+            let Ok(Some((id, peer, digests, remote))) = asked else { continue };
+            members.note_record(id, peer, remote.members());
             exchanged.extend(digests.map(|digests| (peer, digests)));
             if let Err(why) = members.learn(remote.members()) {
                 let why = format!("it cannot take the members that {peer} knows: {why}");
@@ -82,13 +99,14 @@ pub(super) async fn answer(members: Arc<Membership>, transport: Arc<OnceLock<Tra
     while let Some(request) = requests.recv().await {
         let Ok((question, _)) = codec::decode_message(request.bytes()) else { continue };
         let answer = match question {
-            Question::Members(from) => Answer::page(&members.lock().known.to_text(), from),
-            Question::File(from) => Answer::page(&members.lock().text, from),
-            Question::Tell(text) => {
-                let taken = take(&members, &text);
-                members.save().await;
-                taken.map_or_else(|why| Answer::refused(&why), |()| Answer::Taken)
+            Question::Members(from) => {
+                let text = members.lock().known.to_text();
+                members.save().await; // a peer that finds its store here relies on that record
+                Answer::page(&text, from)
             }
+            Question::File(from) => Answer::page(&members.lock().text, from),
+            Question::Tell(text) => reply(&members, take(&members, &text, false)).await,
+            Question::Relay(text) => reply(&members, take(&members, &text, true)).await,
         };
         if let Ok(bytes) = codec::encode(&answer) {
             transport.reply(&request, &bytes);
@@ -96,11 +114,18 @@ pub(super) async fn answer(members: Arc<Membership>, transport: Arc<OnceLock<Tra
     }
 }
 
-fn take(members: &Membership, text: &str) -> Result<(), String> {
+async fn reply(members: &Membership, taken: Result<(), String>) -> Answer {
+    members.save().await;
+    taken.map_or_else(|why| Answer::refused(&why), |()| Answer::Taken)
+}
+
+fn take(members: &Membership, text: &str, is_final: bool) -> Result<(), String> {
     let told = Members::parse(text)?;
-    let conflict = members.lock().known.conflict(&told);
-    match conflict {
-        Some(id) => Err(format!("the cluster has another node {id} already")),
-        None => members.learn(&told),
+    if let Some(id) = members.lock().known.conflict(&told) {
+        return Err(format!("the cluster has another node {id} already"));
     }
+    if !is_final {
+        members.check_removals(&told)?;
+    }
+    members.learn(&told)
 }

@@ -5,14 +5,15 @@
 
 use super::Membership;
 use crate::address::Address;
+use crate::config::{Cluster, NodeConfig, Tuning};
 use chainring_runtime::transport::Transport;
 use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::task::JoinSet;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::{MissedTickBehavior, interval, timeout};
 
 /// How often the name of a silent node is resolved.
 const LOOK: Duration = Duration::from_secs(1);
@@ -42,6 +43,31 @@ pub(super) async fn run(members: Arc<Membership>, transport: Arc<OnceLock<Transp
             }
         }
     }
+}
+
+/// Refuses a `udp-listen` whose IP version the names of all nodes lack, so that the node could hear
+/// no peer. A name that does not resolve within a second is no reason to refuse.
+pub(super) async fn check_ip_version(
+    cluster: &Cluster,
+    tuning: &Tuning,
+    own: &NodeConfig,
+) -> Result<(), String> {
+    let addresses = tuning.addresses(own);
+    let is_named = addresses.udp.socket().is_none() && cluster.nodes.len() > 1;
+    let Some(listen) = addresses.udp_listen.filter(|_| is_named) else { return Ok(()) };
+    let names: Vec<_> = cluster.nodes.iter().map(|node| tuning.addresses(node).udp).collect();
+    let lacks_version = move |name: &Address| {
+        name.resolve().is_ok_and(|all| choose(&all, listen, None, &[]).is_none())
+    };
+    let lookup = spawn_blocking(move || names.iter().all(lacks_version));
+    if !matches!(timeout(LOOK, lookup).await, Ok(Ok(true))) {
+        return Ok(());
+    }
+    let (version, any) = if listen.is_ipv4() { ("IPv6", "[::]") } else { ("IPv4", "0.0.0.0") };
+    Err(format!(
+        "udp-listen is {listen}, but the nodes' names have only {version} addresses: listen on \
+         {any} instead, in `udp-listen` and `resp-listen`"
+    ))
 }
 
 impl Membership {

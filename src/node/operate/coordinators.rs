@@ -7,6 +7,7 @@ use crate::node::board::ActorStatus;
 use crate::node::protocol::Role;
 use chainring_model::coordinator::msg::{Ask, Install};
 use chainring_model::coordinator::{self, Msg, MsgOf, View};
+use chainring_model::roster::may_recover;
 use stateright::actor::Id;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -39,6 +40,9 @@ impl<P: Operate> Context<P> {
     /// Makes these actors the coordinators without asking those of the view of `epoch`.
     pub fn impose_coordinators(&self, epoch: u64, actors: &[u32]) -> Result<(), String> {
         let (view, wanted) = self.requested(epoch, actors)?;
+        if self.answering().is_some_and(|it| !may_recover(view.coordinators(), &it)) {
+            return Err("nothing to recover: this node hears most coordinators".to_string());
+        }
         let view = coordinator::recovered(&view, &wanted).ok_or("name at least one coordinator")?;
         tracing::warn!(
             epoch,
@@ -53,7 +57,7 @@ impl<P: Operate> Context<P> {
     /// The newest view if it has this epoch, and these actors if each is a coordinator that it
     /// names or one in a node of this chain.
     fn requested(&self, epoch: u64, actors: &[u32]) -> Result<(P::View, BTreeSet<Id>), String> {
-        let view = self.newest_view().ok_or("the node's actors have not started")?;
+        let view = self.newest_view(self.node.chain).ok_or("the node's actors have not started")?;
         if view.coordinators().is_empty() {
             return Err(format!("this {} has no coordinators, and cannot get any", P::NAME));
         }
@@ -71,9 +75,9 @@ impl<P: Operate> Context<P> {
         }
     }
 
-    /// The newest view of its own chain that any actor of this node knows.
-    fn newest_view(&self) -> Option<P::View> {
-        let actors = self.board.actors().iter().filter(|it| it.config.chain == self.node.chain);
+    /// Returns the newest view of a chain that any actor of this node knows.
+    pub(super) fn newest_view(&self, chain: u32) -> Option<P::View> {
+        let actors = self.board.actors().iter().filter(|it| it.config.chain == chain);
         actors.filter_map(|actor| actor.view()).max_by_key(View::epoch)
     }
 
@@ -133,7 +137,7 @@ pub(crate) async fn watch_coordinators<P: Operate>(node: Arc<Context<P>>) {
         tick.tick().await;
         node.ask_standbys(round);
         let own = node.board.with_role(Role::Coordinator).next();
-        let Some((own, view)) = own.zip(node.newest_view()) else { continue };
+        let Some((own, view)) = own.zip(node.newest_view(node.node.chain)) else { continue };
         node.offer_standby(&view);
         // No other coordinator tells views to a standby.
         if own.view().is_some_and(|known| known.epoch() < view.epoch()) {

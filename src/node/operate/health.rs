@@ -2,7 +2,7 @@
 
 use super::contact::CUT_OFF;
 use super::{Context, Operate};
-use crate::status::NodeHealth;
+use crate::status::{NodeHealth, number};
 use chainring_runtime::store::FORMAT;
 use chainring_runtime::transport::WIRE_VERSION;
 use serde::Serialize;
@@ -14,6 +14,7 @@ impl<P: Operate> Context<P> {
             wire_version: Some(WIRE_VERSION.into()),
             store_version: Some(FORMAT),
             http: self.http,
+            heard_actors: self.answering().into_iter().flatten().map(number).collect(),
             ..NodeHealth::default()
         };
         self.access.report(&mut health);

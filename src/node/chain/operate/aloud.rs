@@ -84,9 +84,8 @@ impl Notes {
         tracing::warn!(
             coordinators = coordinators(node, &view),
             "no majority of the chain's coordinators has answered for {} s: linearizable reads \
-             are refused, and membership cannot change. Restart those nodes. A coordinator whose \
-             disk is lost cannot be replaced: if a majority is lost, keep this node's data for \
-             `export --store`",
+             are refused, and membership cannot change. Start those nodes, or repair the network. \
+             If their disks are lost for good, run `chainring recover`",
             since.elapsed().as_secs()
         );
     }

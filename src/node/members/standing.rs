@@ -1,0 +1,95 @@
+//! Holds a node back until its store is confirmed, and stops it when it has been removed.
+//! [`standing`] decides.
+
+use super::Membership;
+use crate::members::{Members, UNCONFIRMED};
+use crate::status::me;
+use chainring_model::roster::{Record, Standing, standing};
+use std::fs::{self, File};
+use std::net::SocketAddr;
+use std::path::Path;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The pause between two polls of the socket, while no actor runs.
+const POLL: Duration = Duration::from_millis(5);
+
+/// How long a node waits before it logs why, and before it logs that again.
+const LOG_AFTER: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(60)];
+
+impl Membership {
+    /// Waits until the node may serve, and calls `receive` meanwhile. Returns the number of a peer
+    /// instead if that has recorded an earlier store for this node.
+    ///
+    /// # Errors
+    /// When the node was removed, or its directory cannot be written.
+    pub async fn admit(&self, mut receive: impl FnMut()) -> Result<Option<u32>, String> {
+        let mut log_at = Instant::now() + LOG_AFTER[0];
+        loop {
+            match self.standing() {
+                Standing::Serves => return self.confirm().map(|()| None),
+                Standing::Removed => return Err(self.until_removed().await),
+                Standing::LostStore(peer) => return Ok(Some(peer)),
+                Standing::Waits(nodes) if Instant::now() >= log_at => {
+                    log_at += LOG_AFTER[1];
+                    tracing::warn!(
+                        ?nodes,
+                        "this node has new stores, and serves once all other nodes have confirmed \
+                         that it had none before: start them"
+                    );
+                }
+                Standing::Waits(_) => {}
+            }
+            receive();
+            sleep(POLL).await;
+        }
+    }
+
+    /// Waits until the node learns of its removal, saves that, and returns the explanation.
+    pub async fn until_removed(&self) -> String {
+        while self.standing() != Standing::Removed {
+            self.removed.notified().await;
+        }
+        self.save().await;
+        explain_removal(&self.dir)
+    }
+
+    /// Notes which store a peer's list has for this node. While two names resolve to one address,
+    /// as when pods swap theirs, an answer from there counts for neither.
+    pub(super) fn note_record(&self, peer: u32, address: SocketAddr, list: &Members) {
+        let nodes = self.cluster().nodes;
+        if !nodes.iter().filter(|node| node.udp == address).map(|node| node.id).eq([peer]) {
+            return;
+        }
+        let own = self.own.store.as_deref().unwrap_or_default();
+        self.lock().records.insert(peer, Record::of(list.store_of(&self.own), own));
+    }
+
+    pub(super) fn standing(&self) -> Standing {
+        let (state, cluster) = (self.lock(), self.cluster());
+        let peers = cluster.nodes.iter().map(|node| node.id).filter(|id| *id != self.own.id);
+        let record = |id| (id, state.records.get(&id).copied().unwrap_or(Record::Missing));
+        let is_removed = state.known.has_forgotten(&self.own);
+        standing(is_removed, state.is_confirmed, &peers.map(record).collect())
+    }
+
+    fn confirm(&self) -> Result<(), String> {
+        if std::mem::replace(&mut self.lock().is_confirmed, true) {
+            return Ok(());
+        }
+        let marker = self.dir.join(UNCONFIRMED);
+        let removed = fs::remove_file(&marker).and_then(|()| File::open(&self.dir)?.sync_all());
+        removed.map_err(|error| format!("cannot remove {}: {error}", marker.display()))
+    }
+}
+
+/// Explains why the node of this directory does not serve.
+pub(super) fn explain_removal(dir: &Path) -> String {
+    format!(
+        "the cluster has forgotten this node (by `replace` or `forget`), so it must not serve. \
+         Keep {} until `{me} status` says HEALTHY. To use this machine again, add a new node with \
+         `{me} join`",
+        dir.display(),
+        me = me()
+    )
+}
