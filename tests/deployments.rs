@@ -106,14 +106,22 @@ fn the_compose_file_runs_and_a_container_may_get_another_address() {
     until_prints(&hosts, first, status, "HEALTHY: 3 of 3 copies");
     let image = read("Dockerfile");
     let health = image.lines().find_map(|line| line.trim().strip_prefix("CMD ")).unwrap();
-    let health = format!("set +e; {health}");
-    hosts.sh("node-3", &health);
+    let copied = image.lines().find_map(|line| line.strip_prefix("COPY ")?.strip_suffix(health));
+    let health = format!("{}/{}", env!("CARGO_MANIFEST_DIR"), copied.unwrap());
+    until_prints(&hosts, "node-3", &health, "");
     // A published port leads to this port of the container.
     let client = |name: &str| {
         let published = words(&services[name]["ports"]).remove(0);
         format!("redis-cli -h {name} -p {}", published.rsplit(':').next().unwrap())
     };
     until_prints(&hosts, "host", &format!("{} set greeting hello", client("node-1")), "OK");
+
+    // The names have IPv4 addresses only, and no others resolve.
+    let wrong = "sed 's/0.0.0.0:/[::]:/' /etc/chainring/cluster.toml > six.toml; \
+                 ! chainring node --id 1 --config six.toml 2>&1";
+    assert!(hosts.sh(first, wrong).contains("have only IPv4 addresses: listen on 0.0.0.0"));
+    let wrong = "! chainring move 1 --resp node-9:6379 --dir /etc/chainring 2>&1";
+    assert!(hosts.sh(first, wrong).contains("node 1 stays: cannot resolve node-9"));
 
     // Two containers are created anew, and each gets the address that the other one had.
     nodes[1..].iter_mut().for_each(stop);
@@ -227,6 +235,12 @@ fn the_statefulset_runs_with_its_names_and_probes() {
     pods.hosts.sh(&last, "rm -r /var/lib/chainring/*");
     let init = output(&mut pods.container(2, "initContainers"));
     assert!(!init.status.success() && String::from_utf8_lossy(&init.stderr).contains("is lost"));
+
+    // Its replacement starts with the old secret.
+    let login = "CHAINRING_USER=operator CHAINRING_PASSWORD=secret";
+    pods.hosts.sh(&last, &format!("cp /etc/chainring/* .; {login} chainring replace 3"));
+    nodes[2] = pods.start(2);
+    pods.until(2, "readinessProbe", 200);
 }
 
 #[test]

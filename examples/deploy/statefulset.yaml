@@ -6,6 +6,7 @@
 #       --host chainring-0.chainring.default.svc --host chainring-1.chainring.default.svc \
 #       --host chainring-2.chainring.default.svc >> cluster.toml
 #   chainring passwd app --write
+#   chainring passwd operator --permissions admin,read,write --write
 #   chainring keygen
 #   kubectl create secret generic chainring --from-file=cluster.toml --from-file=cluster.key
 #   kubectl apply -f statefulset.yaml
@@ -52,7 +53,8 @@ metadata:
 spec:
   serviceName: chainring
   replicas: 3
-  # The first pod cannot become ready alone. Updates still go one pod at a time.
+  # The first pod cannot become ready alone. Updates still go one pod at a time, but the first goes
+  # even if another is not ready: wait for `chainring status --wait healthy` before an update.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app: chainring }
@@ -74,7 +76,8 @@ spec:
               labelSelector:
                 matchLabels: { app: chainring }
       initContainers:
-        # Creates the stores at the first start, and fails if the volume of a node has been lost.
+        # Creates the stores at the first start. They serve once all other pods have answered, so a
+        # pod whose volume is lost never serves: it fails here, or when it reaches a surviving pod.
         - name: init
           image: chainring:local
           args: [init, --if-new, --config, /etc/chainring/cluster.toml, --host, $(HOST)]
@@ -85,6 +88,9 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
             - name: HOST
               value: $(POD).chainring.$(NAMESPACE).svc
+          # A starting point. Set no CPU limit: a throttled node looks failed to its peers.
+          resources: &resources
+            requests: { cpu: "1", memory: 1Gi }
           volumeMounts: &mounts
             - { name: cluster, mountPath: /etc/chainring, readOnly: true }
             - { name: data, mountPath: /var/lib/chainring }
@@ -93,6 +99,7 @@ spec:
           image: chainring:local
           args: [node, --config, /etc/chainring/cluster.toml, --host, $(HOST)]
           env: *env
+          resources: *resources
           volumeMounts: *mounts
           ports:
             - { name: nodes, containerPort: 7000, protocol: UDP }

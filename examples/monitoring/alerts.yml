@@ -53,6 +53,16 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} sees fewer live members than nodes."
 
+      # With several chains, or several clusters in one job, group by a label that tells them apart.
+      - alert: ChainringFewCoordinators
+        expr: >-
+          count by (job) (chainring_nodes) >= 3
+            unless sum by (job) (chainring_coordinator) >= 3
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Fewer than three coordinators run. See `chainring coordinators`."
+
       - alert: ChainringProblem
         expr: chainring_has_problems == 1 or chainring_settings_differ == 1
         for: 5m
