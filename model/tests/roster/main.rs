@@ -68,6 +68,7 @@ where
 {
     let checker = model.checker().finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
     checker.assert_properties();
+    println!("{} steps, to a depth of {}", checker.state_count(), checker.max_depth());
     checker.unique_state_count()
 }
 
