@@ -7,7 +7,7 @@ use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 macro_rules! for_both_protocols {
     ($($test:ident)*) => {
@@ -30,7 +30,7 @@ fn start(protocol: Protocol) -> (Cluster, Process) {
     start_with(protocol, |_, _| {})
 }
 
-/// The same, with something changed about the command that runs it.
+/// Like [`start`], but lets `change` modify the node's command first.
 fn start_with(
     protocol: Protocol,
     change: impl FnOnce(&Cluster, &mut Command),
@@ -50,7 +50,12 @@ fn start_with(
     (cluster, node)
 }
 
-/// How a node ends, and what it says of it.
+/// Asserts that the node closed the connection, and did not let the command run into its deadline.
+fn assert_disconnected(error: &redis::RedisError) {
+    assert!(error.is_connection_dropped(), "{error:?}");
+}
+
+/// Waits for the node to exit, and returns its exit code and its log.
 fn end(cluster: &Cluster, node: &mut Process) -> (Option<i32>, String) {
     let mut ended = None;
     eventually("the node ends", || {
@@ -67,31 +72,22 @@ fn a_node_whose_directory_is_removed_ends_and_acknowledges_nothing(protocol: Pro
     let mut set = |value: u32| redis::cmd("SET").arg("a").arg(value).query::<()>(&mut connection);
     set(2).expect("it serves");
     fs::remove_dir_all(cluster.dir.path().join("node-1")).expect("it is there");
-    let removed = Instant::now();
-    let refused = set(3);
-    assert!(refused.is_err(), "acknowledged on a disk that is gone");
-    let waited = removed.elapsed();
-    // Its deadline is 5 s.
-    assert!(waited < Duration::from_secs(4), "a client waited for {waited:?}");
+    assert_disconnected(&set(3).expect_err("acknowledged on a disk that is gone"));
     let (code, log) = end(&cluster, &mut node);
     assert_eq!(code, Some(1), "{log}");
     assert!(log.contains("removed, moved or replaced"), "{log}");
-    println!("its client waited {waited:?}, and it ended after {:?}", removed.elapsed());
 }
 
 fn a_node_that_does_nothing_notices_it_as_well(protocol: Protocol) {
     let (cluster, mut node) = start(protocol);
     let away = cluster.dir.path().join("elsewhere");
     fs::rename(cluster.dir.path().join("node-1"), away).expect("it is there");
-    let moved = Instant::now();
     let (code, log) = end(&cluster, &mut node);
-    println!("noticed after {:?}", moved.elapsed());
     assert_eq!(code, Some(1), "{log}");
     assert!(log.contains("removed, moved or replaced"), "{log}");
 }
 
-/// A disk that fails: the system says EIO when a file is to be synced. A library that is loaded
-/// before the system's says so.
+/// A preloaded library makes every sync fail with EIO.
 fn a_sync_that_fails_ends_the_node_and_its_clients_hear_of_it(protocol: Protocol) {
     if !has_tool("cc", &["--version"]) {
         return;
@@ -111,20 +107,11 @@ fn a_sync_that_fails_ends_the_node_and_its_clients_hear_of_it(protocol: Protocol
     let mut set = |value: u32| redis::cmd("SET").arg("a").arg(value).query::<()>(&mut connection);
     set(2).expect("it serves");
     fs::write(switch.expect("it was started"), "").expect("a directory of ours");
-    let failed = Instant::now();
-    let refused = set(3);
-    let waited = failed.elapsed();
-    assert!(refused.is_err(), "acknowledged without a sync");
-    // Its deadline is 5 s.
-    assert!(waited < Duration::from_secs(4), "a client waited for {waited:?}");
+    assert_disconnected(&set(3).expect_err("acknowledged without a sync"));
     let (code, log) = end(&cluster, &mut node);
     assert_eq!(code, Some(1), "{log}");
     let sentence = log.lines().find(|line| line.contains("Input/output error"));
     assert!(sentence.is_some_and(|line| line.contains("node-1")), "it says which file: {log}");
-    println!(
-        "its client waited {waited:?}, and it ended after {:?}: {sentence:?}",
-        failed.elapsed()
-    );
 }
 
 /// Under a chain the key is read. Under a ring it is not, and the scrub finds it.
@@ -169,8 +156,7 @@ fn deleting_a_lock_file_lets_no_second_node_in(protocol: Protocol) {
     assert!(node.0.try_wait().expect("a child").is_none(), "the first one ended");
 }
 
-/// A limit of the length of node 2's files stands for its disk. It leaves more room than the node
-/// takes.
+/// A file size limit on node 2 simulates its disk. The limit is above what the node really uses.
 fn while_a_disk_is_nearly_full_keys_are_read_and_deleted_through_every_node(protocol: Protocol) {
     let cluster = Cluster::of(protocol, 3);
     let limit = |current| {

@@ -530,6 +530,12 @@ fn a_trace_that_cannot_be_written_ends_the_actor() {
 
 #[test]
 fn what_leaves_at_once_waits_for_no_sync_and_nothing_passes_a_barrier() {
+    run_barrier(true);
+    run_barrier(false);
+}
+
+/// Sends messages around a barrier, whose commit succeeds only if `syncs`.
+fn run_barrier(syncs: bool) {
     let (disk, commits, verdict) = gate();
     let (out, said) = wire();
     let releases = Releases {
@@ -554,11 +560,13 @@ fn what_leaves_at_once_waits_for_no_sync_and_nothing_passes_a_barrier() {
     verdict.send(true).unwrap();
     assert_eq!(next(&commits), [1, 2, 3]);
     assert_eq!(next(&said), Msg::Said(2));
-    // The barrier's own message waits, too, though any other of its kind leaves at once.
-    assert!(said.recv_timeout(Duration::from_millis(50)).is_err(), "something passed the barrier");
-    verdict.send(true).unwrap();
-    for n in [3, 4] {
-        assert_eq!(next(&said), Msg::Said(n));
+    // The barrier's own message waits too, although its kind is otherwise sent at once.
+    verdict.send(syncs).unwrap();
+    if syncs {
+        assert_eq!([next(&said), next(&said)], [3, 4].map(Msg::Said));
+    } else {
+        handle.join().unwrap_err();
+        assert_eq!(said.try_recv().ok(), None, "a message passed the barrier");
     }
 }
 
@@ -626,8 +634,9 @@ fn actors_that_are_led_do_what_is_chosen_and_nothing_else() {
     let (choose, chosen) = channel();
     let (out, said) = wire();
     let lead = Box::new(Told { chosen, next: None });
-    let handle = me(MemoryDisk::new()).led(lead).spawn(out).unwrap();
-    let inbox = handle.inbox().clone();
+    let driver = me(MemoryDisk::new()).led(lead);
+    let inbox = driver.inbox();
+    let mut running = driver.start(out).unwrap();
     for msg in [Msg::Set(7, 3_600_000), Msg::Say(1), Msg::Write(2)] {
         inbox.try_deliver(Id::from(PEER), msg);
     }
@@ -639,16 +648,13 @@ fn actors_that_are_led_do_what_is_chosen_and_nothing_else() {
         ("7", true, Some(Msg::Fired(7))),
     ] {
         choose.send((what, is_last)).unwrap();
-        if let Some(heard) = heard {
-            assert_eq!(next(&said), heard);
-        }
+        running.turn().unwrap();
+        assert_eq!(said.try_recv().ok(), heard);
     }
     choose.send(("Write(2)", true)).unwrap();
-    std::thread::sleep(Duration::from_millis(20)); // nothing is to be waited for
+    running.turn().unwrap();
     assert!(said.try_recv().is_err(), "it was offered again");
-    assert_eq!(handle.counters().steps, 5, "a start, and what was chosen");
-    handle.stop();
-    handle.join().unwrap();
+    assert_eq!(running.counters().steps, 5, "a start, and what was chosen");
 }
 
 /// Drops what says 0, takes a `Say` for a repetition of a lower one, and holds `Echo` back until

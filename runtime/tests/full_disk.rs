@@ -45,12 +45,21 @@ fn on(system: &str, test: &str) {
     child.args(["--exact", test, "--ignored", "--nocapture"]);
     let ran = child.current_dir(dir.path()).env("FULL_DISK", dir.path().join("disk")).output();
     if !dir.path().join("mounted").exists() {
-        // Past the capture of outputs, as the test passes.
-        let _ = writeln!(std::io::stderr(), "\nNOT TESTED: {system} cannot be mounted: {ran:?}");
+        let error = ran.map(|ran| String::from_utf8_lossy(&ran.stderr).trim().to_string());
+        let why = format!(
+            "{system} cannot be mounted ({}): run the tests as root, with loop devices and the \
+             packages util-linux, e2fsprogs, xfsprogs and btrfs-progs",
+            error.unwrap_or_else(|error| format!("unshare: {error}"))
+        );
+        let is_needed = std::env::var_os("CHAINRING_ALL_TOOLS").is_some();
+        assert!(!is_needed, "CHAINRING_ALL_TOOLS asks for this test, but {why}");
+        // Unlike `eprintln!`, this is also shown for a test that passes.
+        let _ = writeln!(std::io::stderr(), "\nNOT TESTED: {why}");
         return;
     }
     let ran = ran.unwrap();
     assert!(ran.status.success(), "{}: {}", ran.status, String::from_utf8_lossy(&ran.stderr));
+    assert!(String::from_utf8_lossy(&ran.stdout).contains(" 1 passed"), "{test} did not run");
 }
 
 /// Takes what is left of a disk, as another program might, but for so many bytes.

@@ -401,15 +401,17 @@ mod tests {
         shared.advanced(Some(0.5));
         shared.keep_step(0.6).unwrap();
         // One that is further ahead waits for a slice, and not until the store has caught up.
+        shared.is_behind.store(false, Ordering::Relaxed);
         thread::scope(|scope| {
             let commit = scope.spawn(|| shared.keep_step(0.7));
-            thread::sleep(Duration::from_millis(50));
-            let has_waited = !commit.is_finished();
-            while !commit.is_finished() {
-                shared.advanced(Some(0.5));
+            while !shared.is_behind.load(Ordering::Relaxed) && !commit.is_finished() {
                 thread::yield_now();
             }
-            assert!(has_waited);
+            shared.advanced(Some(0.5));
+            commit.join().unwrap().unwrap();
         });
+        // Only a commit that waits notices a failed store.
+        shared.lock().has_failed = true;
+        assert!(shared.keep_step(0.6).is_ok() && shared.keep_step(0.7).is_err());
     }
 }
