@@ -258,6 +258,12 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
         self.layers.held(self.position.stamp) as usize
     }
 
+    /// Returns whether later commits have replaced more than 1 GiB of this snapshot's rows. It
+    /// stays readable, but the store's file then grows with every commit until it is dropped.
+    pub fn is_too_old(&self) -> bool {
+        matches!(&self.layers.origin, Origin::Disk { base, .. } if base.is_too_old())
+    }
+
     /// All rows, as the bytes of key and row, in ascending order of keys.
     ///
     /// Reads a part of the store at a time, and what it returns is this snapshot however long that

@@ -903,3 +903,25 @@ fn a_handle_can_move_to_the_commit_thread() {
     assert_eq!(reopen(dir.path()).unwrap().store().get(&name(1)), Some("a".into()));
     File::open(dir.path().join("owner.lock")).unwrap();
 }
+
+#[test]
+fn a_long_lived_snapshot_does_not_inflate_the_file() {
+    let dir = tempfile::tempdir().unwrap();
+    // The map must not grow, since that also releases the snapshot's pages.
+    let options = LmdbOptions { map_size: 32 << 20, ..SMALL };
+    let fill = |store: &mut LStore| (0..400).for_each(|n| store.put(name(2 * n), "x".repeat(900)));
+    LDisk::init(dir.path(), CLUSTER, "replica", options, fill).unwrap();
+    let mut disk = reopen(dir.path()).unwrap();
+    let (snapshot, mut store) = (disk.store(), disk.store());
+    let (rows, before) = (everything(&snapshot), disk.stats().unwrap().used_bytes);
+    for round in 0..30 {
+        (1..800).step_by(8).for_each(|n| store.put(name(n), round.to_string()));
+        store.put(name(4 * round), "changed".into());
+        store.delete(&name(4 * round + 2));
+        disk.commit(store.clone()).unwrap();
+        assert_eq!(everything(&snapshot), rows);
+    }
+    // Each commit copies every leaf.
+    let after = disk.stats().unwrap().used_bytes;
+    assert!(after < 5 * before, "from {before} to {after} bytes");
+}

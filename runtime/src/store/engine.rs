@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound::{Excluded, Included};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use heed::types::Bytes;
@@ -19,6 +19,9 @@ use super::pages::{Commit, Fault, Verified};
 use super::rows::{Open, Way, layered, lock};
 use super::table::{Opened, Span, under};
 use crate::disk::DiskError;
+
+/// Estimated memory of an undo entry, in addition to its key and row.
+const UNDO_OVERHEAD: usize = 96;
 
 /// The table of rows. A value is the row and, behind it, its [`seal`].
 pub(super) type Rows = Database<'static, Bytes, Bytes>;
@@ -52,8 +55,15 @@ pub(super) struct Engine {
 }
 
 /// Where a base keeps its read transaction, so that the committer can exchange it.
+#[derive(Default)]
 struct Slot {
+    /// Stamp of the commit whose rows the slot shows.
     stamp: u64,
+    /// Stamp up to which the undo map covers all later commits.
+    rebased_to: AtomicU64,
+    undo_bytes: AtomicUsize,
+    /// Set when the undo map would exceed its limit. The slot is no longer rebased then.
+    is_too_old: AtomicBool,
     /// Readers share it, so that a long scan on another thread holds up no actor.
     view: RwLock<Option<View>>,
 }
@@ -66,6 +76,31 @@ impl Slot {
 
     fn write(&self) -> RwLockWriteGuard<'_, Option<View>> {
         self.view.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Copies the slot's row of each key that `recent` has changed into its undo map. Returns
+    /// `false`, and changes nothing, if the map would then exceed `limit` bytes.
+    fn extend_undo(&self, recent: &VecDeque<Batch>, limit: usize) -> Result<bool, Fault> {
+        let (mut added, mut bytes) = (Undo::new(), self.undo_bytes.load(Ordering::Relaxed));
+        let from = self.rebased_to.load(Ordering::Relaxed);
+        for key in recent.iter().filter(|batch| batch.stamp > from).flat_map(Batch::keys) {
+            // Locked for one key at a time, so that an actor which drops its base hardly waits.
+            let view = self.read();
+            let Some(View { undo, commit, .. }) = &*view else { break };
+            if !undo.contains_key(&key) && !added.contains_key(&key) {
+                let row = commit.row(&key)?;
+                bytes += UNDO_OVERHEAD + key.len() + row.map_or(0, <[u8]>::len);
+                added.insert(key, row.map(Box::from));
+            }
+            if bytes > limit {
+                return Ok(false);
+            }
+        }
+        self.undo_bytes.store(bytes, Ordering::Relaxed);
+        if let Some(view) = &mut *self.write() {
+            view.undo.extend(added);
+        }
+        Ok(true)
     }
 }
 
@@ -82,6 +117,8 @@ type Undo = BTreeMap<Box<[u8]>, Option<Box<[u8]>>>;
 
 /// What one commit wrote.
 pub(super) struct Batch {
+    /// Stamp of the previous commit.
+    pub(super) from: u64,
     pub(super) stamp: u64,
     pub(super) writes: Vec<Span>,
 }
@@ -155,7 +192,8 @@ impl Engine {
         // A slot that is only in this list has lost its base, and its transaction before that.
         slots.retain(|slot| Arc::strong_count(slot) > 1);
         let view = self.view(BTreeMap::new())?;
-        let slot = Arc::new(Slot { stamp: at.stamp, view: RwLock::new(Some(view)) });
+        let (stamp, view) = (at.stamp, RwLock::new(Some(view)));
+        let slot = Arc::new(Slot { stamp, rebased_to: stamp.into(), view, ..Slot::default() });
         slots.push(Arc::clone(&slot));
         Ok(Arc::new(Base { at, written, slot, engine: Arc::clone(self) }))
     }
@@ -169,7 +207,29 @@ impl Engine {
     pub(super) fn live(&self) -> Vec<u64> {
         let slots = lock(&self.slots);
         let live = slots.iter().filter(|slot| Arc::strong_count(slot) > 1);
-        live.map(|slot| slot.stamp).collect()
+        live.map(|slot| slot.rebased_to.load(Ordering::Relaxed)).collect()
+    }
+
+    /// Moves long-lived snapshots to the newest commit, so that LMDB can reuse the pages that their
+    /// transactions pin. Each keeps up to `limit` bytes of replaced rows in its undo map instead.
+    ///
+    /// The last commit in `recent` must be complete. Snapshots of the commit before it are skipped,
+    /// because an actor's own handle is often that old.
+    pub(super) fn rebase(&self, recent: &VecDeque<Batch>, limit: usize) -> Result<(), EngineError> {
+        let Some(newest) = recent.back() else { return Ok(()) };
+        for slot in lock(&self.slots).iter().filter(|slot| Arc::strong_count(slot) > 1) {
+            if slot.stamp >= newest.from || slot.is_too_old.load(Ordering::Relaxed) {
+                continue;
+            }
+            if !slot.extend_undo(recent, limit)? {
+                slot.is_too_old.store(true, Ordering::Relaxed);
+            } else if let Some(view) = &mut *slot.write() {
+                let moved = self.view(Undo::new())?;
+                *view = View { undo: std::mem::take(&mut view.undo), ..moved };
+                slot.rebased_to.store(newest.stamp, Ordering::Relaxed);
+            }
+        }
+        Ok(())
     }
 
     /// Maps `size` bytes of the file. The committer calls this, with no write transaction open.
@@ -178,22 +238,13 @@ impl Engine {
     /// may be empty; reads through them fail, and the committer must stop.
     pub(super) fn remap(&self, size: usize, recent: &VecDeque<Batch>) -> Result<(), EngineError> {
         self.newest().verify_bookkeeping()?;
-        // Before the views are locked, as a scan does.
-        let keys: Vec<_> = recent.iter().map(|batch| (batch.stamp, batch.keys())).collect();
         let slots = lock(&self.slots);
-        let mut views: Vec<_> = slots.iter().map(|slot| (slot.stamp, slot.write())).collect();
-        let mut undos = Vec::new();
-        for (stamp, view) in &mut views {
-            let Some(View { undo, commit, .. }) = view.as_mut() else {
-                continue;
-            };
-            for key in keys.iter().filter(|(at, _)| at > stamp).flat_map(|(_, keys)| keys) {
-                if !undo.contains_key(key) {
-                    undo.insert(key.clone(), commit.row(key)?.map(Box::from));
-                }
-            }
+        for slot in slots.iter() {
+            slot.extend_undo(recent, usize::MAX)?;
         }
-        for (_, view) in &mut views {
+        let mut views: Vec<_> = slots.iter().map(|slot| slot.write()).collect();
+        let mut undos = Vec::new();
+        for view in &mut views {
             undos.push(view.take().map(|View { undo, .. }| undo));
         }
         // SAFETY: no transaction of this process is open. A read transaction lives in the view of a
@@ -208,7 +259,7 @@ impl Engine {
         #[allow(unsafe_code)]
         let moved = unsafe { self.newest().moved(landmark(&self.env, self.tables, &txn)?) }?;
         *lock(&self.newest) = moved;
-        for ((_, view), undo) in views.iter_mut().zip(undos) {
+        for (view, undo) in views.iter_mut().zip(undos) {
             **view = undo.map(|undo| self.view(undo)).transpose()?;
         }
         Ok(())
@@ -290,6 +341,10 @@ impl Published {
 impl Base {
     pub(super) fn path(&self) -> &Path {
         &self.engine.path
+    }
+
+    pub(super) fn is_too_old(&self) -> bool {
+        self.slot.is_too_old.load(Ordering::Relaxed)
     }
 
     /// What `read` makes of the row at a key, which comes with its hash.

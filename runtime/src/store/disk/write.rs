@@ -32,6 +32,9 @@ const MANY: u64 = 16 << 10;
 /// So many bytes of a commit's newest writes stay in memory for reads.
 const KEPT: usize = FULL + FULL / 2;
 
+/// Maximum bytes of replaced rows that a snapshot keeps in memory instead of pinning their pages.
+const MAX_UNDO_BYTES: usize = 1 << 30;
+
 /// A transaction that was committed.
 struct Slice {
     commit: u64,
@@ -60,6 +63,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         let writes = save.since(from.stamp, at.stamp);
         // It may stand on an older commit, whose pages LMDB cannot use again meanwhile.
         drop(save);
+        let rebased = self.engine.rebase(&self.recent, MAX_UNDO_BYTES);
+        rebased.map_err(|why| refusal("read", self.path(), why))?;
         self.forget();
         if slice(false) != AT_ONCE && at.stamp - from.stamp > MANY {
             self.make_room(&writes)?;
@@ -77,7 +82,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                     Err(why) => return Err(refusal("write to", &self.engine.path, why)),
                 };
                 if done == 0 {
-                    self.recent.push_back(Batch { stamp: at.stamp, writes: writes.clone() });
+                    let writes = writes.clone();
+                    self.recent.push_back(Batch { from: from.stamp, stamp: at.stamp, writes });
                 }
                 done += written.changes;
                 self.note(written)?;
@@ -206,4 +212,44 @@ pub(super) fn apply(
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::Disk;
+    use crate::store::LmdbOptions;
+    use chainring_store::Store;
+
+    #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
+    struct Key(u8);
+
+    impl OrderedKey for Key {
+        fn to_bytes(&self) -> Vec<u8> {
+            vec![self.0]
+        }
+
+        fn from_bytes(bytes: &[u8]) -> Option<Self> {
+            bytes.first().copied().map(Key)
+        }
+    }
+
+    #[test]
+    fn a_snapshot_beyond_the_undo_limit_is_too_old_and_stays_readable() {
+        let (dir, row) = (tempfile::tempdir().unwrap(), "x".repeat(10_000));
+        let options = LmdbOptions { map_size: 1 << 20, ..LmdbOptions::default() };
+        let fill =
+            |store: &mut LmdbStore<_, _>| (0..8).for_each(|n| store.put(Key(n), row.clone()));
+        LmdbDisk::init(dir.path(), 1, "test", options, fill).unwrap();
+        let mut disk = LmdbDisk::<Key, String>::open(dir.path(), 1, "test", options).unwrap();
+        let (snapshot, mut store) = (disk.store(), disk.store());
+        for n in 0..8 {
+            store.delete(&Key(n));
+            disk.commit(store.clone()).unwrap();
+            assert!(disk.engine.rebase(&disk.recent, 45_000).is_ok());
+            assert_eq!((snapshot.is_too_old(), store.is_too_old()), (n >= 4, false));
+            assert!(n >= 4 || disk.recent.len() <= 2, "later writes stay in memory");
+            assert!((0..8).all(|n| snapshot.get(&Key(n)).as_ref() == Some(&row)));
+        }
+    }
 }
