@@ -163,3 +163,67 @@ fn child_grows_by_less_than_it_has() {
 fn on_xfs_a_store_grows_into_less_free_space_than_its_own_size() {
     on("xfs", "child_grows_by_less_than_it_has");
 }
+
+/// Creates a store whose `rows` rows of `length` bytes take most of its 24 MiB, and fills the disk.
+fn nearly_full_store(disk: &Path, rows: u32, length: usize) -> Journal<Key, String> {
+    let dir = disk.join("replica");
+    let options = LmdbOptions { map_size: 24 << 20, ..LmdbOptions::default() };
+    TheDisk::init(&dir, 1, "replica", options, |_| ()).unwrap();
+    let mut lmdb = TheDisk::open(&dir, 1, "replica", options).unwrap();
+    let mut store = lmdb.store();
+    (0..rows).for_each(|n| store.put(Key(n), "x".repeat(length)));
+    lmdb.commit(store).unwrap();
+    drop(lmdb);
+    let journal = open(disk).unwrap();
+    fill(disk, 0);
+    assert!(journal.room().bytes() < 10 << 20);
+    journal
+}
+
+#[test]
+#[ignore = "the child of another test"]
+fn child_reuses_deleted_space() {
+    let Some(disk) = std::env::var_os("FULL_DISK") else { return };
+    let mut journal = nearly_full_store(Path::new(&disk), 22, 1 << 20);
+    for row in ["a", "b"].map(|letter| letter.repeat(1 << 20)) {
+        let mut store = journal.load(0).unwrap().unwrap();
+        (0..22).for_each(|n| store.delete(&Key(n)));
+        journal.commit(&mut vec![(0, store)]).unwrap();
+        drop(journal);
+        journal = open(Path::new(&disk)).unwrap();
+        assert!(journal.room().bytes() > 23 << 20, "{} bytes", journal.room().bytes());
+        let mut store = journal.load(0).unwrap().unwrap();
+        (0..20).for_each(|n| store.put(Key(n), row.clone()));
+        journal.commit(&mut vec![(0, store)]).unwrap();
+        drop(journal);
+        journal = open(Path::new(&disk)).unwrap();
+    }
+}
+
+#[test]
+fn deleted_space_counts_as_free_and_takes_large_rows_on_a_full_disk() {
+    on("tmpfs", "child_reuses_deleted_space");
+}
+
+#[test]
+#[ignore = "the child of another test"]
+fn child_deletes_from_every_page() {
+    const ROWS: u32 = 20_000;
+    let Some(disk) = std::env::var_os("FULL_DISK") else { return };
+    let mut journal = nearly_full_store(Path::new(&disk), ROWS, 980);
+    let mut store = journal.load(0).unwrap().unwrap();
+    let snapshot = store.clone();
+    (0..ROWS).step_by(4).for_each(|n| store.delete(&Key(n)));
+    journal.commit(&mut vec![(0, store)]).unwrap();
+    drop(journal);
+    assert_eq!(snapshot.dump().count(), ROWS as usize);
+    drop(snapshot);
+    let dir = Path::new(&disk).join("replica");
+    let lmdb = TheDisk::open(&dir, 1, "replica", LmdbOptions::default()).unwrap();
+    assert_eq!(lmdb.stats().unwrap().rows, u64::from(ROWS / 4 * 3));
+}
+
+#[test]
+fn deletes_may_copy_more_pages_than_a_full_disk_has_left() {
+    on("tmpfs", "child_deletes_from_every_page");
+}

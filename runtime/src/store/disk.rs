@@ -365,11 +365,14 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                 grown => grown?,
             }
         }
-        // A long row takes pages that lie side by side. Those that became free may not; those that
-        // were never used do.
-        let side_by_side = disk.saturating_add(map_bytes.saturating_sub(used_bytes));
         let room = disk.saturating_add(free_bytes).saturating_sub(holes);
-        Ok((map_bytes, room.min(side_by_side.saturating_mul(4))))
+        // A large row needs adjacent pages, so a quarter of the reported space must be contiguous.
+        let mut contiguous = disk.saturating_add(map_bytes.saturating_sub(used_bytes));
+        if contiguous < room / 4 {
+            let runs = self.engine.newest().bytes_in_free_runs();
+            contiguous += runs.map_err(|fault| unusable(path, fault))?;
+        }
+        Ok((map_bytes, room.min(contiguous.saturating_mul(4))))
     }
 
     /// Makes the map larger, by its own size or `most`, and by less where the disk has less room.

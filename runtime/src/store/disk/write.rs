@@ -35,6 +35,9 @@ const KEPT: usize = FULL + FULL / 2;
 /// Maximum bytes of replaced rows that a snapshot keeps in memory instead of pinning their pages.
 const MAX_UNDO_BYTES: usize = 1 << 30;
 
+/// Size of a slice once the map is full and cannot grow.
+const FULL_DISK_SLICE: usize = 256 << 10;
+
 /// A transaction that was committed.
 struct Slice {
     commit: u64,
@@ -69,14 +72,18 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         if slice(false) != AT_ONCE && at.stamp - from.stamp > MANY {
             self.make_room(&writes)?;
         }
-        let mut done = 0;
+        let (mut done, mut unpinned_at) = (0, None);
         'map: loop {
             let parts: Vec<_> = writes.iter().map(Span::open).collect();
             let changes = changes(&parts);
             let deletes = changes.iter().filter(|write| write.row.is_none()).count();
             let mostly_deletes = 2 * deletes > changes.len();
             loop {
-                let written = match self.write(&changes[done..], slice(mostly_deletes), recorded) {
+                let mut size = slice(mostly_deletes);
+                if unpinned_at.is_some() && size != AT_ONCE {
+                    size = size.min(FULL_DISK_SLICE);
+                }
+                let written = match self.write(&changes[done..], size, recorded) {
                     Ok(written) => written,
                     Err(EngineError::Lmdb(heed::Error::Mdb(MdbError::MapFull))) => break,
                     Err(why) => return Err(refusal("write to", &self.engine.path, why)),
@@ -96,11 +103,34 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             // Growing reads the tables, too.
             drop(changes);
             drop(parts);
-            self.grow(LARGEST_STEP)?;
+            match self.grow(LARGEST_STEP) {
+                Err(full @ DiskError::Full { .. }) if unpinned_at != Some(done) => {
+                    unpinned_at = Some(done);
+                    self.unpin_pages(full)?;
+                }
+                grown => grown?,
+            }
         }
         self.publish(at, writes)?;
         advanced(1.0);
         Ok(())
+    }
+
+    /// Makes all freed pages reusable, so that a commit can continue on a full disk. Returns `full`
+    /// if not even an empty transaction fits.
+    fn unpin_pages(&mut self, full: DiskError) -> Result<(), DiskError> {
+        let reopen_readers = |disk: &Self| {
+            let reopened = disk.engine.remap(disk.engine.env.info().map_size, &disk.recent);
+            reopened.map_err(|why| refusal("map", disk.path(), why))
+        };
+        reopen_readers(self)?;
+        // LMDB reuses the pages that a transaction has freed only after one more transaction.
+        match self.write(&[], AT_ONCE, self.recorded) {
+            Ok(empty) => self.note(empty)?,
+            Err(EngineError::Lmdb(heed::Error::Mdb(MdbError::MapFull))) => return Err(full),
+            Err(why) => return Err(refusal("write to", self.path(), why)),
+        }
+        reopen_readers(self)
     }
 
     /// Lets go of the commits that no snapshot is older than.

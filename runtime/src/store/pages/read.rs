@@ -13,7 +13,7 @@
 use std::fs::File;
 use std::iter;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use xxhash_rust::xxh3::Xxh3Default;
 
@@ -30,6 +30,9 @@ use crate::store::rows::{Open, Row, Way, open};
 /// So many bytes of the list of free pages are verified: its oldest part, which LMDB uses first.
 const FREE_LIST: usize = 1 << 20;
 
+/// Minimum bytes of adjacent free pages that count as space for a large row.
+const LONG_RUN: usize = 8 << 20;
+
 /// One commit of a store.
 #[derive(Clone)]
 pub(in crate::store) struct Commit {
@@ -41,6 +44,8 @@ pub(in crate::store) struct Commit {
     checksums: Option<Arc<Branch>>,
     /// What [`Commit::bookkeeping`] was when this became the newest commit.
     bookkeeping: u64,
+    /// Cached result of [`Commit::bytes_in_free_runs`].
+    free_runs: Arc<OnceLock<u64>>,
 }
 
 impl Commit {
@@ -62,7 +67,8 @@ impl Commit {
         let map = unsafe { Map::around(identity, about.root, file, meta.page_size, map_size) }?;
         let checksums = checksums.map(|all| Branch::first(&map, &rows, all)).transpose()?;
         let checksums = checksums.map(Arc::new);
-        Commit { map, meta, rows, about, checksums, bookkeeping: 0 }.with_bookkeeping()
+        Commit { map, meta, rows, about, checksums, bookkeeping: 0, free_runs: Arc::default() }
+            .with_bookkeeping()
     }
 
     /// The same commit, after LMDB has mapped the file again.
@@ -96,7 +102,8 @@ impl Commit {
         let checksums =
             self.checksums.as_ref().map(|old| old.next(&map, self.rows.depth, &rows, verified));
         let checksums = checksums.transpose()?.map(Arc::new);
-        Commit { map, meta, rows, about, checksums, bookkeeping: 0 }.with_bookkeeping()
+        Commit { map, meta, rows, about, checksums, bookkeeping: 0, free_runs: Arc::default() }
+            .with_bookkeeping()
     }
 
     /// The number of rows.
@@ -120,6 +127,33 @@ impl Commit {
         let size = self.map.page_size as u64;
         let (used, taken) = (self.meta.last + 1, branches + leaves + overflows);
         (self.map.length as u64, used * size, taken * size)
+    }
+
+    /// Returns the total size of the runs of freed pages that have at least [`LONG_RUN`] bytes.
+    pub fn bytes_in_free_runs(&self) -> Result<u64, Fault> {
+        if let Some(bytes) = self.free_runs.get() {
+            return Ok(*bytes);
+        }
+        let map = &self.map;
+        let mut free = vec![0_u64; self.meta.last as usize / 64 + 1];
+        let mut leaves = Leaves::of(map, &self.meta.free, None, &[], Way::Up);
+        while let Some(leaf) = leaves.next()? {
+            let leaf = leaf.read(map, LEAF)?;
+            for at in 0..leaf.count {
+                let (list, _) = map.value(&leaf.node(at)?)?.as_chunks();
+                let mut list = list.iter().map(|number| u64::from_ne_bytes(*number) as usize);
+                let count = list.next().unwrap_or(0);
+                for page in list.take(count) {
+                    let Some(word) = free.get_mut(page / 64) else {
+                        return wrong(leaf.number, "lists a free page outside of the file");
+                    };
+                    *word |= 1 << (page % 64);
+                }
+            }
+        }
+        let runs = free.split(|word| *word != u64::MAX).map(|run| run.len() * 64 * map.page_size);
+        let bytes: usize = runs.filter(|bytes| *bytes >= LONG_RUN).sum();
+        Ok(*self.free_runs.get_or_init(|| bytes as u64))
     }
 
     /// The row at a key.
