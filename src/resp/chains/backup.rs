@@ -1,33 +1,32 @@
 //! Reads a snapshot of the node's replica as the commands that recreate its keys, a page at a time.
 //!
-//! A thread reads a few pages ahead of the client. While the snapshot lives, the store keeps all
-//! later writes in memory. So a backup ends if these grow too large, or if its client is idle.
+//! A thread reads a few pages ahead of the client. While the snapshot lives, the store keeps the
+//! rows that later writes replace in memory. A backup ends if the store reaches its limit for
+//! these, or if the client is idle.
 
 use super::{Chains, Events, encoded};
 use crate::resp::wire::Reply;
 use chainring_commands::{Rows, recreate};
-use chainring_model::kv::Effects;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::{self, error::TrySendError};
 use tokio::sync::oneshot;
 
-/// After how many bytes a page takes no further command.
+/// Size at which a page is complete.
 const PAGE_BYTES: usize = 256 << 10;
 
-/// What a word of a page or a written row takes in memory, beside its own bytes.
+/// Memory that an argument in a page takes in addition to its bytes.
 const OVERHEAD: usize = 48;
 
 /// How long a page waits for the client.
 const IDLE: Duration = Duration::from_secs(60);
 
-/// How many bytes the chain may write during a backup.
-const WRITTEN_BYTES: usize = 2 << 30;
+/// How long the replica may take to provide a snapshot.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long the replica may take to give a snapshot, and after how long it is made to take a step.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// Interval of the empty writes that make an idle replica take a step.
 const NUDGE: Duration = Duration::from_millis(500);
 
 /// The committed rows of a replica as of one log index.
@@ -36,32 +35,16 @@ pub(crate) struct Frozen {
     pub chain: u32,
     pub index: u64,
     pub rows: Box<dyn Rows + Send>,
+    /// Returns whether keeping the snapshot any longer would inflate the store's file.
+    pub is_too_old: Box<dyn Fn() -> bool + Send>,
 }
 
-/// Whether a node takes a backup, and how many bytes its replica has written since that began.
-#[derive(Default)]
-pub(super) struct Meter {
-    is_running: AtomicBool,
-    written: AtomicUsize,
-}
-
-impl Meter {
-    pub(super) fn note(&self, effects: &Effects) {
-        if self.is_running.load(Relaxed) {
-            let rows = effects.writes.iter();
-            let sizes = rows.map(|(key, row)| key.len() + row.as_ref().map_or(0, |row| row.len()));
-            // A write is kept twice: as an entry of the log, and as a row.
-            self.written.fetch_add(sizes.map(|size| 2 * (size + OVERHEAD)).sum(), Relaxed);
-        }
-    }
-}
-
-/// The node's one backup, until this is dropped.
+/// Keeps the node from starting a second backup until it is dropped.
 struct Running(Arc<Events>);
 
 impl Drop for Running {
     fn drop(&mut self) {
-        self.0.backup.is_running.store(false, Relaxed);
+        self.0.is_backing_up.store(false, Relaxed);
     }
 }
 
@@ -72,7 +55,7 @@ pub(in crate::resp) struct Pages {
 }
 
 impl Pages {
-    /// The next commands, each as its database and its words. `None` after the last ones.
+    /// Returns the next commands, each as its database and its arguments, or `None` at the end.
     ///
     /// # Errors
     /// Why the backup has ended early.
@@ -89,36 +72,34 @@ impl Chains {
     /// Begins a backup of the node's chain, and returns the chain's number and the log index.
     ///
     /// # Errors
-    /// Why there is none, with the code of an error reply.
+    /// The error reply that says why the backup cannot start.
     pub(in crate::resp) async fn back_up(&self) -> Result<(u32, u64, Pages), &'static str> {
-        let meter = &self.events().backup;
-        if meter.is_running.swap(true, Relaxed) {
+        if self.events().is_backing_up.swap(true, Relaxed) {
             return Err("ERR this node is taking another backup");
         }
-        meter.written.store(0, Relaxed);
         let running = Running(Arc::clone(self.events()));
         let frozen = tokio::select! {
             frozen = self.node().freeze() => frozen,
             () = self.nudge() => None,
-            () = tokio::time::sleep(PATIENCE) => None,
+            () = tokio::time::sleep(SNAPSHOT_TIMEOUT) => None,
         };
-        let Frozen { chain, index, rows } = frozen.ok_or(
+        let Frozen { chain, index, rows, is_too_old } = frozen.ok_or(
             "TRYAGAIN this node is no member of its chain with a lease, or has entries that do not \
              commit",
         )?;
         let ((sender, pages), (ended, end)) = (mpsc::channel(4), oneshot::channel());
         let thread = std::thread::Builder::new().name("backup".into()).spawn(move || {
-            let result = read(&*rows, &running.0.backup, &sender);
+            let result = read(&*rows, &is_too_old, &sender);
             // The client may begin another backup as soon as it hears of this one's end.
-            drop((rows, running));
+            drop((rows, is_too_old, running));
             drop(ended.send(result));
         });
         thread.map_err(|_| "ERR this node cannot start a thread")?;
         Ok((chain, index, Pages { pages, end }))
     }
 
-    /// A replica gives its snapshot after a step, and an idle one without coordinators takes none.
-    /// This never ends.
+    /// Sends empty writes forever. A replica provides its snapshot after a step, and an idle one
+    /// without coordinators takes no steps.
     async fn nudge(&self) {
         loop {
             tokio::time::sleep(NUDGE).await;
@@ -131,7 +112,11 @@ impl Chains {
     }
 }
 
-fn read(rows: &dyn Rows, meter: &Meter, pages: &mpsc::Sender<Vec<Reply>>) -> io::Result<()> {
+fn read(
+    rows: &dyn Rows,
+    is_too_old: &dyn Fn() -> bool,
+    pages: &mpsc::Sender<Vec<Reply>>,
+) -> io::Result<()> {
     let (mut page, mut bytes) = (Vec::new(), 0);
     recreate(rows, |db, _, words| {
         bytes += words.iter().map(|word| word.len() + OVERHEAD).sum::<usize>();
@@ -141,20 +126,23 @@ fn read(rows: &dyn Rows, meter: &Meter, pages: &mpsc::Sender<Vec<Reply>>) -> io:
             return Ok(());
         }
         bytes = 0;
-        send(std::mem::take(&mut page), meter, pages)
+        send(std::mem::take(&mut page), is_too_old, pages)
     })?;
-    send(page, meter, pages)
+    send(page, is_too_old, pages)
 }
 
-fn send(mut page: Vec<Reply>, meter: &Meter, pages: &mpsc::Sender<Vec<Reply>>) -> io::Result<()> {
+fn send(
+    mut page: Vec<Reply>,
+    is_too_old: &dyn Fn() -> bool,
+    pages: &mpsc::Sender<Vec<Reply>>,
+) -> io::Result<()> {
     let began = Instant::now();
     while began.elapsed() < IDLE {
-        if meter.written.load(Relaxed) > WRITTEN_BYTES {
-            return Err(io::Error::other(format!(
-                "the writes since the backup began take more than {} GiB of the node's memory: try \
-                 again when clients write less",
-                WRITTEN_BYTES >> 30
-            )));
+        if is_too_old() {
+            return Err(io::Error::other(
+                "the data that was changed or deleted since the backup began takes more than 1 GiB \
+                 of the node's memory: try again when clients write less",
+            ));
         }
         page = match pages.try_send(page) {
             Ok(()) => return Ok(()),
@@ -172,14 +160,11 @@ mod tests {
     use chainring_commands::MemoryRows;
 
     #[test]
-    fn a_backup_ends_when_the_chain_has_written_too_much() {
-        let (meter, (sender, mut pages)) = (Meter::default(), mpsc::channel(2));
-        meter.written.store(WRITTEN_BYTES, Relaxed);
-        read(&MemoryRows::default(), &meter, &sender).unwrap();
-        meter.is_running.store(true, Relaxed);
-        meter.note(&Effects::new(vec![("k".into(), None)], 0, Vec::new()));
-        let error = read(&MemoryRows::default(), &meter, &sender).unwrap_err();
-        assert!(error.to_string().contains("more than 2 GiB"), "{error}");
+    fn a_backup_ends_when_its_snapshot_is_too_old() {
+        let (sender, mut pages) = mpsc::channel(2);
+        read(&MemoryRows::default(), &|| false, &sender).unwrap();
+        let error = read(&MemoryRows::default(), &|| true, &sender).unwrap_err();
+        assert!(error.to_string().contains("more than 1 GiB"), "{error}");
         assert!(pages.try_recv().is_ok() && pages.try_recv().is_err());
     }
 }
