@@ -132,7 +132,7 @@ pub(crate) struct Events {
     pub(super) waiters: Waiters,
     pub(super) subscribers: Subscribers,
     census: Census,
-    backup: backup::Meter,
+    is_backing_up: std::sync::atomic::AtomicBool,
 }
 
 impl Events {
@@ -142,7 +142,6 @@ impl Events {
         self.waiters.wake(rows.map(|(key, value)| (&key[..], value.is_some())));
         let messages = effects.messages.iter().filter_map(|bytes| Message::decode(bytes));
         self.subscribers.deliver(index, messages);
-        self.backup.note(effects);
         let signals = effects.messages.iter().filter_map(|bytes| decode_signal(bytes));
         signals.for_each(|signal| self.census.hear(signal));
     }

@@ -135,7 +135,9 @@ impl Backend for Node {
         Box::pin(async {
             let lookout = self.context.board.with_role(Role::Replica).next()?.status().lookout;
             let rows = super::frozen::take(&lookout, || self.follows(self.own()).is_some()).await?;
-            Some(Frozen { chain: self.context.node.chain, index: rows.committed, rows })
+            let store = rows.store.clone();
+            let is_too_old = Box::new(move || store.is_too_old());
+            Some(Frozen { chain: self.context.node.chain, index: rows.committed, rows, is_too_old })
         })
     }
 
