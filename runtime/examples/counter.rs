@@ -4,12 +4,11 @@
 //! cargo run --release -p chainring-runtime --example counter
 //! ```
 //!
-//! Three nodes count together. Each counts to [`GOAL`] and tells the others how far it is; a node's
-//! sum is what it has counted and what it was told. The rule that makes the sums worth something:
-//! **a node never forgets a count that it has told**, whatever crashes. So it saves a count in the
-//! same step in which it tells it. First the program lets stateright look at every order of
-//! messages and timers, with a crash; then again without the save, which must go wrong. Then it
-//! runs the same actor as three processes, and kills one.
+//! Three nodes each count to [`GOAL`], broadcast their counts, and sum up all counts they know. The
+//! invariant: **a node never forgets a count that it has sent**, even in a crash. So it saves a
+//! count in the step that sends it. The program first checks every order of messages and timers
+//! with a crash, and then again without the save, which must fail. Then it runs the same actor as
+//! three processes, and kills one.
 
 use chainring_runtime::spawn;
 use chainring_runtime::transport::TransportConfig;
@@ -28,10 +27,10 @@ use std::time::Duration;
 /// How far each node counts.
 const GOAL: u64 = 2;
 
-/// Hears sums. In a process it is a function, and no actor; in the model it is not there.
+/// The id to which sums are sent: a callback in a process, and absent in the model.
 const LISTENER: usize = 99;
 
-/// A node that counts, and tells these others.
+/// A node that counts, and sends its count to `others`.
 #[derive(Clone)]
 struct Counter {
     others: Vec<Id>,
@@ -62,7 +61,8 @@ impl Actor for Counter {
             }
             out.send(LISTENER.into(), counts.values().sum());
         }
-        // Again and again: a message may be lost, and a node that was down knows nothing.
+        // Keep resending: messages may be lost, and a restarted node has forgotten the others'
+        // counts.
         out.broadcast(&self.others, &counts[&usize::from(id)]);
         out.set_timer((), Duration::from_millis(10)..Duration::from_millis(20));
     }
@@ -79,7 +79,7 @@ fn counter(id: usize, nodes: usize, saves: bool) -> Counter {
     Counter { others: (0..nodes).filter(|other| *other != id).map(Id::from).collect(), saves }
 }
 
-/// Checks it: two nodes, one crash, messages in any order, lost or doubled.
+/// Model-checks two nodes with one crash, and reordered, lost or duplicated messages.
 fn check(saves: bool) -> impl Checker<ActorModel<Counter>> {
     ActorModel::new((), ())
         .actors((0..2).map(|id| counter(id, 2, saves)))
@@ -97,19 +97,19 @@ fn check(saves: bool) -> impl Checker<ActorModel<Counter>> {
         .join()
 }
 
-/// Runs it: one node of three, in this process, which says its sums.
+/// Runs one node in this process, and prints its sums.
 fn run(id: usize, at: &[SocketAddr], file: &Path) -> Result<(), Box<dyn Error>> {
-    let disk = WholeDisk::open(file)?; // `init` has made it: a missing file is a lost one
+    let disk = WholeDisk::open(file)?; // a missing file means lost data, and is an error
     let addresses = at.iter().enumerate().map(|(id, at)| (Id::from(id), *at));
-    let say = |_, sum: u64| drop(writeln!(stdout(), "{sum}")); // what it sends to `LISTENER`
+    let say = |_, sum: u64| drop(writeln!(stdout(), "{sum}")); // gets messages for `LISTENER`
     let actor = counter(id, at.len(), true);
     let node = spawn(id.into(), actor, disk, addresses, TransportConfig::default(), say)?;
-    // Until the parent has gone; what was computed is committed then.
+    // Run until the parent closes standard input, then stop cleanly.
     stdin().read_line(&mut String::new())?;
     Ok(node.stop()?)
 }
 
-/// Starts a process with a node, on the file that it has.
+/// Starts a node in a child process, with its storage in `file`.
 fn start(id: usize, at: &[SocketAddr], file: &Path) -> Result<Child, Box<dyn Error>> {
     let mut command = Command::new(std::env::current_exe()?);
     command.arg(id.to_string()).arg(file).args(at.iter().map(SocketAddr::to_string));
@@ -144,14 +144,14 @@ fn main() -> Result<(), Box<dyn Error>> {
     println!("control: without the save, a counterexample of {steps} steps");
 
     let directory = tempfile::tempdir()?;
-    // Held until all are chosen, so that they differ.
+    // Keep the sockets open until all ports are chosen, so that they differ.
     let free = (0..3).map(|_| UdpSocket::bind("127.0.0.1:0")).collect::<Result<Vec<_>, _>>()?;
     let at = free.iter().map(UdpSocket::local_addr).collect::<Result<Vec<_>, _>>()?;
     drop(free);
     let files = [0, 1, 2].map(|id| directory.path().join(format!("node-{id}")));
     let mut nodes = Vec::new();
     for (id, file) in files.iter().enumerate() {
-        WholeDisk::<u64>::init(file)?; // once in a node's life
+        WholeDisk::<u64>::init(file)?; // only before the node's first start
         nodes.push(start(id, &at, file)?);
     }
     for (id, node) in nodes.iter_mut().enumerate() {

@@ -1,9 +1,8 @@
-//! The one place where this crate asks what time it is.
+//! The clock for actors' timers.
 //!
-//! Protocols never do: a duration in an actor is data, and the driver turns it into a deadline.
-//! What the driver needs is a clock that also counts while the machine is suspended. A lease that
-//! ran out during a suspension has run out, and a clock that stood still meanwhile would say that
-//! it has not. On Linux that clock is `CLOCK_BOOTTIME`; on other systems it is the monotonic one.
+//! Actors only name durations, which the driver turns into deadlines. Its clock must keep running
+//! while the machine is suspended, or an expired lease would seem valid. On Linux it is
+//! `CLOCK_BOOTTIME`, and elsewhere the monotonic clock.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,9 +10,9 @@ use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
 
-/// Says how much time has passed since some fixed moment, and never goes back.
+/// A monotonic clock.
 pub trait Clock: Send + 'static {
-    /// The reading, counted from a moment that stays the same as long as the process lives.
+    /// Returns the time since an origin that is fixed for the life of the process.
     fn now(&self) -> Duration;
 }
 
@@ -38,18 +37,18 @@ impl Clock for BootClock {
 
 /// A clock that stands still until it is told to move: for tests.
 ///
-/// An actor that waits for a deadline does not see the hand move by itself; after
-/// [`ManualClock::advance`] wake it with [`Inbox::wake`](crate::driver::Inbox::wake).
+/// A sleeping driver does not notice [`ManualClock::advance`], so wake it with
+/// [`Inbox::wake`](crate::driver::Inbox::wake).
 #[derive(Clone, Debug, Default)]
 pub struct ManualClock(Arc<AtomicU64>);
 
 impl ManualClock {
-    /// A clock at zero. Clones show the same time.
+    /// Creates a clock at zero. Clones show the same time.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Moves the hand forward.
+    /// Moves the clock forward.
     pub fn advance(&self, by: Duration) {
         self.0.fetch_add(by.as_nanos() as u64, Ordering::SeqCst);
     }

@@ -1,4 +1,4 @@
-//! How a value becomes bytes: the only module that knows bincode.
+//! Serialization. This is the only module that uses bincode.
 //!
 //! Messages, saves and traces all pass through [`encode`] and [`decode`]. The format is that of
 //! bincode 2 with its standard configuration, and it is written down here so that it can outlive
@@ -9,27 +9,24 @@
 //!   Signed ones are zigzagged first (0, -1, 1, -2 become 0, 1, 2, 3). `u8` and `i8` are one plain
 //!   byte, `bool` is 0 or 1, floats are their IEEE bytes, little endian, a `char` is its UTF-8
 //!   bytes.
-//! - A struct or tuple is its fields in order. An enum is its variant's place, as a variable `u32`,
+//! - A struct or tuple is its fields in order. An enum is its variant's index, as a variable `u32`,
 //!   then the fields. `Option` is 0, or 1 and the value. `()` is nothing.
 //! - A sequence, map, string or byte string is its length, as a variable `u64`, then its elements.
 //!
-//! No names and no types are in there: both sides have the same program, and a changed type is a
-//! changed protocol. So a type that is read by the names of its fields, or skips some of them,
-//! cannot be read again: serde's `untagged`, `tag`, `flatten` and `skip_serializing_if` make such
-//! types.
+//! The format has no field names or types, so changing a type changes the protocol. Types that use
+//! serde's `untagged`, `tag`, `flatten` or `skip_serializing_if` cannot be decoded.
 //!
-//! # Bytes from strangers
+//! # Untrusted input
 //!
 //! [`decode`] may be given anything. It never panics, whatever lengths those bytes announce: a
 //! string must be there before it is copied, a sequence or map cannot have more elements than there
 //! are bytes, and values do not nest deeper than [`MAX_DEPTH`]. Bytes left over are an error.
 //!
-//! A list of nothing takes one byte here and 24 or more in memory, so bytes say little of what a
-//! value takes. Each value is therefore *weighed* while it is decoded, before its parts are
-//! allocated, and refused beyond [`MAX_WEIGHT`] (a message beyond [`MAX_MESSAGE_WEIGHT`]). The
-//! weight counts an element of a list or map twice, as those grow by doubling; bytes and text as
-//! long as they are; and each struct and enum, as if it lay in a box. [`decode_message`] returns
-//! it, and the queues of messages are bounded by it.
+//! An empty list takes one byte encoded, but 24 or more in memory. So decoding estimates a value's
+//! memory, its *weight*, before allocating, and fails above [`MAX_WEIGHT`] ([`MAX_MESSAGE_WEIGHT`]
+//! for a message). Elements of lists and maps count twice, since those grow by doubling. Strings
+//! count by length, and structs and enums as if boxed. [`decode_message`] returns the weight, by
+//! which message queues are bounded.
 //!
 //! (bincode itself allocates a string by its announced length, and a wrapper around its serde
 //! decoder prevents that.)
@@ -55,44 +52,43 @@ pub const MAX_BYTES: usize = 16 << 20;
 /// decoded.
 pub const MAX_DEPTH: u8 = 128;
 
-/// What a value from a file may weigh when it is decoded.
+/// Maximum estimated memory of a value decoded from a file.
 pub const MAX_WEIGHT: usize = 1 << 30;
 
-/// What a message may weigh when it is decoded. The crate that defines messages has to hold the
-/// largest honest ones below half of this.
+/// Maximum estimated memory of a decoded message. A protocol must keep its largest legitimate
+/// messages below half of this.
 pub const MAX_MESSAGE_WEIGHT: usize = 64 << 20;
 
-/// What an allocation takes beside its content: its header, its rounding, and counters of
-/// references.
+/// Overhead of an allocation: its header, rounding and reference counts.
 const ALLOCATION: usize = 32;
-/// How many elements a list and a map have room for as soon as they have one.
+/// Minimum capacities of a non-empty list and map.
 const LEAST_LIST: usize = 4;
 const LEAST_MAP: usize = 12;
 
 /// Why a value could not be encoded or decoded.
 #[derive(Debug, Error)]
 pub enum CodecError {
-    /// When the bytes of a value, written or read, exceed [`MAX_BYTES`].
+    /// The bytes of a value, written or read, exceed [`MAX_BYTES`].
     #[error("a value takes {length} bytes or more, the limit is {MAX_BYTES}")]
     TooLong {
-        /// How many there are, or were when the encoder stopped.
+        /// The length, or the length reached when encoding stopped.
         length: usize,
     },
 
-    /// When a type refuses to be serialized.
+    /// A type refuses to be serialized.
     #[error("a value cannot be encoded: {0}")]
     Encode(String),
 
-    /// When bytes are not those of a value of this type.
+    /// Bytes are not those of a value of this type.
     #[error("bytes are not a value of the expected type: {0}")]
     Decode(String),
 
-    /// When a value ends before its bytes do.
+    /// Bytes remain after the end of the value.
     #[error("{0} bytes are left over after the value")]
     LeftOver(usize),
 }
 
-/// The bytes of `value`.
+/// Encodes `value` into a new vector.
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, CodecError> {
     let mut bytes = Vec::new();
     encode_into(value, &mut bytes)?;
@@ -117,13 +113,12 @@ pub fn encode_into<T: Serialize + ?Sized>(
     })
 }
 
-/// The value that all of `bytes` stand for.
+/// Decodes a value, which must use all of `bytes`.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
     decode_within(bytes, MAX_WEIGHT).map(|(value, _)| value)
 }
 
-/// The message that all of `bytes` stand for, and what it weighs: at least as many bytes as it
-/// takes in memory.
+/// Decodes a message, and returns it with an upper bound on its size in memory.
 pub fn decode_message<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, usize), CodecError> {
     decode_within(bytes, MAX_MESSAGE_WEIGHT)
 }
@@ -150,7 +145,7 @@ fn decode_within<T: DeserializeOwned>(
 
 const CONFIG: Configuration = config::standard();
 
-/// Writes at the end of a vector, up to the limit.
+/// Appends to a vector, up to [`MAX_BYTES`].
 struct Appender<'a> {
     bytes: &'a mut Vec<u8>,
     start: usize,
@@ -170,12 +165,12 @@ impl Writer for Appender<'_> {
     }
 }
 
-/// What is left of the limits at one place inside a value.
+/// The remaining decoding limits at one point inside a value.
 #[derive(Clone, Copy)]
 struct Bound<'b> {
     elements: usize,
     depth: u8,
-    /// What the whole value may still weigh.
+    /// Remaining memory budget of the whole value.
     left: &'b Cell<usize>,
 }
 
@@ -204,7 +199,7 @@ impl<'b> Bound<'b> {
         }
     }
 
-    /// Takes what is about to be allocated from what is left.
+    /// Deducts an upcoming allocation from the memory budget.
     #[inline]
     fn charge<E: de::Error>(self, weight: usize) -> Result<(), E> {
         match self.left.get().checked_sub(weight) {
@@ -217,8 +212,7 @@ impl<'b> Bound<'b> {
     }
 }
 
-/// A part of serde's machinery (deserializer, visitor, seed, access), with the limits that hold
-/// inside it.
+/// Wraps a serde deserializer, visitor, seed or accessor to enforce the limits.
 struct Bounded<'b, T> {
     inner: T,
     bound: Bound<'b>,
@@ -258,7 +252,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Bounded<'_, D> {
         self.inner.deserialize_str(Copied(self.bound.around(visitor)))
     }
 
-    /// As a borrowed one: that checks that the bytes are there.
+    /// Borrows first, which checks the length against the input before anything is allocated.
     #[inline]
     fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
         self.deserialize_str(visitor)
@@ -269,7 +263,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Bounded<'_, D> {
         self.inner.deserialize_bytes(Copied(self.bound.around(visitor)))
     }
 
-    /// As a borrowed one: that checks that the bytes are there.
+    /// Borrows first, which checks the length against the input before anything is allocated.
     #[inline]
     fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
         self.deserialize_bytes(visitor)
@@ -340,7 +334,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Bounded<'_, D> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        // It may lie in an allocation of its own.
+        // The value may be boxed, so count it as an allocation.
         self.bound.charge(size_of::<V::Value>())?;
         let visitor = self.bound.deeper(visitor)?;
         self.inner.deserialize_struct(name, fields, visitor)
@@ -353,7 +347,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Bounded<'_, D> {
         variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        // It may lie in an allocation of its own.
+        // The value may be boxed, so count it as an allocation.
         self.bound.charge(size_of::<V::Value>())?;
         let visitor = self.bound.deeper(visitor)?;
         self.inner.deserialize_enum(name, variants, visitor)
@@ -364,7 +358,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Bounded<'_, D> {
     }
 }
 
-/// The visitor of something whose length the bytes announce.
+/// A visitor that validates the declared length of a sequence or map.
 struct Counted<'b, V>(Bounded<'b, V>);
 
 impl<'de, V: Visitor<'de>> Visitor<'de> for Counted<'_, V> {
@@ -391,21 +385,22 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Counted<'_, V> {
     }
 }
 
-/// The elements of something whose length the bytes announce, weighed.
+/// Charges each element of a sequence or map to the memory budget.
 struct Elements<'b, A> {
     inner: A,
     bound: Bound<'b>,
-    /// How many elements the allocation for the next one has room for.
+    /// Number of element slots to charge for the next element.
     room: usize,
 }
 
 impl<'b, A> Elements<'b, A> {
-    /// `first` is how many elements the smallest allocation has room for.
+    /// Wraps `inner`. `first` is the collection's minimum capacity.
     fn of(inner: A, bound: Bound<'b>, first: usize) -> Self {
         Elements { inner, bound, room: first }
     }
 
-    /// Charges for an element, or a part of it. After the first, room grows by doubling.
+    /// Charges for the next element, key or value. All but the first count twice, as capacity
+    /// doubles.
     #[inline]
     fn charge<T, E: de::Error>(&self, left: Option<usize>) -> Result<(), E> {
         match left {
@@ -459,7 +454,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Elements<'_, A> {
     }
 }
 
-/// The visitor of a string or byte string, of which it makes a copy.
+/// A visitor that charges the copy of a string or byte string to the memory budget.
 struct Copied<'b, V>(Bounded<'b, V>);
 
 impl<'de, V: Visitor<'de>> Visitor<'de> for Copied<'_, V> {
@@ -571,7 +566,7 @@ impl<'de, 'b, A: EnumAccess<'de>> EnumAccess<'de> for Bounded<'b, A> {
         self,
         seed: S,
     ) -> Result<(S::Value, Self::Variant), A::Error> {
-        // The seed of a variant reads its place, in which nothing can nest.
+        // The seed reads only the variant's index, so it needs no limits.
         let (value, variant) = self.inner.variant_seed(seed)?;
         Ok((value, self.bound.around(variant)))
     }
@@ -654,7 +649,7 @@ mod tests {
     fn values_come_back() {
         let bytes = encode(&sample()).unwrap();
         assert_eq!(decode::<Sample>(&bytes).unwrap(), sample());
-        // The wrapper reads what bincode reads.
+        // Plain bincode decodes the same value as the bounded decoder.
         let (plain, read) = bincode::serde::decode_from_slice::<Sample, _>(&bytes, CONFIG).unwrap();
         assert_eq!((plain, read), (sample(), bytes.len()));
     }
@@ -708,7 +703,7 @@ mod tests {
         assert!(decode::<Sample>(&shallow).is_ok());
     }
 
-    /// Messages of 8 MB that would take hundreds when decoded.
+    /// These messages of 8 MB would take hundreds of MB when decoded.
     #[test]
     fn what_weighs_too_much_is_refused() {
         let many = |element: &[u8]| {
@@ -729,7 +724,7 @@ mod tests {
         too_heavy(decode_message::<Vec<Sample>>(&many(&[1, 0])).err());
         too_heavy(decode_message::<BTreeMap<u8, Vec<u8>>>(&many(&[7, 0])).err());
         too_heavy(decode_message::<(Vec<()>, Vec<Vec<()>>)>(&[&[0], &*many(&[0])].concat()).err());
-        // What is only long is not heavy.
+        // A long string counts only about its own length.
         let long = "x".repeat(8 << 20);
         let (text, weight) = decode_message::<String>(&encode(&long).unwrap()).unwrap();
         assert!(text == long && (8 << 20..9 << 20).contains(&weight), "{weight}");
@@ -773,7 +768,7 @@ mod tests {
             }
             if let Ok(value) = decode::<Sample>(&bytes) {
                 accepted += 1;
-                // Whatever is accepted is a value like any other.
+                // Any value that decodes must also encode.
                 encode(&value).unwrap();
             }
             let _ = decode::<Vec<(String, Option<u64>)>>(&bytes);

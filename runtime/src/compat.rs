@@ -8,7 +8,7 @@ use crate::driver::Routes;
 pub use crate::disk::Failed as StoreFailed;
 
 impl<Msg> Routes<Msg> {
-    /// Another name of [`listener`](Self::listener).
+    /// Adds a listener. This is the earlier name of [`listener`](Self::listener).
     pub fn door(self, id: Id, door: impl Fn(Id, Id, Msg) + Send + Sync + 'static) -> Self {
         self.listener(id, door)
     }

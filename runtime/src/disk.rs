@@ -1,21 +1,19 @@
-//! Where an actor's `Storage` becomes durable.
+//! The interface for making an actor's `Storage` durable.
 //!
-//! stateright's `Out::save` takes a whole `Storage` and says nothing about disks. The driver hands
-//! the newest one of each batch to a [`Disk`], on the disk thread, and lets no message that rests
-//! on it leave before the disk says that it is safe. Two disks come with this crate:
-//! [`WholeDisk`](crate::whole::WholeDisk) for an ordinary actor whose storage is a serde value, and
-//! [`LmdbDisk`](crate::store::LmdbDisk) for one whose storage is a cheap snapshot of a large store.
-//! Tests have a [`MemoryDisk`], or a disk of their own that is slow, or fails.
+//! stateright's `Out::save` takes a whole `Storage`. The driver passes the newest one of each batch
+//! to a [`Disk`] on the disk thread, and holds back dependent messages until it is durable.
+//! [`WholeDisk`](crate::whole::WholeDisk) stores a serde value, and
+//! [`LmdbDisk`](crate::store::LmdbDisk) a cheap snapshot of a large store. Tests use a
+//! [`MemoryDisk`], or their own slow or failing disk.
 //!
 //! # The contract
 //!
-//! 1. A store comes into being by an explicit act (`init`), never by being looked for and not
-//!    found. What is missing, truncated or unreadable is an error. An actor that is given an empty
-//!    storage in place of a lost one forgets its promises, and then breaks them.
+//! 1. Only an explicit `init` creates a store. A missing, truncated or unreadable one is an error,
+//!    because an actor with an empty replacement would break its earlier promises.
 //! 2. [`Disk::commit`] returns `Ok` only when the save would survive the loss of power at that
 //!    moment.
-//! 3. After an error of [`Disk::commit`] the actor ends. Nothing is tried again: a page cache that
-//!    failed to write may call the same pages clean next time.
+//! 3. An error of [`Disk::commit`] stops the actor, without a retry: after a failed write, the page
+//!    cache may report the lost pages as clean.
 
 use std::error::Error;
 use std::fs::File;
@@ -24,13 +22,12 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
-/// Where an actor's `Storage` becomes durable. The module's documentation states the contract.
+/// Makes an actor's `Storage` durable. The module's documentation states the contract.
 pub trait Disk: Send + 'static {
     /// What the actor saves.
     type Storage: Send;
 
-    /// What the last run left; `None` only for a store that was just initialised with nothing in
-    /// it.
+    /// Loads the last committed save. Returns `None` only for a new store without one.
     fn load(&mut self) -> Result<Option<Self::Storage>, DiskError>;
 
     /// Makes this save durable before it returns.
@@ -40,7 +37,7 @@ pub trait Disk: Send + 'static {
     /// error ends the actor with nothing sent, and is never retried.
     fn commit(&mut self, save: Self::Storage) -> Result<(), DiskError>;
 
-    /// Looks after the store; an error ends the actor as one of [`commit`](Self::commit) does.
+    /// Does periodic maintenance. An error stops the actor, as for [`commit`](Self::commit).
     ///
     /// Called from the disk thread about twice a second, whether there is something to commit or
     /// not.
@@ -49,25 +46,23 @@ pub trait Disk: Send + 'static {
     }
 }
 
-/// Where the storages of several actors become durable together: those of one driver.
+/// Makes the saves of all actors of a driver durable together.
 ///
-/// The contract is that of [`Disk`], for all of them: one error ends them all. A list of disks is
-/// one, and commits to each in turn.
+/// The contract is that of [`Disk`], and one error stops all actors. A `Vec` of disks implements
+/// this by committing to each in turn.
 pub trait Disks: Send + 'static {
     /// What each of the actors saves.
     type Storage: Send;
 
-    /// What the last run of the actor at this place left; places are those of the actors in their
-    /// driver.
+    /// Loads the last committed save of the actor with index `place` in its driver.
     fn load(&mut self, place: usize) -> Result<Option<Self::Storage>, DiskError>;
 
-    /// Makes all of these durable before it returns; each is the newest save of the actor at its
-    /// place.
+    /// Makes the saves durable before it returns. Each is an actor's index and its newest save.
     ///
-    /// Takes them out of the list, so that the caller can fill it again.
+    /// Drains `saves`, so that the caller can reuse it.
     fn commit(&mut self, saves: &mut Vec<(usize, Self::Storage)>) -> Result<(), DiskError>;
 
-    /// Looks after the stores, as [`Disk::tend`] does.
+    /// Does periodic maintenance, like [`Disk::tend`].
     fn tend(&mut self) -> Result<(), DiskError>;
 }
 
@@ -87,10 +82,9 @@ impl<D: Disk> Disks for Vec<D> {
     }
 }
 
-/// A store failed under a handler, which has no way to say so: the payload of the unwinding that
-/// ends the handler.
+/// The panic payload for a store failure inside a handler, which cannot return an error.
 ///
-/// Nothing of that handler may be sent, and its actor must not go on.
+/// The handler's messages must not be sent, and its actor must stop.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
     "the store at {} could not {doing}: {why}. The actor was stopped before it sent anything that \
@@ -100,24 +94,23 @@ impl<D: Disk> Disks for Vec<D> {
 pub struct Failed {
     /// Where the store is; "memory" for one that has no disk.
     pub path: PathBuf,
-    /// What was asked of it, as a verb and an object.
+    /// The failed operation, such as "scan its rows".
     pub doing: String,
     /// What went wrong.
     pub why: String,
 }
 
-/// Keeps the newest save in memory and calls that durable: for tests, and for actors that never
-/// save.
+/// Keeps the newest save only in memory: for tests, and for actors that never save.
 #[derive(Debug)]
 pub struct MemoryDisk<S>(Option<S>);
 
 impl<S> MemoryDisk<S> {
-    /// A disk with nothing on it.
+    /// Creates an empty disk.
     pub fn new() -> Self {
         Self(None)
     }
 
-    /// A disk on which an earlier run left `storage`.
+    /// Creates a disk that already contains `storage`.
     pub fn holding(storage: S) -> Self {
         Self(Some(storage))
     }
@@ -145,7 +138,7 @@ impl<S: Clone + Send + 'static> Disk for MemoryDisk<S> {
 /// Why a store could not be opened, read or written. Each message says what, where, and what to do.
 #[derive(Debug, Error)]
 pub enum DiskError {
-    /// When there is no store where one should be.
+    /// There is no store where one should be.
     #[error(
         "there is no store at {}. If this actor is new, initialise its store first. If it has run \
          before, its disk is lost: restore the original disk, because an empty store or an older \
@@ -157,18 +150,18 @@ pub enum DiskError {
         path: PathBuf,
     },
 
-    /// When a driver has more actors than disks.
+    /// A driver has more actors than disks.
     #[error("it was given no disk: a driver needs one for each of its actors, in the same order")]
     NoDisk,
 
-    /// When `init` finds a store already there.
+    /// `init` finds a store already there.
     #[error("there is a store at {} already. Use it, or choose another directory; it was not changed", path.display())]
     Exists {
         /// Where the store is.
         path: PathBuf,
     },
 
-    /// When the file of a store in use was removed, moved or replaced.
+    /// The file of a store in use was removed, moved or replaced.
     #[error(
         "the store at {} was removed, moved or replaced while it was in use. Only that file has \
          the latest acknowledged writes: put it back before you start again",
@@ -179,7 +172,7 @@ pub enum DiskError {
         path: PathBuf,
     },
 
-    /// When a store is there and its bytes make no sense.
+    /// The store is corrupt.
     #[error(
         "the store at {} is damaged: {what}. Do not start with it, or with an older copy, which \
          lacks data that other nodes rely on: keep it for inspection, and restore the original \
@@ -189,62 +182,62 @@ pub enum DiskError {
     Damaged {
         /// Where the store is.
         path: PathBuf,
-        /// What is wrong with it.
+        /// A description of the damage.
         what: String,
     },
 
-    /// When a store is good and belongs to something else, or was written by another version.
+    /// The store is intact, but has another owner or version.
     #[error("the store at {} cannot be used here: {what}", path.display())]
     Foreign {
         /// Where the store is.
         path: PathBuf,
-        /// What does not fit, and what would.
+        /// The mismatch, and how to resolve it.
         what: String,
     },
 
-    /// When the disk or its quota is full.
+    /// The disk or its quota is full.
     #[error("there is no space left for the store at {}: {what}. Free some space, then start again", path.display())]
     Full {
         /// Where the store is.
         path: PathBuf,
-        /// What did not fit.
+        /// The operation that ran out of space.
         what: String,
     },
 
-    /// When a save is larger than this kind of store takes.
+    /// A save exceeds the store's size limit.
     #[error("a save is too large for the store at {}: {what}", path.display())]
     TooLarge {
         /// Where the store is.
         path: PathBuf,
-        /// How large it is and what is allowed.
+        /// The save's size and the limit.
         what: String,
     },
 
-    /// When the operating system refuses a file operation.
+    /// The operating system refuses a file operation.
     #[error("could not {what} {}: {source}. Check the disk and the permissions, then try again", path.display())]
     Io {
-        /// What was tried, as a verb: "write", "sync", "rename".
+        /// The failed operation: "write", "sync" or "rename", for example.
         what: &'static str,
-        /// On which file.
+        /// The affected file.
         path: PathBuf,
-        /// What the operating system said.
+        /// The operating system's error.
         source: io::Error,
     },
 
-    /// When the engine behind the store refuses.
+    /// The storage engine reports an error.
     #[error("could not {what} the store at {}: {source}", path.display())]
     Engine {
-        /// What was tried, as a verb.
+        /// The failed operation, such as "read".
         what: &'static str,
         /// Where the store is.
         path: PathBuf,
-        /// What the engine said.
+        /// The engine's error.
         source: Box<dyn Error + Send + Sync>,
     },
 }
 
 impl DiskError {
-    /// The error for a refused file operation; a full disk is told apart.
+    /// Wraps an I/O error, as [`Full`](Self::Full) if the disk or quota is exhausted.
     pub fn io(what: &'static str, path: &Path, source: io::Error) -> Self {
         let path = path.to_path_buf();
         match source.kind() {
@@ -256,7 +249,7 @@ impl DiskError {
     }
 }
 
-/// An error if a path leads to another file than this one, or to none.
+/// Fails if `path` no longer refers to `file`.
 pub(crate) fn is_at_its_place(file: &File, path: &Path) -> Result<(), DiskError> {
     let look = |why| DiskError::io("inspect", path, why);
     let ours = inode::of(file).map_err(look)?;
@@ -271,10 +264,10 @@ fn is_absence(why: &io::Error) -> bool {
     matches!(why.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
 }
 
-/// Which file it is: numbers that no other file has at the same time.
+/// Identifies a file by its device and inode numbers.
 ///
-/// Linux is not asked for a file's times. Where a program has seen them, the next write changes
-/// them, however soon it comes; and then a sync may have the inode to write, beside the data.
+/// This avoids reading timestamps. Once they were read, Linux updates them at the next write, and a
+/// sync may then have to write the inode too.
 #[cfg(any(target_os = "linux", target_os = "android"))]
 mod inode {
     use rustix::fs::{AtFlags, CWD, Statx, StatxFlags, statx};

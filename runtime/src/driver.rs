@@ -1,67 +1,57 @@
-//! Runs any stateright actors, and keeps the promise on which their proof rests.
+//! Runs stateright actors with the atomic steps that their model assumes.
 //!
-//! A model runs a handler as one atomic step: the state changes, the storage is saved and the
-//! messages are in the network, all at once or not at all. A process has no such step. The driver
-//! makes one, out of two threads: a *loop* computes for all actors of the driver, and a *disk
-//! thread* stores. This is a second interpreter of the commands that `ActorModel` interprets;
-//! nothing in an actor can tell which of the two it runs under.
+//! In a model, a handler changes its state, saves and sends in one atomic step. The driver gives
+//! the same effect with two threads: an *event loop* runs the handlers of all its actors, and a
+//! *disk thread* stores their saves. It interprets the same commands as `ActorModel`, and an actor
+//! cannot tell the two apart.
 //!
-//! # The duties of one turn
+//! # One iteration (*turn*) of the loop
 //!
 //! 1. **Take a batch** of messages from the inbox. When there is none, wait until one comes or the
 //!    next deadline is due.
-//! 2. **Then read the clock, once.** After the batch was taken, because a message of the batch was
-//!    sent before that reading: so a lease that is live at the reading was live when the message
-//!    that relies on it was sent, however long this process slept in between. Once, because two
-//!    readings in one turn could disagree about what is due. The clock is one that counts while the
-//!    machine is suspended.
-//! 3. **Fire every timer that is due at that reading**, before any message of the batch. A timer is
-//!    forgotten before its handler runs. One that a handler of this turn sets for "at once" belongs
-//!    to the next turn. Of the moments that a timer is set for, one is drawn at random. But a timer
-//!    that [waits for company](Releases::waits_for_company) fires in the first turn from the start
-//!    of its range on, and a turn is taken for it alone only near the end.
-//! 4. **Run the handlers** for the messages, in order, and for what the actors of this driver say
-//!    to each other, up to a bound. New deadlines count from the reading of this turn, not from the
-//!    moment in which they are set: a handler that says "in a second" means a second after the time
-//!    at which it believes to run.
-//! 5. **Hand the saves over** to the disk thread: the newest of each actor, which contains its
-//!    earlier ones. It stores all that has piled up with one sync.
-//! 6. **Release a message only when the saves of its actor are durable**, all of them up to the
-//!    step that said it, in order. This also holds for messages between two actors of one driver.
+//! 2. **Then read the clock, once.** Every message of the batch was sent before that reading. So a
+//!    lease that is valid at the reading was valid when the message was sent, however long this
+//!    process slept. Two readings could disagree about what is due. The clock keeps running while
+//!    the machine is suspended.
+//! 3. **Fire every timer that is due**, before any message. A timer is removed before its handler
+//!    runs, and one that is set with zero delay fires in the next iteration. Its deadline is drawn
+//!    at random from its range. A [coalesced](Releases::waits_for_company) timer instead fires in
+//!    the first iteration within its range, and wakes the loop only near the end.
+//! 4. **Run the handlers** for the batch and for messages between this driver's actors, in order,
+//!    up to a limit. New deadlines count from the reading of step 2, which is the time at which the
+//!    handlers logically run.
+//! 5. **Submit the saves** to the disk thread: the newest of each actor, which contains its earlier
+//!    ones. All pending saves share one sync.
+//! 6. **Release a message only when its actor's saves are durable**, up to the step that sent it,
+//!    in order. This also holds between two actors of one driver.
 //!
-//! # What may speak, and when
+//! # Persist, then send
 //!
-//! A message tells of its actor's state, so it waits for that actor's saves, **also when its own
-//! step saved nothing**: it may tell of a write that an earlier step made, and a power cut could
-//! take that back. What other actors of the driver have saved does not concern it.
+//! A message waits for its actor's saves **even if its own step saved nothing**: it may reveal an
+//! earlier write that a power cut could undo. It does not wait for other actors' saves.
 //! ```text
-//! loop          actor A saves, says a │ actor B says b ──▶ │ A says a' │ …
+//! loop          A saves, then sends a │ B sends b ───────▶ │ A sends a' │ …
 //! disk thread                         │ sync of A's save        │ ──▶ a, a'
 //! ```
-//! A protocol can be proved to need less: [`Releases`] names messages that *leave at once*,
-//! although a crash may take back what they tell of, and *barriers*: before and after such a
-//! message is handled, everything is durable, and nothing that it says leaves earlier. A barrier
-//! ends the turn. A start is a barrier for every actor.
+//! A protocol may be proved to need less. [`Releases`] names messages that are sent at once,
+//! although a crash may undo what they reveal. It also names *barriers*: everything is durable
+//! before and after such a message is handled, and its handler's messages wait for that. A barrier
+//! ends the iteration. Startup is a barrier for every actor.
 //!
-//! # What turns the loop
+//! # Running the loop
 //!
 //! [`Driver::spawn`] gives it a thread of its own. [`Driver::start`] gives it to the caller,
 //! which may have other work for the same thread, such as the sockets of clients.
 //!
-//! # Ways to end
+//! # How the actors stop
 //!
-//! - [`Handle::stop`]: the turn in hand is finished, everything computed is committed and released.
-//! - A commit fails: the actors end, and nothing that waits for it, or comes after it, leaves.
-//!   There is no second try.
-//! - A disk finds that its store is gone, which it is asked twice a second: as if a commit had
-//!   failed.
-//! - A handler panics: the actors end; nothing of that turn is saved or leaves. What was handed
-//!   over before is, as it was sound.
-//! - The trace cannot be written: the actors end as if the commit had failed. A trace that was
-//!   asked for has to be whole.
+//! - [`Handle::stop`]: the current iteration finishes, and its output is committed and sent.
+//! - A commit fails: it is not retried, and no message that waits for it or follows it is sent.
+//! - A disk reports a missing store, which is checked twice a second: like a failed commit.
+//! - A handler panics: that iteration's output is dropped. Earlier saves are valid, and complete.
+//! - The trace cannot be written: like a failed commit, because a trace must be complete.
 //!
-//! In each case the actors are, to the others, ones that crashed: which is what the proofs have
-//! seen.
+//! To their peers, each case looks like a crash, which the models cover.
 
 mod commits;
 mod deadlines;
@@ -101,20 +91,18 @@ use self::seat::Seat;
 use crate::clock::{BootClock, Clock};
 use crate::disk::{Disk, DiskError, Disks, Failed};
 
-/// The sizes of a driver.
+/// Limits and randomness of a driver.
 #[derive(Clone, Debug)]
 pub struct DriverConfig {
-    /// How many messages wait in the inbox before more are lost.
+    /// Capacity of the inbox in messages. Further ones are dropped.
     pub inbox_messages: usize,
-    /// How many bytes of messages from the wire wait in the inbox, by what they take in memory,
-    /// before more are lost.
+    /// Capacity of the inbox in bytes of decoded network messages. Further ones are dropped.
     pub inbox_bytes: usize,
-    /// How many messages one turn handles at most.
+    /// Maximum messages handled in one loop iteration.
     pub batch: usize,
-    /// How long a random choice (`Out::choose_random`) takes.
+    /// Delay before a random choice (`Out::choose_random`) is delivered.
     pub random_delay: Range<Duration>,
-    /// What random choices and the spread of timers are drawn from; `None` for a new seed at each
-    /// start.
+    /// Seed for random choices and timer jitter; `None` for a new seed at each start.
     pub seed: Option<u64>,
 }
 
@@ -130,21 +118,20 @@ impl Default for DriverConfig {
     }
 }
 
-/// What a protocol says of the messages and the timers of its actors. By default all messages leave
-/// when their actor's saves are durable, there are no barriers, and no timer waits for company.
+/// A protocol's rules for sending messages and firing timers. By default every message waits until
+/// its actor's saves are durable, and there are no barriers or coalesced timers.
 pub struct Releases<A: Actor> {
-    /// Whether a message of an actor, from one `Id` to another, leaves when it is said: then the
-    /// protocol bears that a crash takes back what it tells of. Any other leaves when the saves of
-    /// its actor are durable.
+    /// Whether a message may be sent before its actor's saves are durable. The protocol must then
+    /// tolerate a crash that undoes what the message reveals.
     pub leaves_at_once: fn(actor: &A, src: Id, dst: Id, msg: &A::Msg) -> bool,
-    /// Whether everything has to be durable before an actor handles a message, and what it makes of
-    /// it before anything is sent or handled after it.
+    /// Whether a message is a barrier: all saves are synced before it is handled, and again before
+    /// anything else is sent or handled.
     pub barrier: fn(actor: &A, msg: &A::Msg) -> bool,
-    /// Whether an actor that is told the later of two messages needs not be told the earlier one:
-    /// then it is not, if the sender said both in one turn.
+    /// Whether `later` supersedes `earlier`, which is then dropped if both are sent in one loop
+    /// iteration.
     pub covers: fn(actor: &A, earlier: &A::Msg, later: &A::Msg) -> bool,
-    /// Whether a timer fires as soon as its range has begun and there is a turn anyway, so that
-    /// fewer turns are taken, and what it says shares datagrams.
+    /// Whether a timer is coalesced: it fires as soon as the loop runs anyway within its range.
+    /// This saves wake-ups, and its messages share datagrams with others.
     pub waits_for_company: fn(actor: &A, timer: &A::Timer) -> bool,
 }
 
@@ -170,71 +157,71 @@ impl<A: Actor> Default for Releases<A> {
 /// Why actors did not start, or ended.
 #[derive(Debug, Error)]
 pub enum DriverError {
-    /// When the disk has nothing good to start from.
+    /// An actor's storage could not be loaded.
     #[error("actor {id} cannot start: {source}")]
     Load {
-        /// Which actor.
+        /// The actor's id.
         id: usize,
-        /// What the disk said.
+        /// The disk's error.
         source: DiskError,
     },
 
-    /// When a save did not become durable.
+    /// A save did not become durable.
     #[error(
         "the actors stopped, without sending their pending messages, because a write to disk \
          failed: {0}"
     )]
     Commit(#[source] DiskError),
 
-    /// When the disk finds that a store is no longer what its actor relies on.
+    /// Periodic maintenance found a store missing or damaged.
     #[error("the actors stopped because a store is unreliable: {0}")]
     Store(#[source] DiskError),
 
-    /// When a trace was asked for and could not be written.
+    /// A trace was asked for and could not be written.
     #[error(
         "the actors stopped, without sending their pending messages, because their trace could \
          not be written: {0}"
     )]
     Trace(#[source] io::Error),
 
-    /// When an actor, or something that runs on its threads, panicked.
+    /// An actor, or something that runs on its threads, panicked.
     #[error("the actors stopped because {place} panicked: {what}")]
     Panicked {
-        /// What panicked.
+        /// The component that panicked, such as "a handler".
         place: &'static str,
-        /// What it said.
+        /// The panic message.
         what: String,
     },
 
-    /// When a socket or an alarm cannot be waited for.
+    /// Waiting on a socket or timer failed.
     #[error("the actors stopped because waiting on their socket or timer failed: {0}")]
     Socket(#[source] io::Error),
 
-    /// When the disk thread has ended, and has said why before.
+    /// The disk thread has stopped, and its error was already reported.
     #[error("the actors stopped because their disk thread ended")]
     Ended,
 
-    /// When there are no more threads to be had.
+    /// A thread could not be started.
     #[error("cannot start a thread for the actors: {0}")]
     Thread(#[source] io::Error),
 }
 
-/// What the actors of a driver have done so far.
+/// Activity counters of a driver.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct Counters {
     /// Handlers run.
     pub steps: u64,
-    /// Turns in which at least one handler ran.
+    /// Loop iterations in which at least one handler ran.
     pub batches: u64,
-    /// Commits of the disks: fewer than saves, when batches grow.
+    /// Disk commits. One commit may cover many saves.
     pub commits: u64,
-    /// Messages released.
+    /// Messages released for delivery.
     pub released: u64,
     /// Messages for these actors that were lost because their inbox was full.
     pub inbox_lost: u64,
 }
 
-/// The counters that the two threads keep.
+/// The live counters, updated by the event loop and the disk thread.
 #[derive(Default)]
 struct Tally {
     steps: AtomicU64,
@@ -259,8 +246,7 @@ impl Tally {
 
 /// Actors that are about to run.
 ///
-/// Their inboxes exist before they do, so that a process can lay out its [`Routes`] before the
-/// first actor speaks.
+/// Their inboxes already exist, so [`Routes`] can be set up before any actor sends.
 pub struct Driver<A: Actor, D> {
     actors: Vec<(Id, A)>,
     disks: D,
@@ -275,20 +261,20 @@ pub struct Driver<A: Actor, D> {
 }
 
 impl<A: Actor, D: Disk> Driver<A, Vec<D>> {
-    /// An actor under an `Id`, with its disk.
+    /// Creates a driver for one actor and its disk.
     pub fn new(id: Id, actor: A, disk: D) -> Self {
         Self::with(id, actor, disk, DriverConfig::default())
     }
 
-    /// Like [`Driver::new`], with other sizes.
+    /// Creates a driver for one actor, with a custom configuration.
     pub fn with(id: Id, actor: A, disk: D, config: DriverConfig) -> Self {
         Self::of(vec![(id, actor)], vec![disk], config)
     }
 }
 
 impl<A: Actor, D> Driver<A, D> {
-    /// Several actors, which share a loop and a disk thread. Each has its disk, in the same order:
-    /// without one, the driver does not start.
+    /// Creates a driver whose actors share an event loop and a disk thread. `disks` must have one
+    /// disk per actor, in the same order.
     pub fn of(actors: Vec<(Id, A)>, disks: D, config: DriverConfig) -> Self {
         let (messages, bytes) = (config.inbox_messages.max(1), config.inbox_bytes);
         Self {
@@ -311,27 +297,26 @@ impl<A: Actor, D> Driver<A, D> {
         self
     }
 
-    /// Says of the messages when they may leave.
+    /// Sets the rules for when messages may be sent.
     pub fn releases(mut self, releases: Releases<A>) -> Self {
         self.releases = releases;
         self
     }
 
-    /// Drops or delays messages as this says.
+    /// Lets `shaper` drop or delay messages.
     pub fn shaped(mut self, shaper: impl Shaper<A> + 'static) -> Self {
         self.shaper = Some(Box::new(shaper));
         self
     }
 
-    /// Lets something else than time and arrival say what the actors do next.
+    /// Lets a scheduler choose each next step, instead of the clock and the order of arrival.
     pub fn led(mut self, lead: Box<dyn Lead>) -> Self {
         self.lead = Some(lead);
         self
     }
 
-    /// Lets an observer see every step, and writes what it makes of them to `trace`, in one
-    /// `write_all` a turn. Give it a `File` and not a buffered writer if the trace must survive a
-    /// killed process.
+    /// Shows every step to `observer`, and writes its output to `trace` once per loop iteration.
+    /// Use an unbuffered `File` if the trace must survive a killed process.
     pub fn observed(
         mut self,
         observer: impl Observer<A> + 'static,
@@ -342,12 +327,12 @@ impl<A: Actor, D> Driver<A, D> {
         self
     }
 
-    /// The way in to the first actor.
+    /// Returns the first actor's inbox.
     pub fn inbox(&self) -> Inbox<A::Msg> {
         self.inbox.inbox(0)
     }
 
-    /// The ways in to all actors, in order.
+    /// Returns the inboxes of all actors, in order.
     pub fn inboxes(&self) -> impl Iterator<Item = (Id, Inbox<A::Msg>)> {
         let places = self.actors.iter().enumerate();
         places.map(|(place, (id, _))| (*id, self.inbox.inbox(place)))
@@ -368,7 +353,7 @@ where
     /// loop that is returned. `outbox` gets their messages, except those to each other.
     ///
     /// # Errors
-    /// When a disk has nothing good to start from, or there is no thread to be had.
+    /// If a storage cannot be loaded, or the thread cannot start.
     pub fn start<O: Outbox<A::Msg>>(mut self, outbox: O) -> Result<Loop<A, O>, DriverError> {
         let mut storages = Vec::new();
         for (place, (id, _)) in self.actors.iter().enumerate() {
@@ -473,31 +458,31 @@ pub struct Handle<Msg> {
 }
 
 impl<Msg> Handle<Msg> {
-    /// The way in to the first actor.
+    /// Returns the first actor's inbox.
     pub fn inbox(&self) -> Inbox<Msg> {
         self.inbox.inbox(0)
     }
 
-    /// Asks the actors to end after the turn in hand. What they have computed is committed and
-    /// released; messages that wait in their inbox are lost.
+    /// Asks the actors to stop after the current loop iteration. Their output is committed and
+    /// sent; messages in the inbox are lost.
     pub fn stop(&self) {
         self.inbox.stop();
     }
 
-    /// Whether the actors have ended, so that [`Handle::join`] does not wait.
+    /// Returns whether the actors have ended, so that [`Handle::join`] does not wait.
     pub fn is_finished(&self) -> bool {
         self.thread.as_ref().is_none_or(JoinHandle::is_finished)
     }
 
-    /// What the actors have done so far.
+    /// Returns the driver's activity counters.
     pub fn counters(&self) -> Counters {
         self.counters.read(self.inbox.lost())
     }
 
-    /// Waits for the end, and says what it was.
+    /// Waits until the actors have stopped.
     ///
     /// # Errors
-    /// Why the actors ended, if they were not asked to.
+    /// The failure that stopped them, if any.
     pub fn join(mut self) -> Result<(), DriverError> {
         match self.thread.take().map(JoinHandle::join) {
             None => Ok(()),

@@ -1,4 +1,4 @@
-//! What stores and journals need to know of file systems, and to ask of them.
+//! File system detection and helpers for stores and journals.
 
 use std::fs::File;
 use std::io;
@@ -13,30 +13,29 @@ pub(crate) use system::{kind, overwrite_in_place, read_ahead};
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 pub(crate) enum Kind {
-    /// When every write goes to new blocks, so that even an overwrite needs free space.
+    /// Every write goes to new blocks, so that even an overwrite needs free space.
     CopyOnWrite,
-    /// When it is on another machine.
+    /// A network file system, such as NFS.
     Network,
 }
 
-/// Makes the names in a directory durable, and its own name.
+/// Syncs a directory and its parent, to make their entries durable.
 ///
-/// For what is opened, too: a process that was killed between a rename and the sync of the
-/// directory has left a name that the next one sees, and that a power cut would take back.
+/// This is also needed on opening: the last process may have died between a rename and its sync,
+/// and a power cut would then undo the rename.
 pub(crate) fn sync_names(dir: &Path) -> Result<(), DiskError> {
     let sync = |dir: &Path| File::open(dir)?.sync_all();
     sync(dir).map_err(|why| DiskError::io("sync", dir, why))?;
     let parent = dir.join("..");
     match sync(&parent) {
-        // A directory that may not be read or written has no name that this user has made.
+        // This user cannot have created an entry in an inaccessible parent, so it needs no sync.
         Err(why) if !is_forbidden(&why) => Err(DiskError::io("sync", &parent, why)),
         _ => Ok(()),
     }
 }
 
-/// Makes a file whose content is not needed at least a block long, where that is necessary to
-/// overwrite it on a full disk. btrfs keeps a shorter one among its metadata, and asks for a free
-/// block at each write to it. Without the file or the space, this does nothing.
+/// Pads a scratch file to one block with zeros, if possible, so that it can be overwritten on a
+/// full disk. btrfs inlines a shorter file in its metadata, where each write needs a free block.
 pub(crate) fn keep_a_block(path: &Path) {
     const BLOCK: usize = 4096;
     if kind(path) == Some(Kind::CopyOnWrite)
@@ -62,7 +61,7 @@ mod system {
 
     use super::Kind;
 
-    /// Of the file system that this is on; `None` for an ordinary one.
+    /// Returns the kind of file system at `path`, or `None` for an ordinary one.
     pub fn kind(path: &Path) -> Option<Kind> {
         const BTRFS: u32 = 0x9123_683e;
         const ZFS: u32 = 0x2fc1_2fc1;
@@ -77,9 +76,8 @@ mod system {
         }
     }
 
-    /// Asks that this empty file, or the files that are made in this directory, be overwritten in
-    /// place (`chattr +C`), so that the space which they have stays theirs. Not every file system
-    /// can.
+    /// Tries to turn off copy-on-write (`chattr +C`) for an empty file or a directory's future
+    /// files, so that overwriting them needs no free space.
     pub fn overwrite_in_place(path: &Path) {
         if kind(path) == Some(Kind::CopyOnWrite)
             && let Ok(file) = File::open(path)
@@ -89,7 +87,7 @@ mod system {
         }
     }
 
-    /// Says that these bytes are read next. Without this advice, reading takes longer.
+    /// Asks the kernel to prefetch a byte range.
     pub fn read_ahead(file: &File, at: u64, length: u64) {
         let _ = fadvise(file, at, NonZeroU64::new(length), Advice::WillNeed);
     }

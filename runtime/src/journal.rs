@@ -1,66 +1,58 @@
-//! The journal of a node, in front of its stores: one sync makes the saves of all its actors
-//! durable.
+//! A node's write-ahead journal: one sync makes the saves of all its actors durable.
 //!
-//! A commit to LMDB writes some twenty pages and waits for the disk twice, for each store by
-//! itself. [`Journal`] writes what is new in every save into **one record** of a file that is full
-//! of zeros already, and waits once. Messages leave then. LMDB *follows*: a thread of its own
-//! brings each store up to date with the newest save, in bulk, off the path of every reply.
+//! An LMDB commit writes some twenty pages and waits for the disk twice, for each store.
+//! [`Journal`] puts the new writes of all saves into **one record** of a preallocated file, and
+//! waits once. A background thread later *checkpoints* the writes: it applies them to LMDB in bulk.
 //!
-//! An actor cannot tell. Its handle has in memory what its store does not have yet, and asks that
-//! first ([`store`](crate::store)).
+//! Until then, actors read those writes from memory ([`store`](crate::store)).
 //!
-//! # Two files in turn
+//! # Two alternating files
 //!
-//! The journal is two files of a fixed length (module `file`). When the next record does not fit,
-//! the other file is begun, and the stores follow up to there. What is in the full file is needed
-//! no more then, and it is prepared for the turn after: nothing is ever cut off, and no commit has
-//! to find room. Files that are full within seconds grow, while nothing is in them. A save that
-//! neither can take goes around the journal: the commit waits until the stores have it.
+//! The journal has two fixed-length files (module `file`). When a record does not fit, it switches
+//! to the other file, checkpoints the full one, and recycles it. So no commit has to allocate disk
+//! space. Files that fill within seconds grow when they are recycled. A save that fits neither
+//! bypasses the journal: its commit waits for the checkpoint.
 //!
 //! # When stores are slower than the journal
 //!
-//! In a large store nearly every write changes a page of its own. Clients can fill a file faster
-//! than such a store follows. If commits waited only for the next file, they would stand still for
-//! seconds. A store follows in *slices*, and commits keep step with a large one: while the file in
-//! use is much fuller than the stores have got with the other, each commit waits for the next
-//! slice. Commits that are larger than a slice still outrun the store, and then wait for the next
-//! file.
+//! In a large store nearly every write changes a different page, so clients can outrun the
+//! checkpoint. Waiting only at the file switch would stall them for seconds. So while the active
+//! file is far ahead of a large store's checkpoint, each commit waits for one of its transactions
+//! (a *slice*). Commits larger than a slice still outrun it, and then wait at the switch.
 //!
 //! A file also counts as full after a number of writes, however short they are. That bounds the
 //! memory of their index, and the pages that a store copies at a time. The number is lower where a
 //! large store has little room.
 //!
-//! # What a start does
+//! # Recovery
 //!
-//! LMDB is never trusted beyond its own commit. Each commit says which record it contains
-//! (`Recorded`), and the records after that are read into memory again, up to the first that is not
-//! whole. That one was never acknowledged: the next record is only written when the one before it
-//! is durable. So a whole record *behind* it means that the journal is damaged, and it is refused.
+//! Each LMDB commit stores its journal position (`Recorded`). A start replays the later records
+//! into memory, up to the first torn one, which was never acknowledged. A record is written only
+//! after its predecessor is durable, so a valid record *after* a torn one means damage, and the
+//! journal is refused.
 //!
-//! The headers and the last record are written and synced again, because a process whose sync
-//! failed has left them in the system's cache, where they look as if they were on the disk.
+//! The headers and the last record are rewritten and synced, because a failed sync may have left
+//! them only in the page cache.
 //!
-//! # Whose it is
+//! # Matching a journal with its stores
 //!
-//! A journal belongs to its stores, and they to it. The first record of each file names them, with
-//! the last record before it that had a write of each. So it is refused
+//! The first record of each file lists the stores, each with the last earlier record that wrote to
+//! it. Opening fails
 //!
-//! - when a store is of another journal, or the journal of other stores;
+//! - when the journal and the stores do not belong together;
 //! - when a store lacks records that the journal does not have any more: it is an older copy;
-//! - when a store has a record that the journal has not: the journal is an older copy, or has lost
-//!   its end. The file `newest` says the same of a journal whose stores have not followed. It is
-//!   written after each record, without a sync: it covers killed processes, and power cuts up to
-//!   some seconds.
+//! - when a store is ahead of the journal, which is then an older copy or truncated. The file
+//!   `newest` detects this for records without a checkpoint. It is written after each record
+//!   without a sync, so it covers killed processes, and power cuts except for the last seconds.
 //!
-//! A store that never had a journal gets one when it is first opened with the others. New stores
-//! may follow those that a journal names: its next record begins a file, which names them, too.
+//! A store without a journal gets one when it is first opened with the others. New stores may be
+//! appended to the list; the next record then starts a file that lists them too.
 //!
 //! # Errors
 //!
-//! An error of the journal is final, as that of any disk is: nothing is tried again, and nothing of
-//! that commit or after it is said. The same holds for an error of a store that follows, although
-//! the journal would have room for some more. What was acknowledged is in the journal, and a start
-//! goes on from there.
+//! A journal error is final: nothing is retried, and no message of that commit or a later one is
+//! sent. So is a checkpoint error, even if the journal has space left. All acknowledged writes are
+//! in the journal, and the next start recovers them.
 
 mod direct;
 mod file;
@@ -84,28 +76,27 @@ use file::{BLOCK, HEAD, JournalFile};
 use follow::{Follower, Save, Shared};
 pub use start::stores_of;
 
-/// A file has room for the names of some thousand stores.
+/// Minimum file size, which is enough to list a few thousand stores.
 const LEAST: usize = 64 << 10;
-/// Room that is kept for the next record. Most are shorter.
+/// Capacity that the record buffer keeps between commits. Most records are shorter.
 const USUAL: usize = 1 << 20;
-/// What is before the writes of a store in a record: its place, and how many bytes they take.
+/// Size of the header before each store's writes in a record: the store's index and their length.
 const PART: usize = 8;
 
-/// The sizes of a journal.
+/// File sizes and checkpoint interval of a journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct JournalOptions {
-    /// The length of each of the two files at first.
+    /// Initial length of each of the two files, in bytes.
     pub least: usize,
-    /// What they may grow to. Twice this is what a start may have to read, and about what actors
-    /// hold in memory when their stores are slow to follow. A transaction of a store changes pages
-    /// of up to a quarter of this.
+    /// Maximum length of each file. Twice this bounds recovery, and roughly the writes held in
+    /// memory. One LMDB transaction changes pages of up to a quarter of this.
     pub most: usize,
-    /// How long stores may lag behind.
+    /// How long a write may wait before it starts to be applied to LMDB.
     pub lag: Duration,
 }
 
 impl Default for JournalOptions {
-    /// From 1 MiB to 32 MiB; stores begin to follow after four seconds at the latest.
+    /// Uses files of 1 to 32 MiB, and a lag of four seconds.
     fn default() -> Self {
         JournalOptions { least: 1 << 20, most: 32 << 20, lag: Duration::from_secs(4) }
     }
@@ -118,30 +109,29 @@ impl JournalOptions {
     }
 }
 
-/// The stores of a node behind their journal: the disks of a driver that runs its actors.
+/// A node's stores with their write-ahead journal. It serves as a driver's [`Disks`].
 pub struct Journal<K, V> {
-    /// The file whose turn it is.
+    /// The file that receives new records.
     file: JournalFile,
     /// The number of the last record.
     number: u64,
     stores: Vec<Place<K, V>>,
     newest: Newest,
-    /// The record in hand, with room for its head.
+    /// Buffer for the record being written, including its header.
     record: Vec<u8>,
-    /// No record is longer than this.
+    /// Maximum length of a record.
     most: usize,
     shared: Arc<Shared<K, V>>,
     follower: Option<JoinHandle<()>>,
-    /// Whether a commit failed. Then no other is tried.
+    /// Whether a commit has failed. All later ones are then refused.
     failed: bool,
-    /// Whether the file in use lacks the name of a store.
+    /// Whether a new store is missing from the active file's list of stores.
     lacks_name: bool,
     length: Length,
     room: Room,
 }
 
-/// How long a journal has become: which one it is, and how many records it has had. It grows with
-/// each commit, when that is durable.
+/// A live view of a journal's id and its count of durable records.
 #[derive(Clone, Debug)]
 pub struct Length {
     journal: Identity,
@@ -149,40 +139,40 @@ pub struct Length {
 }
 
 impl Length {
-    /// Which journal.
+    /// Returns the journal's id.
     pub fn journal(&self) -> Identity {
         self.journal
     }
 
-    /// The number of the newest record.
+    /// Returns the number of the newest record.
     pub fn records(&self) -> u64 {
         self.records.load(Ordering::Acquire)
     }
 }
 
-/// How much more the stores behind a journal can take, as of less than a second ago.
+/// A live view of the space left for a journal's stores, refreshed within a second.
 #[derive(Clone, Debug)]
 pub struct Room(Arc<AtomicU64>);
 
 impl Room {
-    /// In bytes: what is free in the largest store, and what its disk has for it. What the journal
-    /// has and the store has not yet will need some of that.
+    /// Returns the free bytes in the largest store plus those on its disk. Writes that are only in
+    /// the journal so far will use some of them.
     pub fn bytes(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 }
 
-/// What the journal knows of a store.
+/// The journal's state for one store.
 struct Place<K, V> {
     identity: Identity,
     published: Arc<Published>,
-    /// What the last run left, until the first commit.
+    /// The store as recovered at startup, until its first commit.
     left: Option<LmdbStore<K, V>>,
-    /// Where the last save was.
+    /// Position of the last save.
     at: Position,
-    /// The last record with a write of it.
+    /// Number of the last record that wrote to this store.
     record: u64,
-    /// The stamp of its last save before the file in use.
+    /// The store's write count when the active file was started.
     turned: u64,
 }
 
@@ -191,11 +181,10 @@ where
     K: OrderedKey + 'static,
     V: Serialize + DeserializeOwned + 'static,
 {
-    /// Opens the journal in this directory with its stores, of which each has its place; makes it
-    /// if none of them ever had one.
+    /// Opens the journal in `dir`, or creates it if no store has had one. `stores` must always be
+    /// in the same order.
     ///
-    /// Refuses, with a sentence that says what to do, whatever the module's documentation says that
-    /// it refuses.
+    /// Fails, with advice, if the journal is damaged or does not match the stores.
     pub fn open(
         dir: &Path,
         stores: Vec<LmdbDisk<K, V>>,
@@ -236,26 +225,25 @@ where
         })
     }
 
-    /// What a store holds, with what the journal in this directory has beyond that: for a look at a
-    /// node that does not run, and may never again. Neither is written to, and of the node's other
-    /// stores none is needed.
+    /// Returns the contents of a stopped node's store, including its writes in the journal in
+    /// `dir`. Writes nothing, and needs none of the node's other stores.
     ///
-    /// Refuses what [`open`](Self::open) refuses of this store and of the journal.
+    /// Applies the same checks as [`open`](Self::open).
     pub fn look(dir: &Path, store: &LmdbDisk<K, V>) -> Result<LmdbStore<K, V>, DiskError> {
         start::look(dir, store)
     }
 
-    /// The identities of the stores that the journal in `dir` is in front of. Nothing is written.
+    /// Reads the ids of the stores that the journal in `dir` lists.
     pub fn stores(dir: &Path) -> Result<Vec<Identity>, DiskError> {
         start::stores(dir)
     }
 
-    /// How long it is, now and later.
+    /// Returns a live view of the journal's record count.
     pub fn length(&self) -> Length {
         self.length.clone()
     }
 
-    /// How much more its stores can take, now and later.
+    /// Returns a live view of the stores' free space.
     pub fn room(&self) -> Room {
         self.room.clone()
     }
@@ -272,7 +260,7 @@ where
         }
         self.shared.keep_step(self.file.share().max(self.share_of_writes()))?;
         let is_recorded = self.write(saves)?;
-        // A record in a file that was removed meanwhile is none.
+        // A write to a file that has been removed is not durable.
         self.file.is_at_its_place()?;
         self.newest.note(self.number);
         self.length.records.store(self.number, Ordering::Release);
@@ -288,14 +276,14 @@ where
         if is_recorded { Ok(()) } else { self.shared.wait_for(handed) }
     }
 
-    /// Which share the file in use has of the writes that it may have.
+    /// Returns the active file's write count as a fraction of its limit.
     fn share_of_writes(&self) -> f64 {
         let writes = self.stores.iter().map(|place| place.at.stamp - place.turned);
         writes.sum::<u64>() as f64 / self.shared.most_writes() as f64
     }
 
-    /// Writes what is new in these saves as one record, in the other file if it does not fit in
-    /// this one. `false` if it is too long for either.
+    /// Appends the saves' new writes as one record, switching files if needed. Returns `false` if
+    /// they fit in neither.
     fn write(&mut self, saves: &[(usize, LmdbStore<K, V>)]) -> Result<bool, DiskError> {
         let new = |(place, save): &(usize, LmdbStore<K, V>)| {
             save.bytes_since(self.stores[*place].at.stamp) + PART
@@ -316,7 +304,7 @@ where
             let places = self.stores.iter();
             start::name(places.map(|place| (place.identity, place.record)), &mut self.record);
         }
-        // Both have room for the head.
+        // Both lengths include the record header.
         let is_recorded = self.file.fits(length + self.record.len() - HEAD);
         if is_recorded {
             for (place, save) in saves {
@@ -326,10 +314,10 @@ where
                 save.copy_since(since, &mut self.record);
             }
         }
-        // A file that has begun names its stores, whatever else it can take.
+        // Write the record even if the saves do not fit: a new file must list its stores.
         self.number += 1;
         self.file.append(self.number, &mut self.record)?;
-        // Not earlier: a start has to find a record that names the stores.
+        // Recycle the old file only now, so that recovery always finds a list of the stores.
         if let Some(full) = full {
             self.shared.leave(full);
         }
@@ -344,7 +332,7 @@ where
 {
     type Storage = LmdbStore<K, V>;
 
-    /// Always a store: one that was initialised with nothing in it is an empty one.
+    /// Returns the recovered store, even if it is empty.
     fn load(&mut self, place: usize) -> Result<Option<LmdbStore<K, V>>, DiskError> {
         Ok(self.stores.get(place).ok_or(DiskError::NoDisk)?.left.clone())
     }
@@ -362,7 +350,7 @@ where
         result
     }
 
-    /// Looks whether the journal is still at its place, and whether its stores are well.
+    /// Checks that the journal file was not moved, and that no checkpoint has failed.
     fn tend(&mut self) -> Result<(), DiskError> {
         self.newest.settle();
         self.file.is_at_its_place()?;
@@ -371,12 +359,11 @@ where
 }
 
 impl<K, V> Drop for Journal<K, V> {
-    /// Brings the stores up to date, so that the next start has nothing to read again, and lets go
-    /// of them.
+    /// Runs a last checkpoint, so that the next start has nothing to replay, and closes the stores.
     fn drop(&mut self) {
         self.shared.end();
         if let Some(follower) = self.follower.take() {
-            // If it panicked, the journal has what the stores have not.
+            // A panic loses nothing, since the writes are still in the journal.
             let _ = follower.join();
         }
     }

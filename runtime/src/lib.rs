@@ -1,21 +1,19 @@
 //! Runs stateright actors for real: processes, sockets and disks.
 //!
-//! It runs *any* stateright actor, and knows none: no protocol, no client, no configuration. Of
-//! what an actor keeps it knows the [`Store`](chainring_store::Store) trait.
+//! It runs *any* stateright actor, and depends on no protocol, client or configuration: only on the
+//! [`Store`](chainring_store::Store) trait.
 //!
 //! - [`spawn()`] runs one actor over UDP with its storage on disk, in one call. Start there;
 //!   `examples/counter.rs` uses it. It is built from the modules below.
-//! - [`driver`] runs *any* stateright actor: persist, then speak.
-//! - [`transport`] carries messages over UDP, [`codec`] spells them.
+//! - [`driver`] is the event loop. It persists saves before it sends messages.
+//! - [`transport`] carries messages over UDP, and [`codec`] encodes them.
 //! - [`trace`] records what actors do, and replays it.
-//! - [`disk`] is where storage becomes durable: [`store`] for actors whose storage is a
-//!   `Store` (LMDB), [`journal`] for all of these that a node has, with one sync for all,
-//!   [`whole`] for those whose storage is a serde value.
+//! - [`disk`] defines durable storage. [`store`] keeps a `Store` in LMDB, [`journal`] lets several
+//!   of those share one sync, and [`whole`] keeps a serde value in a file.
 //!
 //! # A program and its actor
 //!
-//! A program speaks to an actor as another actor would: under an `Id` of its own. At that `Id` it
-//! listens for the answer.
+//! A program sends messages to an actor under an `Id` of its own, and listens there for replies.
 //!
 //! ```
 //! use chainring_runtime::driver::{Driver, Router, Routes};
@@ -48,7 +46,7 @@
 //!
 //! let directory = tempfile::tempdir()?;
 //! let file = directory.path().join("register");
-//! WholeDisk::<u64>::init(&file)?; // once in the register's life
+//! WholeDisk::<u64>::init(&file)?; // only before the first start
 //!
 //! let (register, program) = (Id::from(0), Id::from(1));
 //! let driver = Driver::new(register, Register, WholeDisk::open(&file)?);
@@ -57,7 +55,7 @@
 //! let routes = routes.listener(program, move |_, _, old| {
 //!     let _ = tell.send(old); // the program may have ended
 //! });
-//! // There is no other process: `()` loses what is for neither of the two.
+//! // There is no other process: `()` drops messages for any other id.
 //! let actor = driver.spawn(Router::new(Arc::new(routes), ()))?;
 //!
 //! assert!(actor.inbox().try_deliver(program, 7));

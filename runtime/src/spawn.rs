@@ -16,13 +16,13 @@ use crate::transport::{AddressBook, Endpoint, Post, Transport, TransportConfig, 
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum SpawnError {
-    /// When the actor itself, whose number this is, is not among the addresses.
+    /// The addresses lack an entry for the actor itself, which has this id.
     #[error("actor {0} has no address to listen at; add its own to the addresses")]
     NoAddress(usize),
-    /// When its socket cannot be opened.
+    /// Its socket cannot be opened.
     #[error(transparent)]
     Transport(#[from] TransportError),
-    /// When its storage cannot be loaded, or its threads cannot start.
+    /// Its storage cannot be loaded, or its threads cannot start.
     #[error(transparent)]
     Driver(#[from] DriverError),
 }
@@ -73,18 +73,18 @@ pub struct Spawned<Msg> {
 }
 
 impl<Msg> Spawned<Msg> {
-    /// Where your program delivers messages to the actor, under an `Id` of its own.
+    /// Returns the inbox through which your program sends to the actor, under an `Id` of its own.
     pub fn inbox(&self) -> Inbox<Msg> {
         self.actor.inbox()
     }
 
-    /// The address that the actor listens at.
+    /// Returns the address that the actor listens at.
     pub fn address(&self) -> SocketAddr {
         self.transport.address()
     }
 
-    /// Whether the actor has ended by itself, as it does when its disk fails. [`stop`](Self::stop)
-    /// then says why.
+    /// Returns whether the actor has ended by itself, as it does when its disk fails.
+    /// [`stop`](Self::stop) then says why.
     pub fn is_finished(&self) -> bool {
         self.actor.is_finished()
     }
@@ -132,7 +132,7 @@ mod tests {
 
     const PROGRAM: usize = 9;
 
-    /// Keeps the largest number that it hears. Actor 0 passes it on to actor 1, and that one to the
+    /// Keeps the largest number received. Actor 0 forwards it to actor 1, which sends it to the
     /// program.
     struct Largest;
 
@@ -168,8 +168,7 @@ mod tests {
         Ok((spawn(id.into(), Largest, disk, addresses, config, listener)?, heard))
     }
 
-    /// Starts both actors on their files, tells the first one a number, and returns what the
-    /// program hears of the second one.
+    /// Starts both actors, sends `number` to the first, and returns the second one's output.
     fn round(dir: &Path, number: u64) -> (Id, u64) {
         let since = Instant::now();
         let [(first, silent), (second, heard)] = loop {
@@ -184,7 +183,7 @@ mod tests {
         };
         let answer = loop {
             assert!(since.elapsed() < Duration::from_secs(60) && !second.is_finished());
-            first.inbox().try_deliver(PROGRAM.into(), number); // again: a datagram may be lost
+            first.inbox().try_deliver(PROGRAM.into(), number); // resent, as datagrams may be lost
             if let Ok(answer) = heard.recv_timeout(Duration::from_millis(100)) {
                 break answer;
             }

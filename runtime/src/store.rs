@@ -1,100 +1,91 @@
-//! The durable [`Store`] of a node: LMDB, under tables in memory of what is not in LMDB yet.
+//! The durable [`Store`] of a node: LMDB, plus in-memory tables (memtables) of the newest writes.
 //!
-//! A handler of an actor runs between two commits, reads what the handlers before it wrote, and may
-//! throw its own writes away. A write to LMDB is visible when its transaction commits, which costs
-//! a trip to the disk. The tables stand between the two, and this module has to show that no actor
-//! can see them.
+//! A handler must read what earlier handlers wrote, and may discard its own writes. But an LMDB
+//! write becomes visible only at its commit, which waits for the disk. Memtables bridge that gap,
+//! and must be invisible to actors.
 //!
-//! # What a handle is
+//! # Handles
 //!
-//! [`LmdbStore`] is a *handle*: a **base**, **tables** above it, and a **position**.
+//! An [`LmdbStore`] is a *handle* with three parts:
 //!
-//! - The base is an LMDB read transaction. It is one commit, for ever, whatever commits follow.
-//! - The tables have every write made since that commit, in order (module `table`). A write has a
-//!   *stamp*, its number since the store was opened.
-//! - The position is the stamp of the handle's own last write. What a table has above it was
-//!   written through other handles, and does not exist for this one.
+//! - The **base** is an LMDB read transaction. It shows one commit, whatever commits follow.
+//! - The **memtables** hold every write since that commit, in order (module `table`). A write's
+//!   *stamp* is its sequence number since the store was opened.
+//! - The **position** is the stamp of the handle's last write. Writes with higher stamps were made
+//!   through other handles, and are invisible to this one.
 //!
-//! A read asks the tables, the newest first, then the base. Tables only grow, and handles share
-//! them, so **a clone copies a pointer and a number, and is a snapshot**. A write through the
-//! handle that made the last one, or through a clone of it, goes behind that one. A write through
-//! any other handle begins a table of its own: the two histories part there. So a handler that
-//! clones the store, writes to the clone and drops it has changed nothing, exactly as with
-//! [`MapStore`](chainring_store::MapStore). It costs the next handler a new table.
+//! A read searches the memtables, newest first, and then the base. Memtables are append-only and
+//! shared, so **a clone copies a pointer and a number, and is a snapshot**. A handle that is at the
+//! end of its memtable appends to it. Any other handle starts a new memtable, and so forks the
+//! history. A handler that writes to a clone and drops it has thus changed nothing, exactly as with
+//! [`MapStore`](chainring_store::MapStore). It only costs the next handler a new memtable.
 //!
 //! # A commit costs what changed
 //!
-//! [`LmdbDisk::commit`](crate::disk::Disk::commit) takes such a handle. It writes what is above the
-//! last committed stamp, the last write of each key, into one LMDB transaction, which LMDB syncs:
-//! data pages first, then the page that names their root, through a descriptor that writes through.
-//! Then it opens a read transaction at that commit and *publishes* it. (Only the committer writes,
-//! so that transaction is that commit and no later one.) A store behind a journal may take several
-//! transactions for one commit (`disk/write.rs`).
+//! [`LmdbDisk::commit`](crate::disk::Disk::commit) takes a handle, and puts the last uncommitted
+//! write of each key into one LMDB transaction. LMDB syncs the data pages first, and then writes
+//! the meta page synchronously. The committing thread then opens a read transaction and *publishes*
+//! it as the new base. No other thread writes, so it shows exactly that commit. A journaled store
+//! may split a commit into several transactions (`disk/write.rs`).
 //!
-//! While a table is read, no handle can write to it. So the committer says first which tables it
-//! reads, and the next write begins another.
+//! Reading a memtable blocks writes to it. So the committing thread announces which memtables it
+//! will read, and the next write starts a new one.
 //!
 //! # When a write leaves memory
 //!
-//! At the next write through a handle, and only if the handle *descends* from the published commit:
-//! then its base becomes the published one, and the tables that have nothing above it are left.
-//! Reads return the same before and after: what was in such a table was written at or below the
-//! commit, so the base holds it; a key in a table that stays is answered by that as before; for any
-//! other key the two bases agree, since every commit between them wrote what an ancestor of this
-//! handle had written, and those keys are in the first two groups.
+//! At its next write, a handle that *descends* from the published commit adopts it as its base, and
+//! drops the fully committed memtables. Reads do not change. The new base has the keys of the
+//! dropped memtables, and the remaining memtables answer as before. On all other keys the two bases
+//! agree, since the commits between them contain only writes of this handle's ancestors.
 //!
-//! *Descends* is checked, not assumed. Each write's *digest* covers all writes before it, and a
-//! handle descends from a commit exactly if its own history at the commit's stamp has the commit's
-//! digest. A handle that does not (an old snapshot, or a fork that was never saved) keeps the base
-//! that it has, and a commit of one is refused. Stamp and digest are the [`Position`]; it is also
-//! what handles are compared and hashed by, so both cost nothing, and are the same for a disk and
-//! for memory after the same writes. So memory is bounded by what is not committed, and the last
-//! batch; the data itself is in the page cache, not on the heap.
+//! Descent is checked. Each write has a *digest* of all writes up to it, and a handle descends from
+//! a commit exactly if it had the commit's digest at the commit's stamp. Any other handle (an old
+//! snapshot, or an unsaved fork) keeps its base, and cannot be committed. Stamp and digest form the
+//! [`Position`], by which handles are compared and hashed. That is cheap, and gives the same result
+//! on disk and in memory. The heap thus holds only uncommitted writes and the last commit's; all
+//! other data is in the page cache.
 //!
-//! The end of the last batch is kept on purpose. A base has the last tables that its commit wrote,
-//! and looks there before it asks LMDB, as what was written lately is asked for most. It also keeps
-//! copies of rows that were read (module `cache`). Scans ask LMDB alone.
+//! A base keeps the last memtables of its commit and searches them before LMDB, because recent
+//! writes are read most often. It also caches rows (module `cache`). Scans use neither.
 //!
 //! # What a scan costs
 //!
-//! A search in LMDB and in each table that has keys of its kind, and then its rows. A table sorts
-//! its keys when a scan first needs them (module `order`), and runs of deleted rows are passed once
+//! A scan seeks once in LMDB and in each memtable that may have matching keys. A memtable sorts its
+//! keys when a scan first needs them (module `order`). Runs of deleted rows are traversed only once
 //! (module `gaps`).
 //!
 //! # When the map is full
 //!
-//! LMDB maps a fixed length of its file, and a batch that does not fit is refused with
-//! `MDB_MAP_FULL`. The map grows and the same batch is run again. (A store behind a journal grows
-//! earlier, while its disk has room.) Mapping anew moves the map, so no transaction of this process
-//! may be open. Handles therefore reach their transaction only through a slot with a lock. The
-//! committer takes every lock, closes every transaction, maps, opens each again, and lets go.
+//! LMDB maps a fixed length of its file, and fails with `MDB_MAP_FULL` if a transaction does not
+//! fit. The map then grows and the transaction is retried. (A journaled store grows earlier, while
+//! its disk has space.) Remapping moves the map, so no transaction may be open. Each read
+//! transaction therefore lives in a locked slot. The committing thread locks all slots, closes
+//! their transactions, remaps, and reopens them.
 //!
-//! A transaction that is opened again sees the newest commit, which may be later than the one that
-//! it stood for. A handle that descends from the newest commit cannot tell, since its tables hold
-//! all that the base has in addition. An older snapshot could. So before a slot's transaction is
-//! closed, the rows as it saw them of all keys that were committed since are put into the slot's
-//! *undo*, which lies between tables and base. Then it sees what it saw.
+//! A reopened transaction sees the newest commit, which would change an older snapshot. So the slot
+//! first copies its version of each key that has changed since into its *undo map*, which reads
+//! consult before LMDB. Long-lived snapshots are moved in the same way before each commit, because
+//! LMDB cannot reuse freed pages while an older transaction is open.
 //!
-//! Any other error of a commit is returned and never tried again, and the disk takes no further
-//! commit: a page cache that failed to write may call those pages clean the next time.
+//! Any other commit error is final, and the disk accepts no further commit: after a failed write,
+//! the page cache may report the lost pages as clean.
 //!
 //! # When a read fails
 //!
-//! stateright's handlers cannot return an error, and an actor that reads "absent" where the disk
-//! said "damaged" tells others so. A read that fails therefore unwinds with a [`Failed`] as
-//! payload. The driver catches it, reports it, and ends the actor with nothing sent. Every row
-//! carries a checksum of itself and its key, so that a flipped bit comes out as this and not as
-//! another value. LMDB's own pages have none in the file. They are checked when a store is opened,
-//! together with all rows (`pages` and `proof`), and from then on their checksums are kept in
-//! memory. Reads and commits verify the pages that they use, so what is damaged later is never read
-//! as "absent" or as an older value. A [scrub](LmdbDisk::set_scrub_rate) finds it in rows that
-//! nobody reads. (One fault passes until the next start: all pages of a large value, and no other,
-//! go back to an older value of the same key and length.)
+//! stateright's handlers cannot return an error, and must not mistake a damaged row for an absent
+//! one. So a failed read unwinds with a [`Failed`] as payload. The driver reports it, and stops the
+//! actor without sending anything. Every row has a checksum that also covers its key. LMDB's pages
+//! have none on disk, so they are verified with all rows when the store is opened (`pages` and
+//! `proof`), and their checksums are then kept in memory. Reads and commits verify the pages that
+//! they use, so later damage never appears as an absent row or an older value. A
+//! [scrub](LmdbDisk::set_scrub_rate) covers rows that nobody reads. (One fault goes unnoticed until
+//! the next start: exactly the pages of a large value revert to an older value of the same key and
+//! length.)
 //!
-//! # What a store must be to be opened
+//! # Creating and opening
 //!
-//! [`LmdbDisk::init`] makes a store aside and moves it to its place when it is complete and synced;
-//! nothing else makes one. [`LmdbDisk::open`] refuses whatever is not one: see there.
+//! Only [`LmdbDisk::init`] creates a store. It builds it in a temporary directory, syncs it, and
+//! renames it. [`LmdbDisk::open`] lists the checks that a store must pass.
 //!
 //! # A store by itself
 //!
@@ -122,7 +113,7 @@
 //!
 //! let directory = tempfile::tempdir()?;
 //! let (dir, options) = (directory.path(), LmdbOptions::default());
-//! // Once in the store's life. A number and a word say whose it is: `open` has to name the same.
+//! // Create the store once. `open` must pass the same cluster number and kind.
 //! Visits::init(dir, 42, "visits", options, |_| ())?;
 //! let mut disk = Visits::open(dir, 42, "visits", options)?;
 //!
@@ -136,9 +127,9 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! Each commit has to descend from the one before it, so go on with the same handle, or with a new
-//! one from [`LmdbDisk::store`]. Drop snapshots soon: as long as one is there, everything that is
-//! written after it stays in memory, and the file grows.
+//! Each commit must descend from the previous one, so continue with the same handle, or with a new
+//! one from [`LmdbDisk::store`]. Drop snapshots soon: each keeps the rows that later commits
+//! replace in memory, until it [is too old](LmdbStore::is_too_old).
 
 mod cache;
 mod disk;
@@ -186,8 +177,7 @@ use table::{Span, Writer};
 /// LMDB takes keys of 1 to 511 bytes.
 const LONGEST_KEY: usize = 511;
 
-/// A snapshot of a store that is durable up to a commit. The module's documentation says what it is
-/// made of.
+/// A writable snapshot of a store: one LMDB commit, plus later writes in memory.
 ///
 /// Comes from [`LmdbDisk::load`](crate::disk::Disk::load), or from [`in_memory`](Self::in_memory)
 /// with no disk at all.
@@ -200,31 +190,30 @@ const LONGEST_KEY: usize = 511;
 /// Where [`Store`] has no way to report an error, a handle unwinds with a [`Failed`] as payload:
 /// when the disk fails or a row is damaged, and when a key's bytes break the law of [`OrderedKey`].
 pub struct LmdbStore<K, V> {
-    /// Invariant: has every write above the base's stamp, up to `position`.
+    /// Invariant: holds every write after the base commit, up to `position`.
     layers: Arc<Layers>,
     position: Position,
     types: PhantomData<fn() -> (K, V)>,
 }
 
-/// How far the writes through a handle went since its store was opened, and which they were.
+/// Identifies the sequence of writes that a handle has made since its store was opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Position {
     /// The number of writes.
     pub stamp: u64,
-    /// A digest of all of them, in order.
+    /// A digest of all writes, in order.
     pub digest: u64,
 }
 
 impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
-    /// An empty store with no disk.
+    /// Creates an empty store without a disk.
     ///
-    /// For tests, and to replay a trace: it goes through the same positions as a store on a disk.
+    /// For tests and trace replay: the same writes give the same [`Position`] as on a disk.
     pub fn in_memory() -> Self {
         Self::replay_from(Position::default(), iter::empty())
     }
 
-    /// A store with no disk that begins with the rows of a [`dump`](Self::dump) taken at
-    /// `position`.
+    /// Creates a store without a disk from a [`dump`](Self::dump) that was taken at `position`.
     pub fn replay_from(
         position: Position,
         dump: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>,
@@ -243,17 +232,17 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
         LmdbStore { position: layers.base(), layers, types: PhantomData }
     }
 
-    /// The number and the digest of the writes since the store was opened.
+    /// Returns the number and the digest of the writes since the store was opened.
     pub fn position(&self) -> Position {
         self.position
     }
 
-    /// The number of writes since the store was opened.
+    /// Returns the number of writes since the store was opened.
     pub fn stamp(&self) -> u64 {
         self.position.stamp
     }
 
-    /// How many writes this handle keeps in memory.
+    /// Returns how many writes this handle keeps in memory.
     pub fn held(&self) -> usize {
         self.layers.held(self.position.stamp) as usize
     }
@@ -264,14 +253,13 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
         matches!(&self.layers.origin, Origin::Disk { base, .. } if base.is_too_old())
     }
 
-    /// All rows, as the bytes of key and row, in ascending order of keys.
+    /// Returns all keys and rows as bytes, in ascending key order.
     ///
-    /// Reads a part of the store at a time, and what it returns is this snapshot however long that
-    /// takes.
+    /// The iterator reads in chunks, and is not affected by later commits.
     ///
     /// # Panics
     ///
-    /// As reads do, when the disk fails.
+    /// If the disk fails, like any read.
     pub fn dump(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
         const PART: usize = 512;
         let mut last: Option<Vec<u8>> = None;
@@ -286,27 +274,27 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
         parts.flatten()
     }
 
-    /// Writes behind the last write of this handle.
+    /// Appends one write to this handle's history.
     fn write<E>(&mut self, write: impl FnOnce(Writer<'_>) -> Result<Position, E>) -> Result<(), E> {
         self.position = loop {
             if self.layers.is_behind() {
                 Arc::make_mut(&mut self.layers).renew(self.position);
             }
-            // The committer may have begun to read the table just now.
+            // The committing thread may just have started to read this memtable.
             if let Some(writer) = self.layers.top.writer(self.position, || self.layers.is_behind())
             {
                 break write(writer)?;
             }
             if !self.layers.is_behind() {
-                // Another handle has written there, or it is full.
+                // Another handle has appended to the memtable, or it is full.
                 Arc::make_mut(&mut self.layers).begin(self.position);
             }
         };
         Ok(())
     }
 
-    /// An error if this is a handle of another store than the one that publishes there, or does not
-    /// descend from what was last saved.
+    /// Checks that this handle belongs to the store of `published`, and descends from the save at
+    /// `last`.
     pub(crate) fn follows(
         &self,
         published: &Arc<Published>,
@@ -325,22 +313,23 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
         Err(DiskError::Foreign { path, what: what.to_string() })
     }
 
-    /// The writes after `stamp`, the oldest first.
+    /// Returns the writes in `(stamp, upto]`, oldest first.
     fn since(&self, stamp: u64, upto: u64) -> Vec<Span> {
         self.layers.since(stamp, upto)
     }
 
-    /// How many bytes [`copy_since`](Self::copy_since) appends.
+    /// Returns how many bytes [`copy_since`](Self::copy_since) appends.
     pub(crate) fn bytes_since(&self, stamp: u64) -> usize {
         self.since(stamp, self.position.stamp).iter().map(Span::bytes).sum()
     }
 
-    /// Appends the writes after `stamp` as they lie in memory, for [`replay`](Self::replay).
+    /// Appends the encoded writes after `stamp` to `bytes`, for [`replay`](Self::replay).
     pub(crate) fn copy_since(&self, stamp: u64, bytes: &mut Vec<u8>) {
         self.since(stamp, self.position.stamp).iter().for_each(|span| span.copy(bytes));
     }
 
-    /// Makes writes again. `false` if the bytes are none; then the handle is of no use.
+    /// Applies encoded writes. Returns `false` if they are malformed, which leaves the handle
+    /// unusable.
     pub(crate) fn replay(&mut self, writes: &[u8]) -> bool {
         let layers = Arc::make_mut(&mut self.layers);
         if layers.top.is_full() {
@@ -351,13 +340,12 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
         position.is_some()
     }
 
-    /// Where this handle's history was at `stamp`, as far as it goes back.
+    /// Returns the position that this handle had at `stamp`, if that is still in memory.
     fn position_at(&self, stamp: u64) -> Option<Position> {
         self.layers.position_at(stamp, self.position)
     }
 
-    /// The first `limit` rows between the bounds in this order, as `decode` makes them from their
-    /// bytes.
+    /// Scans and decodes up to `limit` rows between the bounds.
     fn rows<T>(
         &self,
         (from, to): (Bound<Vec<u8>>, Bound<Vec<u8>>),
@@ -392,7 +380,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
         (from.map(bytes), to.map(bytes))
     }
 
-    /// The bytes of a key, which LMDB must be able to hold.
+    /// Encodes a key, and fails if LMDB does not support its length.
     fn key_bytes(&self, key: &K) -> KeyBytes {
         let bytes = KeyBytes::of(key);
         if !(1..=LONGEST_KEY).contains(&bytes.len()) {
@@ -409,8 +397,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
     fn fail(&self, doing: String, why: String) -> ! {
         let failed = Failed { path: self.layers.path(), doing, why };
         tracing::error!("{failed}");
-        // Not `panic_any`: the panic hook could only print that some value was thrown. The driver
-        // prints this one.
+        // `panic_any` would run the panic hook, which cannot print this payload. The driver prints
+        // it.
         panic::resume_unwind(Box::new(failed) as Box<dyn Any + Send>)
     }
 }
@@ -479,7 +467,7 @@ impl<K, V> Hash for LmdbStore<K, V> {
 }
 
 impl Position {
-    /// The position after one more write, of which `seal` is the checksum.
+    /// Returns the position after one more write with this checksum.
     fn after(self, seal: u32) -> Position {
         // The finalizer of splitmix64, a bijection: histories that differ before the last write
         // stay different.
@@ -506,7 +494,6 @@ fn decode_both<K: OrderedKey, V: DeserializeOwned>(
     Ok((decode_key(key)?, decode_row(row)?))
 }
 
-/// Bytes as a human may compare them.
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

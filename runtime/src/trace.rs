@@ -1,36 +1,31 @@
-//! Traces: every step of a process's actors, and the replay that holds them to it.
+//! Records every step of a process's actors, and verifies the steps by replaying them.
 //!
-//! A trace records, for each step of an actor, the event, what the handler put out, and a digest of
-//! the state after it: of the volatile part, and of the [`Position`] of what is saved, which for a
-//! store is a digest of every write ever made to it. (What is too large to be in each digest is for
-//! [`Traced`] to say: a difference in it shows in a later one, or in the outputs.) A [`replay`]
-//! makes the same actor values from what the trace's header says of the process, gives them the
-//! same events, and must see the same outputs and digests, step by step. Across the files of
-//! several processes it also checks that every message which one traced actor received from another
-//! had been sent by it, and that timers fired when they had to. That is what "the code that was
-//! checked is the code that runs" means here, and it keeps handlers deterministic. An actor's
-//! client has no trace of its own. The replay judges its calls where the actor hears them
+//! For each step, a trace records the event, the handler's output and a digest of the new state.
+//! That covers the volatile state and the storage's [`Position`], which digests all its writes.
+//! ([`Traced`] may omit large parts from most digests; a difference then shows later.) A [`replay`]
+//! rebuilds the actors from the trace's header, feeds them the same events, and expects the same
+//! outputs and digests. It also checks that timers fired on time, and that each message received
+//! from a traced actor was sent by it. This shows that the checked code is the running code, and
+//! that handlers are deterministic. Clients have no trace, so their calls are validated on receipt
 //! ([`Traced::judge`]).
 //!
 //! Steps are written before the batch that they belong to is committed or released, so the trace of
 //! a killed node lacks no step whose effects were seen. It may end in the middle of a record; such
 //! an end is ignored, and a restart writes in its place. Damage anywhere else is refused.
 //!
-//! # Of which actors
+//! # Tracing an actor
 //!
-//! Of all that choose nothing at random. [`Traced`] says what a trace has to know of them. A
-//! [`Recording`] observes the steps of a driver ([`Driver::observed`]), and a [`TraceFile`] takes
-//! what it writes. This crate's test `own_actor.rs` has all of it. An observer that does more than
-//! that passes each step to the [`Tracer`] of its actor.
+//! Any actor without random choices can be traced. Implement [`Traced`], and pass a [`Recording`]
+//! and a [`TraceFile`] to [`Driver::observed`], as the test `own_actor.rs` does. A custom observer
+//! instead passes each step to its actor's [`Tracer`].
 //!
 //! [`Driver::observed`]: crate::driver::Driver::observed
 //!
 //! # Format
 //!
-//! A record is a length and a CRC-32 (each four bytes, little endian), then so many bytes: a record
-//! in the [`codec`]'s form. A node's run is a header, then for each of its actors the rows of its
-//! store and its steps. A trace begins with a copy of the stores, and is as large as what was said:
-//! it is made on demand.
+//! Each record is a length and a CRC-32 (four bytes each, little endian), then a body in the
+//! [`codec`]'s format. A run consists of a header, and each actor's initial rows and steps. A trace
+//! thus contains the whole store and every message, so tracing is optional.
 
 mod alarms;
 mod digest;
@@ -67,21 +62,20 @@ const FORMAT: u32 = 4;
 /// About how many bytes of a store go into one record.
 const ROWS_BYTES: usize = 1 << 20;
 
-/// An actor as a replay makes it anew, and its client, if it has one. A client is in the actor's
-/// process, and is no actor.
+/// An actor rebuilt for a replay: its id, the actor, and the id of its in-process client, if any.
 pub type Made<A> = (Id, A, Option<Id>);
 
-/// What a trace has to know of the actors that it is of. They choose nothing at random.
+/// Describes a kind of actor for recording and replay. It must make no random choices.
 pub trait Traced: Sized {
-    /// What they save.
+    /// The actors' durable storage.
     type Storage: Saved;
-    /// What they say to each other.
+    /// The actors' message type.
     type Msg: Clone + Debug + Eq + Hash + Serialize + DeserializeOwned + 'static;
-    /// Their timers.
+    /// The actors' timer type.
     type Timer: Copy + Debug + Eq + Hash + Serialize + DeserializeOwned + 'static;
-    /// Their states.
+    /// The actors' state type.
     type State: Clone + Debug + Hash + PartialEq + 'static;
-    /// The actors.
+    /// The actor type.
     type Actor: Actor<
             Msg = Self::Msg,
             Timer = Self::Timer,
@@ -90,30 +84,30 @@ pub trait Traced: Sized {
             Random = (),
         >;
 
-    /// Of the state after an actor's step of this number, counted from its start. What is large may
-    /// be left out of most. [`digest_of`] makes one.
+    /// Hashes the state after an actor's `step`-th step, for example with [`digest_of`]. Large
+    /// parts may be omitted in most steps.
     fn digest(state: &Self::State, step: u64) -> u64;
 
-    /// The state of an actor that does not run.
+    /// Returns a placeholder state for an actor that has not started.
     fn stopped() -> Self::State;
 
-    /// The actors of a process, made anew from its number and what its header says of it.
+    /// Rebuilds a process's actors from its number and the description in its trace header.
     ///
     /// # Errors
-    /// Why there are none: a sentence.
+    /// A message that says why they cannot be built.
     fn actors(process: u32, about: &str) -> Result<Vec<Made<Self::Actor>>, String>;
 
-    /// Whether a message is a call. The actor, in this state, is about to hear it from its client.
-    /// By default clients call nothing.
+    /// Validates a message that the actor is about to receive from its client. Returns whether it
+    /// counts as a call; by default none does.
     ///
     /// # Errors
-    /// Why the client may not call like that now: half a sentence.
+    /// The reason why the call is invalid in this state.
     fn judge(_id: Id, _state: &Self::State, _msg: &Self::Msg) -> Result<bool, String> {
         Ok(false)
     }
 
-    /// Whether a process may send this message in the name of one of its actors, so that the
-    /// sender's trace need not have it. By default it may send none.
+    /// Returns whether a process may send this message on an actor's behalf, so that it is missing
+    /// from the sender's trace. The default is `false`.
     fn may_be_proxied(_msg: &Self::Msg) -> bool {
         false
     }
@@ -121,7 +115,7 @@ pub trait Traced: Sized {
 
 #[derive(Deserialize, Serialize)]
 enum Record<'a, Msg: Clone, Timer> {
-    /// A process has started, of which this is said.
+    /// A process has started. `about` describes how to rebuild its actors.
     Header { format: u32, process: u32, about: Cow<'a, str> },
     /// Some rows of an actor's store, before its first step.
     Rows { id: Id, rows: Vec<(Vec<u8>, Vec<u8>)> },
@@ -154,7 +148,7 @@ type RecordOf<'a, P> = Record<'a, <P as Traced>::Msg, <P as Traced>::Timer>;
 type CauseOf<'a, P> = Cause<'a, <P as Traced>::Msg, <P as Traced>::Timer>;
 type OutputOf<'a, P> = Output<'a, <P as Traced>::Msg, <P as Traced>::Timer>;
 
-/// A header, which is the same in the traces of all protocols.
+/// A record type that can decode the header of any protocol's trace.
 type Header = Record<'static, (), ()>;
 
 /// A trace that a node's actors write to. Clones are the same file.
@@ -162,14 +156,14 @@ type Header = Record<'static, (), ()>;
 pub struct TraceFile(Arc<Mutex<File>>);
 
 impl TraceFile {
-    /// Opens a trace to write behind its last whole record, and says which process is starting, and
-    /// what it is to be made anew from.
+    /// Opens a trace, truncates a torn last record, and appends a header for this start. A replay
+    /// passes `process` and `about` to [`Traced::actors`].
     ///
     /// # Errors
     /// When the file cannot be opened, read or written.
     pub fn append(path: &Path, process: u32, about: &str) -> io::Result<Self> {
         let file =
-            // What clients write is in it, and is nobody else's to read.
+            // Owner only, since the trace contains clients' data.
             OpenOptions::new().read(true).append(true).create(true).mode(0o600).open(path)?;
         let mut frames = Frames::of(file.try_clone()?)?;
         let mut first = true;
@@ -230,7 +224,7 @@ impl Tracer {
             }
             Event::Deliver { src, msg } => Cause::Deliver { src: *src, msg: Cow::Borrowed(msg) },
             Event::Timeout { timer } => Cause::Timeout { timer: *timer },
-            Event::Random { random: () } => return, // no system's actors choose anything
+            Event::Random { random: () } => return, // traced actors make no random choices
         };
         let out = step.out.iter().filter_map(output::<P>).collect();
         self.steps += 1;
@@ -247,7 +241,7 @@ pub struct Recording<P> {
 }
 
 impl<P: Traced> Recording<P> {
-    /// Nothing is recorded yet.
+    /// Creates an empty recording.
     pub fn new() -> Self {
         Self { tracers: HashMap::new(), actors: PhantomData }
     }
@@ -265,7 +259,7 @@ impl<P: Traced> Observer<P::Actor> for Recording<P> {
     }
 }
 
-/// What was saved, in pieces of about [`ROWS_BYTES`].
+/// Splits a storage's rows into chunks of about [`ROWS_BYTES`].
 fn chunks<P: Traced>(saved: &P::Storage) -> impl Iterator<Item = Vec<(Vec<u8>, Vec<u8>)>> {
     let mut rows = saved.dump().peekable();
     std::iter::from_fn(move || {

@@ -1,31 +1,27 @@
 //! Messages between nodes, over UDP.
 //!
-//! A transport promises little, because the protocols ask for little: a message arrives whole or
-//! not at all, once or several times, in any order. What it does promise is that whatever a network
-//! or a stranger does to it stays small:
+//! A message arrives intact or not at all, possibly duplicated or reordered; the protocols need no
+//! more. The transport also limits the harm that a network or an attacker can do:
 //!
 //! - **Packing.** Messages that one actor releases together for the same peer share datagrams up to
 //!   [`TransportConfig::mtu`]. The datagrams for all peers leave in one system call.
-//! - **Paths.** Probes find out how long a datagram may be on the way to each peer, and how much
-//!   its socket buffer takes. No more than that is sent (`path` says how).
+//! - **Paths.** Probes measure each peer's path MTU and socket buffer, and sending stays within
+//!   both (module `path`).
 //! - **Large messages** are cut into fragments and put together again; only what is missing is
 //!   repeated. This repair is an optimization and no promise: a message of a thousand fragments
 //!   would otherwise hardly ever arrive. One that does not make it within
 //!   [`TransportConfig::patience`] is lost, and counted.
 //! - **Bounds.** Messages on their way in and out are bounded in bytes, per peer and in total.
 //!   Nothing is allocated by a length that was sent.
-//! - **Refusals.** A datagram counts only if a node that knows the cluster's [`Key`] has sealed it
-//!   for this very process (`seal` says how), and a message only if it comes from the address of
-//!   its source in the [`AddressBook`]. Everything else is dropped and counted. Without keys a
-//!   datagram has a checksum instead: that keeps accidents out and stops no forger, and is possible
-//!   on a loopback device only.
+//! - **Authentication.** A datagram must be encrypted for this very process with the cluster's
+//!   [`Key`] (module `seal`), and a message must come from its source's address in the
+//!   [`AddressBook`]. All else is dropped and counted. Without keys, which is allowed only on
+//!   loopback, a checksum detects accidents but not forgery.
 //! - **A failed send is a loss**, counted like every other.
-//! - **Troubles** say of which peer datagrams are refused, and to which they cannot be sent, and
-//!   why.
-//! - **Greetings.** What a node was given to say of itself is sent to each peer every few seconds,
-//!   and at once where it is new, and kept there. No actor depends on it. A greeting of another
-//!   cluster's number is taken from a known address, too, since it may say why the number is
-//!   another one.
+//! - **Errors** in sending and receiving are also counted by peer and cause.
+//! - **Greetings.** A node's self-description is sent to each peer every few seconds, and at once
+//!   when it changes. No actor depends on it. A known address may greet with another cluster id,
+//!   since the greeting may explain the mismatch.
 //! - **Requests.** A program that has the key can ask a node something from any address, and gets
 //!   one datagram back (`request` says how). No actor sees them.
 //!
@@ -88,14 +84,14 @@ use self::wire::{
 use crate::codec;
 use crate::driver::Routes;
 
-/// The sizes of a transport.
+/// Keys, limits and timeouts of a transport.
 #[derive(Clone, Debug)]
 pub struct TransportConfig {
     /// A number that the nodes of a cluster share, and no other cluster has: datagrams with another
     /// one are refused. A program whose messages have changed needs another number, too.
     pub cluster: u64,
-    /// What links are sealed with, the newest key first. Where there is none, links are not sealed,
-    /// and the address has to be on a loopback device.
+    /// Encryption keys, newest first. Without any, traffic is unencrypted and must use a loopback
+    /// address.
     pub keys: Vec<Key>,
     /// The largest datagram that is sent, in bytes of UDP payload. On a path that drops datagrams
     /// of this size, shorter ones are sent. On a loopback device larger ones are cheaper.
@@ -107,24 +103,24 @@ pub struct TransportConfig {
     /// the socket buffer that the system granted, here or at the peer, so that several peers may do
     /// the same at once.
     pub window: usize,
-    /// How many bytes of large messages are kept for repetition.
+    /// Maximum bytes of fragmented messages kept for retransmission.
     pub kept: usize,
     /// How many bytes of incomplete messages of one peer are held.
     pub held_per_peer: usize,
     /// How many bytes of incomplete messages are held.
     pub held: usize,
-    /// How long a large message is kept by its sender, and how long its receiver waits for more of
-    /// it.
+    /// How long a sender retransmits a fragmented message, and a receiver waits for its next
+    /// fragment.
     pub patience: Duration,
-    /// The shortest silence after which fragments are sent again.
+    /// Minimum retransmission timeout for fragments.
     pub repeat: Duration,
     /// The size of socket buffers to ask for. The system may grant less.
     pub socket_buffer: usize,
-    /// Makes the link misbehave on purpose, for tests. With `Some(Faults::default())` it is a good
-    /// one, until [`Transport::lossy`] changes or cuts it.
+    /// Enables fault injection, for tests. `Some(Faults::default())` injects none until
+    /// [`Transport::lossy`] is used to change that.
     pub faults: Option<Faults>,
-    /// What the node says of itself to each peer, every few seconds; nothing where it is empty, or
-    /// longer than [`LONGEST_GREETING`].
+    /// A self-description that is sent to each peer every few seconds, unless it is empty or longer
+    /// than [`LONGEST_GREETING`].
     pub greeting: Vec<u8>,
 }
 
@@ -151,42 +147,42 @@ impl Default for TransportConfig {
 /// Why a transport did not start.
 #[derive(Debug, Error)]
 pub enum TransportError {
-    /// When the address cannot be had.
+    /// The address cannot be bound.
     #[error(
         "could not bind UDP {address}: {source}. {}",
         bind_advice(source).unwrap_or("Is another node running there?")
     )]
     Bind {
-        /// Which address.
+        /// The local address.
         address: SocketAddr,
-        /// What the operating system said.
+        /// The operating system's error.
         source: io::Error,
     },
 
-    /// When the datagram size makes no sense.
+    /// The MTU is out of range.
     #[error(
         "datagrams of {mtu} bytes are not possible; choose from {SMALLEST_MTU} to {LARGEST_DATAGRAM}"
     )]
     Mtu {
-        /// What was asked for.
+        /// The requested MTU.
         mtu: usize,
     },
 
-    /// When links would go through a network without a seal.
+    /// The address is not a loopback address, and there is no encryption key.
     #[error(
         "traffic through {address} must be encrypted, but there is no key: only loopback \
          addresses may be used without one"
     )]
     Unsealed {
-        /// Which address.
+        /// The local address.
         address: SocketAddr,
     },
 
-    /// When the system gives no random numbers.
+    /// The system's random number generator failed.
     #[error("cannot generate a random number: {0}")]
     Random(io::Error),
 
-    /// When there is no thread to be had.
+    /// A thread could not be started.
     #[error("cannot start the receiving thread: {0}")]
     Thread(io::Error),
 }
@@ -210,8 +206,8 @@ impl Endpoint {
     /// Binds a UDP socket; port 0 lets the system choose.
     ///
     /// # Errors
-    /// When the address cannot be had, when it is not on a loopback device and there is no key, or
-    /// when [`TransportConfig::mtu`] makes no sense.
+    /// If the address cannot be bound, if it is not loopback and there is no key, or if
+    /// [`TransportConfig::mtu`] is out of range.
     pub fn bind(address: SocketAddr, config: TransportConfig) -> Result<Self, TransportError> {
         if !(SMALLEST_MTU..=LARGEST_DATAGRAM).contains(&config.mtu) {
             return Err(TransportError::Mtu { mtu: config.mtu });
@@ -227,14 +223,14 @@ impl Endpoint {
         let socket = UdpSocket::bind(address).map_err(failed)?;
         // A sender that meets a full buffer waits this long; then the datagram is lost.
         (socket.set_write_timeout(Some(Duration::from_millis(100)))).map_err(failed)?;
-        // The system may refuse to give so much, and then gives what it wants.
+        // The system may grant smaller buffers.
         let _ = sockopt::set_socket_recv_buffer_size(&socket, config.socket_buffer);
         let _ = sockopt::set_socket_send_buffer_size(&socket, config.socket_buffer);
         let address = socket.local_addr().map_err(failed)?;
         Ok(Self { socket, address, seals, config })
     }
 
-    /// Where it is bound.
+    /// Returns the socket's local address.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
@@ -242,7 +238,7 @@ impl Endpoint {
     /// Starts a thread that receives, for the actors and listeners in `routes`.
     ///
     /// # Errors
-    /// When there is no thread to be had.
+    /// If the thread cannot start.
     pub fn start<Msg>(
         self,
         book: AddressBook,
@@ -260,8 +256,8 @@ impl Endpoint {
         Ok(transport)
     }
 
-    /// Gives the receiver to the caller, which has to turn it until it
-    /// [is over](Receiver::is_over).
+    /// Starts without a thread. The caller must call [`Receiver::turn`] until
+    /// [`Receiver::is_over`].
     pub fn attach<Msg>(
         self,
         book: AddressBook,
@@ -274,7 +270,7 @@ impl Endpoint {
         let buffer = granted(&self.socket, config.socket_buffer);
         let limits = Limits {
             cluster: config.cluster,
-            // The MTU is at least 256.
+            // No underflow: the MTU is at least 256.
             fragment: (config.mtu.min(path::BASE) - FRAGMENT_HEADER) as u16,
             window: config.window.min(buffer / 8),
             kept: config.kept,
@@ -323,7 +319,7 @@ impl Endpoint {
     }
 }
 
-/// The size of a socket's buffer for what it receives. Logs it where it is less than was asked for.
+/// Returns the size of the socket's receive buffer, and logs if it is less than `asked`.
 fn granted(socket: &UdpSocket, asked: usize) -> usize {
     let buffer = sockopt::socket_recv_buffer_size(socket).unwrap_or(0);
     // Linux doubles what it grants, for its own bookkeeping.
@@ -342,9 +338,8 @@ fn granted(socket: &UdpSocket, asked: usize) -> usize {
     buffer
 }
 
-/// A node's transport while it runs. Dropping it stops the receiving thread, or says to the caller
-/// that turns the receiver that it is [over](Receiver::is_over). A [`Post`] that is still there
-/// goes on sending.
+/// A running transport. Dropping it stops the receiving thread, or sets [`Receiver::is_over`]. Any
+/// remaining [`Post`] can still send.
 #[must_use = "dropping it stops the thread that receives"]
 pub struct Transport {
     carrier: Arc<Carrier>,
@@ -355,71 +350,70 @@ pub struct Transport {
 }
 
 impl Transport {
-    /// A way out for one actor.
+    /// Creates an outbox for one actor.
     pub fn post<Msg: Serialize>(&self) -> Post<Msg> {
         Post::new(Arc::clone(&self.carrier), self.book.reader())
     }
 
-    /// Where it is bound.
+    /// Returns the socket's local address.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// The book that it looks addresses up in.
+    /// Returns the transport's address book.
     pub fn book(&self) -> &AddressBook {
         &self.book
     }
 
-    /// What it has done so far, and lost.
+    /// Returns the traffic and loss counters.
     pub fn counters(&self) -> TransportCounters {
         self.carrier.counters.snapshot()
     }
 
-    /// Of which peers datagrams do not come through, and why.
+    /// Returns the send and receive errors, by peer and cause.
     pub fn troubles(&self) -> Vec<Troubled> {
         self.carrier.troubles.all()
     }
 
-    /// What the peers have said of themselves last, by their addresses in the book.
+    /// Returns each peer's latest [greeting](TransportConfig::greeting), by address.
     pub fn greetings(&self) -> HashMap<SocketAddr, Vec<u8>> {
         self.carrier.greetings().clone()
     }
 
-    /// Says this of the node from now on, in place of its [greeting](TransportConfig::greeting).
+    /// Replaces this node's [greeting](TransportConfig::greeting).
     pub fn greet(&self, greeting: Vec<u8>) {
         *self.carrier.news() = Some(greeting).filter(|it| it.len() <= LONGEST_GREETING);
     }
 
-    /// Seals with other keys from now on, the newest first, without losing a datagram: a peer that
-    /// does not know the newest one yet is sent what an older one has sealed. Links that began
-    /// without keys stay so.
+    /// Replaces the keys, newest first, without losing a datagram: an older key stays in use for a
+    /// peer that lacks the newest. An unencrypted transport stays unencrypted.
     pub fn renew(&self, keys: &[Key]) {
         self.carrier.seals.renew(keys);
     }
 
-    /// The names of the keys that links are sealed with, the newest first.
+    /// Returns the names of the encryption keys, newest first.
     pub fn keys(&self) -> Vec<String> {
         self.carrier.seals.keys().iter().map(Key::name).collect()
     }
 
-    /// The peers that have never answered a handshake, or not for about two seconds. Where links
-    /// are not sealed there are no handshakes, and no peer is silent.
+    /// Returns the peers that have never answered a handshake, or not for about two seconds.
+    /// Without encryption there are no handshakes, and the list is empty.
     pub fn silent(&self) -> Vec<SocketAddr> {
         self.carrier.seals.silent()
     }
 
-    /// Sends requests with this transport's keys, and from its IP address.
+    /// Returns a requester that uses this transport's keys and IP address.
     pub fn requester(&self) -> Requester {
         Requester { keys: self.carrier.seals.keys(), local: Some(self.address.ip()) }
     }
 
-    /// Passes each request from now on to this function, which runs on the thread that receives
-    /// and must not block. Only the first function that is given counts.
+    /// Sets the request handler, which runs on the receiving thread and must not block. Later calls
+    /// have no effect.
     pub fn on_request(&self, listener: impl Fn(Request) + Send + Sync + 'static) {
         self.carrier.listener.get_or_init(|| AssertUnwindSafe(Box::new(listener)));
     }
 
-    /// Answers a request. More than [`LONGEST_REPLY`] bytes are lost, and counted.
+    /// Answers a request. A reply longer than [`LONGEST_REPLY`] is dropped and counted.
     pub fn reply(&self, request: &Request, bytes: &[u8]) {
         match request.reply(bytes) {
             Some(datagram) => self.carrier.send_sealed(&datagram, request.from),
@@ -427,7 +421,7 @@ impl Transport {
         }
     }
 
-    /// The link that misbehaves, if [`TransportConfig::faults`] asked for one.
+    /// Returns the fault injector, if [`TransportConfig::faults`] is set.
     pub fn lossy(&self) -> Option<LossyLink> {
         self.carrier.lossy.clone()
     }
@@ -445,51 +439,51 @@ impl Drop for Transport {
     }
 }
 
-/// How many datagrams are taken before acknowledgements go out.
+/// Maximum datagrams to receive before sending acknowledgements.
 const ROUND: usize = 64;
-/// How often what waits is looked after.
+/// Interval for checking retransmissions and timeouts.
 const TICK: Duration = Duration::from_millis(5);
-/// How often paths are looked after while they probe, or datagrams wait for a peer.
+/// Polling interval while a path is being probed, or flow control holds datagrams.
 const PACE: Duration = Duration::from_millis(20);
-/// Among how many peers the socket buffer is shared out: two even where there is one, and eight
-/// where there are more, as not all send much at once.
+/// Bounds on the number of peers among which the receive buffer is divided. Eight is enough, since
+/// not all send bursts at once.
 const SHARES: (usize, usize) = (2, 8);
-/// How often each peer is greeted, where there are few.
+/// Interval between greetings to the same peer, in a small cluster.
 const GREET: Duration = Duration::from_secs(2);
-/// How long the receiving thread sleeps when nothing waits: so late it sees that it is to end.
+/// Maximum sleep of the receiving thread, which bounds how late it notices a stop.
 const NAP: Duration = Duration::from_millis(50);
-/// How long a receiver may be left alone when nothing waits, and no peer is to be called sooner.
+/// Polling interval of an idle receiver, unless a handshake is due sooner.
 const REST: Duration = Duration::from_millis(250);
 
-/// Takes what arrives at a socket, and passes it on.
+/// Receives datagrams from the socket, and delivers their messages.
 pub struct Receiver<Msg> {
     carrier: Arc<Carrier>,
     routes: Arc<Routes<Msg>>,
     book: Reader,
     own: SocketAddr,
     greeting: Vec<u8>,
-    /// The other addresses of the book, in order.
+    /// The address book's addresses except this node's, sorted.
     peers: Vec<SocketAddr>,
-    /// Of each of them, whether it was heard since the last tick.
+    /// For each of `peers`, whether it has sent anything since the last tick.
     heard: Vec<bool>,
-    /// Which of them is greeted next, and when.
+    /// Index of the next peer to greet, and when.
     next_greeting: (usize, Instant),
-    /// When one of them is to be called next, if links are sealed.
+    /// When the next handshake is due, if traffic is encrypted.
     next_call: Option<Instant>,
     reassembly: Reassembly,
     stop: Arc<AtomicBool>,
-    /// The fragments of this round that are to be acknowledged, one for each message.
+    /// Fragments to acknowledge after this batch, one per message.
     to_answer: Vec<(SocketAddr, Fragment)>,
     bitmap: Vec<u8>,
     datagram: Vec<u8>,
-    /// What a datagram is received into.
+    /// The receive buffer.
     buffer: Vec<u8>,
-    /// When what waits was last looked after.
+    /// When timeouts were last checked.
     ticked: Instant,
 }
 
 impl<Msg> Receiver<Msg> {
-    /// The socket again, which becomes readable when something has arrived.
+    /// Returns a clone of the socket, to poll for readability.
     ///
     /// # Errors
     /// When there are too many open files.
@@ -497,8 +491,7 @@ impl<Msg> Receiver<Msg> {
         self.carrier.socket.try_clone()
     }
 
-    /// Whether the [`Transport`] was dropped. A receiver that is turned all the same goes on
-    /// receiving.
+    /// Returns whether the [`Transport`] was dropped. [`turn`](Self::turn) still works after that.
     pub fn is_over(&self) -> bool {
         self.stop.load(Ordering::Relaxed)
     }
@@ -519,8 +512,8 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         }
     }
 
-    /// Takes what has arrived, up to a limit and without waiting, and looks after what waits.
-    /// Whether more may have arrived.
+    /// Receives a batch of datagrams without blocking, and handles timeouts. Returns whether more
+    /// may be waiting.
     pub fn turn(&mut self) -> bool {
         if self.book.refresh() {
             self.know_peers();
@@ -537,8 +530,8 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         received == ROUND
     }
 
-    /// How long the receiver may be left alone while nothing arrives. Nothing at all where it was
-    /// for too long already, because there was other work.
+    /// Returns how long the caller may wait for a datagram before it must call
+    /// [`turn`](Self::turn). This is zero if that is overdue.
     pub fn patience(&self) -> Duration {
         if self.carrier.lossy.is_some() {
             return Duration::from_millis(1);
@@ -554,7 +547,7 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         (self.ticked + pause).saturating_duration_since(Instant::now())
     }
 
-    /// The book is new, or has changed.
+    /// Updates the per-peer state from the address book.
     fn know_peers(&mut self) {
         let own = self.own;
         self.peers = self.book.addresses().map(plain).filter(|peer| *peer != own).collect();
@@ -570,12 +563,12 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         self.carrier.greetings().retain(|peer, _| self.peers.binary_search(peer).is_ok());
     }
 
-    /// Whether this is a peer's address, or the node's own.
+    /// Returns whether this is a peer's address, or the node's own.
     fn is_known(&self, address: SocketAddr) -> bool {
         plain(address) == self.own || self.peers.binary_search(&plain(address)).is_ok()
     }
 
-    /// Takes what has arrived, up to a limit, without waiting.
+    /// Receives up to [`ROUND`] datagrams without blocking, and returns their number.
     fn round(&mut self, buffer: &mut [u8]) -> usize {
         for received in 0..ROUND {
             match recvfrom(&self.carrier.socket, &mut *buffer, RecvFlags::DONTWAIT) {
@@ -599,18 +592,19 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         ROUND
     }
 
-    /// Waits for a datagram, or for as long as what waits may be left alone.
+    /// Waits for a datagram or the next timeout.
     fn sleep(&self) {
         let patience = self.patience().min(NAP);
         let timeout = Timespec { tv_sec: 0, tv_nsec: patience.subsec_nanos().into() };
         let mut sockets = [PollFd::new(&self.carrier.socket, PollFlags::IN)];
-        // Interrupted or not, the next round looks.
+        // An interrupted poll is harmless, since the caller loops.
         let _ = poll(&mut sockets, Some(&timeout));
     }
 
     fn datagram(&mut self, from: SocketAddr, datagram: &mut [u8]) -> Result<(), Refusal> {
         if wire::is_of(Kind::Request, datagram) {
-            // Peers with another key send them too, and their calls are trouble enough.
+            // Record no peer error: a peer with the wrong key is already reported for its
+            // handshakes.
             let request = Request::open(&self.carrier.seals.keys(), datagram, from);
             let request = request.ok_or(Refusal::Exchanged)?;
             if let Some(listener) = self.carrier.listener.get() {
@@ -618,7 +612,7 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
             }
             return Ok(());
         } else if wire::is_of(Kind::Reply, datagram) {
-            return Err(Refusal::Late); // requests leave by other sockets
+            return Err(Refusal::Late); // replies belong on a requester's own socket
         }
         let (kind, body) = self.carrier.seals.open(datagram, from)?;
         if let Some(probe) = Probe::read(kind, body) {
@@ -665,18 +659,19 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
                         self.carrier.greetings().remove(&plain(from));
                     }
                     if is_made {
-                        // What came before both knew the same key and each other's start is over.
+                        // The handshake has succeeded, so earlier key and session errors are
+                        // obsolete.
                         self.carrier.troubles.settle(from, &[Trouble::OtherKey, Trouble::NoLink]);
                         self.greet_one(from);
                     }
                 }
                 Ok(())
             }
-            Kind::Request | Kind::Reply => Err(Refusal::Damaged), // taken above
+            Kind::Request | Kind::Reply => Err(Refusal::Damaged), // handled above
         }
     }
 
-    /// A peer asks for an echo, or sends one. From elsewhere it is not heard.
+    /// Answers a probe, or processes an echo. Unknown addresses are ignored.
     fn probed(&self, from: SocketAddr, probe: &Probe) {
         let carrier = &*self.carrier;
         if !probe.is_echo && self.is_known(from) {
@@ -687,7 +682,7 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         }
     }
 
-    /// A peer says what it has to say of itself. From elsewhere it is not heard.
+    /// Stores a peer's greeting. Unknown addresses are ignored.
     fn greeted(&mut self, from: SocketAddr, greeting: &[u8]) {
         let from = plain(from);
         if greeting.len() <= LONGEST_GREETING && self.peers.binary_search(&from).is_ok() {
@@ -698,15 +693,14 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         }
     }
 
-    /// Asks the peers for links that have not answered yet, if it is time.
+    /// Sends the handshakes that are due.
     fn call(&mut self, now: Instant) {
         let carrier = &*self.carrier;
         carrier.seals.call(now, &mut |datagram, to| carrier.send_sealed(datagram, to));
         self.next_call = carrier.seals.next_call();
     }
 
-    /// Greets the next of the peers, if it is time: one after the other, all within [`GREET`]. All
-    /// of them hear at once what is new.
+    /// Greets the peers round-robin, spread over [`GREET`]. A changed greeting goes to all at once.
     fn greet(&mut self, now: Instant) {
         let mut count = usize::from(now >= self.next_greeting.1).min(self.peers.len());
         let news = self.carrier.news().take();
@@ -731,7 +725,7 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
     }
 
     fn messages(&mut self, from: SocketAddr, mut records: &[u8]) -> Result<(), Refusal> {
-        // Records of one datagram come from one actor, so one look into the book does for all.
+        // A datagram's messages usually have one source, so its address is checked only once.
         let mut trusted = None;
         while !records.is_empty() {
             let (Record { src, dst, message }, rest) = wire::record(records)?;
@@ -792,7 +786,7 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         match codec::decode_message::<Msg>(message) {
             Ok((msg, weight)) => {
                 add(&counters.messages_received, 1);
-                // It lives here, as was just seen.
+                // This cannot fail: `dst` was just found in the routes.
                 let _ = self.routes.deliver(src, dst, msg, weight);
             }
             Err(_) => {
@@ -802,13 +796,13 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         }
     }
 
-    /// Whether this source lives at this address; counts it when not.
+    /// Returns whether `from` is the address of `src`, and counts a mismatch.
     fn is_from(&self, src: Id, from: SocketAddr) -> bool {
         let address = self.book.address(src);
         let right = address.is_some_and(|address| plain(address) == plain(from));
         if !right {
             add(&self.carrier.counters.wrong_source, 1);
-            // Of the peer that it says it is, if it is one.
+            // Attribute the error to the claimed sender, if that is known.
             self.carrier.troubles.note(address.unwrap_or(from), Trouble::WrongSource, from);
         }
         right

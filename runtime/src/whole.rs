@@ -1,15 +1,12 @@
 //! A disk for ordinary stateright actors: the whole storage in one small file.
 //!
-//! An actor written against plain stateright has a `Storage` that derives serde's traits.
-//! [`WholeDisk`] writes all of it at each commit: into a second file beside the old one (its name
-//! with `.new`), synced; then the two exchange their names, and the directory is synced. At every
-//! moment the name leads to one complete save, the old one or the new one. The old file is
-//! overwritten by the next commit, so a save that takes no more blocks succeeds on a full disk. The
-//! cost is that of the whole value, so this is for storages of kilobytes.
+//! [`WholeDisk`] writes the entire serde value at each commit. It writes and syncs a second file
+//! (with the suffix `.new`), swaps the two names, and syncs the directory. So the path always
+//! refers to a complete save. The next commit overwrites the old file, so a save that needs no more
+//! blocks succeeds on a full disk. This suits storages of kilobytes.
 //!
-//! The file does not say what type the value has. A program that has changed it finds the file
-//! damaged, or reads another value than was written. So let a storage that may change be an enum,
-//! with a variant for each version, new ones at the end.
+//! The file does not record the value's type. After a change of type it seems damaged, or decodes
+//! to a wrong value. So make an evolving storage an enum, and append a variant for each version.
 //!
 //! # The file
 //!
@@ -44,7 +41,7 @@ const HEADER: usize = 24;
 pub struct WholeDisk<T> {
     path: PathBuf,
     buffer: Vec<u8>,
-    /// Whether the names may have changed since the directory was last synced.
+    /// Whether a rename may have happened since the directory was last synced.
     is_renamed: bool,
     value: PhantomData<fn() -> T>,
 }
@@ -68,12 +65,12 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
     pub fn open(path: impl Into<PathBuf>) -> Result<Self, DiskError> {
         let disk = Self::at(path.into());
         disk.read()?;
-        // The file was synced before it got its name.
+        // Only the directory needs a sync: the file was synced before its rename.
         disk.sync_name()?;
         Ok(disk)
     }
 
-    /// Where the file is.
+    /// Returns the file's path.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -100,7 +97,7 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
             )));
         };
         let word = |at: usize| {
-            // Four bytes of a header of 24, at a constant place inside it.
+            // This cannot fail: all offsets are constants within the header.
             u32::from_le_bytes(header[at..at + 4].try_into().unwrap())
         };
         if &header[..8] != MAGIC {
@@ -150,7 +147,8 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
         beside.push(".new");
         let beside = PathBuf::from(beside);
         if self.is_renamed {
-            // After a power cut, the file that is overwritten next might have the name again.
+            // Otherwise a power cut could undo the rename, and expose the file that is overwritten
+            // next.
             self.sync_name()?;
         }
         let mut options = OpenOptions::new();
@@ -183,8 +181,8 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
     }
 }
 
-/// Gives a new file the name of an old one, and that the new one's. The old one is not kept where
-/// the file system cannot do that, or where a link leads to it: a copy must not be overwritten.
+/// Swaps two files' names. Falls back to a plain rename if that is unsupported, or if `old` is
+/// linked: the next commit would overwrite the linked copy.
 fn exchange(new: &Path, old: &Path) -> io::Result<()> {
     let is_alone = fs::symlink_metadata(old).is_ok_and(|old| old.is_file() && old.nlink() == 1);
     if is_alone && renameat_with(CWD, new, CWD, old, RenameFlags::EXCHANGE).is_ok() {

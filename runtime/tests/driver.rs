@@ -1,5 +1,5 @@
-//! The duties of the driver, one test for each. Nothing here sleeps for luck: disks block on
-//! channels, the clock is moved by hand, and every wait is for a condition.
+//! Tests of the driver's guarantees. They do not depend on timing: disks block on channels, the
+//! clock is manual, and every wait is for a condition.
 
 use std::borrow::Cow;
 use std::io;
@@ -18,24 +18,24 @@ use stateright::actor::{Actor, Id, Out};
 const ME: usize = 1;
 const PEER: usize = 2;
 
-/// What the actor of these tests is told to do.
+/// Commands to the test actor, and its replies.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 enum Msg {
-    /// Save, then say this.
+    /// Save the number, and reply with it.
     Write(u32),
-    /// Say this, with no save.
+    /// Reply with the number, without saving.
     Say(u32),
     /// Set timer `.0` to `.1` milliseconds.
     Set(u8, u64),
     /// Set timer `.0` to any moment from `.1` to `.2` milliseconds.
     Between(u8, u64, u64),
     Cancel(u8),
-    /// Choose one of these, under this key.
+    /// Make a random choice among the numbers, under this key.
     Choose(&'static str, Vec<u32>),
-    /// Send this to yourself first, and say it when it comes.
+    /// Send the number to yourself, and reply when it arrives.
     Echo(u32),
     Panic,
-    /// What the actor says.
+    /// The actor's reply.
     Said(u32),
     Fired(u8),
     Chosen(u32),
@@ -81,7 +81,7 @@ impl Actor for Probe {
     fn on_timeout(&self, _: Id, _: &mut Cow<Vec<u32>>, timer: &u8, o: &mut Out<Self>) {
         o.send(Id::from(PEER), Msg::Fired(*timer));
         if *timer == 9 {
-            // At once, which means in the next turn.
+            // A zero delay fires in the next loop iteration.
             o.set_timer(9, Duration::ZERO..Duration::ZERO);
         }
     }
@@ -91,7 +91,7 @@ impl Actor for Probe {
     }
 }
 
-/// Shows each commit, and returns from it when it is told how.
+/// A disk that reports each commit, and blocks until the test supplies its result.
 struct Gate {
     began: Sender<Vec<u32>>,
     end: Receiver<bool>,
@@ -167,8 +167,7 @@ fn no_message_leaves_before_the_saves_of_its_actor_are_durable_nor_one_of_a_step
 
     inbox.try_deliver(peer, Msg::Write(1));
     assert_eq!(next(&commits), [1]);
-    // The first batch is being committed. The next ones are computed meanwhile; they save nothing,
-    // or something.
+    // While the first commit blocks, more steps run, with and without saves.
     inbox.try_deliver(peer, Msg::Say(2));
     until("the second is computed", || handle.counters().steps == 3);
     inbox.try_deliver(peer, Msg::Write(3));
@@ -177,19 +176,19 @@ fn no_message_leaves_before_the_saves_of_its_actor_are_durable_nor_one_of_a_step
     assert!(said.try_recv().is_err());
     assert_eq!(handle.counters().released, 0);
 
-    // What 2 may tell of is durable now, and what 3 and 4 tell of is not.
+    // The first commit releases replies 1 and 2, but not 3 and 4.
     verdict.send(true).unwrap();
     for n in [1, 2] {
         assert_eq!(next(&said), Msg::Said(n));
     }
-    // What piled up is one commit, of the newest save.
+    // The pending saves become one commit, of the newest.
     assert_eq!(next(&commits), [1, 3, 4]);
     assert!(said.try_recv().is_err());
     verdict.send(true).unwrap();
     for n in [3, 4] {
         assert_eq!(next(&said), Msg::Said(n));
     }
-    // Nothing is saved and everything before is durable: no commit.
+    // A step without a save needs no commit once the earlier ones are durable.
     inbox.try_deliver(peer, Msg::Say(5));
     assert_eq!(next(&said), Msg::Said(5));
     assert_eq!(handle.counters().commits, 2);
@@ -208,11 +207,11 @@ fn a_failed_commit_sends_nothing_and_ends_the_actor() {
     inbox.try_deliver(Id::from(PEER), Msg::Say(2));
     until("the second is computed", || handle.counters().steps == 3);
     verdict.send(false).unwrap();
-    // No stop: it ends by itself.
+    // The driver exits without being asked to stop.
     let error = handle.join().unwrap_err();
     assert!(matches!(error, DriverError::Commit(_)), "{error}");
     assert_eq!(said.iter().count(), 0);
-    // One try, no more.
+    // The commit is not retried.
     assert_eq!(commits.iter().count(), 0);
     assert!(!inbox.try_deliver(Id::from(PEER), Msg::Say(3)));
 }
@@ -256,7 +255,7 @@ fn a_panic_keeps_what_went_before_and_sends_nothing_of_its_turn() {
 fn a_panicking_turn_says_nothing_of_what_it_did_before() {
     let (out, said) = wire();
     let driver = me(MemoryDisk::new());
-    // One batch: it waits before the actor starts.
+    // Queue the messages before the start, so that they form one batch.
     for msg in [Msg::Write(1), Msg::Say(2), Msg::Panic, Msg::Say(3)] {
         assert!(driver.inbox().try_deliver(Id::from(PEER), msg));
     }
@@ -286,7 +285,7 @@ fn due_timers_fire_before_the_messages_of_the_turn_earliest_first() {
     assert_eq!(next(&said), Msg::Fired(1));
     assert_eq!(next(&said), Msg::Said(7));
 
-    // A wake-up is a turn too; timer 4 is due, and no other any more.
+    // Waking the loop also fires due timers. Only timer 4 is left.
     clock.advance(Duration::from_millis(969));
     inbox.wake();
     tell(Msg::Say(8));
@@ -312,10 +311,10 @@ fn a_timer_that_waits_for_company_fires_with_the_first_turn_of_its_range() {
         Ok(Next::Wait(Some(pause))) => pause.as_millis(),
         next => panic!("{next:?}"),
     };
-    // By itself it fires in the last quarter of its range.
+    // On an idle loop, the timer fires in the last quarter of its range.
     tell(Msg::Between(1, 40, 80));
     assert!((70..80).contains(&turn()));
-    // Any other timer fires when it is drawn to.
+    // An ordinary timer waits for its random deadline.
     tell(Msg::Between(2, 40, 3_600_000));
     turn();
     for (pause, msg) in [(39, Msg::Say(7)), (1, Msg::Say(8))] {
@@ -359,8 +358,7 @@ fn deadlines_count_from_the_reading_of_the_turn() {
         .unwrap();
     handle.inbox().try_deliver(Id::from(PEER), Msg::Say(0));
     assert_eq!(next(&said), Msg::Said(0));
-    // Set for 50 ms after the reading; the handler took 100 ms; so it is due, though the clock
-    // stands still.
+    // The 50 ms count from before the handler, which took 100 ms, so the timer is already due.
     assert_eq!(next(&said), Msg::Fired(1));
 }
 
@@ -374,7 +372,7 @@ fn a_timer_that_is_set_for_at_once_does_not_keep_messages_waiting() {
         assert_eq!(next(&said), Msg::Fired(9));
     }
     inbox.try_deliver(Id::from(PEER), Msg::Say(1));
-    // Without a pause: the timer says much while this thread has no turn.
+    // Drain without sleeping, since the timer floods the channel.
     let start = Instant::now();
     while next(&said) != Msg::Said(1) {
         assert!(start.elapsed() < PATIENCE, "the message is never heard");
@@ -425,7 +423,7 @@ fn an_actor_can_write_to_itself_and_to_its_neighbours() {
     handle.inbox().try_deliver(Id::from(PEER), Msg::Echo(1));
     let (me, peer) = (Id::from(ME), Id::from(PEER));
     assert_eq!(next(&door), (me, peer, Msg::Said(1)));
-    // The neighbour speaks to its own `Id`, which is delivered to itself and not through its door.
+    // The neighbour replies to its own `Id`, which reaches its inbox and not the listener.
     neighbour.inbox().try_deliver(me, Msg::Say(2));
     until("it hears itself", || neighbour.counters().steps == 3);
     assert!(door.try_recv().is_err() && said.try_recv().is_err());
@@ -554,7 +552,7 @@ fn run_barrier(syncs: bool) {
     for msg in [Msg::Write(2), Msg::Write(3), Msg::Say(4)] {
         inbox.try_deliver(Id::from(PEER), msg);
     }
-    // What comes before the barrier is stored by itself, and so is what the barrier saves.
+    // The saves before the barrier and the barrier's own save are separate commits.
     assert_eq!(next(&commits), [1, 2]);
     assert!(said.try_recv().is_err());
     verdict.send(true).unwrap();
@@ -579,7 +577,7 @@ fn of_what_is_said_in_a_turn_only_the_newest_is_sent_where_it_covers_the_rest() 
         _ => false,
     };
     let driver = me(MemoryDisk::new()).releases(Releases { covers, ..Releases::default() });
-    // One batch: it waits before the actor starts.
+    // Queue the messages before the start, so that they form one batch.
     for n in [11, 21, 12, 13, 22] {
         assert!(driver.inbox().try_deliver(Id::from(PEER), Msg::Say(n)));
     }
@@ -612,7 +610,7 @@ fn a_flood_is_counted_and_the_order_is_kept() {
     assert!(counters.batches >= 15);
 }
 
-/// Chooses what it is told to, as soon as that is offered; and whether it is offered again.
+/// A scheduler that picks each step that the test names, as soon as it is offered.
 struct Told {
     chosen: Receiver<(&'static str, bool)>,
     next: Option<(&'static str, bool)>,
@@ -640,7 +638,7 @@ fn actors_that_are_led_do_what_is_chosen_and_nothing_else() {
     for msg in [Msg::Set(7, 3_600_000), Msg::Say(1), Msg::Write(2)] {
         inbox.try_deliver(Id::from(PEER), msg);
     }
-    // The last message first, and again; a timer an hour before its time, and once.
+    // Deliver the last message first and twice, then fire a timer an hour early.
     for (what, is_last, heard) in [
         ("Write(2)", false, Some(Msg::Said(2))),
         ("Write(2)", true, Some(Msg::Said(2))),
@@ -657,8 +655,7 @@ fn actors_that_are_led_do_what_is_chosen_and_nothing_else() {
     assert_eq!(running.counters().steps, 5, "a start, and what was chosen");
 }
 
-/// Drops what says 0, takes a `Say` for a repetition of a lower one, and holds `Echo` back until
-/// something is written.
+/// Drops reply 0, lets a `Say` replace a lower one, and defers `Echo` until something is written.
 struct Thrifty;
 
 impl Shaper<Probe> for Thrifty {
@@ -708,7 +705,7 @@ fn a_shaper_drops_repeated_requests_and_defers_others_for_a_bounded_time() {
     assert_eq!(answers, [6, 4].map(Msg::Said));
 }
 
-/// Paces `Echo`, whose number is its work. An actor has as much under way as it wrote last.
+/// Batches `Echo`, whose number is its cost. The last written number is the work in flight.
 struct Pacer;
 
 impl Shaper<Probe> for Pacer {
@@ -747,7 +744,7 @@ fn paced_messages_wait_for_as_much_work_as_is_under_way_but_not_for_long() {
     clock.advance(longest);
     assert_eq!(turn(&[]).1, [Msg::Said(4)]);
 
-    // What is under way shrinks.
+    // Less work in flight releases the waiting message.
     assert_eq!(turn(&[Msg::Echo(3)]).1, []);
     let mut answers = turn(&[Msg::Write(2)]).1;
     until("both are answered, with the clock standing still", || {

@@ -62,7 +62,7 @@ fn on(system: &str, test: &str) {
     assert!(String::from_utf8_lossy(&ran.stdout).contains(" 1 passed"), "{test} did not run");
 }
 
-/// Takes what is left of a disk, as another program might, but for so many bytes.
+/// Fills the disk as another program might, leaving `but` bytes free.
 fn fill(disk: &Path, but: u64) {
     let mut file = File::options().create(true).append(true).open(disk.join("other")).unwrap();
     let mut piece = 64 << 20;
@@ -75,7 +75,7 @@ fn fill(disk: &Path, but: u64) {
     }
     while file.write_all(&[1; 4096]).and_then(|()| file.sync_all()).is_ok() {}
     file.set_len(file.metadata().unwrap().len() - but).unwrap();
-    // So that the next write to a mapped page has to find space again.
+    // Sync, so that the next write to a mapped page has to allocate again.
     rustix::fs::syncfs(&file).unwrap();
 }
 
@@ -95,9 +95,10 @@ fn child_deletes_on_a_full_disk() {
         (0..400).for_each(|n| store.put(Key(n), "x".repeat(1000)));
     })
     .unwrap();
-    // A node saves such a file, too, before it serves.
+    // A node also commits to a `WholeDisk` before it serves.
     WholeDisk::init(node.join("past")).unwrap().commit(Vec::<u8>::new()).unwrap();
-    // It runs when the disk is filled; it starts on it; it starts without its lock files.
+    // The disk fills under a running store. Later rounds start on a full disk, one with emptied
+    // lock files.
     for start in 0..4 {
         if start == 2 {
             fs::write(node.join("replica/owner.lock"), "").unwrap();
@@ -118,7 +119,7 @@ fn child_deletes_on_a_full_disk() {
                 journal.commit(&mut vec![(0, store.clone())]).unwrap();
             }
         }
-        // More than the journal takes, so this returns when the store has it.
+        // This is too large for the journal, so the commit waits for LMDB.
         (0..400).for_each(|_| store.put(Key(999), "x".repeat(100_000)));
         journal.commit(&mut vec![(0, store)]).unwrap();
         journal.tend().unwrap();

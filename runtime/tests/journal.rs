@@ -1,4 +1,4 @@
-//! A node's stores behind their journal: what was committed is there, whatever was there before.
+//! Tests that journaled stores keep every committed write.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -35,11 +35,11 @@ type Rows = BTreeMap<Key, String>;
 
 const NAMES: [&str; 3] = ["replica", "gateway", "coordinator"];
 const STORES: LmdbOptions = LmdbOptions { map_size: 256 << 10, check: Check::Rows };
-/// Small files, so that they take turns; and stores that follow only when they have to.
+/// Small files that switch often, and no checkpoints by time.
 const SMALL: JournalOptions =
     JournalOptions { least: 64 << 10, most: 256 << 10, lag: Duration::from_secs(3600) };
 
-/// A directory whose syncs cost nothing, where there is one.
+/// Creates a temporary directory, in memory if possible, so that syncs are fast.
 fn quick_dir() -> TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap()
 }
@@ -70,7 +70,7 @@ fn rows(store: &TheStore) -> Rows {
     store.scan(Unbounded, Unbounded, usize::MAX).into_iter().collect()
 }
 
-/// Its actors' handles.
+/// Loads a handle for each store.
 fn load(journal: &mut TheJournal) -> Vec<TheStore> {
     (0..NAMES.len()).map(|place| journal.load(place).unwrap().unwrap()).collect()
 }
@@ -79,10 +79,9 @@ fn all_rows(dir: &Path) -> Vec<Rows> {
     load(&mut open(dir).unwrap()).iter().map(rows).collect()
 }
 
-/// What a killed process leaves: the files as they are, with all that was written.
+/// Copies the files as a killed process would leave them.
 ///
-/// Of one moment, so it reads until nothing has changed meanwhile: stores follow on a thread of
-/// their own.
+/// It rereads until they are stable, because the checkpoint thread may be writing.
 fn copy(dir: &Path) -> TempDir {
     let read = || {
         let places = NAMES.iter().chain(&["journal"]).flat_map(|place| {
@@ -104,7 +103,7 @@ fn copy(dir: &Path) -> TempDir {
     copy
 }
 
-/// Actors that write and save at random, for some commits.
+/// Simulates actors that write and save at random.
 struct Node {
     journal: TheJournal,
     stores: Vec<TheStore>,
@@ -156,7 +155,7 @@ fn what_was_committed_is_there_after_a_stop_and_after_a_kill() {
         drop(node);
         assert_eq!(all_rows(killed.path()), now, "round {round}, killed");
         assert_eq!(all_rows(dir.path()), now, "round {round}, stopped");
-        // It goes on from what a kill left as well.
+        // A node also continues from the files of a killed one.
         let mut node = Node::start(killed.path(), round);
         node.run(20);
         let now = node.rows();
@@ -165,7 +164,7 @@ fn what_was_committed_is_there_after_a_stop_and_after_a_kill() {
     }
 }
 
-/// What a store holds with what its journal has, without the other stores.
+/// Reads one store with its journaled writes, without opening the others.
 fn look(dir: &Path, name: &str) -> Result<Rows, DiskError> {
     let place = dir.join(name);
     let (cluster, kind) = whose(&place)?;
@@ -247,7 +246,7 @@ fn stores_follow_after_a_while_without_being_asked() {
     journal.commit(&mut vec![(0, store.clone())]).unwrap();
     let start = Instant::now();
     loop {
-        // A handle looks what its store has when it writes.
+        // A handle notices a checkpoint only when it writes.
         let mut copy = store.clone();
         copy.put(Key(2), "b".into());
         if copy.held() == 1 {
@@ -258,7 +257,7 @@ fn stores_follow_after_a_while_without_being_asked() {
     }
 }
 
-/// What no file can take goes around the journal, together with what is saved with it.
+/// An oversized save bypasses the journal, along with the other saves of its commit.
 #[test]
 fn a_save_of_any_size_is_committed() {
     let dir = quick_dir();
@@ -288,7 +287,7 @@ fn init_large(path: &Path) {
     }
 }
 
-/// No file runs out of bytes here, and no time is up.
+/// Only the limit on the number of writes triggers checkpoints here.
 #[test]
 fn short_writes_do_not_pile_up_in_memory() {
     const BATCH: u32 = 1024;
@@ -300,13 +299,13 @@ fn short_writes_do_not_pile_up_in_memory() {
     for first in (0..4 * WRITES).step_by(BATCH as usize) {
         (first..first + BATCH).for_each(|key| store.put(Key(20_000 + key), String::new()));
         journal.commit(&mut vec![(0, store.clone())]).unwrap();
-        // Both files, and the writes before them that share a table with those.
+        // Allow for two journal files, and for earlier writes in the same memtable.
         assert!(store.held() <= (3 * (WRITES + BATCH)) as usize, "{}", store.held());
     }
 }
 
-/// A store follows in slices, and its map may move between two of them. No handle sees a slice, and
-/// after the last one the store has all of the save, and says so.
+/// A checkpoint takes several transactions, with remaps between them. No handle sees a partial one,
+/// and the last records the journal position.
 #[test]
 fn a_store_follows_in_slices_that_no_handle_sees() {
     let dir = quick_dir();
@@ -317,12 +316,12 @@ fn a_store_follows_in_slices_that_no_handle_sees() {
     let mut snapshots = Vec::new();
     for round in 1..4 {
         snapshots.push((stores[0].clone(), rows(&stores[0])));
-        // More than three slices, and more than the map has room for.
+        // These writes need more than three transactions, and a larger map.
         (0..3000).for_each(|key| stores[0].put(Key(key * round), format!("{round:300}")));
         (0..3000).step_by(7).for_each(|key| stores[0].delete(&Key(key + round)));
         let now = rows(&stores[0]);
         journal.commit(&mut vec![(0, stores[0].clone())]).unwrap();
-        // Until what the first store has written is in a file that is needed no more.
+        // Commit until the journal file with the first store's writes is recycled.
         for key in 0..600 {
             stores[1].put(Key(key), String::new());
             journal.commit(&mut vec![(1, stores[1].clone())]).unwrap();
@@ -338,10 +337,10 @@ fn a_store_follows_in_slices_that_no_handle_sees() {
     assert!(rows(&load(&mut open_with(dir.path(), options).unwrap())[0]) == now);
 }
 
-/// How long the files of the next test's child may become: a limit that stands for the disk.
+/// The file size limit that simulates a small disk.
 const DISK: u64 = 4 << 20;
 
-/// As many rows as no file of the journal takes at once. Each has a page of its own.
+/// Enough one-page rows to exceed a journal file.
 const ROWS: u32 = 100;
 
 /// Runs a test that limits the length of its files, in a process of its own.
@@ -376,7 +375,7 @@ fn child_deletes_on_a_full_disk() {
     let map = || length(&dir.join("replica/data.mdb"));
     let mut journal = open(dir).unwrap();
     let (room, mut store) = (journal.room(), load(&mut journal).remove(0));
-    // Such a commit waits for the stores.
+    // These commits bypass the journal, so they wait for LMDB.
     let add = |store: &mut TheStore, journal: &mut TheJournal, from: u32| {
         (from..from + ROWS).for_each(|key| store.put(Key(key), "x".repeat(3000)));
         journal.commit(&mut vec![(0, store.clone())]).unwrap();
@@ -389,7 +388,7 @@ fn child_deletes_on_a_full_disk() {
         let has_more = DISK - map >= map / 4;
         assert!(!has_more || used <= map / 4 * 3, "{used} of {map} bytes, and the disk has more");
     }
-    // Others take the rest of the disk.
+    // Simulate other programs filling the disk.
     limit(map());
     for from in (0..keys).step_by(10) {
         (from..from + 10).for_each(|key| store.delete(&Key(key)));
@@ -414,7 +413,7 @@ fn child_looks_at_files_with_holes() {
     let dir = Path::new(&dir);
     let map = STORES.map_size as u64;
     for name in NAMES {
-        // What a store begins with is far shorter than half of it.
+        // Turn the second half of the file, which a new store does not use, into a hole.
         let file = File::options().write(true).open(dir.join(name).join("data.mdb")).unwrap();
         file.set_len(map / 2).unwrap();
         file.set_len(map).unwrap();
@@ -435,13 +434,13 @@ fn a_node_that_had_no_log_gets_one() {
         disk.commit(store.clone()).unwrap();
         before = rows(&store);
     }
-    // Its making was interrupted.
+    // Simulate an interrupted creation of the journal.
     fs::create_dir(dir.path().join("journal.tmp")).unwrap();
     fs::write(dir.path().join("journal.tmp/odd"), b"half").unwrap();
     assert_eq!(all_rows(dir.path()), [before.clone(), before.clone(), before]);
     assert!(!dir.path().join("journal.tmp").exists());
 
-    // From then on no store is opened without it.
+    // The stores can no longer be used without the journal.
     for disk in &mut stores(dir.path()).unwrap() {
         let refused = disk.load().unwrap_err().to_string();
         assert!(refused.contains("are in its node's journal"), "{refused}");
@@ -449,8 +448,7 @@ fn a_node_that_had_no_log_gets_one() {
     }
 }
 
-/// Makes every record of a store's identity in its file say the format `to`. Returns what they
-/// said.
+/// Sets the format version in every copy of a store's identity record. Returns the old versions.
 fn set_format(dir: &Path, name: &str, to: u32) -> Vec<u32> {
     let path = dir.join(name).join("data.mdb");
     let (mut bytes, mut said) = (fs::read(&path).unwrap(), Vec::new());
@@ -488,7 +486,7 @@ fn stores_of_an_older_format_are_marked_before_their_journal_takes_a_write() {
     assert!(refused.contains("Use the program that made it"), "{refused}");
 }
 
-/// Puts files of one copy into another.
+/// Copies the named files from one directory to another.
 fn put_back(from: &Path, to: &Path, names: &[&str]) {
     for name in names {
         fs::copy(from.join(name), to.join(name)).unwrap();
@@ -510,7 +508,7 @@ fn an_older_copy_of_a_store_or_of_the_log_alone_is_refused() {
     let new = copy(dir.path());
     assert_eq!(all_rows(new.path()), now);
 
-    // A store, with the file beside it that says which commit was its newest.
+    // Roll back a store together with its `newest` file.
     put_back(old.path(), dir.path(), &["replica/data.mdb", "replica/newest"]);
     let refused = refusal(dir.path());
     assert!(refused.contains("replica") && refused.contains("older copy"), "{refused}");
@@ -526,7 +524,7 @@ fn an_older_copy_of_a_store_or_of_the_log_alone_is_refused() {
     put_back(new.path(), dir.path(), &JOURNAL);
     assert_eq!(all_rows(dir.path()), now);
 
-    // A store that lacks no more than the journal still has is as good as the newest.
+    // An older store is accepted if the journal still has all its missing writes.
     let mut node = Node::start(dir.path(), 2);
     node.run(2);
     let now = node.rows();
@@ -551,7 +549,7 @@ fn a_log_belongs_to_its_stores() {
     let refused = refusal(dir.path());
     assert!(refused.contains("gateway") && refused.contains("a different journal"), "{refused}");
 
-    // A store that was made anew, or that never had a journal.
+    // A recreated store, which never had a journal, is refused.
     fs::remove_dir_all(dir.path().join("gateway")).unwrap();
     TheDisk::init(&dir.path().join("gateway"), 1, "gateway", STORES, |_| ()).unwrap();
     let refused = refusal(dir.path());
@@ -597,18 +595,18 @@ fn a_save_of_another_store_or_of_another_history_is_refused() {
     }
 }
 
-/// What may be wrong with a file of a journal.
+/// Kinds of damage to a journal file.
 #[derive(Clone, Copy, Debug)]
 enum Damage {
     Bit(usize, u8),
-    /// When a block is full of zeros.
+    /// A block is full of zeros.
     Zero(usize),
-    /// When a block holds what another one should.
+    /// A block has another block's contents.
     Moved(usize, usize),
     Cut(usize),
 }
 
-/// Every block is damaged in several ways. What opens has every row.
+/// Every block is damaged in several ways. If the journal still opens, no row may be missing.
 #[test]
 fn damage_is_refused_or_makes_no_difference() {
     const BLOCK: usize = 4096;

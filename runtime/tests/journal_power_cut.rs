@@ -1,12 +1,10 @@
-//! The plug is pulled at every write and every sync of a node's journal and of the stores behind
-//! it.
+//! Simulates a power cut at every write and sync of a journal and its stores.
 //!
-//! Every content of all files that a power cut could have left ([`power`]) is opened: the stores
-//! must hold what the last commit that had returned left, or all of the one under way. Files take
-//! turns, grow, and are prepared for the next turn while stores follow, so that a cut falls between
-//! any two steps of that.
+//! Each possible result ([`power`]) must recover to the last completed commit or the one in
+//! progress. Cuts also fall between all steps of switching, growing, checkpointing and recycling
+//! files.
 //!
-//! The control leaves out the syncs, and must find what is lost.
+//! A control run ignores the syncs, and must detect lost data.
 
 mod power;
 
@@ -41,14 +39,14 @@ type TheJournal = Journal<Key, String>;
 /// The rows of both stores.
 type Content = [BTreeMap<Key, String>; 2];
 
-/// What a commit is to leave.
+/// The expected contents after a commit.
 struct State {
     content: Content,
-    /// Whether it went around the journal. Then each store has its save by itself.
+    /// Whether the commit bypassed the journal, and so is atomic only per store.
     is_apart: bool,
 }
 
-/// No record has room for so many bytes.
+/// A row size that exceeds any journal record.
 const HUGE: usize = 150_000;
 
 const STORES: [&str; 2] = ["replica", "gateway"];
@@ -62,7 +60,7 @@ const FILES: [&str; 7] = [
     "gateway/newest",
 ];
 const SMALL: LmdbOptions = LmdbOptions { map_size: 256 << 10, check: Check::Rows };
-/// Stores follow such a journal in slices of eight pages, so cuts come between slices too.
+/// These sizes give LMDB transactions of eight pages, so cuts also fall within a checkpoint.
 const OPTIONS: JournalOptions =
     JournalOptions { least: 64 << 10, most: 128 << 10, lag: Duration::from_millis(200) };
 
@@ -90,14 +88,15 @@ fn load(journal: &mut TheJournal) -> [LmdbStore<Key, String>; 2] {
     [0, 1].map(|place| journal.load(place).unwrap().unwrap())
 }
 
-/// How many operations the commits of a run have; each has about five.
+/// Returns the number of writes in a run. A commit has about five.
 fn operations() -> usize {
     std::env::var("CUT_OPERATIONS").ok().and_then(|n| n.parse().ok()).unwrap_or(1000)
 }
 
-/// Runs commits under watch: the files before them, what happened, and the content after each.
+/// Runs commits, and returns the initial files, the recorded I/O, and the contents after each
+/// commit.
 fn history() -> (Vec<Vec<u8>>, Vec<Event>, Vec<State>) {
-    // Where this is on a disk, records go past the system's cache as a node's do.
+    // Use a real disk if possible, so that records are written with `O_DIRECT` as in a node.
     let dir = tempfile::tempdir().unwrap();
     init(dir.path());
     let mut journal = open(dir.path()).unwrap();
@@ -113,7 +112,7 @@ fn history() -> (Vec<Vec<u8>>, Vec<Event>, Vec<State>) {
         for (place, store) in stores.iter_mut().enumerate().take(1 + rng.usize(..2)) {
             for _ in 0..1 + rng.usize(..6) {
                 let key = Key(rng.u32(..60));
-                // Some rows take pages of their own, and some saves go around the journal.
+                // Some rows need overflow pages, and some saves bypass the journal.
                 let length = if rng.u8(..200) == 0 { HUGE } else { rng.usize(..2500) };
                 match rng.u8(..4) {
                     0 => store.delete(&key),
@@ -130,12 +129,12 @@ fn history() -> (Vec<Vec<u8>>, Vec<Event>, Vec<State>) {
         journal.commit(&mut saves).unwrap();
         watch().events.push(Event::Returned(states.len() - 1));
     }
-    // The last turn ends, and so does the node.
+    // Also record the last checkpoint at shutdown.
     drop((journal, stores));
     (before, std::mem::take(&mut watch().events), states)
 }
 
-/// Cuts the power after each event; how many contents were made, and how many of them were wrong.
+/// Cuts the power after each event. Returns the numbers of disk images tried and of wrong ones.
 fn cut(syncs_count: bool) -> (usize, usize) {
     let (before, events, states) = history();
     let turns = [0, 1].map(|of| {
@@ -182,7 +181,7 @@ fn every_power_cut_leaves_what_was_committed() {
     assert_eq!(wrong, 0, "of {cuts} cuts");
 }
 
-/// Without syncs LMDB itself may stumble over a file, so this runs in a process of its own.
+/// Without syncs LMDB may crash on the file, so this runs in a child process.
 #[test]
 fn without_syncs_a_power_cut_loses_what_was_committed() {
     let control = Command::new(std::env::current_exe().unwrap())
@@ -219,8 +218,8 @@ fn a_failed_sync_is_returned_and_never_retried() {
     assert!(watch().events.is_empty(), "a failed sync was tried again");
 }
 
-/// A store behind the journal finds no room: the node ends with a sentence, and what was
-/// acknowledged is there when there is room again.
+/// A checkpoint runs out of space. The node stops with an error, and recovers all acknowledged
+/// writes once there is space.
 #[test]
 fn a_full_disk_ends_the_node_and_loses_nothing() {
     let _turn = turn();
@@ -254,8 +253,8 @@ fn a_full_disk_ends_the_node_and_loses_nothing() {
     }
 }
 
-/// Each write and each sync of a run says EIO, once: of a start, of records, of turns, of commits
-/// of the stores with their meta pages, and of a map that grows.
+/// Fails each write and sync in turn with EIO: in recovery, records, file switches, LMDB commits
+/// and map growth.
 #[test]
 fn after_one_failed_write_or_sync_everything_that_was_acknowledged_is_there() {
     let _turn = turn();
@@ -266,7 +265,7 @@ fn after_one_failed_write_or_sync_everything_that_was_acknowledged_is_there() {
     }
 }
 
-/// Whether the run came as far as this call.
+/// Runs with I/O call number `call` failing. Returns whether that call was reached.
 fn fails_once(call: usize, works: bool) -> bool {
     let dir = power::quick_dir();
     init(dir.path());
@@ -287,7 +286,7 @@ fn fails_once(call: usize, works: bool) -> bool {
         }
     }
     let has_failed = watch().fail_once.take().is_none();
-    // The second start finds what the first has repaired, and written behind that.
+    // The second start must see the first one's repairs and later writes.
     for start in 0..2 {
         let opened = open(dir.path());
         let mut journal = opened.unwrap_or_else(|why| panic!("call {call}, {works}: {why}"));

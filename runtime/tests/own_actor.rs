@@ -1,8 +1,7 @@
-//! An actor of one's own, and all that there is for it: it is checked, runs over links that lose,
-//! double and delay, starts again on its disk, is recorded, and does the same once more.
+//! A complete example of a custom actor: model-checked, run over faulty links, restarted from disk,
+//! recorded and replayed.
 //!
-//! To be copied. (`examples/counter.rs` is smaller, and runs its nodes as processes that are
-//! killed.)
+//! Use it as a template. (`examples/counter.rs` is smaller, and runs real processes.)
 
 use std::borrow::Cow;
 use std::net::SocketAddr;
@@ -22,8 +21,7 @@ use stateright::{Checker, Expectation, Model};
 /// How many nodes run.
 const NODES: usize = 3;
 
-/// The program around a node. It is no actor: in a process it is a listener, and in the model it is
-/// not there.
+/// The id of the host program: a listener in a process, and absent in the model.
 const PROGRAM: usize = 99;
 
 // The actor.
@@ -42,12 +40,12 @@ impl OrderedKey for Highest {
     }
 }
 
-/// A node that keeps the highest number that it hears, and tells the others and its program.
+/// A node that keeps the highest number received, and sends it to its peers and its program.
 ///
 /// Its storage is any `Store`: a [`MapStore`] where it is checked, an [`LmdbStore`] where it runs.
 struct Node<S> {
     others: Vec<Id>,
-    /// What it begins with where there was no `init`: in the model.
+    /// The initial store in the model, where there is no `init`.
     first: S,
 }
 
@@ -56,7 +54,7 @@ impl<S: Store<Highest, u64>> Node<S> {
         Node { others: model_peers(id, nodes), first }
     }
 
-    /// Tells what it knows, and will again: messages may be lost.
+    /// Broadcasts the highest number, and schedules a repeat, since messages may be lost.
     fn tell(&self, store: &S, out: &mut Out<Self>) {
         if let Some(highest) = store.get(&Highest) {
             out.broadcast(&self.others, &highest);
@@ -93,7 +91,7 @@ impl<S: Store<Highest, u64>> Actor for Node<S> {
     }
 }
 
-// Checked: every order of messages and timers, messages that are lost or doubled, and a crash.
+// Model checking: every order of messages and timers, with loss, duplication and a crash.
 
 #[test]
 fn what_a_node_has_told_it_knows_for_ever() {
@@ -117,7 +115,7 @@ fn what_a_node_has_told_it_knows_for_ever() {
         .assert_properties();
 }
 
-// Run.
+// Running the actor on real sockets and disks.
 
 type Rows = LmdbStore<Highest, u64>;
 type Disk = LmdbDisk<Highest, u64>;
@@ -127,12 +125,12 @@ const OPTIONS: LmdbOptions = LmdbOptions { map_size: 1 << 20, check: Check::Rows
 /// A node that runs in this process.
 struct Running {
     node: Handle<u64>,
-    /// What it tells its program.
+    /// The numbers that the node sends to its program.
     told: Receiver<u64>,
     _transport: Transport,
 }
 
-/// Starts the nodes on the disks in this directory, over links that misbehave like this.
+/// Starts the nodes from their stores in `directory`, with these network faults.
 fn start(directory: &Path, faults: &Faults) -> Vec<Running> {
     let book = AddressBook::new();
     let endpoints = (0..NODES).map(|id| {
@@ -142,7 +140,7 @@ fn start(directory: &Path, faults: &Faults) -> Vec<Running> {
         book.insert(id.into(), endpoint.address());
         endpoint
     });
-    // All are bound before the first one speaks.
+    // Bind all sockets before any node sends.
     let endpoints: Vec<_> = endpoints.collect();
     let start = |(id, endpoint): (usize, Endpoint)| {
         let disk = Disk::open(&disk_of(directory, id), 1, "node", OPTIONS).unwrap();
@@ -150,7 +148,7 @@ fn start(directory: &Path, faults: &Faults) -> Vec<Running> {
         let (tell, told) = channel();
         let routes = Routes::new().inbox(id.into(), driver.inbox());
         let routes = routes.listener(PROGRAM.into(), move |_, _, known| {
-            let _ = tell.send(known); // the test may be over
+            let _ = tell.send(known); // fails only after the test has ended
         });
         let routes = Arc::new(routes);
         let transport = endpoint.start(book.clone(), Arc::clone(&routes)).unwrap();
@@ -187,7 +185,7 @@ fn nodes_learn_over_bad_links_remember_without_any_and_do_it_all_again() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
     for id in 0..NODES {
-        // Once in a node's life.
+        // A store is initialised only once, not at each start.
         Disk::init(&disk_of(directory, id), 1, "node", OPTIONS, |_| ()).unwrap();
     }
     let bad = Faults {
@@ -201,7 +199,7 @@ fn nodes_learn_over_bad_links_remember_without_any_and_do_it_all_again() {
     assert!(nodes[0].node.inbox().try_deliver(PROGRAM.into(), 7));
     all_know(7, nodes);
 
-    // Nothing arrives: what they know now is from their disks.
+    // All datagrams are dropped, so the number can only come from disk.
     let nodes = start(directory, &Faults { drop: 1.0, ..Faults::default() });
     all_know(7, nodes);
 
@@ -210,9 +208,9 @@ fn nodes_learn_over_bad_links_remember_without_any_and_do_it_all_again() {
     assert_eq!((replayed.files, replayed.starts, replayed.torn), (NODES, 2 * NODES, 0));
 }
 
-// Recorded, and executed again.
+// Recording and replay.
 
-/// The nodes, as a trace knows them: its header says of how many there are.
+/// Describes the nodes for tracing. The trace header holds their count.
 struct Nodes;
 
 impl Traced for Nodes {

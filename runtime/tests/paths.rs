@@ -1,6 +1,6 @@
 //! Paths that drop long datagrams, peers that answer no probes, and small socket buffers.
 //!
-//! One thread turns both nodes and the relay between them.
+//! One thread drives both nodes and the relay between them.
 
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
@@ -22,15 +22,15 @@ struct Node {
     arrived: mpsc::Receiver<String>,
 }
 
-/// Nodes 0 and 1. Each knows the other by a socket of the relay, unless they are `direct`.
+/// Two nodes that talk through a relay, unless they were created as `direct`.
 struct Pair {
     nodes: [Node; 2],
-    /// Where each node sends.
+    /// The relay socket that each node sends to.
     relay: [UdpSocket; 2],
-    /// The longest datagram of each node that passes.
+    /// The largest datagram that the relay forwards from each node.
     passes: [usize; 2],
     drops_probes: bool,
-    /// The longest datagram of each node that has passed, probes aside.
+    /// The largest datagram forwarded so far from each node, excluding probes.
     longest: [usize; 2],
 }
 
@@ -65,7 +65,7 @@ impl Pair {
         for n in 0..2 {
             while self.nodes[n].receiver.turn() {}
             while let Ok(length) = self.relay[n].recv(&mut buffer) {
-                // Acknowledgements and greetings, as which probes travel.
+                // Probes are disguised as acknowledgements (3) or greetings (4).
                 let may_be_probe = matches!(buffer[5], 3 | 4);
                 let is_probe = buffer[..length].get(58..66) == Some(b"CHRPROBE");
                 if length <= self.passes[n] && !(self.drops_probes && is_probe) {
@@ -95,7 +95,7 @@ impl Pair {
         }
     }
 
-    /// Both send large messages until their longest datagrams are these.
+    /// Sends large messages both ways until the datagram sizes reach `expected`.
     fn until_longest(&mut self, expected: [usize; 2]) {
         let begun = Instant::now();
         while self.longest != expected {
@@ -113,11 +113,12 @@ fn config(mtu: usize, keys: Vec<Key>) -> TransportConfig {
 fn finds_what_passes(config: TransportConfig) {
     let mtu = config.mtu;
     let mut pair = Pair::new([config.clone(), config], false);
-    // An IP MTU of 1280 with IPv6, one way. The first message passes, before anything is known.
+    // Limit one direction to IPv6's minimum MTU. The first message must arrive even before
+    // discovery.
     pair.passes[0] = 1232;
     pair.carries(0, 100_000);
     pair.until_longest([1232, mtu]);
-    // The other way becomes narrow under a message that has long fragments.
+    // Lower the other direction's MTU while it is using large fragments.
     pair.passes[1] = 1252;
     pair.carries(1, 100_000);
     pair.until_longest([1232, 1252]);
@@ -158,17 +159,17 @@ fn a_peer_that_ignores_probes_gets_datagrams_of_the_full_size() {
 
 #[test]
 fn a_burst_does_not_overflow_a_small_socket_buffer() {
-    // A thread that has no turn for half a second looks like a peer that is gone: not in each run.
+    // Retry, because a thread that is descheduled for half a second looks like a dead peer.
     for mtu in [1400, 16_384] {
         assert!((0..3).any(|_| loses_nothing_of_a_burst(mtu)), "mtu {mtu}");
     }
 }
 
 fn loses_nothing_of_a_burst(mtu: usize) -> bool {
-    // The usual `net.core.rmem_max`, at the receiver alone.
+    // Only the receiver is limited to Linux's default `net.core.rmem_max`.
     let small = TransportConfig { socket_buffer: 212_992, ..config(mtu, vec![]) };
     let mut pair = Pair::new([config(mtu, vec![]), small], true);
-    // They have met: each has sent a message, a probe and an echo.
+    // Wait until the nodes have exchanged a message, a probe and an echo.
     (0..2).for_each(|from| pair.send(from, [String::new()]));
     while pair.nodes[0].transport.counters().datagrams_received < 4 {
         pair.turn();

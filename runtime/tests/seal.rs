@@ -1,4 +1,4 @@
-//! Sealed links: what a forger, a damaged network and old recordings can do to a transport.
+//! Tests encrypted transports against forged, damaged and replayed datagrams.
 
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -12,7 +12,7 @@ use chainring_runtime::transport::{
 };
 use stateright::actor::Id;
 
-/// A number, and so much more.
+/// A message number and padding.
 type Msg = (u64, Vec<u8>);
 
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -31,7 +31,7 @@ fn config(keys: &[Key]) -> TransportConfig {
     TransportConfig { cluster: 0xC1A5, keys: keys.to_vec(), greeting, ..TransportConfig::default() }
 }
 
-/// A node with one inhabitant, which is a listener.
+/// A transport with one listener.
 struct Node {
     id: Id,
     transport: Transport,
@@ -40,7 +40,7 @@ struct Node {
 }
 
 impl Node {
-    /// Starts one there; `book` says where the others are, and gets to know it.
+    /// Starts a node at `at`, and adds it to `book`.
     fn start(id: usize, at: SocketAddr, keys: &[Key], book: &AddressBook) -> Self {
         let endpoint = Endpoint::bind(at, config(keys)).unwrap();
         let (tell, arrived): (Sender<u64>, _) = channel();
@@ -48,7 +48,7 @@ impl Node {
         let id = Id::from(id);
         book.insert(id, endpoint.address());
         let routes = Routes::new().listener(id, move |_, _, (number, _): Msg| {
-            // The test may be over.
+            // The receiver is gone if the test has ended.
             let _ = tell.lock().unwrap().send(number);
         });
         let transport = endpoint.start(book.clone(), Arc::new(routes)).unwrap();
@@ -61,7 +61,7 @@ impl Node {
         self.post.flush();
     }
 
-    /// Sends until something arrives: nodes call each other before anything else.
+    /// Sends message 0 until it arrives, which needs a completed handshake.
     fn until_heard(&mut self, by: &Node) {
         let start = Instant::now();
         loop {
@@ -74,7 +74,7 @@ impl Node {
         }
     }
 
-    /// The next that arrives, but for what was sent until something would.
+    /// Returns the next message's number, skipping the zeros of `until_heard`.
     fn next(&self) -> u64 {
         loop {
             match self.arrived.recv_timeout(PATIENCE).expect("nothing came") {
@@ -84,7 +84,7 @@ impl Node {
         }
     }
 
-    /// Waits until as many datagrams as that were refused, for whatever reason.
+    /// Waits until `count` datagrams were rejected, for any reason.
     fn until_refused(&self, count: u64) {
         let start = Instant::now();
         while refused(&self.transport.counters()) < count {
@@ -99,8 +99,7 @@ fn refused(counters: &TransportCounters) -> u64 {
     foreign + other_cluster + other_key + forged + counters.of_no_link + counters.damaged
 }
 
-/// Two nodes that know each other under the addresses of a network between them, and what that has
-/// recorded. To each of them, the socket with its number is the other one.
+/// Two nodes connected by a recording relay. Node `n` sees `sockets[n]` as its peer.
 struct Tapped {
     nodes: [Node; 2],
     books: [AddressBook; 2],
@@ -122,13 +121,13 @@ impl Tapped {
         Self { nodes, books, sockets, recorded: Vec::new() }
     }
 
-    /// Sends bytes to a node, from where the other one is to that.
+    /// Sends a datagram to a node from its peer's apparent address.
     fn hit(&self, node: usize, datagram: &[u8]) {
         let to = self.nodes[node].transport.address();
         self.sockets[node].send_to(datagram, to).unwrap();
     }
 
-    /// Passes on what there is, and records it.
+    /// Forwards and records the pending datagrams.
     fn pass(&mut self) {
         let mut buffer = [0; 1 << 16];
         for from in 0..2 {
@@ -155,9 +154,10 @@ impl Tapped {
                 door.try_iter().for_each(|number| arrived[2 * node + number as usize - 1] = true);
             }
         }
-        // What is repeated until it is acknowledged goes its way.
+        // Let retransmissions and acknowledgements finish.
         (0..50).for_each(|_| self.pass());
-        // Datagrams are taken in order: when this one is refused, all before it were taken.
+        // Datagrams are processed in order, so once this empty one is rejected, all earlier ones
+        // are done.
         for (node, it) in self.nodes.iter().enumerate() {
             let count = refused(&it.transport.counters());
             self.hit(node, b"");
@@ -166,8 +166,8 @@ impl Tapped {
         self.nodes.iter().for_each(|node| node.arrived.try_iter().for_each(drop));
     }
 
-    /// Talks until each kind of datagram was sent to node 1: messages, fragments, acknowledgements,
-    /// greetings and calls. The last two are sent every few seconds.
+    /// Exchanges traffic until node 1 was sent every kind of datagram. Greetings and handshakes
+    /// recur every few seconds.
     fn with_every_kind() -> Self {
         let start = Instant::now();
         let mut tapped = Self::start();
@@ -178,12 +178,12 @@ impl Tapped {
         tapped
     }
 
-    /// The kinds of what was recorded for node 1.
+    /// Returns the kinds of the datagrams recorded for node 1.
     fn kinds(&self) -> Vec<u8> {
         self.samples(1).iter().map(|datagram| datagram[5]).collect()
     }
 
-    /// What was recorded for a node, once of each kind.
+    /// Returns one recorded datagram of each kind for a node.
     fn samples(&self, node: usize) -> Vec<Vec<u8>> {
         let of = |kind: u8| {
             let mut recorded = self.recorded.iter().rev();
@@ -194,7 +194,7 @@ impl Tapped {
     }
 }
 
-/// While a peer does not answer, a receiver has to be turned soon, as it calls again.
+/// A pending handshake shortens the receiver's polling interval.
 #[test]
 fn a_receiver_may_be_left_alone_while_no_peer_is_to_be_called() {
     let peer = UdpSocket::bind(loopback()).unwrap();
@@ -220,7 +220,7 @@ fn a_datagram_opens_as_it_was_sealed_or_not_at_all() {
     let mut expected = refused(&victim.transport.counters());
     for sample in &samples {
         let bits = sample.len() * 8;
-        // All of the header, and some of the rest.
+        // Flip every bit of the header, and some of the body.
         for bit in (0..bits).filter(|bit| *bit < HEADER * 8 || bit % 61 == 0) {
             let mut changed = sample.clone();
             changed[bit / 8] ^= 1 << (bit % 8);
@@ -238,9 +238,9 @@ fn a_datagram_opens_as_it_was_sealed_or_not_at_all() {
     assert!(victim.arrived.try_recv().is_err(), "one that was changed was taken");
     let TransportCounters { forged, damaged, .. } = victim.transport.counters();
     assert!(forged > 500, "{forged}");
-    // Calls of another length, and kinds that there are not.
+    // Only unknown kinds and handshakes of the wrong length count as damaged.
     assert!(damaged < 60, "{damaged}");
-    // Unchanged it is taken again, as by the network of the models.
+    // An unchanged replay is accepted, as in the models' network.
     tapped.hit(1, &samples[0]);
     victim.next();
 }
@@ -251,7 +251,7 @@ fn a_datagram_is_good_for_its_receiver_alone_and_for_one_life_of_it() {
     tapped.talk();
     let recorded = tapped.recorded.clone();
     let before = [0, 1].map(|node: usize| refused(&tapped.nodes[node].transport.counters()));
-    // Its sender, to which it looks as if it came from the other.
+    // Reflect each datagram back to its sender.
     for (to, datagram) in recorded.iter().filter(|(_, datagram)| datagram[5] != 5) {
         tapped.hit(1 - to, datagram);
     }
@@ -259,7 +259,7 @@ fn a_datagram_is_good_for_its_receiver_alone_and_for_one_life_of_it() {
     (0..2).for_each(|node| tapped.nodes[node].until_refused(before[node] + count(node)));
     assert!(tapped.nodes.iter().all(|node| node.arrived.try_recv().is_err()));
 
-    // Its receiver, begun anew at the same address.
+    // Restart the receiver at the same address.
     let at = tapped.nodes[1].transport.address();
     let spare = Node::start(9, loopback(), &[key(1)], &AddressBook::new());
     drop(std::mem::replace(&mut tapped.nodes[1], spare));
@@ -274,13 +274,13 @@ fn a_datagram_is_good_for_its_receiver_alone_and_for_one_life_of_it() {
     assert!(tapped.nodes[1].arrived.try_recv().is_err());
     assert!(tapped.nodes[1].transport.troubles().is_empty(), "it was new: no wonder");
 
-    // And old calls do not keep the two apart.
+    // Replayed handshakes must not prevent a new session.
     tapped.talk();
     replay(&tapped);
     tapped.talk();
 }
 
-/// Neither without a key, nor with that of another cluster; at the address of a node that is down.
+/// The forger uses a stopped node's address, with no key or with another cluster's.
 #[test]
 fn a_forger_at_the_address_of_a_node_is_not_that_node() {
     let book = AddressBook::new();
@@ -319,8 +319,8 @@ fn keys_are_renewed_without_losing_a_datagram() {
     let mut number = 0;
     for (node, keys) in [(0, &both[..]), (1, &both), (0, &both[..1]), (1, &both[..1])] {
         nodes[node].transport.renew(keys);
-        // Long enough for calls with the new key, which are made at the next look. In short parts:
-        // while a node stands still, only one of them passes.
+        // Send long enough for handshakes with the new key. Short intervals keep a stalled node
+        // from using up the whole time.
         for _ in 0..30 {
             let start = Instant::now();
             while start.elapsed() < Duration::from_millis(10) {
@@ -339,7 +339,7 @@ fn keys_are_renewed_without_losing_a_datagram() {
         }
     }
     println!("{number} messages");
-    // With the old key alone nothing is heard any more.
+    // A node with only the old key is now rejected.
     let mut late = Node::start(2, loopback(), &[old], &book);
     late.send(nodes[0].id, 1, 10);
     nodes[0].until_refused(1);

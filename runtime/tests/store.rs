@@ -1,5 +1,4 @@
-//! The LMDB store against the map that proofs use, and against everything that may have happened to
-//! its file.
+//! Compares the LMDB store with the checker's `MapStore`, and tests it on bad files.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -78,8 +77,8 @@ fn failure(f: impl FnOnce()) -> Failed {
     *payload.downcast().expect("the payload is a Failed")
 }
 
-/// Store, map and store in memory, through the same random writes; snapshots and forks of them that
-/// are looked at again and again while commits, and moves of the map, go on.
+/// Applies the same random writes to a disk store, a memory store and a map. Their snapshots and
+/// forks are compared across commits and remaps.
 #[test]
 fn behaves_as_the_map_does() {
     for seed in 0..6 {
@@ -154,7 +153,7 @@ fn behaves_as_the_map_does() {
                     let at = rng.usize(..snapshots.len());
                     let (mut old, mut old_map) = snapshots.swap_remove(at);
                     assert_eq!(everything(&old), everything(&old_map), "step {step}");
-                    // It may be written to, however old it is.
+                    // Even an old snapshot is writable.
                     old.put(key.clone(), "late".to_string());
                     old_map.put(key, "late".to_string());
                     assert_eq!(everything(&old), everything(&old_map), "step {step}");
@@ -192,7 +191,7 @@ fn short_scans_among_runs_of_deleted_rows_are_those_of_the_map() {
     let (_dir, mut disk) = fresh();
     let mut all = vec![(disk.store(), Map::default()); 3];
     for step in 0..6000 {
-        // Only the first of them is saved.
+        // Only the first handle is ever committed.
         let at = rng.usize(..12).saturating_sub(9);
         let (store, map) = &mut all[at];
         let first = rng.usize(..KEYS);
@@ -220,7 +219,8 @@ fn short_scans_among_runs_of_deleted_rows_are_those_of_the_map() {
     }
 }
 
-/// Such a scan goes in parts. An older snapshot cannot use what a newer one has noted of the runs.
+/// Such scans pause and resume. An older snapshot must not skip ranges that are empty only in a
+/// newer one.
 #[test]
 fn scans_over_thousands_of_deleted_rows_are_those_of_the_map() {
     let name = |n: usize| Name(format!("{n:04}"));
@@ -282,7 +282,7 @@ fn a_dropped_copy_changes_nothing() {
     assert_eq!(disk.store().get(&name(1)), Some("a".into()));
 }
 
-/// A handler that writes to a copy and drops it, again and again: the histories part each time.
+/// A handler repeatedly writes to a clone and drops it, which forks the history each time.
 #[test]
 fn what_is_kept_in_spite_of_a_thousand_dropped_copies_is_the_store() {
     let (_dir, mut disk) = fresh();
@@ -305,7 +305,7 @@ fn what_is_kept_in_spite_of_a_thousand_dropped_copies_is_the_store() {
     assert_eq!(disk.store().get(&name(69)), Some("979".into()));
 }
 
-/// More than one table takes, with snapshots in each of them.
+/// The writes fill several memtables, with snapshots in each.
 #[test]
 fn many_bytes_between_two_commits_make_no_difference() {
     let (_dir, mut disk) = fresh();
@@ -396,7 +396,7 @@ fn the_map_grows_under_readers() {
                 let (old, then, done) = (old.clone(), &then, &done);
                 scope.spawn(move || {
                     let mut passes = 0;
-                    // One that had no turn meanwhile still looks at what was there.
+                    // Make at least three passes, even if this thread is scheduled late.
                     while !done.load(Ordering::Relaxed) || passes < 3 {
                         assert_eq!(&everything(&old), then);
                         assert_eq!(old.get(&name(499)), Some("first 499".into()));
@@ -413,7 +413,7 @@ fn the_map_grows_under_readers() {
             store.delete(&name(round));
             disk.commit(store.clone()).unwrap();
         }
-        // One batch that takes the map through several sizes.
+        // This commit makes the map grow several times.
         store.put(name(0), "x".repeat(12 << 20));
         disk.commit(store.clone()).unwrap();
         done.store(true, Ordering::Relaxed);
@@ -629,8 +629,7 @@ fn a_file_that_is_no_store_is_refused() {
     reopen(dir.path()).unwrap();
 }
 
-/// Reading a page that is not in the file any more kills the process, so this test must not even
-/// fail politely.
+/// Reading a mapped page beyond the file's end raises SIGBUS, so a regression crashes this test.
 #[test]
 fn a_truncated_file_is_refused() {
     let (dir, mut disk) = fresh();
@@ -652,7 +651,7 @@ fn a_truncated_file_is_refused() {
         assert!(length < 8192 || refused.contains("truncated"), "{length}: {refused}");
         assert_eq!(fs::metadata(&data).unwrap().len(), length, "a refused file was changed");
     }
-    // Nothing is behind the last page in use: a copy may end there.
+    // A copy that ends after the last used page is valid.
     fs::write(&data, &whole[..used as usize]).unwrap();
     let disk = reopen(dir.path()).unwrap();
     assert_eq!(everything(&disk.store()), now);
@@ -724,7 +723,7 @@ fn a_store_has_one_owner() {
     reopen(dir.path()).unwrap();
 }
 
-/// A lock that any process can delete is not all that guards a store.
+/// Any process can delete `owner.lock`, so the data file is locked too.
 #[test]
 fn a_store_has_one_owner_without_its_lock_file_too() {
     let (dir, disk) = fresh();
@@ -738,7 +737,7 @@ fn a_store_has_one_owner_without_its_lock_file_too() {
     reopen(dir.path()).unwrap();
 }
 
-/// What is committed to a file that no start will find is not committed.
+/// A commit to a file that a restart would not find must fail.
 #[test]
 fn a_store_that_was_taken_away_commits_nothing() {
     for taken in ["removed", "moved", "replaced"] {
@@ -815,7 +814,7 @@ impl Child {
         Child(child, out)
     }
 
-    /// The next number that it reported.
+    /// Returns the next commit number that the child prints.
     fn line(&mut self) -> usize {
         let mut lines = (&mut self.1).lines().map(Result::unwrap);
         let line = lines.find_map(|line| line.strip_prefix("committed ").map(str::to_string));
@@ -844,18 +843,16 @@ fn child_commits_until_it_is_killed() {
     }
 }
 
-/// How long the files of the next test's child may become: more than a map of 1 MiB, and less than
-/// twice that.
+/// The child's file size limit, between a map of 1 MiB and its doubled size.
 const ROOM: u64 = 1_500_000;
 
-/// A map doubles, and where the disk has less room, it takes what there is. Here a limit of the
-/// length of files stands for the disk.
+/// A map that cannot double takes the remaining space. A file size limit simulates the disk.
 #[test]
 fn a_store_uses_the_room_that_there_is() {
     let dir = tempfile::tempdir().unwrap();
     init(dir.path());
     let mut command = Command::new("sh");
-    // What a shell ignores, a program in its place ignores, too: so the limit is an error.
+    // The child inherits the ignored SIGXFSZ, so exceeding the limit returns an error.
     command.args(["-c", "trap '' XFSZ; exec \"$0\" \"$@\""]).arg(std::env::current_exe().unwrap());
     command.args(["--exact", "child_commits_until_there_is_no_room", "--ignored", "--nocapture"]);
     let out = command.env("STORE_DIR", dir.path()).output().unwrap();

@@ -1,9 +1,7 @@
-//! Damage to a store's file, of every kind that a disk may do: never a wrong answer, and never a
-//! signal.
+//! Tests that damage to a store's file never causes a wrong answer or a crash.
 //!
-//! A child process does the damage and opens what is left, case by case, so that the end of a
-//! process by a signal is seen. A store is refused, with a sentence that names the place, or it
-//! holds exactly what its newest commit left: then the damage is in room that nothing uses.
+//! A child process damages and opens the file, so that crashes are detected. The store must be
+//! refused with an error that locates the damage, or have exactly its committed rows.
 //!
 //! The same is done to a store that is open: then each read gives the right value, or fails.
 //!
@@ -30,7 +28,7 @@ struct Key(u32);
 
 impl OrderedKey for Key {
     fn to_bytes(&self) -> Vec<u8> {
-        // Of several lengths.
+        // Vary the keys' lengths.
         format!("{:08}{}", self.0, "k".repeat(self.0 as usize % 60)).into_bytes()
     }
 
@@ -43,7 +41,7 @@ type Rows = BTreeMap<Key, String>;
 type TheDisk = LmdbDisk<Key, String>;
 
 const PAGE: usize = 4096;
-/// What lies at the beginning of a page: its header, and where its first entries are.
+/// Bytes that cover a page's header and its first entry offsets.
 const HEAD: usize = 64;
 /// Where the fields of a meta page end.
 const META: usize = 152;
@@ -62,12 +60,11 @@ fn setting(name: &str, usual: u64) -> u64 {
     std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(usual)
 }
 
-/// A store with a tree of three levels, large values of their own pages, and free pages of many
-/// commits.
+/// A store with a three-level tree, overflow pages, and free pages of many commits.
 struct Made {
-    /// The file.
+    /// The data file's contents.
     image: Vec<u8>,
-    /// The same, before the last commit.
+    /// The data file's contents before the last commit.
     before: Vec<u8>,
     /// How many of its pages are in use.
     pages: usize,
@@ -104,25 +101,25 @@ fn make(dir: &Path, seed: u64) -> Made {
     Made { image, before, pages, rows }
 }
 
-/// What was done to a file.
+/// Kinds of damage to a data file.
 #[derive(Clone, Copy, Debug)]
 enum Damage {
-    /// When a bit is flipped: of this byte.
+    /// A bit is flipped, given by byte offset and bit index.
     Bit(usize, u8),
-    /// When a page is full of zeros.
+    /// A page is full of zeros.
     Zero(usize),
-    /// When a page is full of noise.
+    /// A page is full of noise.
     Noise(usize),
-    /// When two pages have changed places.
+    /// Two pages have changed places.
     Swap(usize, usize),
-    /// When the file ends before this page.
+    /// The file ends before this page.
     Cut(usize),
-    /// When a page is as it was before the last commit.
+    /// A page is as it was before the last commit.
     Lost(usize),
 }
 
 impl Damage {
-    /// The bytes that it changes, and where.
+    /// Returns the offsets and bytes that this damage writes.
     fn changes(self, made: &Made) -> Vec<(usize, Vec<u8>)> {
         let page = |number: usize| &made.image[number * PAGE..(number + 1) * PAGE];
         match self {
@@ -144,7 +141,7 @@ impl Damage {
         }
     }
 
-    /// Changes the bytes of a file that is whole.
+    /// Applies the damage to an intact file.
     fn apply(self, made: &Made, file: &File) {
         for (at, bytes) in self.changes(made) {
             file.write_all_at(&bytes, at as u64).unwrap();
@@ -154,7 +151,7 @@ impl Damage {
         }
     }
 
-    /// Makes the file whole again, if nothing else was written to it.
+    /// Undoes the damage, provided that nothing else was written.
     fn mend(self, made: &Made, file: &File) {
         for (at, bytes) in self.changes(made) {
             file.write_all_at(&made.image[at..at + bytes.len()], at as u64).unwrap();
@@ -165,7 +162,7 @@ impl Damage {
     }
 }
 
-/// All damage of a run.
+/// Generates the damage cases for a run.
 fn damages(made: &Made, cases: usize, seed: u64) -> Vec<Damage> {
     let mut rng = fastrand::Rng::with_seed(seed);
     let pages = made.pages;
@@ -190,7 +187,7 @@ fn damages(made: &Made, cases: usize, seed: u64) -> Vec<Damage> {
     all
 }
 
-/// Whether a store answers as it should, to scans and to every single key, and takes writes.
+/// Checks scans, reads of every key and, optionally, writes.
 fn is_right(dir: &Path, mut disk: TheDisk, mut expected: Rows, writes: bool) -> Result<(), String> {
     if rows(&disk) != expected {
         return Err("a scan is wrong".to_string());
@@ -214,7 +211,7 @@ fn is_right(dir: &Path, mut disk: TheDisk, mut expected: Rows, writes: bool) -> 
     if rows(&again) == expected { Ok(()) } else { Err("later writes are wrong".to_string()) }
 }
 
-/// Opens a damaged file; whether it was refused.
+/// Damages the file and opens it. Returns whether it was refused.
 fn try_one(dir: &Path, made: &Made, damage: Damage, writes: bool) -> Result<bool, String> {
     let data = File::options().write(true).open(dir.join("data.mdb")).unwrap();
     damage.apply(made, &data);
@@ -250,7 +247,7 @@ fn child_opens_what_is_damaged() {
     for damage in damages(&made, cases as usize, seed) {
         progress.write_all_at(format!("{damage:<60?}").as_bytes(), 0).unwrap();
         tried += 1;
-        // Writing costs syncs.
+        // Test writes in only some cases, because syncs are slow.
         match try_one(dir, &made, damage, tried % 16 == 0) {
             Ok(was_refused) => refused += usize::from(was_refused),
             Err(why) => {
@@ -288,13 +285,13 @@ fn nothing_is_wrong_in(test: &str) {
     assert!(said.contains(" 0 wrong"), "{said}");
 }
 
-/// What a read gives; `None` if it fails as a store may.
+/// Runs a read. Returns `None` if it unwinds with a store failure.
 fn attempt<T>(read: impl FnOnce() -> T) -> Option<T> {
     let failed = |why: Box<dyn std::any::Any + Send>| assert!(why.is::<Failed>(), "a panic");
     catch_unwind(AssertUnwindSafe(read)).map_err(failed).ok()
 }
 
-/// Whether any read failed. An error if one is wrong.
+/// Returns whether any read failed, or an error if one gave a wrong result.
 fn reads_fail(disk: &TheDisk, expected: &Rows) -> Result<bool, String> {
     let store = disk.store();
     let mut failed = false;
@@ -319,7 +316,7 @@ fn reads_fail(disk: &TheDisk, expected: &Rows) -> Result<bool, String> {
     Ok(failed)
 }
 
-/// Damages a store that is open, reads it, writes to it, and reads again. Whether it was noticed.
+/// Damages an open store, then reads, writes and reads. Returns whether the damage was detected.
 fn try_open(dir: &Path, made: &Made, damage: Damage) -> Result<bool, String> {
     fs::write(dir.join("data.mdb"), &made.image).unwrap();
     let _ = fs::remove_file(dir.join("newest"));
@@ -347,10 +344,10 @@ fn try_open(dir: &Path, made: &Made, damage: Damage) -> Result<bool, String> {
     }
 }
 
-/// Flips of the bits that say where a child of a branch is. Some lead to an older copy of it.
+/// Generates bit flips in branches' child pointers. Some lead to an older copy of the child.
 fn misled(made: &Made) -> Vec<Damage> {
     let number = |at: usize| usize::from(u16::from_ne_bytes([made.image[at], made.image[at + 1]]));
-    // A key of its first node, or of the node behind that in a branch.
+    // Identify a page by its type and the key of its second node.
     let first = |page: usize| {
         let node = page * PAGE + number(page * PAGE + 18) % PAGE;
         (number(page * PAGE + 10), made.image.get(node + 8..node + 16))
@@ -423,8 +420,7 @@ fn the_scrub_finds_damage_in_a_row_that_nobody_reads() {
     assert!(found.contains("is damaged") && found.contains("checksum"), "{found}");
 }
 
-/// What is whole opens, whatever was done to it before: a check that refuses is of no use if it
-/// refuses good stores.
+/// The checks must accept every intact store, whatever its history.
 #[test]
 fn whole_stores_of_many_shapes_are_opened() {
     for seed in 0..setting("DAMAGE_SHAPES", 4) {
@@ -466,8 +462,7 @@ fn whole_stores_of_many_shapes_are_opened() {
     }
 }
 
-/// The write of the newest meta page is lost, and nothing in the file says so. The file beside it
-/// does.
+/// Only the file `newest` reveals that the last write of a meta page was lost.
 #[test]
 fn a_store_that_has_lost_its_newest_commit_is_refused() {
     let dir = tempfile::tempdir().unwrap();
@@ -479,7 +474,7 @@ fn a_store_that_has_lost_its_newest_commit_is_refused() {
     assert!(refused.contains("31") && refused.contains("30"), "{refused}");
     assert!(refused.contains("commits are lost"), "{refused}");
 
-    // That file itself is not taken on trust.
+    // Damage to `newest` itself is detected.
     let mut other = newest.clone();
     other[24] ^= 1;
     fs::write(&data, &made.image).unwrap();
@@ -487,8 +482,7 @@ fn a_store_that_has_lost_its_newest_commit_is_refused() {
     let refused = open(dir.path()).unwrap_err().to_string();
     assert!(refused.contains("remove that file"), "{refused}");
 
-    // Without it a store is opened, and has it again. An older number is what a power cut may
-    // leave.
+    // A missing `newest` is recreated. An older one is accepted, since a power cut may leave that.
     fs::remove_file(dir.path().join("newest")).unwrap();
     drop(open(dir.path()).unwrap());
     assert_eq!(fs::read(dir.path().join("newest")).unwrap(), newest);
@@ -499,9 +493,9 @@ fn a_store_that_has_lost_its_newest_commit_is_refused() {
     assert_eq!(rows(&open(dir.path()).unwrap()), made.rows);
 }
 
-/// A store of the version before, whose commits say nothing of themselves.
+/// Creates a store of format 1, which has no commit records.
 fn make_old(dir: &Path, content: &Rows) {
-    // SAFETY: nothing else knows of this directory.
+    // SAFETY: no other process or environment uses this directory.
     #[allow(unsafe_code)]
     let env = unsafe { EnvOpenOptions::new().max_dbs(2).map_size(8 << 20).open(dir) }.unwrap();
     let made = env.create_databases_and_commit(env.write_txn().unwrap(), |opener, txn| {
@@ -539,7 +533,7 @@ fn a_store_of_the_version_before_is_opened_and_is_new_after_a_commit() {
     assert_eq!((rows(&disk), disk.identity().0), (content.clone(), 7));
     assert_eq!(fs::read(&data).unwrap()[..old.len()], old, "looking changed it");
 
-    // Its pages are checked all the same.
+    // The pages of an old store are verified too.
     let mut store = disk.store();
     store.put(Key(5), "new".into());
     disk.commit(store.clone()).unwrap();
@@ -553,7 +547,7 @@ fn a_store_of_the_version_before_is_opened_and_is_new_after_a_commit() {
     let refused = open(dir.path()).unwrap_err().to_string();
     assert!(refused.contains("page 7"), "{refused}");
 
-    // From its first commit on it has records, and cannot do without.
+    // After its first commit, the store must have a commit record.
     fs::write(&data, &new).unwrap();
     assert_eq!(rows(&open(dir.path()).unwrap()), now);
     let record = new.windows(6).position(|bytes| bytes == b"digest").unwrap();

@@ -1,10 +1,10 @@
-//! The plug is pulled at every write and every sync of the store.
+//! Simulates a power cut at every write and sync of a store.
 //!
 //! A killed process leaves its page cache behind, so killing shows nothing about syncs. Here every
 //! file that a power cut could have left ([`power`]) is opened, and must hold the last commit that
 //! had returned, or the one under way.
 //!
-//! The control leaves out the syncs, and must find a broken store.
+//! A control run ignores the syncs, and must detect lost data.
 
 mod power;
 
@@ -52,13 +52,14 @@ fn start_watching(dir: &Path) {
     power::start_watching(&[dir.join("data.mdb")]);
 }
 
-/// The files before commits: the store, and what says which commit is its newest.
+/// The initial contents of `data.mdb` and `newest`.
 struct Before {
     data: Vec<u8>,
     newest: Vec<u8>,
 }
 
-/// Runs commits under watch: the files before them, what happened, and the content after each.
+/// Runs commits, and returns the initial files, the recorded I/O, and the contents after each
+/// commit.
 fn history(commits: u32) -> (Before, Vec<Event>, Vec<Content>) {
     let dir = power::quick_dir();
     CutDisk::init(dir.path(), 1, "replica", OPTIONS, |store| {
@@ -78,7 +79,7 @@ fn history(commits: u32) -> (Before, Vec<Event>, Vec<Content>) {
         for _ in 0..1 + rng.u32(..12) {
             match rng.u32(..4) {
                 0 => store.delete(&Key(rng.u32(..120))),
-                // Some rows take pages of their own.
+                // Some rows need overflow pages.
                 _ => store.put(Key(rng.u32(..120)), format!("{commit} ").repeat(rng.usize(..1500))),
             }
         }
@@ -92,7 +93,7 @@ fn history(commits: u32) -> (Before, Vec<Event>, Vec<Content>) {
     (before, events, states)
 }
 
-/// Cuts the power after each event; how many files were made, and how many of them were wrong.
+/// Cuts the power after each event. Returns the numbers of disk images tried and of wrong ones.
 fn cut(syncs_count: bool, commits: u32) -> (usize, usize) {
     let (Before { data, newest }, events, states) = history(commits);
     let syncs = events.iter().filter(|event| matches!(event, Event::Sync { .. })).count();
@@ -103,7 +104,7 @@ fn cut(syncs_count: bool, commits: u32) -> (usize, usize) {
     let cuts = power::each_cut(vec![data], &events, syncs_count, |cut| {
         let dir = power::quick_dir();
         cut.write(dir.path(), &["data.mdb"]);
-        // No commit syncs this one, so an old one is what a cut may leave.
+        // Commits do not sync `newest`, so a power cut may leave an old one.
         fs::write(dir.path().join("newest"), &newest).unwrap();
         let found = open(dir.path()).map(|disk| content(&disk));
         let mut allowed = states.iter().skip(cut.returned).take(2);
@@ -127,7 +128,7 @@ fn every_power_cut_leaves_what_was_committed() {
     assert_eq!(wrong, 0, "of {cuts} cuts");
 }
 
-/// Without syncs LMDB itself may stumble over the file, so this runs in a process of its own.
+/// Without syncs LMDB may crash on the file, so this runs in a child process.
 #[test]
 fn without_syncs_a_power_cut_breaks_the_store() {
     let control = Command::new(std::env::current_exe().unwrap())
@@ -169,8 +170,7 @@ fn a_failed_sync_is_returned_and_never_retried() {
     assert_eq!(syncs, 0, "a failed sync was tried again");
 }
 
-/// Two thousand times as many rows make a commit two levels of the tree dearer, not two thousand
-/// times.
+/// With 2,000 times as many rows, a commit writes only two more tree levels.
 #[test]
 fn a_commit_costs_what_changed() {
     let _turn = turn();

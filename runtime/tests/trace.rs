@@ -1,4 +1,4 @@
-//! A trace of an actor of this test's own, replayed.
+//! Records and replays traces of test actors.
 
 use chainring_runtime::disk::MemoryDisk;
 use chainring_runtime::driver::{Driver, Handle, Observer, Step};
@@ -29,7 +29,7 @@ impl OrderedKey for Sum {
 
 type Sums = LmdbStore<Sum, u64>;
 
-/// Adds what it hears, so many times, and answers with the sum.
+/// Adds each received number, multiplied by `times`, and replies with the sum.
 struct Adder {
     times: u64,
 }
@@ -61,8 +61,8 @@ impl Actor for Adder {
     }
 }
 
-/// What a process of `Adder`s is made anew from is how many times it adds; `OTHERWISE` is what
-/// another program would make of that.
+/// Rebuilds an `Adder` from the factor in the trace header. `OTHERWISE` alters it, to simulate a
+/// changed program.
 struct Adders<const OTHERWISE: u64>;
 
 impl<const OTHERWISE: u64> Traced for Adders<OTHERWISE> {
@@ -104,7 +104,7 @@ impl Observer<Adder> for Watch {
     }
 }
 
-/// Runs an adder on a store with something in it until it has heard so many numbers.
+/// Runs an adder on a non-empty store until it has handled `numbers` messages.
 fn run(file: &Path, process: u32, numbers: u64, clock: fn(Duration) -> Duration) {
     let mut store = Sums::in_memory();
     store.put(Sum, 5);
@@ -118,7 +118,7 @@ fn run(file: &Path, process: u32, numbers: u64, clock: fn(Duration) -> Duration)
     tell(actor, numbers);
 }
 
-/// Tells an actor so many numbers, and waits until it has heard them and ended.
+/// Sends `numbers` messages to an actor, waits until it has handled them, and stops it.
 fn tell(actor: Handle<u64>, numbers: u64) {
     for number in 0..numbers {
         assert!(actor.inbox().try_deliver(Id::from(9), number));
@@ -136,7 +136,7 @@ fn tell(actor: Handle<u64>, numbers: u64) {
 fn any_actor_does_again_what_it_did_and_another_one_does_not() {
     let directory = tempfile::tempdir().expect("a directory can be made");
     let file = directory.path().join("trace");
-    // Two starts in one file, the second behind the first.
+    // Record two runs in one file.
     run(&file, 1, 100, |now| now);
     run(&file, 1, 10, |now| now);
     assert_eq!(trace::about(&file).expect("it has a header"), "3");
@@ -145,7 +145,7 @@ fn any_actor_does_again_what_it_did_and_another_one_does_not() {
     assert_eq!((seen.files, seen.starts, seen.steps), (1, 2, 112));
     assert_eq!((seen.received, seen.from_elsewhere, seen.calls), (0, 110, 110));
     let other = trace::replay::<Adders<1>>(&files, None).expect_err("it adds otherwise");
-    // The first step is the start, and adding nothing makes no difference.
+    // Step 1 is the start and step 2 adds zero, so step 3 is the first to differ.
     assert!(matches!(other, ReplayError::Disagrees { step: 3, actor: 1, .. }), "{other}");
 }
 
@@ -168,7 +168,7 @@ fn a_client_that_calls_wrongly_is_found_out() {
     assert!(matches!(found, ReplayError::WrongCall { step: 102, node: 7, .. }), "{found}");
 }
 
-/// Keeps the greatest number that it hears, as a value that is saved whole.
+/// Keeps the greatest number received, in a `WholeDisk`.
 struct Greatest;
 
 impl Actor for Greatest {
@@ -191,7 +191,7 @@ impl Actor for Greatest {
     }
 }
 
-/// The process of a `Greatest`.
+/// Describes a process with one `Greatest` for tracing.
 struct Alone;
 
 impl Traced for Alone {

@@ -1,4 +1,4 @@
-//! The transport: large messages over bad links, packing, bounds, and what strangers send.
+//! Tests fragmentation over faulty links, packing, limits and invalid datagrams.
 
 use std::io::ErrorKind;
 use std::net::{SocketAddr, UdpSocket};
@@ -32,7 +32,7 @@ fn config() -> TransportConfig {
     TransportConfig { cluster: CLUSTER, ..TransportConfig::default() }
 }
 
-/// Nodes whose only inhabitants are listeners: node `n` houses the `Id`s `10 n` and `10 n + 1`.
+/// Starts transports. Node `n` has listeners for the ids `10 n` and `10 n + 1`.
 fn nodes(configs: Vec<TransportConfig>) -> Vec<(Transport, Arrived)> {
     let book = AddressBook::new();
     let mut endpoints = Vec::new();
@@ -49,7 +49,7 @@ fn nodes(configs: Vec<TransportConfig>) -> Vec<(Transport, Arrived)> {
         for id in [10 * n, 10 * n + 1] {
             let at_door = Arc::clone(&at_door);
             routes = routes.listener(Id::from(id), move |src, dst, msg| {
-                // The test may be over.
+                // The receiver is gone if the test has ended.
                 let _ = at_door.lock().unwrap().send((src, dst, msg));
             });
         }
@@ -89,8 +89,8 @@ fn bad_link(seed: u64) -> Faults {
 
 #[test]
 fn a_mebibyte_survives_loss_duplication_and_reordering() {
-    // What is repeated is what was lost, and what seemed so, not everything again. A thread that
-    // has no turn for a while looks like a loss: not in each of these runs.
+    // Only fragments that seem lost may be resent. Retry, because a descheduled thread looks like
+    // loss.
     assert!((0..5).any(|_| repeats_what_was_lost()));
 }
 
@@ -141,7 +141,7 @@ fn what_swells_when_it_is_decoded_is_dropped() {
 #[test]
 fn a_good_link_repeats_next_to_nothing() {
     for mtu in [1400, 16_000, 65_507] {
-        // A thread that has no turn for a while looks like a loss: not in each of these runs.
+        // Retry, because a descheduled thread looks like packet loss.
         assert!((0..5).any(|_| repeats_next_to_nothing(mtu)), "mtu {mtu}");
     }
 }
@@ -184,7 +184,7 @@ fn messages_for_one_node_share_datagrams() {
     }
     let counters = nodes[0].0.counters();
     assert_eq!(counters.messages_sent, 3000);
-    // A record is 4 + 2 to 4 bytes: some 180 in a datagram.
+    // A record has 6 to 8 bytes, so about 180 fit in a datagram.
     assert!(counters.datagrams_sent < 25, "{counters:?}");
     assert!(counters.bytes_sent < 25 * 1400);
     assert_eq!(counters.large_sent, 0);
@@ -230,13 +230,13 @@ fn losses_at_the_sender_are_counted() {
         |post: &mut dyn Outbox<Msg>, dst: usize, msg| post.send(Id::from(0), Id::from(dst), msg);
     send(&mut post, 77, Msg::Small(1));
     send(&mut post, 10, Msg::Large(1, text(100_001, 0)));
-    // No node answers: the first is given up in time, the second finds no room.
+    // No node answers: the first message times out, and the second overflows the buffer.
     send(&mut post, 99, Msg::Large(2, text(90_000, 0)));
     send(&mut post, 99, Msg::Large(3, text(90_000, 0)));
     until(&nodes[0].0, |counters| {
         (counters.no_address, counters.not_sendable, counters.large_given_up) == (1, 1, 2)
     });
-    // And there is room again.
+    // The timeout has freed the buffer.
     send(&mut post, 10, Msg::Large(4, text(90_000, 0)));
     assert!(matches!(next(&nodes[1].1).2, Msg::Large(4, _)));
 }
@@ -254,7 +254,7 @@ fn a_cut_link_is_mended_by_repetition() {
     post.flush();
     until(&nodes[0].0, |counters| counters.fragments_repeated > 0);
     link.mend(to);
-    // The small one is lost: nothing repeats it but its protocol.
+    // The small message is lost, since the transport retransmits only fragments.
     assert!(matches!(next(&nodes[1].1).2, Msg::Large(1, _)));
     assert!(nodes[1].1.try_recv().is_err());
 }
@@ -284,7 +284,7 @@ fn a_receiver_that_its_caller_turns_is_over_with_its_transport() {
     assert!(receiver.is_over());
 }
 
-/// Takes what a real node sends, so that it can be spoilt.
+/// Captures a real node's datagrams, for tests to corrupt.
 fn genuine() -> Vec<Vec<u8>> {
     let ear = UdpSocket::bind(loopback()).unwrap();
     ear.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -299,7 +299,7 @@ fn genuine() -> Vec<Vec<u8>> {
     let mut buffer = [0; 2000];
     (0..4)
         .map(|_| {
-            // A read with a timeout is interrupted when its process was stopped and goes on.
+            // Suspending and resuming the process interrupts a read with a timeout.
             let length = loop {
                 match ear.recv(&mut buffer) {
                     Err(error) if error.kind() == ErrorKind::Interrupted => {}
@@ -324,7 +324,7 @@ fn what_strangers_send_is_counted_and_dropped() {
         stranger.send_to(datagram, victim.address()).unwrap();
     };
 
-    // Right bytes, wrong address: `Id` 0 lives elsewhere.
+    // Valid datagrams of `Id` 0 come from the wrong address.
     let before = victim.counters();
     for datagram in &genuine {
         hit(datagram);
@@ -332,7 +332,7 @@ fn what_strangers_send_is_counted_and_dropped() {
     until(victim, |counters| counters.wrong_source >= before.wrong_source + 13);
     assert!(door.try_recv().is_err());
 
-    // From now on the stranger is `Id` 0, and still nothing must break.
+    // Register the test's socket as `Id` 0, so that its datagrams pass the address check.
     (victim.book()).insert(Id::from(0), stranger.local_addr().unwrap());
     hit(&reseal(&genuine[0], |datagram| datagram[6] ^= 1));
     until(victim, |counters| counters.other_cluster == 1);
@@ -346,9 +346,9 @@ fn what_strangers_send_is_counted_and_dropped() {
         let good = &genuine[rng.usize(..genuine.len())];
         let mut datagram = match round % 4 {
             0 => (0..rng.usize(..200)).map(|_| rng.u8(..)).collect(),
-            // Without a right checksum.
+            // Corrupt a datagram and keep its old checksum.
             1 => mutate(good.clone(), 0, &mut rng),
-            // With one, so that the decoders get to see it.
+            // Corrupt it and fix the checksum, so that it reaches the decoders.
             _ => reseal(good, |datagram| {
                 *datagram = mutate(std::mem::take(datagram), HEADER, &mut rng);
             }),
@@ -367,7 +367,7 @@ fn what_strangers_send_is_counted_and_dropped() {
     assert!(counters.fragments_refused > 0);
     while door.try_recv().is_ok() {}
 
-    // And it still works.
+    // The transport still delivers valid messages.
     let me = nodes[0].0.address();
     (victim.book()).insert(Id::from(0), me);
     let mut post = nodes[0].0.post();
@@ -393,7 +393,7 @@ fn mutate(mut datagram: Vec<u8>, from: usize, rng: &mut fastrand::Rng) -> Vec<u8
     datagram
 }
 
-/// The header of a datagram ends in its tag, of 16 bytes.
+/// Size of a datagram's header, whose last 16 bytes are the tag.
 const HEADER: usize = 42;
 
 /// Changes a datagram and gives it a right checksum: the tag holds the CRC-32 of all other bytes.

@@ -1,4 +1,4 @@
-//! The disk thread: makes saves durable, all that have piled up at a time.
+//! The disk thread, which makes all pending saves durable in one group commit.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,33 +9,33 @@ use super::inbox::Shared;
 use super::{DriverError, Tally, message_of};
 use crate::disk::Disks;
 
-/// How often disks are asked to look after their stores.
+/// Interval of the stores' periodic maintenance.
 const TENDING: Duration = Duration::from_millis(500);
 
-/// What the loop hands over, and hears back.
+/// The queue between the event loop and the disk thread.
 ///
-/// A *commit* is what the loop hands over at a time, and has a number, from 1 on. The disk thread
-/// makes everything that has piled up durable with one call of [`Disks::commit`].
+/// Each submitted batch of saves is a *commit*, numbered from 1. The disk thread passes all pending
+/// ones to one call of [`Disks::commit`].
 pub(super) struct Commits<Storage> {
     desk: Mutex<Desk<Storage>>,
-    /// Something for the disk thread, or something from it.
+    /// Signals new saves, a finished commit, or shutdown.
     news: Condvar,
     /// Every commit up to this one is durable.
     durable: AtomicU64,
 }
 
 struct Desk<Storage> {
-    /// Saves that are not durable, with the places of their actors, the oldest first.
+    /// Pending saves with their actors' indexes, oldest first.
     saves: Vec<(usize, Storage)>,
-    /// The number of the newest commit that is in `saves`, or was.
+    /// Number of the last submitted commit.
     newest: u64,
-    /// How many threads wait for news.
+    /// Number of threads that wait on the condition variable.
     waiting: usize,
-    /// Whether nothing more comes.
+    /// Whether the event loop has stopped submitting.
     closed: bool,
     /// Whether the disk thread has ended.
     ended: bool,
-    /// Why it did, if that was no wish of the loop.
+    /// The error that stopped the disk thread.
     failed: Option<DriverError>,
 }
 
@@ -55,12 +55,12 @@ impl<Storage> Commits<Storage> {
         })
     }
 
-    /// Up to which commit all are durable.
+    /// Returns the number of the last durable commit.
     pub fn durable(&self) -> u64 {
         self.durable.load(Ordering::Acquire)
     }
 
-    /// Hands over a commit.
+    /// Queues `saves` for the disk thread as commit `number`.
     pub fn submit(&self, number: u64, saves: &mut Vec<(usize, Storage)>) {
         let mut desk = self.lock();
         desk.saves.append(saves);
@@ -68,7 +68,7 @@ impl<Storage> Commits<Storage> {
         self.tell(desk);
     }
 
-    /// Waits until a commit is durable. `false` says that it will not be.
+    /// Waits until a commit is durable. Returns `false` if the disk thread stops first.
     pub fn wait(&self, number: u64) -> bool {
         let mut desk = self.lock();
         while self.durable() < number && !desk.ended {
@@ -79,28 +79,27 @@ impl<Storage> Commits<Storage> {
         self.durable() >= number
     }
 
-    /// Why the disk thread has ended by itself, if it has.
+    /// Takes the error that stopped the disk thread, if any.
     pub fn failure(&self) -> Option<DriverError> {
         self.lock().failed.take()
     }
 
-    /// Says that nothing more comes.
+    /// Tells the disk thread to exit after the pending saves.
     pub fn close(&self) {
         let mut desk = self.lock();
         desk.closed = true;
         self.tell(desk);
     }
 
-    /// Everything up to this commit is durable.
+    /// Marks all commits up to `newest` as durable.
     fn settle(&self, newest: u64) {
-        // Under the lock, so that the loop does not miss it between looking and waiting.
+        // Update under the lock, so that the event loop cannot miss the wake-up.
         let desk = self.lock();
         self.durable.store(newest, Ordering::Release);
         self.tell(desk);
     }
 
-    /// Wakes what waits for news. Where nothing does, which is so under load, it would be a system
-    /// call for nothing.
+    /// Unlocks and wakes any waiters. Under load there are none, and the system call is skipped.
     fn tell(&self, desk: MutexGuard<'_, Desk<Storage>>) {
         let is_awaited = desk.waiting > 0;
         drop(desk);
@@ -109,13 +108,13 @@ impl<Storage> Commits<Storage> {
         }
     }
 
-    /// Every change under this lock is one assignment, so a poisoned one is sound.
+    /// Ignores lock poisoning, since no update can panic halfway.
     fn lock(&self) -> MutexGuard<'_, Desk<Storage>> {
         self.desk.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for saves, at most until `until`; puts them into `saves`, which is empty, and says up
-    /// to which commit they go. `None` says that nothing more comes.
+    /// Waits for saves until the deadline, and moves them into the empty `saves`. Returns their
+    /// last commit number, or `None` once the queue is closed.
     fn next(&self, saves: &mut Vec<(usize, Storage)>, until: Instant) -> Option<u64> {
         let mut desk = self.lock();
         while desk.saves.is_empty() {
@@ -144,7 +143,7 @@ pub(super) struct Committer<D: Disks, Msg> {
 }
 
 impl<D: Disks, Msg> Committer<D, Msg> {
-    /// Commits until nothing more comes, or a commit fails.
+    /// Commits saves until the queue is closed or a commit fails.
     pub fn run(mut self) {
         let result = catch_unwind(AssertUnwindSafe(|| self.commit_all()));
         let failed = result.unwrap_or_else(|panic| {

@@ -1,7 +1,7 @@
-//! The deadline table: which alarms are set, and which of them is due next.
+//! A priority queue of timer deadlines.
 //!
-//! Nearly every alarm is cancelled long before it is due. So in the queue a cancelled one stays
-//! where it is, until it would be the first, or until most of the queue is cancelled.
+//! Nearly every timer is cancelled long before it is due, so removal is lazy: a cancelled entry
+//! stays until it reaches the front, or most entries are cancelled.
 
 use hashbrown::HashMap;
 use std::cmp::Ordering;
@@ -9,26 +9,25 @@ use std::collections::BinaryHeap;
 use std::hash::Hash;
 use std::time::Duration;
 
-/// When an alarm is due, and how many were set before it.
+/// A timer's deadline, and a sequence number that breaks ties.
 type Place = (Duration, u64);
 
-/// How many cancelled alarms the queue may have, beyond as many as are set.
+/// How far cancelled entries may outnumber active ones before the heap is purged.
 const CANCELLED: usize = 256;
 
-/// Invariants: `alarms` holds every pair of `places`, and the first in it is one of them; every
-/// place is there once; what is in `early` is in them, too.
+/// The active timers. Invariants: `alarms` has each entry of `places` exactly once, its top is
+/// active, and so is every timer in `early`.
 pub(super) struct Deadlines<K> {
-    /// Of each alarm that is set.
+    /// The deadline of each active timer.
     places: HashMap<K, Place>,
-    /// Those, and some that were cancelled.
+    /// The active timers, and some cancelled ones.
     alarms: BinaryHeap<Queued<K>>,
-    /// The alarms that may be taken out before they are due, each with the moment from which on,
-    /// and how many were set before it. They are few.
+    /// The few timers that may fire before their deadline, each with its earliest time.
     early: Vec<(Place, K)>,
     set_so_far: u64,
 }
 
-/// An alarm in the queue, which has the greatest first: that with the earliest place.
+/// A heap entry, ordered in reverse so that the earliest deadline is on top.
 struct Queued<K> {
     place: Place,
     key: K,
@@ -40,7 +39,7 @@ impl<K: Clone + Eq + Hash> Deadlines<K> {
         Self { places, alarms, early: Vec::new(), set_so_far: 0 }
     }
 
-    /// Sets an alarm; one that was set before under this key is forgotten.
+    /// Sets a timer, replacing any with the same key.
     pub fn set(&mut self, key: K, due: Duration) {
         self.early.retain(|(_, early)| *early != key);
         let place = (due, self.set_so_far);
@@ -52,14 +51,13 @@ impl<K: Clone + Eq + Hash> Deadlines<K> {
         }
     }
 
-    /// Sets an alarm that may be taken out from a moment on, also before it is due.
+    /// Sets a timer that is due at `due`, but may fire as early as `from`.
     pub fn set_early(&mut self, key: K, from: Duration, due: Duration) {
         let place = (from, self.set_so_far);
         self.set(key.clone(), due);
         self.early.push((place, key));
     }
 
-    /// Forgets an alarm, if it is set.
     pub fn cancel(&mut self, key: &K) {
         if let Some(place) = self.places.remove(key) {
             self.early.retain(|(_, early)| early != key);
@@ -67,37 +65,35 @@ impl<K: Clone + Eq + Hash> Deadlines<K> {
         }
     }
 
-    /// Forgets all alarms.
     pub fn clear(&mut self) {
         self.places.clear();
         self.alarms.clear();
         self.early.clear();
     }
 
-    /// The alarms that are set, the earliest first, each with when it is due.
+    /// Returns the active timers with their deadlines, earliest first.
     pub fn iter(&self) -> impl Iterator<Item = (Duration, &K)> {
         let mut alarms: Vec<_> = self.places.iter().map(|(key, place)| (*place, key)).collect();
         alarms.sort_unstable_by_key(|(place, _)| *place);
         alarms.into_iter().map(|((due, _), key)| (due, key))
     }
 
-    /// When the next alarm is due.
+    /// Returns the earliest deadline.
     pub fn next(&self) -> Option<Duration> {
         self.alarms.peek().map(|first| first.place.0)
     }
 
-    /// A mark that divides the alarms set so far from those that will be set.
+    /// Returns the next sequence number, which separates existing timers from later ones.
     pub fn mark(&self) -> u64 {
         self.set_so_far
     }
 
-    /// Takes out an alarm that was set before the mark: the earliest that is due now, or else one
-    /// that may be taken out early. (One that a handler sets for "at once" waits for the next turn,
-    /// so that a turn ends.)
+    /// Removes the earliest due timer, or else one that may fire early. Timers set after `mark` are
+    /// skipped, so that zero-delay timers cannot prolong an iteration forever.
     pub fn take_due(&mut self, now: Duration, mark: u64) -> Option<K> {
         let is_ready = |(from, age): &Place| *from <= now && *age < mark;
-        // Places are ordered by due time, then by age: behind one that is due now and young there
-        // are only younger ones, because a young one is never due before now.
+        // Checking the top is enough: a timer set after `mark` is never due before `now`, so it
+        // sorts after every older due one.
         let first = self.alarms.peek().filter(|alarm| is_ready(&alarm.place));
         let early = || self.early.iter().find(|(place, _)| is_ready(place));
         let key = first.map(|alarm| &alarm.key).or_else(|| early().map(|(_, key)| key))?.clone();
@@ -105,7 +101,7 @@ impl<K: Clone + Eq + Hash> Deadlines<K> {
         Some(key)
     }
 
-    /// Keeps the queue in order when the alarm at this place is set no more.
+    /// Cleans up the heap after this entry was cancelled or replaced.
     fn leave(&mut self, place: Place) {
         if self.alarms.len() > 2 * self.places.len() + CANCELLED {
             self.alarms.retain(|alarm| alarm.is_set(&self.places));
@@ -114,7 +110,7 @@ impl<K: Clone + Eq + Hash> Deadlines<K> {
         }
     }
 
-    /// Takes out what is cancelled before the first alarm that is set.
+    /// Pops cancelled entries until the top is active.
     fn clear_front(&mut self) {
         while self.alarms.peek().is_some_and(|first| !first.is_set(&self.places)) {
             self.alarms.pop();

@@ -1,4 +1,4 @@
-//! The turn in hand: what is to be handled, and what the handlers have put out.
+//! The pending input and output of the current loop iteration.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -9,37 +9,37 @@ use stateright::actor::{Actor, Id};
 use super::inbox::Waiting;
 use super::{Releases, Shaper};
 
-/// How far back it is looked for a message that a new one covers.
+/// Number of recent messages that are searched for one that a new message supersedes.
 const COVERED: usize = 4;
 
-/// A message that an actor has put out.
+/// A message that an actor has sent, and the driver has not yet released.
 pub(super) struct Said<Msg> {
-    /// The commit that has to be durable before it leaves.
+    /// The commit that must be durable before the message is released.
     pub after: u64,
     pub src: Id,
     pub dst: Id,
     pub msg: Msg,
 }
 
-/// What the actors of a driver have in common while a turn runs.
+/// State that a driver's actors share during a loop iteration.
 pub(super) struct Hand<A: Actor> {
-    /// The actors, by place.
+    /// The actors' ids, by index.
     pub ids: Vec<Id>,
-    /// What is to be handled.
+    /// Messages to handle.
     pub queue: VecDeque<Waiting<A::Msg>>,
-    /// What was said in this turn and is not in `queue`.
+    /// Messages sent in this iteration, except those that went straight to `queue`.
     pub said: Vec<Said<A::Msg>>,
-    /// The newest save of each actor that has saved since the last commit was handed over.
+    /// Each actor's newest save that is not yet submitted to the disk thread.
     pub saves: Vec<(usize, A::Storage)>,
-    /// When the oldest step was made whose save is in `saves`.
+    /// When the first of `saves` was made.
     pub since: Duration,
     /// Whether a message waits for `saves`.
     pub urgent: bool,
     /// Whether a barrier is being handled: then every message waits for its actor's saves.
     pub at_barrier: bool,
-    /// The number that `saves` will have as a commit.
+    /// The commit number under which `saves` will be submitted.
     pub commit: u64,
-    /// Up to which commit all were durable when the turn began.
+    /// The last commit that was durable when the iteration began.
     pub durable: u64,
     pub releases: Releases<A>,
     pub shaper: Option<Box<dyn Shaper<A>>>,
@@ -48,7 +48,7 @@ pub(super) struct Hand<A: Actor> {
 }
 
 impl<A: Actor> Hand<A> {
-    /// Takes a save of the actor at a place; it contains the earlier ones.
+    /// Records an actor's save, replacing its earlier one.
     pub fn save(&mut self, place: usize, storage: A::Storage, now: Duration) {
         if self.saves.is_empty() {
             self.since = now;
@@ -59,7 +59,7 @@ impl<A: Actor> Hand<A> {
         }
     }
 
-    /// Takes a message of an actor whose newest save is in commit `saved`.
+    /// Queues a message from an actor whose newest save is in commit `saved`.
     pub fn say(&mut self, actor: &A, saved: u64, (src, dst): (Id, Id), msg: A::Msg) {
         if self.shaper.as_ref().is_some_and(|shaper| shaper.drops(src, &msg)) {
             return;
@@ -86,7 +86,7 @@ impl<A: Actor> Hand<A> {
         }
     }
 
-    /// The place of an actor of this driver.
+    /// Returns the index of an actor, if this driver runs it.
     pub fn place(&self, id: Id) -> Option<usize> {
         self.ids.iter().position(|other| *other == id)
     }
@@ -94,12 +94,12 @@ impl<A: Actor> Hand<A> {
 
 /// Messages that wait for commits, by the number of the commit.
 pub(super) struct Held<Msg> {
-    /// The number of the first list.
+    /// The commit that `lists[0]` waits for.
     first: u64,
     lists: VecDeque<Vec<Said<Msg>>>,
     /// An emptied list, to be filled again.
     spare: Vec<Said<Msg>>,
-    /// How many messages there are.
+    /// Total number of held messages.
     pub count: usize,
 }
 
@@ -110,7 +110,7 @@ impl<Msg> Held<Msg> {
 
     /// Keeps a message whose commit is not durable.
     pub fn keep(&mut self, said: Said<Msg>) {
-        // Commits are few at a time: the numbers between `first` and the newest.
+        // Few commits are in flight at once, so this index is small.
         let at = (said.after - self.first) as usize;
         while self.lists.len() <= at {
             self.lists.push_back(std::mem::take(&mut self.spare));
@@ -119,7 +119,7 @@ impl<Msg> Held<Msg> {
         self.count += 1;
     }
 
-    /// Gives up, in order, what waits for no commit any more.
+    /// Passes the messages whose commits are durable to `take`, in order.
     pub fn release(&mut self, durable: u64, mut take: impl FnMut(Said<Msg>)) {
         while self.first <= durable {
             self.first += 1;

@@ -1,4 +1,4 @@
-//! The way in: a bounded queue that a driver's loop empties a batch at a time.
+//! The inbox: a bounded queue that the event loop drains in batches.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,9 +9,8 @@ use stateright::actor::Id;
 
 /// Delivers messages to one actor of a driver. Clones lead to the same actor.
 ///
-/// The queue behind it is that of all actors of the driver. It is bounded, in messages and in
-/// bytes. When it is full, a message is lost, and counted: the protocols expect loss, and a queue
-/// that grows without bound only delays it.
+/// All actors of a driver share one queue, bounded in messages and bytes. On overflow a message is
+/// dropped and counted: protocols tolerate loss, and an unbounded queue would only postpone it.
 pub struct Inbox<Msg> {
     shared: Arc<Shared<Msg>>,
     place: usize,
@@ -25,15 +24,15 @@ impl<Msg> Clone for Inbox<Msg> {
 
 /// A message that waits for an actor.
 pub(super) struct Waiting<Msg> {
-    /// The actor's place among those of its driver.
+    /// The actor's index in its driver.
     pub place: usize,
     pub src: Id,
     pub msg: Msg,
-    /// How many bytes of memory it takes, if it came from the wire.
+    /// Size in memory if the message came from the network, or else 0.
     pub bytes: usize,
 }
 
-/// What a driver's loop and the ways to it share.
+/// The queue that the event loop shares with all [`Inbox`] handles.
 pub(super) struct Shared<Msg> {
     queue: Mutex<Queue<Msg>>,
     messages: usize,
@@ -43,13 +42,13 @@ pub(super) struct Shared<Msg> {
 
 struct Queue<Msg> {
     waiting: VecDeque<Waiting<Msg>>,
-    /// The bytes of all that waits.
+    /// Total size of the queued messages.
     bytes: usize,
-    /// What wakes the loop, where it sleeps.
+    /// The event loop's waker, while it sleeps.
     sleeper: Option<Waker>,
-    /// Whether a turn without a message was asked for.
+    /// Whether the loop was asked to run even without a message.
     woken: bool,
-    /// Of each actor, whether it was asked to end, or has ended.
+    /// For each actor, whether it has stopped or was asked to.
     stopped: Vec<bool>,
 }
 
@@ -69,32 +68,31 @@ impl<Msg> Shared<Msg> {
         })
     }
 
-    /// The way to the actor at a place.
+    /// Returns the inbox of the actor with this index.
     pub fn inbox(self: &Arc<Self>, place: usize) -> Inbox<Msg> {
         Inbox { shared: Arc::clone(self), place }
     }
 
-    /// Makes the loop take a turn now, also when there is no message and no deadline that it knows
-    /// of.
+    /// Makes the event loop run now, even without a message or a due timer.
     pub fn wake(&self) {
         let mut queue = self.lock();
         queue.woken = true;
         rouse(queue);
     }
 
-    /// How many messages were lost here.
+    /// Returns how many messages were dropped, for all actors of the driver.
     pub fn lost(&self) -> u64 {
         self.lost.load(Ordering::Relaxed)
     }
 
-    /// Asks all actors to end. What waits is not taken any more.
+    /// Asks all actors to stop, without handling the queued messages.
     pub fn stop(&self) {
         let mut queue = self.lock();
         queue.stopped.fill(true);
         rouse(queue);
     }
 
-    /// Drops what waits; nothing is taken in any more.
+    /// Drops the queued messages, and refuses new ones.
     pub fn close(&self) {
         let mut queue = self.lock();
         queue.stopped.fill(true);
@@ -104,8 +102,7 @@ impl<Msg> Shared<Msg> {
         self.lost.fetch_add(waiting.len() as u64, Ordering::Relaxed);
     }
 
-    /// Moves messages behind those of `batch`, until it has `limit`; and notes which actors were
-    /// asked to end.
+    /// Fills `batch` up to `limit` messages, and copies the actors' stop flags to `stopped`.
     pub fn take(&self, batch: &mut VecDeque<Waiting<Msg>>, limit: usize, stopped: &mut Vec<bool>) {
         let mut queue = self.lock();
         queue.woken = false;
@@ -123,8 +120,7 @@ impl<Msg> Shared<Msg> {
         }
     }
 
-    /// Whether there is something for the loop. Where there is nothing, the waker is called as soon
-    /// as there is.
+    /// Checks whether the loop has work. If not, `waker` is called when it has.
     pub fn is_ready(&self, waker: &Waker) -> bool {
         let mut queue = self.lock();
         let ready = !queue.waiting.is_empty() || queue.woken;
@@ -136,8 +132,7 @@ impl<Msg> Shared<Msg> {
         ready
     }
 
-    /// No code that can panic half-way through a change runs under this lock, so a poisoned one is
-    /// sound.
+    /// Ignores lock poisoning, since no update can panic halfway.
     fn lock(&self) -> MutexGuard<'_, Queue<Msg>> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -153,15 +148,13 @@ fn rouse<Msg>(mut queue: MutexGuard<'_, Queue<Msg>>) {
 }
 
 impl<Msg> Inbox<Msg> {
-    /// Puts a message into the queue; the actor answers to `src`. `false` says that the message was
-    /// lost, because the queue is full or the actor has ended. `true` says that it waits: if the
-    /// actor ends before it hears the message, that is lost, too.
+    /// Queues a message from `src`. Returns `false` if the queue is full or the actor has stopped.
+    /// A queued message is still lost if the actor stops before handling it.
     pub fn try_deliver(&self, src: Id, msg: Msg) -> bool {
         self.try_deliver_sized(src, msg, 0)
     }
 
-    /// Like [`Inbox::try_deliver`], for a message of which the sender knows how many bytes of
-    /// memory it takes.
+    /// Works like [`Inbox::try_deliver`], and counts `bytes` towards the queue's memory limit.
     pub fn try_deliver_sized(&self, src: Id, msg: Msg, bytes: usize) -> bool {
         let (shared, place) = (&self.shared, self.place);
         let mut queue = shared.lock();
@@ -181,21 +174,19 @@ impl<Msg> Inbox<Msg> {
         true
     }
 
-    /// Makes the actor's driver take a turn now, also when there is no message and no deadline that
-    /// it knows of.
+    /// Makes the event loop run now, even without a message or a due timer.
     pub fn wake(&self) {
         self.shared.wake();
     }
 
-    /// Asks this actor to end after the turn in hand. What it has computed is committed and
-    /// released.
+    /// Asks this actor to stop after the current loop iteration. Its output is committed and sent.
     pub fn stop(&self) {
         let mut queue = self.shared.lock();
         queue.stopped[self.place] = true;
         rouse(queue);
     }
 
-    /// How many messages were lost here, of all actors of the driver.
+    /// Returns how many messages were dropped, for all actors of the driver.
     pub fn lost(&self) -> u64 {
         self.shared.lost()
     }

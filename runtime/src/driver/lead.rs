@@ -1,9 +1,8 @@
-//! Drivers that are led: neither clocks nor arrival say what an actor does next, but a [`Lead`].
+//! Lets a [`Lead`] choose each step, instead of the clock and the order of arrival.
 //!
-//! So a run that was found in a model can be taken by real processes with real disks. What an actor
-//! is told stays as it is; when and in which order it is told is chosen, as a network and clocks of
-//! any speed could choose it. A message can be heard again, and a timer can fire as soon as it is
-//! set.
+//! Real processes with real disks can thus reproduce a run of a model. The scheduler controls only
+//! the timing and order of events, as an arbitrary network and clock could. It may deliver a
+//! message twice, or fire a timer as soon as it is set.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -14,45 +13,45 @@ use super::inbox::Waiting;
 use super::seat::Alarm;
 use super::{DriverError, Loop, Outbox};
 
-/// Something that an actor could do now.
+/// A possible next step: delivering a message or firing a timer.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Offer {
-    /// The sender of the message that it would hear; `None` for a timer that would fire.
+    /// The message's sender; `None` for a timer.
     pub src: Option<Id>,
-    /// The actor.
+    /// The actor that would take the step.
     pub id: Id,
-    /// The message or the timer, as Rust prints it.
+    /// The message or timer in `Debug` format.
     pub what: String,
-    /// Of a timer: when it would fire by itself.
+    /// The timer's normal deadline; `None` for a message.
     pub due: Option<Duration>,
 }
 
-/// What an actor does next.
+/// The step that a scheduler has chosen.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Choice {
-    /// The place of the offer.
+    /// Index of the chosen offer.
     pub place: usize,
-    /// Whether a message is not offered again.
+    /// Whether to consume the message. Otherwise it can be delivered again.
     pub is_last: bool,
 }
 
-/// Leads the actors of a driver.
+/// Chooses the order in which a driver's actors take their steps.
 pub trait Lead: Send {
-    /// Whether the actors may start; asked again a few milliseconds later if not.
+    /// Returns whether the actors may start. It is polled every few milliseconds until then.
     fn may_start(&mut self) -> bool {
         true
     }
 
-    /// Chooses one of these, or none for now: then it is asked again a few milliseconds later. What
-    /// was chosen before is done, durable, and sent.
+    /// Chooses the next step, or `None` to be polled again in a few milliseconds. The previous
+    /// step's output is already durable and sent.
     fn choose(&mut self, offers: &[Offer]) -> Option<Choice>;
 }
 
-/// How long a loop waits until it asks again.
+/// Interval at which the scheduler is polled.
 pub(super) const PAUSE: Duration = Duration::from_millis(2);
 
 impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
-    /// Does what is chosen, until nothing is.
+    /// Runs the steps that the scheduler chooses, until it chooses none.
     pub(super) fn follow(&mut self, lead: &mut dyn Lead, now: Duration) -> Result<(), DriverError> {
         loop {
             self.outbox.flush();
@@ -93,7 +92,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         }
     }
 
-    /// An actor hears a message that is under way.
+    /// Delivers the in-flight message with this index, and removes it if `is_last`.
     fn hear(&mut self, message: usize, is_last: bool, now: Duration) {
         let Waiting { place, src, msg, .. } = &self.under_way[message];
         let waiting = Waiting { place: *place, src: *src, msg: msg.clone(), bytes: 0 };
@@ -106,7 +105,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         self.hand.at_barrier = false;
     }
 
-    /// The timers that are set, each with the place of its actor, and when it is due.
+    /// Returns each active timer with its actor's index and its deadline.
     fn timers(&self) -> Vec<(usize, A::Timer, Duration)> {
         let mut timers = Vec::new();
         for (place, seat) in self.seats.iter().enumerate() {

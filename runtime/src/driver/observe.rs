@@ -1,31 +1,31 @@
-//! Observers, which see every step of an actor: traces are made of what they see.
+//! Observers of actors' steps, which are used to record traces.
 
 use std::fmt;
 use std::time::Duration;
 
 use stateright::actor::{Actor, Command, Id};
 
-/// What a handler was called for.
+/// The event that triggered a handler.
 #[derive(Clone)]
 pub enum Event<A: Actor> {
-    /// When the actor starts: what its disk held.
+    /// The actor starts.
     Start {
-        /// What was loaded.
+        /// The storage that was loaded from disk.
         storage: Option<A::Storage>,
     },
-    /// When a message is delivered.
+    /// A message is delivered.
     Deliver {
         /// The sender.
         src: Id,
         /// The message.
         msg: A::Msg,
     },
-    /// When a timer is due.
+    /// A timer is due.
     Timeout {
-        /// Which one.
+        /// The timer that fired.
         timer: A::Timer,
     },
-    /// When a random choice was made.
+    /// A random choice was made.
     Random {
         /// The choice.
         random: A::Random,
@@ -46,37 +46,33 @@ impl<A: Actor> fmt::Debug for Event<A> {
     }
 }
 
-/// The commands of an actor, as its handlers put them out.
+/// A command that a handler of `A` emits.
 pub type CommandOf<A> =
     Command<<A as Actor>::Msg, <A as Actor>::Timer, <A as Actor>::Random, <A as Actor>::Storage>;
 
-/// One step of an actor: an event, and what its handler made of it.
+/// One step of an actor: an event, the resulting state and the emitted commands.
 pub struct Step<'a, A: Actor> {
-    /// Whose step.
+    /// The actor that took the step.
     pub id: Id,
-    /// The reading of the clock for the turn that the step belongs to.
+    /// The time at the start of the step's loop iteration.
     pub now: Duration,
-    /// What the handler was called for.
+    /// The event that triggered a handler.
     pub event: &'a Event<A>,
-    /// The state after it.
+    /// The state after the step.
     pub state: &'a A::State,
-    /// What it put out, in order.
+    /// The emitted commands, in order.
     pub out: &'a [CommandOf<A>],
 }
 
-/// Sees every step of the actors of a driver that it [wants](Self::wants) to see, right after its
-/// handler, on the loop's thread.
+/// Observes the steps of a driver's actors, on the event loop's thread.
 ///
-/// What it appends to `trace` is written at the end of the turn, before any save of the turn is
-/// handed over and any message of it leaves. So whatever became durable, and whatever left, has its
-/// step in the trace, also when the process is killed; the trace may end with steps of which
-/// nothing was seen outside.
+/// Its output is written before the iteration's saves are submitted or its messages sent. So even
+/// after a kill, the trace has every step with a visible effect, and perhaps a few more.
 pub trait Observer<A: Actor>: Send {
-    /// Called right after each handler. Appends what the trace shall hold of it, if anything.
+    /// Receives a step right after its handler, and may append bytes to the trace.
     fn step(&mut self, step: Step<'_, A>, trace: &mut Vec<u8>);
 
-    /// Whether it is to see the step in which an actor hears this message. The message is copied
-    /// for that.
+    /// Returns whether to observe the delivery of this message, which costs a clone of it.
     fn wants(&self, _msg: &A::Msg) -> bool {
         true
     }

@@ -1,4 +1,4 @@
-//! The way out: to an actor or a listener of this process, or onto the wire.
+//! Routes outgoing messages to a local actor or listener, or to the network.
 
 use std::sync::Arc;
 
@@ -7,17 +7,16 @@ use stateright::actor::Id;
 
 use super::Inbox;
 
-/// Takes the messages of actors when they may leave. Used by the loop alone.
+/// Receives the messages that the event loop releases.
 pub trait Outbox<Msg>: Send {
-    /// Accepts one message. Delivery is not promised: whatever stands in its way is a loss.
+    /// Sends or buffers a message. Delivery is not guaranteed.
     fn send(&mut self, src: Id, dst: Id, msg: Msg);
 
-    /// Says that there is nothing more for the moment, so that what was held back for company goes
-    /// now.
+    /// Sends all buffered messages.
     fn flush(&mut self);
 }
 
-/// There is no way out: every message is lost.
+/// Drops every message.
 impl<Msg> Outbox<Msg> for () {
     fn send(&mut self, _: Id, _: Id, _: Msg) {}
     fn flush(&mut self) {}
@@ -33,14 +32,14 @@ impl<Msg, O: Outbox<Msg> + ?Sized> Outbox<Msg> for Box<O> {
     }
 }
 
-/// What lives in this process: actors, each behind its inbox, and *listeners*. A listener is a
-/// function that takes the messages for an [`Id`] that is no actor's.
+/// The destinations in this process: actors' inboxes and *listeners*. A listener is a callback that
+/// receives the messages for an [`Id`] without an actor.
 ///
 /// Built once, then shared by the routers of the process's actors and by the transport's receiving
 /// thread.
 pub struct Routes<Msg> {
     here: HashMap<Id, Route<Msg>>,
-    /// Of actors beside those, which have messages of another type.
+    /// Callbacks for actors with a different message type, which receive encoded bytes.
     beside: HashMap<Id, Box<ListenerOfBytes>>,
     filter: Option<Box<Filter>>,
 }
@@ -61,7 +60,7 @@ impl<Msg> Default for Routes<Msg> {
 }
 
 impl<Msg> Routes<Msg> {
-    /// Nothing lives here yet.
+    /// Creates an empty routing table.
     pub fn new() -> Self {
         Self { here: HashMap::new(), beside: HashMap::new(), filter: None }
     }
@@ -72,9 +71,8 @@ impl<Msg> Routes<Msg> {
         self
     }
 
-    /// Adds a listener: a function of source, destination and message. It is called on the thread
-    /// that delivers: that of the actors, or the one that receives. So it must neither block nor
-    /// take long, and its panic ends that thread.
+    /// Adds a callback that receives source, destination and message. It runs on the actors' or the
+    /// transport's thread, so it must be quick and not block. A panic ends that thread.
     pub fn listener(
         mut self,
         id: Id,
@@ -84,37 +82,37 @@ impl<Msg> Routes<Msg> {
         self
     }
 
-    /// Adds an actor whose messages are of another type: what comes for it from the wire is passed
-    /// on as bytes, with its source. The function must be as quick as a listener.
+    /// Adds an actor with a different message type. The callback receives the source and the
+    /// undecoded bytes of its network messages, and must not block.
     pub fn beside(mut self, id: Id, listener: impl Fn(Id, &[u8]) + Send + Sync + 'static) -> Self {
         self.beside.insert(id, Box::new(listener));
         self
     }
 
-    /// Loses each message for an actor or a listener whose source `admits` refuses; not those for
-    /// actors [`beside`](Self::beside) them. The function must be as quick as a listener.
+    /// Drops messages whose source `admits` rejects, except for actors added with
+    /// [`beside`](Self::beside). `admits` must not block.
     pub fn filter(mut self, admits: impl Fn(Id) -> bool + Send + Sync + 'static) -> Self {
         self.filter = Some(Box::new(admits));
         self
     }
 
-    /// Whether this `Id` lives here.
+    /// Returns whether `id` has an inbox or a listener in this process.
     pub fn contains(&self, id: Id) -> bool {
         self.here.contains_key(&id)
     }
 
-    /// Passes on a message of another type; `false` if nothing here takes any for this `Id`.
+    /// Delivers undecoded bytes. Returns `false` if `dst` was not added with
+    /// [`beside`](Self::beside).
     pub(crate) fn pass_on(&self, src: Id, dst: Id, message: &[u8]) -> bool {
         self.beside.get(&dst).map(|listener| listener(src, message)).is_some()
     }
 
-    /// Delivers a message that weighs `bytes` in memory (0: unknown), or gives it back when its
-    /// destination does not live here.
+    /// Delivers a message of `bytes` in memory (0 if unknown), or returns it if `dst` is not local.
     pub fn deliver(&self, src: Id, dst: Id, msg: Msg, bytes: usize) -> Result<(), Msg> {
         match self.here.get(&dst) {
             Some(_) if self.filter.as_ref().is_some_and(|admits| !admits(src)) => Ok(()),
             Some(Route::Inbox(inbox)) => {
-                // A full inbox is a loss, and counts it.
+                // A full inbox drops the message and counts that itself.
                 inbox.try_deliver_sized(src, msg, bytes);
                 Ok(())
             }
@@ -127,15 +125,14 @@ impl<Msg> Routes<Msg> {
     }
 }
 
-/// The outbox of an actor that shares its process with others: delivers here what is for here, and
-/// passes the rest on.
+/// An outbox that delivers local messages directly, and forwards the rest.
 pub struct Router<Msg, O> {
     routes: Arc<Routes<Msg>>,
     elsewhere: O,
 }
 
 impl<Msg, O> Router<Msg, O> {
-    /// `elsewhere` gets what is for none of `routes`.
+    /// Creates a router that forwards to `elsewhere` if a destination is not in `routes`.
     pub fn new(routes: Arc<Routes<Msg>>, elsewhere: O) -> Self {
         Self { routes, elsewhere }
     }

@@ -11,7 +11,7 @@ use super::deadlines::Deadlines;
 use super::hand::Hand;
 use super::shaper::Deferred;
 
-/// What the deadline table holds.
+/// A scheduled event: a timer, or the delivery of a random choice.
 #[derive(Clone, Eq, Hash, PartialEq)]
 pub(super) enum Alarm<Timer> {
     Timer(Timer),
@@ -21,10 +21,10 @@ pub(super) enum Alarm<Timer> {
 /// One actor of a driver.
 pub(super) struct Seat<A: Actor + 'static> {
     pub id: Id,
-    /// Its place among the actors of its driver.
+    /// The actor's index in its driver.
     pub place: usize,
     pub actor: A,
-    /// `None` before it has started, and after it was asked to end.
+    /// `None` before the actor starts and after it stops.
     pub state: Option<Cow<'static, A::State>>,
     pub deadlines: Deadlines<Alarm<A::Timer>>,
     /// The choice that was made, for each [`Alarm::Random`] in `deadlines`.
@@ -49,9 +49,9 @@ impl<A: Actor + 'static> Seat<A> {
         }
     }
 
-    /// The counterpart of `ActorModel::process_commands`.
+    /// Executes a handler's commands, as `ActorModel::process_commands` does in a model.
     pub fn interpret(&mut self, out: Out<A>, now: Duration, hand: &mut Hand<A>) {
-        // A step is atomic: whatever it says rests on its save, also where it says it first.
+        // A step is atomic, so even messages emitted before its save must wait for it.
         if out.iter().any(|command| matches!(command, Command::Save(_))) {
             self.saved = hand.commit;
         }
@@ -88,14 +88,13 @@ impl<A: Actor + 'static> Seat<A> {
     }
 }
 
-/// When a timer fires that has waited for company in vain. Not all do so at the very end of their
-/// range: the timers of two nodes would stay apart for ever, where each could be the other's
-/// company.
+/// Returns the range in which a coalesced timer fires if nothing else wakes the loop. With a fixed
+/// deadline, two nodes' timers would stay out of phase and never coalesce.
 fn last_quarter(Range { start, end }: Range<Duration>) -> Range<Duration> {
     (end - end.saturating_sub(start) / 4).max(start)..end
 }
 
-/// Any duration of the range, each as likely as the others; its start when it is empty.
+/// Picks a uniformly random duration from the range, or its start if it is empty.
 fn pick(rng: &mut fastrand::Rng, range: Range<Duration>) -> Duration {
     let nanos = |duration: Duration| u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
     let (start, end) = (nanos(range.start), nanos(range.end));

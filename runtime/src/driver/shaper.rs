@@ -7,7 +7,8 @@ use stateright::actor::{Actor, Id};
 
 use super::inbox::Waiting;
 
-/// How long a message waits at the most until its actor is ready, and how long a paced one does.
+/// Maximum delays of a message that waits for its actor to be ready, and of one that is being
+/// batched.
 const LONGEST_DEFERRED: Duration = Duration::from_millis(50);
 const LONGEST_PACED: Duration = Duration::from_millis(2);
 
@@ -15,38 +16,38 @@ const LONGEST_PACED: Duration = Duration::from_millis(2);
 /// protocol that was checked on a lossy, unordered one. It must leave alone what an actor sends to
 /// itself, if the model delivers that reliably.
 pub trait Shaper<A: Actor>: Send {
-    /// Whether to drop a message that an actor of this driver sends.
+    /// Returns whether to drop a message that an actor of this driver sends.
     fn drops(&self, _src: Id, _msg: &A::Msg) -> bool {
         false
     }
 
-    /// Whether `later` repeats the request `earlier`, or replaces it. Of two such requests from one
-    /// sender that wait at the same time, only the later is handled. So a sender that asks again on
-    /// a timer cannot bury an actor that is slow to answer. It has to hold of a request and itself.
+    /// Returns whether `later` repeats or replaces the request `earlier`. If both are queued from
+    /// one sender, only the later is handled, so retries cannot swamp a slow actor. It must be true
+    /// for a request and itself.
     fn repeats(&self, _earlier: &A::Msg, _later: &A::Msg) -> bool {
         false
     }
 
-    /// Whether a message is of the kind that waits until its actor [is ready](Self::is_ready),
-    /// because the actor would ignore it. None waits longer than 50 ms.
+    /// Returns whether to hold a message, for up to 50 ms, until its actor [is
+    /// ready](Self::is_ready) and would no longer ignore it.
     fn defers(&self, _msg: &A::Msg) -> bool {
         false
     }
 
-    /// Whether an actor in this state is ready for such messages.
+    /// Returns whether an actor in this state can handle [deferred](Self::defers) messages.
     fn is_ready(&self, _id: Id, _state: &A::State) -> bool {
         true
     }
 
-    /// How much work a message asks for, in any unit, if it is to be *paced*; otherwise 0. Paced
-    /// messages wait until together they ask for as much as their actor has
-    /// [under way](Self::under_way), or for 2 ms. Then as many as fit are handled in one turn, so
-    /// they share a sync and their datagrams. Any others wait anew.
+    /// Returns a message's cost, in any unit, if it should be batched (*paced*), or else 0. Such
+    /// messages wait until their total reaches the actor's [work in flight](Self::under_way), or
+    /// for 2 ms. They are then handled in one iteration, and share a sync and datagrams. Any that
+    /// do not fit wait again.
     fn work(&self, _msg: &A::Msg) -> usize {
         0
     }
 
-    /// How much [work](Self::work) an actor in this state has begun and not finished.
+    /// Returns how much [work](Self::work) an actor in this state has begun and not finished.
     fn under_way(&self, _id: Id, _state: &A::State) -> usize {
         0
     }
@@ -57,19 +58,19 @@ type Subject<'a, A> = (Id, Option<&'a <A as Actor>::State>);
 
 /// The messages that wait for one actor.
 pub(super) struct Deferred<Msg> {
-    /// Until it is ready.
+    /// Messages that wait until the actor is ready.
     early: Line<Msg>,
     paced: Line<Msg>,
-    /// How much work the paced ones ask for.
+    /// Total [`Shaper::work`] of the messages in `paced`.
     work: usize,
 }
 
-/// Messages that wait for the same thing.
+/// Delayed messages that are released together.
 struct Line<Msg> {
     waiting: Vec<Waiting<Msg>>,
-    /// When the first of them has waited long enough.
+    /// When the oldest message must be released.
     due: Option<Duration>,
-    /// Whether they were released in this turn. Then no others are deferred in it.
+    /// Whether the queue was released in this iteration. New messages then bypass it.
     is_open: bool,
 }
 
@@ -79,12 +80,12 @@ impl<Msg> Deferred<Msg> {
         Deferred { early: line(), paced: line(), work: 0 }
     }
 
-    /// A turn begins.
+    /// Resumes delaying messages, at the start of a loop iteration.
     pub fn close(&mut self) {
         (self.early.is_open, self.paced.is_open) = (false, false);
     }
 
-    /// Keeps a message that may have to wait, and returns any other.
+    /// Holds a message if the shaper delays it, and otherwise returns it.
     pub fn admit<A: Actor<Msg = Msg>>(
         &mut self,
         shaper: &dyn Shaper<A>,
@@ -105,12 +106,12 @@ impl<Msg> Deferred<Msg> {
         None
     }
 
-    /// When the first of them has waited long enough, if any wait.
+    /// Returns the earliest time at which a held message must be released.
     pub fn due(&self) -> Option<Duration> {
         self.early.due.into_iter().chain(self.paced.due).min()
     }
 
-    /// Lets those that need wait no longer go to the actor, ahead of what has come since.
+    /// Moves the messages whose wait is over to the front of `queue`.
     pub fn release<A: Actor<Msg = Msg>>(
         &mut self,
         shaper: &dyn Shaper<A>,
@@ -145,7 +146,7 @@ fn is_ready<A: Actor>(shaper: &dyn Shaper<A>, (id, state): Subject<'_, A>) -> bo
     state.is_none_or(|state| shaper.is_ready(id, state))
 }
 
-/// Whether the same sender has a request in the queue that replaces this one.
+/// Returns whether the same sender has a request in the queue that replaces this one.
 pub(super) fn is_repeated<A: Actor>(
     shaper: &dyn Shaper<A>,
     this: &Waiting<A::Msg>,

@@ -1,5 +1,4 @@
-//! The loop: computes for all actors of a driver, a turn at a time. The driver's documentation
-//! lists the duties; their numbers are here.
+//! The event loop. The documentation of [`driver`](super) explains the steps of an iteration.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -23,29 +22,28 @@ use super::shaper::is_repeated;
 use super::{Counters, DriverError, Outbox, Tally, message_of};
 use crate::clock::Clock;
 
-/// How long a loop sleeps at most when a deadline is set. A sleeping thread's clock stands still
-/// while the machine is suspended; the deadline's does not.
+/// Maximum sleep while a timer is set. A suspended machine pauses sleeps, but not deadlines.
 const LONGEST_SLEEP: Duration = Duration::from_secs(1);
 
-/// How long a save for which no message waits may wait for company.
+/// How long a save that no message waits for is delayed, to share a sync with later ones.
 const LAZY: Duration = Duration::from_millis(5);
 
-/// How many messages wait for commits at most; then the loop waits for the disk.
+/// With more messages than this waiting for commits, the loop blocks on the disk.
 const MOST_HELD: usize = 1 << 16;
 
-/// What a loop needs until its next turn.
+/// When to call [`Loop::turn`] again.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Next {
-    /// When there is more to do: let others have the thread, and take the next turn.
+    /// There is more work: yield to other tasks, and call again.
     Now,
-    /// When there is nothing to do until [`Loop::poll_ready`] says so, or so much time has passed.
+    /// Wait until [`Loop::poll_ready`] is ready, or this timeout has passed.
     Wait(Option<Duration>),
-    /// When all of its actors have ended.
+    /// All actors have stopped.
     Ended,
 }
 
-/// The actors of a driver while they run. [`Driver::start`](super::Driver::start) makes one; its
-/// owner calls [`turn`](Self::turn) again and again, on any thread that it likes.
+/// A driver's event loop, created by [`Driver::start`](super::Driver::start). Its owner calls
+/// [`turn`](Self::turn) repeatedly, on any thread.
 pub struct Loop<A: Actor + 'static, O> {
     pub(super) seats: Vec<Seat<A>>,
     pub(super) hand: Hand<A>,
@@ -56,25 +54,25 @@ pub struct Loop<A: Actor + 'static, O> {
     pub(super) batch: usize,
     pub(super) observer: Option<Box<dyn Observer<A>>>,
     pub(super) trace: Option<Box<dyn Write + Send>>,
-    /// Steps that are not in `trace` yet.
+    /// Encoded steps that are not yet written to `trace`.
     pub(super) steps: Vec<u8>,
     pub(super) commits: Arc<Commits<A::Storage>>,
     pub(super) disk: Option<JoinHandle<()>>,
     pub(super) outbox: O,
     pub(super) counters: Arc<Tally>,
-    /// What says what the actors do next, if anything but time and arrival does.
+    /// An optional scheduler that chooses each step.
     pub(super) lead: Option<Box<dyn Lead>>,
-    /// Of actors that are led: what they can hear.
+    /// Messages that the scheduler may deliver.
     pub(super) under_way: Vec<Waiting<A::Msg>>,
-    /// What the actors begin with; empty once they have started.
+    /// The actors' loaded storages; empty once they have started.
     pub(super) storages: Vec<Option<A::Storage>>,
 }
 
 impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
-    /// Takes a turn. The first one starts the actors.
+    /// Runs one iteration of the loop. The first one starts the actors.
     ///
     /// # Errors
-    /// When the actors have ended because something failed. Nothing of this turn was sent.
+    /// If a failure has stopped the actors. This iteration's messages are not sent.
     pub fn turn(&mut self) -> Result<Next, DriverError> {
         let ended = self.try_turn();
         if !matches!(ended, Ok(Next::Now | Next::Wait(_))) {
@@ -83,13 +81,12 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         ended
     }
 
-    /// Whether there is something for the loop. Where there is nothing, the waker is called as soon
-    /// as there is.
+    /// Checks whether the loop has work. If not, `waker` is called when it has.
     pub fn poll_ready(&mut self, waker: &Waker) -> Poll<()> {
         if self.inbox.is_ready(waker) { Poll::Ready(()) } else { Poll::Pending }
     }
 
-    /// What the actors have done so far.
+    /// Returns the driver's activity counters.
     pub fn counters(&self) -> Counters {
         self.counters.read(self.inbox.lost())
     }
@@ -101,9 +98,8 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
             }
             self.start()?;
         }
-        // What has become durable speaks now, first to actors of this driver.
+        // Release first, so that messages between local actors are ahead of the new batch.
         self.release();
-        // Duty 1.
         self.inbox.take(&mut self.hand.queue, self.batch, &mut self.stopped);
         self.end_stopped();
         if self.seats.iter().all(|seat| seat.state.is_none()) {
@@ -112,7 +108,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
             self.outbox.flush();
             return Ok(Next::Ended);
         }
-        // Duty 2.
+        // Read the clock only after taking the batch: leases rely on this order.
         let now = self.clock.now();
         if let Some(mut lead) = self.lead.take() {
             self.guarded(|this| this.follow(&mut *lead, now))?;
@@ -120,13 +116,13 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
             return Ok(Next::Wait(Some(PAUSE)));
         }
         self.guarded(|this| {
-            let fired = this.fire(now); // Duty 3.
-            let steps = fired + this.deliver(now)?; // Duty 4.
+            let fired = this.fire(now);
+            let steps = fired + this.deliver(now)?;
             this.count_turn(steps);
             Ok(())
         })?;
         let is_lazy = now.saturating_sub(self.hand.since) < LAZY;
-        self.speak(!is_lazy)?; // Duties 5 and 6.
+        self.speak(!is_lazy)?;
         self.outbox.flush();
         if self.held.count > MOST_HELD {
             self.settle()?;
@@ -140,7 +136,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         Ok(Next::Wait(self.patience()))
     }
 
-    /// Starts the actors. What they save is durable before any of them says or hears anything.
+    /// Starts the actors, and syncs their first saves before any message is sent or handled.
     fn start(&mut self) -> Result<(), DriverError> {
         let now = self.clock.now();
         let storages = std::mem::take(&mut self.storages);
@@ -161,13 +157,13 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         self.settle_turn()
     }
 
-    /// Runs handlers. When one panics, nothing of the turn is kept but its trace, and the actors
-    /// end.
+    /// Runs handlers. A panic becomes an error, and discards the iteration's output except its
+    /// trace.
     fn guarded(
         &mut self,
         handlers: impl FnOnce(&mut Self) -> Result<(), DriverError>,
     ) -> Result<(), DriverError> {
-        // After a panic nothing is used again that a handler could have left half-changed.
+        // This is unwind safe, because the actors' state is never used after a panic.
         catch_unwind(AssertUnwindSafe(|| handlers(self))).unwrap_or_else(|panic| {
             self.hand.saves.clear();
             self.hand.said.clear();
@@ -177,7 +173,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         })
     }
 
-    /// Ends the actors that were asked to.
+    /// Drops the state and timers of actors that were asked to stop.
     fn end_stopped(&mut self) {
         for (seat, stopped) in self.seats.iter_mut().zip(&self.stopped) {
             if *stopped && seat.state.is_some() {
@@ -187,7 +183,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         }
     }
 
-    /// Fires what is due, of each actor in turn.
+    /// Fires all due timers, and returns their number.
     fn fire(&mut self, now: Duration) -> u64 {
         let mut fired = 0;
         for place in 0..self.seats.len() {
@@ -199,7 +195,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         fired
     }
 
-    /// Tells an actor of an alarm; whether there was anything to tell.
+    /// Runs the handler for a timer or random choice. Returns whether one ran.
     pub(super) fn ring(&mut self, place: usize, alarm: Alarm<A::Timer>, now: Duration) -> bool {
         let seat = &mut self.seats[place];
         let Some(state) = &mut seat.state else { return false };
@@ -220,7 +216,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         true
     }
 
-    /// Handles what has come, and what the actors say to each other, up to a bound or a barrier.
+    /// Handles queued messages up to the batch limit or a barrier. Returns the number of steps.
     fn deliver(&mut self, now: Duration) -> Result<u64, DriverError> {
         let mut steps = 0;
         self.seats.iter_mut().for_each(|seat| seat.deferred.close());
@@ -237,12 +233,12 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
             steps += u64::from(self.handle(waiting, now));
             self.hand.at_barrier = false;
             self.settle_turn()?;
-            break; // the disk has taken its time: the next turn reads the clock
+            break; // the syncs took time, so the clock must be read again
         }
         Ok(steps)
     }
 
-    /// The next message that the [shaper](super::Shaper) lets pass.
+    /// Returns the next message that the [shaper](super::Shaper) lets pass.
     fn next_message(&mut self, now: Duration) -> Option<Waiting<A::Msg>> {
         let Hand { shaper, queue, .. } = &mut self.hand;
         let Some(shaper) = shaper.as_deref() else { return queue.pop_front() };
@@ -259,7 +255,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         }
     }
 
-    /// Handles a message; whether its actor runs.
+    /// Handles a message. Returns `false` if its actor has stopped.
     pub(super) fn handle(
         &mut self,
         Waiting { place, src, msg, .. }: Waiting<A::Msg>,
@@ -286,8 +282,8 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         }
     }
 
-    /// Hands the saves of the turn over, if a message waits for them or they are to wait no longer,
-    /// and lets go what waits for nothing.
+    /// Submits the pending saves if a message waits for them or `hurry` is set. Sends the messages
+    /// that need no commit, and holds the others.
     fn speak(&mut self, hurry: bool) -> Result<(), DriverError> {
         self.write_trace()?;
         let hand = &mut self.hand;
@@ -309,8 +305,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         Ok(())
     }
 
-    /// Lets go what waited for commits that are durable: to actors of this driver, to be handled in
-    /// the turn that begins; to others at once.
+    /// Releases the messages whose commits are now durable, to the local queue or the outbox.
     fn release(&mut self) {
         let (hand, outbox, mut released) = (&mut self.hand, &mut self.outbox, 0);
         hand.durable = self.commits.durable();
@@ -324,13 +319,13 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         self.counters.released.fetch_add(released, Ordering::Relaxed);
     }
 
-    /// Waits until all that was computed is durable, in the middle of a turn.
+    /// Submits the pending saves, and waits until they are durable.
     pub(super) fn settle_turn(&mut self) -> Result<(), DriverError> {
         self.speak(true)?;
         self.settle()
     }
 
-    /// Waits until all that was handed over is durable, and lets go what waited for it.
+    /// Waits until all submitted saves are durable, and releases their messages.
     fn settle(&mut self) -> Result<(), DriverError> {
         if !self.commits.wait(self.hand.commit - 1) {
             return Err(self.commits.failure().unwrap_or(DriverError::Ended));
@@ -359,8 +354,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         }
     }
 
-    /// How long the loop may sleep: until the next deadline, or until saves or deferred messages
-    /// have waited enough.
+    /// Returns how long the loop may sleep before a timer, save or deferred message is due.
     fn patience(&self) -> Option<Duration> {
         let saves = (!self.hand.saves.is_empty()).then(|| self.hand.since + LAZY);
         let due = self.seats.iter().flat_map(|seat| [seat.deadlines.next(), seat.deferred.due()]);
@@ -368,8 +362,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         Some(next.saturating_sub(self.clock.now()).min(LONGEST_SLEEP))
     }
 
-    /// The actors have ended: what was handed over is committed, and then speaks; nothing else is
-    /// taken in.
+    /// Shuts down: closes the inbox, finishes the submitted commits, and sends their messages.
     fn end(&mut self) {
         self.inbox.close();
         if self.commits.wait(self.hand.commit - 1) {
@@ -378,7 +371,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         }
         self.commits.close();
         if let Some(disk) = self.disk.take() {
-            // It reports its own panics.
+            // The disk thread reports its own panics.
             let _ = disk.join();
         }
         self.hand.queue = VecDeque::new();

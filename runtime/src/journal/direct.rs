@@ -1,11 +1,9 @@
-//! Writes that go past the system's cache (`O_DIRECT`).
+//! Writes that bypass the page cache (`O_DIRECT`).
 //!
-//! A record is synced as soon as it is written, and is read at the next start only. So the cache
-//! has nothing to give, and it costs: the system copies the record, marks its pages, looks for
-//! marked pages at the sync, and writes them back. That is up to half of the processor time that a
-//! sync takes.
+//! A record is synced at once and read only at the next start, so caching it is useless. Copying it
+//! and tracking its dirty pages takes up to half of a sync's CPU time.
 //!
-//! Such a write is no more durable than any other. The sync after it empties the disk's own cache.
+//! A direct write still needs a sync, which flushes the disk's own cache.
 
 use std::fs::File;
 use std::io;
@@ -15,22 +13,22 @@ use std::path::Path;
 /// How many bytes are written at a time, at most.
 const PIECE: usize = 1 << 20;
 
-/// A file that takes whole blocks only, from memory that begins at a multiple of a block.
+/// A file opened with `O_DIRECT`, which needs whole blocks from block-aligned memory.
 pub(super) struct Direct {
     file: File,
     block: usize,
-    /// Has such memory somewhere in its first block.
+    /// One block longer than needed, so that it contains an aligned region.
     buffer: Vec<u8>,
 }
 
 impl Direct {
-    /// Opens a file once more, for blocks of this size. `None` if its file system does not say that
-    /// it takes them, or the path leads to another file by now.
+    /// Reopens a file for direct writes. Returns `None` if its file system does not support this
+    /// block size, or `path` now refers to another file.
     #[cfg(any(target_os = "linux", target_os = "android"))]
     pub fn open(same: &File, path: &Path, block: usize) -> Option<Self> {
         use rustix::fs::{AtFlags, Mode, OFlags, StatxFlags, open, statx};
 
-        // Numbers that the system does not know are 0, of which no block is a multiple.
+        // An unknown alignment is reported as 0, which fails the check below.
         let about = statx(same, "", AtFlags::EMPTY_PATH, StatxFlags::DIOALIGN).ok()?;
         let needs = [about.stx_dio_mem_align, about.stx_dio_offset_align];
         needs.iter().all(|need| block.is_multiple_of(*need as usize)).then_some(())?;
@@ -40,13 +38,13 @@ impl Direct {
         Some(Direct { file, block, buffer: Vec::new() })
     }
 
-    /// Other systems write through their cache.
+    /// Returns `None`: only Linux uses direct writes.
     #[cfg(not(any(target_os = "linux", target_os = "android")))]
     pub fn open(_: &File, _: &Path, _: usize) -> Option<Self> {
         None
     }
 
-    /// Writes bytes at the beginning of a block, and zeros up to the end of the last one.
+    /// Writes `bytes` at a block-aligned offset, padded with zeros to whole blocks.
     pub fn write(&mut self, bytes: &[u8], at: u64) -> io::Result<()> {
         for (piece, at) in bytes.chunks(PIECE).zip((at..).step_by(PIECE)) {
             let length = piece.len().next_multiple_of(self.block);
@@ -75,7 +73,7 @@ mod tests {
         let mut expected = vec![0xff; 3 * PIECE];
         std::fs::write(&path, &expected).unwrap();
         let file = File::options().write(true).open(&path).unwrap();
-        // Where the file system takes no such writes, the same bytes go through the cache.
+        // Without support for `O_DIRECT`, the test falls back to buffered writes.
         let direct = Direct::open(&file, &path, BLOCK);
         #[cfg(target_os = "linux")]
         {

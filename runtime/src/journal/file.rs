@@ -3,22 +3,22 @@
 //! | where | bytes | meaning |
 //! |---|---|---|
 //! | block 0 | 8 | `CHRJRNL1` |
-//! | | 16 | which journal this is |
-//! | | 8 | the file's *turn*: 1, 2, 3, …; the two files of a journal take turns |
-//! | | 8 | a number that was drawn for this turn |
+//! | | 16 | the journal's id |
+//! | | 8 | the file's *generation*: 1, 2, 3, …, alternating between the two files |
+//! | | 8 | a random salt for this generation |
 //! | | 8 | all its records have higher numbers than this |
 //! | | 8 | the length of the file |
 //! | | 8 | checksum of the above |
 //! | block 1, … | | records, each from the beginning of a block |
 //!
-//! A record is a checksum (8 bytes), its number (8), the length of its content (4) and the content.
-//! The checksum is that of number, length and content, and begins with the number that was drawn.
-//! So what an earlier turn left in the file is no record, nor is what a client writes.
+//! A record is a checksum (8 bytes), its number (8), the content's length (4) and the content. The
+//! checksum covers the other three and is seeded with the salt. So neither leftovers of an earlier
+//! generation nor a client's data can pass for a record.
 //!
-//! A block is what a disk writes at least, and what the system's cache does. So no write can hurt a
-//! record before it, and a record takes no more of the disk's time than if it was packed.
+//! Disks and the page cache write whole blocks. So aligned records cannot damage earlier ones, and
+//! are no slower than packed ones.
 //!
-//! Records go past the system's cache where the file system allows that (module `direct`).
+//! Records bypass the page cache where possible (module `direct`).
 
 use std::fs::{File, OpenOptions, Permissions};
 use std::io;
@@ -31,21 +31,21 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::direct::Direct;
 use crate::disk::{DiskError, is_at_its_place};
 
-/// What records begin at multiples of.
+/// Alignment of records in the file.
 pub(super) const BLOCK: usize = 4096;
-/// What is before a record's content.
+/// Size of a record's header.
 pub(super) const HEAD: usize = 20;
 const MAGIC: &[u8; 8] = b"CHRJRNL1";
 const HEADER: usize = 64;
-/// Who may read it: its owner alone, as LMDB's files. The newest writes of clients are in it.
+/// File mode: owner only, as for LMDB's files, since the journal contains clients' data.
 const OWNERS: u32 = 0o600;
-/// By how much more, at most: there are fewer blocks in a journal.
+/// Upper bound on the records in a file, which has fewer blocks than this.
 const MOST_RECORDS: u64 = 1 << 20;
 
 /// A file of a journal, and where its next record goes.
 pub(super) struct JournalFile {
     file: File,
-    /// The same file for records, where they can go past the system's cache.
+    /// A second descriptor with `O_DIRECT` for writing records, if supported.
     direct: Option<Direct>,
     path: PathBuf,
     pub header: Header,
@@ -54,30 +54,30 @@ pub(super) struct JournalFile {
     end: usize,
 }
 
-/// What a file says of itself.
+/// The header in a journal file's first block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Header {
-    /// Which journal it is of.
+    /// The journal's id.
     pub journal: u128,
-    /// Which turn of the two files it is.
+    /// Increases by one at each switch between the two files.
     pub turn: u64,
-    /// Begins the checksum of each record.
+    /// Random seed of the records' checksums.
     drawn: u64,
-    /// The number of a record before its first.
+    /// All records in the file have higher numbers than this.
     after: u64,
     /// The length of the file.
     pub size: usize,
 }
 
-/// A record that is whole.
+/// A record with a valid checksum.
 pub(super) struct Record {
     pub number: u64,
-    /// Where its content is.
+    /// Byte range of the content in the file.
     pub content: Range<usize>,
 }
 
 impl Header {
-    /// Of a turn that begins when there is a record of the number `after`.
+    /// Creates a header with a new random salt, for records numbered above `after`.
     pub fn draw(journal: u128, turn: u64, after: u64, size: usize) -> io::Result<Self> {
         let mut drawn = [0; 8];
         getrandom::fill(&mut drawn).map_err(|why| io::Error::other(why.to_string()))?;
@@ -113,7 +113,7 @@ impl Header {
 }
 
 impl JournalFile {
-    /// Makes a file full of zeros, synced.
+    /// Creates a zero-filled file with this header, and syncs it.
     pub fn make(path: &Path, header: Header) -> Result<Self, DiskError> {
         let refused = |why| DiskError::io("make the journal", path, why);
         let mut options = OpenOptions::new();
@@ -125,11 +125,11 @@ impl JournalFile {
         Ok(made)
     }
 
-    /// Opens a file and reads its header. Its records are to be read next.
+    /// Opens a file and reads its header. Call [`records`](Self::records) before appending.
     pub fn open(path: &Path) -> Result<Self, DiskError> {
         let refused = |why| DiskError::io("open the journal", path, why);
         let file = OpenOptions::new().read(true).write(true).open(path).map_err(refused)?;
-        // An earlier version let others read it.
+        // An earlier release created the file readable by other users.
         let metadata = file.metadata().map_err(refused)?;
         if metadata.permissions().mode() & 0o777 & !OWNERS != 0 {
             file.set_permissions(Permissions::from_mode(OWNERS)).map_err(refused)?;
@@ -156,7 +156,7 @@ impl JournalFile {
         JournalFile { file, direct, path: path.to_path_buf(), header, last: BLOCK, end: BLOCK }
     }
 
-    /// Begins another turn, when nothing in the file is needed any more. It may grow.
+    /// Recycles the file by writing a new header, which invalidates all its records.
     pub fn begin(&mut self, header: Header) -> Result<(), DiskError> {
         let refused = |why| DiskError::io("write to", &self.path, why);
         self.file.write_all_at(&header.to_bytes(), 0).map_err(refused)?;
@@ -165,12 +165,12 @@ impl JournalFile {
         Ok(())
     }
 
-    /// Makes the file longer, with zeros that are written, so that no later write has to find room.
-    /// If there is none for all of them, it stays as long as it was.
+    /// Extends the file by writing zeros, so that later writes need not allocate. On failure the
+    /// old length is restored.
     pub fn fill(&self, from: usize, to: usize) -> io::Result<()> {
         let filled = self.write_zeros(from, to);
         if filled.is_err() {
-            // What it got is for others, too. If it stays, it is not used.
+            // Give a partial allocation back to the file system.
             let _ = self.file.set_len(from as u64);
         }
         filled
@@ -185,27 +185,26 @@ impl JournalFile {
         self.file.sync_all()
     }
 
-    /// Where it is.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Whether no record of its turn was read.
+    /// Returns whether no record was read or written in this generation.
     pub fn is_empty(&self) -> bool {
         self.end == BLOCK
     }
 
-    /// Which share of it is in use.
+    /// Returns the fraction of the file that is used.
     pub fn share(&self) -> f64 {
         self.end as f64 / self.header.size as f64
     }
 
-    /// Whether a record of this length fits behind the last.
+    /// Returns whether a record of this length can still be appended.
     pub fn fits(&self, length: usize) -> bool {
         length <= self.header.size - self.end
     }
 
-    /// Writes a record, which has room for its head, and syncs it.
+    /// Fills in the header at the start of `record`, appends the record, and syncs.
     pub fn append(&mut self, number: u64, record: &mut [u8]) -> Result<(), DiskError> {
         let length = (record.len() - HEAD) as u32;
         record[8..16].copy_from_slice(&number.to_le_bytes());
@@ -227,12 +226,12 @@ impl JournalFile {
         self.file.sync_data().map_err(|why| DiskError::io("sync", &self.path, why))
     }
 
-    /// An error if the file has been removed or replaced since it was opened.
+    /// Fails if the file has been removed or replaced since it was opened.
     pub fn is_at_its_place(&self) -> Result<(), DiskError> {
         is_at_its_place(&self.file, &self.path)
     }
 
-    /// The whole file.
+    /// Reads the whole file.
     pub fn bytes(&self) -> Result<Vec<u8>, DiskError> {
         let mut bytes = vec![0; self.header.size];
         let read = self.file.read_exact_at(&mut bytes, 0);
@@ -240,10 +239,10 @@ impl JournalFile {
         Ok(bytes)
     }
 
-    /// The records in the bytes of this file. The next one goes behind them.
+    /// Parses the file's `bytes` into records, and moves the append offset past them.
     ///
-    /// What is not whole is the end, for a record is written when the one before it is durable.
-    /// Hence a whole one behind it is damage.
+    /// An invalid record marks the end. A valid one after it means damage, since each record is
+    /// synced before the next is written.
     pub fn records(&mut self, bytes: &[u8]) -> Result<Vec<Record>, DiskError> {
         let mut records: Vec<Record> = Vec::new();
         let mut at = BLOCK;
@@ -271,7 +270,7 @@ impl JournalFile {
         let number = u64::from_le_bytes(*rest.first_chunk()?);
         let length = u32::from_le_bytes(*rest.get(8..)?.first_chunk()?) as usize;
         let covered = rest.get(..HEAD - 8 + length)?;
-        // Looked at first, so that what clients have written is seldom summed up.
+        // Check the number first, to avoid hashing most blocks that only hold old data.
         let may_be = (1..MOST_RECORDS).contains(&number.wrapping_sub(self.header.after));
         let is_whole = || xxh3_64_with_seed(covered, self.header.drawn) == u64::from_le_bytes(*sum);
         let content = at + HEAD..at + HEAD + length;
@@ -280,8 +279,7 @@ impl JournalFile {
 
     /// Writes the header and the last record again, and syncs them.
     ///
-    /// What a process wrote whose sync failed may be in the system's cache alone, and look as if it
-    /// was on the disk.
+    /// After a failed sync in the previous process, they may exist only in the page cache.
     pub fn renew(&self) -> Result<(), DiskError> {
         let refused = |why| DiskError::io("write to", &self.path, why);
         self.file.write_all_at(&self.header.to_bytes(), 0).map_err(refused)?;

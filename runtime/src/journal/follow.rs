@@ -1,4 +1,4 @@
-//! The thread that brings the stores up to date behind the journal.
+//! The checkpoint thread, which applies journaled writes to LMDB.
 
 use std::mem;
 use std::path::PathBuf;
@@ -15,78 +15,79 @@ use super::{JournalOptions, Room};
 use crate::disk::{Disk, DiskError};
 use crate::store::{AT_ONCE, LmdbDisk, LmdbStore, Recorded};
 
-/// A file that is full this soon is too short.
+/// A journal file that fills within this time is enlarged.
 const SOON: Duration = Duration::from_secs(4);
-/// How often the stores are looked after.
+/// Interval of the stores' periodic maintenance.
 const TENDING: Duration = Duration::from_millis(500);
-/// After how many writes a file counts as full: where a large store has little room, and otherwise.
+/// Bounds on the writes per journal file. The lower applies to a large store with little free
+/// space.
 const LEAST_WRITES: u64 = 16 << 10;
 const MOST_WRITES: u64 = 128 << 10;
-/// The room that a large store needs for each write of a file: a page for it and for one of the
-/// other file, the pages that these replace, and as much again.
+/// Free space that a large store needs per write in a journal file: a new and a replaced page for
+/// each of the two files, doubled as a margin.
 const ROOM_A_WRITE: u64 = 8 * 4096;
-/// The size of a slice of deletes, while the stores keep up. No client waits for the deletes of
-/// expired keys, but the journal's syncs wait for the disk behind each slice. Other writes keep
-/// large slices, since small ones write up to half as many bytes more.
+/// Transaction size for deletes while checkpoints keep up. No client waits for expired keys to be
+/// deleted, but journal syncs queue behind each transaction. Other writes use large ones, since
+/// small ones write up to 50 % more bytes.
 const CALM_SLICE: usize = 512 << 10;
-/// By which share of a file commits may be ahead of a large store.
+/// Fraction of a journal file by which commits may lead a large store's checkpoint.
 const AHEAD: f64 = 0.25;
 
-/// A save that is durable, and that its store does not have yet.
+/// A save that has yet to be applied to LMDB.
 pub(super) struct Save<K, V> {
     pub store: LmdbStore<K, V>,
-    /// The newest record with a write of it.
+    /// Number of the newest journal record with a write of this save.
     pub record: u64,
-    /// Whether no record has all of it. Then no commit may have a part of it.
+    /// Whether the save bypassed the journal, and so must be applied in one transaction.
     pub at_once: bool,
 }
 
-/// The other file of a journal.
+/// The inactive one of a journal's two files.
 pub(super) enum Other {
-    /// When records in it may be needed.
+    /// It may have records that LMDB still lacks.
     Left(JournalFile),
-    /// When it is ready for the next turn.
+    /// It is empty and ready for use.
     Next(JournalFile),
 }
 
-/// What the thread that commits and the thread that follows say to each other.
+/// State shared by the disk thread and the checkpoint thread.
 pub(super) struct Shared<K, V> {
     dir: PathBuf,
     state: Mutex<State<K, V>>,
-    /// For the thread that follows: there is something to do at once.
+    /// Wakes the checkpoint thread for urgent work.
     asked: Condvar,
-    /// For the thread that commits: something was done, or nothing will be.
+    /// Wakes the disk thread when a checkpoint progresses or fails.
     answered: Condvar,
-    /// Whether a store is large.
+    /// Whether any store is large enough for commits to be throttled.
     is_large: AtomicBool,
-    /// Whether commits have been far ahead of the stores since these began with the last file.
+    /// Whether the journal has run far ahead of LMDB since the last checkpoint started.
     is_behind: AtomicBool,
     /// After how many writes a file counts as full.
     most_writes: AtomicU64,
 }
 
 struct State<K, V> {
-    /// Of each store its newest save.
+    /// The newest pending save of each store.
     saves: Vec<Option<Save<K, V>>>,
-    /// Since when there has been one.
+    /// Since when a save has been pending.
     since: Option<Instant>,
     /// The number of the newest record.
     record: u64,
-    /// How often saves were handed over, and how many of these times the stores have followed.
+    /// Numbers of batches of saves that were submitted, and that were applied to LMDB.
     handed: u64,
     followed: u64,
-    /// The file whose turn has ended: needed until the stores have all that is in it.
+    /// The full journal file, which is needed until its checkpoint is complete.
     left: Option<JournalFile>,
-    /// The file for the next turn, with nothing in it.
+    /// The recycled, empty file to switch to next.
     next: Option<JournalFile>,
-    /// Which share of the file that was left the stores have.
+    /// Fraction of the full file's writes that LMDB has.
     progress: f64,
-    /// How many slices they have committed.
+    /// Number of LMDB transactions committed so far.
     slices: u64,
     is_awaited: bool,
     ends: bool,
     has_failed: bool,
-    /// Why, until it was said.
+    /// The checkpoint thread's error, until it is reported.
     error: Option<DiskError>,
 }
 
@@ -117,12 +118,13 @@ impl<K, V> Shared<K, V> {
         Shared { dir, state: Mutex::new(state), asked, answered, is_large, is_behind, most_writes }
     }
 
-    /// An error if the stores do not follow any more.
+    /// Fails if the checkpoint thread has stopped.
     pub fn is_well(&self) -> Result<(), DiskError> {
         self.check(&mut self.lock())
     }
 
-    /// Hands over saves, each with the place of its store.
+    /// Queues saves, each with its store's index. Returns a batch number for
+    /// [`wait_for`](Self::wait_for).
     pub fn hand_over(&self, saves: impl Iterator<Item = (usize, Save<K, V>)>) -> u64 {
         let mut older = Vec::new();
         let mut state = self.lock();
@@ -137,25 +139,24 @@ impl<K, V> Shared<K, V> {
         state.handed += 1;
         let handed = state.handed;
         drop(state);
-        // What these held is let go of without the lock.
+        // Free the replaced saves outside the lock.
         drop(older);
         handed
     }
 
-    /// Waits until the stores have what had been handed over by then.
+    /// Requests a checkpoint, and waits until it covers the batch with this number.
     pub fn wait_for(&self, handed: u64) -> Result<(), DiskError> {
         self.lock().is_awaited = true;
         self.asked.notify_one();
         self.wait(|state| (state.followed >= handed).then_some(()))
     }
 
-    /// After how many writes a file counts as full.
     pub fn most_writes(&self) -> u64 {
         self.most_writes.load(Ordering::Relaxed)
     }
 
-    /// Keeps step with large stores, when this share of the file in use is full. If they are far
-    /// behind, this waits for their next slice, but not until they have caught up.
+    /// Throttles a commit, given the used fraction of the active file. If a large store's
+    /// checkpoint is far behind, this waits for one of its transactions.
     pub fn keep_step(&self, share: f64) -> Result<(), DiskError> {
         let is_in_step = |state: &State<K, V>| {
             state.next.is_some() || share <= AHEAD + (1.0 - AHEAD) * state.progress
@@ -171,7 +172,7 @@ impl<K, V> Shared<K, V> {
         self.wait(|state| (is_in_step(state) || state.slices > slices).then_some(()))
     }
 
-    /// Says that a store has committed a slice, and how far they are with a file that was left.
+    /// Reports one committed LMDB transaction, and the checkpointed fraction of the full file.
     fn advanced(&self, progress: Option<f64>) {
         let mut state = self.lock();
         state.slices += 1;
@@ -180,12 +181,12 @@ impl<K, V> Shared<K, V> {
         self.answered.notify_all();
     }
 
-    /// Waits until there is a file for the next turn.
+    /// Waits for the recycled journal file, and takes it.
     pub fn next(&self) -> Result<JournalFile, DiskError> {
         self.wait(|state| state.next.take())
     }
 
-    /// Ends the turn of a file.
+    /// Passes a full file to the checkpoint thread.
     pub fn leave(&self, file: JournalFile) {
         let mut state = self.lock();
         (state.left, state.progress) = (Some(file), 0.0);
@@ -193,7 +194,7 @@ impl<K, V> Shared<K, V> {
         self.asked.notify_one();
     }
 
-    /// Lets the stores follow once more, and no further.
+    /// Asks the thread to exit after a last checkpoint.
     pub fn end(&self) {
         self.lock().ends = true;
         self.asked.notify_one();
@@ -226,7 +227,7 @@ impl<K, V> Shared<K, V> {
     }
 }
 
-/// What there is to do for the thread that follows.
+/// The input of one checkpoint.
 struct Work<K, V> {
     saves: Vec<Option<Save<K, V>>>,
     left: Option<JournalFile>,
@@ -235,14 +236,14 @@ struct Work<K, V> {
     ends: bool,
 }
 
-/// The thread that follows.
+/// The thread that applies journaled writes to LMDB.
 pub(super) struct Follower<K, V> {
     pub stores: Vec<LmdbDisk<K, V>>,
     pub shared: Arc<Shared<K, V>>,
-    /// Which journal it is.
+    /// The journal's id.
     pub journal: u128,
     pub options: JournalOptions,
-    /// When the last turn ended.
+    /// When a journal file was last recycled.
     pub turned: Instant,
     pub room: Room,
 }
@@ -253,7 +254,7 @@ where
     V: Serialize + DeserializeOwned + 'static,
 {
     pub fn run(mut self) {
-        // However this thread ends, the other must not go on waiting for it.
+        // Wake the disk thread however this thread exits, even by a panic.
         let shared = Arc::clone(&self.shared);
         let mut fails = FailsWhenDropped { shared: &shared, error: None };
         loop {
@@ -267,7 +268,7 @@ where
         }
     }
 
-    /// Waits until there is something to do, or it is time to look after the stores.
+    /// Waits until a checkpoint or periodic maintenance is due.
     fn wait(&self) -> Work<K, V> {
         let start = Instant::now();
         let mut state = self.shared.lock();
@@ -315,12 +316,13 @@ where
             store.tend()?;
         }
         self.look_ahead()?;
-        // The stores have every record that was written before this file was left.
+        // LMDB now has every record of the full file, so it can be recycled.
         let next = work.left.map(|left| self.prepare(left, work.record)).transpose()?;
         if is_all {
             let mut state = self.shared.lock();
             state.followed = work.handed;
-            // What came meanwhile waits for more, or slow stores would never get a full file.
+            // Restart the lag timer, or a slow store would never get a whole file in one
+            // checkpoint.
             state.since = state.since.map(|_| Instant::now());
             state.next = next.or(state.next.take());
             drop(state);
@@ -329,8 +331,8 @@ where
         Ok(())
     }
 
-    /// Lets the stores have room ahead, and says how much there is for the largest: that is the one
-    /// that grows. Notes whether a store is large, and how many writes a file may have.
+    /// Grows the stores' maps ahead of need, and publishes the free space of the largest, which is
+    /// the one that grows. Updates the limits for throttling.
     pub fn look_ahead(&self) -> Result<(), DiskError> {
         let (mut largest, mut is_large, mut writes) = ((0, 0), false, MOST_WRITES);
         for store in &self.stores {
@@ -346,14 +348,14 @@ where
         Ok(())
     }
 
-    /// Makes a file ready for the turn after the one that has begun.
+    /// Recycles a checkpointed file, and enlarges it if it filled quickly.
     fn prepare(&mut self, mut file: JournalFile, record: u64) -> Result<JournalFile, DiskError> {
         let Header { turn, mut size, .. } = file.header;
         let longer = (2 * size).min(self.options.most);
         if mem::replace(&mut self.turned, Instant::now()).elapsed() < SOON && size < longer {
             match file.fill(size, longer) {
                 Ok(()) => size = longer,
-                // It goes on with the room that it has.
+                // The journal still works at its old size.
                 Err(why) => {
                     tracing::warn!(path = %file.path().display(), "the journal cannot grow: {why}");
                 }
@@ -391,7 +393,7 @@ mod tests {
         let header = Header::draw(1, 1, 0, 64 << 10).unwrap();
         let left = Other::Left(JournalFile::make(&dir.path().join("odd"), header).unwrap());
         let shared = Shared::<(), ()>::new(dir.path().into(), Vec::new(), 0, left);
-        // Nothing follows here, so a commit that waited would wait for ever.
+        // There is no checkpoint thread, so a commit that waited would hang.
         shared.keep_step(AHEAD).unwrap();
         assert!(!shared.is_behind.load(Ordering::Relaxed));
         shared.keep_step(1.0).unwrap();
@@ -400,7 +402,7 @@ mod tests {
         shared.keep_step(AHEAD).unwrap();
         shared.advanced(Some(0.5));
         shared.keep_step(0.6).unwrap();
-        // One that is further ahead waits for a slice, and not until the store has caught up.
+        // A commit that is further ahead waits for one transaction, not for the whole checkpoint.
         shared.is_behind.store(false, Ordering::Relaxed);
         thread::scope(|scope| {
             let commit = scope.spawn(|| shared.keep_step(0.7));

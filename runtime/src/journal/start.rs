@@ -1,4 +1,4 @@
-//! Making a journal, and finding what the last run left.
+//! Creates a journal, or recovers its writes at startup.
 
 use std::fs;
 use std::io;
@@ -17,33 +17,32 @@ use crate::disk::DiskError;
 use crate::filesystem::{overwrite_in_place, sync_names};
 use crate::store::{Identity, LmdbDisk, LmdbStore, Newest};
 
-/// The file of the turns 1, 3, 5, … and that of the turns 2, 4, 6, …
+/// File names for the odd and the even generations.
 const FILES: [&str; 2] = ["odd", "even"];
 
-/// A journal that was read, and its stores with what they lacked.
+/// An opened journal, and its stores with the missing writes replayed.
 pub(super) struct Started<K, V> {
     pub journal: u128,
-    /// The file whose turn it is.
+    /// The file that receives new records.
     pub file: JournalFile,
     pub other: Other,
     /// The number of the last record.
     pub number: u64,
     pub places: Vec<Place<K, V>>,
     pub stores: Vec<LmdbDisk<K, V>>,
-    /// Whether `file` lacks the name of a store.
+    /// Whether a new store is missing from the active file's list of stores.
     pub lacks_name: bool,
 }
 
-/// What the first record of a file says of a store.
+/// An entry in the list of stores at the start of a journal file.
 #[derive(Clone, Copy)]
 struct Named {
     identity: Identity,
-    /// The last record before this file that has a write of it.
+    /// The last record before this file that wrote to the store.
     record: u64,
 }
 
-/// Appends the names of stores, each with the last record that has a write of it: the first record
-/// of each file begins with them.
+/// Encodes the list that starts each file: every store's id and the last record that wrote to it.
 pub(super) fn name(stores: impl ExactSizeIterator<Item = (Identity, u64)>, record: &mut Vec<u8>) {
     record.extend_from_slice(&(stores.len() as u32).to_le_bytes());
     for (identity, number) in stores {
@@ -52,19 +51,19 @@ pub(super) fn name(stores: impl ExactSizeIterator<Item = (Identity, u64)>, recor
     }
 }
 
-/// What a file of a journal holds.
+/// The parsed contents of a journal file.
 struct Turn {
     bytes: Vec<u8>,
     /// The numbers of its first and last record.
     first: u64,
     last: u64,
     names: Vec<Named>,
-    /// Writes of one store in one record: its number, the store's place, and where they are.
+    /// Each group of writes: its record number, store index and range in `bytes`.
     parts: Vec<(u64, usize, Range<usize>)>,
 }
 
 impl Turn {
-    /// Reads a file; `None` if nothing was written in its turn.
+    /// Parses a file. Returns `None` if it has no records.
     fn read(file: &mut JournalFile) -> Result<Option<Self>, DiskError> {
         let bytes = file.bytes()?;
         let records = file.records(&bytes)?;
@@ -91,7 +90,7 @@ impl Turn {
         Ok(Some(Turn { first, last, names, parts, bytes }))
     }
 
-    /// What it holds of one store, which has the first place then.
+    /// Keeps only the data of `store`, which gets index 0.
     fn of(mut self, store: Identity) -> Self {
         let place = self.names.iter().position(|named| named.identity == store);
         self.names = place.map(|place| self.names[place]).into_iter().collect();
@@ -101,7 +100,7 @@ impl Turn {
     }
 }
 
-/// What [`name`] wrote; moves `at` behind it.
+/// Decodes the list of stores, and advances `at` past it.
 fn read_names(content: &[u8], at: &mut usize) -> Option<Vec<Named>> {
     let (count, mut rest) = content.split_first_chunk()?;
     let mut names = Vec::new();
@@ -116,7 +115,7 @@ fn read_names(content: &[u8], at: &mut usize) -> Option<Vec<Named>> {
     Some(names)
 }
 
-/// The place of a store, and how many bytes its writes take, which are there.
+/// Parses a store index and the length of its writes, which must fit in `bytes`.
 fn read_part(bytes: &[u8]) -> Option<(usize, usize)> {
     let (place, rest) = bytes.split_first_chunk()?;
     let (length, rest) = rest.split_first_chunk()?;
@@ -124,8 +123,7 @@ fn read_part(bytes: &[u8]) -> Option<(usize, usize)> {
     (length <= rest.len()).then_some((u32::from_le_bytes(*place) as usize, length))
 }
 
-/// Makes a journal with nothing in it: complete, synced, and then at its place. The caller syncs
-/// its name.
+/// Creates an empty journal atomically. The caller must sync the parent directory.
 fn make(dir: &Path, identities: &[Identity], options: JournalOptions) -> Result<(), DiskError> {
     let unfinished = dir.with_extension("tmp");
     let refused = |why| DiskError::io("make the journal", &unfinished, why);
@@ -148,7 +146,7 @@ fn make(dir: &Path, identities: &[Identity], options: JournalOptions) -> Result<
     fs::rename(&unfinished, dir).map_err(|why| DiskError::io("rename", &unfinished, why))
 }
 
-/// Opens the journal of these stores, or makes it, and reads what they lack.
+/// Opens or creates the stores' journal, and replays the writes that they lack.
 pub(super) fn start<K, V>(
     dir: &Path,
     mut stores: Vec<LmdbDisk<K, V>>,
@@ -196,7 +194,7 @@ where
     Ok(Started { journal, file, other, number, places, stores, lacks_name })
 }
 
-/// How many stores the journal in this directory names; 0 if there is no journal.
+/// Returns how many stores the journal in `dir` lists, or 0 if there is no journal.
 pub fn stores_of(dir: &Path) -> Result<usize, DiskError> {
     if !dir.exists() {
         return Ok(0);
@@ -209,15 +207,14 @@ pub fn stores_of(dir: &Path) -> Result<usize, DiskError> {
     Ok(turn.names.len())
 }
 
-/// What a store holds, with what its journal has beyond that. Nothing is written, and the other
-/// stores of the journal need not be there.
+/// Returns one store with its journaled writes replayed. Writes nothing, and needs no other store.
 pub(super) fn look<K, V>(dir: &Path, disk: &LmdbDisk<K, V>) -> Result<LmdbStore<K, V>, DiskError>
 where
     K: OrderedKey + 'static,
     V: Serialize + DeserializeOwned + 'static,
 {
     if disk.recorded().is_none() {
-        return Ok(disk.store()); // no journal has ever had a write of it
+        return Ok(disk.store()); // the store has never had a journal
     }
     if !dir.exists() {
         return Err(without(disk, dir));
@@ -233,7 +230,7 @@ where
     replay(disk, 0, &turns, dir).map(|(store, _)| store)
 }
 
-/// The stores that a journal is in front of. Nothing is written.
+/// Reads the ids of the stores that the journal in `dir` lists.
 pub(super) fn stores(dir: &Path) -> Result<Vec<Identity>, DiskError> {
     let (mut older, mut newer) = open(dir)?;
     let turn = match Turn::read(&mut newer)? {
@@ -243,8 +240,7 @@ pub(super) fn stores(dir: &Path) -> Result<Vec<Identity>, DiskError> {
     Ok(turn.names.iter().map(|named| named.identity).collect())
 }
 
-/// Reads what the files of a journal hold and these stores may lack: at least one turn, the older
-/// one first.
+/// Parses the one or two files whose writes the stores may lack, older first.
 fn read<K, V>(
     older: &mut JournalFile,
     newer: &mut JournalFile,
@@ -285,7 +281,7 @@ fn open(dir: &Path) -> Result<(JournalFile, JournalFile), DiskError> {
     Ok(if one.turn < other.turn { (odd, even) } else { (even, odd) })
 }
 
-/// The error for a store whose journal is not there.
+/// Returns the error for a store whose journal is not there.
 fn without<K, V>(store: &LmdbDisk<K, V>, dir: &Path) -> DiskError {
     let what = format!(
         "its newest writes are in a journal at {}, which is missing. Restore it: without it, the \
@@ -300,12 +296,12 @@ fn nothing_in(file: &JournalFile) -> DiskError {
     DiskError::Damaged { path: file.path().to_path_buf(), what }
 }
 
-/// The last record that a store contains.
+/// Returns the number of the last journal record that was applied to `store`.
 fn contains<K, V>(store: &LmdbDisk<K, V>) -> u64 {
     store.recorded().map_or(0, |recorded| recorded.record)
 }
 
-/// A store that lacks records from before a file, by what that says.
+/// Finds a store that lacks records from before the file that lists `names`.
 fn lacking<'a, K, V>(stores: &'a [LmdbDisk<K, V>], names: &[Named]) -> Option<&'a LmdbDisk<K, V>> {
     let mut pairs = stores.iter().zip(names);
     pairs.find(|(store, named)| contains(store) < named.record).map(|(store, _)| store)
@@ -337,7 +333,7 @@ fn check<K, V>(stores: &[LmdbDisk<K, V>], turns: &[Turn], dir: &Path) -> Result<
         let identities = stores.iter().map(LmdbDisk::identity).take(names.len());
         identities.eq(names.iter().map(|named| named.identity))
     };
-    // A store that it does not name yet has none of its records.
+    // A store that the journal does not list yet must have none of its records.
     let mut unnamed = stores.iter().skip(turns[turns.len() - 1].names.len());
     if names.is_empty() || !turns.iter().all(are_named) || unnamed.any(|it| contains(it) > 0) {
         let what =
@@ -365,7 +361,8 @@ fn check<K, V>(stores: &[LmdbDisk<K, V>], turns: &[Turn], dir: &Path) -> Result<
     Ok(number)
 }
 
-/// Reads what a store lacks into memory. Returns the last record with a write of it, too.
+/// Replays the writes that a store lacks into memory. Also returns the last record that wrote to
+/// it.
 fn replay<K, V>(
     disk: &LmdbDisk<K, V>,
     place: usize,

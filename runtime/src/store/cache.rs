@@ -1,35 +1,34 @@
-//! Copies of rows that were read from one commit of LMDB.
+//! A cache of the rows that were read from one LMDB commit.
 //!
-//! A read from LMDB searches a tree and verifies a whole page. A row that is read again comes from
-//! here. A commit never changes, so no copy goes out of date; they go with their commit.
+//! It saves a tree search and the verification of a page. Commits are immutable, so entries never
+//! go stale; the cache is dropped with its commit.
 
 use hashbrown::HashTable;
 
 use super::table::hash;
 
-/// So many reads of a commit are not kept: a store that is seldom read takes no memory for it.
+/// Misses before caching starts, so that a rarely read store uses no memory for it.
 const FIRST: usize = 1024;
-/// How many bytes are kept at most. [`ENTRY`] of them count for the index of each row.
+/// Capacity in bytes, including [`ENTRY`] bytes of index per row.
 const MOST: usize = 20 << 20;
 const ENTRY: usize = 32;
-/// Longer rows are not kept.
+/// Longer rows are not cached.
 const LONGEST: usize = 1024;
-/// A full cache starts again after this many reads that it has missed for each of its rows.
+/// A full cache is cleared after this many misses per cached row.
 const MISSES: usize = 8;
 
 #[derive(Default)]
 pub(super) struct Cache {
-    /// Keys, each with its row behind it.
+    /// Concatenated keys, each followed by its row.
     bytes: Vec<u8>,
     entries: HashTable<Entry>,
-    /// How many reads it has missed.
     misses: usize,
 }
 
 struct Entry {
     at: u32,
     key: u16,
-    /// `None` where the key has no row.
+    /// Length of the row, or `None` if the key is absent.
     row: Option<u16>,
 }
 
@@ -40,14 +39,14 @@ impl Entry {
 }
 
 impl Cache {
-    /// What the commit has at a key, which comes with its hash, if that is known.
+    /// Looks up a key. Returns `None` on a miss, and `Some(None)` if the key is cached as absent.
     pub fn get(&self, (key, hash): (&[u8], u64)) -> Option<Option<&[u8]>> {
         let entry = self.entries.find(hash, |entry| entry.key(&self.bytes) == key)?;
         let behind = &self.bytes[entry.at as usize + key.len()..];
         Some(entry.row.map(|length| &behind[..usize::from(length)]))
     }
 
-    /// Notes what the commit has at a key that was not known.
+    /// Counts a miss, and caches the row if there is space.
     pub fn missed(&mut self, (key, hashed): (&[u8], u64), row: Option<&[u8]>) {
         let Cache { bytes, entries, misses } = self;
         *misses += 1;

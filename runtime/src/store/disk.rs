@@ -1,4 +1,4 @@
-//! Making, opening and committing to the store of one actor.
+//! Creating, opening and committing to the store of one actor.
 
 mod compact;
 mod write;
@@ -36,106 +36,103 @@ use write::apply;
 
 /// The name that LMDB gives its file in a directory.
 pub const DATA: &str = "data.mdb";
-/// Where a store is made before it is one.
+/// Temporary directory in which a new store is built.
 const UNFINISHED: &str = "init.tmp";
 
 /// The version of what this module writes. Older stores are opened, and become this version with
 /// their first commit, or when their journal is opened. Newer ones are refused.
 pub const FORMAT: u32 = 5;
-/// The version without a [`Record`] of each commit. (That of version 2 says nothing of a journal.)
+/// The format version whose commits have no [`Record`]. (Version 2 has one, without the journal
+/// position.)
 const UNPROVED: u32 = 1;
 
-/// The map grows by its own size, and by no more than this.
+/// The map grows by doubling, but by at most this many bytes.
 const LARGEST_STEP: usize = 1 << 30;
-/// So many bytes of a map are kept free while the disk has room, or a quarter of a smaller map.
+/// Bytes of the map to keep free while the disk has space; at most a quarter of the map.
 const AHEAD: u64 = 256 << 20;
 /// Map sizes are multiples of this, and so of every page size in use.
 const GRAIN: usize = 64 << 10;
-/// LMDB's number of the commit that makes a store.
+/// LMDB's id of the transaction that creates a store.
 const FIRST_COMMIT: u64 = 1;
 /// A store is large when its rows take more leaf pages than this.
 const LARGE: u64 = 8 << 10;
-/// Space for the holes of a file is reserved in pieces of this length.
+/// Chunk size for allocating the holes of a sparse file.
 const PIECE: u64 = 16 << 20;
-/// How many commits can be looked at at the same time.
+/// Maximum number of open LMDB read transactions.
 const MOST_SNAPSHOTS: u32 = 1024;
 
 /// An actor's store on a disk: commits the [`LmdbStore`] that the actor saves.
 ///
-/// A directory of its own holds it: `data.mdb`, LMDB's `lock.mdb`, `newest`, which says which
-/// commit was the newest, and `owner.lock`. The process that has the store open keeps `data.mdb`
-/// and `owner.lock` locked. The file `data.mdb` is always as long as LMDB's map, so that a
-/// truncated one can be told; where the file system can, that room is reserved, so that a disk that
-/// runs full is noticed when the map grows and not in the middle of a commit.
+/// Its directory contains `data.mdb`, LMDB's `lock.mdb`, `newest` (the number of the newest commit)
+/// and `owner.lock`. The owning process locks `data.mdb` and `owner.lock`. `data.mdb` is always as
+/// long as LMDB's map, so that truncation is detected. Its space is preallocated where possible, so
+/// that a full disk shows when the map grows, and not during a commit.
 pub struct LmdbDisk<K, V> {
     engine: Arc<Engine>,
     published: Arc<Published>,
     identity: Identity,
-    /// The cluster and the kind, where the store's record of them is still of an older format.
+    /// Cluster and kind, if the identity record has an older format and must be rewritten.
     outdated: Option<(u64, String)>,
-    /// Of a store behind a journal: how much of that it contains.
+    /// The journal position that the store has reached, if it has a journal.
     recorded: Option<Recorded>,
-    /// All rows of the newest commit.
+    /// Count and digest of the rows in the newest commit.
     sum: Sum,
-    /// What says outside of the store which commit is its newest.
     newest: Newest,
-    /// Invariant: has every commit that is newer than the oldest live snapshot.
+    /// Invariant: holds every commit that is newer than the oldest open read transaction.
     recent: VecDeque<Batch>,
     scrub: Scrub,
-    /// Whether a commit failed. Then no other is tried.
+    /// Whether a commit has failed. All later ones are then refused.
     failed: bool,
     types: PhantomData<fn() -> (K, V)>,
 }
 
-/// How a store is made and opened.
+/// Options for creating and opening a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LmdbOptions {
-    /// The room that [`LmdbDisk::init`] gives a store. It grows by itself, so this is a matter of
-    /// taste.
+    /// Initial size of the file in bytes, for [`LmdbDisk::init`]. It grows as needed.
     pub map_size: usize,
-    /// What [`LmdbDisk::open`] looks at before it trusts a store.
+    /// How much of a store [`LmdbDisk::open`] verifies.
     pub check: Check,
 }
 
-/// What [`LmdbDisk::open`] looks at before it trusts a store.
+/// How much of a store [`LmdbDisk::open`] verifies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Check {
-    /// When every page must be whole, every row must fit its checksum, the first of each page must
-    /// decode, and all of them must be those of the newest commit.
+    /// Verifies every page, every row's checksum and the digest of all rows, and decodes the first
+    /// row of each page.
     Rows,
-    /// When the file's length, its meta pages and identity are enough: takes no time. A damaged row
-    /// stops the actor when it is read. Pages get no checksums, so a damaged one may hide a row or
-    /// end the process. A store that has no record of its commits yet is read whole.
+    /// Verifies only the file's length, meta pages and identity, which is instant. A damaged row
+    /// stops the actor that reads it. A damaged page may hide a row or crash the process. A store
+    /// of format 1 is still verified in full.
     Identity,
 }
 
-/// What a store takes.
+/// Space usage of a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LmdbStats {
     /// The number of rows.
     pub rows: u64,
     /// The length of the map, and of the file.
     pub map_bytes: u64,
-    /// How much of the file has ever been used; pages in it that became free are used again.
+    /// High-water mark of the file. Freed pages below it are reused.
     pub used_bytes: u64,
-    /// How much of the file holds nothing: what was never used, and what became free.
+    /// Bytes in pages that were never used, or were freed.
     pub free_bytes: u64,
-    /// The number of commits that this process can still read: the newest, and those under older
-    /// handles.
+    /// Number of commits that are open for reading: the newest, and those of older handles.
     pub snapshots: usize,
 }
 
 impl<K, V> LmdbDisk<K, V> {
-    /// Which store this is.
+    /// Returns the store's unique id.
     pub fn identity(&self) -> Identity {
         self.identity
     }
 
     /// Sets how many bytes a second the scrub reads: 1 MiB by default, and 0 turns it off.
     ///
-    /// The scrub goes through all rows again and again, a part in each call of
-    /// [`tend`](Disk::tend), and verifies their checksums and those of their pages. Where it finds
-    /// damage, `tend` returns [`DiskError::Damaged`]. A pass begins every five seconds at most.
+    /// The scrub repeatedly verifies the checksums of all rows and pages, a part in each call of
+    /// [`tend`](Disk::tend), which returns [`DiskError::Damaged`] if one is wrong. A pass starts at
+    /// most every five seconds.
     pub fn set_scrub_rate(&mut self, bytes_per_second: u64) {
         self.scrub.rate = bytes_per_second;
     }
@@ -146,38 +143,35 @@ impl<K, V> LmdbDisk<K, V> {
         Scrub::all(&self.engine.newest()).map_err(|fault| unusable(self.path(), fault))
     }
 
-    /// An error after a commit has failed, which may have left the store without a map.
+    /// Fails if an earlier commit has failed, which may have left the file unmapped.
     fn has_not_failed(&self, what: &'static str) -> Result<(), DiskError> {
         let source = "an earlier commit failed, and what the disk holds now is unknown";
         let failed = || DiskError::Engine { what, path: self.path().into(), source: source.into() };
         if self.failed { Err(failed()) } else { Ok(()) }
     }
 
-    /// Where its file is.
     pub(crate) fn path(&self) -> &Path {
         &self.engine.path
     }
 
-    /// How much of its journal it contains; `None` for a store that has none.
+    /// Returns the journal position that the store has reached, if it has a journal.
     pub(crate) fn recorded(&self) -> Option<Recorded> {
         self.recorded
     }
 
-    /// What its handles look at.
     pub(crate) fn published(&self) -> Arc<Published> {
         Arc::clone(&self.published)
     }
 }
 
 impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
-    /// Makes the store of a new actor: `fill` writes what it holds at first.
+    /// Creates the store of a new actor. `fill` writes its initial rows.
     ///
-    /// `cluster` and `kind` (what the actor is there for) say whose it is; [`open`](Self::open)
-    /// must name the same. Identity and content are one synced transaction, in a directory aside;
-    /// the finished file is moved to its place, and the directories are synced. So after a crash at
-    /// any moment there is a complete store or none.
+    /// `cluster` and `kind` (the actor's role) name its owner; [`open`](Self::open) must pass the
+    /// same. The store is written in a temporary directory, synced and renamed, so a crash leaves a
+    /// complete store or none.
     ///
-    /// Refuses, and leaves everything as it is, if there is a store already.
+    /// Fails without changing anything if a store already exists.
     pub fn init(
         dir: &Path,
         cluster: u64,
@@ -203,8 +197,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                 .map_err(|why| DiskError::io("create", &unfinished, why))?,
         }
         let made = unfinished.join(DATA);
-        // The map must take the whole first content. LMDB's overhead is far below the factor of
-        // four.
+        // The initial rows must fit in the map. LMDB's overhead is far below a factor of four.
         let content = first.dump().map(|(key, row)| key.len() + row.len() + 64);
         let size = grain(options.map_size.max(4 * content.sum::<usize>()));
         let id =
@@ -224,14 +217,12 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
 
     /// Opens the store that [`init`](Self::init) made for this `cluster` and `kind`.
     ///
-    /// Refuses, with a sentence that says what to do, when the file is missing, empty, shorter than
-    /// its own header says, or no LMDB file; when its making was never finished; when it belongs to
-    /// another cluster, kind or version; when another process (or another `LmdbDisk` or a handle in
-    /// this one) has it open; when it is older than what it had committed; and, with
-    /// [`Check::Rows`], when a page or a row is damaged, or the rows are not those of the newest
-    /// commit. All this is read from the file before LMDB maps it, since a page that is damaged or
-    /// not there would end the process. The modules `pages` and `proof` say what is looked at, and
-    /// what is not caught.
+    /// Fails, with advice, if the file is missing, truncated, unfinished or not an LMDB file; if it
+    /// belongs to another cluster, kind or version; if another process, `LmdbDisk` or handle has it
+    /// open; or if it has lost commits. With [`Check::Rows`] it also fails on a damaged page or
+    /// row, or a wrong digest of all rows. The checks run before LMDB maps the file, since a bad
+    /// page could crash the process. The modules `pages` and `proof` list the checks and their
+    /// limits.
     pub fn open(
         dir: &Path,
         cluster: u64,
@@ -262,7 +253,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             return Err(damaged(&path, what));
         }
         if length(&path)? < map_size as u64 {
-            // A copy, cut after the last page in use.
+            // The file is a copy that ends after its last used page.
             reserve(&path, map_size, map_size)?;
         }
         let tables =
@@ -289,12 +280,12 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         })
     }
 
-    /// A handle on the newest commit.
+    /// Returns a handle on the newest commit.
     pub fn store(&self) -> LmdbStore<K, V> {
         LmdbStore::on_disk(Arc::clone(&self.published))
     }
 
-    /// What the store takes.
+    /// Returns the store's space usage.
     pub fn stats(&self) -> Result<LmdbStats, DiskError> {
         let newest = self.engine.newest();
         let (map_bytes, used_bytes, taken) = newest.sizes();
@@ -302,13 +293,13 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             rows: newest.entries(),
             map_bytes,
             used_bytes,
-            // The other tables have a few pages.
+            // This ignores the few pages of metadata.
             free_bytes: map_bytes.saturating_sub(taken),
             snapshots: self.engine.live().len(),
         })
     }
 
-    /// An error for a store behind a journal.
+    /// Fails if the store has a journal, since it must then be used through that.
     fn is_alone(&self) -> Result<(), DiskError> {
         let what = "its newest writes are in its node's journal. Open them together";
         let refused = || DiskError::Foreign { path: self.path().into(), what: what.into() };
@@ -324,8 +315,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         self.advance(save, None, |_| AT_ONCE, drop)
     }
 
-    /// Says in the store which journal it is behind, and that it is of this format, unless it says
-    /// both. The journal may take rows that an older program cannot read only after that.
+    /// Records the journal's id and the current format in the store, if either is missing. Only
+    /// then may the journal accept rows that an older program cannot read.
     pub(crate) fn mark(&mut self, journal: u128) -> Result<(), DiskError> {
         if self.recorded.is_some() && self.outdated.is_none() {
             return Ok(());
@@ -334,34 +325,35 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         self.advance(self.store(), Some(recorded), |_| AT_ONCE, drop)
     }
 
-    /// Whether it has so many pages that most writes change one of their own.
+    /// Returns whether the store has so many pages that most writes touch different ones.
     pub(crate) fn is_large(&self) -> bool {
         self.engine.newest().leaves() > LARGE
     }
 
-    /// Makes the map larger before it is full, by half of what the disk has left at most. So
-    /// deletes, and what actors note of them, find room when others have filled the disk. Returns
-    /// the length of the map, and how many more bytes the store can take.
+    /// Grows the map before it is full, by at most half of the free disk space, so that deletes
+    /// still fit when other programs fill the disk. Returns the map's length and the bytes that the
+    /// store can still take.
     pub(crate) fn look_ahead(&self) -> Result<(u64, u64), DiskError> {
         self.keep_free(0)
     }
 
-    /// The same for a commit to come, which takes so many bytes.
+    /// Works like [`look_ahead`](Self::look_ahead), and leaves `needed` more bytes for the next
+    /// commit.
     fn keep_free(&self, needed: u64) -> Result<(u64, u64), DiskError> {
         let LmdbStats { map_bytes, used_bytes, free_bytes, .. } = self.stats()?;
         let (path, ahead) = (&self.engine.path, AHEAD.min(map_bytes / 4) + needed);
-        // A map that grew and had no commit then is as short as before at the next start. The file
-        // has kept its room.
+        // A restart forgets growth of the map that no commit has recorded, but the file keeps its
+        // length.
         let length = length(path).unwrap_or(map_bytes);
         let kept = length.saturating_sub(map_bytes);
         let mut disk = room_behind(path, length).saturating_add(kept);
-        // The disk still has what the file system has not reserved: it counts once.
+        // Holes in the file are also part of the disk's free space, and must not count twice.
         let holes = unreserved(path).min(free_bytes + kept);
         if free_bytes < ahead && disk >= ahead {
             match self.grow((disk / 2).min(LARGEST_STEP as u64) as usize) {
-                // A quota, of which the file system tells nothing.
+                // A quota was reached, which `statvfs` does not show.
                 Err(DiskError::Full { .. }) => disk = 0,
-                // What the map has now the disk has no more, and the sum is the same.
+                // Growing moves free space from the disk into the map, so the total stays valid.
                 grown => grown?,
             }
         }
@@ -375,8 +367,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         Ok((map_bytes, room.min(contiguous.saturating_mul(4))))
     }
 
-    /// Makes the map larger, by its own size or `most`, and by less where the disk has less room.
-    /// The module's documentation says why no handle can tell.
+    /// Doubles the map, but adds at most `most` bytes, and no more than the disk has free.
     fn grow(&self, most: usize) -> Result<(), DiskError> {
         let Engine { env, path, .. } = &*self.engine;
         let now = env.info().map_size;
@@ -396,9 +387,8 @@ where
 {
     type Storage = LmdbStore<K, V>;
 
-    /// Always a store: one that was initialised with nothing in it is an empty one. A store behind
-    /// a journal is refused, as its newest writes may be there alone:
-    /// [`Journal`](crate::journal::Journal) is its disk.
+    /// Returns the store, never `None`. Fails for a journaled store, whose newest writes may be
+    /// only in its [`Journal`](crate::journal::Journal).
     fn load(&mut self) -> Result<Option<LmdbStore<K, V>>, DiskError> {
         self.is_alone().map(|()| Some(self.store()))
     }
@@ -410,8 +400,8 @@ where
         result
     }
 
-    /// Looks whether the file is still at its place, and syncs what says which commit is the
-    /// newest. Goes on with the [scrub](LmdbDisk::set_scrub_rate).
+    /// Checks that the data file was not moved, syncs the file `newest`, and continues the
+    /// [scrub](LmdbDisk::set_scrub_rate).
     fn tend(&mut self) -> Result<(), DiskError> {
         self.newest.settle();
         self.forget();
@@ -433,14 +423,13 @@ impl<K, V> fmt::Debug for LmdbDisk<K, V> {
 }
 
 impl Default for LmdbOptions {
-    /// 64 MiB to begin with, and every row checked.
+    /// Starts with 64 MiB, and verifies every row.
     fn default() -> Self {
         LmdbOptions { map_size: 64 << 20, check: Check::Rows }
     }
 }
 
-/// The record that says what a store is: format (4 bytes), identity (16), cluster (8), kind
-/// (UTF-8), and a checksum.
+/// A store's identity record: format (4 bytes), id (16), cluster (8), kind (UTF-8) and checksum.
 struct About<'a> {
     id: Identity,
     cluster: u64,
@@ -457,7 +446,7 @@ impl<'a> About<'a> {
         bytes
     }
 
-    /// The format of the record, and what it says if it is of this format and whole.
+    /// Returns the format version, and the decoded record if it is intact.
     fn from_bytes(bytes: &'a [u8]) -> Option<(u32, Option<Self>)> {
         let (format, _) = bytes.split_first_chunk()?;
         Some((u32::from_le_bytes(*format), Self::body(bytes)))
@@ -478,7 +467,7 @@ impl<'a> About<'a> {
     }
 }
 
-/// The file of the store that is in a directory.
+/// Returns the path of the data file in `dir`, which must exist.
 fn find(dir: &Path) -> Result<PathBuf, DiskError> {
     let path = dir.join(DATA);
     match path.try_exists() {
@@ -488,10 +477,10 @@ fn find(dir: &Path) -> Result<PathBuf, DiskError> {
     }
 }
 
-/// Whose store is in a directory: the cluster and the kind that [`LmdbDisk::init`] was given, for
-/// [`LmdbDisk::open`] where nothing else says them.
+/// Returns the cluster and kind that [`LmdbDisk::init`] recorded for the store in `dir`, to pass to
+/// [`LmdbDisk::open`].
 ///
-/// Refuses what `open` refuses before it compares them.
+/// Fails like `open` if the store is missing, locked or unreadable.
 pub fn whose(dir: &Path) -> Result<(u64, String), DiskError> {
     let path = find(dir)?;
     let owner = own(dir)?.and_data(&path)?;
@@ -503,7 +492,7 @@ pub fn whose(dir: &Path) -> Result<(u64, String), DiskError> {
     }
 }
 
-/// What [`inspect`] found in a file that is good.
+/// Metadata of a file that has passed [`inspect`].
 struct Seen {
     identity: Identity,
     commit: u64,
@@ -514,7 +503,7 @@ struct Seen {
     unfinished: Option<Unfinished>,
 }
 
-/// Reads the file as LMDB will, and checks what LMDB takes on trust, and whose store it is.
+/// Verifies the file's owner and its structure, which LMDB would trust blindly.
 fn inspect<K: OrderedKey, V: DeserializeOwned>(
     path: &Path,
     file: &File,
@@ -522,8 +511,8 @@ fn inspect<K: OrderedKey, V: DeserializeOwned>(
     kind: &str,
     check: Check,
 ) -> Result<Seen, DiskError> {
-    // What fits its checksum is what this program wrote. Whether it was of the same types is seen
-    // in one row of each page.
+    // The checksum shows that a row is intact. Decoding one row per page is enough to check the
+    // types.
     let row = |key: &[u8], value: &[u8], is_first: bool| {
         let row = open(key, value)?;
         if !is_first {
@@ -571,7 +560,7 @@ fn check_about(
             about.kind
         ))),
         Some((format @ UNPROVED..=FORMAT, Some(about))) => Ok((about.id, format)),
-        // The checksum tells a version that is to come from a damaged number.
+        // The checksum is valid, so this is a future version and not a damaged number.
         Some((format, Some(_))) => Err(foreign(format!(
             "its format is version {format}, and this program writes version {FORMAT}. Use the program that made it"
         ))),
@@ -597,8 +586,7 @@ fn refusal(what: &'static str, path: &Path, why: EngineError) -> DiskError {
     }
 }
 
-/// Opens an LMDB environment with full sync: `size` for a new one, `None` for the size that the
-/// file says.
+/// Opens a fully synced LMDB environment. Without `size`, the map size comes from the file.
 fn environment(dir: &Path, size: Option<usize>) -> Result<Env<WithoutTls>, DiskError> {
     let mut options = EnvOpenOptions::new().read_txn_without_tls();
     options.max_dbs(2).max_readers(MOST_SNAPSHOTS);
@@ -606,16 +594,15 @@ fn environment(dir: &Path, size: Option<usize>) -> Result<Env<WithoutTls>, DiskE
         options.map_size(size);
     }
     let directory = Directory::of(dir)?;
-    // SAFETY: the map is undefined if another process changes the file under it. The process with
-    // the lock on the owner file, as the caller does, is the only process that opens it; this
-    // module writes to it through LMDB alone, and lengthens it, which touches no mapped page. No
-    // flag that LMDB calls unsafe is set. (With read-ahead, one cold read takes megabytes.)
+    // SAFETY: no other process changes the mapped file, since the caller holds the owner lock. This
+    // module writes to it only through LMDB, or extends it, which touches no mapped page. No flag
+    // that LMDB calls unsafe is set. (Read-ahead is off, or a cold read would load megabytes.)
     #[allow(unsafe_code)]
     let env = unsafe { options.flags(EnvFlags::NO_READ_AHEAD).open(directory.path()) };
     env.map_err(|why| engine_error("open", dir, why))
 }
 
-/// The tables of a store, if this is one.
+/// Opens the store's LMDB databases. Returns `None` if one is missing.
 fn tables(env: &Env<WithoutTls>) -> heed::Result<Option<Tables>> {
     let opened = env.open_databases_and_commit(env.read_txn()?, |opener, txn| {
         let open = |name| -> heed::Result<Option<Database<'_, Bytes, Bytes>>> {
@@ -655,14 +642,14 @@ fn make<K: OrderedKey, V: Serialize + DeserializeOwned>(
     Ok(())
 }
 
-/// Makes the file `most` bytes long, durably, and reserves room for them where the file system can.
-/// Where there is not so much, the file gets less, but `least` bytes. Returns its length.
+/// Durably extends and preallocates the file to `most` bytes, or to as few as `least` if the disk
+/// lacks space. Returns the new length.
 fn reserve(path: &Path, least: usize, most: usize) -> Result<usize, DiskError> {
     let refused = |why| DiskError::io("reserve space for", path, why);
     let file = OpenOptions::new().write(true).open(path).map_err(refused)?;
     let (before, mut size) = (length(path)?, most);
     while let Err(why) = lengthen(&file, before, size as u64) {
-        // What the file got before the room ended is for others, too.
+        // Give a partial allocation back to the file system.
         file.set_len(before).map_err(refused)?;
         if size <= least || !matches!(why, Errno::NOSPC | Errno::DQUOT | Errno::FBIG) {
             return Err(refused(why.into()));
@@ -672,15 +659,14 @@ fn reserve(path: &Path, least: usize, most: usize) -> Result<usize, DiskError> {
     if unreserved(path) > 0 {
         fill_holes(&file, before);
     }
-    // A store may go on without more room, and not after this: so it is no want of room, whatever
-    // the system says.
+    // Never report this as `Full`: a store may continue after that, but not after a failed sync.
     let failed = |source| DiskError::Io { what: "sync", path: path.to_path_buf(), source };
     file.sync_all().map_err(failed)?;
     Ok(size)
 }
 
-/// Makes a file of `before` bytes longer, and reserves room for the new ones. Only for those: XFS
-/// wants as much free space as it is asked for, whatever the file has of that already.
+/// Extends a file from `before` to `size` bytes. It preallocates only the new part, because XFS
+/// needs free space for the whole requested range, even where that is already allocated.
 fn lengthen(file: &File, before: u64, size: u64) -> Result<(), Errno> {
     if size <= before {
         return Ok(());
@@ -691,20 +677,20 @@ fn lengthen(file: &File, before: u64, size: u64) -> Result<(), Errno> {
     }
 }
 
-/// Reserves room for the holes of a file that was copied with some, as far as there is any.
+/// Preallocates the holes of a sparse file, as far as the disk has space.
 fn fill_holes(file: &File, length: u64) {
     let mut pieces = (0..length).step_by(PIECE as usize);
-    // Holes that stay are counted where the room of a store is.
+    // Remaining holes are accounted for in the store's free space.
     let _ = pieces.try_for_each(|at| allocate(file, at, PIECE.min(length - at)));
 }
 
 fn allocate(file: &File, at: u64, length: u64) -> Result<(), Errno> {
-    // On some file systems a process that is stopped meanwhile is interrupted.
+    // On some file systems, suspending the process interrupts this call.
     retry_on_intr(|| rustix::fs::fallocate(file, rustix::fs::FallocateFlags::empty(), at, length))
 }
 
-/// How many bytes a file of this length can grow by, as far as its file system and the limits of
-/// this process tell. One that tells nothing has room until it has none.
+/// Returns how many bytes a file of this length can grow, given the free disk space and the file
+/// size limit. A file system that reports no size counts as unlimited.
 fn room_behind(path: &Path, length: u64) -> u64 {
     let disk = rustix::fs::statvfs(path).ok().filter(|disk| disk.f_blocks > 0);
     let disk = disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
@@ -712,9 +698,8 @@ fn room_behind(path: &Path, length: u64) -> u64 {
     disk.min(limit.saturating_sub(length))
 }
 
-/// For how many bytes of a file its file system has reserved no room: those that were never
-/// written, where it cannot reserve any, as ZFS, or where the file was copied with holes; and what
-/// it saves by compression.
+/// Returns how many bytes of a file have no disk blocks, because it is sparse or compressed, or its
+/// file system (such as ZFS) cannot preallocate.
 fn unreserved(path: &Path) -> u64 {
     let about = fs::metadata(path);
     about.map_or(0, |about| about.len().saturating_sub(about.blocks().saturating_mul(512)))
@@ -725,13 +710,13 @@ fn length(path: &Path) -> Result<u64, DiskError> {
     Ok(about.len())
 }
 
-/// Moves a finished file to its place, where none may be.
+/// Renames `made` to `path`, which must not exist.
 fn move_to(made: &Path, path: &Path) -> Result<(), DiskError> {
     let (here, flags) = (rustix::fs::CWD, rustix::fs::RenameFlags::NOREPLACE);
     match rustix::fs::renameat_with(here, made, here, path, flags) {
         Ok(()) => Ok(()),
         Err(rustix::io::Errno::EXIST) => Err(DiskError::Exists { path: path.to_path_buf() }),
-        // Not every file system can; the lock on the directory's owner file is what remains.
+        // This file system lacks `NOREPLACE`, so only the owner lock prevents a race.
         Err(rustix::io::Errno::INVAL | rustix::io::Errno::NOSYS) => {
             fs::rename(made, path).map_err(|why| DiskError::io("rename", made, why))
         }

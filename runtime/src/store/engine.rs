@@ -1,4 +1,4 @@
-//! LMDB as the rest of the store sees it: snapshots that outlive a move of the map.
+//! Wraps LMDB, and provides snapshots that survive remapping the file.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound::{Excluded, Included};
@@ -23,14 +23,14 @@ use crate::disk::DiskError;
 /// Estimated memory of an undo entry, in addition to its key and row.
 const UNDO_OVERHEAD: usize = 96;
 
-/// The table of rows. A value is the row and, behind it, its [`seal`].
+/// An LMDB database. In that of the rows, each value is a row followed by its checksum.
 pub(super) type Rows = Database<'static, Bytes, Bytes>;
 
-/// The tables of a store.
+/// The LMDB databases of a store.
 #[derive(Clone, Copy)]
 pub(super) struct Tables {
     pub(super) rows: Rows,
-    /// What the store is.
+    /// Holds the identity record.
     pub(super) about: Rows,
     /// The main tree, which names the other two and holds the record of the newest commit.
     pub(super) main: Rows,
@@ -38,13 +38,12 @@ pub(super) struct Tables {
 
 /// An open LMDB environment, and every read transaction in it.
 ///
-/// Invariant: a read transaction is opened by [`Engine::snapshot`] or [`Engine::remap`] and by
-/// nothing else once the engine exists, and both are called by the committer alone, between its
-/// write transactions. Others read a [`Commit`] only through a view, under its lock.
+/// Invariant: only the committing thread opens read transactions, between its write transactions.
+/// Other threads read a [`Commit`] only through a locked [`View`].
 pub(super) struct Engine {
     /// Invariant: has every slot whose `view` is not `None`.
     slots: Mutex<Vec<Arc<Slot>>>,
-    /// The newest commit, for the committer. The base that is published keeps its pages.
+    /// The newest commit, for the committing thread. The published base pins its pages.
     newest: Mutex<Commit>,
     pub(super) tables: Tables,
     pub(super) env: Env<WithoutTls>,
@@ -54,7 +53,7 @@ pub(super) struct Engine {
     owner: Owner,
 }
 
-/// Where a base keeps its read transaction, so that the committer can exchange it.
+/// Holds a snapshot's read transaction, so that the committing thread can replace it.
 #[derive(Default)]
 struct Slot {
     /// Stamp of the commit whose rows the slot shows.
@@ -64,11 +63,11 @@ struct Slot {
     undo_bytes: AtomicUsize,
     /// Set when the undo map would exceed its limit. The slot is no longer rebased then.
     is_too_old: AtomicBool,
-    /// Readers share it, so that a long scan on another thread holds up no actor.
+    /// A read-write lock, so that a long scan on another thread blocks no actor.
     view: RwLock<Option<View>>,
 }
 
-/// Every change under this lock is one assignment, so a poisoned one is sound.
+/// Lock poisoning is ignored, because a panic cannot leave the view inconsistent.
 impl Slot {
     fn read(&self) -> RwLockReadGuard<'_, Option<View>> {
         self.view.read().unwrap_or_else(PoisonError::into_inner)
@@ -104,7 +103,7 @@ impl Slot {
     }
 }
 
-/// The rows of a commit: those of `undo`, and for all other keys those of `commit`.
+/// A snapshot's rows: those of `commit`, overridden by the older versions in `undo`.
 struct View {
     undo: Undo,
     commit: Commit,
@@ -115,7 +114,7 @@ struct View {
 
 type Undo = BTreeMap<Box<[u8]>, Option<Box<[u8]>>>;
 
-/// What one commit wrote.
+/// The writes of one commit.
 pub(super) struct Batch {
     /// Stamp of the previous commit.
     pub(super) from: u64,
@@ -123,28 +122,27 @@ pub(super) struct Batch {
     pub(super) writes: Vec<Span>,
 }
 
-/// The commit that lies under a handle.
+/// The LMDB commit that a handle reads when its memtables lack a key.
 pub(super) struct Base {
     pub(super) at: Position,
-    /// The last writes of the commit, the oldest first. They are still in memory, and what was
-    /// written lately is asked for most.
+    /// The commit's last writes, oldest first. They are cached because recent writes are read most.
     written: Vec<Span>,
     slot: Arc<Slot>,
     engine: Arc<Engine>,
 }
 
-/// What the committer says to handles.
+/// State that the committing thread shares with all handles of a store.
 pub(crate) struct Published {
-    /// The newest commit, for handles to move to.
+    /// The newest commit, which handles adopt at their next write.
     newest: Mutex<Arc<Base>>,
-    /// Tables that begin below this stamp are being read.
+    /// The committing thread is reading the memtables that start below this stamp.
     read_upto: AtomicU64,
-    /// How often something was said. Handles look at this, and at the rest when it has changed.
+    /// Counts changes to the other fields, so that handles need to poll only this one.
     epoch: AtomicU64,
 }
 
 impl Engine {
-    /// `checksums` are those of the file's pages, if it was checked.
+    /// Wraps an open environment. `checksums` has one entry per page, if the file was verified.
     pub(super) fn new(
         env: Env<WithoutTls>,
         tables: Tables,
@@ -154,8 +152,8 @@ impl Engine {
     ) -> Result<Arc<Self>, EngineError> {
         let file = owner.data().try_clone().map_err(Fault::Io)?;
         let txn = env.read_txn()?;
-        // SAFETY: the map stays until `remap`, which replaces every commit that can be read. Those
-        // are in views, each beside its transaction, and in `newest`.
+        // SAFETY: the map is valid until `remap`, which replaces every readable `Commit`: `newest`,
+        // and those in views, each of which also holds its transaction.
         #[allow(unsafe_code)]
         let newest = unsafe { Commit::open(file, landmark(&env, tables, &txn)?, checksums) }?;
         drop(txn);
@@ -163,33 +161,33 @@ impl Engine {
         Ok(Arc::new(Engine { slots: Mutex::default(), newest, tables, env, path, owner }))
     }
 
-    /// The newest commit. For the committer, which does not keep it beyond its next commit or move
-    /// of the map.
+    /// Returns the newest commit. Only the committing thread may use it, and only until its next
+    /// commit or remap.
     pub(super) fn newest(&self) -> Commit {
         lock(&self.newest).clone()
     }
 
-    /// Takes note of the commit that was just made, before its snapshot is opened.
+    /// Updates `newest` after a commit. Call this before opening the commit's snapshot.
     pub(super) fn committed(&self, verified: &Verified) -> Result<(), Fault> {
         let next = self.newest().next(verified)?;
         *lock(&self.newest) = next;
         Ok(())
     }
 
-    /// An error if the file has been removed or replaced since it was opened.
+    /// Fails if the file has been removed or replaced since it was opened.
     pub(super) fn is_at_its_place(&self) -> Result<(), DiskError> {
         self.owner.is_at(&self.path)
     }
 
-    /// Opens the newest commit. The committer calls this, and says where that commit is, and what
-    /// it wrote.
+    /// Opens a snapshot of the newest commit, given its position and its last writes.
     pub(super) fn snapshot(
         self: &Arc<Self>,
         at: Position,
         written: Vec<Span>,
     ) -> heed::Result<Arc<Base>> {
         let mut slots = lock(&self.slots);
-        // A slot that is only in this list has lost its base, and its transaction before that.
+        // A slot with no other reference belongs to a dropped snapshot, whose transaction is
+        // closed.
         slots.retain(|slot| Arc::strong_count(slot) > 1);
         let view = self.view(BTreeMap::new())?;
         let (stamp, view) = (at.stamp, RwLock::new(Some(view)));
@@ -203,7 +201,8 @@ impl Engine {
         Ok(View { undo, commit, cache, _txn: Mutex::new(self.env.clone().static_read_txn()?) })
     }
 
-    /// The stamps of the commits that are still looked at.
+    /// Returns, for each live snapshot, the stamp of the last full commit that it was opened on or
+    /// rebased to.
     pub(super) fn live(&self) -> Vec<u64> {
         let slots = lock(&self.slots);
         let live = slots.iter().filter(|slot| Arc::strong_count(slot) > 1);
@@ -232,7 +231,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Maps `size` bytes of the file. The committer calls this, with no write transaction open.
+    /// Remaps the file with `size` bytes. Only the committing thread may call this, outside of a
+    /// write transaction.
     ///
     /// `recent` has all commits that are newer than the oldest live slot. After an error some slots
     /// may be empty; reads through them fail, and the committer must stop.
@@ -266,7 +266,8 @@ impl Engine {
     }
 }
 
-/// What tells where the map is: the store's identity in it, and its length.
+/// Returns the mapped identity record, from which the map's address is derived, and the map's
+/// length.
 fn landmark<'t>(
     env: &Env<WithoutTls>,
     tables: Tables,
@@ -276,7 +277,7 @@ fn landmark<'t>(
     Ok((identity, env.info().map_size))
 }
 
-/// Why the map could not be found, or moved.
+/// An error from LMDB, or from verifying its pages.
 #[derive(Debug)]
 pub(super) enum EngineError {
     Lmdb(heed::Error),
@@ -312,7 +313,7 @@ impl Published {
         Arc::clone(&lock(&self.newest))
     }
 
-    /// How many writes the newest commit contains.
+    /// Returns how many writes the newest commit contains.
     pub(crate) fn stamp(&self) -> u64 {
         lock(&self.newest).at.stamp
     }
@@ -322,8 +323,8 @@ impl Published {
         self.epoch.fetch_add(1, Ordering::Release);
     }
 
-    /// Says that the committer reads the tables that begin below this stamp. A write would have to
-    /// wait, so handles begin others.
+    /// Announces a read of the memtables that start below `upto`. Handles then start new ones
+    /// instead of waiting for the lock.
     pub(super) fn read(&self, upto: u64) {
         self.read_upto.store(upto, Ordering::Relaxed);
         self.epoch.fetch_add(1, Ordering::Release);
@@ -347,7 +348,7 @@ impl Base {
         self.slot.is_too_old.load(Ordering::Relaxed)
     }
 
-    /// What `read` makes of the row at a key, which comes with its hash.
+    /// Looks up a key, given with its hash, and passes its row to `read`.
     pub(super) fn row<T>(
         &self,
         hashed: (&[u8], u64),
@@ -371,7 +372,7 @@ impl Base {
         Ok(read(row))
     }
 
-    /// Lets `read` go through the rows of a range, under what is in `tables`.
+    /// Passes the rows of a range to `read`, merged with the newer writes in `tables`.
     pub(super) fn range(
         &self,
         (range, way): (Range<&[u8]>, Way),
@@ -393,8 +394,7 @@ impl Base {
 
 impl Drop for Base {
     fn drop(&mut self) {
-        // Under the lock, so that the committer, holding it, knows that this transaction is open or
-        // gone.
+        // Close the transaction under the lock, so that this cannot race with a remap.
         *self.slot.write() = None;
     }
 }

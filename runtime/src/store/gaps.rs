@@ -1,9 +1,8 @@
 //! Ranges of keys in which a store has no row, which scans jump over.
 //!
-//! A deleted row stays in the way of scans until its delete has left memory. The first row of a
-//! queue lies behind all those that were taken from it lately, and each scan would pass them again.
-//! So a scan that passes deletes notes the range as a *gap*, and a later put into a gap cuts it in
-//! two. Gaps say what a handle contains, and not where: a commit leaves them true.
+//! Scans must step over deletes until those leave memory. Every scan of a queue would thus pass all
+//! recently popped rows again. So a scan records a run of deletes as a *gap*, and a later put into
+//! a gap splits it. Gaps describe a handle's contents, so a commit leaves them valid.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
@@ -11,28 +10,28 @@ use std::ops::Range;
 
 use super::rows::{Row, Way, Written, after};
 
-/// A scan passes fewer deletes in a row than this without a note, or a look for one.
+/// Consecutive deletes after which a scan records a gap, or looks for a known one.
 const FEW: usize = 8;
-/// After so many deletes in a row a scan lets go of its locks. It may run on another thread than
-/// the actor, whose next write waits for them.
+/// Consecutive deletes after which a scan releases its locks, so that a scan on another thread does
+/// not block the actor's writes.
 const MANY: usize = 512;
-/// At this number all gaps are forgotten. Scans find those again that matter.
+/// At this count all gaps are dropped. Scans rediscover those that matter.
 const MOST: usize = 4096;
 
-/// Gaps by their starts. None is empty, and no two overlap.
+/// Key ranges without rows, by start key. They are non-empty and disjoint.
 #[derive(Default)]
 pub(super) struct Gaps(BTreeMap<Vec<u8>, Gap>);
 
 struct Gap {
-    /// The first key behind it.
+    /// Exclusive end key.
     end: Vec<u8>,
-    /// Whether a scan has come to it since it was [inherited](Gaps::inherit).
+    /// Whether a scan has used the gap since it was [inherited](Gaps::inherit).
     is_used: bool,
 }
 
 /// The newest write of each key in a range, in the order of a scan.
 pub(super) type Writes<'i, 'a> = &'i mut dyn Iterator<Item = Result<Written<'a>, String>>;
-/// What is done with them.
+/// A callback that consumes the [`Writes`] of a range.
 pub(super) type Reader<'r> = &'r mut dyn FnMut(Writes<'_, '_>) -> Result<(), String>;
 
 impl Gaps {
@@ -40,14 +39,14 @@ impl Gaps {
         self.0.is_empty()
     }
 
-    /// Those that scans have used, for the next table.
+    /// Copies the gaps that scans have used, for the next memtable.
     pub fn inherit(&self) -> Gaps {
         let used = self.0.iter().filter(|(_, gap)| gap.is_used);
         let unused = |gap: &Gap| Gap { end: gap.end.clone(), is_used: false };
         Gaps(used.map(|(start, gap)| (start.clone(), unused(gap))).collect())
     }
 
-    /// Notes that a key has got a row.
+    /// Splits the gap that contains a newly written key, if any.
     pub fn put(&mut self, key: &[u8]) {
         let Some((start, gap)) = self.around(key) else { return };
         let rest = Gap { end: std::mem::replace(&mut gap.end, key.to_vec()), ..*gap };
@@ -57,8 +56,8 @@ impl Gaps {
         self.insert(after(key), rest);
     }
 
-    /// Gives the rows of a range to `each`, until that returns `false`. `seek` reads the writes of
-    /// a range. Returns the rest of the range if it has come to a gap, or passed [`MANY`] deletes.
+    /// Passes the rows of a range to `each` until it returns `false`. `seek` supplies the writes of
+    /// a range. Returns the remaining range if the scan reached a gap or [`MANY`] deletes.
     pub fn scan(
         &mut self,
         mut range: Range<Vec<u8>>,
@@ -78,8 +77,8 @@ impl Gaps {
         Ok(stop.map(|stop| if way == Way::Up { stop..range.end } else { range.start..stop }))
     }
 
-    /// Goes through writes from the bound `near` on. Returns where it has stopped, if the scan has
-    /// to go on from there.
+    /// Scans `writes` from the bound `near`, and records gaps. Returns the bound at which to
+    /// resume, if it stopped early.
     fn pass(
         &mut self,
         writes: Writes<'_, '_>,
@@ -120,7 +119,7 @@ impl Gaps {
         Ok(None)
     }
 
-    /// Takes the gap in which a scan would begin off its range.
+    /// Shrinks `range` to skip the gap in which the scan would start.
     fn narrow(&mut self, range: &mut Range<Vec<u8>>, way: Way) {
         if way == Way::Up {
             if let Some((_, gap)) = self.around(&range.start) {
@@ -136,7 +135,7 @@ impl Gaps {
         }
     }
 
-    /// The gap that a key lies in, with its start.
+    /// Returns the gap that contains `key`, and its start.
     fn around(&mut self, key: &[u8]) -> Option<(&[u8], &mut Gap)> {
         let (start, gap) = self.0.range_mut::<[u8], _>((Unbounded, Included(key))).next_back()?;
         (key < &gap.end[..]).then_some((start, gap))
@@ -195,8 +194,8 @@ mod tests {
         }
     }
 
-    /// A priority queue of which no delete ever leaves: the first row is taken, and now and then
-    /// one is put back among those that were taken.
+    /// Simulates a priority queue whose deletes stay in memory: pops the first row, and sometimes
+    /// reinserts a popped one.
     #[test]
     fn a_scan_does_not_pass_the_same_deletes_again() {
         for way in [Way::Up, Way::Down] {

@@ -1,4 +1,4 @@
-//! Which store a store is.
+//! The unique id of a store.
 
 use std::{fmt, io};
 
@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 /// The key of the one record of the table `about`.
 pub(super) const IDENTITY: &[u8] = b"identity";
 
-/// Which store this is: drawn when it was made, and never again.
+/// The unique id of a store, chosen at random when it is created.
 ///
-/// A configuration names it, so that a store which was made anew after its disk was lost is not
-/// taken for the old one.
+/// A configuration records it, so that a store recreated after a disk loss is not mistaken for the
+/// old one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Identity(pub u128);
 

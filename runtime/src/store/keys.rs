@@ -1,5 +1,4 @@
-//! The bytes of keys, in a buffer that its thread uses again and again: an actor looks up and
-//! writes several rows for each operation.
+//! Encodes keys into a reused thread-local buffer, since each operation accesses several rows.
 
 use std::cell::Cell;
 use std::mem;
@@ -8,11 +7,11 @@ use std::ops::Deref;
 use chainring_store::OrderedKey;
 
 thread_local! {
-    /// The buffer, while no key is in it.
+    /// The thread's key buffer, while it is not in use.
     static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// The bytes of a key.
+/// An encoded key.
 pub(super) struct KeyBytes(Vec<u8>);
 
 impl KeyBytes {
@@ -34,7 +33,7 @@ impl Deref for KeyBytes {
 
 impl Drop for KeyBytes {
     fn drop(&mut self) {
-        // A thread that is ending takes nothing back.
+        // This fails only while the thread exits, when the buffer is no longer needed.
         let _ = SPARE.try_with(|spare| spare.set(mem::take(&mut self.0)));
     }
 }

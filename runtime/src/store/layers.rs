@@ -1,4 +1,4 @@
-//! What a handle on a store stands on: a base, and the tables of the writes since.
+//! The layers of a store handle: a base commit, and memtables of the later writes.
 
 use std::collections::BTreeMap;
 use std::iter;
@@ -13,40 +13,40 @@ use super::gaps::{Gaps, Reader};
 use super::rows::{Open, Row, Way};
 use super::table::{FULL, Frame, Kinds, Span, Table, under};
 
-/// How many tables may lie under the newest before small ones are joined.
+/// Number of older memtables above which the small ones are merged.
 const MOST: usize = 8;
-/// Together they are no larger than this.
+/// Maximum size of a merged memtable.
 const SMALL: usize = 1 << 20;
 
-/// What lies under the tables.
+/// The bottom layer: an LMDB commit, or a map for a store without a disk.
 #[derive(Clone)]
 pub(super) enum Origin {
     Disk { published: Arc<Published>, base: Arc<Base> },
     Memory { at: Position, rows: Arc<BTreeMap<Vec<u8>, Vec<u8>>> },
 }
 
-/// A base, and above it tables, of which each begins where the history was when the one below it
-/// was left. Handles share it; what is the newest for one of them says its [`Position`], the *tip*.
+/// A base with a stack of memtables, each continuing the writes of the one below. Handles share it,
+/// and each sees the writes up to its own [`Position`], called the *tip*.
 #[derive(Clone)]
 pub(super) struct Layers {
     pub origin: Origin,
-    /// What the disk had said when this was last looked at: [`Published::epoch`].
+    /// The last seen value of [`Published::epoch`].
     epoch: u64,
-    /// The oldest first.
+    /// Older memtables, oldest first.
     below: Vec<Layer>,
-    /// Where the next write goes.
+    /// The memtable for the next write.
     pub top: Arc<Table>,
 }
 
 #[derive(Clone)]
 struct Layer {
     table: Arc<Table>,
-    /// Writes above this stamp are of another history.
+    /// Writes above this stamp belong to a forked handle, and are ignored.
     upto: u64,
 }
 
 impl Layers {
-    /// No writes above an origin.
+    /// Creates layers with no writes on top of `origin`.
     pub fn over(origin: Origin) -> Self {
         let (at, epoch) = match &origin {
             Origin::Disk { published, base } => (base.at, published.epoch()),
@@ -55,7 +55,7 @@ impl Layers {
         Layers { origin, epoch, below: Vec::new(), top: Table::after(at, None) }
     }
 
-    /// Where the origin is.
+    /// Returns the position of the bottom layer.
     pub fn base(&self) -> Position {
         match &self.origin {
             Origin::Disk { base, .. } => base.at,
@@ -63,7 +63,7 @@ impl Layers {
         }
     }
 
-    /// Where the store is, for messages.
+    /// Returns the store's path, for error messages.
     pub fn path(&self) -> PathBuf {
         match &self.origin {
             Origin::Disk { base, .. } => base.path().to_path_buf(),
@@ -71,7 +71,8 @@ impl Layers {
         }
     }
 
-    /// Whether the disk has said something that [`renew`](Self::renew) heeds.
+    /// Returns whether the committing thread has published a change since the last
+    /// [`renew`](Self::renew).
     pub fn is_behind(&self) -> bool {
         match &self.origin {
             Origin::Disk { published, .. } => published.epoch() != self.epoch,
@@ -79,8 +80,8 @@ impl Layers {
         }
     }
 
-    /// Moves to the published commit and forgets what it holds, if `tip` descends from it; leaves a
-    /// table that is being read.
+    /// Adopts the published commit and drops the memtables that it covers, if `tip` descends from
+    /// it. Starts a new memtable if the current one is being committed.
     pub fn renew(&mut self, tip: Position) {
         let Origin::Disk { published, base } = &self.origin else { return };
         let (epoch, newest) = (published.epoch(), published.newest());
@@ -98,7 +99,7 @@ impl Layers {
         }
     }
 
-    /// Begins another table behind `tip`.
+    /// Starts a new memtable for the writes after `tip`.
     pub fn begin(&mut self, tip: Position) {
         let whole = self.top.ends_at(tip);
         let next = Table::after(tip, whole.then_some(&self.top));
@@ -126,7 +127,7 @@ impl Layers {
         }
     }
 
-    /// Makes one table of the newest small ones: there are many where handles fork again and again.
+    /// Merges the newest small memtables, which pile up when handles fork repeatedly.
     fn join(&mut self) {
         let mut room = SMALL;
         let small = self.below.iter().rev().take_while(|layer| {
@@ -148,13 +149,13 @@ impl Layers {
         self.below.push(Layer { table, upto });
     }
 
-    /// Tables with how far they count, the oldest first.
+    /// Returns each memtable with the stamp of its last visible write, oldest first.
     fn tables(&self, tip: u64) -> impl DoubleEndedIterator<Item = (&Arc<Table>, u64)> {
         let below = self.below.iter().map(|layer| (&layer.table, layer.upto));
         below.chain(iter::once((&self.top, tip)))
     }
 
-    /// Where the history of `tip` was at `stamp`, as far as it goes back.
+    /// Returns the position that the handle at `tip` had at `stamp`, if that is still in memory.
     pub fn position_at(&self, stamp: u64, tip: Position) -> Option<Position> {
         let base = self.base();
         if stamp <= base.stamp {
@@ -164,12 +165,12 @@ impl Layers {
         table.position_at(stamp)
     }
 
-    /// How many writes it holds.
+    /// Returns the number of writes in the memtables, up to `tip`.
     pub fn held(&self, tip: u64) -> u64 {
         self.tables(tip).map(|(table, upto)| upto - table.start().stamp).sum()
     }
 
-    /// The writes after `from` and up to `upto`, the oldest first.
+    /// Returns the writes after `from` and up to `upto`, the oldest first.
     pub fn since(&self, from: u64, upto: u64) -> Vec<Span> {
         let spans = self.tables(upto).map(|(table, end)| {
             let from = from.max(table.start().stamp);
@@ -178,7 +179,7 @@ impl Layers {
         spans.filter(|span| !span.is_empty()).collect()
     }
 
-    /// What `read` makes of the row of a key; an error if the disk fails.
+    /// Looks up a key as of `tip`, and passes its row to `read`. Fails on a disk error.
     pub fn row<T>(
         &self,
         key: &[u8],

@@ -1,11 +1,10 @@
-//! Where LMDB's lock file goes.
+//! Chooses the location of LMDB's lock file.
 //!
-//! LMDB maps `lock.mdb` and writes to it in every transaction. Where the file system has no space
-//! for such a write, the process gets SIGBUS. So the file's space is reserved first. Where that
-//! fails, or reserves nothing because every write is a copy, the file is made in memory instead:
-//! LMDB is given a directory in `/dev/shm` with a link to the data file, which is removed as soon
-//! as both are open. Nothing in the lock file outlives a process, and no other process needs it,
-//! as a store has one owner.
+//! LMDB maps `lock.mdb` and writes to it in every transaction, which raises SIGBUS on a full disk.
+//! So the file is preallocated. If that fails, or is useless because the file system is
+//! copy-on-write, LMDB instead gets a directory in `/dev/shm` with a link to the data file. That is
+//! removed once both files are open. This is safe because a store has only one owner, and the lock
+//! file holds nothing that outlives it.
 
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io;
@@ -18,14 +17,14 @@ use crate::disk::DiskError;
 use crate::filesystem::{Kind, kind};
 
 const LOCK: &str = "lock.mdb";
-/// Enough for all readers, which take 64 bytes each, and the header.
+/// Size of the lock file: its header, and 64 bytes for each reader.
 const LENGTH: usize = 68 << 10;
 
-/// The directory that LMDB is to open for the store in another. The caller owns the store.
+/// The directory that is passed to LMDB. The caller must hold the store's owner lock.
 pub(super) enum Directory<'a> {
-    /// When it is the store's own.
+    /// The store's own directory.
     Own(&'a Path),
-    /// When it is in memory, until this is dropped.
+    /// A temporary directory in `/dev/shm`, removed on drop.
     InMemory(PathBuf),
 }
 
@@ -63,7 +62,7 @@ impl<'a> Directory<'a> {
 impl Drop for Directory<'_> {
     fn drop(&mut self) {
         if let Directory::InMemory(path) = self {
-            // What stays takes some kilobytes until the machine restarts.
+            // A failure only leaks a few kilobytes until the next reboot.
             let _ = fs::remove_dir_all(path);
         }
     }

@@ -1,13 +1,13 @@
-//! The keys of a table in ascending order, for scans.
+//! The sorted keys of a memtable, for scans.
 //!
-//! A key is a number here: the place of a frame that has it. The numbers lie in short chunks, so a
-//! new key moves a few hundred bytes however many keys there are.
+//! Each key is stored as the offset of a write that contains it. Offsets are kept in short chunks,
+//! so an insert moves only a few hundred bytes.
 
 use std::ops::Range;
 
 use super::rows::Way;
 
-/// How many keys a chunk has at first. It is cut in two when it has twice as many.
+/// Initial number of keys in a chunk. A chunk splits at twice this size.
 const CHUNK: usize = 128;
 
 /// Distinct keys, in ascending order. No chunk is empty.
@@ -18,7 +18,7 @@ pub(super) struct Order {
 }
 
 impl Order {
-    /// Adds keys that it does not have.
+    /// Inserts keys that are not present yet. `key` returns the key at an offset.
     pub fn add<'a>(&mut self, mut fresh: Vec<u32>, key: impl Fn(u32) -> &'a [u8]) {
         self.len += fresh.len();
         if fresh.len() > self.len / 16 {
@@ -40,7 +40,7 @@ impl Order {
         }
     }
 
-    /// The keys in a range.
+    /// Returns the keys in a range.
     pub fn range<'a>(
         &self,
         range: Range<&'a [u8]>,
@@ -68,7 +68,7 @@ impl Order {
         places.map(key).take_while(move |key| !way.is_beyond(&range, key))
     }
 
-    /// The chunk in which a key belongs, and how many keys of that chunk are below it.
+    /// Returns the chunk in which a key belongs, and how many keys of that chunk are below it.
     fn find<'a>(&self, wanted: &[u8], key: &impl Fn(u32) -> &'a [u8]) -> (usize, usize) {
         let chunk = self.chunks.partition_point(|keys| key(keys[0]) < wanted).saturating_sub(1);
         let keys = self.chunks.get(chunk).map_or(&[][..], Vec::as_slice);
@@ -76,8 +76,8 @@ impl Order {
     }
 }
 
-/// The first bytes of a key, as numbers that sort as they do. They tell most keys apart without a
-/// look at their bytes, which lie scattered in memory.
+/// Returns a key's first 32 bytes as integers with the same order. Most comparisons then avoid
+/// reading the keys, which are scattered in memory.
 pub(super) fn beginning(key: &[u8]) -> (u128, u128) {
     let mut first = [[0; 16]; 2];
     let length = key.len().min(size_of_val(&first));

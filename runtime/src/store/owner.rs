@@ -1,4 +1,4 @@
-//! The locks of a store: one process has it open, once.
+//! File locks that keep a store from being opened twice.
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, Read, Write as _};
@@ -13,7 +13,7 @@ const OWNER: &str = "owner.lock";
 
 /// The locked files of a store that this process has open.
 pub(super) struct Owner {
-    /// Of a store that is being made there is none yet.
+    /// The data file; `None` while the store is being created.
     data: Option<File>,
     lock: File,
 }
@@ -36,12 +36,12 @@ impl Owner {
         }
     }
 
-    /// The file of a store that is open.
+    /// Returns the data file of an open store.
     pub(super) fn data(&self) -> &File {
         self.data.as_ref().unwrap_or(&self.lock)
     }
 
-    /// An error if the path leads to another file than the one that is locked, or to none.
+    /// Fails if `path` no longer refers to the locked data file.
     pub(super) fn is_at(&self, path: &Path) -> Result<(), DiskError> {
         is_at_its_place(self.data(), path)
     }
@@ -57,7 +57,7 @@ pub(super) fn own(dir: &Path) -> Result<Owner, DiskError> {
         Ok(()) => {}
         Err(TryLockError::WouldBlock) => {
             let mut holder = String::new();
-            // For the message only; an owner that has not written its number yet is "another".
+            // The owner's pid is only for the error message, and may not be written yet.
             let _ = owner.read_to_string(&mut holder);
             let holder = match holder.trim() {
                 "" => "another process",
@@ -72,15 +72,15 @@ pub(super) fn own(dir: &Path) -> Result<Owner, DiskError> {
         }
         Err(TryLockError::Error(why)) => return Err(not_locked(&path, why)),
     }
-    // For that message only, so a full disk does not keep the store shut. In place, as that takes
-    // no new block.
+    // The pid is only for error messages, so a full disk is ignored. Overwriting needs no new
+    // block.
     let number = format!("{}\n", std::process::id());
     let written = owner.write_all(number.as_bytes()).map_or(0, |()| number.len());
     let _ = owner.set_len(written as u64);
     Ok(Owner { data: None, lock: owner })
 }
 
-/// NFS refuses an exclusive lock on a file that is open for reading, or has no locks at all.
+/// Explains a failed lock. NFS has no locks, or refuses exclusive ones on read-only descriptors.
 fn not_locked(path: &Path, why: io::Error) -> DiskError {
     match Errno::from_io_error(&why) {
         Some(Errno::BADF | Errno::NOLCK | Errno::OPNOTSUPP | Errno::NOSYS) => DiskError::Foreign {
@@ -96,8 +96,8 @@ fn not_locked(path: &Path, why: io::Error) -> DiskError {
 
 impl Drop for Owner {
     fn drop(&mut self) {
-        // Closing the file is not enough: a child that this process is just starting has it open
-        // too until its `exec`. If this fails, that close is what remains.
+        // Unlock explicitly: a freshly forked child shares the descriptor until its `exec`. If this
+        // fails, closing the file still releases the lock.
         let _ = self.data.as_ref().map(File::unlock);
         let _ = self.lock.unlock();
     }

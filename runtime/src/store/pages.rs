@@ -1,44 +1,39 @@
 //! LMDB's own pages, read from the file and checked before LMDB maps it.
 //!
-//! LMDB trusts its pages. A number in one that is wrong leads it to another page, to another row,
-//! or out of the map, which ends the process by a signal. So [`examine`] reads the file with
-//! ordinary reads and follows every number before LMDB does. What it takes from a page is bounded
-//! by the page, and what it takes from the file by the file.
+//! LMDB trusts its pages. A corrupt offset can lead it to the wrong row, or out of the map, which
+//! crashes the process. So [`examine`] first follows every reference with ordinary, bounds-checked
+//! reads.
 //!
 //! # What is checked
 //!
-//! - Both *meta pages*: every field. A commit writes one of the two in turn, so their numbers
-//!   differ by one. Each must fit the [`Record`] that its own commit wrote, and both of these are
-//!   read.
+//! - Every field of both *meta pages*. Commits write them alternately, so their commit numbers
+//!   differ by one. Each must match the [`Record`] of its commit.
 //! - Every page that the newest commit can reach: its number, its flags, its bounds. The nodes of a
 //!   page fill it from its upper bound to its end, without a gap and without an overlap.
 //! - Order: keys ascend within a page, lie between the separators above it, and separators ascend
 //!   between those above *them*. So a search from the root finds each key exactly where it is.
-//! - Pages of large values: their run is as long as its first page says, lies in the file, and
-//!   holds the value.
+//! - Overflow pages: each run lies in the file, and is long enough for its value.
 //! - The list of free pages, as LMDB will use it: no page is free twice, none is free and in use,
 //!   none in use twice.
-//! - The numbers in a tree's description: its depth, its pages of each kind, its entries.
-//! - Each row, by what the caller does with it, and all of them by [`Sum`].
+//! - Each tree's recorded depth, page counts and entry count.
+//! - Each row, by the caller's callback, and all rows together by their [`Sum`].
 //!
-//! Several threads go through the rows, one for each processor.
+//! One thread per processor checks the rows.
 //!
-//! What no page describes is not looked at: free pages, and the room between a page's bounds. LMDB
-//! does not either.
+//! Free pages and the unused middle of a page are not checked, since LMDB does not read them.
 //!
 //! # What a power cut leaves
 //!
-//! LMDB writes a meta page last, when all else is synced, and reuses no page of the two newest
-//! commits before that. Its fields lie in one sector of 512 bytes, which a disk writes whole or not
-//! at all. So after a power cut both meta pages are whole, and so is what they lead to. One that is
-//! not is damage.
+//! LMDB writes a meta page only after all other pages are synced, and until then reuses no page of
+//! the two newest commits. Its fields lie in one 512-byte sector, which a disk writes atomically.
+//! So a power cut leaves both meta pages and their trees intact, and anything else is damage.
 //!
 //! # What a failed write leaves
 //!
-//! When the write of a meta page fails, LMDB writes that page once more, with the roots of the new
-//! commit and the number and the last page of the commit that was there before. All other pages of
-//! the new commit are synced by then. So an older meta page that leads to the commit after the
-//! newest one is [`Unfinished`]: that commit is checked in full, and its two fields are put right.
+//! If writing a meta page fails, LMDB rewrites it with the new roots, but with its previous commit
+//! number and last page. The new commit's other pages are synced by then. So an older meta page
+//! that points to the commit after the newest is [`Unfinished`]: that commit is verified in full,
+//! and the two fields are repaired.
 //!
 //! # While a store is open
 //!
@@ -47,8 +42,8 @@
 //!
 //! # The layout
 //!
-//! That of LMDB 0.9, as in `mdb.c`, on machines of 64 bits and in their order of bytes: `MDB_page`,
-//! `MDB_meta`, `MDB_db` and `MDB_node`, without `MDB_DUPSORT`, which this program does not use.
+//! The layout is that of `MDB_page`, `MDB_meta`, `MDB_db` and `MDB_node` in LMDB 0.9's `mdb.c`, on
+//! 64-bit machines in native byte order. `MDB_DUPSORT` is not used.
 
 mod checksums;
 mod map;
@@ -71,33 +66,33 @@ pub(super) use scrub::Scrub;
 pub(super) use verify::Verifier;
 use walk::Walk;
 
-/// What a page may be, in its header.
+/// Page type flags in a page header.
 const BRANCH: u16 = 0x01;
 const LEAF: u16 = 0x02;
 const OVERFLOW: u16 = 0x04;
 const META: u16 = 0x08;
 
-/// What a node of a leaf may be.
+/// Flags of a leaf node: its value is in overflow pages, or is a named database.
 const IN_PAGES: u16 = 0x01;
 const TABLE: u16 = 0x02;
 
-/// The size of a page's header, of a node's, and of a tree's description.
+/// Sizes of a page header, a node header and a tree descriptor.
 const PAGE_HEAD: usize = 16;
 const NODE_HEAD: usize = 8;
 const TREE: usize = 48;
-/// Where a meta page has its last page and, behind that, its commit.
+/// Offset in a meta page of the last used page number, which the commit number follows.
 const META_LAST: usize = 136;
 /// Where a meta page's content ends.
 const META_END: usize = 152;
 
 /// The root of a tree with nothing in it.
 const NO_PAGE: u64 = u64::MAX;
-/// LMDB's cursors go no deeper.
+/// Maximum tree depth that LMDB's cursors support.
 const DEEPEST: u16 = 32;
-/// No row is longer, as no encoded value is; with room for its checksum.
+/// Maximum length of a stored row: the codec's limit, plus space for the checksum.
 const LONGEST_ROW: usize = crate::codec::MAX_BYTES + 64;
 
-/// The names in the main tree, beside that of the rows.
+/// Names of the store's two LMDB databases.
 pub(super) const ROWS: &str = "rows";
 pub(super) const ABOUT: &str = "about";
 /// The key of the [`Record`] in the main tree.
@@ -106,9 +101,9 @@ pub(super) const RECORD: &[u8] = b"digest";
 /// Why a file cannot be used.
 #[derive(Debug)]
 pub(super) enum Fault {
-    /// When it cannot be read.
+    /// The file cannot be read.
     Io(io::Error),
-    /// When what is in it is wrong: which page, and what.
+    /// The file is corrupt. The text names the page and the defect.
     Damaged(String),
 }
 
@@ -127,7 +122,7 @@ impl Display for Fault {
     }
 }
 
-/// A commit that is whole, but for two fields of its meta page.
+/// A complete commit whose meta page has a stale last page and commit number.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Unfinished {
     page_size: usize,
@@ -136,7 +131,7 @@ pub(super) struct Unfinished {
 }
 
 impl Unfinished {
-    /// Writes these fields, and syncs them.
+    /// Repairs the two stale fields of the meta page, and syncs.
     pub fn finish(self, path: &Path) -> io::Result<()> {
         let file = File::options().write(true).open(path)?;
         let fields = [self.last, self.commit].map(u64::to_ne_bytes);
@@ -146,47 +141,46 @@ impl Unfinished {
     }
 }
 
-/// What a file holds.
+/// The result of [`examine`].
 #[derive(Debug)]
 pub(super) struct Found {
     /// The number of its newest commit.
     pub commit: u64,
-    /// What that commit wrote of itself; `None` in a store of the first format.
+    /// The encoded [`Record`] of the newest commit; `None` in format 1.
     pub record: Option<Vec<u8>>,
-    /// The same of the commit before it.
+    /// Number and encoded record of the previous commit.
     pub before: Option<(u64, Option<Vec<u8>>)>,
-    /// The length of the map, by the newest meta page.
+    /// Map size according to the newest meta page.
     pub map_size: u64,
-    /// By the meta page before it.
+    /// Map size according to the older meta page.
     pub map_size_before: u64,
     /// The record of the store's identity.
     pub identity: Option<Vec<u8>>,
-    /// All rows. Only their number if they were not read.
+    /// Count and digest of the rows. The digest is 0 if they were not read.
     pub sum: Sum,
-    /// Of the pages of trees, by their numbers, if the rows were read.
+    /// Checksums by page number, if the rows were read.
     pub checksums: Option<Vec<u32>>,
-    /// If the newest commit is such a one. Its last page is right if the rows were read.
+    /// Set if the newest meta page needs repair. Usable only if the rows were read.
     pub unfinished: Option<Unfinished>,
 }
 
-/// What is asked of [`examine`].
+/// How much of the file [`examine`] reads.
 pub(super) enum Look<'a> {
-    /// When only the pages that lead to the identity are read.
+    /// Only the pages that lead to the identity record.
     Identity,
-    /// When everything is read; this is called for each row.
+    /// Every page. The callback checks each row.
     All(&'a EachRow<'a>),
 }
 
-/// Is called for each row, with its key, its value, and whether it is the first row of its page; an
-/// error says that it is damaged.
+/// Checks a row, given its key, its value, and whether it is the first of its page.
 pub(super) type EachRow<'a> = dyn Fn(&[u8], &[u8], bool) -> Result<(), String> + Sync + 'a;
 
-/// Reads an LMDB file, checks it, and says what it holds.
+/// Verifies an LMDB file, and returns its metadata.
 pub(super) fn examine(file: &File, look: Look<'_>) -> Result<Found, Fault> {
     let [older, newest] = metas(file)?;
     let next = unfinished(file, &older, &newest)?;
     let (older, newest) = next.map_or((older, newest), |next| (newest, next));
-    // What is only found by looking at everything is found; what leads to it is checked either way.
+    // Page checksums are collected only when every page is read.
     let mut walk = match look {
         Look::Identity => Walk::new(file, &newest),
         Look::All(_) => Walk::noting(file, &newest),
@@ -222,12 +216,12 @@ pub(super) fn examine(file: &File, look: Look<'_>) -> Result<Found, Fault> {
     })
 }
 
-/// The older meta page as it should be, if it leads to the commit after the newest one. Any page of
-/// the file may be its last.
+/// Returns the repaired older meta page, if it points to the commit after the newest. Its last page
+/// is provisionally the end of the file.
 fn unfinished(file: &File, older: &Meta, newest: &Meta) -> Result<Option<Meta>, Fault> {
     let pages = older.map_size.min(file.metadata()?.len()) / older.page_size as u64;
     let next = Meta { last: pages - 1, commit: newest.commit.wrapping_add(1), ..*older };
-    // What is wrong with any other older page is said when that is read as such.
+    // Ignore errors here: they are reported when the page is read as the older commit.
     let record = Walk::new(file, &next).main(&next.main).ok().and_then(|main| main.record);
     Ok(record.filter(|record| record.starts_with(&next.commit.to_le_bytes())).map(|_| next))
 }
@@ -255,13 +249,13 @@ fn u64_at(bytes: &[u8], at: usize) -> u64 {
     u64::from_ne_bytes(array_at(bytes, at))
 }
 
-/// Callers have checked that the bytes are there.
+/// Reads `N` bytes at `at`. The caller has checked the bounds.
 #[inline]
 fn array_at<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
     *bytes[at..].first_chunk().expect("the bytes of a number")
 }
 
-/// A meta page: where a commit begins.
+/// A meta page, which holds the tree roots of a commit.
 #[derive(Clone, Copy)]
 struct Meta {
     page_size: usize,
@@ -272,7 +266,7 @@ struct Meta {
     commit: u64,
 }
 
-/// What LMDB knows of a tree.
+/// LMDB's descriptor of a B-tree (`MDB_db`).
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct Tree {
     depth: u16,
@@ -316,7 +310,7 @@ fn metas(file: &File) -> Result<[Meta; 2], Fault> {
     Ok(if zero < one { [first, second] } else { [second, first] })
 }
 
-/// Checks a meta page by itself.
+/// Parses and validates one meta page.
 fn meta(page: u64, bytes: &[u8], page_size: u32, length: u64) -> Result<Meta, Fault> {
     if u64_at(bytes, 0) != page || u16_at(bytes, 10) != META || u32_at(bytes, 12) != 0 {
         return wrong(page, "is not a meta page");
@@ -334,7 +328,7 @@ fn meta(page: u64, bytes: &[u8], page_size: u32, length: u64) -> Result<Meta, Fa
     if u32_at(bytes, 40) != page_size {
         return wrong(page, format_args!("says that a page has {} bytes", u32_at(bytes, 40)));
     }
-    // `MDB_INTEGERKEY` for the list of free pages; none that is lasting for the main tree.
+    // The free list has the flag `MDB_INTEGERKEY`, and the main tree has none.
     if u16_at(bytes, 44) != 0x08 || u32_at(bytes, 88) != 0 || u16_at(bytes, 92) != 0 {
         return wrong(page, "describes trees of another kind than this program's");
     }
@@ -397,9 +391,9 @@ impl Tree {
 }
 
 impl Found {
-    /// Compares what was found with what commits have written of themselves.
+    /// Compares the file's contents with the records of its last two commits.
     ///
-    /// `is_old` for a store in which no commit had to yet.
+    /// `is_old` means format 1, which has no records. `is_summed` means that the rows were read.
     pub(super) fn verify(
         &self,
         identity: u128,
@@ -422,8 +416,8 @@ impl Found {
         let before = self.before.as_ref();
         let before = before.and_then(|(commit, record)| Some((*commit, record.as_ref()?)));
         if let Some((commit, record)) = before {
-            // Its tree is intact, so that a meta page which names another commit, or another map,
-            // is found.
+            // The previous commit is still intact, so its record reveals damage to the older meta
+            // page.
             let read = Record::read(record, identity);
             let read = read.ok_or("the record of the commit before its newest is unreadable")?;
             check_record(&read, commit, self.map_size_before)?;
@@ -444,7 +438,7 @@ impl Found {
         Ok(())
     }
 
-    /// What the newest commit says of itself.
+    /// Decodes the record of the newest commit.
     pub(super) fn record(&self, identity: u128) -> Option<Record> {
         Record::read(self.record.as_ref()?, identity)
     }

@@ -1,25 +1,21 @@
-//! What a commit writes of itself, so that the next start can tell whether the file is what the
-//! commit left.
+//! Integrity records, by which a start detects a damaged or lost commit.
 //!
-//! - A [`Record`] inside the commit, beside the rows: the commit's number, the length of the map,
-//!   and the [`Sum`] of all rows. It is in the same transaction, and on a page that the transaction
-//!   writes in any case.
+//! - A [`Record`] in each commit has its number, the map's length and the [`Sum`] of all rows. It
+//!   is on a page that the transaction writes anyway.
 //! - A file beside the store, [`Newest`]: the number of the newest commit.
 //!
 //! # The file, and what it catches
 //!
-//! The record says whether a commit is whole. It cannot say that there was a later one, of which
-//! nothing is left in the file: a disk that has lost the last write of all, or `data.mdb` from an
-//! older copy. So each commit writes its number to the file `newest`, **after** it is durable, and
-//! **without a sync**. Hence the file never claims what is not durable.
+//! The record cannot reveal that a later commit is missing entirely, as when the disk lost its last
+//! write or `data.mdb` is an older copy. So each commit writes its number to the file `newest`,
+//! **after** it is durable and **without a sync**. The file is thus never ahead of the durable
+//! data.
 //!
-//! The file is synced as soon as there has been no commit for half a second, also after a start.
-//! When it claims a later commit than `data.mdb` holds, the store is refused. After a process was
-//! killed that covers every commit. After a power cut it covers those up to the last sync of the
-//! file, and those that the system wrote by itself: of the last commits before a cut under load,
-//! the loss of the newest meta page's *write* is not noticed. Damage to that page is, as its fields
-//! are checked one by one. A sync with each commit would close that gap and cost each commit a
-//! second sync.
+//! The file is synced after half a second without a commit, also after a start. A store that is
+//! older than the file says is refused. After a killed process this covers every commit. After a
+//! power cut it covers only the numbers that had reached the disk, so under load a lost *write* of
+//! the newest meta page can go unnoticed. (Damage to that page is detected.) Closing this gap would
+//! cost each commit a second sync.
 //!
 //! A store without this file is opened, and gets one.
 
@@ -33,15 +29,15 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::identity::Identity;
 use crate::disk::DiskError;
 
-/// The name of the file.
+/// Name of the file that holds the newest commit's number.
 const NEWEST: &str = "newest";
-/// Where it is made.
+/// Temporary name of `newest` while it is created.
 const UNFINISHED: &str = "newest.tmp";
-/// Its first bytes; then the identity (16), the number (8) and a checksum (4).
+/// Start of `newest`, followed by the store id (16 bytes), commit number (8) and checksum (4).
 const MAGIC: &[u8; 8] = b"CHRNEWST";
 const LENGTH: usize = 36;
 
-/// How many rows there are, and a digest of all of them in which their order makes no difference.
+/// The number of rows, and an order-independent digest of them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Sum {
     pub rows: u64,
@@ -50,29 +46,28 @@ pub(super) struct Sum {
 }
 
 impl Sum {
-    /// Adds a row in its place in the file, which ends in its seal. `false` if it is too short for
-    /// one.
+    /// Adds a stored value, which is a row and its checksum. Returns `false` if it is too short.
     pub fn add_value(&mut self, key: &[u8], value: &[u8]) -> bool {
         let Some((row, seal)) = value.split_last_chunk() else { return false };
         self.add(key, row.len(), u32::from_le_bytes(*seal));
         true
     }
 
-    /// Adds a row of this length with this seal.
+    /// Adds a row, given its length and checksum.
     pub fn add(&mut self, key: &[u8], length: usize, seal: u32) {
         self.rows = self.rows.wrapping_add(1);
         self.digest = self.digest.wrapping_add(weight(key, length, seal));
     }
 
-    /// Adds the rows of another part.
+    /// Merges the sum of a disjoint set of rows.
     pub fn add_all(&mut self, part: Sum) {
         self.rows = self.rows.wrapping_add(part.rows);
         self.digest = self.digest.wrapping_add(part.digest);
     }
 
-    /// Takes away a row in its place in the file.
+    /// Subtracts a stored value, which is a row and its checksum.
     pub fn remove_value(&mut self, key: &[u8], value: &[u8]) {
-        // Without a seal it has not been counted, which the next start will find.
+        // A value too short for a checksum was never counted. The next start detects that.
         if let Some((row, seal)) = value.split_last_chunk() {
             let seal = u32::from_le_bytes(*seal);
             self.rows = self.rows.wrapping_sub(1);
@@ -81,40 +76,40 @@ impl Sum {
     }
 }
 
-/// A hash of a row's key, its length and its seal, which is a checksum of key and row.
+/// Hashes a row's key, length and checksum.
 fn weight(key: &[u8], length: usize, seal: u32) -> u128 {
     const ROOM: usize = super::LONGEST_KEY + 12;
     let mut bytes = [0; ROOM];
     let (tail, room) = bytes.split_at_mut(12);
     tail[..8].copy_from_slice(&(length as u64).to_le_bytes());
     tail[8..].copy_from_slice(&seal.to_le_bytes());
-    // No key is longer.
+    // This never truncates a valid key.
     let key_length = key.len().min(room.len());
     room[..key_length].copy_from_slice(&key[..key_length]);
     xxh3_128(&bytes[..12 + key_length])
 }
 
-/// What a commit says of itself.
+/// Metadata that each commit stores, to verify the file at the next start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Record {
     pub commit: u64,
     pub map_size: u64,
     pub sum: Sum,
-    /// Of a store behind a journal.
+    /// The journal position, if the store has a journal.
     pub recorded: Option<Recorded>,
 }
 
 /// How much of its [journal](crate::journal) a store contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Recorded {
-    /// Which journal.
+    /// The journal's id.
     pub journal: u128,
-    /// Every write of this store up to this record, and perhaps some after it.
+    /// The store has all its writes up to this record number, and perhaps some later ones.
     pub record: u64,
 }
 
 impl Record {
-    /// Its bytes, in a store of this identity.
+    /// Encodes the record, with a checksum that also covers the store's id.
     pub fn to_bytes(self, identity: u128) -> Vec<u8> {
         let mut bytes = self.commit.to_le_bytes().to_vec();
         bytes.extend(self.map_size.to_le_bytes());
@@ -128,7 +123,7 @@ impl Record {
         bytes
     }
 
-    /// What these bytes say, if they are whole and of a store of this identity.
+    /// Decodes a record. Returns `None` if it is damaged or belongs to another store.
     pub fn read(bytes: &[u8], identity: u128) -> Option<Self> {
         let (bytes, found) = bytes.split_last_chunk()?;
         if checksum(bytes, identity) != u32::from_le_bytes(*found) {
@@ -163,21 +158,21 @@ fn checksum(bytes: &[u8], identity: u128) -> u32 {
     crc.finalize()
 }
 
-/// The file that says which commit is the newest, or which record of a journal.
+/// The file that holds the number of a store's newest commit, or of a journal's newest record.
 pub(crate) struct Newest {
     file: File,
     path: PathBuf,
     identity: Identity,
-    /// Whether its number was written and not synced yet.
+    /// Whether the file has an unsynced write.
     is_ahead: bool,
     /// Whether a commit was noted since the last call of [`settle`](Self::settle).
     is_busy: bool,
-    /// Whether it was said that it cannot be written.
+    /// Whether a write error was already logged.
     is_mute: bool,
 }
 
 impl Newest {
-    /// Makes the file, or makes it anew: complete, synced, and then at its place.
+    /// Creates or replaces the file, atomically and durably.
     pub fn make(dir: &Path, identity: Identity, commit: u64) -> Result<Self, DiskError> {
         let (path, unfinished) = (dir.join(NEWEST), dir.join(UNFINISHED));
         let mut options = File::options();
@@ -194,8 +189,7 @@ impl Newest {
         Ok(Newest { file, path, identity, is_ahead: false, is_busy: false, is_mute: false })
     }
 
-    /// Compares the file of a store with the number of its newest commit, and makes it say that
-    /// number.
+    /// Checks that the file is not ahead of `commit`, and updates or creates it.
     pub fn open(dir: &Path, identity: Identity, commit: u64) -> Result<Self, DiskError> {
         let path = dir.join(NEWEST);
         if !Newest::compare(dir, identity, commit)? {
@@ -205,7 +199,7 @@ impl Newest {
         }
         let opened = File::options().read(true).write(true).open(&path).and_then(|file| {
             match file.write_all_at(&content(identity, commit), 0) {
-                // A full btrfs overwrites no file this short, and an older number is no lie.
+                // A full btrfs cannot overwrite such a short file. Keeping an older number is safe.
                 Err(why) if why.kind() != io::ErrorKind::StorageFull => Err(why),
                 _ => Ok(file),
             }
@@ -214,7 +208,7 @@ impl Newest {
         Ok(Newest { file, path, identity, is_ahead: true, is_busy: false, is_mute: false })
     }
 
-    /// The same, and changes nothing. `false` if there is no such file.
+    /// Fails if the file is damaged or ahead of `commit`. Returns whether it exists.
     pub fn compare(dir: &Path, identity: Identity, commit: u64) -> Result<bool, DiskError> {
         let path = dir.join(NEWEST);
         let bytes = match fs::read(&path) {
@@ -243,23 +237,24 @@ impl Newest {
         &self.path
     }
 
-    /// Notes a commit, which is durable. Syncs nothing.
+    /// Writes the number of a durable commit, without a sync.
     pub fn note(&mut self, commit: u64) {
         (self.is_ahead, self.is_busy) = (true, true);
         let written = self.file.write_all_at(&content(self.identity, commit), 0);
         if let Err(why) = written
             && !self.is_mute
         {
-            // An older number is no lie. The store itself is written to, and says so if that fails.
+            // Keeping an older number is safe. If the disk is failing, the store's own writes
+            // report it.
             tracing::warn!(path = %self.path.display(), "cannot record the newest commit: {why}");
             self.is_mute = true;
         }
     }
 
-    /// Syncs the file if nothing was noted since the last call.
+    /// Syncs the file if no commit was recorded since the last call.
     pub fn settle(&mut self) {
         if !std::mem::take(&mut self.is_busy) && std::mem::take(&mut self.is_ahead) {
-            // As above: what is on the disk is an older number.
+            // A failure leaves an older number on disk, which is safe.
             let _ = self.file.sync_data();
         }
     }
@@ -273,7 +268,7 @@ fn content(identity: Identity, commit: u64) -> Vec<u8> {
     bytes
 }
 
-/// The number in the file of a store of this identity, if it is whole.
+/// Parses the commit number. Returns `None` if the file is damaged or belongs to another store.
 fn number(bytes: &[u8], identity: Identity) -> Option<u64> {
     let commit = u64::from_le_bytes(*bytes.get(24..LENGTH)?.first_chunk()?);
     (bytes == content(identity, commit)).then_some(commit)

@@ -1,4 +1,4 @@
-//! The bytes of rows: how they are sealed, and how one layer of them lies over another.
+//! Encoded rows: their checksums, and the merging of layers in a scan.
 
 use std::cmp::Ordering;
 use std::iter;
@@ -7,19 +7,19 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::hex;
 
-/// A row as it is read: the bytes of its key, and its own.
+/// An encoded key and its encoded row.
 pub(super) type Row<'a> = (&'a [u8], &'a [u8]);
 
 /// What a scan reads.
 #[derive(Clone, Copy, Eq, PartialEq)]
 pub(super) enum Open {
-    /// When rows are read, and compared with their checksums.
+    /// Keys and rows, with their checksums verified.
     Rows,
-    /// When rows are left unread: their pages are not touched, be they ever so long.
+    /// Keys only, without touching the overflow pages of large rows.
     Keys,
 }
 
-/// In which order a scan reads keys. Its range includes its start and excludes its end either way.
+/// Direction of a scan. In both, the range includes its start and excludes its end.
 #[derive(Clone, Copy, Eq, PartialEq)]
 pub(super) enum Way {
     Up,
@@ -27,40 +27,39 @@ pub(super) enum Way {
 }
 
 impl Way {
-    /// The bound of a range at which a scan begins.
+    /// Returns the bound of a range at which a scan begins.
     pub fn near<'a>(self, range: &Range<&'a [u8]>) -> &'a [u8] {
         if self == Way::Up { range.start } else { range.end }
     }
 
-    /// Whether a scan that comes to this key has left its range.
+    /// Returns whether `key` is past the range in this direction.
     pub fn is_beyond(self, range: &Range<&[u8]>, key: &[u8]) -> bool {
         if self == Way::Up { key >= range.end } else { key < range.start }
     }
 
-    /// The bound at which a scan goes on that has passed this key.
+    /// Returns the bound at which a scan resumes after `key`.
     pub fn behind(self, key: &[u8]) -> Vec<u8> {
         if self == Way::Up { after(key) } else { key.to_vec() }
     }
 
-    /// Ascending items, in this order.
+    /// Iterates over ascending `items` in this direction.
     pub fn of<I: DoubleEndedIterator>(self, mut items: I) -> impl Iterator<Item = I::Item> {
         iter::from_fn(move || if self == Way::Up { items.next() } else { items.next_back() })
     }
 }
 
-/// The least bytes that are greater than these.
+/// Returns the smallest key that is greater than `key`.
 pub(super) fn after(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
 }
 
-/// A row as it was written; `None` for a delete.
+/// A key with its new row, or with `None` for a delete.
 pub(super) type Written<'a> = (&'a [u8], Option<&'a [u8]>);
 
-/// `upper` over `lower`, both in the order of a scan: a key in both is as `upper` has it.
+/// Merges two layers that are in scan order. `upper` wins for a key in both.
 ///
-/// Deletes stay among what was written, for the scan to leave out at the end. A layer that looked
-/// for its next row that is left could pass thousands of deletes, of keys that the layer above has
-/// written anew.
+/// Deletes are passed on for the scan to filter. Skipping them here could traverse thousands of
+/// deletes whose keys a higher layer has rewritten.
 pub(super) fn layered<'a>(
     way: Way,
     upper: impl Iterator<Item = Written<'a>>,
@@ -84,11 +83,11 @@ pub(super) fn layered<'a>(
     })
 }
 
-/// The checksum of a write: of its key, of whether it is a put or a delete, and of its row.
+/// Returns the checksum of a write: of its key, of whether it is a put or a delete, and of its row.
 pub(super) fn seal(key: &[u8], row: Option<&[u8]>) -> u32 {
-    /// So many bytes are put side by side first: short pieces take a checksum much longer.
+    /// Input up to this size is concatenated first, because the CRC is slow on short pieces.
     const SHORT: usize = 256;
-    // Keys are at most 511 bytes, so no two writes give the checksum the same bytes.
+    // A key's length fits in 16 bits, so this encoding is unambiguous.
     let (length, kind) = ((key.len() as u16).to_le_bytes(), [u8::from(row.is_some())]);
     let pieces = [&length[..], key, &kind, row.unwrap_or_default()];
     let mut crc = crc32fast::Hasher::new();
@@ -105,7 +104,7 @@ pub(super) fn seal(key: &[u8], row: Option<&[u8]>) -> u32 {
     crc.finalize()
 }
 
-/// The row in a value, if its seal is whole.
+/// Verifies a stored value's checksum, and returns the row without it.
 pub(super) fn open<'a>(key: &[u8], value: &'a [u8]) -> Result<&'a [u8], String> {
     let (row, found) = value
         .split_last_chunk()
@@ -117,8 +116,7 @@ pub(super) fn open<'a>(key: &[u8], value: &'a [u8]) -> Result<&'a [u8], String> 
     }
 }
 
-/// A lock of which the data is whole even if a thread that held it panicked: every update is one
-/// assignment.
+/// Locks a mutex and ignores poisoning, which is safe where every update is one assignment.
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -128,8 +126,8 @@ mod tests {
     use super::*;
     use std::cell::Cell;
 
-    /// All rows were deleted, and are written anew in a newer layer: the first of them is found
-    /// without a look at the deletes of the others.
+    /// All rows are deleted, and rewritten in a newer layer. Finding the first must not read the
+    /// other deletes.
     #[test]
     fn deletes_below_rows_that_are_written_anew_are_not_passed() {
         let keys: Vec<[u8; 2]> = (0..1000_u16).map(u16::to_be_bytes).collect();

@@ -1,16 +1,14 @@
-//! A stretch of a store's history in memory: its writes in order, and the newest of each key.
+//! The memtable: a log of writes in memory, indexed by key.
 //!
-//! A [`Table`] only grows, and each write knows the one before it of the same key. So the first
-//! writes of a table, as many as one likes, can be read for ever, however many come after them. A
-//! handle on a store is a table and such a number; a write costs a copy of its bytes and an entry
-//! in an index.
+//! A [`Table`] is append-only, and each write links to the previous write of its key. So any prefix
+//! of it remains readable as a snapshot. A write costs a copy of its bytes and an index entry.
 //!
-//! The bytes of a write are its *frame*, which also goes into the journal of a node as it is:
+//! A write is encoded as a *frame*, which the journal stores unchanged:
 //!
 //! | bytes | meaning |
 //! |---|---|
 //! | 4 | the length of the row; 0 for a delete |
-//! | 4 | the seal: CRC-32 of all that follows |
+//! | 4 | CRC-32 of all that follows |
 //! | 2 | the length of the key |
 //! | … | the key |
 //! | 1 | 1 for a put, 0 for a delete |
@@ -36,30 +34,30 @@ use super::order::{Order, beginning};
 use super::rows::{Way, Written, layered, lock};
 use super::{LONGEST_KEY, Position};
 
-/// How many bytes of writes a table takes before another one is begun.
+/// Size in bytes at which a memtable is full.
 pub(super) const FULL: usize = 8 << 20;
 
-/// A table that outgrows so many bytes gets room for a full one at once.
+/// A memtable that outgrows this size allocates its full capacity at once.
 const SMALL: usize = 256 << 10;
-/// That room: the last write of a table may go beyond [`FULL`].
+/// Full capacity of a memtable's buffer. Its last write may extend beyond [`FULL`].
 const ROOM: usize = FULL + SMALL;
 
-/// The room of tables that have gone, emptied. The allocator would give it back to the system, and
-/// the next table would have to ask for each of its pages. The tables of a commit go together.
+/// Buffers of dropped memtables, kept for reuse. A commit drops several at once; the allocator
+/// would unmap them, and the next memtable would fault in every page.
 static SPARE: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
 const MOST_SPARE: usize = 2;
 
-/// What is before the sealed part of a frame.
+/// Size of a frame's length and checksum fields.
 const HEAD: usize = 8;
-/// "No earlier write of this key".
+/// Index that means "no earlier write of this key".
 const NONE: u32 = u32::MAX;
 
-/// Writes of one history, one after the other.
+/// An append-only log of consecutive writes, indexed by key.
 pub(super) struct Table {
-    /// Where the history was before the first of them.
+    /// The store's position before the first write.
     start: Position,
     writes: RwLock<Writes>,
-    /// Whether a write waits for readers.
+    /// Whether a writer is waiting for the lock.
     is_wanted: AtomicBool,
     index: Mutex<Index>,
     gaps: Mutex<KnownGaps>,
@@ -67,59 +65,57 @@ pub(super) struct Table {
 
 #[derive(Default)]
 struct Writes {
-    /// Their frames.
+    /// The encoded writes, concatenated.
     bytes: Vec<u8>,
-    /// How many of the bytes are whole frames: all, unless the encoder of a row panicked.
+    /// End of the last complete write in `bytes`. More bytes follow only if encoding a row failed.
     end: usize,
     marks: Vec<Mark>,
-    /// Of each key, its newest write.
+    /// The newest write of each key.
     newest: HashTable<Newest>,
     kinds: Kinds,
 }
 
-/// With which bytes the keys of some writes begin, a bit each. An actor's tables begin with a byte
-/// of their own, so a scan of one of them need not look at writes of others.
+/// A bit set of the first bytes of keys. Each of an actor's logical tables has its own first byte,
+/// so a scan can skip the writes of the others.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(super) struct Kinds([u128; 2]);
 
-/// What is known of a write beside its frame.
+/// Metadata of one write.
 struct Mark {
     /// The digest of the history up to this write.
     digest: u64,
-    /// Where its frame begins.
+    /// Byte offset of the encoded write.
     at: u32,
-    /// The write before it of the same key, or [`NONE`].
+    /// Index of the previous write of the same key, or [`NONE`].
     before: u32,
 }
 
-/// A write, and where its frame begins: so a key that is looked for is compared at once.
+/// Index and byte offset of a key's newest write. The offset saves an indirection in lookups.
 #[derive(Clone, Copy)]
 struct Newest {
     write: u32,
     at: u32,
-    /// Of the key, so that the index grows without reading any.
+    /// The key's hash, so that rehashing reads no keys.
     hash: u32,
 }
 
-/// The keys of those kinds that were ever scanned. Only scans need it, and they bring it up to
-/// date.
+/// Sorted index of the keys whose first byte was ever scanned. Scans update it lazily.
 #[derive(Default)]
 struct Index {
     order: Arc<Order>,
     kinds: Kinds,
-    /// How many writes were looked at.
+    /// Number of writes indexed so far.
     seen: usize,
 }
 
-/// Where the store had no rows after the first writes of a table, with all that lies under it.
+/// Key ranges that are empty in the whole store, as of this memtable's first `seen` writes.
 #[derive(Default)]
 pub(super) struct KnownGaps {
     pub gaps: Gaps,
-    /// After how many writes.
     seen: usize,
 }
 
-/// A write.
+/// A decoded put or delete.
 #[derive(Clone, Copy)]
 pub(super) struct Frame<'a> {
     pub key: &'a [u8],
@@ -128,19 +124,19 @@ pub(super) struct Frame<'a> {
     pub seal: u32,
 }
 
-/// The hash of a key, by which tables find it. Clients cannot choose keys that collide.
+/// Hashes a key with a random seed, so that clients cannot choose colliding keys.
 pub(super) fn hash(key: &[u8]) -> u64 {
     static SEED: LazyLock<u64> = LazyLock::new(|| RandomState::new().hash_one(0));
     widened(xxh3_64_with_seed(key, *SEED) as u32)
 }
 
-/// A hash table uses the highest bits of a hash, and the lowest.
+/// Repeats a hash in both halves, because `HashTable` uses the highest and the lowest bits.
 fn widened(hash: u32) -> u64 {
     u64::from(hash) << 32 | u64::from(hash)
 }
 
 impl Table {
-    /// A table for the writes after `start`, with an index for as many as another one has.
+    /// Creates a memtable for the writes after `start`, with an index sized for those of `like`.
     pub fn after(start: Position, like: Option<&Table>) -> Arc<Self> {
         let mut writes = Writes::default();
         if let Some(like) = like.map(Table::read) {
@@ -151,29 +147,27 @@ impl Table {
         Arc::new(Table { start, writes: RwLock::new(writes), is_wanted, index, gaps })
     }
 
-    /// Where the history was before the first write.
     pub fn start(&self) -> Position {
         self.start
     }
 
-    /// Whether `tip` is behind all of its writes.
+    /// Returns whether `tip` is the position after the last write.
     pub fn ends_at(&self, tip: Position) -> bool {
         self.count(tip.stamp) == self.read().marks.len()
     }
 
-    /// Whether another table should be begun.
     pub fn is_full(&self) -> bool {
         self.read().bytes.len() >= FULL
     }
 
-    /// How many bytes the writes after `from` and up to `upto` take.
+    /// Returns how many bytes the writes after `from` and up to `upto` take.
     pub fn bytes(&self, from: u64, upto: u64) -> usize {
         let writes = self.read();
         writes.place(self.count(upto)) - writes.place(self.count(from))
     }
 
-    /// The way to write behind `tip`, if this table ends there and has room. Where it is being
-    /// read, `gives_way` says whether that may take long; then there is none either.
+    /// Locks the memtable for appending. Returns `None` if it is full, does not end at `tip`, or is
+    /// locked and `gives_way` says not to wait.
     pub fn writer(&self, tip: Position, gives_way: impl Fn() -> bool) -> Option<Writer<'_>> {
         let writes = match self.writes.try_write() {
             Ok(writes) => writes,
@@ -199,8 +193,8 @@ impl Table {
         }
     }
 
-    /// Appends frames, as [`copy`](Self::copy) gave them. `None` if these are none; then some of
-    /// them may be there.
+    /// Appends writes that [`copy`](Self::copy) has encoded. Returns `None` if they are malformed,
+    /// possibly after appending some.
     pub fn extend(&self, mut frames: &[u8]) -> Option<Position> {
         let mut writes = self.writes.write().unwrap_or_else(PoisonError::into_inner);
         let mut tip = self.position_in(&writes, self.start.stamp + writes.marks.len() as u64)?;
@@ -215,8 +209,7 @@ impl Table {
         Some(tip)
     }
 
-    /// What `read` makes of the row of a key, as it was at `upto`: of its newest write, if there is
-    /// one here.
+    /// Passes the newest write of a key up to stamp `upto` to `read`, if this memtable has one.
     pub fn find<T>(
         &self,
         (key, hash): (&[u8], u64),
@@ -227,19 +220,20 @@ impl Table {
         Some(read(writes.newest(key, hash, self.count(upto))?.row))
     }
 
-    /// Where the history was at this stamp, if that is in this table or where it begins.
+    /// Returns the position at `stamp`, if that is within this memtable or at its start.
     pub fn position_at(&self, stamp: u64) -> Option<Position> {
         self.position_in(&self.read(), stamp)
     }
 
-    /// Appends the frames of the writes after `from` and up to `upto`.
+    /// Appends the encoded writes with stamps in `(from, upto]` to `bytes`.
     pub fn copy(&self, from: u64, upto: u64, bytes: &mut Vec<u8>) {
         let writes = self.read();
         let (from, upto) = (writes.place(self.count(from)), writes.place(self.count(upto)));
         bytes.extend_from_slice(&writes.bytes[from..upto]);
     }
 
-    /// Opens it as it was at `upto`, to read keys of these kinds in order. `None` if it has none.
+    /// Locks the memtable for a scan as of `upto`. Returns `None` if no key starts with a byte in
+    /// `kinds`.
     pub fn open(&self, upto: u64, kinds: Kinds) -> Option<Opened<'_>> {
         let mut index = lock(&self.index);
         let writes = self.read();
@@ -250,7 +244,8 @@ impl Table {
         Some(Opened { writes, order: Arc::clone(&index.order), count: self.count(upto) })
     }
 
-    /// The gaps of the store at `upto`; `None` if a handle that is further has used them.
+    /// Returns the known empty key ranges as of `upto`, or `None` if a newer handle has updated
+    /// them.
     pub fn gaps(&self, upto: u64) -> Option<MutexGuard<'_, KnownGaps>> {
         let (mut known, count) = (lock(&self.gaps), self.count(upto));
         if count < known.seen {
@@ -265,14 +260,15 @@ impl Table {
         Some(known)
     }
 
-    /// Takes over the gaps of the table that it follows. It has no writes yet.
+    /// Copies the known empty key ranges from the previous memtable. `self` must have no writes
+    /// yet.
     pub fn inherit(&self, before: &Table) {
         if let Some(known) = before.gaps(self.start.stamp) {
             lock(&self.gaps).gaps = known.gaps.inherit();
         }
     }
 
-    /// Opens it to read the writes after `from` and up to `upto`.
+    /// Locks the writes with stamps in `(from, upto]` for reading.
     pub fn part(&self, from: u64, upto: u64) -> Part<'_> {
         Part { writes: self.read(), from: self.count(from), to: self.count(upto) }
     }
@@ -281,7 +277,7 @@ impl Table {
         self.writes.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// How many of its writes are at or below this stamp, if it has them.
+    /// Converts a stamp to a count of writes since this memtable's start.
     fn count(&self, stamp: u64) -> usize {
         stamp.saturating_sub(self.start.stamp) as usize
     }
@@ -308,7 +304,7 @@ impl Drop for Writes {
 }
 
 impl Writes {
-    /// Moves the bytes once, where they would be copied each time that their number doubles.
+    /// Switches to a full-size buffer once, to avoid a copy at every doubling.
     fn make_room(&mut self) {
         if self.bytes.len() >= SMALL && self.bytes.capacity() < ROOM {
             let mut room = lock(&SPARE).pop().unwrap_or_else(|| Vec::with_capacity(ROOM));
@@ -317,28 +313,28 @@ impl Writes {
         }
     }
 
-    /// Where a write begins, or would.
+    /// Returns the byte offset of a write, or the end if it does not exist yet.
     fn place(&self, write: usize) -> usize {
         self.marks.get(write).map_or(self.end, |mark| mark.at as usize)
     }
 
     fn frame(&self, at: u32) -> Frame<'_> {
-        // Marks lead to whole frames.
+        // Recorded offsets always point to complete frames.
         Frame::split(&self.bytes[at as usize..]).expect("a frame").0
     }
 
-    /// The newest write of a key among the first `count`.
+    /// Returns the newest write of a key among the first `count`.
     fn newest(&self, key: &[u8], hash: u64, count: usize) -> Option<Frame<'_>> {
         let is_it = |newest: &Newest| key_at(&self.bytes, newest.at) == key;
         let &Newest { mut write, mut at, .. } = self.newest.find(hash, is_it)?;
         while write as usize >= count {
             write = self.marks[write as usize].before;
-            at = self.marks.get(write as usize)?.at; // NONE is above every write
+            at = self.marks.get(write as usize)?.at; // `NONE` is out of range, and ends the search
         }
         Some(self.frame(at))
     }
 
-    /// Counts the frame at the end, behind `tip`.
+    /// Indexes the write that was just appended after `tip`. `key` is the key's length.
     fn mark(&mut self, tip: Position, key: usize, seal: u32) -> Position {
         let Writes { bytes, end, marks, newest, kinds } = self;
         let key = &bytes[*end + HEAD + 2..][..key];
@@ -360,11 +356,11 @@ impl Writes {
 }
 
 impl Kinds {
-    /// Those that keys in this range can have.
+    /// Returns the possible first bytes of the keys in `range`.
     pub fn of(range: &Range<&[u8]>) -> Self {
         let first = range.start.first().copied().unwrap_or_default();
         let last = match *range.end {
-            // No key is less than one byte.
+            // An exclusive end of one byte excludes every key that starts with it.
             [end] if end > first => end - 1,
             _ => range.end.first().copied().unwrap_or_default(),
         };
@@ -388,7 +384,7 @@ impl Kinds {
     }
 }
 
-/// The key in the frame at this place.
+/// Returns the key of the write at byte offset `at`.
 #[inline]
 fn key_at(bytes: &[u8], at: u32) -> &[u8] {
     let at = at as usize;
@@ -396,14 +392,14 @@ fn key_at(bytes: &[u8], at: u32) -> &[u8] {
     &bytes[at + HEAD + 2..][..usize::from(length)]
 }
 
-/// The way to write behind the end of a table, for one handle at a time.
+/// Exclusive access to a memtable, for appending one write.
 pub(super) struct Writer<'a> {
     writes: RwLockWriteGuard<'a, Writes>,
     tip: Position,
 }
 
 impl Writer<'_> {
-    /// Writes the row that `encode` appends; returns where the history is then.
+    /// Appends a put of the row that `encode` writes. Returns the new position.
     pub fn put<E>(
         mut self,
         key: &[u8],
@@ -415,7 +411,7 @@ impl Writer<'_> {
         Ok(self.end(key, row))
     }
 
-    /// Writes that a key has no row.
+    /// Appends a delete. Returns the new position.
     pub fn delete(mut self, key: &[u8]) -> Position {
         self.begin(key, 0);
         let row = self.writes.bytes.len();
@@ -445,7 +441,7 @@ impl Writer<'_> {
 }
 
 impl<'a> Frame<'a> {
-    /// The frame at the beginning of these bytes, and what is behind it.
+    /// Parses the first frame, and returns it with the remaining bytes.
     pub fn split(bytes: &'a [u8]) -> Option<(Self, &'a [u8])> {
         let (length, rest) = bytes.split_first_chunk()?;
         let (seal, rest) = rest.split_first_chunk()?;
@@ -459,7 +455,7 @@ impl<'a> Frame<'a> {
 }
 
 impl Index {
-    /// Adds the keys that were written since, and all those of `wanted` kinds that it lacks.
+    /// Indexes the new writes, and older ones whose first byte is `wanted` for the first time.
     fn update(&mut self, writes: &Writes, wanted: Kinds) {
         let new = Kinds([0, 1].map(|half| wanted.0[half] & !self.kinds.0[half]));
         self.kinds = Kinds([0, 1].map(|half| wanted.0[half] | self.kinds.0[half]));
@@ -478,16 +474,16 @@ impl Index {
     }
 }
 
-/// A table as it was at some stamp, open to be read in the order of keys.
+/// A snapshot of a memtable, locked for reading in key order.
 pub(super) struct Opened<'a> {
     writes: RwLockReadGuard<'a, Writes>,
     order: Arc<Order>,
-    /// How many of its writes count.
+    /// Number of writes that are visible.
     count: usize,
 }
 
 impl Opened<'_> {
-    /// The newest write of each key in a range.
+    /// Returns the newest write of each key in a range.
     fn range<'a>(&'a self, range: Range<&'a [u8]>, way: Way) -> impl Iterator<Item = Written<'a>> {
         let writes = &*self.writes;
         let keys = self.order.range(range, way, |at| key_at(&writes.bytes, at));
@@ -495,7 +491,7 @@ impl Opened<'_> {
     }
 }
 
-/// Some writes of a table, open to be read.
+/// A range of a memtable's writes, locked for reading.
 pub(super) struct Part<'a> {
     writes: RwLockReadGuard<'a, Writes>,
     from: usize,
@@ -503,7 +499,7 @@ pub(super) struct Part<'a> {
 }
 
 impl Part<'_> {
-    /// The last write of each key, the newest first.
+    /// Returns the last write of each key, the newest first.
     pub fn newest(&self) -> impl Iterator<Item = Frame<'_>> {
         let mut is_older = vec![false; self.to - self.from];
         (self.from..self.to).rev().filter_map(move |write| {
@@ -516,7 +512,7 @@ impl Part<'_> {
     }
 }
 
-/// Some writes of a history, in one table.
+/// The writes of a memtable with stamps in `(from, upto]`.
 #[derive(Clone)]
 pub(super) struct Span {
     table: Arc<Table>,
@@ -525,23 +521,20 @@ pub(super) struct Span {
 }
 
 impl Span {
-    /// The writes of a table after `from` and up to `upto`.
     pub fn of(table: &Arc<Table>, from: u64, upto: u64) -> Self {
         Span { table: Arc::clone(table), from, upto }
     }
 
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.from >= self.upto
     }
 
-    /// Opens it to be read.
+    /// Locks the span's writes for reading.
     pub fn open(&self) -> Part<'_> {
         self.table.part(self.from, self.upto)
     }
 
-    /// What `read` makes of the row of a key behind these writes, if their table has one up to
-    /// there.
+    /// Passes the memtable's newest write of a key, up to the span's end, to `read`.
     pub fn find<T>(
         &self,
         hashed: (&[u8], u64),
@@ -550,29 +543,26 @@ impl Span {
         self.table.find(hashed, self.upto, read)
     }
 
-    /// How many bytes its writes take.
     pub fn bytes(&self) -> usize {
         self.table.bytes(self.from, self.upto)
     }
 
-    /// Appends its writes as they are.
+    /// Appends the encoded writes to `bytes`.
     pub fn copy(&self, bytes: &mut Vec<u8>) {
         self.table.copy(self.from, self.upto, bytes);
     }
 }
 
-/// The last write of each key in these parts, the oldest of which comes first, in ascending order
-/// of keys.
+/// Returns the last write of each key, sorted by key. `parts` must be oldest first.
 pub(super) fn changes<'a>(parts: &'a [Part<'a>]) -> Vec<Frame<'a>> {
     let mut writes: Vec<_> = parts.iter().rev().flat_map(Part::newest).collect();
-    // Keeps the order of equal keys: the newest first.
+    // The sort is stable, so the newest write of each key stays first.
     writes.sort_by_cached_key(|write| (beginning(write.key), write.key));
     writes.dedup_by(|later, first| later.key == first.key);
     writes
 }
 
-/// What is written in a range of these tables, the oldest of which comes first, over the rows of
-/// that range.
+/// Overlays the memtables' writes in `range` on `rows`. `tables` must be oldest first.
 pub(super) fn under<'a>(
     tables: &'a [Opened<'a>],
     (range, way): (Range<&'a [u8]>, Way),

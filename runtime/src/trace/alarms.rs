@@ -1,16 +1,15 @@
-//! Whether the timers of a recorded run fired when they had to.
+//! Checks that the timers of a recorded run fired on time.
 //!
-//! The driver promises three things of time, and a replay holds it to them. A timer fires only if
-//! it is set, and not before its time. What is due fires before any message of the same turn. The
-//! clock never goes back. (All steps of one turn have the same time. A timer that is set in a turn
-//! fires in a later one.)
+//! The driver guarantees three things. A timer fires only if it is set, and never early. Due timers
+//! fire before the messages of the same loop iteration. The clock never goes back. (An iteration's
+//! steps share one time, and a timer set in it fires in a later one.)
 
 use std::collections::HashMap;
 use std::fmt::Debug;
 use std::hash::Hash;
 use std::time::Duration;
 
-/// The timers of one actor, as its trace has them.
+/// One actor's active timers, reconstructed from its trace.
 #[derive(Debug)]
 pub(super) struct Alarms<T> {
     now: Duration,
@@ -30,10 +29,10 @@ impl<T: Copy + Debug + Eq + Hash> Alarms<T> {
         Alarms { now: Duration::ZERO, set: HashMap::new() }
     }
 
-    /// The actor makes a step: because of this timer, or for another reason.
+    /// Checks the time of a step. `fired` is the timer that caused it, if any.
     ///
     /// # Errors
-    /// What is wrong with the time of it: a sentence.
+    /// A description of the timing violation.
     pub fn step(&mut self, now: Duration, fired: Option<&T>) -> Result<(), String> {
         if now < self.now {
             return Err(format!("the clock went back from {:?} to {now:?}", self.now));
@@ -49,7 +48,7 @@ impl<T: Copy + Debug + Eq + Hash> Alarms<T> {
         }
     }
 
-    /// A message is handled: all that was certainly due when the turn began has fired.
+    /// Checks that no timer is overdue when a message is handled.
     fn nothing_is_due(&self) -> Result<(), String> {
         let mut late = self.set.iter().filter(|(_, it)| it.set < self.now && it.latest <= self.now);
         match late.next() {
@@ -61,14 +60,13 @@ impl<T: Copy + Debug + Eq + Hash> Alarms<T> {
         }
     }
 
-    /// The actor sets a timer, which fires after a while from this range.
+    /// Records a timer with a delay between `from` and `to`.
     pub fn set(&mut self, timer: T, from: Duration, to: Duration) {
         let after = |wait| self.now.saturating_add(wait);
         let alarm = Alarm { set: self.now, earliest: after(from), latest: after(from.max(to)) };
         self.set.insert(timer, alarm);
     }
 
-    /// The actor cancels a timer.
     pub fn cancel(&mut self, timer: &T) {
         self.set.remove(timer);
     }
@@ -82,7 +80,7 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    /// `a` was set at 10 for 20 to 30 ms.
+    /// Sets timer `a` at 10 ms, with a delay of 20 to 30 ms.
     fn set() -> Alarms<char> {
         let mut alarms = Alarms::new();
         alarms.step(ms(10), None).expect("nothing is set");
@@ -107,7 +105,7 @@ mod tests {
     fn what_is_due_fires_before_a_message_is_handled() {
         assert_eq!(set().step(ms(39), None), Ok(()));
         assert!(set().step(ms(40), None).is_err_and(|said| said.contains("due at 40ms")));
-        // What is set for at once waits for the next turn.
+        // A zero-delay timer is not overdue until the next iteration.
         let mut alarms = set();
         alarms.set('b', ms(0), ms(0));
         assert_eq!(alarms.step(ms(10), None), Ok(()));

@@ -3,12 +3,12 @@
 use std::hash::{Hash, Hasher};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
-/// Room for so many bytes is reserved. The states of most steps have fewer.
+/// Initial buffer capacity, which is enough for most states.
 const USUAL: usize = 1024;
-/// No more bytes than this are gathered. A replica's window can have many megabytes.
+/// Maximum buffer size. A replica's state can have many megabytes.
 const MOST: usize = 16 << 10;
 
-/// A digest of a value, for [`Traced::digest`](super::Traced::digest): XXH3 of all that its
+/// Returns a digest of a value, for [`Traced::digest`](super::Traced::digest): XXH3 of all that its
 /// [`Hash`] writes. It is the same in every process of one build.
 pub fn digest_of(value: &impl Hash) -> u64 {
     let mut bytes = Gathered::new();
@@ -16,11 +16,10 @@ pub fn digest_of(value: &impl Hash) -> u64 {
     bytes.finish()
 }
 
-/// Gathers bytes, and hashes them in one piece. A state comes in dozens of short numbers, and it
-/// is much slower to feed them to XXH3 one by one.
+/// A hasher that buffers its input, because XXH3 is slow on dozens of short writes.
 struct Gathered {
     bytes: Vec<u8>,
-    /// Has all that came before them, if there was too much to gather.
+    /// Hash state of the input before `bytes`, once the buffer has overflowed.
     before: Option<Box<Xxh3>>,
 }
 
@@ -29,7 +28,7 @@ impl Gathered {
         Gathered { bytes: Vec::with_capacity(USUAL), before: None }
     }
 
-    /// Hashes what was gathered, and these bytes where they are.
+    /// Hashes the buffer and then `bytes`, without copying them.
     #[cold]
     fn pass_on(&mut self, bytes: &[u8]) {
         let before = self.before.get_or_insert_default();

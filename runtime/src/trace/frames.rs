@@ -1,4 +1,4 @@
-//! The records of a trace as they stand in its file: each with its length and its checksum.
+//! Frames the records of a trace file with a length and a checksum.
 
 use crate::codec;
 use serde::Serialize;
@@ -8,24 +8,24 @@ use std::io::{self, BufReader, Read};
 /// The longest record; a message is at most half as long.
 const LONGEST_RECORD: usize = 16 << 20;
 
-/// The whole records of a file.
+/// Reads the valid records of a trace file.
 pub(super) struct Frames {
     reader: BufReader<File>,
     pub(super) length: u64,
-    /// How many bytes the whole records take so far.
+    /// Total size of the valid records read so far.
     pub(super) whole: u64,
-    /// Whether what follows them has the length that it announces, and yet is no record.
+    /// Whether reading stopped at a corrupt record, as opposed to a truncated one.
     damaged: bool,
 }
 
-/// What stands behind the last whole record of a file.
+/// The data after a file's last valid record.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Rest {
-    /// Nothing.
+    /// The file ends there.
     Nothing,
     /// The beginning of a record, as a killed process leaves it.
     TornEnd,
-    /// Something else.
+    /// A corrupt record.
     Damage,
 }
 
@@ -36,7 +36,7 @@ impl Frames {
         Ok(Frames { reader, length, whole: 0, damaged: false })
     }
 
-    /// What stands behind the whole records, once [`next`](Self::next) has given them all.
+    /// Classifies the rest of the file, after [`next`](Self::next) has returned `None`.
     pub(super) fn rest(&self) -> Rest {
         match (self.whole == self.length, self.damaged) {
             (true, _) => Rest::Nothing,
@@ -45,7 +45,7 @@ impl Frames {
         }
     }
 
-    /// The next record's bytes; `None` at the end, or where a record is torn.
+    /// Returns the next record's bytes; `None` at the end, or where a record is torn.
     pub(super) fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
         let mut head = [0; 8];
         if !fill(&mut self.reader, &mut head)? {
@@ -70,7 +70,7 @@ impl Frames {
     }
 }
 
-/// Whether there were enough bytes left.
+/// Fills `bytes`. Returns `false` if the input ends first.
 fn fill(reader: &mut impl Read, bytes: &mut [u8]) -> io::Result<bool> {
     match reader.read_exact(bytes) {
         Ok(()) => Ok(true),
@@ -84,7 +84,7 @@ pub(super) fn write(bytes: &mut Vec<u8>, record: &impl Serialize) {
     let start = bytes.len();
     bytes.extend_from_slice(&[0; 8]);
     if let Err(error) = codec::encode_into(record, bytes) {
-        // Only a record beyond the codec's limit; the replay will miss the step and say so.
+        // The record exceeds the codec's limit. A replay will report the missing step.
         tracing::error!(%error, "a step was too large for the trace");
         bytes.truncate(start);
         return;

@@ -1,4 +1,4 @@
-//! The replay of traces: every step again, by the same actors.
+//! Replays traces through the same actors, and compares every step.
 
 use super::alarms::Alarms;
 use super::frames::{Frames, Rest};
@@ -21,22 +21,22 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use thiserror::Error;
 
-/// What a replay has seen.
+/// Statistics of a successful replay.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Replayed {
     /// Files read.
     pub files: usize,
-    /// Starts of nodes among them.
+    /// Node starts in those files.
     pub starts: usize,
-    /// Steps executed again; all of them agreed.
+    /// Steps replayed, all with the recorded result.
     pub steps: u64,
-    /// Timers that fired among them; each in its time.
+    /// Timers that fired, all on time.
     pub fired: u64,
-    /// Messages received from actors whose traces are here; all of them had been sent.
+    /// Messages received from traced actors, all found in their senders' traces.
     pub received: u64,
-    /// Messages received from elsewhere: front doors, and nodes whose traces are not here.
+    /// Messages received from clients, or from nodes without a trace.
     pub from_elsewhere: u64,
-    /// Calls of front doors among these; each was allowed.
+    /// Client calls, all valid.
     pub calls: u64,
     /// Files that end in a torn record, as those of killed nodes may.
     pub torn: usize,
@@ -69,68 +69,68 @@ impl Display for Replayed {
 /// Why a replay fails.
 #[derive(Debug, Error)]
 pub enum ReplayError {
-    /// When a file cannot be read.
+    /// A file cannot be read.
     #[error("cannot read the trace {}: {source}", path.display())]
     Read {
-        /// Which file.
+        /// The trace file.
         path: PathBuf,
-        /// What the operating system said.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// When a file is not a trace of this version.
+    /// A file is not a trace of this version.
     #[error("{} is not a trace that this version can read: {what}", path.display())]
     NoTrace {
-        /// Which file.
+        /// The trace file.
         path: PathBuf,
-        /// What is wrong.
+        /// A description of the problem.
         what: String,
     },
-    /// When an actor does not do again what it did.
+    /// A replayed step differs from the recorded one.
     #[error("{}: step {step} of actor {actor} does not agree.\n  event:    {event}\n  recorded: {recorded}\n  replayed: {replayed}", path.display())]
     Disagrees {
-        /// Which file.
+        /// The trace file.
         path: PathBuf,
-        /// Which step of the file, from 1.
+        /// The step's number in the file, from 1.
         step: u64,
-        /// Whose.
+        /// The actor's id.
         actor: usize,
-        /// What happened to it.
+        /// The event that triggered a handler.
         event: String,
-        /// What it made of it in the run.
+        /// The recorded state digest and output.
         recorded: String,
-        /// What it makes of it now.
+        /// The replayed state digest and output.
         replayed: String,
     },
-    /// When a timer fired that had not to, or did not when it had to, or the clock went back.
+    /// A timer fired early, late or without being set, or the clock went back.
     #[error("{}: step {step} of actor {actor} has wrong timing: {what}", path.display())]
     Untimely {
-        /// Which file.
+        /// The trace file.
         path: PathBuf,
-        /// Which step of the file, from 1.
+        /// The step's number in the file, from 1.
         step: u64,
-        /// Whose.
+        /// The actor's id.
         actor: usize,
-        /// What is wrong.
+        /// A description of the problem.
         what: String,
     },
-    /// When a front door called as it may not.
+    /// A client made an invalid call.
     #[error("{}: step {step}: node {node}'s client listener made an invalid call: {what}", path.display())]
     WrongCall {
-        /// Which file.
+        /// The trace file.
         path: PathBuf,
-        /// Which step of the file, from 1.
+        /// The step's number in the file, from 1.
         step: u64,
-        /// The number of the door's process.
+        /// The number of the client's process.
         node: u32,
-        /// What is wrong.
+        /// A description of the problem.
         what: String,
     },
-    /// When an actor received what its peer had not sent.
+    /// An actor received what its peer had not sent.
     #[error("{}: step {step}: actor {dst} received a message from actor {src} that {src} had not sent; if the nodes still run, stop them first", path.display())]
     NotSent {
-        /// Which file.
+        /// The trace file.
         path: PathBuf,
-        /// Which step of the file, from 1.
+        /// The step's number in the file, from 1.
         step: u64,
         /// The actor that should have sent it.
         src: usize,
@@ -139,27 +139,27 @@ pub enum ReplayError {
     },
 }
 
-/// Looks on while traces are replayed.
+/// Observes a replay.
 pub trait Watcher<A: Actor> {
-    /// A process has started, of which an actor has this id.
+    /// Receives each actor of a process when that process starts.
     fn starts(&mut self, _process: u32, _id: Id, _actor: &A) {}
 
-    /// An actor has taken a step again, from this state.
+    /// Receives each replayed step, with the state before it.
     fn sees(&mut self, _step: &Step<'_, A>, _before: &A::State) {}
 }
 
 /// A message as sent or received: from, to, and a digest.
 type Said = (Id, Id, u64);
 
-/// Executes the steps of these traces again, while a watcher may look on.
+/// Replays these traces, and shows each step to `watcher`, if given.
 ///
 /// # Errors
-/// At the first step that does not agree, or message that was never sent.
+/// At the first step that differs, or received message that was never sent.
 pub fn replay<P: Traced>(
     paths: &[PathBuf],
     watcher: Option<&mut dyn Watcher<P::Actor>>,
 ) -> Result<Replayed, ReplayError> {
-    // Rows that do not decode end an actor by unwinding; here they are what is wrong with a trace.
+    // A store unwinds on an undecodable row. Report that as an invalid trace.
     let replayed = catch_unwind(AssertUnwindSafe(|| replay_all::<P>(paths, watcher)));
     replayed.unwrap_or_else(|panic| match panic.downcast::<Failed>() {
         Ok(failed) => Err(ReplayError::NoTrace {
@@ -170,7 +170,7 @@ pub fn replay<P: Traced>(
     })
 }
 
-/// What a trace's first header says of its process.
+/// Returns the process description in a trace's first header.
 ///
 /// # Errors
 /// When there is no such header.
@@ -186,8 +186,7 @@ pub fn about(path: &Path) -> Result<String, ReplayError> {
     }
 }
 
-/// When the first step was taken that a trace has, by the clock of its machine; nothing if it has
-/// none.
+/// Returns the time of a trace's first step by its machine's clock, or `None` if it has no steps.
 ///
 /// # Errors
 /// When the file cannot be read.
@@ -213,7 +212,7 @@ fn replay_all<P: Traced>(
     seen.end(paths)
 }
 
-/// What a replay has seen so far.
+/// State accumulated over all files of a replay.
 #[derive(Default)]
 struct Seen {
     replayed: Replayed,
@@ -277,7 +276,7 @@ impl Seen {
         Ok(())
     }
 
-    /// An actor has made a step, which agreed.
+    /// Counts a verified step, and records the messages that it sent and received.
     fn step<P: Traced>(
         &mut self,
         at: (usize, u64),
@@ -303,8 +302,7 @@ impl Seen {
         }
     }
 
-    /// All files are read: whether each message that was received had been sent, where its sender
-    /// is traced.
+    /// Finishes the replay by checking that each message from a traced actor was really sent.
     fn end(mut self, paths: &[PathBuf]) -> Result<Replayed, ReplayError> {
         for (src, count) in self.deliveries {
             if self.traced.contains(&src) {
@@ -330,7 +328,7 @@ impl Seen {
 
 struct FileReplay<'a, P: Traced> {
     path: &'a Path,
-    /// The process that runs.
+    /// The process number from the latest header.
     process: u32,
     actors: HashMap<Id, ActorReplay<P>>,
     step: u64,
@@ -350,7 +348,7 @@ impl<P: Traced> FileReplay<'_, P> {
         ReplayError::NoTrace { path: self.path.to_path_buf(), what }
     }
 
-    /// A process has started: its actors are made anew.
+    /// Rebuilds the actors at the start of a process.
     fn begin(&mut self, format: u32, process: u32, about: &str) -> Result<(), ReplayError> {
         if format != FORMAT {
             return Err(self.no_trace(format!(
@@ -367,8 +365,8 @@ impl<P: Traced> FileReplay<'_, P> {
         Ok(())
     }
 
-    /// Whether an actor hears a call of its client in the next step. The call is judged by the
-    /// state before that step.
+    /// Validates a client's call against the state before the step. Returns whether the event is
+    /// such a call.
     fn judge(&self, id: Id, event: &CauseOf<'_, P>) -> Result<bool, ReplayError> {
         let Some(ActorReplay { client, state, .. }) = self.actors.get(&id) else {
             return Ok(false);
@@ -440,7 +438,7 @@ impl<P: Traced> FileReplay<'_, P> {
         })
     }
 
-    /// Whether a step, which agreed, was made at a time when it had to be.
+    /// Checks a step's timing, and records the timers that it sets or cancels.
     fn time(
         &mut self,
         id: Id,
@@ -470,7 +468,7 @@ impl<P: Traced> FileReplay<'_, P> {
     }
 }
 
-/// Values can be a mebibyte long.
+/// Truncates text for an error message, since a value can have a mebibyte.
 fn shorten(text: String) -> String {
     const LONGEST: usize = 1000;
     match text.char_indices().nth(LONGEST) {

@@ -1,4 +1,4 @@
-//! What actors save, as traces hold it.
+//! Converts actors' storage to and from trace records.
 
 use super::digest_of;
 use crate::codec;
@@ -8,16 +8,17 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::hash::Hash;
 
-/// What an actor saves: a [`LmdbStore`], or any value that serde writes and reads, as a
-/// [`WholeDisk`](crate::whole::WholeDisk) does.
+/// Storage that can be traced: an [`LmdbStore`], or a serde value as kept by a
+/// [`WholeDisk`](crate::whole::WholeDisk).
 pub trait Saved: Sized {
-    /// Equal for equal saves. A store has counted its writes; of a value it is a digest.
+    /// Returns a fingerprint that is equal for equal saves: a store's position, or a value's
+    /// digest.
     fn position(&self) -> Position;
 
-    /// All that is in it, as the bytes of keys and rows. A value is one row.
+    /// Returns the contents as encoded keys and rows. A serde value is one row.
     fn dump(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)>;
 
-    /// What had this position and this dump; nothing if no value has these bytes.
+    /// Rebuilds the storage from a dump. Returns `None` if that does not decode.
     fn of_dump(position: Position, dump: Vec<(Vec<u8>, Vec<u8>)>) -> Option<Self>;
 }
 

@@ -2,7 +2,7 @@
 
 use std::io::{self, ErrorKind};
 
-/// What an operator can do about this error of `bind`, unless the address is simply in use.
+/// Returns advice for an operator on a `bind` error, except for an address in use.
 pub fn bind_advice(error: &io::Error) -> Option<&'static str> {
     match error.kind() {
         ErrorKind::AddrNotAvailable => Some(

@@ -1,4 +1,4 @@
-//! Which actor lives where.
+//! The address book.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,14 +7,13 @@ use std::sync::{Arc, PoisonError, RwLock};
 use hashbrown::HashMap;
 use stateright::actor::Id;
 
-/// The only place where an [`Id`] has to do with an address. Several `Id`s share the address of
-/// their node.
+/// Maps each [`Id`] to its node's address. Several ids may share one.
 ///
-/// Every node needs the `Id`s of all nodes, its own among them: a message is taken only from the
-/// address that its sender has here.
+/// It must list the ids of all nodes, including this one, since a message is accepted only from its
+/// sender's address.
 ///
-/// Clones are the same book, and it may change while it is in use: readers keep a copy and look for
-/// a newer one when the version says so.
+/// Clones share the same book, which may change while in use: readers refresh their copies when its
+/// version changes.
 #[derive(Clone, Debug, Default)]
 pub struct AddressBook(Arc<Shared>);
 
@@ -25,12 +24,12 @@ struct Shared {
 }
 
 impl AddressBook {
-    /// An empty book.
+    /// Creates an empty book.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Enters an address, in place of the one that was there.
+    /// Adds or replaces the address of `id`.
     pub fn insert(&self, id: Id, address: SocketAddr) {
         self.change(|addresses| {
             addresses.insert(id, address);
@@ -44,14 +43,14 @@ impl AddressBook {
         });
     }
 
-    /// The address of an `Id`.
+    /// Returns the address of an `Id`.
     pub fn address(&self, id: Id) -> Option<SocketAddr> {
         self.snapshot().get(&id).copied()
     }
 
-    /// A reader's copy.
+    /// Returns a cached copy that can be read without locking.
     pub(super) fn reader(&self) -> Reader {
-        // The version first: a copy may be newer than its version, never older.
+        // Read the version first, so that the copy is never older than its version.
         let version = self.0.version.load(Ordering::Acquire);
         Reader { book: self.clone(), version, addresses: self.snapshot() }
     }
@@ -84,7 +83,7 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    /// Looks for a newer copy; `true` when there was one.
+    /// Reloads the copy if the book has changed, and returns whether it had.
     pub fn refresh(&mut self) -> bool {
         if self.book.0.version.load(Ordering::Acquire) == self.version {
             return false;
@@ -97,12 +96,11 @@ impl Reader {
         self.addresses.get(&id).copied()
     }
 
-    /// All that are in the book.
     pub fn ids(&self) -> impl Iterator<Item = Id> {
         self.addresses.keys().copied()
     }
 
-    /// All addresses, once for each `Id`.
+    /// Returns all addresses, once for each `Id`.
     pub fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
         self.addresses.values().copied()
     }

@@ -1,34 +1,32 @@
-//! Datagrams that leave together, in one system call (`sendmmsg`) where there is such a one.
+//! Sends several datagrams in one system call (`sendmmsg`), where available.
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
 
-/// How many datagrams wait for each other at most.
+/// Maximum datagrams in one batch.
 const MOST: usize = 16;
 
-/// Sealed datagrams, each with where it goes.
+/// A batch of encrypted datagrams with their destinations.
 #[derive(Default)]
 pub(super) struct Bundle {
-    /// One after the other.
+    /// The datagrams, concatenated.
     bytes: Vec<u8>,
-    /// Of each its peer and its length.
+    /// Destination and length of each datagram.
     datagrams: Vec<(SocketAddr, usize)>,
 }
 
 impl Bundle {
-    /// Adds a datagram.
     pub fn push(&mut self, datagram: &[u8], to: SocketAddr) {
         self.bytes.extend_from_slice(datagram);
         self.datagrams.push((to, datagram.len()));
     }
 
-    /// Whether it should leave before another one is added.
     pub fn is_full(&self) -> bool {
         self.datagrams.len() >= MOST
     }
 
-    /// Sends all in order, and tells of each its peer and how many bytes left. One that the system
-    /// refuses is lost, and holds up no other.
+    /// Sends all datagrams in order, and reports each result to `tell`. A failed one is dropped
+    /// without blocking the others.
     pub fn send(
         &mut self,
         socket: &UdpSocket,
@@ -53,7 +51,7 @@ impl Bundle {
     }
 }
 
-/// Sends the first datagrams, and says how many: at least one. An error is that of the first.
+/// Sends at least one of the datagrams, and returns how many. An error concerns the first.
 #[cfg(target_os = "linux")]
 fn send_some(
     socket: &UdpSocket,
@@ -62,7 +60,7 @@ fn send_some(
 ) -> io::Result<usize> {
     use rustix::net::{MMsgHdr, SendAncillaryBuffer, SendFlags, SocketAddrAny, sendmmsg};
 
-    // The headers point into the parts, so neither can be kept for the next call.
+    // The headers borrow from `parts`, so neither vector can be reused across calls.
     let part = |&(to, length): &(SocketAddr, usize)| {
         let datagram = bytes.split_off(..length).unwrap_or_default();
         (SocketAddrAny::from(to), [io::IoSlice::new(datagram)], SendAncillaryBuffer::default())
@@ -75,7 +73,7 @@ fn send_some(
     }
 }
 
-/// Other systems take one at a time.
+/// Sends only the first datagram, on systems without `sendmmsg`.
 #[cfg(not(target_os = "linux"))]
 fn send_some(socket: &UdpSocket, bytes: &[u8], all: &[(SocketAddr, usize)]) -> io::Result<usize> {
     let (to, length) = all[0];

@@ -1,16 +1,16 @@
-//! What a transport counts. Everything that is lost is in here somewhere.
+//! A transport's counters, which include every kind of loss.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 macro_rules! counters {
     ($($(#[$doc:meta])* $name:ident,)*) => {
-        /// What a transport has done so far, and what it has lost.
+        /// A snapshot of a transport's traffic and loss counters.
         #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
         pub struct TransportCounters {
             $($(#[$doc])* pub $name: u64,)*
         }
 
-        /// The counters while they count.
+        /// The live, atomic counters.
         #[derive(Default)]
         pub(super) struct Tally {
             $(pub $name: AtomicU64,)*
@@ -25,7 +25,7 @@ macro_rules! counters {
         }
 
         impl TransportCounters {
-            /// Every counter with its name, to be shown.
+            /// Returns each counter's name and value.
             pub fn named(&self) -> impl Iterator<Item = (&'static str, u64)> {
                 [$((stringify!($name), self.$name),)*].into_iter()
             }
@@ -34,15 +34,15 @@ macro_rules! counters {
 }
 
 counters! {
-    /// Messages taken for sending.
+    /// Messages accepted for sending.
     messages_sent,
     /// Datagrams given to the operating system.
     datagrams_sent,
-    /// Their bytes.
+    /// Total bytes of the sent datagrams.
     bytes_sent,
-    /// Datagrams that the operating system did not take, or for which too many were waiting.
+    /// Datagrams that the operating system rejected, or that overflowed the send queue.
     send_failed,
-    /// Datagrams for a peer that has not answered a call yet, so that they could not be sealed.
+    /// Datagrams dropped because the handshake with their peer was not complete.
     no_link,
     /// Messages for an `Id` that has no address.
     no_address,
@@ -54,39 +54,37 @@ counters! {
     fragments_sent,
     /// Fragments sent again.
     fragments_repeated,
-    /// Large messages given up, because no answer came in time or too much was waiting already.
+    /// Fragmented messages abandoned because of a timeout or a full retransmission buffer.
     large_given_up,
     /// Datagrams received.
     datagrams_received,
-    /// Their bytes.
+    /// Total bytes of the received datagrams.
     bytes_received,
     /// Messages received and passed on.
     messages_received,
-    /// Large messages among them.
+    /// Messages reassembled from fragments.
     large_received,
     /// Datagrams of another protocol or version.
     foreign,
     /// Datagrams of another cluster.
     other_cluster,
-    /// Datagrams sealed with a key that is not known here, or not sealed where links are.
+    /// Datagrams with an unknown key, or without the required encryption.
     other_key,
-    /// Datagrams that are not what was sealed: changed on their way, or forged.
+    /// Datagrams that failed authentication: corrupted or forged.
     forged,
-    /// Datagrams sealed for a link that is not there: from before one of two nodes began anew, or
-    /// forged.
+    /// Datagrams of an unknown session: from before either node restarted, or forged.
     of_no_link,
-    /// Datagrams and messages whose bytes make no sense.
+    /// Malformed datagrams and messages.
     damaged,
-    /// Datagrams or messages whose source does not live where they came from.
+    /// Datagrams or messages that did not come from their sender's address.
     wrong_source,
-    /// Messages for an `Id` that does not live here.
+    /// Messages for an `Id` that is not in this process.
     nobody_here,
-    /// Fragments that came when they were not needed.
+    /// Duplicate fragments.
     fragments_useless,
-    /// Fragments not taken because too much is held already, or the message would be larger than
-    /// allowed.
+    /// Fragments dropped because the reassembly buffer is full or their message is too large.
     fragments_refused,
-    /// Large messages whose rest did not come in time.
+    /// Fragmented messages whose reassembly timed out.
     large_incomplete,
     /// Times that receiving failed.
     receive_failed,

@@ -1,19 +1,15 @@
-//! Large messages on their way out.
+//! Fragments and retransmits messages that do not fit in a datagram.
 //!
-//! A message that does not fit a datagram goes out as fragments, a window of them at a time for
-//! each peer. The receiver says what has arrived, and only what is missing is sent again: at once,
-//! when later fragments have arrived well before it, or after a silence that doubles each time. A
-//! message is kept until all of it is acknowledged or its time is up; then it is a lost message
-//! like any other.
+//! The receiver acknowledges fragments selectively. A missing one is retransmitted once enough
+//! later ones have arrived, or after a timeout that doubles each time. A message is kept until it
+//! is fully acknowledged, or expires and is lost.
 //!
-//! The window is per peer and not per message, in bytes: it is what keeps a burst from overrunning
-//! the receiver's socket buffer. Messages share it in the order in which they came, but short ones
-//! overtake long ones: a window that is full of values of 1 MiB would otherwise hold up what hardly
-//! exceeds a datagram. A long one that has waited for [`OVERTAKES`] of its time is not overtaken
-//! any more.
+//! Each peer has one window, in bytes, which keeps bursts from overflowing its socket buffer.
+//! Messages share it in order, except that short ones overtake long ones, so that values of 1 MiB
+//! do not block them. [`OVERTAKES`] limits how long a message can be overtaken.
 //!
-//! How long fragments are, and how wide the window is, depends on the [path](super::path). A
-//! message whose fragments turn out to be too long begins again, under another number.
+//! Fragment size and window depend on the [path](super::path). If a message's fragments turn out
+//! too large, it restarts under a new number.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::net::SocketAddr;
@@ -26,38 +22,38 @@ use super::wire::{self, Acknowledgement, BITMAP, FRAGMENT_HEADER, Fragment, Kind
 
 /// A fragment is taken for lost when this many that were sent after it have arrived.
 const OVERTAKEN: u64 = 16;
-/// A message of so many bytes overtakes longer ones.
+/// Messages up to this size overtake longer ones.
 const SHORT: usize = 64 << 10;
-/// For which part of its time a long message lets short ones overtake it: a quarter.
+/// A long message can be overtaken during the first 1/N of its timeout.
 const OVERTAKES: u32 = 4;
-/// A peer that is silent may take up this part of what is kept, and any other all but that part: so
-/// there is always room for another one.
+/// An unresponsive peer may fill 1/N of the retransmission buffer, and any other all but 1/N. So no
+/// peer can exhaust it.
 const SHARE: usize = 4;
-/// A fragment that was sent so long ago is lost, whatever else was heard since: far more than a
-/// round trip, and far less than an operation may take.
+/// Age at which an unacknowledged fragment counts as lost, even if others arrive. It is far above a
+/// round trip, and far below an operation's deadline.
 const LOST: Duration = Duration::from_millis(200);
-/// How long it is remembered how far away a peer is that gets no large messages.
+/// How long an idle peer's round-trip estimate is kept.
 const REMEMBERED: Duration = Duration::from_secs(60);
-/// The longest silence before what is missing is sent again.
+/// Maximum retransmission timeout.
 const LONGEST_SILENCE: Duration = Duration::from_millis(500);
 
-/// The sizes that matter here.
+/// Limits for sending fragmented messages.
 #[derive(Clone, Copy)]
 pub(super) struct Limits {
     pub cluster: u64,
-    /// Bytes of a fragment, until the path is known.
+    /// Payload bytes per fragment, until the path MTU is known.
     pub fragment: u16,
     /// Bytes in flight to one peer, at most.
     pub window: usize,
-    /// Bytes of all messages that are kept.
+    /// Maximum bytes of fragmented messages kept for retransmission.
     pub kept: usize,
-    /// How long a message is kept.
+    /// How long a message is retransmitted before it is abandoned.
     pub patience: Duration,
-    /// The shortest silence before what is missing is sent again.
+    /// Minimum retransmission timeout for fragments.
     pub repeat: Duration,
 }
 
-/// All large messages that are on their way out. Invariant: `kept` is the sum of their lengths.
+/// All fragmented messages being sent. Invariant: `kept` is their total length.
 pub(super) struct Large {
     limits: Limits,
     nonce: u64,
@@ -69,7 +65,8 @@ pub(super) struct Large {
     datagram: Vec<u8>,
 }
 
-/// Invariant: `in_flight` is the sum of the fragments that are in the `flying` of its messages.
+/// Send state for one peer. Invariant: `in_flight` is the total size of its messages' `flying`
+/// fragments.
 struct Peer {
     messages: VecDeque<Message>,
     books: Books,
@@ -79,33 +76,34 @@ struct Peer {
     /// The time that an acknowledgement takes, smoothed.
     round_trip: Duration,
     silence: Duration,
-    /// When something was last acknowledged, or sent into silence.
+    /// Start of the retransmission timer: the last acknowledgement or timeout.
     heard: Instant,
-    /// Whether nothing was acknowledged since the last silence. The peer may just be busy, with the
-    /// last window still in its buffer: so only a part of one is sent again.
+    /// Whether nothing was acknowledged since the last timeout. The peer may just be busy, with a
+    /// full buffer, so only part of a window is resent.
     is_hushed: bool,
 }
 
-/// What is known of a peer's messages without looking at each.
+/// A summary of a peer's queued messages, which avoids scanning them.
 #[derive(Default)]
 struct Books {
-    /// Which they are, so that the same one is found among many.
+    /// The messages' fingerprints, to detect duplicates.
     known: HashSet<Name>,
-    /// The sum of their lengths.
+    /// The messages' total length.
     kept: usize,
-    /// How many of them short ones may overtake.
+    /// Number of messages longer than [`SHORT`].
     long: usize,
 }
 
-/// From, to, and the checksum of the bytes: what tells messages apart, but for one in 4 billion.
+/// A message's source, destination and checksum. Collisions have a chance of one in 4 billion.
 type Name = (Id, Id, u32);
 
-/// Invariants: every place below `next` is acknowledged, in `flying` or in `missing`.
+/// A message being sent. Invariant: each fragment below `next` is acknowledged, in `flying` or in
+/// `missing`.
 struct Message {
     whole: Fragment,
     bytes: Vec<u8>,
     born: Instant,
-    /// The first place that was never sent.
+    /// Index of the first fragment that was never sent.
     next: u32,
     flying: Vec<Flying>,
     missing: Vec<u32>,
@@ -113,10 +111,10 @@ struct Message {
 
 struct Flying {
     place: u32,
-    /// How many the peer had been sent before.
+    /// Sequence number among all fragments sent to the peer.
     order: u64,
     at: Instant,
-    /// Whether it was sent before, so that its acknowledgement does not tell the round trip.
+    /// Whether this is a retransmission, which gives no valid round-trip sample.
     again: bool,
 }
 
@@ -126,9 +124,9 @@ impl Large {
         Self { limits, nonce, started: 0, kept: 0, peers, fitted, datagram }
     }
 
-    /// From now on datagrams to this peer have at most `size` bytes, and `window` are in flight.
+    /// Sets the maximum datagram size and the window for a peer, in bytes.
     pub fn fit(&mut self, to: SocketAddr, size: usize, window: usize) {
-        // Sizes are at most 65,507 and at least 256.
+        // The cast is safe: `size` is between 256 and 65,507.
         let (fragment, window) = ((size - FRAGMENT_HEADER) as u16, window.min(self.limits.window));
         let before = self.fitted.insert(to, Limits { fragment, window, ..self.limits });
         let has_changed = before.unwrap_or(self.limits).fragment != fragment;
@@ -143,14 +141,13 @@ impl Large {
         }
     }
 
-    /// Forgets what is known of the paths to all other addresses.
+    /// Drops the limits of addresses that `is_known` rejects.
     pub fn retain(&mut self, is_known: impl Fn(SocketAddr) -> bool) {
         self.fitted.retain(|to, _| is_known(*to));
     }
 
-    /// Takes a message and sends as much of it as the window allows. One that is on its way
-    /// already, to the same actor with the same bytes, is not taken again: protocols repeat what
-    /// they hear nothing of, and a large message takes its time.
+    /// Queues a message, and sends what the window allows. A duplicate of a queued message is
+    /// dropped, since protocols may retry before a large message is through.
     pub fn start(
         &mut self,
         to: SocketAddr,
@@ -215,7 +212,7 @@ impl Large {
         peer.pump(to, limits, &mut self.datagram, now, counters, send);
     }
 
-    /// Takes an acknowledgement, and sends what it makes room for.
+    /// Processes an acknowledgement, and refills the window.
     pub fn acknowledged(
         &mut self,
         from: SocketAddr,
@@ -254,8 +251,8 @@ impl Large {
                 if covered {
                     heard = true;
                     landed += length(&whole, flying.place);
-                    // What was sent twice may have arrived at the first time: it tells neither the
-                    // round trip nor that something sent in between was overtaken.
+                    // The acknowledgement of a retransmitted fragment may be for its first copy, so
+                    // it shows neither the round trip nor reordering.
                     if !flying.again {
                         newest = newest.max(flying.order);
                         round_trip = Some(now.saturating_duration_since(flying.at));
@@ -281,7 +278,7 @@ impl Large {
         peer.pump(from, limits, &mut self.datagram, now, counters, send);
     }
 
-    /// Gives up what is too old and repeats what was met with silence.
+    /// Abandons expired messages, and retransmits timed-out fragments.
     pub fn tick(
         &mut self,
         now: Instant,
@@ -314,30 +311,29 @@ impl Large {
             let limits = self.fitted.get(to).unwrap_or(&self.limits);
             peer.pump(*to, limits, &mut self.datagram, now, counters, send);
         }
-        // What was learned of a peer is of use for its next message, too.
+        // Keep idle peers for a while, to reuse their round-trip estimates.
         self.peers.retain(|_, peer| {
             let idle = now.saturating_duration_since(peer.heard);
             !peer.messages.is_empty() || idle < REMEMBERED
         });
     }
 
-    /// A peer is another process than before: it has nothing of what the one before it
-    /// acknowledged. (Where links are not sealed, a restart is not noticed, and such a message is
-    /// given up when its time is over.)
+    /// Resends all messages from the start, because the peer has restarted and lost their
+    /// fragments. (Without encryption, restarts go unnoticed and these messages expire.)
     pub fn begin_anew(&mut self, peer: SocketAddr) {
         let Some(peer) = self.peers.get_mut(&peer) else { return };
         (peer.in_flight, peer.silence) = (0, self.limits.repeat);
         peer.messages.iter_mut().for_each(Message::begin_anew);
     }
 
-    /// Whether anything is on its way out.
+    /// Returns whether any message is still unacknowledged.
     pub fn is_busy(&self) -> bool {
         self.kept > 0
     }
 }
 
 impl Peer {
-    /// Sends as much as the window allows, what is missing first.
+    /// Sends as many fragments as the window allows, retransmissions first.
     fn pump(
         &mut self,
         to: SocketAddr,
@@ -349,7 +345,7 @@ impl Peer {
     ) {
         let window = if self.is_hushed { limits.window / 4 } else { limits.window };
         for message in &mut self.messages {
-            // An acknowledgement must be able to speak about a whole window.
+            // The window must fit in an acknowledgement's bitmap.
             let window = window.clamp(1, usize::from(message.whole.size) * BITMAP * 8);
             loop {
                 if self.in_flight >= window {
@@ -379,7 +375,7 @@ impl Peer {
         }
     }
 
-    /// Fragments that were sent long ago are lost, whatever else the peer has acknowledged since.
+    /// Marks old unacknowledged fragments as lost, even if the peer acknowledges others.
     fn miss(&mut self, now: Instant) {
         let Peer { messages, in_flight, silence, .. } = self;
         let patience = LOST.max(*silence);
@@ -395,10 +391,9 @@ impl Peer {
         }
     }
 
-    /// The peer has acknowledged something, after this round trip. Of what was sent twice that is
-    /// not known: then a silence that has grown stays as long as it is. (Karn & Partridge, SIGCOMM
-    /// '87. If it were short again, a peer that is slower than that would get everything twice, and
-    /// be slower for it.)
+    /// Updates the retransmission timeout after an acknowledgement. Without a round-trip sample, it
+    /// stays backed off (Karn & Partridge, SIGCOMM '87). Otherwise a slow peer would get everything
+    /// twice, and slow down further.
     fn hear(&mut self, now: Instant, round_trip: Option<Duration>, limits: &Limits) {
         (self.heard, self.is_hushed) = (now, false);
         if let Some(round_trip) = round_trip {
@@ -441,7 +436,7 @@ impl Message {
     }
 }
 
-/// How many bytes the fragment at this place has.
+/// Returns the payload length of the fragment with this index.
 fn length(whole: &Fragment, place: u32) -> usize {
     let offset = place * u32::from(whole.size);
     (whole.total - offset).min(u32::from(whole.size)) as usize
@@ -453,8 +448,7 @@ mod tests {
 
     const FRAGMENT: usize = 1000;
 
-    /// The numbers of the messages whose fragments go out, while each fragment is acknowledged at
-    /// once.
+    /// Returns the message number of each fragment in sending order, acknowledging each at once.
     fn order(lengths: &[(usize, u64)]) -> Vec<u64> {
         let limits = Limits {
             cluster: 1,
@@ -494,7 +488,7 @@ mod tests {
     fn a_short_message_does_not_wait_for_long_ones() {
         let order = order(&[(1 << 20, 0), (1 << 20, 1), (5 * FRAGMENT, 2), (2 * FRAGMENT, 3)]);
         let last = |number| order.iter().rposition(|of| *of == number).unwrap();
-        // Behind what was under way already; and the second short one behind the first.
+        // The short messages wait only for fragments already in flight, and keep their order.
         assert!(last(2) < 20 && last(2) < last(3) && last(3) < 20, "{}, {}", last(2), last(3));
         assert!(last(0) < last(1));
         assert_eq!(order.len(), 2 * (1_usize << 20).div_ceil(FRAGMENT) + 7);
@@ -518,7 +512,7 @@ mod tests {
         }
     }
 
-    /// What goes out of large messages: which place of which message, and to whom.
+    /// The sent fragments: message number, fragment index and destination.
     #[derive(Default)]
     struct Out(Vec<(u64, u32, SocketAddr)>);
 
@@ -538,7 +532,7 @@ mod tests {
             out.send(it, to)
         });
         assert_eq!(out.0.len(), 2);
-        // Neither of them arrives. Every 15 ms another message does.
+        // The first message's fragments are lost, while another message arrives every 15 ms.
         for number in 1..=40 {
             let now = begun + Duration::from_millis(15) * number as u32;
             let mut send = |it: &mut [u8], to| out.send(it, to);
@@ -552,7 +546,7 @@ mod tests {
         assert!(of_first.count() >= 4, "{:?}", out.0);
     }
 
-    /// A peer takes 60 ms for each fragment, and the shortest silence is 20 ms.
+    /// The peer takes 60 ms per fragment, and the minimum retransmission timeout is 20 ms.
     #[test]
     fn a_slow_peer_does_not_get_everything_twice() {
         let (mut large, counters) = (Large::new(limits(), 7), Tally::default());
@@ -603,7 +597,7 @@ mod tests {
 
     #[test]
     fn a_peer_that_is_down_leaves_room_for_others() {
-        // As much as the one that is down would be sent in these three seconds.
+        // Three seconds of messages to the dead peer would fill this buffer.
         let limits = Limits { kept: 400 * FRAGMENT, ..limits() };
         let (mut large, counters) = (Large::new(limits, 7), Tally::default());
         let now = Instant::now();

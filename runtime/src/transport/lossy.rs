@@ -1,8 +1,8 @@
-//! A link that misbehaves on purpose.
+//! Network fault injection.
 //!
-//! UDP over a loopback device loses and reorders next to nothing, so what the protocols claim about
-//! loss would never be tried. A transport that is given [`Faults`] drops, doubles and delays the
-//! datagrams that it *sends*, at random, from a seed. It is never in the way otherwise.
+//! Loopback hardly ever loses or reorders datagrams, so it would not test a protocol's tolerance. A
+//! transport with [`Faults`] randomly drops, duplicates and delays the datagrams that it *sends*.
+//! Other transports are unaffected.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashSet};
@@ -20,9 +20,9 @@ pub struct Faults {
     pub duplicate: f64,
     /// How likely a datagram is held back, so that later ones overtake it.
     pub delay: f64,
-    /// How long it is held back.
+    /// Range of the added delay.
     pub delay_for: Range<Duration>,
-    /// What chance is drawn from.
+    /// Random seed.
     pub seed: u64,
 }
 
@@ -50,7 +50,7 @@ struct Held {
 }
 
 impl LossyLink {
-    /// A link that misbehaves like this.
+    /// Creates a link with these faults.
     pub fn new(faults: Faults) -> Self {
         Self(Arc::new(Mutex::new(State {
             rng: fastrand::Rng::with_seed(faults.seed),
@@ -62,7 +62,7 @@ impl LossyLink {
         })))
     }
 
-    /// Misbehaves differently from now on. The seed is not looked at again.
+    /// Replaces the faults. The new seed is ignored.
     pub fn set(&self, faults: Faults) {
         self.lock().faults = faults;
     }
@@ -77,7 +77,7 @@ impl LossyLink {
         self.lock().cut.remove(&to);
     }
 
-    /// Loses every datagram of more than so many bytes from now on, as a tunnel may.
+    /// Drops all datagrams longer than `longest` from now on, as a tunnel may.
     pub fn narrow(&self, longest: usize) {
         self.lock().longest = longest;
     }
@@ -85,7 +85,7 @@ impl LossyLink {
     /// Sends a datagram, or loses it, or holds it back.
     ///
     /// # Errors
-    /// When the socket does not take it.
+    /// If sending on the socket fails.
     pub fn send(&self, socket: &UdpSocket, datagram: &[u8], to: SocketAddr) -> std::io::Result<()> {
         let mut state = self.lock();
         let state = &mut *state;
@@ -113,7 +113,7 @@ impl LossyLink {
         Ok(())
     }
 
-    /// Lets go what was held back long enough.
+    /// Sends the delayed datagrams that are due.
     pub fn release(&self, socket: &UdpSocket, now: Instant) {
         let mut state = self.lock();
         while let Some(Reverse(held)) = state.held.peek()
@@ -122,7 +122,7 @@ impl LossyLink {
             if let Some(Reverse(held)) = state.held.pop()
                 && !state.cut.contains(&held.to)
             {
-                // A failure is one more loss.
+                // A send error is treated as packet loss.
                 let _ = socket.send_to(&held.datagram, held.to);
             }
         }

@@ -1,13 +1,11 @@
-//! What is known of the way to one peer: how long datagrams may be ([`size`]), and how many of them
-//! its socket buffer takes ([`flow`]).
+//! Path MTU discovery ([`size`]) and flow control ([`flow`]) for one peer.
 //!
-//! Both are learned from *probes*, which the peer answers at once with an *echo*. A short probe
-//! marks a place in what was sent; a padded one also tries a size. Probes are sent when two nodes
-//! first hear each other, and then only while there are long datagrams or many: an idle path costs
-//! nothing.
+//! Both use *probes*, which the peer answers at once with an *echo*. A short probe marks a position
+//! in the sent data; a padded one also tests a size. Probes are sent at first contact, and then
+//! only for large or many datagrams, so an idle path costs nothing.
 //!
-//! Chainring 0.1.0 ignores probes. A peer that is heard and answers none is sent what the MTU
-//! allows, without waiting.
+//! Chainring 0.1.0 ignores probes. A live peer that answers none gets the full MTU, without flow
+//! control.
 
 mod flow;
 mod size;
@@ -28,39 +26,40 @@ use self::size::Search;
 use super::probe::Probe;
 use super::troubles::plain;
 
-/// What a path needs of the node's socket.
+/// The socket operations that a path needs.
 pub(super) trait Sender {
-    /// The longest datagram that may be sent.
+    /// Returns the longest datagram that may be sent.
     fn mtu(&self) -> usize;
-    /// The size of the socket's receive buffer.
+    /// Returns the size of the socket's receive buffer.
     fn buffer(&self) -> usize;
-    /// Encrypts a datagram in its place, and sends it.
+    /// Encrypts a datagram in place, and sends it.
     fn send(&self, datagram: &mut [u8], to: SocketAddr);
     /// Sends a probe or an echo.
     fn probe(&self, probe: &Probe, to: SocketAddr);
-    /// Large messages to a peer have to fit this size of datagrams and this window from now on.
+    /// Sets the datagram size and window for fragmented messages to a peer.
     fn fit(&self, to: SocketAddr, size: usize, window: usize);
 }
 
-/// A new path is not searched for so long: a few messages are not worth it.
+/// Delay before MTU discovery starts on a new path, since a few messages are not worth it.
 const AT_FIRST: Duration = Duration::from_millis(250);
-/// For how long after the last long datagram its size is kept confirmed.
+/// How long the path MTU keeps being probed after the last large datagram.
 const IN_USE: Duration = Duration::from_secs(10);
-/// How long the echo of a padded probe may be later than that of the short one behind it.
+/// How long to wait for a padded probe's echo, beyond a round trip, once the next probe is
+/// answered.
 const OVERTAKEN: Duration = Duration::from_millis(10);
 /// How long an echo is waited for, beyond two round trips.
 const SILENCE: Duration = Duration::from_millis(200);
-/// How often a peer is asked while datagrams wait for it.
+/// Probe interval while flow control holds datagrams.
 const AGAIN: Duration = Duration::from_millis(20);
-/// An echo that is later than this says nothing of the present.
+/// Echoes that take longer than this are ignored.
 const STALE: Duration = Duration::from_secs(5);
-/// A peer that was heard between so many probes and has answered none does not know them.
+/// Unanswered probes after which a live peer is assumed not to support them.
 const IGNORED: u8 = 5;
-/// Windows are for a round trip of this length. On a longer one, most is on the wire and not in the
-/// peer's buffer, and they grow in proportion.
+/// The round trip that windows are sized for. They scale up with a longer one, where most data is
+/// in transit and not in the peer's buffer.
 const NEAR: Duration = Duration::from_millis(2);
 
-/// The paths of a node, by the plain addresses of their peers.
+/// A node's paths, by normalized peer address.
 #[derive(Default)]
 pub(super) struct Paths(Mutex<HashMap<SocketAddr, Arc<Path>>>);
 
@@ -68,49 +67,50 @@ pub(super) struct Path {
     pub to: SocketAddr,
     /// The longest datagram to send.
     size: AtomicUsize,
-    /// How many bytes of the peer's socket buffer may be under way.
+    /// Bytes of the peer's socket buffer that this node may fill.
     share: AtomicUsize,
     state: Mutex<State>,
 }
 
 struct State {
-    /// Of a message that was sent here: probes are of the same actors.
+    /// Source and destination of a recent message, which probes reuse.
     ids: (Id, Id),
     search: Search,
     flow: Flow,
-    /// A probe's number is the microseconds since this moment, beyond this random number.
+    /// Start time and random offset. A probe's number is the offset plus the elapsed microseconds.
     origin: (Instant, u64),
     /// When the last probe left.
     asked: Instant,
     trial: Option<Trial>,
     /// When a datagram was last longer than [`BASE`], or would have been.
     wanted: Option<Instant>,
-    /// Whether the last trial had an echo.
+    /// Whether the last MTU probe was answered.
     answers: bool,
-    /// Whether the peer was heard since the last trial began.
+    /// Whether anything arrived from the peer since the last MTU probe.
     is_heard: bool,
-    /// How many trials in a row had no echo, although the peer was heard.
+    /// Consecutive unanswered MTU probes while the peer sent other traffic.
     ignored: u8,
     /// The shortest round trip so far.
     round_trip: Option<Duration>,
 }
 
-/// A padded probe and a short one behind it. A peer that does not answer gets the short one only.
+/// An MTU test: a padded probe followed by a short one. An unresponsive peer gets only the short
+/// one.
 struct Trial {
     size: Option<usize>,
     at: Instant,
-    /// Whether a short probe was answered that left behind it.
+    /// Whether a short probe sent after the padded one was answered.
     is_overtaken: bool,
 }
 
 impl Paths {
-    /// The path to a peer, for a message between these actors.
+    /// Returns or creates the path to a peer. `ids` are the source and destination for its probes.
     pub fn to(&self, to: SocketAddr, ids: (Id, Id), carrier: &impl Sender) -> Arc<Path> {
         let new = || Arc::new(Path::new(to, ids, carrier));
         Arc::clone(self.lock().entry(plain(to)).or_insert_with(new))
     }
 
-    /// The path to a peer, if something was sent there.
+    /// Returns the path to a peer, if something was sent there.
     pub fn get(&self, to: SocketAddr) -> Option<Arc<Path>> {
         self.lock().get(&plain(to)).cloned()
     }
@@ -119,19 +119,19 @@ impl Paths {
         self.lock().values().cloned().collect()
     }
 
-    /// Forgets the paths to all other addresses.
+    /// Drops the paths to addresses that `is_known` rejects.
     pub fn retain(&self, is_known: impl Fn(SocketAddr) -> bool) {
         self.lock().retain(|to, _| is_known(*to));
     }
 
-    /// Nothing panics half-way through a change, so a poisoned lock is sound.
+    /// Ignores lock poisoning, since no update can panic halfway.
     fn lock(&self) -> MutexGuard<'_, HashMap<SocketAddr, Arc<Path>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Path {
-    /// Until the peer tells, its buffer is taken to be like this node's.
+    /// Creates a path, assuming until the first echo that the peer's buffer is as large as ours.
     fn new(to: SocketAddr, ids: (Id, Id), carrier: &impl Sender) -> Self {
         let (now, share) = (Instant::now(), carrier.buffer() / 2);
         let state = State {
@@ -151,19 +151,19 @@ impl Path {
         Path { to, size, share: share.into(), state: Mutex::new(state) }
     }
 
-    /// The longest datagram to send.
+    /// Returns the longest datagram to send.
     pub fn size(&self) -> usize {
         self.size.load(Relaxed)
     }
 
-    /// How many bytes of fragments may be under way. They take up to twice that in the peer's
-    /// buffer, and packed messages the other half of the share.
+    /// Returns how many bytes of fragments may be in flight. They use up to twice that in the
+    /// peer's buffer, which leaves half of our share for other messages.
     pub fn window(&self) -> usize {
         self.share.load(Relaxed) / 4
     }
 
-    /// Says what becomes of a datagram of packed messages, of which the last is of these actors.
-    /// `is_full` if there would have been more in it.
+    /// Applies flow control to a datagram. `ids` belong to its last message, and `is_full` says
+    /// that the next message did not fit.
     pub fn admit(&self, datagram: &[u8], ids: (Id, Id), is_full: bool) -> Admitted {
         let (mut state, now) = (self.lock(), Instant::now());
         state.ids = ids;
@@ -173,24 +173,24 @@ impl Path {
         state.flow.admit(datagram, now)
     }
 
-    /// A message between these actors is sent in fragments.
+    /// Records that a message is being fragmented, which keeps MTU discovery active.
     pub fn cuts(&self, ids: (Id, Id), now: Instant) {
         let mut state = self.lock();
         (state.ids, state.wanted) = (ids, Some(now));
     }
 
-    /// Sends what has waited and may leave, and the probes that mark it.
+    /// Sends the queued datagrams that flow control allows, and any due probes.
     pub fn pump(&self, carrier: &impl Sender) {
         self.lock().pump(self.to, carrier, Instant::now());
     }
 
-    /// Sends all that waits: no echo will be received any more.
+    /// Sends all queued datagrams at shutdown, since no more echoes will be received.
     pub fn close(&self, carrier: &impl Sender) {
         self.lock().flow.stop_waiting();
         self.pump(carrier);
     }
 
-    /// Takes an echo from the peer.
+    /// Updates the round trip, window and MTU from a probe's echo.
     pub fn echoed(&self, echo: &Probe, carrier: &impl Sender) {
         let (mut state, now) = (self.lock(), Instant::now());
         let round_trip = Duration::from_micros(state.number(now).wrapping_sub(echo.number));
@@ -216,7 +216,7 @@ impl Path {
         self.publish(state, share, carrier, now);
     }
 
-    /// Does what is due. Returns whether more will be soon.
+    /// Sends due datagrams and probes. Returns whether another tick is needed soon.
     pub fn tick(&self, is_heard: bool, carrier: &impl Sender, now: Instant) -> bool {
         let mut state = self.lock();
         state.is_heard |= is_heard;
@@ -227,7 +227,7 @@ impl Path {
         is_busy
     }
 
-    /// Tells senders, and the log, what has changed.
+    /// Publishes the current datagram size and window to senders, and logs MTU changes.
     fn publish(
         &self,
         mut state: MutexGuard<'_, State>,
@@ -253,7 +253,7 @@ impl Path {
         }
     }
 
-    /// As in [`Paths`].
+    /// Ignores lock poisoning, since no update can panic halfway.
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -270,7 +270,8 @@ impl State {
         }
     }
 
-    /// Ends a trial and begins the next, where it is time. Returns whether sizes are of interest.
+    /// Finishes a timed-out MTU test, and starts the next if due. Returns whether discovery is
+    /// active.
     fn try_sizes(&mut self, to: SocketAddr, carrier: &impl Sender, now: Instant) -> bool {
         if let Some(Trial { size, at, is_overtaken }) = self.trial {
             let round_trip = self.round_trip.unwrap_or_default();

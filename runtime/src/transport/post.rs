@@ -26,24 +26,24 @@ use super::wire::{self, HEADER, Kind, Refusal};
 use crate::codec;
 use crate::driver::Outbox;
 
-/// What the sending ends of a node and its receiving thread share.
+/// The socket and state that a node's outboxes and its receiver share.
 pub(super) struct Carrier {
     pub cluster: u64,
     pub mtu: usize,
     pub largest: usize,
     pub socket: UdpSocket,
-    /// The size of the socket's buffer for what it receives.
+    /// Size of the socket's receive buffer.
     pub buffer: usize,
     pub paths: Paths,
-    /// Whether a path has something to do soon.
+    /// Whether any path has pending probes or queued datagrams.
     pub is_pacing: AtomicBool,
     pub seals: Seals,
     pub lossy: Option<LossyLink>,
     pub counters: Tally,
     pub troubles: Troubles,
-    /// What peers have said of themselves last.
+    /// The latest greeting of each peer.
     pub greetings: Mutex<HashMap<SocketAddr, Vec<u8>>>,
-    /// What the node says of itself from now on, until its receiver takes it.
+    /// This node's new greeting, until the receiver picks it up.
     pub news: Mutex<Option<Vec<u8>>>,
     pub large: Mutex<Large>,
     pub listener: OnceLock<Listener>,
@@ -72,19 +72,20 @@ impl Sender for Carrier {
 }
 
 impl Carrier {
-    /// Seals a datagram in its place, and sends it. Without a link to the peer it is lost.
+    /// Encrypts a datagram in place, and sends it. It is dropped if the peer has no session.
     pub fn send(&self, datagram: &mut [u8], to: SocketAddr) {
         if self.seal(datagram, to) {
             self.send_sealed(datagram, to);
         }
     }
 
-    /// Sends one datagram. What the operating system does not take is lost.
+    /// Sends an already encrypted datagram, and counts the result.
     pub fn send_sealed(&self, datagram: &[u8], to: SocketAddr) {
         self.count(to, self.transmit(datagram, to));
     }
 
-    /// Sends a probe or an echo. That it cannot be sent is no trouble, but an answer.
+    /// Sends a probe or an echo. Errors are not counted, since an oversized probe is expected to
+    /// fail.
     pub fn probe(&self, probe: &Probe, to: SocketAddr) {
         let mut datagram = probe.datagram(self.cluster);
         if self.seals.seal(&mut datagram, to)
@@ -104,7 +105,7 @@ impl Carrier {
         result.map(|()| datagram.len())
     }
 
-    /// Seals a datagram in its place, and lets it leave with a bundle.
+    /// Encrypts a datagram in place, and adds it to a batch, which is sent when full.
     fn send_with(&self, bundle: &mut Bundle, datagram: &mut [u8], to: SocketAddr) {
         if self.lossy.is_some() {
             self.send(datagram, to);
@@ -120,7 +121,7 @@ impl Carrier {
         bundle.send(&self.socket, |to, sent| self.count(to, sent));
     }
 
-    /// Whether there is a link to seal it for.
+    /// Encrypts a datagram. Returns `false`, and counts a loss, if the peer has no session.
     fn seal(&self, datagram: &mut [u8], to: SocketAddr) -> bool {
         let is_sealed = self.seals.seal(datagram, to);
         if !is_sealed {
@@ -129,7 +130,7 @@ impl Carrier {
         is_sealed
     }
 
-    /// Counts a datagram of which so many bytes have left.
+    /// Counts the result of sending a datagram.
     fn count(&self, to: SocketAddr, sent: io::Result<usize>) {
         match sent {
             Ok(length) => {
@@ -143,7 +144,7 @@ impl Carrier {
         }
     }
 
-    /// Counts a datagram that is not taken.
+    /// Counts a rejected incoming datagram.
     pub fn refuse(&self, from: SocketAddr, refusal: Refusal) {
         let counters = &self.counters;
         let (counter, trouble) = match refusal {
@@ -161,32 +162,29 @@ impl Carrier {
         self.troubles.note(from, trouble, from);
     }
 
-    /// Each is replaced as a whole, so a poisoned lock is sound.
+    /// Ignores lock poisoning, since a greeting is replaced in one assignment.
     pub fn greetings(&self) -> MutexGuard<'_, HashMap<SocketAddr, Vec<u8>>> {
         self.greetings.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// As above.
+    /// Ignores lock poisoning, since a greeting is replaced in one assignment.
     pub fn news(&self) -> MutexGuard<'_, Option<Vec<u8>>> {
         self.news.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Nothing that panics half-way through a change runs under this lock, so a poisoned one is
-    /// sound.
+    /// Ignores lock poisoning, since no update can panic halfway.
     pub fn large(&self) -> MutexGuard<'_, Large> {
         self.large.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// What takes requests. A [`Post`] never calls it, so it stays unwind safe.
+/// The request handler. A [`Post`] never calls it, and so stays unwind safe.
 type Listener = AssertUnwindSafe<Box<dyn Fn(Request) + Send + Sync>>;
 
-/// The outbox that leads onto the wire. Each actor has its own; all of a node send through one
-/// socket.
+/// An outbox that sends over UDP. Each actor has its own, and all share the node's socket.
 ///
-/// Messages are encoded as they come, straight into the datagram for their peer. It goes at the
-/// next flush, or earlier if many are full; or later, when the peer's socket buffer has room for
-/// it.
+/// Messages are encoded straight into their peer's datagram. That is sent at the next flush,
+/// earlier if a batch fills up, or later if flow control holds it.
 pub struct Post<Msg> {
     carrier: Arc<Carrier>,
     book: Reader,
@@ -252,8 +250,8 @@ impl<Msg: Serialize> Outbox<Msg> for Post<Msg> {
         }
         add(&carrier.counters.messages_sent, 1);
         if HEADER + (datagram.len() - record) > size {
-            // Too large for any datagram. What waits for this peer goes first, so that order is
-            // mostly kept.
+            // The message needs fragments. Send the earlier messages first, to mostly keep the
+            // order.
             let bytes = datagram[message..].to_vec();
             datagram.truncate(record);
             dispatch(carrier, &mut self.bundle, path, datagram, ids, false);
@@ -269,7 +267,7 @@ impl<Msg: Serialize> Outbox<Msg> for Post<Msg> {
         }
         wire::end_record(datagram, message);
         if datagram.len() > size {
-            // The new record does not fit any more: the others go, and it begins the next datagram.
+            // The new message does not fit: send the others, and start the next datagram with it.
             let end = datagram.len();
             dispatch(carrier, &mut self.bundle, path, &mut datagram[..record], ids, true);
             datagram.copy_within(record..end, HEADER);
@@ -297,7 +295,7 @@ impl<Msg: Serialize> Outbox<Msg> for Post<Msg> {
     }
 }
 
-/// Lets a datagram leave with a bundle, or wait for the peer, if it has any record.
+/// Adds a non-empty datagram to the batch, unless flow control queues or drops it.
 fn dispatch(
     carrier: &Carrier,
     bundle: &mut Bundle,
@@ -312,7 +310,7 @@ fn dispatch(
     match path.admit(datagram, ids, is_full) {
         Admitted::Now => carrier.send_with(bundle, datagram, path.to),
         Admitted::Later => {
-            // What was before it must not be overtaken.
+            // Flush the batch, so that the queued datagram cannot overtake it.
             carrier.send_all(bundle);
             carrier.is_pacing.store(true, Ordering::Relaxed);
         }

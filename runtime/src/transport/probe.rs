@@ -1,8 +1,7 @@
-//! The bytes of probes and their echoes, by which a [path](super::path) is learned.
+//! Wire format of the probes and echoes that measure a [path](super::path).
 //!
-//! They are laid out so that Chainring 0.1.0 ignores them: behind the usual [header](super::wire)
-//! they look like an acknowledgement with a nonce that no start has drawn. One that is longer than
-//! a greeting can be has the kind of a greeting.
+//! So that Chainring 0.1.0 ignores them, they have the usual [header](super::wire) and look like an
+//! acknowledgement with an unknown nonce. Long ones look like an oversized greeting.
 //!
 //! | bytes | meaning |
 //! |---|---|
@@ -19,7 +18,7 @@ use stateright::actor::Id;
 use super::LONGEST_GREETING;
 use super::wire::{self, HEADER, Kind};
 
-/// Of a probe, and of an echo.
+/// Magic numbers of a probe and of an echo.
 const NAMES: [u64; 2] = [u64::from_le_bytes(*b"CHRPROBE"), u64::from_le_bytes(*b"CHR-ECHO")];
 
 /// The fields of a probe, or of its echo.
@@ -38,7 +37,7 @@ impl Probe {
     /// The length of a datagram that is not padded.
     pub const SHORT: usize = HEADER + 48;
 
-    /// Its datagram, to be sealed.
+    /// Encodes the probe as an unencrypted datagram.
     pub fn datagram(&self, cluster: u64) -> Vec<u8> {
         let length = if self.is_echo { Self::SHORT } else { self.length as usize };
         let mut datagram = Vec::with_capacity(length);
@@ -52,7 +51,7 @@ impl Probe {
         datagram
     }
 
-    /// `None` if the body of a datagram of this kind is something else.
+    /// Parses a datagram's body. Returns `None` if it is neither a probe nor an echo.
     pub fn read(kind: Kind, body: &[u8]) -> Option<Self> {
         if kind != kind_of(body.len()) {
             return None;
@@ -66,7 +65,7 @@ impl Probe {
         is_whole.then_some(Probe { src, dst, is_echo, number, mark, length, share })
     }
 
-    /// The answer to this probe.
+    /// Returns the answer to this probe.
     pub fn echo(&self, share: usize) -> Self {
         let share = u32::try_from(share).unwrap_or(u32::MAX);
         Probe { src: self.dst, dst: self.src, is_echo: true, share, ..*self }

@@ -1,9 +1,8 @@
-//! Large messages on their way in.
+//! Reassembles fragmented messages.
 //!
-//! Nothing is allocated by a length that was sent: a message grows by the fragments that arrive.
-//! What arrives in order is appended; what is ahead of a gap waits in a map. Memory is bounded per
-//! peer and in total, and a fragment beyond the bound is simply not taken: its sender, which hears
-//! nothing, will repeat it.
+//! Declared lengths are not trusted: a message grows only as its fragments arrive. Those in order
+//! are appended, and the others wait in a map. Memory is bounded per peer and in total. A fragment
+//! beyond the bound is not acknowledged, so its sender retransmits it.
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::net::SocketAddr;
@@ -13,14 +12,14 @@ use stateright::actor::Id;
 
 use super::wire::{BITMAP, Fragment};
 
-/// What a started message costs beside its bytes, roughly; so that many tiny ones are bounded too.
+/// Estimated memory overhead of an incomplete message, so that many tiny ones are bounded too.
 const OVERHEAD: usize = 512;
-/// What a fragment ahead of a gap costs beside its bytes.
+/// Memory overhead of an out-of-order fragment.
 const AHEAD: usize = 64;
 /// How many completed messages of a peer are remembered, to acknowledge late repetitions.
 const REMEMBERED: usize = 4096;
 
-/// Names a large message of a peer: the nonce of its start, and a number.
+/// Identifies a fragmented message by its sender's per-process nonce and a sequence number.
 type Name = (u64, u64);
 
 pub(super) struct Reassembly {
@@ -39,8 +38,8 @@ struct Peer {
     in_order: VecDeque<Name>,
 }
 
-/// Invariants: `head` is the first `next` fragments; every key of `ahead` is above `next`; `held`
-/// is what the bounds count.
+/// An incomplete message. `head` has its first `next` fragments, `ahead` has later ones, and `held`
+/// is its memory use.
 struct Partial {
     fragment: Fragment,
     head: Vec<u8>,
@@ -50,18 +49,18 @@ struct Partial {
     touched: Instant,
 }
 
-/// What became of a fragment.
+/// The result of receiving a fragment.
 #[derive(Debug)]
 pub(super) enum Taken {
-    /// It was needed, and more are.
+    /// The fragment was stored, and the message is still incomplete.
     Kept,
-    /// It was the last one: here is the message.
+    /// The fragment completed this message.
     Complete(Vec<u8>),
-    /// It was the last one, and the whole does not fit its checksum.
+    /// The completed message has a wrong checksum.
     Damaged,
-    /// It was there already.
+    /// The fragment is a duplicate.
     Useless,
-    /// There is no room for it, or it contradicts the others of its message.
+    /// The buffer is full, or the fragment contradicts earlier ones.
     Refused,
 }
 
@@ -70,7 +69,7 @@ impl Reassembly {
         Self { per_peer, in_total, patience, peers: HashMap::new(), held: 0 }
     }
 
-    /// Takes one fragment, which [`Fragment::read`] has found consistent.
+    /// Adds a fragment that [`Fragment::read`] has validated.
     pub fn take(
         &mut self,
         from: SocketAddr,
@@ -138,8 +137,8 @@ impl Reassembly {
         }
     }
 
-    /// What an acknowledgement of this fragment's message says now: everything below the returned
-    /// place has arrived, and what is ahead is in the bitmap.
+    /// Builds the acknowledgement for a fragment's message. Returns the index of the first missing
+    /// fragment, and marks later arrivals in `bitmap`.
     pub fn progress(
         &self,
         from: SocketAddr,
@@ -166,7 +165,7 @@ impl Reassembly {
         Some(partial.next)
     }
 
-    /// Forgets messages of which nothing has come for a while; says how many.
+    /// Drops incomplete messages that have timed out, and returns their number.
     pub fn expire(&mut self, now: Instant) -> u64 {
         let mut expired = 0;
         for peer in self.peers.values_mut() {
@@ -183,7 +182,7 @@ impl Reassembly {
         expired
     }
 
-    /// Whether any message is incomplete.
+    /// Returns whether any message is incomplete.
     pub fn is_waiting(&self) -> bool {
         self.held > 0
     }
@@ -201,7 +200,7 @@ impl Peer {
     }
 }
 
-/// Whose message a fragment belongs to, for the acknowledgement that goes back.
+/// Returns the source and destination for a fragment's acknowledgement.
 pub(super) fn answers(fragment: &Fragment) -> (Id, Id) {
     (fragment.dst, fragment.src)
 }

@@ -1,12 +1,12 @@
 //! Requests from any address: how a program that has the cluster's key, and is not in the address
 //! book, asks a node something.
 //!
-//! A request and its reply are one datagram each, and the node keeps no state for them. Each is
-//! encrypted with a key of its own, which follows from the cluster's key and a random salt. The key
-//! of a reply also depends on the salt of its request, so it answers no other.
+//! A request and its reply are one datagram each, and the node keeps no state. Each has its own
+//! key, derived from the cluster key and a random salt. A reply's key also depends on the request's
+//! salt, which binds the two.
 //!
-//! A recorded request can be sent again, from any address. So what a request does has to be
-//! harmless the second time, and a reply is never longer than its request.
+//! An attacker can replay a request from any address. So requests must be idempotent, and a reply
+//! is never longer than its request.
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
@@ -15,10 +15,10 @@ use std::time::{Duration, Instant};
 use super::seal::{Key, Way};
 use super::wire::{self, HEADER, Kind, LARGEST_DATAGRAM};
 
-/// The longest reply that every request has room for. Its datagram passes any IPv6 path.
+/// Maximum length of a reply, to which requests are padded. It fits any IPv6 path.
 pub const LONGEST_REPLY: usize = 1100;
 
-/// The bytes of a salt, which ends the datagram.
+/// Length of the salt at the end of the datagram.
 const SALT: usize = 16;
 
 /// After how long a request is sent again.
@@ -34,12 +34,12 @@ pub struct Request {
 }
 
 impl Request {
-    /// What is asked.
+    /// Returns the request's payload.
     pub fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// Decrypts a datagram in its place; `None` if it is no request under one of these keys.
+    /// Decrypts a request in place. Returns `None` if it is not valid under any of `keys`.
     pub(super) fn open(keys: &[Key], datagram: &mut [u8], from: SocketAddr) -> Option<Self> {
         let (key, salt, body) = open(keys, Kind::Request, 0, datagram)?;
         let (length, padded) = body.split_first_chunk()?;
@@ -47,7 +47,7 @@ impl Request {
         (body.len() >= LONGEST_REPLY).then(|| Request { from, key: key.clone(), salt, bytes })
     }
 
-    /// The datagram of a reply, unless that is too long.
+    /// Encrypts a reply. Returns `None` if it is too long.
     pub(super) fn reply(&self, bytes: &[u8]) -> Option<Vec<u8>> {
         let salt = salt().ok().filter(|_| bytes.len() <= LONGEST_REPLY)?;
         Some(seal(&self.key, Kind::Reply, (salt, self.salt), bytes))
@@ -63,7 +63,7 @@ pub struct Requester {
 }
 
 impl Requester {
-    /// One that is answered by the nodes that have any of these keys.
+    /// Creates a requester for nodes that have any of these keys.
     pub fn new(keys: Vec<Key>) -> Self {
         Requester { keys, local: None }
     }
@@ -77,7 +77,7 @@ impl Requester {
         if HEADER + 2 + bytes.len() + SALT > LARGEST_DATAGRAM {
             return Err(io::Error::other("the request does not fit into a datagram"));
         }
-        let mut body = [&(bytes.len() as u16).to_le_bytes(), bytes].concat(); // as just checked
+        let mut body = [&(bytes.len() as u16).to_le_bytes(), bytes].concat();
         body.resize(body.len().max(LONGEST_REPLY), 0);
         let any =
             if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
@@ -116,7 +116,8 @@ fn salt() -> io::Result<u128> {
     Ok(u128::from_le_bytes(salt))
 }
 
-/// The header has the name of the key in place of a cluster's number, which a new node lacks.
+/// Builds an encrypted datagram. Its header has the key's id instead of the cluster id, which a new
+/// node does not know.
 fn seal(key: &Key, kind: Kind, (salt, answered): (u128, u128), body: &[u8]) -> Vec<u8> {
     let mut datagram = Vec::with_capacity(HEADER + body.len() + SALT);
     wire::begin(&mut datagram, kind, key.number().into());
@@ -126,7 +127,7 @@ fn seal(key: &Key, kind: Kind, (salt, answered): (u128, u128), body: &[u8]) -> V
     datagram
 }
 
-/// The key of a datagram of this kind, its salt and its contents.
+/// Decrypts a request or reply. Returns the matching key, the salt and the body.
 fn open<'k, 'd>(
     keys: &'k [Key],
     kind: Kind,

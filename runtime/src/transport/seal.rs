@@ -1,66 +1,58 @@
-//! Sealed links: a datagram counts only if a node of this cluster made it, for this very node.
+//! Authenticated encryption between the nodes of a cluster.
 //!
-//! The proofs let a network lose, delay, reorder and repeat messages, and not forge them. This
-//! module is what stands behind that. All nodes share a [`Key`]. Each datagram is sealed with
-//! AES-256-GCM, by `ring`, in its place in the buffer; it is opened before anything in it is
-//! parsed, and dropped where it does not open.
+//! The models let a network lose, delay, reorder and repeat messages, but not forge them. This
+//! module ensures that. All nodes share a [`Key`]. Each datagram is encrypted in place with
+//! AES-256-GCM (by `ring`), and is authenticated before its body is parsed.
 //!
-//! # Where a datagram is good
+//! # Sessions
 //!
-//! A node draws 128 random bits when it starts: its *start*. A *link* leads from one start to one
-//! other, and has a key of its own that follows from the cluster's key and both starts, by HKDF. So
-//! a datagram opens at the process that it was sealed for and nowhere else: not at another node,
-//! not at its sender, and not at the same node after it has begun anew. The header with the
-//! cluster's number is part of what the seal vouches for.
+//! At startup a node draws a random 128-bit *boot id*. Each direction of a *session* has its own
+//! key, derived by HKDF from the cluster key and both boot ids. So only the intended process
+//! accepts a datagram: not another node, its sender, or the same node after a restart. The cluster
+//! id in the header is authenticated too.
 //!
-//! # How nodes learn each other's starts
+//! # Learning boot ids
 //!
-//! They call each other before anything else, and every few seconds from then on. [`handshake`] has
-//! the rules, and explores them to the end. Calls are signed with HMAC-SHA256, and hold nothing
-//! secret. A link takes three calls. What two nodes would send to each other before that is lost
-//! and counted; protocols bear it as they bear any loss.
+//! Nodes run a three-message [`handshake`] first, and repeat it every few seconds. Its messages are
+//! signed with HMAC-SHA256, and hold no secret. Datagrams sent before it completes are dropped and
+//! counted, like any loss.
 //!
-//! # No number is used twice
+//! # Nonces are unique
 //!
-//! AES-GCM breaks when two datagrams have the same key and nonce. The nonce is the number of the
-//! datagram among all that this transport has sealed, for whatever link: a counter of 64 bits that
-//! only grows. The key of a link holds the start of its sender. So two datagrams could only meet if
-//! two transports drew the same 128 bits: after 2^32 starts of a cluster's nodes the odds of that
-//! are 2^-65. The counter is in memory alone, so a machine must not be set back to a snapshot of
-//! its *running* memory; leases would not survive that either.
+//! AES-GCM breaks if a key and nonce are reused. The nonce is a 64-bit counter across all of a
+//! transport's sessions, and the key depends on the sender's boot id. So reuse needs two equal boot
+//! ids, which has a chance of 2^-65 after 2^32 starts. The counter is only in memory, so a machine
+//! must not be restored from a snapshot of its *running* memory; leases would not survive that
+//! either.
 //!
-//! Of one key AES-GCM should not seal without end. After 2^44 blocks (256 TiB over one link, with
-//! no start at either end and no new key) what an observer may learn by chance is still below
-//! 2^-40.
+//! AES-GCM also limits the data per key. After 2^44 blocks (256 TiB in one session) an observer's
+//! advantage is still below 2^-40.
 //!
-//! # What a recorded datagram can do when it is sent again
+//! # Replayed datagrams
 //!
-//! - *In the lives of both nodes*: what the network of the models does, which repeats every message
-//!   for ever. That is why there is no window of numbers that were seen. Nothing that is proved
-//!   breaks; a cluster can be disturbed so, as by losing messages.
-//! - *After its receiver has begun anew*: nothing, as it does not open.
-//! - *After its sender has begun anew*: the same as in the first case, until its receiver has heard
-//!   the new start; from then on nothing. In the models, too, what an actor said before a crash may
-//!   arrive after it.
-//! - *After a cluster was set back, whole, to older disks*: nothing, as all its nodes have started
-//!   since. The models have no such return, and an `Install` or a vote from a future that was taken
-//!   back would do harm. So numbers of epochs and boots need not refuse it.
+//! - *While both nodes run*, a replay is accepted. The models' network repeats every message
+//!   forever, so there is no replay window. Replays can disturb a cluster as losses do, but break
+//!   no proved property.
+//! - *After the receiver has restarted*, it is rejected.
+//! - *After the sender has restarted*, it is accepted until the receiver learns the new boot id. In
+//!   the models too, a message may arrive after its sender has crashed.
+//! - *After a whole cluster was restored from older disks*, it is rejected, since all nodes have
+//!   restarted. The models do not cover this case, in which an `Install` or a vote from the undone
+//!   future would do harm. So epochs and boot counts need not guard against it.
 //!
-//! A store that was lost and made anew is a new start as well, whatever its node is called.
+//! A node whose store was lost and recreated also has a new boot id, whatever its name.
 //!
-//! # Two keys at a time
+//! # Key rotation
 //!
-//! Each key has links of its own. A node is given a new key beside the old one
-//! ([`Seals::renew`]), asks its peers with both, and seals with the newest that a peer has answered
-//! with. So no datagram is lost while one node after the other learns the new key; then the old one
-//! can go.
+//! Each key has its own sessions. A node with two keys ([`Seals::renew`]) runs handshakes with
+//! both, and uses the newest that the peer has answered. So no datagram is lost while nodes get the
+//! new key one by one.
 //!
-//! # What it costs to refuse
+//! # Cost of rejecting a datagram
 //!
-//! Wrong magic, version, cluster, link or key: a comparison. Only what names a link of its sender's
-//! address is deciphered, and only a call or a request that names a known key is hashed. An
-//! observer can copy those names, and then costs a node what a genuine datagram of that length
-//! does.
+//! A wrong magic, version, cluster, session or key id costs a comparison. Cryptography runs only
+//! for a session of the sender's address, or a handshake or request with a known key id. An
+//! observer can copy those ids, and then causes as much work as a genuine datagram.
 
 mod handshake;
 mod key;
@@ -81,32 +73,32 @@ use self::handshake::Side;
 use super::troubles::plain;
 use super::wire::{self, Call, HEADER, Kind, Refusal};
 
-/// How soon a question is repeated at first; each time the pause doubles.
+/// Initial retry interval of a handshake. It doubles with each retry.
 const REPEAT: Duration = Duration::from_millis(50);
-/// How long after an answer a peer is asked again.
+/// Delay from a successful handshake to the next one.
 const AGAIN: Duration = Duration::from_secs(2);
-/// The longest pause between two of them. A peer that is down is asked for ever.
+/// Maximum retry interval of a handshake. Retries never stop.
 const LONGEST_REPEAT: Duration = Duration::from_secs(2);
-/// For how long after a node was new to its peer it is no wonder that one seals for another start.
+/// Grace period after a restart, in which datagrams of an unknown session are expected.
 const SETTLES: Duration = Duration::from_secs(3);
-/// The bytes of a signature.
+/// Length of an HMAC-SHA256 signature.
 const SIGNATURE: usize = 32;
 
-/// What seals and opens the datagrams of one transport.
+/// Encrypts and decrypts the datagrams of one transport.
 pub(super) struct Seals {
     cluster: u64,
     start: u128,
-    /// How many numbers were given out, to datagrams and questions.
+    /// Counter for datagram nonces and handshake challenges.
     numbers: AtomicU64,
     state: RwLock<State>,
 }
 
-/// Invariant: each peer has a link for each key, in the order of the keys.
+/// Invariant: each peer has one session per key, in the order of `keys`.
 struct State {
-    /// The newest first. Where there is none, links are not sealed.
+    /// The cluster keys, newest first. Empty if traffic is unencrypted.
     keys: Vec<Known>,
     peers: HashMap<SocketAddr, Vec<Link>>,
-    /// An actor that lives here, whose address the peers know.
+    /// A local actor whose address the peers know, used as the source of handshakes.
     caller: Id,
 }
 
@@ -116,25 +108,25 @@ struct Known {
     signer: hmac::Key,
 }
 
-/// What a call came to.
+/// The result of processing a handshake message.
 #[derive(Default)]
 pub(super) struct Heard {
-    /// What to answer.
+    /// The datagram to send back.
     pub answer: Option<Vec<u8>>,
-    /// Whether it made a link.
+    /// Whether a session was established.
     pub is_made: bool,
-    /// Whether the peer is another process than the one that was known under any key.
+    /// Whether the peer's boot id was unknown under every key, as after a restart.
     pub is_new: bool,
 }
 
-/// Both ways between this node and a peer, under one key.
+/// A session with one peer under one cluster key.
 struct Link {
     side: Side,
-    /// To the peer and from there, since the peer has told its start.
+    /// The sending and receiving keys, once the peer's boot id is known.
     ways: Option<(Way, Way)>,
-    /// When one of the two was last found to be new to the other.
+    /// When the session was created, or a different boot id was last seen.
     since: Instant,
-    /// When a question may be sent, and how long the pause after it is.
+    /// When the next handshake is due, and the retry interval after it.
     next: (Instant, Duration),
 }
 
@@ -150,12 +142,12 @@ impl Link {
         Self { side, ways: None, since: now, next: (now, REPEAT) }
     }
 
-    /// Whether the peer has answered lately: at most two questions in a row were lost.
+    /// Returns whether the peer is responsive: at most two consecutive handshakes were lost.
     fn answers(&self) -> bool {
         self.ways.is_some() && self.next.1 <= REPEAT * 4
     }
 
-    /// The peer has called, and this side was another one before.
+    /// Schedules the next handshake, given the state `before` the peer's latest message.
     fn heard(&mut self, before: Side, now: Instant) {
         self.next = match (before.asks, self.side.asks) {
             (0, 0) => self.next,
@@ -167,14 +159,14 @@ impl Link {
 }
 
 impl Seals {
-    /// Without keys, datagrams have a checksum instead.
+    /// Creates a transport's session table. Without keys, datagrams only get a checksum.
     pub fn new(cluster: u64, start: u128, keys: &[Key]) -> Self {
         let keys = keys.iter().map(Known::from).collect();
         let state = State { keys, peers: HashMap::new(), caller: Id::from(0) };
         Self { cluster, start, numbers: AtomicU64::new(1), state: RwLock::new(state) }
     }
 
-    /// Seals a datagram in its place; `false` if there is no link to the peer yet.
+    /// Encrypts a datagram in place. Returns `false` if the peer has no session yet.
     pub fn seal(&self, datagram: &mut [u8], to: SocketAddr) -> bool {
         let state = self.read();
         if state.keys.is_empty() {
@@ -189,7 +181,7 @@ impl Seals {
         true
     }
 
-    /// Opens a datagram in its place, and gives its kind and what is in it.
+    /// Authenticates and decrypts a datagram in place. Returns its kind and body.
     pub fn open<'a>(
         &self,
         datagram: &'a mut [u8],
@@ -218,7 +210,7 @@ impl Seals {
         Err(if is_new { Refusal::Late } else { Refusal::NoLink })
     }
 
-    /// Only these are peers from now on. The caller is an actor that lives here.
+    /// Replaces the set of peers. `caller` is a local actor, used as the source of handshakes.
     pub fn know(&self, peers: &[SocketAddr], caller: Id) {
         let (mut state, now) = (self.write(), Instant::now());
         let State { keys, peers: known, .. } = &mut *state;
@@ -230,8 +222,8 @@ impl Seals {
         state.caller = caller;
     }
 
-    /// These are the keys from now on, the newest first. Links of keys that stay go on. Whether
-    /// links are sealed does not change in the life of a transport.
+    /// Replaces the keys, newest first, and keeps the sessions of those that remain. It cannot turn
+    /// encryption on or off.
     pub fn renew(&self, keys: &[Key]) {
         let (mut state, now) = (self.write(), Instant::now());
         let State { keys: known, peers, .. } = &mut *state;
@@ -249,24 +241,24 @@ impl Seals {
         *known = keys.iter().map(Known::from).collect();
     }
 
-    /// The keys, the newest first.
+    /// Returns the keys, the newest first.
     pub fn keys(&self) -> Vec<Key> {
         self.read().keys.iter().map(|known| known.key.clone()).collect()
     }
 
-    /// The peers that have not answered lately, under any key.
+    /// Returns the peers that have not answered lately, under any key.
     pub fn silent(&self) -> Vec<SocketAddr> {
         let state = self.read();
         let is_silent = |links: &[Link]| !links.is_empty() && !links.iter().any(Link::answers);
         state.peers.iter().filter(|(_, links)| is_silent(links)).map(|(peer, _)| *peer).collect()
     }
 
-    /// When the next peer is to be asked, if there is any.
+    /// Returns when the next handshake is due, if any.
     pub fn next_call(&self) -> Option<Instant> {
         self.read().peers.values().flatten().map(|link| link.next.0).min()
     }
 
-    /// Asks each peer, if it is time.
+    /// Sends the handshakes that are due.
     pub fn call(&self, now: Instant, send: &mut dyn FnMut(&[u8], SocketAddr)) {
         let mut state = self.write();
         let State { keys, peers, caller } = &mut *state;
@@ -285,7 +277,7 @@ impl Seals {
         }
     }
 
-    /// Hears a call that was proved when it was opened, and comes from where its source lives.
+    /// Processes a handshake message whose signature and source address are already verified.
     pub fn hear(&self, from: SocketAddr, call: &Call) -> Heard {
         let (mut state, now) = (self.write(), Instant::now());
         let State { keys, peers, caller } = &mut *state;
@@ -302,20 +294,18 @@ impl Seals {
         if call.start != before.theirs {
             link.since = now;
             if link.side.asks != 0 {
-                // The peer has begun anew, or has this key by now: it is asked soon, also where it
-                // was asked in vain for long.
+                // The peer has restarted or just got this key, so reset the backoff.
                 link.next = (link.next.0.min(now + REPEAT), REPEAT);
             }
         }
-        // The same start again, where the link of another key has heard of a newer one, is news,
-        // too.
+        // Also derive the keys again if a handshake under another cluster key has cleared them.
         let is_answered = before.asks != 0 && link.side.asks == 0;
         let is_made = link.side.theirs != before.theirs || is_answered && link.ways.is_none();
         if is_made {
             let (mine, theirs) = (self.start, link.side.theirs);
             let way = |from, to| Way::new(&known.key, from, to);
             link.ways = Some((way(mine, theirs), way(theirs, mine)));
-            // Under its other key the peer is the same process: an older start is gone there, too.
+            // Sessions with a different boot id under other keys are now obsolete.
             for other in links.iter_mut().filter(|other| other.side.theirs != theirs) {
                 (other.ways, other.next) = (None, (now, REPEAT));
             }
@@ -334,12 +324,12 @@ impl Seals {
         datagram
     }
 
-    /// A number that nothing else has in this life.
+    /// Returns a number that this transport has never used.
     fn number(&self) -> u64 {
         self.numbers.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Nothing panics half-way through a change, so a poisoned lock is sound.
+    /// Ignores lock poisoning, since no update can panic halfway.
     fn read(&self) -> RwLockReadGuard<'_, State> {
         self.state.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -350,7 +340,7 @@ impl Seals {
 }
 
 impl State {
-    /// Whether a call was signed by a node of this cluster.
+    /// Verifies that a handshake message is signed with one of the cluster keys.
     fn prove(&self, datagram: &[u8], from: SocketAddr) -> Result<(), Refusal> {
         const SAID: usize = HEADER + Call::LENGTH;
         if datagram.len() != SAID + SIGNATURE {
@@ -372,7 +362,7 @@ mod tests {
     use super::*;
     use crate::transport::wire::CLEAR;
 
-    /// Two transports that have called each other, and their addresses.
+    /// Returns two transports that have completed a handshake, with their addresses.
     fn linked() -> [(Seals, SocketAddr); 2] {
         let keys = [Key::from_bytes([1; 32])];
         let at = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
@@ -393,8 +383,7 @@ mod tests {
         nodes
     }
 
-    /// Two nodes look at a new key file at different moments, both when a key comes and when it
-    /// goes. That is no trouble as long as a key is left that both know.
+    /// Nodes reload their key files at different times. That is no error while they share a key.
     #[test]
     fn a_question_with_a_key_of_its_own_is_no_wonder_while_another_key_is_shared() {
         let refusal = |receiver: &Seals, from, key| {
@@ -409,7 +398,7 @@ mod tests {
         assert_eq!(refusal(&receiver, at, 2), Err(Refusal::Exchanged));
         let elsewhere = SocketAddr::from(([127, 0, 0, 1], 9));
         assert_eq!(refusal(&receiver, elsewhere, 2), Err(Refusal::OtherKey));
-        // The peer has dropped the key that both knew: soon its silence is noticed.
+        // Once the peer drops the shared key, its unanswered handshakes are soon noticed.
         let mut now = Instant::now() + AGAIN;
         for _ in 0..4 {
             receiver.call(now, &mut |_, _| {});
@@ -438,7 +427,7 @@ mod tests {
         }
     }
 
-    /// `cargo test --release -p chainring-runtime --lib a_datagram_costs -- --ignored --nocapture`
+    /// Run with `cargo test --release -p chainring-runtime --lib costs -- --ignored --nocapture`.
     #[test]
     #[ignore = "it measures, and asks nothing"]
     fn what_sealing_and_opening_a_datagram_costs() {

@@ -1,10 +1,8 @@
-//! What keeps datagrams from coming through, peer by peer.
+//! Send and receive errors, counted by peer.
 //!
-//! A node that no other hears, or that hears no other, is alone; the counters say that something is
-//! refused, and not whose. So each refusal and each failed send is counted for the peer that it
-//! concerns, too. Peers are the addresses of the [`AddressBook`](super::AddressBook); everything
-//! that comes from elsewhere is counted as one, with the address it came from last. So a stranger
-//! that forges addresses fills no memory.
+//! The global counters do not show which peer is cut off, so errors are also counted for each
+//! address in the [`AddressBook`](super::AddressBook). All other addresses share one entry, so that
+//! forged ones cannot fill memory.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt::{self, Display, Formatter};
@@ -13,60 +11,60 @@ use std::net::SocketAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Why datagrams do not come through.
+/// Why a datagram was rejected or could not be sent.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum Trouble {
-    /// When they are of no transport of this kind at all.
+    /// The datagram belongs to another protocol.
     Foreign,
-    /// When they have the layout of another version.
+    /// The datagram has another wire version.
     OtherVersion,
-    /// When they carry another cluster's number.
+    /// The datagram has another cluster's id.
     OtherCluster,
-    /// When they break the layout or their checksum.
+    /// The datagram is malformed, or has a wrong checksum.
     Damaged,
-    /// When they are sealed with a key that is not known here, or not sealed where links are.
+    /// The datagram uses an unknown key, or lacks the required encryption.
     OtherKey,
-    /// When they are not what was sealed.
+    /// The datagram failed authentication.
     Forged,
-    /// When they are sealed for a link that is not there.
+    /// The datagram belongs to an unknown session.
     NoLink,
-    /// When a message in them is whole, and means nothing to this program.
+    /// A message arrived intact, but this program cannot decode it.
     Undecodable,
-    /// When their sender does not live where they came from.
+    /// The datagram did not come from its sender's address.
     WrongSource,
-    /// When the system knows no way to the peer.
+    /// There is no route to the peer.
     Unreachable,
-    /// When the system forbids to send to it.
+    /// The operating system denied permission to send.
     Forbidden,
-    /// When the network takes no datagram of that size.
+    /// The datagram is too large for the network.
     TooLong,
-    /// When the system does not take them, for want of room or another reason.
+    /// Sending failed for another reason, such as a full buffer.
     NotTaken,
 }
 
-/// What was wrong with the datagrams of, or for, one peer.
+/// Statistics of one kind of error for one peer.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Troubled {
-    /// The peer's address in the book; `None` for all that is not in there.
+    /// The peer's address; `None` for all addresses that are not in the address book.
     pub peer: Option<SocketAddr>,
-    /// What was wrong.
+    /// The kind of error.
     pub trouble: Trouble,
-    /// How many.
+    /// Number of affected datagrams.
     pub count: u64,
-    /// Where the last one came from, or went to.
+    /// Remote address of the last affected datagram.
     pub last: SocketAddr,
-    /// How long ago that was.
+    /// Time since the last error.
     pub ago: Duration,
 }
 
 impl Trouble {
-    /// What the system's refusal to send means.
+    /// Classifies a send error.
     pub(super) fn of(error: &io::Error) -> Self {
         use io::ErrorKind::{
             AddrNotAvailable, HostUnreachable, NetworkDown, NetworkUnreachable, PermissionDenied,
         };
         const TOO_LONG: i32 = rustix::io::Errno::MSGSIZE.raw_os_error();
-        // From an address of the loopback device nothing leads elsewhere.
+        // Sending from a loopback address to a remote one gives `EINVAL`.
         const NO_WAY: i32 = rustix::io::Errno::INVAL.raw_os_error();
         match error.kind() {
             HostUnreachable | NetworkDown | NetworkUnreachable | AddrNotAvailable => {
@@ -79,7 +77,7 @@ impl Trouble {
         }
     }
 
-    /// Whether it befell datagrams on their way out.
+    /// Returns whether this is an error in sending, as opposed to receiving.
     pub fn is_sending(self) -> bool {
         use Trouble::{Forbidden, NotTaken, TooLong, Unreachable};
         matches!(self, Unreachable | Forbidden | TooLong | NotTaken)
@@ -87,7 +85,7 @@ impl Trouble {
 }
 
 impl Display for Trouble {
-    /// After the number of datagrams.
+    /// Writes a phrase that completes "N datagrams …".
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Trouble::Foreign => "come from another program",
@@ -109,8 +107,8 @@ impl Display for Trouble {
     }
 }
 
-/// All of them. Invariant: at most one entry for each known peer and kind, and one more for each
-/// kind.
+/// The error table: at most one entry per kind for each peer, and for all unknown addresses
+/// together.
 #[derive(Default)]
 pub(super) struct Troubles(Mutex<State>);
 
@@ -127,7 +125,7 @@ struct Entry {
 }
 
 impl Troubles {
-    /// Only these are peers from now on. What one of them sent before it was known is over.
+    /// Replaces the set of peers, and clears errors from before an address became a peer.
     pub fn know(&self, peers: impl IntoIterator<Item = SocketAddr>) {
         let mut state = self.lock();
         state.known = peers.into_iter().map(plain).collect();
@@ -138,7 +136,7 @@ impl Troubles {
         });
     }
 
-    /// Counts one that concerns a peer, and came from this address or went to it.
+    /// Counts an error for `peer`. `last` is the datagram's actual remote address.
     pub fn note(&self, peer: SocketAddr, trouble: Trouble, last: SocketAddr) {
         let mut state = self.lock();
         let peer = Some(plain(peer)).filter(|peer| state.known.contains(peer));
@@ -147,13 +145,13 @@ impl Troubles {
         (entry.count, entry.last, entry.at) = (entry.count.saturating_add(1), last, at);
     }
 
-    /// These are over, of one peer.
+    /// Clears these kinds of error for a peer.
     pub fn settle(&self, peer: SocketAddr, troubles: &[Trouble]) {
         let peer = Some(plain(peer));
         self.lock().entries.retain(|(of, trouble), _| *of != peer || !troubles.contains(trouble));
     }
 
-    /// What there is, in the order of peers and kinds.
+    /// Returns all entries, sorted by peer and kind.
     pub fn all(&self) -> Vec<Troubled> {
         let state = self.lock();
         let entries = state.entries.iter().map(|((peer, trouble), entry)| Troubled {
@@ -169,12 +167,12 @@ impl Troubles {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing panics half-way through a change.
+        // Poisoning is ignored, since no update can panic halfway.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Without flow labels and scopes, which are not the same at both ends.
+/// Strips the IPv6 flow label and scope, which differ between the two ends.
 pub(super) fn plain(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(address.ip(), address.port())
 }

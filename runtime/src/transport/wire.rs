@@ -1,4 +1,4 @@
-//! The bytes of a datagram.
+//! The wire format of datagrams.
 //!
 //! Every datagram begins with a header; all integers are little endian.
 //!
@@ -6,13 +6,13 @@
 //! |---|---|
 //! | 4 | `CHRG` |
 //! | 1 | version of this layout: [`VERSION`] |
-//! | 1 | kind: 1 messages, 2 fragment, 3 acknowledgement, 4 greeting, 5 call, 6 request, 7 reply |
+//! | 1 | kind: 1 messages, 2 fragment, 3 ack, 4 greeting, 5 handshake, 6 request, 7 reply |
 //! | 8 | cluster |
-//! | 4 | name of the link that it is sealed for; 0 where links are not sealed |
-//! | 8 | number of the datagram among those that its sender has sealed |
-//! | 16 | tag; where links are not sealed, the CRC-32 of all other bytes, and zeros |
+//! | 4 | session id; 0 without encryption |
+//! | 8 | the sender's datagram counter, used as the nonce |
+//! | 16 | authentication tag; without encryption, the CRC-32 of all other bytes, and zeros |
 //!
-//! What follows is sealed; [`seal`](super::seal) says how. Opened, it is:
+//! The body is [encrypted](super::seal). Its plaintext depends on the kind:
 //!
 //! *Messages*: any number of records, one after the other, to the end of the datagram: source and
 //! destination (variable integers of 7 bits a byte, least significant first), length (2 bytes), and
@@ -28,47 +28,45 @@
 //! | 4 | length of the whole message |
 //! | 4 | CRC-32 of the whole message |
 //! | 2 | length of every fragment but the last |
-//! | 4 | place of this fragment, from 0 |
+//! | 4 | index of this fragment, from 0 |
 //!
-//! *Acknowledgement*: source and destination (of the acknowledgement, so the other way round),
-//! nonce, number, 8 bytes each; 4 bytes: all fragments below this place have arrived; then a
-//! bitmap, lowest bit first, of those from that place on.
+//! *Acknowledgement*: its own source and destination, and the message's nonce and number, 8 bytes
+//! each; the index of the first missing fragment (4 bytes); then a bitmap of arrivals from that
+//! index on, lowest bit first.
 //!
-//! *Greeting*: what the sender's node says of itself, up to the end of the datagram; whatever
-//! cluster the header names.
+//! *Greeting*: the sender's self-description. It is accepted with any cluster id.
 //!
-//! *Call*: how two nodes make a link. It is not sealed, but signed: it ends in the HMAC-SHA256 of
-//! all bytes before, by a key that follows from the cluster's. Link, number and tag are 0. Whatever
-//! cluster the header names:
+//! *Handshake*: not encrypted, but followed by the HMAC-SHA256 of all preceding bytes, under a key
+//! derived from the cluster key. Session id, counter and tag are 0, and any cluster id is accepted.
 //!
 //! | bytes | meaning |
 //! |---|---|
 //! | 8 | an `Id` that lives at the sender |
-//! | 4 | name of the key |
-//! | 16 | start of the sender |
-//! | 8 | question that it asks; 0 for none |
-//! | 16, 8 | start of the node whose question it answers, and that question; 0 for none |
+//! | 4 | key id |
+//! | 16 | the sender's boot id |
+//! | 8 | challenge; 0 for none |
+//! | 16, 8 | response: the challenger's boot id and its challenge; 0 for none |
 //!
-//! *Request* and *reply*: see [`request`](super::request). In place of the cluster the header has
-//! the name of the key, and its number is 0. A request has a length (2 bytes), that many bytes, and
-//! padding; a reply has only its bytes. Both end in a salt of 16 bytes, which is not sealed.
+//! *Request* and *reply*: see [`request`](super::request). The header has the key id instead of the
+//! cluster id, and counter 0. A request has a length (2 bytes), the payload and padding; a reply
+//! has only its payload. Both end in an unencrypted salt of 16 bytes.
 
 use stateright::actor::Id;
 
 pub(super) const HEADER: usize = 42;
-/// How much of the header is clear, and part of what a seal vouches for.
+/// Length of the header prefix that is authenticated as associated data.
 pub(super) const CLEAR: usize = 14;
-/// What a fragment needs besides its part of the message.
+/// Size of all headers before a fragment's payload.
 pub(super) const FRAGMENT_HEADER: usize = HEADER + 46;
 /// The largest payload of a UDP datagram over IPv4.
 pub(super) const LARGEST_DATAGRAM: usize = 65_507;
-/// No fragment but a last one is smaller, so that a message does not come in a million pieces.
+/// Minimum size of all fragments but the last, which bounds their number.
 pub(super) const SMALLEST_FRAGMENT: u16 = 128;
 /// How many bytes of bitmap an acknowledgement has at most.
 pub(super) const BITMAP: usize = 128;
 
 const MAGIC: [u8; 4] = *b"CHRG";
-/// The version of what nodes send each other. Nodes of different versions ignore each other.
+/// The wire format's version. Nodes of different versions ignore each other.
 pub const VERSION: u8 = 6;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -82,31 +80,31 @@ pub(super) enum Kind {
     Reply = 7,
 }
 
-/// Why bytes are not taken for a datagram of this cluster.
+/// Why an incoming datagram is rejected.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Refusal {
-    /// When they are not of this protocol.
+    /// The datagram belongs to another protocol.
     Foreign,
-    /// When their layout is of another version.
+    /// The datagram has another wire version.
     OtherVersion,
-    /// When they are meant for another cluster.
+    /// The datagram has another cluster's id.
     OtherCluster,
-    /// When they break the layout or their checksum.
+    /// The datagram is malformed, or has a wrong checksum.
     Damaged,
-    /// When they are sealed with a key that is not known here, or not sealed and should be.
+    /// The datagram uses an unknown key, or lacks the required encryption.
     OtherKey,
-    /// When they name a link or a key that is right, and are not what was sealed or signed with it.
+    /// The datagram failed authentication.
     Forged,
-    /// When they are sealed for a link that is not there.
+    /// The datagram belongs to an unknown session.
     NoLink,
-    /// The same, while one of the two nodes is new to the other, so that it is no wonder.
+    /// The session is unknown, which is expected just after either node has started.
     Late,
-    /// When a peer asks with a key that is not known here, and answers with one that is: one of the
-    /// two nodes has not looked at its new key file yet.
+    /// The key is unknown, but that is not reported as a peer error: during a key rotation, the
+    /// peer still answers under a shared key.
     Exchanged,
 }
 
-/// The head of a datagram.
+/// The parsed header of a datagram.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) struct Header {
     pub kind: Kind,
@@ -115,7 +113,7 @@ pub(super) struct Header {
     pub tag: [u8; 16],
 }
 
-/// Begins a datagram in an empty buffer. Link, number and tag come when it is sealed.
+/// Writes a header into an empty buffer. [`close`] fills in the encryption fields.
 pub(super) fn begin(datagram: &mut Vec<u8>, kind: Kind, cluster: u64) {
     debug_assert!(datagram.is_empty());
     datagram.extend_from_slice(&MAGIC);
@@ -124,16 +122,16 @@ pub(super) fn begin(datagram: &mut Vec<u8>, kind: Kind, cluster: u64) {
     datagram.resize(HEADER, 0);
 }
 
-/// Writes what comes into the header when a datagram is sealed.
+/// Writes the session id, nonce and authentication tag into the header.
 pub(super) fn close(datagram: &mut [u8], link: u32, number: u64, tag: &[u8]) {
     datagram[CLEAR..18].copy_from_slice(&link.to_le_bytes());
     datagram[18..26].copy_from_slice(&number.to_le_bytes());
     datagram[26..HEADER].copy_from_slice(tag);
 }
 
-/// Reads the header. Nothing is known of the bytes behind it yet.
+/// Parses the header, without authenticating the datagram.
 pub(super) fn header(datagram: &[u8], cluster: u64) -> Result<Header, Refusal> {
-    // Before the length: another version may have a shorter header.
+    // Check the version before the length, since another version may have a shorter header.
     match datagram.strip_prefix(&MAGIC) {
         Some([VERSION, ..]) => {}
         Some([_, ..]) => return Err(Refusal::OtherVersion),
@@ -158,12 +156,12 @@ pub(super) fn header(datagram: &[u8], cluster: u64) -> Result<Header, Refusal> {
     Ok(Header { kind, link: fields.u32()?, number: fields.u64()?, tag: fields.array()? })
 }
 
-/// Whether a datagram says that it is of this kind. That proves nothing.
+/// Returns whether the unauthenticated header claims this kind.
 pub(super) fn is_of(kind: Kind, datagram: &[u8]) -> bool {
     datagram.strip_prefix(&MAGIC).is_some_and(|rest| rest.starts_with(&[VERSION, kind as u8]))
 }
 
-/// The tag of a datagram that is not sealed. It finds damage, and proves nothing.
+/// Computes the tag of an unencrypted datagram, which detects damage but not forgery.
 pub(super) fn checksum(datagram: &[u8]) -> [u8; 16] {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&datagram[..26]);
@@ -173,7 +171,7 @@ pub(super) fn checksum(datagram: &[u8]) -> [u8; 16] {
     tag
 }
 
-/// Begins a record; its message follows, then [`end_record`] with what this returned.
+/// Writes a record's header. Append the message, and pass the returned offset to [`end_record`].
 pub(super) fn begin_record(datagram: &mut Vec<u8>, src: Id, dst: Id) -> usize {
     variable(datagram, src);
     variable(datagram, dst);
@@ -194,7 +192,7 @@ pub(super) struct Record<'a> {
     pub message: &'a [u8],
 }
 
-/// The next of a datagram's records, and the rest.
+/// Parses the first record, and returns it with the remaining bytes.
 pub(super) fn record(bytes: &[u8]) -> Result<(Record<'_>, &[u8]), Refusal> {
     let mut fields = Fields(bytes);
     let (src, dst, length) = (fields.variable()?, fields.variable()?, fields.u16()?);
@@ -216,7 +214,7 @@ pub(super) struct Fragment {
 }
 
 impl Fragment {
-    /// How many fragments the message has.
+    /// Returns how many fragments the message has.
     pub fn count(&self) -> u32 {
         self.total.div_ceil(u32::from(self.size))
     }
@@ -231,8 +229,7 @@ impl Fragment {
         datagram.extend_from_slice(&self.place.to_le_bytes());
     }
 
-    /// Reads a fragment. What it returns is consistent: a sensible size, a place inside the
-    /// message, and exactly the bytes that belong there.
+    /// Parses a fragment, and validates its size, index and payload length.
     pub fn read(bytes: &[u8]) -> Result<(Self, &[u8]), Refusal> {
         let mut fields = Fields(bytes);
         let fragment = Self {
@@ -248,7 +245,7 @@ impl Fragment {
         if fragment.size < SMALLEST_FRAGMENT || fragment.place >= fragment.count() {
             return Err(Refusal::Damaged);
         }
-        // No overflow: the place is below the count, so this is below the total.
+        // No overflow: the index is below the count, so the offset is below the total.
         let offset = fragment.place * u32::from(fragment.size);
         let expected = (fragment.total - offset).min(u32::from(fragment.size));
         if fields.0.len() != expected as usize {
@@ -265,7 +262,7 @@ pub(super) struct Acknowledgement<'a> {
     pub dst: Id,
     pub nonce: u64,
     pub number: u64,
-    /// All fragments below have arrived.
+    /// All fragments with a lower index have arrived.
     pub below: u32,
     pub bitmap: &'a [u8],
 }
@@ -295,7 +292,7 @@ impl<'a> Acknowledgement<'a> {
         Ok(acknowledgement)
     }
 
-    /// Whether it says that the fragment at this place has arrived.
+    /// Returns whether the fragment with this index is acknowledged.
     pub fn covers(&self, place: u32) -> bool {
         match place.checked_sub(self.below) {
             None => true,
@@ -306,23 +303,23 @@ impl<'a> Acknowledgement<'a> {
     }
 }
 
-/// The fields of a call.
+/// A handshake message.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub(super) struct Call {
-    /// An actor of the node that calls.
+    /// An actor of the sending node.
     pub src: Id,
-    /// The name of the key that it is signed with.
+    /// Id of the signing key.
     pub key: u32,
-    /// The start of the node that calls.
+    /// The sender's boot id.
     pub start: u128,
-    /// What it asks; 0 for nothing.
+    /// The sender's challenge; 0 for none.
     pub asks: u64,
-    /// Whose question it answers, by that node's start, and which; 0 for none.
+    /// The boot id and challenge that this message answers; 0 for none.
     pub answers: (u128, u64),
 }
 
 impl Call {
-    /// Its bytes, without a signature.
+    /// Encoded length, without the signature.
     pub const LENGTH: usize = 60;
 
     pub fn write(&self, datagram: &mut Vec<u8>) {
@@ -359,7 +356,7 @@ fn variable(datagram: &mut Vec<u8>, number: Id) {
     datagram.push(rest as u8);
 }
 
-/// What is left to read.
+/// A cursor over the unparsed bytes of a datagram.
 struct Fields<'a>(&'a [u8]);
 
 impl<'a> Fields<'a> {

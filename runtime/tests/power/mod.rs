@@ -1,8 +1,7 @@
-//! The plug is pulled: what a disk may hold after each write and each sync of some files.
+//! Simulates power cuts after each write and sync of some files.
 //!
-//! The calls by which this program writes and syncs are replaced by ones that also note what they
-//! did. From the notes come all contents that a power cut could have left: what was synced is
-//! there; of what was not, nothing, everything, or any sectors of it.
+//! The C library's write and sync calls are intercepted and recorded. The record gives the possible
+//! disk images: all synced data, plus none, all or random sectors of the rest.
 
 use std::ffi::{c_int, c_void};
 use std::os::fd::BorrowedFd;
@@ -13,15 +12,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use rustix::fs::OFlags;
 use tempfile::TempDir;
 
-/// What happened.
+/// A recorded I/O event.
 #[derive(Clone, Debug)]
 pub enum Event {
-    /// When bytes were written to a file; `through` if the call returned only when they were
-    /// durable.
+    /// Bytes were written to a file; `through` if the call returned only when they were durable.
     Write { file: usize, at: u64, bytes: Vec<u8>, through: bool },
-    /// When everything that was written before to a file became durable.
+    /// Everything that was written before to a file became durable.
     Sync { file: usize },
-    /// When a commit returned; the number of the state that it made durable.
+    /// A commit returned, and made the state with this number durable.
     Returned(usize),
 }
 
@@ -34,7 +32,7 @@ pub struct Watch {
     pub fail_sync: Option<rustix::io::Errno>,
     /// The error that each write to this file returns.
     pub fail_writes: Option<(usize, rustix::io::Errno)>,
-    /// After so many more writes and syncs one says EIO: having done its work, or not.
+    /// Number of writes and syncs until one returns EIO, and whether that one still takes effect.
     pub fail_once: Option<(usize, bool)>,
     /// The files and directories that were synced, watched or not, by their inodes.
     pub synced: Vec<u64>,
@@ -49,7 +47,7 @@ static WATCH: Mutex<Watch> = Mutex::new(Watch {
     synced: Vec::new(),
 });
 
-/// One test at a time: there is one watch.
+/// Serializes the tests, which share one global recorder.
 static TURN: Mutex<()> = Mutex::new(());
 
 pub fn watch() -> MutexGuard<'static, Watch> {
@@ -66,7 +64,7 @@ pub fn start_watching(files: &[PathBuf]) {
     *watch() = Watch { files: files.iter().map(inode).collect(), ..Watch::default() };
 }
 
-/// A directory whose syncs cost nothing, where there is one.
+/// Creates a temporary directory, in memory if possible, so that syncs are fast.
 pub fn quick_dir() -> TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap()
 }
@@ -80,7 +78,7 @@ impl Watch {
         self.files.iter().position(|&file| file == inode)
     }
 
-    /// If this call is the one that fails: whether it does its work first.
+    /// Returns `Some` if this call must fail, with whether it takes effect first.
     fn fails_now(&mut self, fd: BorrowedFd<'_>) -> Option<bool> {
         self.file(fd)?;
         let (calls, works) = self.fail_once.take()?;
@@ -89,7 +87,7 @@ impl Watch {
     }
 }
 
-/// How much of what was not synced reached the disk.
+/// How much of the unsynced data is lost.
 #[derive(Clone, Copy, Debug)]
 enum Lost {
     All,
@@ -97,16 +95,16 @@ enum Lost {
     Sectors,
 }
 
-/// What a power cut left.
+/// The disk image after a power cut.
 pub struct Cut {
     pub number: usize,
-    /// The last state of which a commit had returned.
+    /// Number of the last state whose commit had returned.
     pub returned: usize,
     pub files: Vec<Vec<u8>>,
 }
 
 impl Cut {
-    /// Writes it into a directory, under these names.
+    /// Writes the image's files into `dir` under these names.
     pub fn write(&self, dir: &Path, names: &[&str]) {
         for (name, bytes) in names.iter().zip(&self.files) {
             std::fs::write(dir.join(name), bytes).unwrap();
@@ -142,8 +140,7 @@ pub fn each_cut(
             let files = left(&durable, &pending, lost, number as u64);
             check(Cut { number, returned, files });
         }
-        // Written through: durable when the call returned, and until then as uncertain as any
-        // other.
+        // A synchronous write is durable once its call has returned.
         if let Event::Write { through: true, .. } = event
             && let Some((file, at, bytes)) = pending.pop()
         {
@@ -166,7 +163,7 @@ fn left(
             Lost::All => {}
             Lost::Nothing => apply(&mut files[*file], *at, bytes),
             Lost::Sectors => {
-                // Up to where a sector of 512 bytes ends, which a disk writes whole or not at all.
+                // Keep or lose each 512-byte sector as a whole, as a disk does.
                 let mut from = 0;
                 while from < bytes.len() {
                     let to = bytes.len().min((at + from + 512) / 512 * 512 - at);
@@ -186,7 +183,7 @@ fn apply(image: &mut Vec<u8>, at: usize, bytes: &[u8]) {
     image[at..at + bytes.len()].copy_from_slice(bytes);
 }
 
-/// The calls that write and sync, as the linker finds them before those of the C library.
+/// Replacements for the C library's write and sync calls, which the linker prefers.
 #[allow(unsafe_code)]
 mod calls {
     use super::*;
@@ -230,7 +227,7 @@ mod calls {
         }
     }
 
-    /// The error that a test has asked for.
+    /// Returns the injected write error for this file, if any.
     fn refusal(fd: BorrowedFd<'_>) -> Option<rustix::io::Errno> {
         let watch = watch();
         let (file, why) = watch.fail_writes?;
@@ -238,7 +235,7 @@ mod calls {
     }
 
     fn note(fd: BorrowedFd<'_>, bytes: &[u8], at: u64) {
-        // Linux's number; the constant of the same name in rustix asks for more than this.
+        // Linux's value. rustix's constant of this name includes further bits.
         const O_DSYNC: u32 = 0o10000;
         let mut watch = watch();
         if let Some(file) = watch.file(fd) {
@@ -269,7 +266,7 @@ mod calls {
     /// As in POSIX.
     #[unsafe(no_mangle)]
     unsafe extern "C" fn pwrite(fd: c_int, from: *const c_void, n: usize, at: i64) -> isize {
-        // SAFETY: as above.
+        // SAFETY: `pwrite64` has the same contract.
         unsafe { pwrite64(fd, from, n, at) }
     }
 
@@ -283,7 +280,7 @@ mod calls {
         let (parts, file) =
             unsafe { (slice::from_raw_parts(parts, n as usize), BorrowedFd::borrow_raw(fd)) };
         let parts = parts.iter().map(|part| {
-            // SAFETY: as above.
+            // SAFETY: the caller guarantees that each part has `length` bytes.
             unsafe { slice::from_raw_parts(part.from.cast::<u8>(), part.length) }
         });
         let parts: Vec<_> = parts.map(std::io::IoSlice::new).collect();
@@ -299,7 +296,7 @@ mod calls {
     fn sync(fd: c_int, call: impl Fn(BorrowedFd<'_>) -> rustix::io::Result<()>) -> c_int {
         // SAFETY: the descriptor is the caller's, open for the duration of its call.
         let fd = unsafe { BorrowedFd::borrow_raw(fd) };
-        // The lock is held meanwhile, so that no write is noted before it that it does not cover.
+        // Hold the lock during the sync, so that it covers every write recorded before it.
         let mut watch = watch();
         let mut result = call(fd);
         watch.synced.extend(rustix::fs::fstat(fd).map(|about| about.st_ino));

@@ -20,20 +20,19 @@ use crate::store::proof::{Newest, Record};
 use crate::store::rows::seal;
 use crate::store::table::Frame;
 
-/// After how many bytes of rows a transaction of the copy takes no more.
+/// Bytes of rows to copy in one transaction.
 const PART: usize = 16 << 20;
 
-/// The pages that the tables of a store take beside its rows.
+/// Bytes allowed for the store's metadata pages.
 const SPARE: usize = 1 << 20;
 
 impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
-    /// Gives the free space of a store that no process has open back to the file system. Returns
-    /// the length of its file before and after.
+    /// Shrinks the file of a closed store. Returns its length before and after.
     ///
-    /// The rows are copied into a new file, of at least `options.map_size` bytes, which is verified
-    /// and then takes the place of the old one if it is smaller. So the disk needs space for the
-    /// rows once more, and a crash leaves one of the two files. The store keeps its identity and
-    /// its place in its journal.
+    /// The rows are copied into a new file of at least `options.map_size` bytes. That is verified,
+    /// and replaces the old one if it is smaller. So the disk needs space for a second copy of the
+    /// rows, and a crash leaves one of the two files. The store keeps its identity and journal
+    /// position.
     pub fn compact(dir: &Path, options: LmdbOptions) -> Result<(u64, u64), DiskError> {
         let (cluster, kind) = whose(dir)?;
         let disk = Self::open(dir, cluster, &kind, options)?;
@@ -108,7 +107,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                 let main: Database<'_, Bytes, Bytes> = opener.create_database(txn, None)?;
                 table.put(txn, IDENTITY, &about.to_bytes())?;
                 let (commit, map_size) = (txn.id() as u64, env.info().map_size as u64);
-                // The old file's sum, so that a row which the copy lacks is found.
+                // Keep the old file's digest, so that verification detects a row missing from the
+                // copy.
                 let record = Record { commit, map_size, sum: self.sum, recorded: self.recorded };
                 main.put(txn, RECORD, &record.to_bytes(about.id.0))?;
                 Ok::<_, heed::Error>(CommitOrAbort::<_, ()>::Commit(()))
@@ -117,7 +117,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         written.map(drop).map_err(|why| engine_error("write", &to.join(DATA), why))
     }
 
-    /// Verifies the copy, and moves it to the place of the store's file.
+    /// Verifies the copy, and renames it over the store's file.
     fn replace_by(&self, dir: &Path, copy: &Path, about: &About<'_>) -> Result<(), DiskError> {
         let file = File::open(copy).map_err(|why| DiskError::io("open", copy, why))?;
         let seen = inspect::<K, V>(copy, &file, about.cluster, about.kind, Check::Rows)?;
@@ -127,7 +127,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                 .map_err(|why| DiskError::io("set the owner of", path, why))
         };
         keep_owner(copy)?;
-        // The copy counts its commits from the beginning. The lower number fits both files.
+        // The copy's commit numbers restart at 1. The lower number is valid for either file after a
+        // crash.
         let lower = seen.commit.min(self.engine.env.info().last_txn_id as u64);
         keep_owner(Newest::make(dir, self.identity, lower)?.path())?;
         fs::rename(copy, self.path()).map_err(|why| DiskError::io("rename", copy, why))?;

@@ -1,11 +1,10 @@
-//! Bringing LMDB up to date with a save.
+//! Writes a save to LMDB.
 //!
-//! The last write of each key goes to LMDB in the order of keys, so each page is copied once. LMDB
-//! keeps a transaction's pages in memory, and syncs them all at once. So writes that a journal has
-//! go in *slices*, a transaction for each range of keys. After a crash LMDB may have some slices
-//! and not others. Only the last one says that the store contains the journal's records, so a start
-//! makes all of those writes again, in order, which leaves the same rows whatever was there. No
-//! handle sees a slice: the commit is published after the last one.
+//! The last write of each key is applied in key order, so each page is copied once. LMDB keeps a
+//! transaction's pages in memory and syncs them together, so journaled writes are split into
+//! *slices*: one transaction per key range. A crash may leave only some slices. Only the last one
+//! records the journal position, so recovery replays all of the writes, which is idempotent.
+//! Handles see no slice until the last one is committed.
 
 use std::io::Write;
 
@@ -24,12 +23,12 @@ use crate::store::proof::{Record, Recorded, Sum};
 use crate::store::table::{FULL, Frame, Span, changes};
 use crate::store::{LmdbStore, Position};
 
-/// The size of a slice that takes all writes.
+/// The slice size that puts all writes into one transaction.
 pub(crate) const AT_ONCE: usize = usize::MAX;
-/// For more writes than this the map grows beforehand. A map that moves between two slices has to
-/// keep the old rows of all their keys in memory.
+/// For more writes than this, the map grows before the commit. Remapping in the middle would have
+/// to copy the old rows of all their keys into memory.
 const MANY: u64 = 16 << 10;
-/// So many bytes of a commit's newest writes stay in memory for reads.
+/// Bytes of a commit's newest writes that stay in memory for reads.
 const KEPT: usize = FULL + FULL / 2;
 
 /// Maximum bytes of replaced rows that a snapshot keeps in memory instead of pinning their pages.
@@ -41,18 +40,18 @@ const FULL_DISK_SLICE: usize = 256 << 10;
 /// A transaction that was committed.
 struct Slice {
     commit: u64,
-    /// How many of the changes it has dealt with.
+    /// Number of changes that the transaction has consumed.
     changes: usize,
-    /// All rows that it leaves.
+    /// Count and digest of all rows after the transaction.
     sum: Sum,
     recorded: Option<Recorded>,
     verified: Verified,
 }
 
 impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
-    /// Commits a save in slices. `slice` is told whether most writes are deletes, and says about
-    /// how many bytes of pages the next one changes. With the last one the store says `recorded` of
-    /// its journal. `advanced` is told after each which share is done.
+    /// Commits a save in several transactions, of which the last stores the journal position
+    /// `recorded`. `slice` returns how many bytes of pages the next one may change, given whether
+    /// most writes are deletes. `advanced` receives the completed fraction after each.
     pub(crate) fn advance(
         &mut self,
         save: LmdbStore<K, V>,
@@ -64,7 +63,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         save.follows(&self.published, from)?;
         self.published.read(at.stamp);
         let writes = save.since(from.stamp, at.stamp);
-        // It may stand on an older commit, whose pages LMDB cannot use again meanwhile.
+        // The save may pin an older commit, whose pages LMDB could not reuse.
         drop(save);
         let rebased = self.engine.rebase(&self.recent, MAX_UNDO_BYTES);
         rebased.map_err(|why| refusal("read", self.path(), why))?;
@@ -100,7 +99,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                 self.forget();
                 advanced(done as f64 / changes.len() as f64);
             }
-            // Growing reads the tables, too.
+            // Unlock the memtables, because growing reads them too.
             drop(changes);
             drop(parts);
             match self.grow(LARGEST_STEP) {
@@ -133,13 +132,13 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         reopen_readers(self)
     }
 
-    /// Lets go of the commits that no snapshot is older than.
+    /// Drops the writes of commits that all open read transactions already include.
     pub(super) fn forget(&mut self) {
         let oldest = self.engine.live().into_iter().min().unwrap_or(u64::MAX);
         self.recent.retain(|batch| batch.stamp > oldest);
     }
 
-    /// Makes the map large enough for these writes, if the disk has room.
+    /// Grows the map to fit these writes, if the disk has space.
     fn make_room(&self, writes: &[Span]) -> Result<(), DiskError> {
         let (mut rows, mut bytes) = (0, 0);
         for span in writes {
@@ -153,7 +152,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         self.keep_free(copied + copied / 2 + 2 * bytes as u64).map(drop)
     }
 
-    /// Writes the first of these changes in one synced transaction, or none of them.
+    /// Commits a prefix of `changes` that touches about `slice` bytes, in one synced transaction.
     fn write(
         &self,
         changes: &[Frame<'_>],
@@ -172,7 +171,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                 writes.push(*write);
             }
             let length = write.row.map_or(0, |row| write.key.len() + row.len());
-            // A short row takes the place of the old one.
+            // A short row reuses the old row's space in its page.
             let is_short = length < newest.page_size() / 2;
             bytes += length.saturating_sub(old.filter(|_| is_short).map_or(0, <[u8]>::len));
             taken += 1;
@@ -196,13 +195,13 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
 
     fn note(&mut self, slice: Slice) -> Result<(), DiskError> {
         (self.sum, self.recorded, self.outdated) = (slice.sum, slice.recorded, None);
-        // A commit to a file that was removed meanwhile is none.
+        // A write to a file that has been removed is not durable.
         self.engine.is_at_its_place()?;
         self.newest.note(slice.commit);
         self.engine.committed(&slice.verified).map_err(|fault| unusable(&self.engine.path, fault))
     }
 
-    /// Lets handles move to the newest commit, which has these writes.
+    /// Offers the newest commit, which contains `writes`, to handles as their new base.
     fn publish(&mut self, at: Position, mut writes: Vec<Span>) -> Result<(), DiskError> {
         while writes.iter().map(Span::bytes).sum::<usize>() > KEPT {
             writes.remove(0);
@@ -214,7 +213,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
     }
 }
 
-/// Makes writes that come in ascending order of keys.
+/// Applies writes that are sorted by key.
 pub(super) fn apply(
     txn: &mut RwTxn<'_>,
     rows: Database<'_, Bytes, Bytes>,
@@ -225,7 +224,7 @@ pub(super) fn apply(
             rows.delete(txn, key)?;
             continue;
         }
-        // A cursor looks in the page of its last key before it searches from the root.
+        // A cursor is faster, because it tries its current page before searching from the root.
         let mut cursor = rows.iter_mut(txn)?;
         for &Frame { key, row, seal } in run {
             let row = row.unwrap_or_default();

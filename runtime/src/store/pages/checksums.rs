@@ -1,11 +1,11 @@
-//! The checksums of the pages of a tree, which LMDB's format has no place for.
+//! Page checksums, which LMDB's file format lacks.
 //!
-//! They are kept in memory, in a tree of the same shape: for each branch page the numbers and the
-//! checksums of its children. That takes 12 bytes for a page. The numbers are needed too, as one
-//! flipped bit in a branch may lead to an older copy of a leaf, in which every row is whole.
+//! They are kept in an in-memory tree of the same shape: each branch has its children's page
+//! numbers and checksums, 12 bytes per page. The numbers are needed because a flipped bit in a
+//! branch may point to an older, intact copy of a leaf.
 //!
-//! Checksums are taken when the file is checked at a start, and of new pages right after their
-//! commit. Commits share what they have in common, as LMDB's own trees do.
+//! Checksums are computed at startup, and for new pages right after their commit. Commits share
+//! unchanged subtrees, as in LMDB.
 
 use std::sync::Arc;
 
@@ -17,7 +17,8 @@ use super::{BRANCH, Fault, LEAF, NO_PAGE, Tree, u16_at, wrong};
 /// The numbers of pages that were verified for a commit.
 pub(in crate::store) type Verified = hashbrown::HashSet<u64>;
 
-/// The children of a branch page. The root of a tree is the only child of one that is in no file.
+/// Page numbers and checksums of a branch's children. The root is the only child of a virtual
+/// branch.
 #[derive(Default)]
 pub(super) struct Branch {
     pages: Vec<u64>,
@@ -26,7 +27,8 @@ pub(super) struct Branch {
     below: Vec<Arc<Branch>>,
 }
 
-/// A page, and what is known of it: nothing, in a store that was opened without a full check.
+/// A page number with its expected checksum, which is absent if the store was opened without a full
+/// check.
 #[derive(Clone, Copy)]
 pub(super) struct Known<'a> {
     pub page: u64,
@@ -34,7 +36,7 @@ pub(super) struct Known<'a> {
     branch: Option<&'a Arc<Branch>>,
 }
 
-/// The checksum of a page, without the unused bytes between its bounds.
+/// Returns the checksum of a page, without the unused bytes between its bounds.
 pub(super) fn checksum(page: &[u8]) -> u32 {
     let bound = |at| usize::from(u16_at(page, at)).min(page.len());
     let hash = xxh3_64(&page[..bound(12)]) ^ xxh3_64(&page[bound(14)..]).rotate_left(32);
@@ -42,7 +44,7 @@ pub(super) fn checksum(page: &[u8]) -> u32 {
 }
 
 impl<'a> Known<'a> {
-    /// The root of a tree, if it is not empty.
+    /// Returns the root of a tree, if it is not empty.
     pub fn root(tree: &Tree, top: Option<&'a Branch>) -> Option<Self> {
         match top {
             Some(top) => top.child(0),
@@ -54,7 +56,7 @@ impl<'a> Known<'a> {
         Known { page, checksum: None, branch: None }
     }
 
-    /// Of a branch with these nodes: the child at an index below their count.
+    /// Returns child `at` of this branch page, whose contents are `nodes`.
     pub fn child(&self, nodes: &Nodes<'_>, at: usize) -> Result<Self, Fault> {
         match self.branch {
             Some(branch) => branch.child(at).map_or_else(|| self.has_changed(), Ok),
@@ -62,7 +64,7 @@ impl<'a> Known<'a> {
         }
     }
 
-    /// An error if the page has other bytes than it was written with.
+    /// Fails if `bytes` do not match the page's checksum.
     pub fn verify(&self, bytes: &[u8]) -> Result<(), Fault> {
         match self.checksum {
             Some(known) if known != checksum(bytes) => self.has_changed(),
@@ -70,7 +72,7 @@ impl<'a> Known<'a> {
         }
     }
 
-    /// The page, verified.
+    /// Reads and verifies the page.
     pub fn read<'m>(&self, map: &'m Map, kind: u16) -> Result<Nodes<'m>, Fault> {
         let bytes = map.bytes(self.page, map.page_size)?;
         self.verify(bytes)?;
@@ -83,7 +85,7 @@ impl<'a> Known<'a> {
 }
 
 impl Branch {
-    /// The checksums of a tree, from those of the pages of its file, by their numbers.
+    /// Builds the checksum tree from `checksums`, which is indexed by page number.
     pub fn first(map: &Map, tree: &Tree, checksums: &[u32]) -> Result<Self, Fault> {
         let of = |page: u64, _| match checksums.get(page as usize) {
             Some(checksum) => Ok(*checksum),
@@ -92,10 +94,10 @@ impl Branch {
         Branch::default().follow(map, 0, tree, &Verified::new(), of)
     }
 
-    /// The checksums of the tree that a commit has made of this one, which is `depth` pages deep.
+    /// Builds the checksum tree of the next commit. `depth` is that of the current tree.
     ///
-    /// An error if a page that the commit has replaced is damaged: the damage is in its copy.
-    /// Those that were `verified` for the commit are not looked at again.
+    /// Fails if a replaced page is damaged, since the commit has copied the damage. Pages in
+    /// `verified` are not checked again.
     pub fn next(
         &self,
         map: &Map,
@@ -108,8 +110,8 @@ impl Branch {
         })
     }
 
-    /// Compares the trees level by level, below the pages that they do not share. LMDB reuses no
-    /// page of a tree that is still read, so a number that is in both is the same page.
+    /// Compares the old and new tree level by level, skipping shared subtrees. LMDB reuses no page
+    /// of a tree that is being read, so equal numbers mean the same page.
     fn follow(
         &self,
         map: &Map,
@@ -120,7 +122,7 @@ impl Branch {
     ) -> Result<Self, Fault> {
         let mut was_used = vec![0_u64; map.length / map.page_size / 64 + 1];
         let bit = |page: u64| ((page / 64) as usize, 1 << (page % 64));
-        // The parents of the level in hand: old ones that are gone, and the children of new ones.
+        // The parents of the current level: replaced old branches, and the child lists of new ones.
         let mut replaced = vec![self];
         let mut fresh = vec![Vec::from_iter(Some(tree.root).filter(|root| *root != NO_PAGE))];
         let mut levels = Vec::new();
@@ -137,7 +139,7 @@ impl Branch {
                 for &page in &pages {
                     let (word, bit) = bit(page);
                     let known = if was_used.get(word).is_some_and(|word| word & bit != 0) {
-                        // Pages that stay keep their order.
+                        // Unchanged pages have the same order in both trees.
                         let mut passed = old.by_ref().inspect(|old| gone.push(*old));
                         let kept = passed.find(|old| old.page == page);
                         gone.pop();
@@ -163,7 +165,8 @@ impl Branch {
                 replaced.extend(old.branch.map(|branch| &**branch));
             }
         }
-        // From the leaves up: each level has the new branches that the one above lacks, in order.
+        // Build from the leaves up: each level's new branches fill the empty child slots above, in
+        // order.
         let mut made = Vec::new();
         for level in levels.into_iter().rev() {
             let mut new = made.into_iter().map(Arc::new);

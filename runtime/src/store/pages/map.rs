@@ -23,7 +23,7 @@ pub(super) struct Map {
 }
 
 impl Map {
-    /// Finds the map from one value in it: the first of the leaf page `leaf`. LMDB does not tell
+    /// Derives the map's address from `value`, the first value of page `leaf`. LMDB does not expose
     /// the address, and a second map would count each page twice as resident memory.
     ///
     /// # Safety
@@ -50,27 +50,27 @@ impl Map {
         Ok(Map { address, length, page_size, file })
     }
 
-    /// So many bytes from the beginning of a page on.
+    /// Returns `length` bytes from the start of `page`.
     pub fn bytes(&self, page: u64, length: usize) -> Result<&[u8], Fault> {
         let start = usize::try_from(page).ok().and_then(|page| page.checked_mul(self.page_size));
         let fits = |start: &usize| start.checked_add(length).is_some_and(|end| end <= self.length);
         let Some(start) = start.filter(fits) else {
             return damaged(format!("{length} bytes at page {page} lie outside of the file"));
         };
-        // SAFETY: the range lies in the map, which is there and does not change at these pages, as
-        // the caller of `around` has promised. The file is never shorter than the map.
+        // SAFETY: the range is within the map. The caller of `around` guarantees that the map is
+        // valid and these pages do not change. The file is never shorter than the map.
         #[allow(unsafe_code)]
         Ok(unsafe {
             slice::from_raw_parts(ptr::with_exposed_provenance(self.address + start), length)
         })
     }
 
-    /// A page of a tree, of this kind.
+    /// Returns a tree page, which must be of type `kind`.
     pub fn page(&self, number: u64, kind: u16) -> Result<Nodes<'_>, Fault> {
         Nodes::of(number, self.bytes(number, self.page_size)?, kind)
     }
 
-    /// The value of a node of a leaf.
+    /// Returns the value of a node of a leaf.
     pub fn value<'a>(&'a self, node: &Node<'a>) -> Result<&'a [u8], Fault> {
         if node.flags & IN_PAGES == 0 {
             return Ok(node.data);
@@ -84,14 +84,14 @@ impl Map {
     }
 }
 
-/// A page of a tree whose header is whole. Unlike in a [`Page`], nodes are read on demand.
+/// A tree page with a validated header. Unlike [`Page`], it parses nodes on demand.
 #[derive(Clone, Copy)]
 pub(super) struct Nodes<'a> {
     pub number: u64,
-    /// At least one.
+    /// Number of nodes; at least one.
     pub count: usize,
     pub bytes: &'a [u8],
-    /// Where the nodes begin.
+    /// Offset at which the nodes' data starts.
     upper: usize,
     kind: u16,
 }
@@ -102,20 +102,20 @@ impl<'a> Nodes<'a> {
         Ok(Nodes { number, count: (lower - PAGE_HEAD) / 2, bytes, upper, kind })
     }
 
-    /// How many bytes the nodes take.
+    /// Returns how many bytes the nodes take.
     pub fn used(&self) -> usize {
         self.bytes.len() - self.upper
     }
 
-    /// The node at an index below `count`.
+    /// Returns the node at an index below `count`.
     pub fn node(&self, at: usize) -> Result<Node<'a>, Fault> {
         let offset = self.offset(at);
         let node = Node::read(self.bytes, offset, self.kind).filter(|_| offset >= self.upper);
         node.map_or_else(|| self.leaves_it(offset), Ok)
     }
 
-    /// The index of the first node whose key is not below this one, and whether they are equal. The
-    /// first node of a branch has no key, and is below all.
+    /// Returns the index of the first node whose key is not below this one, and whether they are
+    /// equal. The first node of a branch has no key, and is below all.
     pub fn search(&self, key: &[u8]) -> Result<(usize, bool), Fault> {
         let (mut low, mut high) = (usize::from(self.kind != LEAF), self.count);
         while low < high {
@@ -133,7 +133,7 @@ impl<'a> Nodes<'a> {
         Ok((low, false))
     }
 
-    /// Of a branch: the index of the child below which this key belongs.
+    /// Returns the index of this branch's child that covers `key`.
     pub fn child_for(&self, key: &[u8]) -> Result<usize, Fault> {
         self.search(key).map(|(at, is_equal)| at - usize::from(!is_equal))
     }

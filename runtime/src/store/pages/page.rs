@@ -1,27 +1,27 @@
-//! A page of a tree, as it lies in the file.
+//! Parses a page of an LMDB tree.
 
 use super::{Fault, IN_PAGES, LEAF, NODE_HEAD, PAGE_HEAD, u16_at, u64_at, wrong};
 
-/// A page of a tree, whose nodes lie in it.
+/// A fully parsed and bounds-checked tree page.
 pub(super) struct Page<'a> {
     pub number: u64,
     pub nodes: Vec<Node<'a>>,
 }
 
-/// A node of a page.
+/// An entry of a page: a key with a value or a child pointer.
 pub(super) struct Node<'a> {
     pub key: &'a [u8],
     pub flags: u16,
-    /// Of a leaf: how long the value is.
+    /// Length of the value, in a leaf.
     pub length: usize,
-    /// Of a leaf: the value, or where its pages are.
+    /// In a leaf, the value or the number of its first overflow page.
     pub data: &'a [u8],
     low: u16,
     high: u16,
 }
 
 impl<'a> Page<'a> {
-    /// A page of this kind, if its header is whole and its nodes fill it.
+    /// Parses a page of type `kind`, and checks that its nodes have no gaps or overlaps.
     pub fn read(number: u64, bytes: &'a [u8], kind: u16) -> Result<Self, Fault> {
         let (lower, upper) = bounds(number, bytes, kind)?;
         let count = (lower - PAGE_HEAD) / 2;
@@ -49,7 +49,7 @@ impl<'a> Page<'a> {
     }
 }
 
-/// Where the offsets of a page of this kind end and its nodes begin, if its header is whole.
+/// Validates a page header. Returns the end of the offset array and the start of the nodes.
 pub(super) fn bounds(number: u64, bytes: &[u8], kind: u16) -> Result<(usize, usize), Fault> {
     if u64_at(bytes, 0) != number {
         return wrong(number, format_args!("says that it is page {}", u64_at(bytes, 0)));
@@ -67,7 +67,7 @@ pub(super) fn bounds(number: u64, bytes: &[u8], kind: u16) -> Result<(usize, usi
 }
 
 impl<'a> Node<'a> {
-    /// The node at this place of a page, if it lies in the page.
+    /// Parses the node at `offset`. Returns `None` if it extends beyond the page.
     pub fn read(bytes: &'a [u8], offset: usize, kind: u16) -> Option<Self> {
         let (head, rest) = bytes.get(offset..)?.split_at_checked(NODE_HEAD)?;
         let (low, high, flags) = (u16_at(head, 0), u16_at(head, 2), u16_at(head, 4));
@@ -81,12 +81,12 @@ impl<'a> Node<'a> {
         Some(Node { key, flags, length, data: rest.get(..data_length)?, low, high })
     }
 
-    /// How many bytes of its page it takes.
+    /// Returns the node's size within its page.
     pub fn size(&self) -> usize {
         NODE_HEAD + self.key.len() + self.data.len()
     }
 
-    /// Of a branch: the page that it leads to.
+    /// Returns the page number that a branch node points to.
     pub fn child(&self) -> u64 {
         u64::from(self.low) | u64::from(self.high) << 16 | u64::from(self.flags) << 32
     }

@@ -4,11 +4,11 @@
 //! older value, or leaves the map. So reads go through here, and pages are verified by their
 //! [`checksums`](super::checksums):
 //!
-//! - A point read verifies its leaf. It takes the numbers of pages from memory, so a damaged branch
-//!   can only lead it to another leaf of this commit, and there the key is beyond the first or the
-//!   last. Only then are the branches verified.
+//! - A point read verifies its leaf. Page numbers come from memory, so a damaged branch can only
+//!   lead to another leaf of this commit, where the key is out of range. Only in that case are the
+//!   branches verified.
 //! - A scan verifies every page that it passes.
-//! - A commit, which is LMDB's work, has the pages verified first that LMDB will read (`verify`).
+//! - Before a commit, the pages that LMDB will read are verified (`verify`).
 
 use std::fs::File;
 use std::iter;
@@ -27,7 +27,7 @@ use super::{
 };
 use crate::store::rows::{Open, Row, Way, open};
 
-/// So many bytes of the list of free pages are verified: its oldest part, which LMDB uses first.
+/// Bytes of the free list that are verified: its oldest part, which LMDB uses first.
 const FREE_LIST: usize = 1 << 20;
 
 /// Minimum bytes of adjacent free pages that count as space for a large row.
@@ -42,18 +42,19 @@ pub(in crate::store) struct Commit {
     about: Tree,
     /// `None` in a store that was opened without a full check.
     checksums: Option<Arc<Branch>>,
-    /// What [`Commit::bookkeeping`] was when this became the newest commit.
+    /// Result of [`Commit::bookkeeping`] right after this commit, to detect later damage.
     bookkeeping: u64,
     /// Cached result of [`Commit::bytes_in_free_runs`].
     free_runs: Arc<OnceLock<u64>>,
 }
 
 impl Commit {
-    /// The newest commit of a file. `checksums` are those of its pages, if it was checked.
+    /// Opens the newest commit. `checksums` has one entry per page, if the file was verified.
     ///
     /// # Safety
     ///
-    /// `identity` is the only value of the table `about`, and [`Map::around`] says the rest.
+    /// `identity` must be the only value of the table `about`, and meet the requirements of
+    /// [`Map::around`].
     #[allow(unsafe_code)]
     pub unsafe fn open(
         file: File,
@@ -63,7 +64,7 @@ impl Commit {
         let [_, meta] = metas(&file)?;
         let main = Walk::new(&file, &meta).main(&meta.main)?;
         let (rows, about, file) = (main.rows, main.about, Arc::new(file));
-        // SAFETY: passed on to the caller.
+        // SAFETY: the caller guarantees the requirements of `Map::around`.
         let map = unsafe { Map::around(identity, about.root, file, meta.page_size, map_size) }?;
         let checksums = checksums.map(|all| Branch::first(&map, &rows, all)).transpose()?;
         let checksums = checksums.map(Arc::new);
@@ -71,7 +72,7 @@ impl Commit {
             .with_bookkeeping()
     }
 
-    /// The same commit, after LMDB has mapped the file again.
+    /// Returns this commit at its new address after a remap.
     ///
     /// # Safety
     ///
@@ -79,12 +80,13 @@ impl Commit {
     #[allow(unsafe_code)]
     pub unsafe fn moved(&self, (identity, map_size): (&[u8], usize)) -> Result<Self, Fault> {
         let (file, page_size) = (Arc::clone(&self.map.file), self.map.page_size);
-        // SAFETY: passed on to the caller.
+        // SAFETY: the caller guarantees the requirements of `Map::around`.
         let map = unsafe { Map::around(identity, self.about.root, file, page_size, map_size) }?;
         Ok(Commit { map, ..self.clone() })
     }
 
-    /// The commit that was just made on top of this one, for which these pages were verified.
+    /// Opens the commit that was just made after this one. Pages in `verified` are not checked
+    /// again.
     pub fn next(&self, verified: &Verified) -> Result<Self, Fault> {
         let (map, number) = (self.map.clone(), self.meta.commit + 1);
         let page = number & 1;
@@ -106,22 +108,20 @@ impl Commit {
             .with_bookkeeping()
     }
 
-    /// The number of rows.
     pub fn entries(&self) -> u64 {
         self.rows.entries
     }
 
-    /// The number of leaf pages that the rows take.
+    /// Returns the number of leaf pages that the rows take.
     pub fn leaves(&self) -> u64 {
         self.rows.leaves
     }
 
-    /// How many bytes a page has.
     pub fn page_size(&self) -> usize {
         self.map.page_size
     }
 
-    /// The length of the map, how many of its bytes were ever used, and how many the rows take.
+    /// Returns the map's length, its high-water mark and the size of the rows' pages, in bytes.
     pub fn sizes(&self) -> (u64, u64, u64) {
         let Tree { branches, leaves, overflows, .. } = self.rows;
         let size = self.map.page_size as u64;
@@ -156,7 +156,6 @@ impl Commit {
         Ok(*self.free_runs.get_or_init(|| bytes as u64))
     }
 
-    /// The row at a key.
     pub fn row(&self, key: &[u8]) -> Result<Option<&[u8]>, Fault> {
         let Some(leaf) = self.descend(key, |_, _, _| Ok(()))? else { return Ok(None) };
         let leaf = leaf.read(&self.map, LEAF)?;
@@ -165,7 +164,7 @@ impl Commit {
             return self.open_row(&leaf.node(at)?).map(Some);
         }
         if self.checksums.is_none() {
-            // A key with a flipped bit is still at its place, which is where the search has ended.
+            // If the key is missing because of a flipped bit, it is next to where the search ended.
             for beside in at.saturating_sub(1)..leaf.count.min(at + 1) {
                 self.open_row(&leaf.node(beside)?)?;
             }
@@ -175,7 +174,7 @@ impl Commit {
         Ok(None)
     }
 
-    /// The rows of a range, up to the first error.
+    /// Returns the rows of a range, up to the first error.
     pub fn range<'a>(
         &'a self,
         range: Range<&'a [u8]>,
@@ -184,7 +183,7 @@ impl Commit {
     ) -> impl Iterator<Item = Result<Row<'a>, Fault>> {
         let near = way.near(&range);
         let mut leaves = Leaves::of(&self.map, &self.rows, self.checksums.as_deref(), near, way);
-        // The leaf in hand, and those of its nodes that are still to come.
+        // The current leaf, and the indexes of its remaining nodes.
         let mut leaf: Option<(Nodes<'_>, Range<usize>)> = None;
         let mut next = move || loop {
             let found =
@@ -215,7 +214,7 @@ impl Commit {
         })
     }
 
-    /// Verifies what LMDB keeps beside the rows. For the newest commit only.
+    /// Verifies LMDB's meta pages, main tree and free list. Valid only for the newest commit.
     pub fn verify_bookkeeping(&self) -> Result<(), Fault> {
         if self.bookkeeping()? == self.bookkeeping {
             return Ok(());
@@ -223,7 +222,7 @@ impl Commit {
         damaged("its meta pages, its tables or its list of free pages do not match their checksum")
     }
 
-    /// Verifies the header of a value that has pages of its own: LMDB frees as many as it says.
+    /// Verifies the header of a run of overflow pages, since LMDB frees as many as it states.
     pub(super) fn verify_run(&self, first: u64, head: &[u8], length: usize) -> Result<(), Fault> {
         let needed = (PAGE_HEAD + length).div_ceil(self.map.page_size) as u64;
         let fits = (needed..=(self.meta.last + 1).saturating_sub(first))
@@ -234,12 +233,13 @@ impl Commit {
         wrong(first, "is not the first page of a large value, which it should be")
     }
 
-    /// The leaves of the rows, from the one in which this key belongs.
+    /// Iterates over the leaves, starting at the one that covers `key`.
     pub(super) fn leaves_from<'a>(&'a self, key: &'a [u8]) -> Leaves<'a> {
         Leaves::of(&self.map, &self.rows, self.checksums.as_deref(), key, Way::Up)
     }
 
-    /// The leaf in which a key belongs. `passed` gets each branch, and the index of the child.
+    /// Finds the leaf that covers `key`. Calls `passed` with each branch and the chosen child's
+    /// index.
     pub(super) fn descend<'a>(
         &'a self,
         key: &[u8],
@@ -264,7 +264,8 @@ impl Commit {
         Ok(Commit { bookkeeping: self.bookkeeping()?, ..self })
     }
 
-    /// A checksum of both meta pages, the main tree, the identity, and the list of free pages.
+    /// Returns a checksum of both meta pages, the main tree, the identity, and the list of free
+    /// pages.
     fn bookkeeping(&self) -> Result<u64, Fault> {
         let (map, mut hash) = (&self.map, Xxh3Default::new());
         for page in [0, 1] {
@@ -299,7 +300,7 @@ pub(super) struct Leaves<'a> {
     map: &'a Map,
     depth: usize,
     way: Way,
-    /// Until the first leaf was found: the root, and a key that belongs in that leaf.
+    /// The root and the key to seek, until the first leaf is found.
     start: Option<(Known<'a>, &'a [u8])>,
     /// The branches above the last leaf, each with the index of the child that was taken.
     path: Vec<(Known<'a>, Nodes<'a>, usize)>,
@@ -311,7 +312,7 @@ impl<'a> Leaves<'a> {
         Leaves { map, depth: usize::from(tree.depth.min(DEEPEST)), way, start, path: Vec::new() }
     }
 
-    /// The next leaf, which has not been read.
+    /// Returns the next leaf, without reading or verifying it.
     pub fn next(&mut self) -> Result<Option<Known<'a>>, Fault> {
         let (mut known, key) = match self.start.take() {
             Some((root, key)) => (root, Some(key).filter(|key| !key.is_empty())),

@@ -1,9 +1,8 @@
-//! Reads all rows of a store again and again, slowly, to find damage in those that nobody asks for.
+//! Slowly and repeatedly verifies all rows, to find damage in those that nobody reads.
 //!
-//! Each step goes on behind the last key of the step before, in the commit that is the newest by
-//! then. Leaves and large values are read from the file and not through the map: so they do not
-//! become resident memory of the process, and a sector that cannot be read is an error and no
-//! signal.
+//! Each step resumes after the previous step's last key, in the newest commit. It reads the file
+//! instead of the map, so pages do not become resident, and a bad sector gives an error instead of
+//! a signal.
 
 use std::os::unix::fs::FileExt;
 use std::time::{Duration, Instant};
@@ -15,22 +14,22 @@ use crate::store::rows::open;
 
 /// The default rate, in bytes a second.
 const RATE: u64 = 1 << 20;
-/// A pass begins no sooner than this after the one before it: a small store is done at once.
+/// Minimum time between the starts of two passes, since a pass over a small store is instant.
 const PAUSE: Duration = Duration::from_secs(5);
 /// The shortest time between two steps.
 const BETWEEN: Duration = Duration::from_millis(250);
-/// A step ends after this time, however slow the disk is: commits wait for it.
+/// Time limit of a step, because commits wait for it.
 const LONGEST_STEP: Duration = Duration::from_millis(10);
 
-/// How far the scrub of a store is.
+/// Progress of a store's background verification.
 pub(in crate::store) struct Scrub {
-    /// In bytes a second.
+    /// Read rate in bytes per second.
     pub rate: u64,
     /// The last key that was verified. Empty between passes.
     after: Vec<u8>,
     /// When the last pass began.
     began: Instant,
-    /// Up to when the rate has been used up.
+    /// Time up to which the rate limit's budget has been spent.
     spent: Instant,
 }
 
@@ -55,7 +54,7 @@ impl Scrub {
         let allowed = (self.rate as f64 * unspent.as_secs_f64()) as u64;
         let is_enough = |read| read >= allowed || now.elapsed() >= LONGEST_STEP;
         let read = verify(commit, &mut self.after, is_enough)?;
-        // A large value may take more than was allowed.
+        // A large value may exceed the budget. The excess delays the next step.
         let debt = read.saturating_sub(allowed) as f64 / self.rate as f64;
         self.spent = now + Duration::from_secs_f64(debt);
         Ok(())
@@ -68,8 +67,8 @@ impl Scrub {
     }
 }
 
-/// Verifies the rows behind the key `after`, at least one, and moves it on; at the end it is empty.
-/// Returns how many bytes were read.
+/// Verifies at least one row after the key `after`, and advances that key, or clears it at the end.
+/// Returns the bytes read.
 fn verify(
     commit: &Commit,
     after: &mut Vec<u8>,

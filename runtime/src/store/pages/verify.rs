@@ -1,26 +1,26 @@
-//! What LMDB will read to make a commit, verified before it does.
+//! Verifies the pages that a commit will touch, before LMDB reads them.
 
 use super::checksums::{Known, Verified};
 use super::map::Nodes;
 use super::read::Commit;
 use super::{Fault, IN_PAGES, LEAF, PAGE_HEAD, u64_at};
 
-/// Goes through the keys of a commit to come, in ascending order.
+/// Verifies the pages for the keys of the next commit, which must come in ascending order.
 pub(in crate::store) struct Verifier<'a> {
     commit: &'a Commit,
     pub verified: Verified,
-    /// The leaf of the last key, and how many of its bytes the writes may leave.
+    /// The previous key's leaf, and a lower bound on its used bytes after the writes.
     leaf: Option<(Nodes<'a>, usize)>,
 }
 
 impl<'a> Verifier<'a> {
-    /// For writes on top of this commit, which is the newest.
+    /// Starts verifying writes on top of `commit`, which must be the newest.
     pub fn new(commit: &'a Commit) -> Result<Self, Fault> {
         commit.verify_bookkeeping()?;
         Ok(Verifier { commit, verified: Verified::new(), leaf: None })
     }
 
-    /// Verifies what LMDB reads to write or delete a key. Returns the value that the key has.
+    /// Verifies the pages that LMDB reads to write or delete `key`. Returns its current value.
     pub fn verify(&mut self, key: &[u8], is_deleted: bool) -> Result<Option<&'a [u8]>, Fault> {
         let Verifier { commit, verified, leaf: last } = self;
         let (commit, map) = (*commit, &commit.map);

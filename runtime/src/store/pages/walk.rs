@@ -1,7 +1,7 @@
-//! A walk through the trees of one commit, which follows every number before LMDB does.
+//! Traverses the trees of one commit, and checks every reference before LMDB follows it.
 //!
-//! Several walks share a deep tree. All of them pass the pages near its root; each subtree of
-//! [`SHARE`] levels is gone through by the walk that comes to it first.
+//! Several threads share a deep tree. All visit the pages near the root, and the first to reach a
+//! subtree of [`SHARE`] levels checks it.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -21,14 +21,14 @@ use crate::store::identity::IDENTITY;
 use crate::store::proof::Sum;
 use crate::store::{LONGEST_KEY, hex};
 
-/// How deep the subtrees are that one of several walks takes: about a hundred leaves.
+/// Depth of the subtrees that are divided among threads: about a hundred leaves each.
 const SHARE: u16 = 2;
-/// More walks than this get nothing done sooner.
+/// More threads than this bring no speed-up.
 const MOST_WALKS: usize = 8;
-/// Pages that are as close as this are read ahead together.
+/// Maximum distance between pages that share a read-ahead request.
 const NEAR: u64 = 8;
 
-/// The main tree: it names the others.
+/// Contents of LMDB's main tree: the other trees' descriptors and the commit record.
 pub(super) struct Main {
     pub rows: Tree,
     pub about: Tree,
@@ -38,9 +38,9 @@ pub(super) struct Main {
 /// How keys are ordered.
 #[derive(Clone, Copy, PartialEq)]
 enum Order {
-    /// As bytes.
+    /// Lexicographically.
     Bytes,
-    /// As one number of 8 bytes.
+    /// As 64-bit integers.
     Numbers,
 }
 
@@ -60,18 +60,18 @@ impl Order {
     }
 }
 
-/// What a tree is to be.
+/// Constraints that a tree must satisfy.
 struct Rules<'a> {
-    /// In messages.
+    /// The tree's name in error messages.
     name: &'a str,
     order: Order,
     /// Which flags a node of a leaf may have.
     nodes: &'a [u16],
-    /// The longest value that has pages of its own.
+    /// Maximum length of a value in overflow pages.
     longest: usize,
 }
 
-/// What lies between two separators.
+/// The key range that a subtree may contain.
 #[derive(Clone, Copy)]
 struct Between<'a> {
     low: Option<&'a [u8]>,
@@ -84,7 +84,7 @@ struct Entry<'a> {
     flags: u16,
     key: &'a [u8],
     value: &'a [u8],
-    /// Whether no other entry of its page comes before it.
+    /// Whether this is the first entry of its page.
     is_first: bool,
 }
 
@@ -96,25 +96,25 @@ pub(super) struct Walk<'a> {
     page_size: usize,
     last: u64,
     shared: Arc<Shared>,
-    /// How many subtrees that are to be shared it has come to.
+    /// Number of shared subtrees that this thread has reached.
     passed: u64,
-    /// Whether it notes the pages that every walk passes.
+    /// Whether this thread counts the pages near the root, which all threads visit.
     leads: bool,
-    /// Pages to read into.
+    /// Reusable page buffers.
     spare: Vec<Vec<u8>>,
-    /// A value that has pages of its own.
+    /// Buffer for a value in overflow pages.
     large: Vec<u8>,
-    /// What was found of the tree in hand.
+    /// Pages and entries counted so far in the current tree.
     found: Tree,
 }
 
-/// What walks through the same trees have in common.
+/// State shared by the threads that check one commit.
 struct Shared {
-    /// A bit for each page: whether it is in use, or free.
+    /// One bit per page, set once it is found in a tree or in the free list.
     seen: Vec<AtomicU64>,
-    /// How many of the subtrees that are to be shared have been taken. No walk has passed more.
+    /// Number of subtrees that threads have claimed. No thread's `passed` is higher.
     taken: AtomicU64,
-    /// Of each page of a tree that was read, by its number. Empty where they are not wanted.
+    /// Checksums by page number; empty if they are not collected.
     checksums: Vec<AtomicU32>,
 }
 
@@ -123,13 +123,13 @@ impl<'a> Walk<'a> {
         Self::with(file, meta, Vec::new())
     }
 
-    /// A walk that notes the [`checksums`](Self::checksums) of the pages that it reads.
+    /// Creates a walk that collects the [`checksums`](Self::checksums) of the pages that it reads.
     pub fn noting(file: &'a File, meta: &Meta) -> Self {
         Self::with(file, meta, (0..=meta.last).map(|_| AtomicU32::new(0)).collect())
     }
 
     fn with(file: &'a File, meta: &Meta, checksums: Vec<AtomicU32>) -> Self {
-        // The meta page was found to lie in the file, so this is a small part of the file's length.
+        // `meta.last` was checked against the file's length, which bounds this allocation.
         let words = meta.last / 64 + 1;
         let seen: Vec<_> = (0..words).map(|_| AtomicU64::new(0)).collect();
         seen[0].store(0b11, Relaxed);
@@ -147,19 +147,19 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// The checksums that were noted, by the numbers of pages.
+    /// Returns the collected checksums, by page number.
     pub fn checksums(&self) -> Vec<u32> {
         self.shared.checksums.iter().map(|checksum| checksum.load(Relaxed)).collect()
     }
 
-    /// The highest page that was found in use, or free.
+    /// Returns the highest page number found in a tree or in the free list.
     pub fn highest(&self) -> u64 {
         let words = self.shared.seen.iter().map(|word| word.load(Relaxed));
         let bits = (0..).zip(words).filter_map(|(at, word)| Some((at, word.checked_ilog2()?)));
         bits.map(|(at, bit): (u64, u32)| 64 * at + u64::from(bit)).max().unwrap_or(1)
     }
 
-    /// Another walk through what this one is about to go through.
+    /// Creates a walk for another thread that shares this one's work.
     fn beside(&self) -> Self {
         let shared = Arc::clone(&self.shared);
         let (spare, large, found) = (Vec::new(), Vec::new(), Tree::default());
@@ -192,7 +192,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// The record of the store's identity.
+    /// Checks the table `about`, and returns its identity record.
     pub fn about(&mut self, tree: &Tree) -> Result<Option<Vec<u8>>, Fault> {
         let rules = Rules { name: ABOUT, order: Order::Bytes, nodes: &[0], longest: 0 };
         let mut identity = None;
@@ -206,7 +206,7 @@ impl<'a> Walk<'a> {
         Ok(identity)
     }
 
-    /// Goes through all rows, with a walk for each processor if there are many.
+    /// Checks all rows, with one thread per processor if the tree is deep.
     pub fn rows(&mut self, tree: &Tree, each: &EachRow<'_>) -> Result<Sum, Fault> {
         let nodes = &[0, IN_PAGES];
         let rules = &Rules { name: ROWS, order: Order::Bytes, nodes, longest: LONGEST_ROW };
@@ -216,7 +216,7 @@ impl<'a> Walk<'a> {
         };
         let others: Vec<_> = (1..walks).map(|_| self.beside()).collect();
         let parts: Vec<_> = thread::scope(|scope| {
-            // A thread that the system refuses is not needed.
+            // If a thread cannot start, the others do its share.
             let go = |mut walk: Walk<'a>| {
                 thread::Builder::new().spawn_scoped(scope, move || walk.part(rules, tree, each))
             };
@@ -237,7 +237,7 @@ impl<'a> Walk<'a> {
         Ok(all)
     }
 
-    /// Goes through the rows that no other walk has taken, and says what it found.
+    /// Checks the subtrees that no other thread has claimed. Returns their counts and digest.
     fn part(
         &mut self,
         rules: &Rules<'_>,
@@ -254,14 +254,14 @@ impl<'a> Walk<'a> {
                 Ok(())
             });
         if gone.is_err() {
-            // The other walks have no more to take.
+            // Stop the other threads by claiming all remaining subtrees.
             self.shared.taken.store(u64::MAX, Relaxed);
         }
         gone.map(|()| (self.found, sum))
     }
 
-    /// The list of free pages: for each commit, those that it made free, in descending order,
-    /// behind their number.
+    /// Checks the free list. Each commit's entry is a count, and its freed pages in descending
+    /// order.
     pub fn free(&mut self, meta: &Meta) -> Result<(), Fault> {
         let rules = Rules {
             name: "the list of free pages",
@@ -298,7 +298,7 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// Goes through a tree, and compares it with its description.
+    /// Checks a tree, and compares its counts with its descriptor.
     fn tree(&mut self, rules: &Rules<'_>, tree: &Tree, each: &mut Each<'_>) -> Result<(), Fault> {
         self.go_through(rules, tree, each)?;
         self.is_as_described(rules, tree)
@@ -329,7 +329,7 @@ impl<'a> Walk<'a> {
         damaged(format!("{} is said to be {tree:?}, and is {:?}", rules.name, self.found))
     }
 
-    /// Notes that a page is used, or free, which it may be once.
+    /// Marks a page as referenced. Fails if it is out of range or already marked.
     fn see(&mut self, page: u64, by: &str) -> Result<(), Fault> {
         if page < 2 || page > self.last {
             return wrong(
@@ -344,7 +344,7 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// Whether no other walk has come to this subtree, one of those that are to be shared.
+    /// Claims the next subtree. Returns `false` if another thread has claimed it.
     fn is_first(&mut self) -> bool {
         let at = self.passed;
         self.passed += 1;
@@ -392,7 +392,7 @@ impl<'a> Walk<'a> {
         each: &mut Each<'_>,
     ) -> Result<(), Fault> {
         let number = page.number;
-        // LMDB may leave a branch of one child in its own list, and nowhere else.
+        // LMDB allows a branch with one child only in its free list.
         if page.nodes.len() < 2 && rules.order == Order::Bytes {
             return wrong(number, "is a branch with one child");
         }
@@ -459,12 +459,12 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// How many pages a value of this length takes.
+    /// Returns how many pages a value of this length takes.
     fn pages(&self, length: usize) -> u64 {
         (PAGE_HEAD + length).div_ceil(self.page_size) as u64
     }
 
-    /// Reads a value that has pages of its own, with the header before it.
+    /// Reads a value from overflow pages into `self.large`, including the page header.
     fn large(&mut self, rules: &Rules<'_>, first: u64, length: usize) -> Result<(), Fault> {
         let mut head = [0; PAGE_HEAD];
         self.see(first, rules.name)?;
@@ -478,7 +478,7 @@ impl<'a> Walk<'a> {
             return wrong(first, format_args!("has {pages} pages for a value of {length} bytes"));
         }
         for page in first + 1..first + pages {
-            // Ends at the file's last page, whatever the number says.
+            // This fails at the end of the file, so a corrupt count cannot prolong the loop.
             self.see(page, rules.name)?;
         }
         self.found.overflows += pages;
@@ -490,8 +490,7 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// Tells the system which runs of pages are read next, in the order in which they lie in the
-    /// file.
+    /// Prefetches runs of pages, given as (first, count), in file order.
     fn read_ahead(&self, runs: impl Iterator<Item = (u64, u64)>) {
         let runs = runs.filter(|(first, _)| *first <= self.last);
         let mut runs: Vec<_> = runs.collect();

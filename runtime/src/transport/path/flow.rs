@@ -1,46 +1,45 @@
 //! Keeps datagrams of packed messages from overflowing a peer's socket buffer.
 //!
-//! Each probe says how much had been sent before it, and its echo shows that the peer has taken
-//! that much from its socket, or never will. What exceeds a window beyond that waits here, in
-//! order, as it would in a larger buffer of the peer. Nothing is sent twice.
+//! Each probe carries the amount sent before it, and its echo shows that this much has left the
+//! peer's buffer or was lost. Datagrams more than a window beyond that are queued here, in order.
+//! Nothing is retransmitted.
 //!
-//! Only a peer that answers holds anything up: before its first echo, and after [`STALLED`] without
-//! one, datagrams leave at once.
+//! Flow control is off before the first echo, and after [`STALLED`] without one.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 /// How long datagrams wait for a peer that does not answer.
 const STALLED: Duration = Duration::from_millis(500);
-/// How many bytes wait at most.
+/// Capacity of the send queue in bytes.
 const WAITING: usize = 8 << 20;
 
-/// Amounts are in bytes of a socket buffer: see [`cost`].
+/// Flow control for one peer. Amounts are bytes of socket buffer, as estimated by [`cost`].
 pub(super) struct Flow {
     window: u64,
     sent: u64,
-    /// What the last probe said.
+    /// Value of `sent` at the last probe.
     marked: u64,
-    /// What the newest echo said; `None` while the peer does not answer.
+    /// Amount that echoes have confirmed; `None` while the peer does not answer.
     taken: Option<u64>,
     waiting: VecDeque<Vec<u8>>,
     waiting_bytes: usize,
-    /// When the last echo came, or the first of those that wait, if that was later.
+    /// Time of the last echo, or at which the queue became non-empty, whichever is later.
     moved: Instant,
 }
 
-/// What becomes of a datagram.
+/// Flow control's decision on a datagram.
 #[derive(Debug, Eq, PartialEq)]
 pub(in crate::transport) enum Admitted {
-    /// When it is to be sent now.
+    /// The caller should send it now.
     Now,
-    /// When a copy of it waits.
+    /// A copy was queued.
     Later,
-    /// When too much waits already.
+    /// It is dropped, because the queue is full.
     Never,
 }
 
-/// About what Linux charges a socket buffer for a datagram of this length.
+/// Estimates what Linux charges a socket buffer for a datagram of this length.
 fn cost(length: usize) -> u64 {
     (length + length / 2 + 768) as u64
 }
@@ -67,7 +66,7 @@ impl Flow {
         Admitted::Later
     }
 
-    /// The next datagram that has waited, if it is to be sent now.
+    /// Dequeues the next datagram, if the window allows.
     pub fn release(&mut self, now: Instant) -> Option<Vec<u8>> {
         if self.is_waiting() && now >= self.moved + STALLED {
             self.stop_waiting();
@@ -78,7 +77,7 @@ impl Flow {
         Some(datagram)
     }
 
-    /// Holds nothing up until the next echo.
+    /// Turns flow control off until the next echo.
     pub fn stop_waiting(&mut self) {
         self.taken = None;
     }
@@ -87,18 +86,18 @@ impl Flow {
         !self.waiting.is_empty()
     }
 
-    /// Whether so much was sent since the last probe that it is time for another.
+    /// Returns whether so much was sent since the last probe that it is time for another.
     pub fn wants_mark(&self) -> bool {
         self.sent - self.marked > self.window / 4
     }
 
-    /// What a probe says that leaves now.
+    /// Records that a probe is sent, and returns the amount sent so far for it to carry.
     pub fn mark(&mut self) -> u64 {
         self.marked = self.sent;
         self.sent
     }
 
-    /// The echo of a probe has come, and this is the window from now on.
+    /// Records that the peer has confirmed `mark`, and sets the new window.
     pub fn echoed(&mut self, mark: u64, window: usize, now: Instant) {
         self.taken = self.taken.max(Some(mark.min(self.sent)));
         (self.window, self.moved) = (window as u64, now);

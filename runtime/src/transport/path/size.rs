@@ -1,36 +1,36 @@
-//! How long a datagram may be on the path to a peer (after RFC 8899).
+//! Path MTU discovery, after RFC 8899.
 //!
-//! Where a tunnel drops long datagrams, nothing tells their sender. So only a size is used that a
-//! padded probe has shown to pass within the last [`VALID`], and else [`BASE`]. The first probe has
-//! the full MTU; if that is too long, the search goes on by halves. A size is too long when
-//! [`TRIES`] probes of it in a row were lost while a short one behind each was answered.
+//! A tunnel may drop large datagrams silently. So a size above [`BASE`] is used only if a padded
+//! probe has confirmed it within [`VALID`]. The search tries the full MTU first, and then bisects.
+//! A size is too large if [`TRIES`] consecutive probes were lost while the short probe after each
+//! was answered.
 
 use std::time::{Duration, Instant};
 
-/// What passes an IP MTU of 1280, with the headers of IPv6 and UDP.
+/// The UDP payload that fits IPv6's minimum MTU of 1280.
 pub(in crate::transport) const BASE: usize = 1232;
-/// The search goes no lower: every IPv4 host takes this much.
+/// Lower bound of the search, which every IPv4 host accepts.
 const LEAST: usize = 512;
 const TRIES: u8 = 5;
 /// How often the size in use is probed again.
 const CONFIRM: Duration = Duration::from_millis(200);
 /// For how long a size above [`BASE`] is used after a probe of it was answered.
 const VALID: Duration = Duration::from_millis(700);
-/// After how long a path that was narrow is searched again.
+/// Delay before a path with a reduced MTU is searched again.
 const RAISE: Duration = Duration::from_secs(60);
 
-/// Invariant: `good < bad <= mtu + 1`.
+/// A binary search for the path MTU. Invariant: `good < bad <= mtu + 1`.
 pub(super) struct Search {
     mtu: usize,
-    /// The longest size that has passed, or is taken to.
+    /// The largest size that is known or assumed to get through.
     good: usize,
-    /// When it last did.
+    /// When a probe last confirmed `good`.
     confirmed: Option<Instant>,
     /// The shortest size that does not pass.
     bad: usize,
     /// Which size was lost last, and how often in a row.
     lost: (usize, u8),
-    /// What the last search found.
+    /// Result of the last completed search.
     found: Option<usize>,
     /// When the next search may begin.
     raise: Option<Instant>,
@@ -42,22 +42,22 @@ impl Search {
         Search { mtu, good, confirmed: None, bad: mtu + 1, lost: (0, 0), found: None, raise: None }
     }
 
-    /// The longest datagram to send.
+    /// Returns the longest datagram to send.
     pub fn size(&self, now: Instant) -> usize {
         if self.is_confirmed(now, VALID) { self.good } else { self.good.min(BASE) }
     }
 
-    /// The same, for a peer that answers no probes.
+    /// Returns the datagram size for a peer that answers no probes.
     pub fn unprobed(&self) -> usize {
         self.found.unwrap_or(self.mtu)
     }
 
-    /// Whether a search has begun and not ended, or has yet to begin.
+    /// Returns whether a search is pending or in progress.
     pub fn is_open(&self) -> bool {
         self.mtu > BASE && self.found != Some(self.good)
     }
 
-    /// The size to probe now, if any.
+    /// Returns the size to probe now, if any.
     pub fn candidate(&mut self, now: Instant) -> Option<usize> {
         if self.mtu <= BASE {
             return None;
@@ -77,7 +77,7 @@ impl Search {
         }
     }
 
-    /// A probe of this size was answered.
+    /// Records that a probe of this size was answered.
     pub fn passed(&mut self, size: usize, now: Instant) {
         if (self.good..self.bad).contains(&size) {
             (self.good, self.confirmed) = (size, Some(now));
@@ -85,7 +85,7 @@ impl Search {
         }
     }
 
-    /// A probe of this size was not answered, and a short one behind it was.
+    /// Records that a probe of this size was lost, while the short one after it was answered.
     pub fn was_lost(&mut self, size: usize) {
         self.lost = (size, if self.lost.0 == size { self.lost.1 + 1 } else { 1 });
         if self.lost.1 < TRIES {
@@ -100,7 +100,7 @@ impl Search {
         }
     }
 
-    /// The size that a search has just found, if it is not the one that was expected.
+    /// Returns the result of a search that has just finished, if the MTU has changed.
     pub fn news(&mut self, now: Instant) -> Option<usize> {
         let is_over = self.bad == self.good + 1 && (self.confirmed.is_some() || self.good == LEAST);
         if !is_over || self.found == Some(self.good) {
@@ -120,7 +120,7 @@ impl Search {
 mod tests {
     use super::*;
 
-    /// Probes a path for some seconds, and returns what was news.
+    /// Probes a simulated path with MTU `passes`, and returns the reported changes.
     fn probe(search: &mut Search, now: &mut Instant, passes: usize, seconds: u32) -> Vec<usize> {
         let mut news = Vec::new();
         for _ in 0..seconds * 100 {

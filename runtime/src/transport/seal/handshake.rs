@@ -1,44 +1,43 @@
-//! How a node learns which start of a peer is the newest.
+//! The handshake by which a node learns a peer's current boot id.
 //!
-//! A node *asks* a peer with a number that it never uses again, and the peer repeats the number
-//! beside its own start. So the answer was made after the question: the start in it was alive then,
-//! however old other datagrams are that still arrive. Only an answer tells the start of a peer;
-//! anything else that names another one is a reason to ask.
+//! A node sends a unique number as a *challenge*, and the peer returns it with its boot id. That
+//! proves the id fresh, whatever old datagrams still arrive. Only such a response changes the known
+//! id; any other message with a different id just triggers a challenge.
 //!
-//! A node asks:
+//! A node sends a challenge:
 //! - when it does not know the peer yet;
-//! - when a peer calls from a start that is not the one it knows;
-//! - again after some seconds ([`Side::ask`]). An answer may come so late that the peer has begun
-//!   anew since, and the calls that said so may be lost.
+//! - when the peer's handshake has an unknown boot id;
+//! - every few seconds ([`Side::ask`]), because the peer may have restarted since its response, and
+//!   its own handshakes may be lost.
 //!
-//! It repeats the question until it is answered. Both nodes ask, and a call may answer and ask, so
-//! three calls make a link both ways. The tests below explore this to the end for two nodes that
-//! begin anew, over a network that loses, reorders and repeats everything for ever.
+//! A challenge is repeated until it is answered. One message can carry a response and a challenge,
+//! so three establish both directions. The tests check this exhaustively for two restarting nodes,
+//! on a network that loses, reorders and repeats messages.
 
 use crate::transport::wire::Call;
 
-/// What one node knows of a peer.
+/// One node's handshake state for a peer.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub(super) struct Side {
-    /// The start of the peer by its newest answer; 0 before there was one.
+    /// The peer's boot id from its latest response; 0 before the first.
     pub theirs: u128,
-    /// The question that waits for an answer; 0 for none.
+    /// The unanswered challenge; 0 for none.
     pub asks: u64,
 }
 
 impl Side {
-    /// Asks with this number, unless a question waits already.
+    /// Makes `number` the challenge, unless one is already pending.
     pub fn ask(&mut self, number: u64) {
         if self.asks == 0 {
             self.asks = number;
         }
     }
 
-    /// Hears a call of the peer, in the node whose start is `me`; what to answer. The number is for
-    /// a question, if there is one to be asked.
+    /// Processes a peer's handshake message, and returns the reply. `me` is this node's boot id,
+    /// and `number` a fresh challenge in case one is needed.
     pub fn hear(&mut self, me: u128, call: &Call, number: u64) -> Option<Call> {
         if call.start == me {
-            // What this node said itself, sent back.
+            // This node's own message was reflected back.
             return None;
         }
         if self.asks != 0 && call.answers == (me, self.asks) {
@@ -56,17 +55,17 @@ mod tests {
     use super::*;
     use std::collections::{BTreeSet, HashMap, VecDeque};
 
-    /// How many starts each node has.
+    /// How many times each node boots.
     const STARTS: u128 = 2;
-    /// How many questions each start has.
+    /// Maximum challenges per boot.
     const QUESTIONS: u64 = 2;
 
     #[derive(Clone, Copy, Eq, PartialEq)]
     enum Lacks {
         Nothing,
-        /// Every question has the same number.
+        /// Every challenge has the same number.
         NewNumbers,
-        /// A node that has an answer never asks again by itself.
+        /// A node never repeats a successful handshake on its own.
         AskingAgain,
     }
 
@@ -77,13 +76,12 @@ mod tests {
         side: Side,
     }
 
-    /// Two nodes, and what they have said: any of it may arrive at any time, once, often or never.
-    /// Starts of the one are odd and those of the other even, and both are numbered upwards.
+    /// Two nodes and their sent messages, each of which may arrive any number of times. Boot ids
+    /// ascend, and are odd for one node and even for the other.
     #[derive(Clone, Debug, Eq, Hash, PartialEq)]
     struct Pair {
         nodes: [Node; 2],
-        /// Questions and answers, with the start that said them. A call that has both is one after
-        /// the other to its receiver.
+        /// Sent messages as (boot id, challenge, response). One with both is modelled as two.
         calls: BTreeSet<(u128, u64, (u128, u64))>,
     }
 
@@ -94,7 +92,7 @@ mod tests {
             pair
         }
 
-        /// Repeats the question, if one waits.
+        /// Resends the node's pending challenge, if any.
         fn say(&mut self, node: usize) {
             let Node { start, side, .. } = self.nodes[node];
             if side.asks != 0 {
@@ -102,7 +100,7 @@ mod tests {
             }
         }
 
-        /// Whether each node seals for the present start of the other.
+        /// Returns whether each node knows the other's current boot id.
         fn is_linked(&self) -> bool {
             let [one, other] = &self.nodes;
             (one.side.theirs, other.side.theirs) == (other.start, one.start)
@@ -110,7 +108,7 @@ mod tests {
 
         fn next(&self, lacks: Lacks) -> Vec<Self> {
             let mut next = Vec::new();
-            // Everything is lost for good.
+            // The network loses all messages in flight.
             let mut lost = Pair { calls: BTreeSet::new(), ..self.clone() };
             (0..2).for_each(|node| lost.say(node));
             next.push(lost);
@@ -129,7 +127,7 @@ mod tests {
             for (start, asks, answers) in &self.calls {
                 let (start, asks, answers) = (*start, *asks, *answers);
                 let call = Call { src: 0.into(), key: 0, start, asks, answers };
-                // What odd starts say arrives at the node with even ones.
+                // The parity of the sender's boot id identifies the receiver.
                 next.push(self.after((start % 2) as usize, lacks, |to, number| {
                     let answer = to.side.hear(to.start, &call, number)?;
                     Some((answer.start, 0, answer.answers))
@@ -140,7 +138,8 @@ mod tests {
             next
         }
 
-        /// After a step of one node, which may use a new number for a question, and answer.
+        /// Returns the state after a step of one node, which may start a challenge and send a
+        /// response.
         fn after(
             &self,
             node: usize,
@@ -167,9 +166,9 @@ mod tests {
     #[derive(Debug, Eq, PartialEq)]
     struct Explored {
         states: usize,
-        /// Some node went back to an older start of its peer.
+        /// Whether a node ever reverted to an older boot id of its peer.
         goes_back: bool,
-        /// From some state, in which both have questions left, no way leads to a link.
+        /// Whether some state cannot reach a session, although both nodes have challenges left.
         is_stuck: bool,
     }
 

@@ -1,4 +1,4 @@
-//! The cluster's key, and what follows from it.
+//! The cluster key, and the keys derived from it.
 
 use std::fmt::{self, Debug, Formatter};
 use std::io;
@@ -8,15 +8,15 @@ use ring::{hkdf, hmac};
 
 use crate::transport::wire::{self, CLEAR, HEADER, Header};
 
-/// A secret that all nodes of a cluster share: 256 random bits. A program that has it is a node.
+/// A 256-bit secret that all nodes of a cluster share. Any program that has it can act as a node.
 ///
-/// Nothing is sealed with the key itself. Each use has a key of its own, by HKDF-Expand of RFC
-/// 5869, whose first half (extraction) is for secrets that are not uniformly random.
+/// It is never used directly. Each purpose derives its own key by HKDF-Expand (RFC 5869). The
+/// extract step is unnecessary for a uniformly random secret.
 #[derive(Clone, Eq, PartialEq)]
 pub struct Key([u8; 32]);
 
 impl Key {
-    /// A key that no cluster has.
+    /// Generates a random key.
     ///
     /// # Errors
     /// When the system gives no random numbers.
@@ -26,17 +26,17 @@ impl Key {
         Ok(Self(bytes))
     }
 
-    /// The key of these bytes.
+    /// Creates a key from its secret bytes.
     pub fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
 
-    /// The secret itself, for the one file that holds it.
+    /// Returns the secret bytes, for writing the key file.
     pub fn secret(&self) -> &[u8; 32] {
         &self.0
     }
 
-    /// What the key is called where people read it. It tells nothing of the secret.
+    /// Returns a short fingerprint for display, which does not reveal the secret.
     pub fn name(&self) -> String {
         format!("{:08x}", self.number())
     }
@@ -45,7 +45,7 @@ impl Key {
         u32::from_le_bytes(self.derive(&[b"chainring name"]))
     }
 
-    /// What signs calls, and proves them.
+    /// Derives the key that signs and verifies handshakes.
     pub(super) fn signer(&self) -> hmac::Key {
         hmac::Key::new(hmac::HMAC_SHA256, &self.derive::<32>(&[b"chainring call"]))
     }
@@ -60,7 +60,7 @@ impl Key {
 }
 
 impl Debug for Key {
-    /// Says which it is, and not the secret: keys are in configurations, and those in logs.
+    /// Prints only the fingerprint, since configurations with keys end up in logs.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "Key({})", self.name())
     }
@@ -74,20 +74,20 @@ impl hkdf::KeyType for Length {
     }
 }
 
-/// One direction of a link: what its sender seals with, and its receiver opens with.
+/// The encryption key for one direction of a session.
 pub(in crate::transport) struct Way {
-    /// What datagrams call it. Never 0, which stands for links that are not sealed.
+    /// The session id in datagram headers. Never 0, which means unencrypted.
     pub name: u32,
     key: LessSafeKey,
 }
 
 impl Way {
-    /// The way from the node with one start to the node with another.
+    /// Derives the key for one direction from the sender's and the receiver's boot ids.
     pub fn new(key: &Key, from: u128, to: u128) -> Self {
         Self::derived(key, b"chainring link", from, to)
     }
 
-    /// The way of one request, or of a reply to the request with the salt `answered`.
+    /// Derives the key for one request, or for the reply to the request with salt `answered`.
     pub fn once(key: &Key, salt: u128, answered: u128) -> Self {
         Self::derived(key, b"chainring once", salt, answered)
     }
@@ -101,7 +101,7 @@ impl Way {
         Self { name: name.max(1), key: LessSafeKey::new(key) }
     }
 
-    /// Seals a datagram in its place. No two may have the same number.
+    /// Encrypts a datagram in place. `number` is the nonce, and must never be reused.
     pub fn seal(&self, datagram: &mut [u8], number: u64) {
         let (head, body) = datagram.split_at_mut(HEADER);
         let clear = Aad::from(&head[..CLEAR]);
@@ -110,7 +110,7 @@ impl Way {
         wire::close(datagram, self.name, number, tag.as_ref());
     }
 
-    /// Opens a datagram in its place; `None` if it is not one that was sealed so.
+    /// Decrypts a datagram in place. Returns `None` if authentication fails.
     pub fn open<'a>(&self, header: &Header, datagram: &'a mut [u8]) -> Option<&'a [u8]> {
         let (head, body) = datagram.split_at_mut(HEADER);
         let (nonce, clear, tag) = (nonce(header.number), &head[..CLEAR], Tag::from(header.tag));
