@@ -88,6 +88,9 @@ fn bad_requests_are_refused_and_idle_connections_keep_no_probe_out() {
         ("*1\r\n$4\r\nPING\r\n", 400),
         ("GET /../cluster.key HTTP/1.1\r\n\r\n", 404),
         ("POST /metrics HTTP/1.1\r\nContent-Length: 2\r\n\r\nhi", 405),
+        ("OPTIONS /health/live HTTP/1.0\r\n\r\n", 200),
+        ("GET http://localhost:1/metrics?a=/b HTTP/1.1\r\n\r\n", 200),
+        ("GET http://localhost/nothing HTTP/1.1\r\n\r\n", 404),
         (&long, 431),
         (&many, 431),
     ] {

@@ -1,11 +1,11 @@
-//! As much of HTTP/1.1 as browsers, probes and Prometheus need: one `GET` or `HEAD` a connection.
+//! As much of HTTP/1.1 as browsers, probes and Prometheus need: one request per connection.
 //!
 //! The size of a request, the life of a connection and the number of connections are bounded.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::io;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
@@ -61,9 +61,11 @@ impl Response {
         };
         format!(
             "HTTP/1.1 {status} {reason}\r\nContent-Type: {content_type}\r\nContent-Length: {}\r\n\
-             Allow: GET, HEAD\r\nCache-Control: no-store\r\nConnection: close\r\n\
+             Date: {}\r\nAllow: GET, HEAD, OPTIONS\r\nCache-Control: no-store\r\n\
+             Connection: close\r\n\
              Content-Security-Policy: {POLICY}\r\nX-Content-Type-Options: nosniff\r\n\r\n{}",
             body.len(),
+            httpdate::fmt_http_date(SystemTime::now().max(SystemTime::UNIX_EPOCH)),
             if with_body { body } else { "" }
         )
     }
@@ -129,7 +131,7 @@ where
     timeout(LINGER, tokio::io::copy(&mut rest, &mut nowhere)).await?.map(drop)
 }
 
-/// The path of a request, and whether its response has a body. `None` if it is not complete.
+/// Returns the path of a request and whether its response has a body, or `None` if incomplete.
 fn parse(bytes: &[u8]) -> Result<Option<(String, bool)>, Response> {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS];
     let mut request = httparse::Request::new(&mut headers);
@@ -146,9 +148,16 @@ fn parse(bytes: &[u8]) -> Result<Option<(String, bool)>, Response> {
             ));
         }
     }
-    let path = request.path.and_then(|target| target.split('?').next()).unwrap_or_default();
+    let target = request.path.and_then(|target| target.split('?').next()).unwrap_or_default();
+    let path = match target.strip_prefix("http://") {
+        Some(url) => url.find('/').map_or("/", |at| &url[at..]),
+        None => target,
+    };
     match request.method {
-        Some(method @ ("GET" | "HEAD")) => Ok(Some((path.to_string(), method == "GET"))),
+        // HAProxy's health check uses `OPTIONS`, so that gets the same status as `GET`.
+        Some(method @ ("GET" | "HEAD" | "OPTIONS")) => {
+            Ok(Some((path.to_string(), method != "HEAD")))
+        }
         _ => Err(Response::text(405, "this port changes nothing: use GET")),
     }
 }
