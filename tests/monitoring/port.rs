@@ -91,6 +91,10 @@ fn bad_requests_are_refused_and_idle_connections_keep_no_probe_out() {
         ("OPTIONS /health/live HTTP/1.0\r\n\r\n", 200),
         ("GET http://localhost:1/metrics?a=/b HTTP/1.1\r\n\r\n", 200),
         ("GET http://localhost/nothing HTTP/1.1\r\n\r\n", 404),
+        ("GET /metrics HTTP/1.1\r\nhost: localhost.example:80\r\n\r\n", 403),
+        ("GET /health/live HTTP/1.1\r\nHost: node.example\r\n\r\n", 200),
+        ("GET / HTTP/1.1\r\nHost: LocalHost:80\r\n\r\n", 200),
+        ("GET / HTTP/1.1\r\nHost: [::1]:80\r\n\r\n", 200),
         (&long, 431),
         (&many, 431),
     ] {

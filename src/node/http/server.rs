@@ -5,6 +5,7 @@
 use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::io;
+use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -53,6 +54,7 @@ impl Response {
         let reason = match status {
             200 => "OK",
             400 => "Bad Request",
+            403 => "Forbidden",
             404 => "Not Found",
             405 => "Method Not Allowed",
             431 => "Request Header Fields Too Large",
@@ -78,6 +80,7 @@ pub(super) async fn serve<R>(
 ) where
     R: Future<Output = Response> + Send + 'static,
 {
+    let is_loopback = listener.local_addr().is_ok_and(|address| address.ip().is_loopback());
     let (mut tasks, mut open) = (JoinSet::new(), VecDeque::<AbortHandle>::new());
     loop {
         let Ok((stream, _)) = listener.accept().await else {
@@ -92,7 +95,7 @@ pub(super) async fn serve<R>(
         {
             oldest.abort();
         }
-        let exchange = timeout(LIFETIME, exchange(stream, respond.clone()));
+        let exchange = timeout(LIFETIME, exchange(stream, is_loopback, respond.clone()));
         // A client that has gone, or is too slow, is of no interest.
         open.push_back(tasks.spawn(async { drop(exchange.await) }));
         // The closed connection gives its descriptor back, and the new one gets its turn.
@@ -100,7 +103,11 @@ pub(super) async fn serve<R>(
     }
 }
 
-async fn exchange<R>(mut stream: TcpStream, respond: impl FnOnce(String) -> R) -> io::Result<()>
+async fn exchange<R>(
+    mut stream: TcpStream,
+    is_loopback: bool,
+    respond: impl FnOnce(String) -> R,
+) -> io::Result<()>
 where
     R: Future<Output = Response>,
 {
@@ -113,7 +120,7 @@ where
         }
         // A request that comes byte by byte is not parsed again for each.
         if request[before..].contains(&b'\n')
-            && let Some(parsed) = parse(&request).transpose()
+            && let Some(parsed) = parse(&request, is_loopback).transpose()
         {
             break parsed;
         }
@@ -132,7 +139,7 @@ where
 }
 
 /// Returns the path of a request and whether its response has a body, or `None` if incomplete.
-fn parse(bytes: &[u8]) -> Result<Option<(String, bool)>, Response> {
+fn parse(bytes: &[u8], is_loopback: bool) -> Result<Option<(String, bool)>, Response> {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS];
     let mut request = httparse::Request::new(&mut headers);
     match request.parse(bytes) {
@@ -153,6 +160,13 @@ fn parse(bytes: &[u8]) -> Result<Option<(String, bool)>, Response> {
         Some(url) => url.find('/').map_or("/", |at| &url[at..]),
         None => target,
     };
+    let mut hosts = request.headers.iter().filter(|it| it.name.eq_ignore_ascii_case("host"));
+    if is_loopback && !path.starts_with("/health/") && hosts.any(|it| is_rebindable(it.value)) {
+        return Err(Response::text(
+            403,
+            "this port is on loopback: use `localhost` or an IP address as the host",
+        ));
+    }
     match request.method {
         // HAProxy's health check uses `OPTIONS`, so that gets the same status as `GET`.
         Some(method @ ("GET" | "HEAD" | "OPTIONS")) => {
@@ -160,4 +174,16 @@ fn parse(bytes: &[u8]) -> Result<Option<(String, bool)>, Response> {
         }
         _ => Err(Response::text(405, "this port changes nothing: use GET")),
     }
+}
+
+/// Returns whether a `Host` header has a DNS name. A web page could point its own name at loopback,
+/// and so read this port through the operator's browser.
+fn is_rebindable(host: &[u8]) -> bool {
+    let host = String::from_utf8_lossy(host).to_ascii_lowercase();
+    let name = match host.strip_prefix('[') {
+        Some(rest) => rest.split(']').next(),
+        None => host.split(':').next(),
+    };
+    let name = name.unwrap_or_default().trim_end_matches('.');
+    name.parse::<IpAddr>().is_err() && !matches!(name.rsplit('.').next(), Some("" | "localhost"))
 }
