@@ -7,20 +7,27 @@ use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 
-/// Takes one request, and returns its spans, each with the id of its node.
-fn collect(stream: TcpStream) -> Vec<(u32, Value)> {
+/// Answers one request with `status`, and returns its header lines and its body.
+fn receive(stream: TcpStream, status: u16) -> (Vec<String>, String) {
     stream.set_nonblocking(false).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
     let mut stream = BufReader::new(stream);
     let lines = stream.by_ref().lines().map(Result::unwrap);
     let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
-    assert_eq!(head[0], "POST /v1/traces HTTP/1.1");
     let length = head.iter().find_map(|line| line.strip_prefix("Content-Length: ")).unwrap();
     let mut body = vec![0; length.parse().unwrap()];
     stream.read_exact(&mut body).unwrap();
-    stream.get_mut().write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}").unwrap();
-    assert!(!String::from_utf8_lossy(&body).contains("private"));
-    let request: Value = serde_json::from_slice(&body).unwrap();
+    let response = format!("HTTP/1.1 {status} X\r\nContent-Length: 2\r\n\r\n{{}}");
+    stream.get_mut().write_all(response.as_bytes()).unwrap();
+    (head, String::from_utf8(body).unwrap())
+}
+
+/// Takes one request, and returns its spans, each with the id of its node.
+fn collect(stream: TcpStream) -> Vec<(u32, Value)> {
+    let (head, body) = receive(stream, 200);
+    assert_eq!(head[0], "POST /v1/traces HTTP/1.1");
+    assert!(!body.contains("private"));
+    let request: Value = serde_json::from_str(&body).unwrap();
     let of_node = &request["resourceSpans"][0];
     let mut attributes = of_node["resource"]["attributes"].as_array().unwrap().iter();
     let node = attributes.find(|it| it["key"] == "service.instance.id").unwrap();
@@ -86,4 +93,35 @@ fn a_wrong_url_is_refused_before_a_cluster_is_created() {
         harness::run(&["cluster", "chain", "--otlp", "no-url", "--dir", data.to_str().unwrap()]);
     assert!(!out.status.success() && !data.exists());
     assert!(String::from_utf8_lossy(&out.stderr).contains("only http:// is supported"));
+}
+
+#[test]
+fn the_exporter_reads_its_environment_and_retries() {
+    let collector = TcpListener::bind("127.0.0.1:0").unwrap();
+    collector.set_nonblocking(true).unwrap();
+    let url = format!("http://{}/base", collector.local_addr().unwrap());
+    let mut cluster = Cluster::start(1);
+    cluster.stop();
+    let mut command = cluster.command(0);
+    command.args(["--otlp", &url, "--otlp-sample", "1"]).envs([
+        ("OTEL_EXPORTER_OTLP_TRACES_HEADERS", "split=a%0D%0Ab"),
+        ("OTEL_EXPORTER_OTLP_HEADERS", "a=1, tenant=our%20shop"),
+        ("OTEL_RESOURCE_ATTRIBUTES", "zone=north,service.name=overridden"),
+        ("OTEL_SERVICE_NAME", "carts"),
+    ]);
+    let _node = harness::start(&mut command, &cluster.log_file(0));
+    eventually("it is healthy", || cluster.words().starts_with("HEALTHY"));
+    answer(|| send::<()>(&mut cluster.connect(0), "set a 1"));
+    let [first, _, (head, body)] = [404, 503, 200].map(|status| {
+        let mut accepted = None;
+        eventually("a request comes", || {
+            accepted = collector.accept().ok();
+            accepted.is_some()
+        });
+        receive(accepted.unwrap().0, status)
+    });
+    assert_eq!([&first.0[0], &head[0]], ["POST /base HTTP/1.1", "POST /base/v1/traces HTTP/1.1"]);
+    assert_eq!(first.1, body);
+    assert!(head.contains(&"tenant: our shop".into()) && !head.concat().contains("split"));
+    assert!(["north", "carts", "chainring.cluster"].iter().all(|it| body.contains(it)), "{body}");
 }

@@ -58,7 +58,8 @@ impl<P: Observe> WithSpans<P> {
     /// Adds the spans of a node, if its tuning names a collector.
     pub fn new(observer: Watches<P>, tuning: &Tuning, cluster: u64, node: u32) -> Self {
         let spans = tuning.otlp.as_ref().map(|otlp| {
-            let (one_in, exporter) = (otlp.one_in.get(), Exporter::start(otlp.clone(), node));
+            let (one_in, exporter) =
+                (otlp.one_in.get(), Exporter::start(otlp.clone(), cluster, node));
             Spans { cluster, one_in, open: Vec::new(), exporter, now: Duration::ZERO }
         });
         WithSpans { observer, spans }

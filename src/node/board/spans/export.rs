@@ -6,6 +6,8 @@
 use super::Span;
 use crate::config::Otlp;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::env;
 use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -24,34 +26,43 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// How much of its response is read at the most.
 const RESPONSE_BYTES: usize = 16 << 10;
 
-/// A span that has ended then, with the id of its trace.
+/// How often a request is repeated while the collector reports that it is overloaded.
+const RETRIES: u32 = 3;
+
+/// A finished span, with its trace id and its end time.
 type Ended = (u128, Span, SystemTime);
 
-/// The way to the thread, which ends when this is dropped.
+/// The queue to the exporting thread, which exits when this is dropped.
 pub(super) struct Exporter(SyncSender<Ended>);
 
 impl Exporter {
-    pub fn start(otlp: Otlp, node: u32) -> Self {
+    pub fn start(otlp: Otlp, cluster: u64, node: u32) -> Self {
         let (sender, spans) = sync_channel(QUEUE);
         let thread = thread::Builder::new().name("otlp".to_string());
-        if let Err(error) = thread.spawn(move || run(&otlp, node, &spans)) {
+        if let Err(error) = thread.spawn(move || run(&otlp, &resource(cluster, node), &spans)) {
             tracing::warn!("no spans are sent, because their thread cannot start: {error}");
         }
         Exporter(sender)
     }
 
-    /// A span has just ended.
+    /// Queues a span that has just ended.
     pub fn send(&self, trace: u128, span: Span) {
         _ = self.0.try_send((trace, span, SystemTime::now()));
     }
 }
 
-fn run(otlp: &Otlp, node: u32, spans: &Receiver<Ended>) {
+fn run(otlp: &Otlp, resource: &Value, spans: &Receiver<Ended>) {
+    let headers = headers();
     let mut has_failed = false;
     while let Ok(first) = spans.recv() {
         thread::sleep(GATHERING);
         let all = std::iter::once(first).chain(spans.try_iter().take(QUEUE));
-        let sent = post(otlp, &request(node, all.map(encode).collect()).to_string());
+        let all: Vec<_> = all.map(encode).collect();
+        let request = json!({ "resourceSpans": [{
+            "resource": resource,
+            "scopeSpans": [{ "scope": { "name": "chainring" }, "spans": all }],
+        }] });
+        let sent = export(otlp, &headers, &request.to_string());
         let collector = &otlp.authority;
         match (&sent, has_failed) {
             (Err(error), false) => {
@@ -66,21 +77,56 @@ fn run(otlp: &Otlp, node: u32, spans: &Receiver<Ended>) {
     }
 }
 
-/// An `ExportTraceServiceRequest`.
-fn request(node: u32, spans: Vec<Value>) -> Value {
-    let attributes = [
+/// Reads an environment variable of the form `key=value,key=value`, with percent-encoded values.
+fn pairs(variable: &str) -> Vec<(String, String)> {
+    let text = env::var(variable).unwrap_or_default();
+    let pairs = text.split(',').filter(|pair| !pair.trim().is_empty()).map(parse_pair);
+    pairs.collect::<Option<_>>().unwrap_or_else(|| {
+        tracing::warn!("{variable} is ignored: write it as key=value,key=value");
+        Vec::new()
+    })
+}
+
+/// Parses `key=value`. Returns `None` for anything that could break an HTTP header.
+fn parse_pair(pair: &str) -> Option<(String, String)> {
+    let (key, value) = pair.split_once('=')?;
+    let mut parts = value.trim().split('%');
+    let mut bytes = Vec::from(parts.next()?);
+    for part in parts {
+        let (hex, rest) = part.split_at_checked(2)?;
+        bytes.push(u8::from_str_radix(hex, 16).ok()?);
+        bytes.extend(rest.bytes());
+    }
+    let (key, value) = (key.trim(), String::from_utf8(bytes).ok()?);
+    let is_name = !key.is_empty() && key.chars().all(|it| it.is_ascii_graphic() && it != ':');
+    (is_name && !value.contains(char::is_control)).then(|| (key.to_string(), value))
+}
+
+/// Returns the extra header lines that the environment asks for.
+fn headers() -> String {
+    let mut headers = pairs("OTEL_EXPORTER_OTLP_TRACES_HEADERS");
+    if headers.is_empty() {
+        headers = pairs("OTEL_EXPORTER_OTLP_HEADERS");
+    }
+    headers.into_iter().map(|(name, value)| name + ": " + &value + "\r\n").collect()
+}
+
+/// Describes the node as an OTLP resource. The environment overrides the defaults.
+fn resource(cluster: u64, node: u32) -> Value {
+    let defaults = [
+        ("chainring.cluster", cluster.to_string()),
         // Jaeger gives each service a colour of its own.
         ("service.name", format!("chainring-{node}")),
         ("service.namespace", "chainring".to_string()),
         ("service.instance.id", node.to_string()),
         ("service.version", env!("CARGO_PKG_VERSION").to_string()),
     ];
-    let attributes =
-        attributes.map(|(key, text)| json!({ "key": key, "value": { "stringValue": text } }));
-    json!({ "resourceSpans": [{
-        "resource": { "attributes": attributes },
-        "scopeSpans": [{ "scope": { "name": "chainring" }, "spans": spans }],
-    }] })
+    let mut all = BTreeMap::from(defaults.map(|(key, text)| (key.to_string(), text)));
+    all.extend(pairs("OTEL_RESOURCE_ATTRIBUTES"));
+    let name = env::var("OTEL_SERVICE_NAME").ok().filter(|name| !name.is_empty());
+    all.extend(name.map(|name| ("service.name".to_string(), name)));
+    let all = all.iter().map(|(key, text)| json!({ "key": key, "value": { "stringValue": text } }));
+    json!({ "attributes": all.collect::<Vec<_>>() })
 }
 
 fn encode((trace, span, end): Ended) -> Value {
@@ -107,7 +153,27 @@ fn encode((trace, span, end): Ended) -> Value {
     })
 }
 
-fn post(Otlp { authority, path, .. }: &Otlp, body: &str) -> io::Result<()> {
+/// Posts a request, and retries with backoff while the collector is overloaded.
+fn export(otlp: &Otlp, headers: &str, body: &str) -> io::Result<()> {
+    let (mut path, mut retries) = (otlp.path.clone(), 0);
+    loop {
+        match post(&otlp.authority, &path, headers, body)? {
+            200..300 => return Ok(()),
+            // The URL may be the collector's base URL.
+            404 if !path.ends_with("/v1/traces") => {
+                path = format!("{}/v1/traces", path.trim_end_matches('/'));
+            }
+            429 | 502..=504 if retries < RETRIES => {
+                thread::sleep((GATHERING * (1 << retries)).mul_f64(1.0 + fastrand::f64()));
+                retries += 1;
+            }
+            code => return Err(io::Error::other(format!("it answers {path} with status {code}"))),
+        }
+    }
+}
+
+/// Posts `body` once, and returns the status code.
+fn post(authority: &str, path: &str, headers: &str, body: &str) -> io::Result<u16> {
     let mut connected = Err(io::Error::other("its name has no address"));
     for address in authority.to_socket_addrs()? {
         connected = connected.or_else(|_| TcpStream::connect_timeout(&address, PATIENCE));
@@ -117,7 +183,7 @@ fn post(Otlp { authority, path, .. }: &Otlp, body: &str) -> io::Result<()> {
     stream.set_read_timeout(Some(PATIENCE))?;
     let request = format!(
         "POST {path} HTTP/1.1\r\nHost: {authority}\r\nContent-Type: application/json\r\n\
-         Content-Length: {}\r\nConnection: close\r\n\r\n{body}",
+         {headers}Content-Length: {}\r\nConnection: close\r\n\r\n{body}",
         body.len()
     );
     stream.write_all(request.as_bytes())?;
@@ -130,10 +196,7 @@ fn post(Otlp { authority, path, .. }: &Otlp, body: &str) -> io::Result<()> {
         let parsed = response.parse(&bytes[..filled]);
         return match (parsed, response.code) {
             (Ok(httparse::Status::Partial), _) if read > 0 => continue,
-            (_, Some(200..300)) => Ok(()),
-            (_, Some(code)) => {
-                Err(io::Error::other(format!("it answers {path} with status {code}")))
-            }
+            (_, Some(code)) => Ok(code),
             (_, None) => {
                 Err(io::Error::other("it does not answer in HTTP/1; is that its gRPC port?"))
             }
