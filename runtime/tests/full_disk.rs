@@ -209,19 +209,19 @@ fn deleted_space_counts_as_free_and_takes_large_rows_on_a_full_disk() {
 #[test]
 #[ignore = "the child of another test"]
 fn child_deletes_from_every_page() {
-    const ROWS: u32 = 20_000;
+    const ROWS: u32 = 16_500;
     let Some(disk) = std::env::var_os("FULL_DISK") else { return };
     let mut journal = nearly_full_store(Path::new(&disk), ROWS, 980);
     let mut store = journal.load(0).unwrap().unwrap();
     let snapshot = store.clone();
-    (0..ROWS).step_by(4).for_each(|n| store.delete(&Key(n)));
+    (0..ROWS).step_by(3).for_each(|n| store.delete(&Key(n)));
     journal.commit(&mut vec![(0, store)]).unwrap();
     drop(journal);
     assert_eq!(snapshot.dump().count(), ROWS as usize);
     drop(snapshot);
     let dir = Path::new(&disk).join("replica");
     let lmdb = TheDisk::open(&dir, 1, "replica", LmdbOptions::default()).unwrap();
-    assert_eq!(lmdb.stats().unwrap().rows, u64::from(ROWS / 4 * 3));
+    assert_eq!(lmdb.stats().unwrap().rows, u64::from(ROWS / 3 * 2));
 }
 
 #[test]
