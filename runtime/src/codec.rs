@@ -62,8 +62,8 @@ pub const MAX_MESSAGE_WEIGHT: usize = 64 << 20;
 /// Overhead of an allocation: its header, rounding and reference counts.
 const ALLOCATION: usize = 32;
 /// Minimum capacities of a non-empty list and map.
-const LEAST_LIST: usize = 4;
-const LEAST_MAP: usize = 12;
+const MIN_LIST_CAPACITY: usize = 4;
+const MIN_MAP_CAPACITY: usize = 12;
 
 /// Why a value could not be encoded or decoded.
 #[derive(Debug, Error)]
@@ -130,10 +130,10 @@ fn decode_within<T: DeserializeOwned>(
     if bytes.len() > MAX_BYTES {
         return Err(CodecError::TooLong { length: bytes.len() });
     }
-    let Some(room) = limit.checked_sub(size_of::<T>()) else {
+    let Some(capacity) = limit.checked_sub(size_of::<T>()) else {
         return Err(CodecError::Decode("it would take too much memory".to_string()));
     };
-    let left = Cell::new(room);
+    let left = Cell::new(capacity);
     let bound = Bound { elements: bytes.len(), depth: MAX_DEPTH, left: &left };
     let seed = Bounded { inner: PhantomData::<T>, bound };
     match bincode::serde::seed_decode_from_slice(seed, bytes, CONFIG) {
@@ -373,7 +373,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Counted<'_, V> {
         self.0.bound.admit(access.size_hint())?;
         let bound = self.0.bound;
         bound.charge(if access.size_hint() == Some(0) { 0 } else { ALLOCATION })?;
-        self.0.visit_seq(Elements::of(access, bound, LEAST_LIST))
+        self.0.visit_seq(Elements::of(access, bound, MIN_LIST_CAPACITY))
     }
 
     #[inline]
@@ -381,7 +381,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Counted<'_, V> {
         self.0.bound.admit(access.size_hint())?;
         let bound = self.0.bound;
         bound.charge(if access.size_hint() == Some(0) { 0 } else { ALLOCATION })?;
-        self.0.visit_map(Elements::of(access, bound, LEAST_MAP))
+        self.0.visit_map(Elements::of(access, bound, MIN_MAP_CAPACITY))
     }
 }
 
@@ -390,13 +390,13 @@ struct Elements<'b, A> {
     inner: A,
     bound: Bound<'b>,
     /// Number of element slots to charge for the next element.
-    room: usize,
+    capacity: usize,
 }
 
 impl<'b, A> Elements<'b, A> {
     /// Wraps `inner`. `first` is the collection's minimum capacity.
     fn of(inner: A, bound: Bound<'b>, first: usize) -> Self {
-        Elements { inner, bound, room: first }
+        Elements { inner, bound, capacity: first }
     }
 
     /// Charges for the next element, key or value. All but the first count twice, as capacity
@@ -405,7 +405,7 @@ impl<'b, A> Elements<'b, A> {
     fn charge<T, E: de::Error>(&self, left: Option<usize>) -> Result<(), E> {
         match left {
             Some(0) => Ok(()),
-            _ => self.bound.charge(self.room * size_of::<T>().max(1)),
+            _ => self.bound.charge(self.capacity * size_of::<T>().max(1)),
         }
     }
 }
@@ -419,7 +419,7 @@ impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Elements<'_, A> {
         seed: S,
     ) -> Result<Option<S::Value>, A::Error> {
         self.charge::<S::Value, _>(self.size_hint())?;
-        self.room = 2;
+        self.capacity = 2;
         self.inner.next_element_seed(seed)
     }
 
@@ -444,7 +444,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Elements<'_, A> {
     #[inline]
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
         self.charge::<S::Value, _>(None)?;
-        self.room = 2;
+        self.capacity = 2;
         self.inner.next_value_seed(seed)
     }
 

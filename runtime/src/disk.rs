@@ -54,8 +54,8 @@ pub trait Disks: Send + 'static {
     /// What each of the actors saves.
     type Storage: Send;
 
-    /// Loads the last committed save of the actor with index `place` in its driver.
-    fn load(&mut self, place: usize) -> Result<Option<Self::Storage>, DiskError>;
+    /// Loads the last committed save of the actor with index `index` in its driver.
+    fn load(&mut self, index: usize) -> Result<Option<Self::Storage>, DiskError>;
 
     /// Makes the saves durable before it returns. Each is an actor's index and its newest save.
     ///
@@ -69,12 +69,12 @@ pub trait Disks: Send + 'static {
 impl<D: Disk> Disks for Vec<D> {
     type Storage = D::Storage;
 
-    fn load(&mut self, place: usize) -> Result<Option<D::Storage>, DiskError> {
-        self.get_mut(place).ok_or(DiskError::NoDisk)?.load()
+    fn load(&mut self, index: usize) -> Result<Option<D::Storage>, DiskError> {
+        self.get_mut(index).ok_or(DiskError::NoDisk)?.load()
     }
 
     fn commit(&mut self, saves: &mut Vec<(usize, D::Storage)>) -> Result<(), DiskError> {
-        saves.drain(..).try_for_each(|(place, save)| self[place].commit(save))
+        saves.drain(..).try_for_each(|(index, save)| self[index].commit(save))
     }
 
     fn tend(&mut self) -> Result<(), DiskError> {
@@ -250,7 +250,7 @@ impl DiskError {
 }
 
 /// Fails if `path` no longer refers to `file`.
-pub(crate) fn is_at_its_place(file: &File, path: &Path) -> Result<(), DiskError> {
+pub(crate) fn check_not_moved(file: &File, path: &Path) -> Result<(), DiskError> {
     let look = |why| DiskError::io("inspect", path, why);
     let ours = inode::of(file).map_err(look)?;
     match inode::at(path) {
@@ -318,7 +318,7 @@ mod tests {
         let mut saves = vec![(2, 'c'), (0, 'a')];
         disks.commit(&mut saves).unwrap();
         assert_eq!(saves, []);
-        let loaded = [0, 1, 2].map(|place| Disks::load(&mut disks, place).unwrap());
+        let loaded = [0, 1, 2].map(|index| Disks::load(&mut disks, index).unwrap());
         assert_eq!(loaded, [Some('a'), Some('b'), Some('c')]);
     }
 }

@@ -15,7 +15,7 @@
 //!    the machine is suspended.
 //! 3. **Fire every timer that is due**, before any message. A timer is removed before its handler
 //!    runs, and one that is set with zero delay fires in the next iteration. Its deadline is drawn
-//!    at random from its range. A [coalesced](Releases::waits_for_company) timer instead fires in
+//!    at random from its range. A [coalesced](SendRules::waits_for_company) timer instead fires in
 //!    the first iteration within its range, and wakes the loop only near the end.
 //! 4. **Run the handlers** for the batch and for messages between this driver's actors, in order,
 //!    up to a limit. New deadlines count from the reading of step 2, which is the time at which the
@@ -33,7 +33,7 @@
 //! loop          A saves, then sends a │ B sends b ───────▶ │ A sends a' │ …
 //! disk thread                         │ sync of A's save        │ ──▶ a, a'
 //! ```
-//! A protocol may be proved to need less. [`Releases`] names messages that are sent at once,
+//! A protocol may be proved to need less. [`SendRules`] names messages that are sent at once,
 //! although a crash may undo what they reveal. It also names *barriers*: everything is durable
 //! before and after such a message is handled, and its handler's messages wait for that. A barrier
 //! ends the iteration. Startup is a barrier for every actor.
@@ -55,13 +55,13 @@
 
 mod commits;
 mod deadlines;
-mod hand;
 mod inbox;
-mod lead;
+mod iteration;
 mod observe;
 mod route;
-mod seat;
+mod scheduler;
 mod shaper;
+mod slot;
 mod turn;
 
 use std::any::Any;
@@ -78,16 +78,17 @@ use stateright::actor::{Actor, Id};
 use thiserror::Error;
 
 pub use self::inbox::Inbox;
-pub use self::lead::{Choice, Lead, Offer};
 pub use self::observe::{CommandOf, Event, Observer, Step};
 pub use self::route::{Outbox, Router, Routes};
+pub use self::scheduler::{Choice, Offer, Scheduler};
 pub use self::shaper::Shaper;
 pub use self::turn::{Loop, Next};
+pub use crate::compat::{Lead, Releases};
 
 use self::commits::{Commits, Committer};
-use self::hand::{Hand, Held};
 use self::inbox::Shared;
-use self::seat::Seat;
+use self::iteration::{Held, Iteration};
+use self::slot::ActorSlot;
 use crate::clock::{BootClock, Clock};
 use crate::disk::{Disk, DiskError, Disks, Failed};
 
@@ -120,7 +121,7 @@ impl Default for DriverConfig {
 
 /// A protocol's rules for sending messages and firing timers. By default every message waits until
 /// its actor's saves are durable, and there are no barriers or coalesced timers.
-pub struct Releases<A: Actor> {
+pub struct SendRules<A: Actor> {
     /// Whether a message may be sent before its actor's saves are durable. The protocol must then
     /// tolerate a crash that undoes what the message reveals.
     pub leaves_at_once: fn(actor: &A, src: Id, dst: Id, msg: &A::Msg) -> bool,
@@ -135,15 +136,15 @@ pub struct Releases<A: Actor> {
     pub waits_for_company: fn(actor: &A, timer: &A::Timer) -> bool,
 }
 
-impl<A: Actor> Clone for Releases<A> {
+impl<A: Actor> Clone for SendRules<A> {
     fn clone(&self) -> Self {
         *self
     }
 }
 
-impl<A: Actor> Copy for Releases<A> {}
+impl<A: Actor> Copy for SendRules<A> {}
 
-impl<A: Actor> Default for Releases<A> {
+impl<A: Actor> Default for SendRules<A> {
     fn default() -> Self {
         Self {
             leaves_at_once: |_, _, _, _| false,
@@ -223,16 +224,16 @@ pub struct Counters {
 
 /// The live counters, updated by the event loop and the disk thread.
 #[derive(Default)]
-struct Tally {
+struct AtomicCounters {
     steps: AtomicU64,
     batches: AtomicU64,
     commits: AtomicU64,
     released: AtomicU64,
 }
 
-impl Tally {
+impl AtomicCounters {
     fn read(&self, inbox_lost: u64) -> Counters {
-        let Tally { steps, batches, commits, released } = self;
+        let AtomicCounters { steps, batches, commits, released } = self;
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         Counters {
             steps: read(steps),
@@ -254,9 +255,9 @@ pub struct Driver<A: Actor, D> {
     clock: Box<dyn Clock>,
     observer: Option<Box<dyn Observer<A>>>,
     trace: Option<Box<dyn Write + Send>>,
-    releases: Releases<A>,
+    releases: SendRules<A>,
     shaper: Option<Box<dyn Shaper<A>>>,
-    lead: Option<Box<dyn Lead>>,
+    scheduler: Option<Box<dyn Scheduler>>,
     inbox: Arc<Shared<A::Msg>>,
 }
 
@@ -284,9 +285,9 @@ impl<A: Actor, D> Driver<A, D> {
             clock: Box::new(BootClock),
             observer: None,
             trace: None,
-            releases: Releases::default(),
+            releases: SendRules::default(),
             shaper: None,
-            lead: None,
+            scheduler: None,
             config,
         }
     }
@@ -298,7 +299,7 @@ impl<A: Actor, D> Driver<A, D> {
     }
 
     /// Sets the rules for when messages may be sent.
-    pub fn releases(mut self, releases: Releases<A>) -> Self {
+    pub fn releases(mut self, releases: SendRules<A>) -> Self {
         self.releases = releases;
         self
     }
@@ -310,8 +311,8 @@ impl<A: Actor, D> Driver<A, D> {
     }
 
     /// Lets a scheduler choose each next step, instead of the clock and the order of arrival.
-    pub fn led(mut self, lead: Box<dyn Lead>) -> Self {
-        self.lead = Some(lead);
+    pub fn led(mut self, scheduler: Box<dyn Scheduler>) -> Self {
+        self.scheduler = Some(scheduler);
         self
     }
 
@@ -334,8 +335,8 @@ impl<A: Actor, D> Driver<A, D> {
 
     /// Returns the inboxes of all actors, in order.
     pub fn inboxes(&self) -> impl Iterator<Item = (Id, Inbox<A::Msg>)> {
-        let places = self.actors.iter().enumerate();
-        places.map(|(place, (id, _))| (*id, self.inbox.inbox(place)))
+        let indexed = self.actors.iter().enumerate();
+        indexed.map(|(index, (id, _))| (*id, self.inbox.inbox(index)))
     }
 }
 
@@ -356,11 +357,11 @@ where
     /// If a storage cannot be loaded, or the thread cannot start.
     pub fn start<O: Outbox<A::Msg>>(mut self, outbox: O) -> Result<Loop<A, O>, DriverError> {
         let mut storages = Vec::new();
-        for (place, (id, _)) in self.actors.iter().enumerate() {
+        for (index, (id, _)) in self.actors.iter().enumerate() {
             let failed = |source| DriverError::Load { id: usize::from(*id), source };
-            storages.push(self.disks.load(place).map_err(failed)?);
+            storages.push(self.disks.load(index).map_err(failed)?);
         }
-        let counters = Arc::new(Tally::default());
+        let counters = Arc::new(AtomicCounters::default());
         let commits = Commits::new();
         let committer = Committer {
             disks: self.disks,
@@ -373,10 +374,10 @@ where
             .spawn(move || committer.run())
             .map_err(DriverError::Thread)?;
         let seed = self.config.seed;
-        let hand = Hand {
+        let iteration = Iteration {
             ids: self.actors.iter().map(|(id, _)| *id).collect(),
             queue: VecDeque::new(),
-            said: Vec::new(),
+            outgoing: Vec::new(),
             saves: Vec::new(),
             since: Duration::ZERO,
             urgent: false,
@@ -388,10 +389,10 @@ where
             rng: seed.map_or_else(fastrand::Rng::new, fastrand::Rng::with_seed),
             random_delay: self.config.random_delay,
         };
-        let seats = self.actors.into_iter().enumerate();
+        let slots = self.actors.into_iter().enumerate();
         Ok(Loop {
-            seats: seats.map(|(place, (id, actor))| Seat::new(place, id, actor)).collect(),
-            hand,
+            slots: slots.map(|(index, (id, actor))| ActorSlot::new(index, id, actor)).collect(),
+            iteration,
             held: Held::new(),
             inbox: self.inbox,
             stopped: Vec::new(),
@@ -404,8 +405,8 @@ where
             disk: Some(disk),
             outbox,
             counters,
-            lead: self.lead,
-            under_way: Vec::new(),
+            scheduler: self.scheduler,
+            in_flight: Vec::new(),
             storages,
         })
     }
@@ -453,7 +454,7 @@ impl Wake for Unpark {
 #[must_use = "dropping it stops the actors"]
 pub struct Handle<Msg> {
     inbox: Arc<Shared<Msg>>,
-    counters: Arc<Tally>,
+    counters: Arc<AtomicCounters>,
     thread: Option<JoinHandle<Result<(), DriverError>>>,
 }
 

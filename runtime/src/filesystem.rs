@@ -23,7 +23,7 @@ pub(crate) enum Kind {
 ///
 /// This is also needed on opening: the last process may have died between a rename and its sync,
 /// and a power cut would then undo the rename.
-pub(crate) fn sync_names(dir: &Path) -> Result<(), DiskError> {
+pub(crate) fn sync_dir_and_parent(dir: &Path) -> Result<(), DiskError> {
     let sync = |dir: &Path| File::open(dir)?.sync_all();
     sync(dir).map_err(|why| DiskError::io("sync", dir, why))?;
     let parent = dir.join("..");
@@ -36,7 +36,7 @@ pub(crate) fn sync_names(dir: &Path) -> Result<(), DiskError> {
 
 /// Pads a scratch file to one block with zeros, if possible, so that it can be overwritten on a
 /// full disk. btrfs inlines a shorter file in its metadata, where each write needs a free block.
-pub(crate) fn keep_a_block(path: &Path) {
+pub(crate) fn pad_to_block(path: &Path) {
     const BLOCK: usize = 4096;
     if kind(path) == Some(Kind::CopyOnWrite)
         && let Ok(file) = File::options().write(true).open(path)

@@ -26,10 +26,10 @@
 //!
 //! # Recovery
 //!
-//! Each LMDB commit stores its journal position (`Recorded`). A start replays the later records
-//! into memory, up to the first torn one, which was never acknowledged. A record is written only
-//! after its predecessor is durable, so a valid record *after* a torn one means damage, and the
-//! journal is refused.
+//! Each LMDB commit stores its journal position (`JournalPosition`). A start replays the later
+//! records into memory, up to the first torn one, which was never acknowledged. A record is written
+//! only after its predecessor is durable, so a valid record *after* a torn one means damage, and
+//! the journal is refused.
 //!
 //! The headers and the last record are rewritten and synced, because a failed sync may have left
 //! them only in the page cache.
@@ -54,9 +54,9 @@
 //! sent. So is a checkpoint error, even if the journal has space left. All acknowledged writes are
 //! in the journal, and the next start recovers them.
 
+mod checkpoint;
 mod direct;
 mod file;
-mod follow;
 mod start;
 
 use std::fmt;
@@ -70,18 +70,19 @@ use chainring_store::OrderedKey;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+pub use crate::compat::Room;
 use crate::disk::{DiskError, Disks};
-use crate::store::{Identity, LmdbDisk, LmdbStore, Newest, Position, Published};
-use file::{BLOCK, HEAD, JournalFile};
-use follow::{Follower, Save, Shared};
+use crate::store::{Identity, LmdbDisk, LmdbStore, NewestFile, Position, Published};
+use checkpoint::{Checkpointer, Save, Shared};
+use file::{BLOCK, JournalFile, RECORD_HEADER};
 pub use start::stores_of;
 
 /// Minimum file size, which is enough to list a few thousand stores.
-const LEAST: usize = 64 << 10;
+const MIN_FILE_SIZE: usize = 64 << 10;
 /// Capacity that the record buffer keeps between commits. Most records are shorter.
-const USUAL: usize = 1 << 20;
+const BUFFER_CAPACITY: usize = 1 << 20;
 /// Size of the header before each store's writes in a record: the store's index and their length.
-const PART: usize = 8;
+const PART_HEADER: usize = 8;
 
 /// File sizes and checkpoint interval of a journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,7 +105,7 @@ impl Default for JournalOptions {
 
 impl JournalOptions {
     fn in_blocks(self) -> Self {
-        let least = self.least.max(LEAST).next_multiple_of(BLOCK);
+        let least = self.least.max(MIN_FILE_SIZE).next_multiple_of(BLOCK);
         JournalOptions { least, most: self.most.max(least).next_multiple_of(BLOCK), ..self }
     }
 }
@@ -115,20 +116,20 @@ pub struct Journal<K, V> {
     file: JournalFile,
     /// The number of the last record.
     number: u64,
-    stores: Vec<Place<K, V>>,
-    newest: Newest,
+    stores: Vec<StoreState<K, V>>,
+    newest: NewestFile,
     /// Buffer for the record being written, including its header.
     record: Vec<u8>,
     /// Maximum length of a record.
     most: usize,
     shared: Arc<Shared<K, V>>,
-    follower: Option<JoinHandle<()>>,
+    checkpointer: Option<JoinHandle<()>>,
     /// Whether a commit has failed. All later ones are then refused.
     failed: bool,
     /// Whether a new store is missing from the active file's list of stores.
-    lacks_name: bool,
+    has_unlisted_store: bool,
     length: Length,
-    room: Room,
+    room: FreeSpace,
 }
 
 /// A live view of a journal's id and its count of durable records.
@@ -152,9 +153,9 @@ impl Length {
 
 /// A live view of the space left for a journal's stores, refreshed within a second.
 #[derive(Clone, Debug)]
-pub struct Room(Arc<AtomicU64>);
+pub struct FreeSpace(Arc<AtomicU64>);
 
-impl Room {
+impl FreeSpace {
     /// Returns the free bytes in the largest store plus those on its disk. Writes that are only in
     /// the journal so far will use some of them.
     pub fn bytes(&self) -> u64 {
@@ -163,7 +164,7 @@ impl Room {
 }
 
 /// The journal's state for one store.
-struct Place<K, V> {
+struct StoreState<K, V> {
     identity: Identity,
     published: Arc<Published>,
     /// The store as recovered at startup, until its first commit.
@@ -173,7 +174,7 @@ struct Place<K, V> {
     /// Number of the last record that wrote to this store.
     record: u64,
     /// The store's write count when the active file was started.
-    turned: u64,
+    switched: u64,
 }
 
 impl<K, V> Journal<K, V>
@@ -191,35 +192,41 @@ where
         options: JournalOptions,
     ) -> Result<Self, DiskError> {
         let options = options.in_blocks();
-        let start::Started { file, other, number, places, stores, journal, lacks_name } =
+        let start::Started { file, other, number, states, stores, journal, has_unlisted_store } =
             start::start(dir, stores, options)?;
-        let newest = Newest::open(dir, Identity(journal), number)?;
-        let lacked = places.iter().map(|place| {
-            let store = place.left.clone().filter(|store| store.stamp() > 0)?;
-            Some(Save { store, record: place.record, at_once: false })
+        let newest = NewestFile::open(dir, Identity(journal), number)?;
+        let lacked = states.iter().map(|index| {
+            let store = index.left.clone().filter(|store| store.stamp() > 0)?;
+            Some(Save { store, record: index.record, at_once: false })
         });
         let shared = Shared::new(dir.to_path_buf(), lacked.collect(), number, other);
         let shared = Arc::new(shared);
-        let turned = Instant::now();
-        let (room, handed) = (Room(Arc::default()), Arc::clone(&shared));
-        let follower =
-            Follower { stores, shared: handed, journal, options, turned, room: room.clone() };
-        follower.look_ahead()?;
-        let follower = thread::Builder::new()
+        let switched = Instant::now();
+        let (room, submitted) = (FreeSpace(Arc::default()), Arc::clone(&shared));
+        let checkpointer = Checkpointer {
+            stores,
+            shared: submitted,
+            journal,
+            options,
+            switched,
+            room: room.clone(),
+        };
+        checkpointer.grow_ahead()?;
+        let checkpointer = thread::Builder::new()
             .name("stores".to_string())
-            .spawn(move || follower.run())
+            .spawn(move || checkpointer.run())
             .map_err(|why| DiskError::io("start a thread for", dir, why))?;
         Ok(Journal {
             file,
             number,
-            stores: places,
+            stores: states,
             newest,
             record: Vec::new(),
             most: options.most,
             shared,
-            follower: Some(follower),
+            checkpointer: Some(checkpointer),
             failed: false,
-            lacks_name,
+            has_unlisted_store,
             length: Length { journal: Identity(journal), records: Arc::new(number.into()) },
             room,
         })
@@ -244,72 +251,72 @@ where
     }
 
     /// Returns a live view of the stores' free space.
-    pub fn room(&self) -> Room {
+    pub fn room(&self) -> FreeSpace {
         self.room.clone()
     }
 
     fn try_commit(&mut self, saves: &mut Vec<(usize, LmdbStore<K, V>)>) -> Result<(), DiskError> {
-        self.shared.is_well()?;
-        for (place, save) in saves.iter() {
-            let Place { published, at, .. } = &self.stores[*place];
-            save.follows(published, *at)?;
+        self.shared.check_running()?;
+        for (index, save) in saves.iter() {
+            let StoreState { published, at, .. } = &self.stores[*index];
+            save.check_descent(published, *at)?;
         }
-        saves.retain(|(place, save)| save.position() != self.stores[*place].at);
+        saves.retain(|(index, save)| save.position() != self.stores[*index].at);
         if saves.is_empty() {
             return Ok(());
         }
-        self.shared.keep_step(self.file.share().max(self.share_of_writes()))?;
+        self.shared.throttle(self.file.share().max(self.share_of_writes()))?;
         let is_recorded = self.write(saves)?;
         // A write to a file that has been removed is not durable.
-        self.file.is_at_its_place()?;
+        self.file.check_not_moved()?;
         self.newest.note(self.number);
         self.length.records.store(self.number, Ordering::Release);
         let record = self.number;
-        for (place, save) in saves.iter() {
-            let place = &mut self.stores[*place];
-            (place.at, place.record, place.left) = (save.position(), record, None);
+        for (index, save) in saves.iter() {
+            let index = &mut self.stores[*index];
+            (index.at, index.record, index.left) = (save.position(), record, None);
         }
         let saves = saves.drain(..);
         let saves =
-            saves.map(|(place, store)| (place, Save { store, record, at_once: !is_recorded }));
-        let handed = self.shared.hand_over(saves);
-        if is_recorded { Ok(()) } else { self.shared.wait_for(handed) }
+            saves.map(|(index, store)| (index, Save { store, record, at_once: !is_recorded }));
+        let submitted = self.shared.submit(saves);
+        if is_recorded { Ok(()) } else { self.shared.wait_for(submitted) }
     }
 
     /// Returns the active file's write count as a fraction of its limit.
     fn share_of_writes(&self) -> f64 {
-        let writes = self.stores.iter().map(|place| place.at.stamp - place.turned);
-        writes.sum::<u64>() as f64 / self.shared.most_writes() as f64
+        let writes = self.stores.iter().map(|index| index.at.stamp - index.switched);
+        writes.sum::<u64>() as f64 / self.shared.max_writes() as f64
     }
 
     /// Appends the saves' new writes as one record, switching files if needed. Returns `false` if
     /// they fit in neither.
     fn write(&mut self, saves: &[(usize, LmdbStore<K, V>)]) -> Result<bool, DiskError> {
-        let new = |(place, save): &(usize, LmdbStore<K, V>)| {
-            save.bytes_since(self.stores[*place].at.stamp) + PART
+        let new = |(index, save): &(usize, LmdbStore<K, V>)| {
+            save.bytes_since(self.stores[*index].at.stamp) + PART_HEADER
         };
-        let length = HEAD + saves.iter().map(new).sum::<usize>();
+        let length = RECORD_HEADER + saves.iter().map(new).sum::<usize>();
         self.record.clear();
-        self.record.shrink_to(USUAL);
-        self.record.resize(HEAD, 0);
+        self.record.shrink_to(BUFFER_CAPACITY);
+        self.record.resize(RECORD_HEADER, 0);
         let mut full = None;
-        if !self.file.fits(length) || self.share_of_writes() >= 1.0 || self.lacks_name {
+        if !self.file.fits(length) || self.share_of_writes() >= 1.0 || self.has_unlisted_store {
             if length > self.most {
                 return Ok(false);
             }
             let next = self.shared.next()?;
             full = Some(std::mem::replace(&mut self.file, next));
-            self.lacks_name = false;
-            self.stores.iter_mut().for_each(|place| place.turned = place.at.stamp);
-            let places = self.stores.iter();
-            start::name(places.map(|place| (place.identity, place.record)), &mut self.record);
+            self.has_unlisted_store = false;
+            self.stores.iter_mut().for_each(|index| index.switched = index.at.stamp);
+            let states = self.stores.iter();
+            start::name(states.map(|index| (index.identity, index.record)), &mut self.record);
         }
         // Both lengths include the record header.
-        let is_recorded = self.file.fits(length + self.record.len() - HEAD);
+        let is_recorded = self.file.fits(length + self.record.len() - RECORD_HEADER);
         if is_recorded {
-            for (place, save) in saves {
-                let since = self.stores[*place].at.stamp;
-                self.record.extend_from_slice(&(*place as u32).to_le_bytes());
+            for (index, save) in saves {
+                let since = self.stores[*index].at.stamp;
+                self.record.extend_from_slice(&(*index as u32).to_le_bytes());
                 self.record.extend_from_slice(&(save.bytes_since(since) as u32).to_le_bytes());
                 save.copy_since(since, &mut self.record);
             }
@@ -333,8 +340,8 @@ where
     type Storage = LmdbStore<K, V>;
 
     /// Returns the recovered store, even if it is empty.
-    fn load(&mut self, place: usize) -> Result<Option<LmdbStore<K, V>>, DiskError> {
-        Ok(self.stores.get(place).ok_or(DiskError::NoDisk)?.left.clone())
+    fn load(&mut self, index: usize) -> Result<Option<LmdbStore<K, V>>, DiskError> {
+        Ok(self.stores.get(index).ok_or(DiskError::NoDisk)?.left.clone())
     }
 
     fn commit(&mut self, saves: &mut Vec<(usize, LmdbStore<K, V>)>) -> Result<(), DiskError> {
@@ -352,9 +359,9 @@ where
 
     /// Checks that the journal file was not moved, and that no checkpoint has failed.
     fn tend(&mut self) -> Result<(), DiskError> {
-        self.newest.settle();
-        self.file.is_at_its_place()?;
-        self.shared.is_well()
+        self.newest.sync_if_idle();
+        self.file.check_not_moved()?;
+        self.shared.check_running()
     }
 }
 
@@ -362,9 +369,9 @@ impl<K, V> Drop for Journal<K, V> {
     /// Runs a last checkpoint, so that the next start has nothing to replay, and closes the stores.
     fn drop(&mut self) {
         self.shared.end();
-        if let Some(follower) = self.follower.take() {
+        if let Some(checkpointer) = self.checkpointer.take() {
             // A panic loses nothing, since the writes are still in the journal.
-            let _ = follower.join();
+            let _ = checkpointer.join();
         }
     }
 }

@@ -67,9 +67,9 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! In a node of several processes a [`Post`](transport::Post) takes the place of `()`. The page
-//! `docs/library/run-your-actor.md` goes on from here: what an actor's types must be, processes,
-//! faults, traces.
+//! In a node of several processes a [`UdpOutbox`](transport::UdpOutbox) takes the place of `()`.
+//! The page `docs/library/run-your-actor.md` goes on from here: what an actor's types must be,
+//! processes, faults, traces.
 
 pub mod clock;
 pub mod codec;

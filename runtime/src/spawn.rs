@@ -10,7 +10,9 @@ use thiserror::Error;
 
 use crate::disk::Disk;
 use crate::driver::{Driver, DriverError, Handle, Inbox, Outbox, Routes};
-use crate::transport::{AddressBook, Endpoint, Post, Transport, TransportConfig, TransportError};
+use crate::transport::{
+    AddressBook, Endpoint, Transport, TransportConfig, TransportError, UdpOutbox,
+};
 
 /// Why an actor did not start.
 #[derive(Debug, Error)]
@@ -102,7 +104,7 @@ impl<Msg> Spawned<Msg> {
 /// Sends to the actors that have an address, and gives all other messages to the listener.
 struct ByAddress<Msg, L> {
     book: AddressBook,
-    post: Post<Msg>,
+    post: UdpOutbox<Msg>,
     listener: L,
 }
 

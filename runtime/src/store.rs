@@ -164,18 +164,18 @@ use crate::codec;
 use crate::disk::{DiskError, Failed};
 
 pub use crate::compat::StoreFailed;
-pub(crate) use disk::AT_ONCE;
+pub(crate) use disk::UNSLICED;
 pub use disk::{Check, DATA, FORMAT, LmdbDisk, LmdbOptions, LmdbStats, whose};
 pub(crate) use engine::Published;
 pub use identity::Identity;
 use keys::KeyBytes;
 use layers::{Layers, Origin};
-pub(crate) use proof::{Newest, Recorded};
-use rows::{Open, Way, after};
+pub(crate) use proof::{JournalPosition, NewestFile};
+use rows::{Direction, ScanMode, after};
 use table::{Span, Writer};
 
 /// LMDB takes keys of 1 to 511 bytes.
-const LONGEST_KEY: usize = 511;
+const MAX_KEY_LEN: usize = 511;
 
 /// A writable snapshot of a store: one LMDB commit, plus later writes in memory.
 ///
@@ -265,9 +265,13 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
         let mut last: Option<Vec<u8>> = None;
         let parts = iter::from_fn(move || {
             let from = last.clone().map_or(Unbounded, Excluded);
-            let part = self.rows((from, Unbounded), Way::Up, PART, Open::Rows, |key, row| {
-                Ok((key.to_vec(), row.to_vec()))
-            });
+            let part = self.rows(
+                (from, Unbounded),
+                Direction::Ascending,
+                PART,
+                ScanMode::Rows,
+                |key, row| Ok((key.to_vec(), row.to_vec())),
+            );
             last = Some(part.last()?.0.clone());
             Some(part)
         });
@@ -295,7 +299,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
 
     /// Checks that this handle belongs to the store of `published`, and descends from the save at
     /// `last`.
-    pub(crate) fn follows(
+    pub(crate) fn check_descent(
         &self,
         published: &Arc<Published>,
         last: Position,
@@ -349,9 +353,9 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
     fn rows<T>(
         &self,
         (from, to): (Bound<Vec<u8>>, Bound<Vec<u8>>),
-        way: Way,
+        direction: Direction,
         limit: usize,
-        open: Open,
+        open: ScanMode,
         decode: impl Fn(&[u8], &[u8]) -> Result<T, String>,
     ) -> Vec<T> {
         let start = match from {
@@ -362,14 +366,15 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
         let end = match to {
             Included(key) => after(&key),
             Excluded(key) => key,
-            Unbounded => vec![u8::MAX; LONGEST_KEY + 1],
+            Unbounded => vec![u8::MAX; MAX_KEY_LEN + 1],
         };
         let mut rows = Vec::new();
         if limit > 0 && start < end {
-            let scanned = self.layers.scan((start..end, way), self.stamp(), open, |(key, row)| {
-                rows.push(decode(key, row)?);
-                Ok(rows.len() < limit)
-            });
+            let scanned =
+                self.layers.scan((start..end, direction), self.stamp(), open, |(key, row)| {
+                    rows.push(decode(key, row)?);
+                    Ok(rows.len() < limit)
+                });
             scanned.unwrap_or_else(|why| self.fail("scan its rows".to_string(), why));
         }
         rows
@@ -383,9 +388,9 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
     /// Encodes a key, and fails if LMDB does not support its length.
     fn key_bytes(&self, key: &K) -> KeyBytes {
         let bytes = KeyBytes::of(key);
-        if !(1..=LONGEST_KEY).contains(&bytes.len()) {
+        if !(1..=MAX_KEY_LEN).contains(&bytes.len()) {
             let why = format!(
-                "it has {} bytes, but keys must have 1 to {LONGEST_KEY}; the caller must refuse \
+                "it has {} bytes, but keys must have 1 to {MAX_KEY_LEN}; the caller must refuse \
                  such keys",
                 bytes.len()
             );
@@ -427,15 +432,17 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> Store<K, V> for LmdbStore<K
     }
 
     fn scan(&self, from: Bound<&K>, to: Bound<&K>, limit: usize) -> Vec<(K, V)> {
-        self.rows(self.bounds(from, to), Way::Up, limit, Open::Rows, decode_both)
+        self.rows(self.bounds(from, to), Direction::Ascending, limit, ScanMode::Rows, decode_both)
     }
 
     fn keys(&self, from: Bound<&K>, to: Bound<&K>, limit: usize) -> Vec<K> {
-        self.rows(self.bounds(from, to), Way::Up, limit, Open::Keys, |key, _| decode_key(key))
+        self.rows(self.bounds(from, to), Direction::Ascending, limit, ScanMode::Keys, |key, _| {
+            decode_key(key)
+        })
     }
 
     fn scan_back(&self, from: Bound<&K>, to: Bound<&K>, limit: usize) -> Vec<(K, V)> {
-        self.rows(self.bounds(from, to), Way::Down, limit, Open::Rows, decode_both)
+        self.rows(self.bounds(from, to), Direction::Descending, limit, ScanMode::Rows, decode_both)
     }
 }
 
@@ -468,10 +475,10 @@ impl<K, V> Hash for LmdbStore<K, V> {
 
 impl Position {
     /// Returns the position after one more write with this checksum.
-    fn after(self, seal: u32) -> Position {
+    fn after(self, row_crc: u32) -> Position {
         // The finalizer of splitmix64, a bijection: histories that differ before the last write
         // stay different.
-        let mut mixed = self.digest.rotate_left(23) ^ u64::from(seal);
+        let mut mixed = self.digest.rotate_left(23) ^ u64::from(row_crc);
         mixed = mixed.wrapping_add(0x9e37_79b9_7f4a_7c15);
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

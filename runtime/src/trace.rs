@@ -27,12 +27,13 @@
 //! [`codec`]'s format. A run consists of a header, and each actor's initial rows and steps. A trace
 //! thus contains the whole store and every message, so tracing is optional.
 
-mod alarms;
 mod digest;
 mod frames;
 mod replay;
 mod saved;
+mod timers;
 
+pub use crate::compat::Made;
 pub use digest::digest_of;
 pub use replay::{ReplayError, Replayed, Watcher, about, began, replay};
 pub use saved::Saved;
@@ -63,7 +64,7 @@ const FORMAT: u32 = 4;
 const ROWS_BYTES: usize = 1 << 20;
 
 /// An actor rebuilt for a replay: its id, the actor, and the id of its in-process client, if any.
-pub type Made<A> = (Id, A, Option<Id>);
+pub type ReplayActor<A> = (Id, A, Option<Id>);
 
 /// Describes a kind of actor for recording and replay. It must make no random choices.
 pub trait Traced: Sized {
@@ -95,7 +96,7 @@ pub trait Traced: Sized {
     ///
     /// # Errors
     /// A message that says why they cannot be built.
-    fn actors(process: u32, about: &str) -> Result<Vec<Made<Self::Actor>>, String>;
+    fn actors(process: u32, about: &str) -> Result<Vec<ReplayActor<Self::Actor>>, String>;
 
     /// Validates a message that the actor is about to receive from its client. Returns whether it
     /// counts as a call; by default none does.

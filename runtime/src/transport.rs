@@ -25,8 +25,8 @@
 //! - **Requests.** A program that has the key can ask a node something from any address, and gets
 //!   one datagram back (`request` says how). No actor sees them.
 //!
-//! One socket serves all actors of a node; each sender has a [`Post`]. A [`Receiver`] takes what
-//! arrives, on a thread of its own ([`Endpoint::start`]) or on one that has other work, too
+//! One socket serves all actors of a node; each sender has a [`UdpOutbox`]. A [`Receiver`] takes
+//! what arrives, on a thread of its own ([`Endpoint::start`]) or on one that has other work, too
 //! ([`Endpoint::attach`]). `wire` describes the bytes.
 
 mod advice;
@@ -64,22 +64,24 @@ pub use self::advice::bind_advice;
 pub use self::book::AddressBook;
 pub use self::counters::TransportCounters;
 pub use self::lossy::{Faults, LossyLink};
-pub use self::post::Post;
+pub use self::post::UdpOutbox;
 pub use self::request::{LONGEST_REPLY, Request, Requester};
 pub use self::seal::Key;
-pub use self::troubles::{Trouble, Troubled};
+pub use self::troubles::{PeerErrorKind, PeerErrors};
 pub use self::wire::VERSION as WIRE_VERSION;
+pub use crate::compat::{Post, Trouble, Troubled};
 
 use self::book::Reader;
 use self::counters::add;
-use self::large::{Large, Limits};
-use self::post::Carrier;
+use self::large::{Fragmenter, Limits};
+use self::post::SharedSocket;
 use self::probe::Probe;
-use self::reassembly::{Reassembly, Taken, answers};
-use self::seal::{Heard, Seals};
-use self::troubles::plain;
+use self::reassembly::{FragmentOutcome, Reassembly, answers};
+use self::seal::{HandshakeOutcome, Sessions};
+use self::troubles::normalize;
 use self::wire::{
-    Acknowledgement, Call, FRAGMENT_HEADER, Fragment, Kind, LARGEST_DATAGRAM, Record, Refusal,
+    Acknowledgement, FRAGMENT_HEADER, Fragment, Handshake, Kind, LARGEST_DATAGRAM, Record,
+    Rejection,
 };
 use crate::codec;
 use crate::driver::Routes;
@@ -198,7 +200,7 @@ pub const SMALLEST_MTU: usize = 256;
 pub struct Endpoint {
     socket: UdpSocket,
     address: SocketAddr,
-    seals: Seals,
+    sessions: Sessions,
     config: TransportConfig,
 }
 
@@ -218,7 +220,7 @@ impl Endpoint {
         let mut start = [0; 16];
         getrandom::fill(&mut start)
             .map_err(|error| TransportError::Random(io::Error::other(error)))?;
-        let seals = Seals::new(config.cluster, u128::from_le_bytes(start), &config.keys);
+        let sessions = Sessions::new(config.cluster, u128::from_le_bytes(start), &config.keys);
         let failed = |source| TransportError::Bind { address, source };
         let socket = UdpSocket::bind(address).map_err(failed)?;
         // A sender that meets a full buffer waits this long; then the datagram is lost.
@@ -227,7 +229,7 @@ impl Endpoint {
         let _ = sockopt::set_socket_recv_buffer_size(&socket, config.socket_buffer);
         let _ = sockopt::set_socket_send_buffer_size(&socket, config.socket_buffer);
         let address = socket.local_addr().map_err(failed)?;
-        Ok(Self { socket, address, seals, config })
+        Ok(Self { socket, address, sessions, config })
     }
 
     /// Returns the socket's local address.
@@ -274,10 +276,10 @@ impl Endpoint {
             fragment: (config.mtu.min(path::BASE) - FRAGMENT_HEADER) as u16,
             window: config.window.min(buffer / 8),
             kept: config.kept,
-            patience: config.patience,
+            timeout: config.patience,
             repeat: config.repeat,
         };
-        let carrier = Arc::new(Carrier {
+        let shared = Arc::new(SharedSocket {
             cluster: config.cluster,
             mtu: config.mtu,
             largest: config.largest.min(codec::MAX_BYTES),
@@ -285,26 +287,26 @@ impl Endpoint {
             buffer,
             paths: Default::default(),
             is_pacing: Default::default(),
-            seals: self.seals,
+            sessions: self.sessions,
             lossy: config.faults.map(LossyLink::new),
             counters: Default::default(),
             troubles: Default::default(),
             greetings: Default::default(),
-            news: Default::default(),
+            new_greeting: Default::default(),
             listener: Default::default(),
-            large: Mutex::new(Large::new(limits, fastrand::u64(..))),
+            large: Mutex::new(Fragmenter::new(limits, fastrand::u64(..))),
         });
         let has_greeting = (1..=LONGEST_GREETING).contains(&config.greeting.len());
         let mut receiver = Receiver {
-            carrier: Arc::clone(&carrier),
+            shared: Arc::clone(&shared),
             routes,
             book: book.reader(),
-            own: plain(self.address),
+            own: normalize(self.address),
             greeting: if has_greeting { config.greeting } else { Vec::new() },
             peers: Vec::new(),
             heard: Vec::new(),
             next_greeting: (0, Instant::now()),
-            next_call: None,
+            next_handshake: None,
             reassembly: Reassembly::new(config.held_per_peer, config.held, config.patience),
             stop: Arc::new(AtomicBool::new(false)),
             to_answer: Vec::new(),
@@ -313,9 +315,9 @@ impl Endpoint {
             buffer: vec![0; 1 << 16],
             ticked: Instant::now(),
         };
-        receiver.know_peers();
+        receiver.update_peers();
         let stop = Arc::clone(&receiver.stop);
-        (Transport { carrier, book, address: self.address, stop, thread: None }, receiver)
+        (Transport { shared, book, address: self.address, stop, thread: None }, receiver)
     }
 }
 
@@ -339,10 +341,10 @@ fn granted(socket: &UdpSocket, asked: usize) -> usize {
 }
 
 /// A running transport. Dropping it stops the receiving thread, or sets [`Receiver::is_over`]. Any
-/// remaining [`Post`] can still send.
+/// remaining [`UdpOutbox`] can still send.
 #[must_use = "dropping it stops the thread that receives"]
 pub struct Transport {
-    carrier: Arc<Carrier>,
+    shared: Arc<SharedSocket>,
     book: AddressBook,
     address: SocketAddr,
     stop: Arc<AtomicBool>,
@@ -351,8 +353,8 @@ pub struct Transport {
 
 impl Transport {
     /// Creates an outbox for one actor.
-    pub fn post<Msg: Serialize>(&self) -> Post<Msg> {
-        Post::new(Arc::clone(&self.carrier), self.book.reader())
+    pub fn post<Msg: Serialize>(&self) -> UdpOutbox<Msg> {
+        UdpOutbox::new(Arc::clone(&self.shared), self.book.reader())
     }
 
     /// Returns the socket's local address.
@@ -367,63 +369,63 @@ impl Transport {
 
     /// Returns the traffic and loss counters.
     pub fn counters(&self) -> TransportCounters {
-        self.carrier.counters.snapshot()
+        self.shared.counters.snapshot()
     }
 
     /// Returns the send and receive errors, by peer and cause.
-    pub fn troubles(&self) -> Vec<Troubled> {
-        self.carrier.troubles.all()
+    pub fn troubles(&self) -> Vec<PeerErrors> {
+        self.shared.troubles.all()
     }
 
     /// Returns each peer's latest [greeting](TransportConfig::greeting), by address.
     pub fn greetings(&self) -> HashMap<SocketAddr, Vec<u8>> {
-        self.carrier.greetings().clone()
+        self.shared.greetings().clone()
     }
 
     /// Replaces this node's [greeting](TransportConfig::greeting).
     pub fn greet(&self, greeting: Vec<u8>) {
-        *self.carrier.news() = Some(greeting).filter(|it| it.len() <= LONGEST_GREETING);
+        *self.shared.new_greeting() = Some(greeting).filter(|it| it.len() <= LONGEST_GREETING);
     }
 
     /// Replaces the keys, newest first, without losing a datagram: an older key stays in use for a
     /// peer that lacks the newest. An unencrypted transport stays unencrypted.
     pub fn renew(&self, keys: &[Key]) {
-        self.carrier.seals.renew(keys);
+        self.shared.sessions.renew(keys);
     }
 
     /// Returns the names of the encryption keys, newest first.
     pub fn keys(&self) -> Vec<String> {
-        self.carrier.seals.keys().iter().map(Key::name).collect()
+        self.shared.sessions.keys().iter().map(Key::name).collect()
     }
 
     /// Returns the peers that have never answered a handshake, or not for about two seconds.
     /// Without encryption there are no handshakes, and the list is empty.
     pub fn silent(&self) -> Vec<SocketAddr> {
-        self.carrier.seals.silent()
+        self.shared.sessions.silent()
     }
 
     /// Returns a requester that uses this transport's keys and IP address.
     pub fn requester(&self) -> Requester {
-        Requester { keys: self.carrier.seals.keys(), local: Some(self.address.ip()) }
+        Requester { keys: self.shared.sessions.keys(), local: Some(self.address.ip()) }
     }
 
     /// Sets the request handler, which runs on the receiving thread and must not block. Later calls
     /// have no effect.
     pub fn on_request(&self, listener: impl Fn(Request) + Send + Sync + 'static) {
-        self.carrier.listener.get_or_init(|| AssertUnwindSafe(Box::new(listener)));
+        self.shared.listener.get_or_init(|| AssertUnwindSafe(Box::new(listener)));
     }
 
     /// Answers a request. A reply longer than [`LONGEST_REPLY`] is dropped and counted.
     pub fn reply(&self, request: &Request, bytes: &[u8]) {
         match request.reply(bytes) {
-            Some(datagram) => self.carrier.send_sealed(&datagram, request.from),
-            None => add(&self.carrier.counters.not_sendable, 1),
+            Some(datagram) => self.shared.send_sealed(&datagram, request.from),
+            None => add(&self.shared.counters.not_sendable, 1),
         }
     }
 
     /// Returns the fault injector, if [`TransportConfig::faults`] is set.
     pub fn lossy(&self) -> Option<LossyLink> {
-        self.carrier.lossy.clone()
+        self.shared.lossy.clone()
     }
 }
 
@@ -440,7 +442,7 @@ impl Drop for Transport {
 }
 
 /// Maximum datagrams to receive before sending acknowledgements.
-const ROUND: usize = 64;
+const RECEIVE_BATCH: usize = 64;
 /// Interval for checking retransmissions and timeouts.
 const TICK: Duration = Duration::from_millis(5);
 /// Polling interval while a path is being probed, or flow control holds datagrams.
@@ -449,15 +451,15 @@ const PACE: Duration = Duration::from_millis(20);
 /// not all send bursts at once.
 const SHARES: (usize, usize) = (2, 8);
 /// Interval between greetings to the same peer, in a small cluster.
-const GREET: Duration = Duration::from_secs(2);
+const GREETING_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum sleep of the receiving thread, which bounds how late it notices a stop.
-const NAP: Duration = Duration::from_millis(50);
+const MAX_SLEEP: Duration = Duration::from_millis(50);
 /// Polling interval of an idle receiver, unless a handshake is due sooner.
-const REST: Duration = Duration::from_millis(250);
+const IDLE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Receives datagrams from the socket, and delivers their messages.
 pub struct Receiver<Msg> {
-    carrier: Arc<Carrier>,
+    shared: Arc<SharedSocket>,
     routes: Arc<Routes<Msg>>,
     book: Reader,
     own: SocketAddr,
@@ -469,7 +471,7 @@ pub struct Receiver<Msg> {
     /// Index of the next peer to greet, and when.
     next_greeting: (usize, Instant),
     /// When the next handshake is due, if traffic is encrypted.
-    next_call: Option<Instant>,
+    next_handshake: Option<Instant>,
     reassembly: Reassembly,
     stop: Arc<AtomicBool>,
     /// Fragments to acknowledge after this batch, one per message.
@@ -488,7 +490,7 @@ impl<Msg> Receiver<Msg> {
     /// # Errors
     /// When there are too many open files.
     pub fn socket(&self) -> io::Result<UdpSocket> {
-        self.carrier.socket.try_clone()
+        self.shared.socket.try_clone()
     }
 
     /// Returns whether the [`Transport`] was dropped. [`turn`](Self::turn) still works after that.
@@ -499,7 +501,7 @@ impl<Msg> Receiver<Msg> {
 
 impl<Msg> Drop for Receiver<Msg> {
     fn drop(&mut self) {
-        self.carrier.paths.all().iter().for_each(|path| path.close(&*self.carrier));
+        self.shared.paths.all().iter().for_each(|path| path.close(&*self.shared));
     }
 }
 
@@ -516,7 +518,7 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
     /// may be waiting.
     pub fn turn(&mut self) -> bool {
         if self.book.refresh() {
-            self.know_peers();
+            self.update_peers();
         }
         let mut buffer = std::mem::take(&mut self.buffer);
         let received = self.round(&mut buffer);
@@ -527,100 +529,101 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
             self.ticked = now;
             self.tick(now);
         }
-        received == ROUND
+        received == RECEIVE_BATCH
     }
 
     /// Returns how long the caller may wait for a datagram before it must call
     /// [`turn`](Self::turn). This is zero if that is overdue.
     pub fn patience(&self) -> Duration {
-        if self.carrier.lossy.is_some() {
+        if self.shared.lossy.is_some() {
             return Duration::from_millis(1);
         }
-        let pause = if self.reassembly.is_waiting() || self.carrier.large().is_busy() {
+        let pause = if self.reassembly.is_waiting() || self.shared.large().is_busy() {
             TICK
-        } else if self.carrier.is_pacing.load(Ordering::Relaxed) {
+        } else if self.shared.is_pacing.load(Ordering::Relaxed) {
             PACE
         } else {
             let until = |next: Instant| next.saturating_duration_since(self.ticked);
-            self.next_call.map_or(REST, |next| until(next).clamp(NAP, REST))
+            self.next_handshake
+                .map_or(IDLE_INTERVAL, |next| until(next).clamp(MAX_SLEEP, IDLE_INTERVAL))
         };
         (self.ticked + pause).saturating_duration_since(Instant::now())
     }
 
     /// Updates the per-peer state from the address book.
-    fn know_peers(&mut self) {
+    fn update_peers(&mut self) {
         let own = self.own;
-        self.peers = self.book.addresses().map(plain).filter(|peer| *peer != own).collect();
+        self.peers = self.book.addresses().map(normalize).filter(|peer| *peer != own).collect();
         self.peers.sort_unstable();
         self.peers.dedup();
         self.heard = vec![false; self.peers.len()];
-        self.carrier.paths.retain(|to| self.is_known(to));
-        self.carrier.large().retain(|to| self.is_known(to));
-        self.carrier.troubles.know(self.peers.iter().copied());
+        self.shared.paths.retain(|to| self.is_known(to));
+        self.shared.large().retain(|to| self.is_known(to));
+        self.shared.troubles.set_peers(self.peers.iter().copied());
         let here = self.book.ids().filter(|id| self.routes.contains(*id));
-        self.carrier.seals.know(&self.peers, here.min().unwrap_or(Id::from(0)));
-        self.call(Instant::now());
-        self.carrier.greetings().retain(|peer, _| self.peers.binary_search(peer).is_ok());
+        self.shared.sessions.set_peers(&self.peers, here.min().unwrap_or(Id::from(0)));
+        self.handshake(Instant::now());
+        self.shared.greetings().retain(|peer, _| self.peers.binary_search(peer).is_ok());
     }
 
     /// Returns whether this is a peer's address, or the node's own.
     fn is_known(&self, address: SocketAddr) -> bool {
-        plain(address) == self.own || self.peers.binary_search(&plain(address)).is_ok()
+        normalize(address) == self.own || self.peers.binary_search(&normalize(address)).is_ok()
     }
 
-    /// Receives up to [`ROUND`] datagrams without blocking, and returns their number.
+    /// Receives up to [`RECEIVE_BATCH`] datagrams without blocking, and returns their number.
     fn round(&mut self, buffer: &mut [u8]) -> usize {
-        for received in 0..ROUND {
-            match recvfrom(&self.carrier.socket, &mut *buffer, RecvFlags::DONTWAIT) {
+        for received in 0..RECEIVE_BATCH {
+            match recvfrom(&self.shared.socket, &mut *buffer, RecvFlags::DONTWAIT) {
                 Ok((length, _, from)) => {
                     let from = from.and_then(|from| SocketAddr::try_from(from).ok());
                     let Some(from) = from else { continue };
-                    add(&self.carrier.counters.datagrams_received, 1);
-                    add(&self.carrier.counters.bytes_received, length as u64);
-                    if let Err(refusal) = self.datagram(from, &mut buffer[..length]) {
-                        self.carrier.refuse(from, refusal);
+                    add(&self.shared.counters.datagrams_received, 1);
+                    add(&self.shared.counters.bytes_received, length as u64);
+                    if let Err(rejection) = self.datagram(from, &mut buffer[..length]) {
+                        self.shared.refuse(from, rejection);
                     }
                 }
                 Err(e) => {
                     if e != rustix::io::Errno::AGAIN && e != rustix::io::Errno::INTR {
-                        add(&self.carrier.counters.receive_failed, 1);
+                        add(&self.shared.counters.receive_failed, 1);
                     }
                     return received;
                 }
             }
         }
-        ROUND
+        RECEIVE_BATCH
     }
 
     /// Waits for a datagram or the next timeout.
     fn sleep(&self) {
-        let patience = self.patience().min(NAP);
+        let patience = self.patience().min(MAX_SLEEP);
         let timeout = Timespec { tv_sec: 0, tv_nsec: patience.subsec_nanos().into() };
-        let mut sockets = [PollFd::new(&self.carrier.socket, PollFlags::IN)];
+        let mut sockets = [PollFd::new(&self.shared.socket, PollFlags::IN)];
         // An interrupted poll is harmless, since the caller loops.
         let _ = poll(&mut sockets, Some(&timeout));
     }
 
-    fn datagram(&mut self, from: SocketAddr, datagram: &mut [u8]) -> Result<(), Refusal> {
+    fn datagram(&mut self, from: SocketAddr, datagram: &mut [u8]) -> Result<(), Rejection> {
         if wire::is_of(Kind::Request, datagram) {
             // Record no peer error: a peer with the wrong key is already reported for its
             // handshakes.
-            let request = Request::open(&self.carrier.seals.keys(), datagram, from);
-            let request = request.ok_or(Refusal::Exchanged)?;
-            if let Some(listener) = self.carrier.listener.get() {
+            let request = Request::open(&self.shared.sessions.keys(), datagram, from);
+            let request = request.ok_or(Rejection::RotatingKey)?;
+            if let Some(listener) = self.shared.listener.get() {
                 listener(request);
             }
             return Ok(());
         } else if wire::is_of(Kind::Reply, datagram) {
-            return Err(Refusal::Late); // replies belong on a requester's own socket
+            return Err(Rejection::Late); // replies belong on a requester's own socket
         }
-        let (kind, body) = self.carrier.seals.open(datagram, from)?;
+        let (kind, body) = self.shared.sessions.open(datagram, from)?;
         if let Some(probe) = Probe::read(kind, body) {
             self.probed(from, &probe);
             return Ok(());
         }
-        if kind != Kind::Call
-            && let Ok(peer) = self.peers.binary_search(&plain(from))
+        if kind != Kind::Handshake
+            && let Ok(peer) = self.peers.binary_search(&normalize(from))
         {
             self.heard[peer] = true;
         }
@@ -634,10 +637,10 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
             Kind::Acknowledgement => {
                 let acknowledgement = Acknowledgement::read(body)?;
                 if self.is_from(acknowledgement.src, from) {
-                    let carrier = &*self.carrier;
-                    let mut send = |datagram: &mut [u8], to| carrier.send(datagram, to);
-                    let (now, counters) = (Instant::now(), &carrier.counters);
-                    let mut large = carrier.large();
+                    let shared = &*self.shared;
+                    let mut send = |datagram: &mut [u8], to| shared.send(datagram, to);
+                    let (now, counters) = (Instant::now(), &shared.counters);
+                    let mut large = shared.large();
                     large.acknowledged(from, &acknowledgement, now, counters, &mut send);
                 }
                 Ok(())
@@ -646,47 +649,50 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
                 self.greeted(from, body);
                 Ok(())
             }
-            Kind::Call => {
-                let call = Call::read(body)?;
-                if self.is_from(call.src, from) {
-                    let Heard { answer, is_made, is_new } = self.carrier.seals.hear(from, &call);
-                    self.next_call = self.carrier.seals.next_call();
+            Kind::Handshake => {
+                let handshake = Handshake::read(body)?;
+                if self.is_from(handshake.src, from) {
+                    let HandshakeOutcome { answer, is_established, is_new } =
+                        self.shared.sessions.on_handshake(from, &handshake);
+                    self.next_handshake = self.shared.sessions.next_handshake();
                     if let Some(answer) = answer {
-                        self.carrier.send_sealed(&answer, from);
+                        self.shared.send_sealed(&answer, from);
                     }
                     if is_new {
-                        self.carrier.large().begin_anew(from);
-                        self.carrier.greetings().remove(&plain(from));
+                        self.shared.large().restart(from);
+                        self.shared.greetings().remove(&normalize(from));
                     }
-                    if is_made {
+                    if is_established {
                         // The handshake has succeeded, so earlier key and session errors are
                         // obsolete.
-                        self.carrier.troubles.settle(from, &[Trouble::OtherKey, Trouble::NoLink]);
+                        self.shared
+                            .troubles
+                            .clear(from, &[PeerErrorKind::OtherKey, PeerErrorKind::NoLink]);
                         self.greet_one(from);
                     }
                 }
                 Ok(())
             }
-            Kind::Request | Kind::Reply => Err(Refusal::Damaged), // handled above
+            Kind::Request | Kind::Reply => Err(Rejection::Damaged), // handled above
         }
     }
 
     /// Answers a probe, or processes an echo. Unknown addresses are ignored.
     fn probed(&self, from: SocketAddr, probe: &Probe) {
-        let carrier = &*self.carrier;
+        let shared = &*self.shared;
         if !probe.is_echo && self.is_known(from) {
-            let share = carrier.buffer / self.peers.len().clamp(SHARES.0, SHARES.1);
-            carrier.probe(&probe.echo(share), from);
-        } else if let Some(path) = carrier.paths.get(from).filter(|_| probe.is_echo) {
-            path.echoed(probe, carrier);
+            let share = shared.buffer / self.peers.len().clamp(SHARES.0, SHARES.1);
+            shared.probe(&probe.echo(share), from);
+        } else if let Some(path) = shared.paths.get(from).filter(|_| probe.is_echo) {
+            path.echoed(probe, shared);
         }
     }
 
     /// Stores a peer's greeting. Unknown addresses are ignored.
     fn greeted(&mut self, from: SocketAddr, greeting: &[u8]) {
-        let from = plain(from);
+        let from = normalize(from);
         if greeting.len() <= LONGEST_GREETING && self.peers.binary_search(&from).is_ok() {
-            let mut greetings = self.carrier.greetings();
+            let mut greetings = self.shared.greetings();
             if greetings.get(&from).is_none_or(|before| before != greeting) {
                 greetings.insert(from, greeting.to_vec());
             }
@@ -694,22 +700,23 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
     }
 
     /// Sends the handshakes that are due.
-    fn call(&mut self, now: Instant) {
-        let carrier = &*self.carrier;
-        carrier.seals.call(now, &mut |datagram, to| carrier.send_sealed(datagram, to));
-        self.next_call = carrier.seals.next_call();
+    fn handshake(&mut self, now: Instant) {
+        let shared = &*self.shared;
+        shared.sessions.handshake(now, &mut |datagram, to| shared.send_sealed(datagram, to));
+        self.next_handshake = shared.sessions.next_handshake();
     }
 
-    /// Greets the peers round-robin, spread over [`GREET`]. A changed greeting goes to all at once.
+    /// Greets the peers round-robin, spread over [`GREETING_INTERVAL`]. A changed greeting goes to
+    /// all at once.
     fn greet(&mut self, now: Instant) {
         let mut count = usize::from(now >= self.next_greeting.1).min(self.peers.len());
-        let news = self.carrier.news().take();
-        if let Some(greeting) = news {
+        let new_greeting = self.shared.new_greeting().take();
+        if let Some(greeting) = new_greeting {
             (self.greeting, count) = (greeting, self.peers.len());
         }
         for _ in 0..count {
             let next = self.next_greeting.0 % self.peers.len();
-            self.next_greeting = (next + 1, now + GREET / self.peers.len() as u32);
+            self.next_greeting = (next + 1, now + GREETING_INTERVAL / self.peers.len() as u32);
             self.greet_one(self.peers[next]);
         }
     }
@@ -718,13 +725,13 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         if !self.greeting.is_empty() {
             let datagram = &mut self.datagram;
             datagram.clear();
-            wire::begin(datagram, Kind::Greeting, self.carrier.cluster);
+            wire::begin(datagram, Kind::Greeting, self.shared.cluster);
             datagram.extend_from_slice(&self.greeting);
-            self.carrier.send(datagram, peer);
+            self.shared.send(datagram, peer);
         }
     }
 
-    fn messages(&mut self, from: SocketAddr, mut records: &[u8]) -> Result<(), Refusal> {
+    fn messages(&mut self, from: SocketAddr, mut records: &[u8]) -> Result<(), Rejection> {
         // A datagram's messages usually have one source, so its address is checked only once.
         let mut trusted = None;
         while !records.is_empty() {
@@ -745,25 +752,25 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         if !self.is_from(fragment.src, from) {
             return;
         }
-        let counters = &self.carrier.counters;
+        let counters = &self.shared.counters;
         if !self.routes.contains(fragment.dst) {
             add(&counters.nobody_here, 1);
             return;
         }
-        if fragment.total as usize > self.carrier.largest {
+        if fragment.total as usize > self.shared.largest {
             add(&counters.fragments_refused, 1);
             return;
         }
         let now = Instant::now();
         match self.reassembly.take(from, &fragment, bytes, now) {
-            Taken::Kept => {}
-            Taken::Complete(message) => {
+            FragmentOutcome::Kept => {}
+            FragmentOutcome::Complete(message) => {
                 add(&counters.large_received, 1);
                 self.deliver(from, fragment.src, fragment.dst, &message);
             }
-            Taken::Damaged => add(&counters.damaged, 1),
-            Taken::Useless => add(&counters.fragments_useless, 1),
-            Taken::Refused => {
+            FragmentOutcome::Damaged => add(&counters.damaged, 1),
+            FragmentOutcome::Duplicate => add(&counters.fragments_useless, 1),
+            FragmentOutcome::Refused => {
                 add(&counters.fragments_refused, 1);
                 return;
             }
@@ -777,7 +784,7 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
     }
 
     fn deliver(&self, from: SocketAddr, src: Id, dst: Id, message: &[u8]) {
-        let counters = &self.carrier.counters;
+        let counters = &self.shared.counters;
         if !self.routes.contains(dst) {
             let is_taken = self.routes.pass_on(src, dst, message);
             add(if is_taken { &counters.messages_received } else { &counters.nobody_here }, 1);
@@ -791,7 +798,7 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
             }
             Err(_) => {
                 add(&counters.damaged, 1);
-                self.carrier.troubles.note(from, Trouble::Undecodable, from);
+                self.shared.troubles.note(from, PeerErrorKind::Undecodable, from);
             }
         }
     }
@@ -799,11 +806,11 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
     /// Returns whether `from` is the address of `src`, and counts a mismatch.
     fn is_from(&self, src: Id, from: SocketAddr) -> bool {
         let address = self.book.address(src);
-        let right = address.is_some_and(|address| plain(address) == plain(from));
+        let right = address.is_some_and(|address| normalize(address) == normalize(from));
         if !right {
-            add(&self.carrier.counters.wrong_source, 1);
+            add(&self.shared.counters.wrong_source, 1);
             // Attribute the error to the claimed sender, if that is known.
-            self.carrier.troubles.note(address.unwrap_or(from), Trouble::WrongSource, from);
+            self.shared.troubles.note(address.unwrap_or(from), PeerErrorKind::WrongSource, from);
         }
         right
     }
@@ -825,27 +832,27 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
             };
             let datagram = &mut self.datagram;
             datagram.clear();
-            wire::begin(datagram, Kind::Acknowledgement, self.carrier.cluster);
+            wire::begin(datagram, Kind::Acknowledgement, self.shared.cluster);
             acknowledgement.write(datagram);
-            self.carrier.send(datagram, to);
+            self.shared.send(datagram, to);
         }
     }
 
     fn tick(&mut self, now: Instant) {
-        let carrier = &*self.carrier;
-        let mut send = |datagram: &mut [u8], to| carrier.send(datagram, to);
-        carrier.is_pacing.store(false, Ordering::Relaxed);
-        for path in carrier.paths.all() {
-            let peer = self.peers.binary_search(&plain(path.to));
+        let shared = &*self.shared;
+        let mut send = |datagram: &mut [u8], to| shared.send(datagram, to);
+        shared.is_pacing.store(false, Ordering::Relaxed);
+        for path in shared.paths.all() {
+            let peer = self.peers.binary_search(&normalize(path.to));
             let is_heard = peer.is_ok_and(|peer| std::mem::take(&mut self.heard[peer]));
-            carrier.is_pacing.fetch_or(path.tick(is_heard, carrier, now), Ordering::Relaxed);
+            shared.is_pacing.fetch_or(path.tick(is_heard, shared, now), Ordering::Relaxed);
         }
-        carrier.large().tick(now, &carrier.counters, &mut send);
-        add(&carrier.counters.large_incomplete, self.reassembly.expire(now));
-        if let Some(link) = &carrier.lossy {
-            link.release(&carrier.socket, now);
+        shared.large().tick(now, &shared.counters, &mut send);
+        add(&shared.counters.large_incomplete, self.reassembly.expire(now));
+        if let Some(link) = &shared.lossy {
+            link.release(&shared.socket, now);
         }
-        self.call(now);
+        self.handshake(now);
         self.greet(now);
     }
 }

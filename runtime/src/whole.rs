@@ -30,7 +30,7 @@ use serde::de::DeserializeOwned;
 
 use crate::codec::{self, CodecError};
 use crate::disk::{Disk, DiskError};
-use crate::filesystem::{keep_a_block, overwrite_in_place};
+use crate::filesystem::{overwrite_in_place, pad_to_block};
 
 const MAGIC: &[u8; 8] = b"CHRWHOLE";
 const VERSION: u32 = 1;
@@ -166,7 +166,7 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
         exchange(&beside, path).map_err(|e| DiskError::io("rename", &beside, e))?;
         self.sync_name()?;
         self.is_renamed = false;
-        keep_a_block(&beside);
+        pad_to_block(&beside);
         Ok(())
     }
 

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use chainring_runtime::clock::ManualClock;
 use chainring_runtime::disk::{Disk, DiskError, MemoryDisk};
 use chainring_runtime::driver::{
-    Choice, Driver, DriverConfig, DriverError, Event, Lead, Next, Observer, Offer, Outbox,
-    Releases, Router, Routes, Shaper, Step,
+    Choice, Driver, DriverConfig, DriverError, Event, Next, Observer, Offer, Outbox, Router,
+    Routes, Scheduler, SendRules, Shaper, Step,
 };
 use stateright::actor::{Actor, Id, Out};
 
@@ -143,16 +143,16 @@ fn me<D: Disk<Storage = Vec<u32>>>(disk: D) -> Driver<Probe, Vec<D>> {
     Driver::new(Id::from(ME), Probe, disk)
 }
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn next<T>(from: &Receiver<T>) -> T {
-    from.recv_timeout(PATIENCE).expect("nothing came")
+    from.recv_timeout(TIMEOUT).expect("nothing came")
 }
 
 fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while !condition() {
-        assert!(start.elapsed() < PATIENCE, "never: {what}");
+        assert!(start.elapsed() < TIMEOUT, "never: {what}");
         std::thread::sleep(Duration::from_millis(1));
     }
 }
@@ -302,7 +302,7 @@ fn a_timer_that_waits_for_company_fires_with_the_first_turn_of_its_range() {
     let clock = ManualClock::new();
     let (out, said) = wire();
     let waits_for_company = |_: &_, timer: &u8| *timer == 1;
-    let releases = Releases { waits_for_company, ..Releases::default() };
+    let releases = SendRules { waits_for_company, ..SendRules::default() };
     let driver = me(MemoryDisk::new()).clock(clock.clone()).releases(releases);
     let inbox = driver.inbox();
     let tell = |msg| assert!(inbox.try_deliver(Id::from(PEER), msg));
@@ -375,7 +375,7 @@ fn a_timer_that_is_set_for_at_once_does_not_keep_messages_waiting() {
     // Drain without sleeping, since the timer floods the channel.
     let start = Instant::now();
     while next(&said) != Msg::Said(1) {
-        assert!(start.elapsed() < PATIENCE, "the message is never heard");
+        assert!(start.elapsed() < TIMEOUT, "the message is never heard");
     }
     inbox.try_deliver(Id::from(PEER), Msg::Cancel(9));
     handle.stop();
@@ -408,25 +408,25 @@ fn a_random_choice_comes_once_and_the_newest_of_its_key_counts() {
 #[test]
 fn an_actor_can_write_to_itself_and_to_its_neighbours() {
     let (out, said) = wire();
-    let (at_door, door) = channel();
+    let (listener_tx, deliveries) = channel();
     let driver = me(MemoryDisk::new());
     let neighbour = Driver::new(Id::from(PEER), Probe, MemoryDisk::new());
-    let at_door = Mutex::new(at_door);
+    let listener_tx = Mutex::new(listener_tx);
     let routes = Arc::new(Routes::new().inbox(Id::from(ME), driver.inbox()).listener(
         Id::from(PEER),
         move |src, dst, msg| {
-            at_door.lock().unwrap().send((src, dst, msg)).unwrap();
+            listener_tx.lock().unwrap().send((src, dst, msg)).unwrap();
         },
     ));
     let handle = driver.spawn(Router::new(Arc::clone(&routes), out)).unwrap();
     let neighbour = neighbour.spawn(Router::new(routes, ())).unwrap();
     handle.inbox().try_deliver(Id::from(PEER), Msg::Echo(1));
     let (me, peer) = (Id::from(ME), Id::from(PEER));
-    assert_eq!(next(&door), (me, peer, Msg::Said(1)));
+    assert_eq!(next(&deliveries), (me, peer, Msg::Said(1)));
     // The neighbour replies to its own `Id`, which reaches its inbox and not the listener.
     neighbour.inbox().try_deliver(me, Msg::Say(2));
     until("it hears itself", || neighbour.counters().steps == 3);
-    assert!(door.try_recv().is_err() && said.try_recv().is_err());
+    assert!(deliveries.try_recv().is_err() && said.try_recv().is_err());
 }
 
 #[test]
@@ -536,10 +536,10 @@ fn what_leaves_at_once_waits_for_no_sync_and_nothing_passes_a_barrier() {
 fn run_barrier(syncs: bool) {
     let (disk, commits, verdict) = gate();
     let (out, said) = wire();
-    let releases = Releases {
+    let releases = SendRules {
         leaves_at_once: |_, _, _, msg| matches!(msg, Msg::Said(1 | 3)),
         barrier: |_, msg| matches!(msg, Msg::Write(3)),
-        ..Releases::default()
+        ..SendRules::default()
     };
     let handle = me(disk).releases(releases).spawn(out).unwrap();
     let inbox = handle.inbox();
@@ -576,7 +576,7 @@ fn of_what_is_said_in_a_turn_only_the_newest_is_sent_where_it_covers_the_rest() 
         (Msg::Said(n), Msg::Said(m)) => n / 10 == m / 10,
         _ => false,
     };
-    let driver = me(MemoryDisk::new()).releases(Releases { covers, ..Releases::default() });
+    let driver = me(MemoryDisk::new()).releases(SendRules { covers, ..SendRules::default() });
     // Queue the messages before the start, so that they form one batch.
     for n in [11, 21, 12, 13, 22] {
         assert!(driver.inbox().try_deliver(Id::from(PEER), Msg::Say(n)));
@@ -611,12 +611,12 @@ fn a_flood_is_counted_and_the_order_is_kept() {
 }
 
 /// A scheduler that picks each step that the test names, as soon as it is offered.
-struct Told {
+struct Scripted {
     chosen: Receiver<(&'static str, bool)>,
     next: Option<(&'static str, bool)>,
 }
 
-impl Lead for Told {
+impl Scheduler for Scripted {
     fn choose(&mut self, offers: &[Offer]) -> Option<Choice> {
         let (what, is_last) = self.next.take().or_else(|| self.chosen.try_recv().ok())?;
         let place = offers.iter().position(|offer| offer.what == what);
@@ -631,7 +631,7 @@ impl Lead for Told {
 fn actors_that_are_led_do_what_is_chosen_and_nothing_else() {
     let (choose, chosen) = channel();
     let (out, said) = wire();
-    let lead = Box::new(Told { chosen, next: None });
+    let lead = Box::new(Scripted { chosen, next: None });
     let driver = me(MemoryDisk::new()).led(lead);
     let inbox = driver.inbox();
     let mut running = driver.start(out).unwrap();
@@ -656,9 +656,9 @@ fn actors_that_are_led_do_what_is_chosen_and_nothing_else() {
 }
 
 /// Drops reply 0, lets a `Say` replace a lower one, and defers `Echo` until something is written.
-struct Thrifty;
+struct Deduplicator;
 
-impl Shaper<Probe> for Thrifty {
+impl Shaper<Probe> for Deduplicator {
     fn drops(&self, _: Id, msg: &Msg) -> bool {
         *msg == Msg::Said(0)
     }
@@ -679,7 +679,7 @@ impl Shaper<Probe> for Thrifty {
 #[test]
 fn a_shaper_drops_repeated_requests_and_defers_others_for_a_bounded_time() {
     let (clock, (out, said)) = (ManualClock::new(), wire());
-    let driver = me(MemoryDisk::new()).clock(clock.clone()).shaped(Thrifty);
+    let driver = me(MemoryDisk::new()).clock(clock.clone()).shaped(Deduplicator);
     let inbox = driver.inbox();
     let mut turns = driver.start(out).unwrap();
     let mut turn = |messages: Vec<(usize, Msg)>| {

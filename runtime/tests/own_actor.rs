@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use chainring_runtime::driver::{Driver, Handle, Router, Routes};
 use chainring_runtime::store::{Check, LmdbDisk, LmdbOptions, LmdbStore};
-use chainring_runtime::trace::{self, Made, Recording, TraceFile, Traced, digest_of};
+use chainring_runtime::trace::{self, Recording, ReplayActor, TraceFile, Traced, digest_of};
 use chainring_runtime::transport::{AddressBook, Endpoint, Faults, Transport, TransportConfig};
 use chainring_store::{MapStore, OrderedKey, Store};
 use stateright::actor::{Actor, ActorModel, Envelope, Id, Network, Out, model_peers};
@@ -228,7 +228,7 @@ impl Traced for Nodes {
         Rows::in_memory()
     }
 
-    fn actors(process: u32, about: &str) -> Result<Vec<Made<Node<Rows>>>, String> {
+    fn actors(process: u32, about: &str) -> Result<Vec<ReplayActor<Node<Rows>>>, String> {
         let nodes: usize = about.parse().map_err(|_| format!("`{about}` is no number of nodes"))?;
         let id = process as usize;
         Ok(vec![(id.into(), Node::new(id, nodes, Rows::in_memory()), None)])

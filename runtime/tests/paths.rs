@@ -9,16 +9,16 @@ use std::time::{Duration, Instant};
 
 use chainring_runtime::driver::{Outbox, Routes};
 use chainring_runtime::transport::{
-    AddressBook, Endpoint, Key, Post, Receiver, Transport, TransportConfig,
+    AddressBook, Endpoint, Key, Receiver, Transport, TransportConfig, UdpOutbox,
 };
 use stateright::actor::Id;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 struct Node {
     transport: Transport,
     receiver: Receiver<String>,
-    post: Post<String>,
+    post: UdpOutbox<String>,
     arrived: mpsc::Receiver<String>,
 }
 
@@ -90,7 +90,7 @@ impl Pair {
         self.send(from, [msg.clone()]);
         let begun = Instant::now();
         while !self.nodes[1 - from].arrived.try_iter().any(|arrived| arrived == msg) {
-            assert!(begun.elapsed() < PATIENCE, "{:?}", self.nodes[from].transport.counters());
+            assert!(begun.elapsed() < TIMEOUT, "{:?}", self.nodes[from].transport.counters());
             self.turn();
         }
     }
@@ -99,7 +99,7 @@ impl Pair {
     fn until_longest(&mut self, expected: [usize; 2]) {
         let begun = Instant::now();
         while self.longest != expected {
-            assert!(begun.elapsed() < PATIENCE, "{:?}, not {expected:?}", self.longest);
+            assert!(begun.elapsed() < TIMEOUT, "{:?}, not {expected:?}", self.longest);
             self.longest = [0; 2];
             (0..2).for_each(|from| self.carries(from, 40_000));
         }
@@ -107,7 +107,7 @@ impl Pair {
 }
 
 fn config(mtu: usize, keys: Vec<Key>) -> TransportConfig {
-    TransportConfig { mtu, keys, patience: PATIENCE, ..TransportConfig::default() }
+    TransportConfig { mtu, keys, patience: TIMEOUT, ..TransportConfig::default() }
 }
 
 fn finds_what_passes(config: TransportConfig) {
@@ -144,7 +144,7 @@ fn packed_messages_pass_a_narrow_path() {
     pair.send(0, (0..200).map(|n| format!("{n:50}")));
     let (begun, mut arrived) = (Instant::now(), 0);
     while arrived < 200 {
-        assert!(begun.elapsed() < PATIENCE, "{arrived} have arrived");
+        assert!(begun.elapsed() < TIMEOUT, "{arrived} have arrived");
         pair.turn();
         arrived += pair.nodes[1].arrived.try_iter().count();
     }
@@ -179,7 +179,7 @@ fn loses_nothing_of_a_burst(mtu: usize) -> bool {
     pair.send(0, burst.clone());
     pair.send(0, ["x".repeat(1 << 20)]);
     let (begun, mut arrived) = (Instant::now(), Vec::new());
-    while arrived.len() <= burst.len() && begun.elapsed() < PATIENCE / 6 {
+    while arrived.len() <= burst.len() && begun.elapsed() < TIMEOUT / 6 {
         pair.turn();
         arrived.extend(pair.nodes[1].arrived.try_iter());
     }

@@ -7,15 +7,15 @@ use std::time::{Duration, Instant};
 
 use chainring_runtime::driver::{Outbox, Routes};
 use chainring_runtime::transport::{
-    AddressBook, Endpoint, Key, Post, Transport, TransportConfig, TransportCounters,
-    TransportError, Trouble,
+    AddressBook, Endpoint, Key, PeerErrorKind, Transport, TransportConfig, TransportCounters,
+    TransportError, UdpOutbox,
 };
 use stateright::actor::Id;
 
 /// A message number and padding.
 type Msg = (u64, Vec<u8>);
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const HEADER: usize = 42;
 
 fn loopback() -> SocketAddr {
@@ -35,7 +35,7 @@ fn config(keys: &[Key]) -> TransportConfig {
 struct Node {
     id: Id,
     transport: Transport,
-    post: Post<Msg>,
+    post: UdpOutbox<Msg>,
     arrived: Receiver<u64>,
 }
 
@@ -69,7 +69,7 @@ impl Node {
             match by.arrived.recv_timeout(Duration::from_millis(20)) {
                 Ok(0) => return,
                 Ok(other) => panic!("{other} arrived"),
-                Err(_) => assert!(start.elapsed() < PATIENCE, "{:?}", by.transport.counters()),
+                Err(_) => assert!(start.elapsed() < TIMEOUT, "{:?}", by.transport.counters()),
             }
         }
     }
@@ -77,7 +77,7 @@ impl Node {
     /// Returns the next message's number, skipping the zeros of `until_heard`.
     fn next(&self) -> u64 {
         loop {
-            match self.arrived.recv_timeout(PATIENCE).expect("nothing came") {
+            match self.arrived.recv_timeout(TIMEOUT).expect("nothing came") {
                 0 => {}
                 number => return number,
             }
@@ -88,7 +88,7 @@ impl Node {
     fn until_refused(&self, count: u64) {
         let start = Instant::now();
         while refused(&self.transport.counters()) < count {
-            assert!(start.elapsed() < PATIENCE, "{count}: {:?}", self.transport.counters());
+            assert!(start.elapsed() < TIMEOUT, "{count}: {:?}", self.transport.counters());
             std::thread::sleep(Duration::from_millis(1));
         }
     }
@@ -143,15 +143,17 @@ impl Tapped {
         let start = Instant::now();
         let mut arrived = [false; 4];
         while arrived != [true; 4] {
-            assert!(start.elapsed() < PATIENCE, "{arrived:?}");
+            assert!(start.elapsed() < TIMEOUT, "{arrived:?}");
             for node in 0..2 {
                 let to = self.nodes[1 - node].id;
                 self.nodes[node].send(to, 1, 10);
                 self.nodes[node].send(to, 2, 3000);
             }
             self.pass();
-            for (node, Node { arrived: door, .. }) in self.nodes.iter().enumerate() {
-                door.try_iter().for_each(|number| arrived[2 * node + number as usize - 1] = true);
+            for (node, Node { arrived: deliveries, .. }) in self.nodes.iter().enumerate() {
+                deliveries
+                    .try_iter()
+                    .for_each(|number| arrived[2 * node + number as usize - 1] = true);
             }
         }
         // Let retransmissions and acknowledgements finish.
@@ -172,7 +174,7 @@ impl Tapped {
         let start = Instant::now();
         let mut tapped = Self::start();
         while tapped.samples(1).len() < 5 {
-            assert!(start.elapsed() < PATIENCE, "a kind is never sent: {:?}", tapped.kinds());
+            assert!(start.elapsed() < TIMEOUT, "a kind is never sent: {:?}", tapped.kinds());
             tapped.talk();
         }
         tapped
@@ -301,7 +303,7 @@ fn a_forger_at_the_address_of_a_node_is_not_that_node() {
         assert_eq!(counters.other_key, refused(&counters));
         assert!(forger.arrived.try_recv().is_err());
         let troubles = victim.transport.troubles();
-        assert!(troubles.iter().all(|it| it.trouble == Trouble::OtherKey), "{troubles:?}");
+        assert!(troubles.iter().all(|it| it.trouble == PeerErrorKind::OtherKey), "{troubles:?}");
     }
     let mut honest = Node::start(0, loopback(), &[key(1)], &book);
     honest.until_heard(&victim);

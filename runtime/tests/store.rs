@@ -844,7 +844,7 @@ fn child_commits_until_it_is_killed() {
 }
 
 /// The child's file size limit, between a map of 1 MiB and its doubled size.
-const ROOM: u64 = 1_500_000;
+const FILE_LIMIT: u64 = 1_500_000;
 
 /// A map that cannot double takes the remaining space. A file size limit simulates the disk.
 #[test]
@@ -860,7 +860,7 @@ fn a_store_uses_the_room_that_there_is() {
     let committed = said.lines().find_map(|line| line.strip_prefix("committed "));
     let committed: usize = committed.expect(&said).parse().unwrap();
     let length = fs::metadata(dir.path().join("data.mdb")).unwrap().len();
-    assert!((1_400_000..=ROOM).contains(&length), "{length}: {said}");
+    assert!((1_400_000..=FILE_LIMIT).contains(&length), "{length}: {said}");
     let disk = reopen(dir.path()).unwrap();
     assert_eq!(everything(&disk.store()).len(), committed);
 }
@@ -871,7 +871,7 @@ fn child_commits_until_there_is_no_room() {
     let Some(dir) = std::env::var_os("STORE_DIR") else {
         return;
     };
-    let limit = Rlimit { current: Some(ROOM), ..getrlimit(Resource::Fsize) };
+    let limit = Rlimit { current: Some(FILE_LIMIT), ..getrlimit(Resource::Fsize) };
     setrlimit(Resource::Fsize, limit).unwrap();
     let mut disk = reopen(Path::new(&dir)).unwrap();
     let mut store = disk.store();

@@ -45,7 +45,7 @@ const PAGE: usize = 4096;
 const HEAD: usize = 64;
 /// Where the fields of a meta page end.
 const META: usize = 152;
-const MOST_KEYS: u32 = 2600;
+const MAX_KEYS: u32 = 2600;
 
 fn open(dir: &Path) -> Result<TheDisk, DiskError> {
     let options = LmdbOptions { check: Check::Rows, ..LmdbOptions::default() };
@@ -61,7 +61,7 @@ fn setting(name: &str, usual: u64) -> u64 {
 }
 
 /// A store with a three-level tree, overflow pages, and free pages of many commits.
-struct Made {
+struct Fixture {
     /// The data file's contents.
     image: Vec<u8>,
     /// The data file's contents before the last commit.
@@ -71,11 +71,11 @@ struct Made {
     rows: Rows,
 }
 
-fn make(dir: &Path, seed: u64) -> Made {
+fn make(dir: &Path, seed: u64) -> Fixture {
     let mut rng = fastrand::Rng::with_seed(seed);
     let options = LmdbOptions { map_size: 1 << 20, check: Check::Rows };
     TheDisk::init(dir, 1, "replica", options, |store| {
-        for n in 0..MOST_KEYS {
+        for n in 0..MAX_KEYS {
             store.put(Key(n), "first ".repeat(n as usize % 20));
         }
     })
@@ -86,7 +86,7 @@ fn make(dir: &Path, seed: u64) -> Made {
     for commit in 0..30 {
         before = fs::read(&data).unwrap();
         for _ in 0..40 {
-            let key = Key(rng.u32(..MOST_KEYS));
+            let key = Key(rng.u32(..MAX_KEYS));
             match rng.u32(..10) {
                 0..3 => store.delete(&key),
                 3 => store.put(key, format!("{commit} ").repeat(rng.usize(..6000))),
@@ -98,7 +98,7 @@ fn make(dir: &Path, seed: u64) -> Made {
     let pages = disk.stats().unwrap().used_bytes as usize / PAGE;
     let (image, rows) = (fs::read(&data).unwrap(), rows(&disk));
     before.resize(image.len(), 0);
-    Made { image, before, pages, rows }
+    Fixture { image, before, pages, rows }
 }
 
 /// Kinds of damage to a data file.
@@ -120,10 +120,10 @@ enum Damage {
 
 impl Damage {
     /// Returns the offsets and bytes that this damage writes.
-    fn changes(self, made: &Made) -> Vec<(usize, Vec<u8>)> {
-        let page = |number: usize| &made.image[number * PAGE..(number + 1) * PAGE];
+    fn changes(self, fixture: &Fixture) -> Vec<(usize, Vec<u8>)> {
+        let page = |number: usize| &fixture.image[number * PAGE..(number + 1) * PAGE];
         match self {
-            Damage::Bit(at, bit) => vec![(at, vec![made.image[at] ^ 1 << bit])],
+            Damage::Bit(at, bit) => vec![(at, vec![fixture.image[at] ^ 1 << bit])],
             Damage::Zero(number) => vec![(number * PAGE, vec![0; PAGE])],
             Damage::Noise(number) => {
                 let (mut noise, mut rng) = (vec![0; PAGE], fastrand::Rng::with_seed(number as u64));
@@ -135,15 +135,15 @@ impl Damage {
             }
             Damage::Lost(number) => {
                 let at = number * PAGE;
-                vec![(at, made.before[at..at + PAGE].to_vec())]
+                vec![(at, fixture.before[at..at + PAGE].to_vec())]
             }
             Damage::Cut(_) => vec![],
         }
     }
 
     /// Applies the damage to an intact file.
-    fn apply(self, made: &Made, file: &File) {
-        for (at, bytes) in self.changes(made) {
+    fn apply(self, fixture: &Fixture, file: &File) {
+        for (at, bytes) in self.changes(fixture) {
             file.write_all_at(&bytes, at as u64).unwrap();
         }
         if let Damage::Cut(number) = self {
@@ -152,20 +152,20 @@ impl Damage {
     }
 
     /// Undoes the damage, provided that nothing else was written.
-    fn mend(self, made: &Made, file: &File) {
-        for (at, bytes) in self.changes(made) {
-            file.write_all_at(&made.image[at..at + bytes.len()], at as u64).unwrap();
+    fn undo(self, fixture: &Fixture, file: &File) {
+        for (at, bytes) in self.changes(fixture) {
+            file.write_all_at(&fixture.image[at..at + bytes.len()], at as u64).unwrap();
         }
         if let Damage::Cut(_) = self {
-            file.write_all_at(&made.image, 0).unwrap();
+            file.write_all_at(&fixture.image, 0).unwrap();
         }
     }
 }
 
 /// Generates the damage cases for a run.
-fn damages(made: &Made, cases: usize, seed: u64) -> Vec<Damage> {
+fn damages(fixture: &Fixture, cases: usize, seed: u64) -> Vec<Damage> {
     let mut rng = fastrand::Rng::with_seed(seed);
-    let pages = made.pages;
+    let pages = fixture.pages;
     let mut all = Vec::new();
     for meta in 0..2 {
         let bits = (0..META * 8).map(|bit| Damage::Bit(meta * PAGE + bit / 8, bit as u8 % 8));
@@ -193,7 +193,7 @@ fn is_right(dir: &Path, mut disk: TheDisk, mut expected: Rows, writes: bool) -> 
         return Err("a scan is wrong".to_string());
     }
     let mut store = disk.store();
-    for n in 0..MOST_KEYS {
+    for n in 0..MAX_KEYS {
         if store.get(&Key(n)) != expected.get(&Key(n)).cloned() {
             return Err(format!("key {n} is wrong"));
         }
@@ -201,7 +201,7 @@ fn is_right(dir: &Path, mut disk: TheDisk, mut expected: Rows, writes: bool) -> 
     if !writes {
         return Ok(());
     }
-    for n in (0..MOST_KEYS).step_by(100) {
+    for n in (0..MAX_KEYS).step_by(100) {
         store.put(Key(n), "later".repeat(n as usize));
         expected.insert(Key(n), "later".repeat(n as usize));
     }
@@ -212,12 +212,12 @@ fn is_right(dir: &Path, mut disk: TheDisk, mut expected: Rows, writes: bool) -> 
 }
 
 /// Damages the file and opens it. Returns whether it was refused.
-fn try_one(dir: &Path, made: &Made, damage: Damage, writes: bool) -> Result<bool, String> {
+fn try_one(dir: &Path, fixture: &Fixture, damage: Damage, writes: bool) -> Result<bool, String> {
     let data = File::options().write(true).open(dir.join("data.mdb")).unwrap();
-    damage.apply(made, &data);
+    damage.apply(fixture, &data);
     let newest = fs::read(dir.join("newest")).unwrap();
     let tried = match open(dir) {
-        Ok(disk) => is_right(dir, disk, made.rows.clone(), writes).map(|()| false),
+        Ok(disk) => is_right(dir, disk, fixture.rows.clone(), writes).map(|()| false),
         Err(refused @ (DiskError::Damaged { .. } | DiskError::Foreign { .. })) => {
             let said = refused.to_string();
             if said.len() > 60 { Ok(true) } else { Err(format!("it says only {said}")) }
@@ -226,10 +226,10 @@ fn try_one(dir: &Path, made: &Made, damage: Damage, writes: bool) -> Result<bool
     };
     if writes && !matches!(tried, Ok(true)) {
         data.set_len(0).unwrap();
-        data.write_all_at(&made.image, 0).unwrap();
+        data.write_all_at(&fixture.image, 0).unwrap();
         fs::write(dir.join("newest"), newest).unwrap();
     } else {
-        damage.mend(made, &data);
+        damage.undo(fixture, &data);
     }
     tried
 }
@@ -240,15 +240,15 @@ fn child_opens_what_is_damaged() {
     let Some(dir) = std::env::var_os("DAMAGE_DIR") else { return };
     let (cases, seed) = (setting("DAMAGE_CASES", 60), setting("DAMAGE_SEED", 1));
     let dir = Path::new(&dir);
-    let made = make(dir, seed);
-    println!("a file of {} pages", made.pages);
+    let fixture = make(dir, seed);
+    println!("a file of {} pages", fixture.pages);
     let (mut tried, mut refused, mut wrong) = (0, 0, 0);
     let progress = File::create(dir.join("progress")).unwrap();
-    for damage in damages(&made, cases as usize, seed) {
+    for damage in damages(&fixture, cases as usize, seed) {
         progress.write_all_at(format!("{damage:<60?}").as_bytes(), 0).unwrap();
         tried += 1;
         // Test writes in only some cases, because syncs are slow.
-        match try_one(dir, &made, damage, tried % 16 == 0) {
+        match try_one(dir, &fixture, damage, tried % 16 == 0) {
             Ok(was_refused) => refused += usize::from(was_refused),
             Err(why) => {
                 wrong += 1;
@@ -304,7 +304,7 @@ fn reads_fail(disk: &TheDisk, expected: &Rows) -> Result<bool, String> {
     judge(&"a scan back", attempt(|| back().eq(expected.clone())))?;
     let keys = || store.keys(Unbounded, Unbounded, usize::MAX).iter().eq(expected.keys());
     judge(&"a list of keys", attempt(keys))?;
-    for n in 0..MOST_KEYS {
+    for n in 0..MAX_KEYS {
         let key = Key(n);
         judge(&n, attempt(|| store.get(&key).as_ref() == expected.get(&key)))?;
         if n % 50 == 0 {
@@ -317,17 +317,17 @@ fn reads_fail(disk: &TheDisk, expected: &Rows) -> Result<bool, String> {
 }
 
 /// Damages an open store, then reads, writes and reads. Returns whether the damage was detected.
-fn try_open(dir: &Path, made: &Made, damage: Damage) -> Result<bool, String> {
-    fs::write(dir.join("data.mdb"), &made.image).unwrap();
+fn try_open(dir: &Path, fixture: &Fixture, damage: Damage) -> Result<bool, String> {
+    fs::write(dir.join("data.mdb"), &fixture.image).unwrap();
     let _ = fs::remove_file(dir.join("newest"));
-    let (mut disk, mut expected) = (open(dir).unwrap(), made.rows.clone());
-    damage.apply(made, &File::options().write(true).open(dir.join("data.mdb")).unwrap());
+    let (mut disk, mut expected) = (open(dir).unwrap(), fixture.rows.clone());
+    damage.apply(fixture, &File::options().write(true).open(dir.join("data.mdb")).unwrap());
     let is_noticed = disk.scrub().is_err();
     if reads_fail(&disk, &expected)? && !is_noticed {
         return Err("the scrub misses what a read finds".to_string());
     }
     let mut store = disk.store();
-    for n in 0..MOST_KEYS {
+    for n in 0..MAX_KEYS {
         // Some pages become empty, some get a new row, and most stay as they are.
         if n % 500 < 60 {
             store.delete(&Key(n));
@@ -345,20 +345,21 @@ fn try_open(dir: &Path, made: &Made, damage: Damage) -> Result<bool, String> {
 }
 
 /// Generates bit flips in branches' child pointers. Some lead to an older copy of the child.
-fn misled(made: &Made) -> Vec<Damage> {
-    let number = |at: usize| usize::from(u16::from_ne_bytes([made.image[at], made.image[at + 1]]));
+fn misled(fixture: &Fixture) -> Vec<Damage> {
+    let number =
+        |at: usize| usize::from(u16::from_ne_bytes([fixture.image[at], fixture.image[at + 1]]));
     // Identify a page by its type and the key of its second node.
     let first = |page: usize| {
         let node = page * PAGE + number(page * PAGE + 18) % PAGE;
-        (number(page * PAGE + 10), made.image.get(node + 8..node + 16))
+        (number(page * PAGE + 10), fixture.image.get(node + 8..node + 16))
     };
     let mut all = Vec::new();
-    for branch in (2..made.pages).filter(|page| number(page * PAGE + 10) == 1) {
+    for branch in (2..fixture.pages).filter(|page| number(page * PAGE + 10) == 1) {
         for place in (16..number(branch * PAGE + 12)).step_by(2) {
             let node = branch * PAGE + number(branch * PAGE + place);
             let is_alike = |bit: &u8| {
                 let (child, other) = (number(node), number(node) ^ 1 << bit);
-                child < made.pages && other < made.pages && first(child) == first(other)
+                child < fixture.pages && other < fixture.pages && first(child) == first(other)
             };
             all.extend((0..8).filter(is_alike).map(|bit| Damage::Bit(node, bit)));
         }
@@ -373,18 +374,18 @@ fn child_damages_what_is_open() {
     let (cases, seed) = (setting("DAMAGE_CASES", 60) as usize, setting("DAMAGE_SEED", 1));
     let progress = File::create(Path::new(&dir).join("progress")).unwrap();
     let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
-    let made = make(dir.path(), seed);
-    let (in_metas, others): (Vec<_>, Vec<_>) = (damages(&made, cases, seed).into_iter())
+    let fixture = make(dir.path(), seed);
+    let (in_metas, others): (Vec<_>, Vec<_>) = (damages(&fixture, cases, seed).into_iter())
         .filter(|damage| !matches!(damage, Damage::Cut(_)))
         .partition(|damage| matches!(damage, Damage::Bit(at, _) if *at < 2 * PAGE));
     let in_metas = in_metas.into_iter().step_by(6000_usize.div_ceil(cases));
-    let misled = misled(&made);
+    let misled = misled(&fixture);
     assert!(!misled.is_empty(), "no flipped bit leads to an older page");
     let (mut tried, mut noticed, mut wrong) = (0, 0, 0);
     for damage in in_metas.chain(others).chain(misled.into_iter().take(cases)) {
         progress.write_all_at(format!("{damage:<60?}").as_bytes(), 0).unwrap();
         tried += 1;
-        match try_open(dir.path(), &made, damage) {
+        match try_open(dir.path(), &fixture, damage) {
             Ok(is_noticed) => noticed += usize::from(is_noticed),
             Err(why) => {
                 wrong += 1;
@@ -466,10 +467,10 @@ fn whole_stores_of_many_shapes_are_opened() {
 #[test]
 fn a_store_that_has_lost_its_newest_commit_is_refused() {
     let dir = tempfile::tempdir().unwrap();
-    let made = make(dir.path(), 3);
+    let fixture = make(dir.path(), 3);
     let data = dir.path().join("data.mdb");
     let newest = fs::read(dir.path().join("newest")).unwrap();
-    fs::write(&data, &made.before).unwrap();
+    fs::write(&data, &fixture.before).unwrap();
     let refused = open(dir.path()).unwrap_err().to_string();
     assert!(refused.contains("31") && refused.contains("30"), "{refused}");
     assert!(refused.contains("commits are lost"), "{refused}");
@@ -477,7 +478,7 @@ fn a_store_that_has_lost_its_newest_commit_is_refused() {
     // Damage to `newest` itself is detected.
     let mut other = newest.clone();
     other[24] ^= 1;
-    fs::write(&data, &made.image).unwrap();
+    fs::write(&data, &fixture.image).unwrap();
     fs::write(dir.path().join("newest"), other).unwrap();
     let refused = open(dir.path()).unwrap_err().to_string();
     assert!(refused.contains("remove that file"), "{refused}");
@@ -486,11 +487,11 @@ fn a_store_that_has_lost_its_newest_commit_is_refused() {
     fs::remove_file(dir.path().join("newest")).unwrap();
     drop(open(dir.path()).unwrap());
     assert_eq!(fs::read(dir.path().join("newest")).unwrap(), newest);
-    fs::write(&data, &made.before).unwrap();
+    fs::write(&data, &fixture.before).unwrap();
     fs::remove_file(dir.path().join("newest")).unwrap();
     drop(open(dir.path()).unwrap());
-    fs::write(&data, &made.image).unwrap();
-    assert_eq!(rows(&open(dir.path()).unwrap()), made.rows);
+    fs::write(&data, &fixture.image).unwrap();
+    assert_eq!(rows(&open(dir.path()).unwrap()), fixture.rows);
 }
 
 /// Creates a store of format 1, which has no commit records.
@@ -498,7 +499,7 @@ fn make_old(dir: &Path, content: &Rows) {
     // SAFETY: no other process or environment uses this directory.
     #[allow(unsafe_code)]
     let env = unsafe { EnvOpenOptions::new().max_dbs(2).map_size(8 << 20).open(dir) }.unwrap();
-    let made = env.create_databases_and_commit(env.write_txn().unwrap(), |opener, txn| {
+    let fixture = env.create_databases_and_commit(env.write_txn().unwrap(), |opener, txn| {
         let rows: Database<'_, Bytes, Bytes> = opener.create_database(txn, Some("rows"))?;
         let about: Database<'_, Bytes, Bytes> = opener.create_database(txn, Some("about"))?;
         for (key, row) in content {
@@ -519,7 +520,7 @@ fn make_old(dir: &Path, content: &Rows) {
         about.put(txn, b"identity", &says)?;
         Ok::<_, heed::Error>(CommitOrAbort::<_, ()>::Commit(()))
     });
-    assert!(made.is_ok());
+    assert!(fixture.is_ok());
 }
 
 #[test]

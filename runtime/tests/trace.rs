@@ -4,7 +4,7 @@ use chainring_runtime::disk::MemoryDisk;
 use chainring_runtime::driver::{Driver, Handle, Observer, Step};
 use chainring_runtime::store::LmdbStore;
 use chainring_runtime::trace::{
-    self, Made, Recording, ReplayError, TraceFile, Traced, Tracer, digest_of,
+    self, Recording, ReplayActor, ReplayError, TraceFile, Traced, Tracer, digest_of,
 };
 use chainring_runtime::whole::WholeDisk;
 use chainring_store::{OrderedKey, Store};
@@ -80,7 +80,7 @@ impl<const OTHERWISE: u64> Traced for Adders<OTHERWISE> {
         None
     }
 
-    fn actors(process: u32, about: &str) -> Result<Vec<Made<Adder>>, String> {
+    fn actors(process: u32, about: &str) -> Result<Vec<ReplayActor<Adder>>, String> {
         let times: u64 = about.parse().map_err(|_| format!("`{about}` is no number"))?;
         let adder = Adder { times: times + OTHERWISE };
         Ok(vec![(Id::from(process as usize), adder, Some(Id::from(9)))])
@@ -209,7 +209,7 @@ impl Traced for Alone {
         0
     }
 
-    fn actors(process: u32, _: &str) -> Result<Vec<Made<Greatest>>, String> {
+    fn actors(process: u32, _: &str) -> Result<Vec<ReplayActor<Greatest>>, String> {
         Ok(vec![(Id::from(process as usize), Greatest, None)])
     }
 }

@@ -43,31 +43,31 @@ fn nodes(configs: Vec<TransportConfig>) -> Vec<(Transport, Arrived)> {
         endpoints.push(endpoint);
     }
     let start = |(n, endpoint): (usize, Endpoint)| {
-        let (at_door, door) = channel();
-        let at_door = Arc::new(Mutex::new(at_door));
+        let (listener_tx, deliveries) = channel();
+        let listener_tx = Arc::new(Mutex::new(listener_tx));
         let mut routes = Routes::new();
         for id in [10 * n, 10 * n + 1] {
-            let at_door = Arc::clone(&at_door);
+            let listener_tx = Arc::clone(&listener_tx);
             routes = routes.listener(Id::from(id), move |src, dst, msg| {
                 // The receiver is gone if the test has ended.
-                let _ = at_door.lock().unwrap().send((src, dst, msg));
+                let _ = listener_tx.lock().unwrap().send((src, dst, msg));
             });
         }
-        (endpoint.start(book.clone(), Arc::new(routes)).unwrap(), door)
+        (endpoint.start(book.clone(), Arc::new(routes)).unwrap(), deliveries)
     };
     endpoints.into_iter().enumerate().map(start).collect()
 }
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-fn next(door: &Arrived) -> (Id, Id, Msg) {
-    door.recv_timeout(PATIENCE).expect("nothing came")
+fn next(deliveries: &Arrived) -> (Id, Id, Msg) {
+    deliveries.recv_timeout(TIMEOUT).expect("nothing came")
 }
 
 fn until(transport: &Transport, condition: impl Fn(&TransportCounters) -> bool) {
     let start = Instant::now();
     while !condition(&transport.counters()) {
-        assert!(start.elapsed() < PATIENCE, "{:?}", transport.counters());
+        assert!(start.elapsed() < TIMEOUT, "{:?}", transport.counters());
         std::thread::sleep(Duration::from_millis(1));
     }
 }
@@ -127,14 +127,14 @@ fn repeats_what_was_lost() -> bool {
 #[test]
 fn what_swells_when_it_is_decoded_is_dropped() {
     let nodes = nodes(vec![config(), config()]);
-    let (sender, (receiver, door)) = (&nodes[0].0, &nodes[1]);
+    let (sender, (receiver, deliveries)) = (&nodes[0].0, &nodes[1]);
     let mut post = sender.post();
     post.send(Id::from(0), Id::from(10), Msg::Lists(vec![Vec::new(); 4 << 20]));
     post.flush();
     until(receiver, |counters| counters.damaged == 1);
     post.send(Id::from(0), Id::from(10), Msg::Lists(vec![vec![7; 100]; 10_000]));
     post.flush();
-    let (_, _, honest) = next(door);
+    let (_, _, honest) = next(deliveries);
     assert_eq!(honest, Msg::Lists(vec![vec![7; 100]; 10_000]));
 }
 
@@ -287,7 +287,7 @@ fn a_receiver_that_its_caller_turns_is_over_with_its_transport() {
 /// Captures a real node's datagrams, for tests to corrupt.
 fn genuine() -> Vec<Vec<u8>> {
     let ear = UdpSocket::bind(loopback()).unwrap();
-    ear.set_read_timeout(Some(PATIENCE)).unwrap();
+    ear.set_read_timeout(Some(TIMEOUT)).unwrap();
     let nodes = nodes(vec![config()]);
     (nodes[0].0.book()).insert(Id::from(10), ear.local_addr().unwrap());
     let mut post = nodes[0].0.post();
@@ -318,7 +318,7 @@ fn what_strangers_send_is_counted_and_dropped() {
         config(),
         TransportConfig { held_per_peer: 100_000, held: 200_000, ..config() },
     ]);
-    let (victim, door) = &nodes[1];
+    let (victim, deliveries) = &nodes[1];
     let stranger = UdpSocket::bind(loopback()).unwrap();
     let hit = |datagram: &[u8]| {
         stranger.send_to(datagram, victim.address()).unwrap();
@@ -330,7 +330,7 @@ fn what_strangers_send_is_counted_and_dropped() {
         hit(datagram);
     }
     until(victim, |counters| counters.wrong_source >= before.wrong_source + 13);
-    assert!(door.try_recv().is_err());
+    assert!(deliveries.try_recv().is_err());
 
     // Register the test's socket as `Id` 0, so that its datagrams pass the address check.
     (victim.book()).insert(Id::from(0), stranger.local_addr().unwrap());
@@ -365,7 +365,7 @@ fn what_strangers_send_is_counted_and_dropped() {
     println!("{counters:?}");
     assert!(counters.damaged > 10_000);
     assert!(counters.fragments_refused > 0);
-    while door.try_recv().is_ok() {}
+    while deliveries.try_recv().is_ok() {}
 
     // The transport still delivers valid messages.
     let me = nodes[0].0.address();
@@ -373,7 +373,7 @@ fn what_strangers_send_is_counted_and_dropped() {
     let mut post = nodes[0].0.post();
     post.send(Id::from(0), Id::from(10), Msg::Large(1, text(90_000, 1)));
     post.flush();
-    assert_eq!(next(door).2, Msg::Large(1, text(90_000, 1)));
+    assert_eq!(next(deliveries).2, Msg::Large(1, text(90_000, 1)));
 }
 
 fn mutate(mut datagram: Vec<u8>, from: usize, rng: &mut fastrand::Rng) -> Vec<u8> {

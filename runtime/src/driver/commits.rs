@@ -6,25 +6,25 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::inbox::Shared;
-use super::{DriverError, Tally, message_of};
+use super::{AtomicCounters, DriverError, message_of};
 use crate::disk::Disks;
 
 /// Interval of the stores' periodic maintenance.
-const TENDING: Duration = Duration::from_millis(500);
+const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The queue between the event loop and the disk thread.
 ///
 /// Each submitted batch of saves is a *commit*, numbered from 1. The disk thread passes all pending
 /// ones to one call of [`Disks::commit`].
 pub(super) struct Commits<Storage> {
-    desk: Mutex<Desk<Storage>>,
+    queue: Mutex<CommitQueue<Storage>>,
     /// Signals new saves, a finished commit, or shutdown.
-    news: Condvar,
+    changed: Condvar,
     /// Every commit up to this one is durable.
     durable: AtomicU64,
 }
 
-struct Desk<Storage> {
+struct CommitQueue<Storage> {
     /// Pending saves with their actors' indexes, oldest first.
     saves: Vec<(usize, Storage)>,
     /// Number of the last submitted commit.
@@ -42,7 +42,7 @@ struct Desk<Storage> {
 impl<Storage> Commits<Storage> {
     pub fn new() -> Arc<Self> {
         Arc::new(Self {
-            desk: Mutex::new(Desk {
+            queue: Mutex::new(CommitQueue {
                 saves: Vec::new(),
                 newest: 0,
                 waiting: 0,
@@ -50,7 +50,7 @@ impl<Storage> Commits<Storage> {
                 ended: false,
                 failed: None,
             }),
-            news: Condvar::new(),
+            changed: Condvar::new(),
             durable: AtomicU64::new(0),
         })
     }
@@ -62,19 +62,19 @@ impl<Storage> Commits<Storage> {
 
     /// Queues `saves` for the disk thread as commit `number`.
     pub fn submit(&self, number: u64, saves: &mut Vec<(usize, Storage)>) {
-        let mut desk = self.lock();
-        desk.saves.append(saves);
-        desk.newest = number;
-        self.tell(desk);
+        let mut queue = self.lock();
+        queue.saves.append(saves);
+        queue.newest = number;
+        self.notify(queue);
     }
 
     /// Waits until a commit is durable. Returns `false` if the disk thread stops first.
     pub fn wait(&self, number: u64) -> bool {
-        let mut desk = self.lock();
-        while self.durable() < number && !desk.ended {
-            desk.waiting += 1;
-            desk = self.news.wait(desk).unwrap_or_else(PoisonError::into_inner);
-            desk.waiting -= 1;
+        let mut queue = self.lock();
+        while self.durable() < number && !queue.ended {
+            queue.waiting += 1;
+            queue = self.changed.wait(queue).unwrap_or_else(PoisonError::into_inner);
+            queue.waiting -= 1;
         }
         self.durable() >= number
     }
@@ -86,51 +86,52 @@ impl<Storage> Commits<Storage> {
 
     /// Tells the disk thread to exit after the pending saves.
     pub fn close(&self) {
-        let mut desk = self.lock();
-        desk.closed = true;
-        self.tell(desk);
+        let mut queue = self.lock();
+        queue.closed = true;
+        self.notify(queue);
     }
 
     /// Marks all commits up to `newest` as durable.
-    fn settle(&self, newest: u64) {
+    fn mark_durable(&self, newest: u64) {
         // Update under the lock, so that the event loop cannot miss the wake-up.
-        let desk = self.lock();
+        let queue = self.lock();
         self.durable.store(newest, Ordering::Release);
-        self.tell(desk);
+        self.notify(queue);
     }
 
     /// Unlocks and wakes any waiters. Under load there are none, and the system call is skipped.
-    fn tell(&self, desk: MutexGuard<'_, Desk<Storage>>) {
-        let is_awaited = desk.waiting > 0;
-        drop(desk);
+    fn notify(&self, queue: MutexGuard<'_, CommitQueue<Storage>>) {
+        let is_awaited = queue.waiting > 0;
+        drop(queue);
         if is_awaited {
-            self.news.notify_all();
+            self.changed.notify_all();
         }
     }
 
     /// Ignores lock poisoning, since no update can panic halfway.
-    fn lock(&self) -> MutexGuard<'_, Desk<Storage>> {
-        self.desk.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, CommitQueue<Storage>> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits for saves until the deadline, and moves them into the empty `saves`. Returns their
     /// last commit number, or `None` once the queue is closed.
     fn next(&self, saves: &mut Vec<(usize, Storage)>, until: Instant) -> Option<u64> {
-        let mut desk = self.lock();
-        while desk.saves.is_empty() {
+        let mut queue = self.lock();
+        while queue.saves.is_empty() {
             let left = until.saturating_duration_since(Instant::now());
-            if desk.closed {
+            if queue.closed {
                 return None;
             }
             if left.is_zero() {
                 break;
             }
-            desk.waiting += 1;
-            desk = (self.news.wait_timeout(desk, left)).unwrap_or_else(PoisonError::into_inner).0;
-            desk.waiting -= 1;
+            queue.waiting += 1;
+            queue =
+                (self.changed.wait_timeout(queue, left)).unwrap_or_else(PoisonError::into_inner).0;
+            queue.waiting -= 1;
         }
-        std::mem::swap(saves, &mut desk.saves);
-        Some(desk.newest)
+        std::mem::swap(saves, &mut queue.saves);
+        Some(queue.newest)
     }
 }
 
@@ -139,7 +140,7 @@ pub(super) struct Committer<D: Disks, Msg> {
     pub disks: D,
     pub commits: Arc<Commits<D::Storage>>,
     pub inbox: Arc<Shared<Msg>>,
-    pub counters: Arc<Tally>,
+    pub counters: Arc<AtomicCounters>,
 }
 
 impl<D: Disks, Msg> Committer<D, Msg> {
@@ -149,26 +150,26 @@ impl<D: Disks, Msg> Committer<D, Msg> {
         let failed = result.unwrap_or_else(|panic| {
             Err(DriverError::Panicked { place: "its disk", what: message_of(&*panic) })
         });
-        let mut desk = self.commits.lock();
-        desk.ended = true;
-        desk.failed = failed.err();
-        self.commits.tell(desk);
+        let mut queue = self.commits.lock();
+        queue.ended = true;
+        queue.failed = failed.err();
+        self.commits.notify(queue);
         self.inbox.wake();
     }
 
     fn commit_all(&mut self) -> Result<(), DriverError> {
         let mut saves = Vec::new();
         let mut tended = Instant::now();
-        while let Some(newest) = self.commits.next(&mut saves, tended + TENDING) {
+        while let Some(newest) = self.commits.next(&mut saves, tended + MAINTENANCE_INTERVAL) {
             if !saves.is_empty() {
                 keep_newest(&mut saves);
                 self.disks.commit(&mut saves).map_err(DriverError::Commit)?;
                 self.counters.commits.fetch_add(1, Ordering::Relaxed);
-                self.commits.settle(newest);
+                self.commits.mark_durable(newest);
                 self.inbox.wake();
                 saves.clear();
             }
-            if tended.elapsed() >= TENDING {
+            if tended.elapsed() >= MAINTENANCE_INTERVAL {
                 self.disks.tend().map_err(DriverError::Store)?;
                 tended = Instant::now();
             }
@@ -180,9 +181,9 @@ impl<D: Disks, Msg> Committer<D, Msg> {
 /// Keeps the newest save of each actor: it contains the earlier ones.
 fn keep_newest<Storage>(saves: &mut Vec<(usize, Storage)>) {
     let mut kept = Vec::with_capacity(4);
-    for (place, save) in saves.drain(..).rev() {
-        if kept.iter().all(|(other, _)| *other != place) {
-            kept.push((place, save));
+    for (index, save) in saves.drain(..).rev() {
+        if kept.iter().all(|(other, _)| *other != index) {
+            kept.push((index, save));
         }
     }
     *saves = kept;

@@ -10,77 +10,77 @@ use std::hash::Hash;
 use std::time::Duration;
 
 /// A timer's deadline, and a sequence number that breaks ties.
-type Place = (Duration, u64);
+type Deadline = (Duration, u64);
 
 /// How far cancelled entries may outnumber active ones before the heap is purged.
 const CANCELLED: usize = 256;
 
-/// The active timers. Invariants: `alarms` has each entry of `places` exactly once, its top is
+/// The active timers. Invariants: `heap` has each entry of `indexed` exactly once, its top is
 /// active, and so is every timer in `early`.
 pub(super) struct Deadlines<K> {
     /// The deadline of each active timer.
-    places: HashMap<K, Place>,
+    indexed: HashMap<K, Deadline>,
     /// The active timers, and some cancelled ones.
-    alarms: BinaryHeap<Queued<K>>,
+    heap: BinaryHeap<Queued<K>>,
     /// The few timers that may fire before their deadline, each with its earliest time.
-    early: Vec<(Place, K)>,
+    early: Vec<(Deadline, K)>,
     set_so_far: u64,
 }
 
 /// A heap entry, ordered in reverse so that the earliest deadline is on top.
 struct Queued<K> {
-    place: Place,
+    index: Deadline,
     key: K,
 }
 
 impl<K: Clone + Eq + Hash> Deadlines<K> {
     pub fn new() -> Self {
-        let (places, alarms) = (HashMap::new(), BinaryHeap::new());
-        Self { places, alarms, early: Vec::new(), set_so_far: 0 }
+        let (indexed, heap) = (HashMap::new(), BinaryHeap::new());
+        Self { indexed, heap, early: Vec::new(), set_so_far: 0 }
     }
 
     /// Sets a timer, replacing any with the same key.
     pub fn set(&mut self, key: K, due: Duration) {
         self.early.retain(|(_, early)| *early != key);
-        let place = (due, self.set_so_far);
+        let index = (due, self.set_so_far);
         self.set_so_far += 1;
-        let before = self.places.insert(key.clone(), place);
-        self.alarms.push(Queued { place, key });
+        let before = self.indexed.insert(key.clone(), index);
+        self.heap.push(Queued { index, key });
         if let Some(before) = before {
-            self.leave(before);
+            self.clean_up(before);
         }
     }
 
     /// Sets a timer that is due at `due`, but may fire as early as `from`.
     pub fn set_early(&mut self, key: K, from: Duration, due: Duration) {
-        let place = (from, self.set_so_far);
+        let index = (from, self.set_so_far);
         self.set(key.clone(), due);
-        self.early.push((place, key));
+        self.early.push((index, key));
     }
 
     pub fn cancel(&mut self, key: &K) {
-        if let Some(place) = self.places.remove(key) {
+        if let Some(index) = self.indexed.remove(key) {
             self.early.retain(|(_, early)| early != key);
-            self.leave(place);
+            self.clean_up(index);
         }
     }
 
     pub fn clear(&mut self) {
-        self.places.clear();
-        self.alarms.clear();
+        self.indexed.clear();
+        self.heap.clear();
         self.early.clear();
     }
 
     /// Returns the active timers with their deadlines, earliest first.
     pub fn iter(&self) -> impl Iterator<Item = (Duration, &K)> {
-        let mut alarms: Vec<_> = self.places.iter().map(|(key, place)| (*place, key)).collect();
-        alarms.sort_unstable_by_key(|(place, _)| *place);
-        alarms.into_iter().map(|((due, _), key)| (due, key))
+        let mut heap: Vec<_> = self.indexed.iter().map(|(key, index)| (*index, key)).collect();
+        heap.sort_unstable_by_key(|(index, _)| *index);
+        heap.into_iter().map(|((due, _), key)| (due, key))
     }
 
     /// Returns the earliest deadline.
     pub fn next(&self) -> Option<Duration> {
-        self.alarms.peek().map(|first| first.place.0)
+        self.heap.peek().map(|first| first.index.0)
     }
 
     /// Returns the next sequence number, which separates existing timers from later ones.
@@ -91,42 +91,42 @@ impl<K: Clone + Eq + Hash> Deadlines<K> {
     /// Removes the earliest due timer, or else one that may fire early. Timers set after `mark` are
     /// skipped, so that zero-delay timers cannot prolong an iteration forever.
     pub fn take_due(&mut self, now: Duration, mark: u64) -> Option<K> {
-        let is_ready = |(from, age): &Place| *from <= now && *age < mark;
+        let is_ready = |(from, age): &Deadline| *from <= now && *age < mark;
         // Checking the top is enough: a timer set after `mark` is never due before `now`, so it
         // sorts after every older due one.
-        let first = self.alarms.peek().filter(|alarm| is_ready(&alarm.place));
-        let early = || self.early.iter().find(|(place, _)| is_ready(place));
+        let first = self.heap.peek().filter(|alarm| is_ready(&alarm.index));
+        let early = || self.early.iter().find(|(index, _)| is_ready(index));
         let key = first.map(|alarm| &alarm.key).or_else(|| early().map(|(_, key)| key))?.clone();
         self.cancel(&key);
         Some(key)
     }
 
     /// Cleans up the heap after this entry was cancelled or replaced.
-    fn leave(&mut self, place: Place) {
-        if self.alarms.len() > 2 * self.places.len() + CANCELLED {
-            self.alarms.retain(|alarm| alarm.is_set(&self.places));
-        } else if self.alarms.peek().is_some_and(|first| first.place == place) {
+    fn clean_up(&mut self, index: Deadline) {
+        if self.heap.len() > 2 * self.indexed.len() + CANCELLED {
+            self.heap.retain(|alarm| alarm.is_set(&self.indexed));
+        } else if self.heap.peek().is_some_and(|first| first.index == index) {
             self.clear_front();
         }
     }
 
     /// Pops cancelled entries until the top is active.
     fn clear_front(&mut self) {
-        while self.alarms.peek().is_some_and(|first| !first.is_set(&self.places)) {
-            self.alarms.pop();
+        while self.heap.peek().is_some_and(|first| !first.is_set(&self.indexed)) {
+            self.heap.pop();
         }
     }
 }
 
 impl<K: Eq + Hash> Queued<K> {
-    fn is_set(&self, places: &HashMap<K, Place>) -> bool {
-        places.get(&self.key) == Some(&self.place)
+    fn is_set(&self, indexed: &HashMap<K, Deadline>) -> bool {
+        indexed.get(&self.key) == Some(&self.index)
     }
 }
 
 impl<K> Ord for Queued<K> {
     fn cmp(&self, other: &Self) -> Ordering {
-        other.place.cmp(&self.place)
+        other.index.cmp(&self.index)
     }
 }
 
@@ -138,7 +138,7 @@ impl<K> PartialOrd for Queued<K> {
 
 impl<K> PartialEq for Queued<K> {
     fn eq(&self, other: &Self) -> bool {
-        self.place == other.place
+        self.index == other.index
     }
 }
 
@@ -169,7 +169,7 @@ mod tests {
         assert_eq!(table.take_due(at(30), mark), Some("b"));
         assert_eq!(table.take_due(at(30), mark), None);
         assert_eq!(table.next(), Some(at(40)));
-        assert!(table.places.len() == 1 && table.alarms.len() == 1);
+        assert!(table.indexed.len() == 1 && table.heap.len() == 1);
     }
 
     #[test]
@@ -202,7 +202,7 @@ mod tests {
         assert_eq!(table.take_due(at(20), mark), None);
         assert_eq!(table.take_due(at(40), mark), Some("b"));
         assert_eq!(table.take_due(at(50), table.mark()), Some("a"));
-        assert!(table.places.is_empty() && table.alarms.is_empty() && table.early.is_empty());
+        assert!(table.indexed.is_empty() && table.heap.is_empty() && table.early.is_empty());
     }
 
     #[test]
@@ -214,9 +214,9 @@ mod tests {
             table.cancel(&key);
             table.set(0, at(5));
         }
-        assert!(table.alarms.len() <= CANCELLED + 3);
+        assert!(table.heap.len() <= CANCELLED + 3);
         assert_eq!(table.iter().collect::<Vec<_>>(), [(at(5), &0)]);
         assert_eq!(table.take_due(at(99), table.mark()), Some(0));
-        assert_eq!((table.next(), table.alarms.len()), (None, 0));
+        assert_eq!((table.next(), table.heap.len()), (None, 0));
     }
 }

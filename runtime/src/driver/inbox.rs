@@ -13,19 +13,19 @@ use stateright::actor::Id;
 /// dropped and counted: protocols tolerate loss, and an unbounded queue would only postpone it.
 pub struct Inbox<Msg> {
     shared: Arc<Shared<Msg>>,
-    place: usize,
+    index: usize,
 }
 
 impl<Msg> Clone for Inbox<Msg> {
     fn clone(&self) -> Self {
-        Self { shared: Arc::clone(&self.shared), place: self.place }
+        Self { shared: Arc::clone(&self.shared), index: self.index }
     }
 }
 
 /// A message that waits for an actor.
 pub(super) struct Waiting<Msg> {
     /// The actor's index in its driver.
-    pub place: usize,
+    pub index: usize,
     pub src: Id,
     pub msg: Msg,
     /// Size in memory if the message came from the network, or else 0.
@@ -45,7 +45,7 @@ struct Queue<Msg> {
     /// Total size of the queued messages.
     bytes: usize,
     /// The event loop's waker, while it sleeps.
-    sleeper: Option<Waker>,
+    loop_waker: Option<Waker>,
     /// Whether the loop was asked to run even without a message.
     woken: bool,
     /// For each actor, whether it has stopped or was asked to.
@@ -58,7 +58,7 @@ impl<Msg> Shared<Msg> {
             queue: Mutex::new(Queue {
                 waiting: VecDeque::new(),
                 bytes: 0,
-                sleeper: None,
+                loop_waker: None,
                 woken: false,
                 stopped: vec![false; actors],
             }),
@@ -69,15 +69,15 @@ impl<Msg> Shared<Msg> {
     }
 
     /// Returns the inbox of the actor with this index.
-    pub fn inbox(self: &Arc<Self>, place: usize) -> Inbox<Msg> {
-        Inbox { shared: Arc::clone(self), place }
+    pub fn inbox(self: &Arc<Self>, index: usize) -> Inbox<Msg> {
+        Inbox { shared: Arc::clone(self), index }
     }
 
     /// Makes the event loop run now, even without a message or a due timer.
     pub fn wake(&self) {
         let mut queue = self.lock();
         queue.woken = true;
-        rouse(queue);
+        wake_loop(queue);
     }
 
     /// Returns how many messages were dropped, for all actors of the driver.
@@ -89,7 +89,7 @@ impl<Msg> Shared<Msg> {
     pub fn stop(&self) {
         let mut queue = self.lock();
         queue.stopped.fill(true);
-        rouse(queue);
+        wake_loop(queue);
     }
 
     /// Drops the queued messages, and refuses new ones.
@@ -124,10 +124,10 @@ impl<Msg> Shared<Msg> {
     pub fn is_ready(&self, waker: &Waker) -> bool {
         let mut queue = self.lock();
         let ready = !queue.waiting.is_empty() || queue.woken;
-        match &mut queue.sleeper {
-            sleeper if ready => *sleeper = None,
-            Some(sleeper) => sleeper.clone_from(waker),
-            sleeper => *sleeper = Some(waker.clone()),
+        match &mut queue.loop_waker {
+            loop_waker if ready => *loop_waker = None,
+            Some(loop_waker) => loop_waker.clone_from(waker),
+            loop_waker => *loop_waker = Some(waker.clone()),
         }
         ready
     }
@@ -138,12 +138,12 @@ impl<Msg> Shared<Msg> {
     }
 }
 
-fn rouse<Msg>(mut queue: MutexGuard<'_, Queue<Msg>>) {
+fn wake_loop<Msg>(mut queue: MutexGuard<'_, Queue<Msg>>) {
     queue.woken |= queue.stopped.iter().any(|stopped| *stopped);
-    let sleeper = queue.sleeper.take();
+    let loop_waker = queue.loop_waker.take();
     drop(queue);
-    if let Some(sleeper) = sleeper {
-        sleeper.wake();
+    if let Some(loop_waker) = loop_waker {
+        loop_waker.wake();
     }
 }
 
@@ -156,9 +156,9 @@ impl<Msg> Inbox<Msg> {
 
     /// Works like [`Inbox::try_deliver`], and counts `bytes` towards the queue's memory limit.
     pub fn try_deliver_sized(&self, src: Id, msg: Msg, bytes: usize) -> bool {
-        let (shared, place) = (&self.shared, self.place);
+        let (shared, index) = (&self.shared, self.index);
         let mut queue = shared.lock();
-        if queue.stopped[place]
+        if queue.stopped[index]
             || queue.waiting.len() >= shared.messages
             || queue.bytes.saturating_add(bytes) > shared.bytes
         {
@@ -167,9 +167,9 @@ impl<Msg> Inbox<Msg> {
             return false;
         }
         queue.bytes += bytes;
-        queue.waiting.push_back(Waiting { place, src, msg, bytes });
-        if queue.sleeper.is_some() {
-            rouse(queue);
+        queue.waiting.push_back(Waiting { index, src, msg, bytes });
+        if queue.loop_waker.is_some() {
+            wake_loop(queue);
         }
         true
     }
@@ -182,8 +182,8 @@ impl<Msg> Inbox<Msg> {
     /// Asks this actor to stop after the current loop iteration. Its output is committed and sent.
     pub fn stop(&self) {
         let mut queue = self.shared.lock();
-        queue.stopped[self.place] = true;
-        rouse(queue);
+        queue.stopped[self.index] = true;
+        wake_loop(queue);
     }
 
     /// Returns how many messages were dropped, for all actors of the driver.
@@ -212,7 +212,7 @@ mod tests {
         let (mut batch, mut stopped) = (VecDeque::new(), Vec::new());
         shared.take(&mut batch, 1, &mut stopped);
         let first = batch.pop_front().unwrap();
-        assert_eq!((first.place, first.src, first.msg, first.bytes), (0, id, 'a', 60));
+        assert_eq!((first.index, first.src, first.msg, first.bytes), (0, id, 'a', 60));
         assert!(inbox.try_deliver_sized(id, 'g', 60));
         shared.take(&mut batch, 9, &mut stopped);
         let order: String = batch.drain(..).map(|waiting| waiting.msg).collect();

@@ -9,8 +9,8 @@ use super::inbox::Waiting;
 
 /// Maximum delays of a message that waits for its actor to be ready, and of one that is being
 /// batched.
-const LONGEST_DEFERRED: Duration = Duration::from_millis(50);
-const LONGEST_PACED: Duration = Duration::from_millis(2);
+const MAX_DEFERRAL: Duration = Duration::from_millis(50);
+const MAX_PACING: Duration = Duration::from_millis(2);
 
 /// Drops or delays messages. A network may do the same, so no shaper can break a
 /// protocol that was checked on a lossy, unordered one. It must leave alone what an actor sends to
@@ -59,14 +59,14 @@ type Subject<'a, A> = (Id, Option<&'a <A as Actor>::State>);
 /// The messages that wait for one actor.
 pub(super) struct Deferred<Msg> {
     /// Messages that wait until the actor is ready.
-    early: Line<Msg>,
-    paced: Line<Msg>,
+    early: DelayQueue<Msg>,
+    paced: DelayQueue<Msg>,
     /// Total [`Shaper::work`] of the messages in `paced`.
     work: usize,
 }
 
 /// Delayed messages that are released together.
-struct Line<Msg> {
+struct DelayQueue<Msg> {
     waiting: Vec<Waiting<Msg>>,
     /// When the oldest message must be released.
     due: Option<Duration>,
@@ -76,7 +76,7 @@ struct Line<Msg> {
 
 impl<Msg> Deferred<Msg> {
     pub fn new() -> Self {
-        let line = || Line { waiting: Vec::new(), due: None, is_open: false };
+        let line = || DelayQueue { waiting: Vec::new(), due: None, is_open: false };
         Deferred { early: line(), paced: line(), work: 0 }
     }
 
@@ -94,12 +94,12 @@ impl<Msg> Deferred<Msg> {
         now: Duration,
     ) -> Option<Waiting<Msg>> {
         if !self.early.is_open && shaper.defers(&waiting.msg) && !is_ready(shaper, actor) {
-            self.early.push(waiting, now + LONGEST_DEFERRED);
+            self.early.push(waiting, now + MAX_DEFERRAL);
         } else if !self.paced.is_open
             && let work @ 1.. = shaper.work(&waiting.msg)
         {
             self.work = self.work.saturating_add(work);
-            self.paced.push(waiting, now + LONGEST_PACED);
+            self.paced.push(waiting, now + MAX_PACING);
         } else {
             return Some(waiting);
         }
@@ -130,7 +130,7 @@ impl<Msg> Deferred<Msg> {
     }
 }
 
-impl<Msg> Line<Msg> {
+impl<Msg> DelayQueue<Msg> {
     fn push(&mut self, waiting: Waiting<Msg>, due: Duration) {
         self.due.get_or_insert(due);
         self.waiting.push(waiting);
@@ -153,7 +153,7 @@ pub(super) fn is_repeated<A: Actor>(
     queue: &VecDeque<Waiting<A::Msg>>,
 ) -> bool {
     let replaces = |later: &Waiting<A::Msg>| {
-        (later.place, later.src) == (this.place, this.src) && shaper.repeats(&this.msg, &later.msg)
+        (later.index, later.src) == (this.index, this.src) && shaper.repeats(&this.msg, &later.msg)
     };
     shaper.repeats(&this.msg, &this.msg) && queue.iter().any(replaces)
 }

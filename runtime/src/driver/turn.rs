@@ -13,23 +13,23 @@ use std::time::Duration;
 use stateright::actor::{Actor, Out};
 
 use super::commits::Commits;
-use super::hand::{Hand, Held, Said};
 use super::inbox::{Shared, Waiting};
-use super::lead::{Lead, PAUSE};
+use super::iteration::{Held, Iteration, Outgoing};
 use super::observe::{Event, Observer, Step};
-use super::seat::{Alarm, Seat};
+use super::scheduler::{POLL_INTERVAL, Scheduler};
 use super::shaper::is_repeated;
-use super::{Counters, DriverError, Outbox, Tally, message_of};
+use super::slot::{ActorSlot, Alarm};
+use super::{AtomicCounters, Counters, DriverError, Outbox, message_of};
 use crate::clock::Clock;
 
 /// Maximum sleep while a timer is set. A suspended machine pauses sleeps, but not deadlines.
-const LONGEST_SLEEP: Duration = Duration::from_secs(1);
+const MAX_SLEEP: Duration = Duration::from_secs(1);
 
 /// How long a save that no message waits for is delayed, to share a sync with later ones.
-const LAZY: Duration = Duration::from_millis(5);
+const SAVE_DELAY: Duration = Duration::from_millis(5);
 
 /// With more messages than this waiting for commits, the loop blocks on the disk.
-const MOST_HELD: usize = 1 << 16;
+const MAX_HELD: usize = 1 << 16;
 
 /// When to call [`Loop::turn`] again.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -45,8 +45,8 @@ pub enum Next {
 /// A driver's event loop, created by [`Driver::start`](super::Driver::start). Its owner calls
 /// [`turn`](Self::turn) repeatedly, on any thread.
 pub struct Loop<A: Actor + 'static, O> {
-    pub(super) seats: Vec<Seat<A>>,
-    pub(super) hand: Hand<A>,
+    pub(super) slots: Vec<ActorSlot<A>>,
+    pub(super) iteration: Iteration<A>,
     pub(super) held: Held<A::Msg>,
     pub(super) inbox: Arc<Shared<A::Msg>>,
     pub(super) stopped: Vec<bool>,
@@ -59,11 +59,11 @@ pub struct Loop<A: Actor + 'static, O> {
     pub(super) commits: Arc<Commits<A::Storage>>,
     pub(super) disk: Option<JoinHandle<()>>,
     pub(super) outbox: O,
-    pub(super) counters: Arc<Tally>,
+    pub(super) counters: Arc<AtomicCounters>,
     /// An optional scheduler that chooses each step.
-    pub(super) lead: Option<Box<dyn Lead>>,
+    pub(super) scheduler: Option<Box<dyn Scheduler>>,
     /// Messages that the scheduler may deliver.
-    pub(super) under_way: Vec<Waiting<A::Msg>>,
+    pub(super) in_flight: Vec<Waiting<A::Msg>>,
     /// The actors' loaded storages; empty once they have started.
     pub(super) storages: Vec<Option<A::Storage>>,
 }
@@ -93,27 +93,27 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
 
     fn try_turn(&mut self) -> Result<Next, DriverError> {
         if !self.storages.is_empty() {
-            if self.lead.as_mut().is_some_and(|lead| !lead.may_start()) {
-                return Ok(Next::Wait(Some(PAUSE)));
+            if self.scheduler.as_mut().is_some_and(|scheduler| !scheduler.may_start()) {
+                return Ok(Next::Wait(Some(POLL_INTERVAL)));
             }
             self.start()?;
         }
         // Release first, so that messages between local actors are ahead of the new batch.
         self.release();
-        self.inbox.take(&mut self.hand.queue, self.batch, &mut self.stopped);
+        self.inbox.take(&mut self.iteration.queue, self.batch, &mut self.stopped);
         self.end_stopped();
-        if self.seats.iter().all(|seat| seat.state.is_none()) {
-            self.speak(true)?;
-            self.settle()?;
+        if self.slots.iter().all(|slot| slot.state.is_none()) {
+            self.submit_and_send(true)?;
+            self.wait_durable()?;
             self.outbox.flush();
             return Ok(Next::Ended);
         }
         // Read the clock only after taking the batch: leases rely on this order.
         let now = self.clock.now();
-        if let Some(mut lead) = self.lead.take() {
-            self.guarded(|this| this.follow(&mut *lead, now))?;
-            self.lead = Some(lead);
-            return Ok(Next::Wait(Some(PAUSE)));
+        if let Some(mut scheduler) = self.scheduler.take() {
+            self.guarded(|this| this.run_scheduled(&mut *scheduler, now))?;
+            self.scheduler = Some(scheduler);
+            return Ok(Next::Wait(Some(POLL_INTERVAL)));
         }
         self.guarded(|this| {
             let fired = this.fire(now);
@@ -121,40 +121,40 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
             this.count_turn(steps);
             Ok(())
         })?;
-        let is_lazy = now.saturating_sub(self.hand.since) < LAZY;
-        self.speak(!is_lazy)?;
+        let is_lazy = now.saturating_sub(self.iteration.since) < SAVE_DELAY;
+        self.submit_and_send(!is_lazy)?;
         self.outbox.flush();
-        if self.held.count > MOST_HELD {
-            self.settle()?;
+        if self.held.count > MAX_HELD {
+            self.wait_durable()?;
         }
         if let Some(failed) = self.commits.failure() {
             return Err(failed);
         }
-        if !self.hand.queue.is_empty() || self.commits.durable() > self.hand.durable {
+        if !self.iteration.queue.is_empty() || self.commits.durable() > self.iteration.durable {
             return Ok(Next::Now);
         }
-        Ok(Next::Wait(self.patience()))
+        Ok(Next::Wait(self.sleep_time()))
     }
 
     /// Starts the actors, and syncs their first saves before any message is sent or handled.
     fn start(&mut self) -> Result<(), DriverError> {
         let now = self.clock.now();
         let storages = std::mem::take(&mut self.storages);
-        self.hand.at_barrier = true;
+        self.iteration.at_barrier = true;
         self.guarded(|this| {
-            for (place, storage) in storages.into_iter().enumerate() {
-                let seat = &mut this.seats[place];
+            for (index, storage) in storages.into_iter().enumerate() {
+                let slot = &mut this.slots[index];
                 let mut out = Out::new();
-                let state = seat.actor.on_start(seat.id, &storage, &mut out);
-                seat.state = Some(Cow::Owned(state));
-                this.observe(place, &Event::Start { storage }, &out, now);
-                this.seats[place].interpret(out, now, &mut this.hand);
+                let state = slot.actor.on_start(slot.id, &storage, &mut out);
+                slot.state = Some(Cow::Owned(state));
+                this.observe(index, &Event::Start { storage }, &out, now);
+                this.slots[index].interpret(out, now, &mut this.iteration);
                 this.count_turn(1);
             }
             Ok(())
         })?;
-        self.hand.at_barrier = false;
-        self.settle_turn()
+        self.iteration.at_barrier = false;
+        self.submit_and_sync()
     }
 
     /// Runs handlers. A panic becomes an error, and discards the iteration's output except its
@@ -165,9 +165,9 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
     ) -> Result<(), DriverError> {
         // This is unwind safe, because the actors' state is never used after a panic.
         catch_unwind(AssertUnwindSafe(|| handlers(self))).unwrap_or_else(|panic| {
-            self.hand.saves.clear();
-            self.hand.said.clear();
-            self.hand.queue.clear();
+            self.iteration.saves.clear();
+            self.iteration.outgoing.clear();
+            self.iteration.queue.clear();
             self.write_trace()?;
             Err(DriverError::Panicked { place: "a handler", what: message_of(&*panic) })
         })
@@ -175,10 +175,10 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
 
     /// Drops the state and timers of actors that were asked to stop.
     fn end_stopped(&mut self) {
-        for (seat, stopped) in self.seats.iter_mut().zip(&self.stopped) {
-            if *stopped && seat.state.is_some() {
-                seat.state = None;
-                seat.deadlines.clear();
+        for (slot, stopped) in self.slots.iter_mut().zip(&self.stopped) {
+            if *stopped && slot.state.is_some() {
+                slot.state = None;
+                slot.deadlines.clear();
             }
         }
     }
@@ -186,53 +186,58 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
     /// Fires all due timers, and returns their number.
     fn fire(&mut self, now: Duration) -> u64 {
         let mut fired = 0;
-        for place in 0..self.seats.len() {
-            let mark = self.seats[place].deadlines.mark();
-            while let Some(alarm) = self.seats[place].deadlines.take_due(now, mark) {
-                fired += u64::from(self.ring(place, alarm, now));
+        for index in 0..self.slots.len() {
+            let mark = self.slots[index].deadlines.mark();
+            while let Some(alarm) = self.slots[index].deadlines.take_due(now, mark) {
+                fired += u64::from(self.run_alarm(index, alarm, now));
             }
         }
         fired
     }
 
     /// Runs the handler for a timer or random choice. Returns whether one ran.
-    pub(super) fn ring(&mut self, place: usize, alarm: Alarm<A::Timer>, now: Duration) -> bool {
-        let seat = &mut self.seats[place];
-        let Some(state) = &mut seat.state else { return false };
+    pub(super) fn run_alarm(
+        &mut self,
+        index: usize,
+        alarm: Alarm<A::Timer>,
+        now: Duration,
+    ) -> bool {
+        let slot = &mut self.slots[index];
+        let Some(state) = &mut slot.state else { return false };
         let mut out = Out::new();
         let event = match alarm {
             Alarm::Timer(timer) => {
-                seat.actor.on_timeout(seat.id, state, &timer, &mut out);
+                slot.actor.on_timeout(slot.id, state, &timer, &mut out);
                 Event::Timeout { timer }
             }
             Alarm::Random(key) => {
-                let Some(random) = seat.choices.remove(&key) else { return false };
-                seat.actor.on_random(seat.id, state, &random, &mut out);
+                let Some(random) = slot.choices.remove(&key) else { return false };
+                slot.actor.on_random(slot.id, state, &random, &mut out);
                 Event::Random { random }
             }
         };
-        self.observe(place, &event, &out, now);
-        self.seats[place].interpret(out, now, &mut self.hand);
+        self.observe(index, &event, &out, now);
+        self.slots[index].interpret(out, now, &mut self.iteration);
         true
     }
 
     /// Handles queued messages up to the batch limit or a barrier. Returns the number of steps.
     fn deliver(&mut self, now: Duration) -> Result<u64, DriverError> {
         let mut steps = 0;
-        self.seats.iter_mut().for_each(|seat| seat.deferred.close());
+        self.slots.iter_mut().for_each(|slot| slot.deferred.close());
         while steps < self.batch as u64
             && let Some(waiting) = self.next_message(now)
         {
-            let actor = &self.seats[waiting.place].actor;
-            if !(self.hand.releases.barrier)(actor, &waiting.msg) {
+            let actor = &self.slots[waiting.index].actor;
+            if !(self.iteration.releases.barrier)(actor, &waiting.msg) {
                 steps += u64::from(self.handle(waiting, now));
                 continue;
             }
-            self.settle_turn()?;
-            self.hand.at_barrier = true;
+            self.submit_and_sync()?;
+            self.iteration.at_barrier = true;
             steps += u64::from(self.handle(waiting, now));
-            self.hand.at_barrier = false;
-            self.settle_turn()?;
+            self.iteration.at_barrier = false;
+            self.submit_and_sync()?;
             break; // the syncs took time, so the clock must be read again
         }
         Ok(steps)
@@ -240,14 +245,14 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
 
     /// Returns the next message that the [shaper](super::Shaper) lets pass.
     fn next_message(&mut self, now: Duration) -> Option<Waiting<A::Msg>> {
-        let Hand { shaper, queue, .. } = &mut self.hand;
+        let Iteration { shaper, queue, .. } = &mut self.iteration;
         let Some(shaper) = shaper.as_deref() else { return queue.pop_front() };
         loop {
-            for Seat { id, state, deferred, .. } in &mut self.seats {
+            for ActorSlot { id, state, deferred, .. } in &mut self.slots {
                 deferred.release(shaper, (*id, state.as_deref()), queue, now);
             }
             let waiting = queue.pop_front()?;
-            let Seat { id, state, deferred, .. } = &mut self.seats[waiting.place];
+            let ActorSlot { id, state, deferred, .. } = &mut self.slots[waiting.index];
             let admitted = deferred.admit(shaper, (*id, state.as_deref()), waiting, now);
             if let Some(waiting) = admitted.filter(|it| !is_repeated(shaper, it, queue)) {
                 return Some(waiting);
@@ -258,24 +263,24 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
     /// Handles a message. Returns `false` if its actor has stopped.
     pub(super) fn handle(
         &mut self,
-        Waiting { place, src, msg, .. }: Waiting<A::Msg>,
+        Waiting { index, src, msg, .. }: Waiting<A::Msg>,
         now: Duration,
     ) -> bool {
-        let seat = &mut self.seats[place];
-        let Some(state) = &mut seat.state else { return false };
+        let slot = &mut self.slots[index];
+        let Some(state) = &mut slot.state else { return false };
         let mut out = Out::new();
         let observer = self.observer.as_ref().filter(|observer| observer.wants(&msg));
         let event = observer.map(|_| Event::Deliver { src, msg: msg.clone() });
-        seat.actor.on_msg(seat.id, state, src, msg, &mut out);
+        slot.actor.on_msg(slot.id, state, src, msg, &mut out);
         if let Some(event) = event {
-            self.observe(place, &event, &out, now);
+            self.observe(index, &event, &out, now);
         }
-        self.seats[place].interpret(out, now, &mut self.hand);
+        self.slots[index].interpret(out, now, &mut self.iteration);
         true
     }
 
-    fn observe(&mut self, place: usize, event: &Event<A>, out: &Out<A>, now: Duration) {
-        let Seat { id, state, .. } = &self.seats[place];
+    fn observe(&mut self, index: usize, event: &Event<A>, out: &Out<A>, now: Duration) {
+        let ActorSlot { id, state, .. } = &self.slots[index];
         if let (Some(observer), Some(state)) = (&mut self.observer, state) {
             let step = Step { id: *id, now, event, state, out };
             observer.step(step, &mut self.steps);
@@ -284,21 +289,21 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
 
     /// Submits the pending saves if a message waits for them or `hurry` is set. Sends the messages
     /// that need no commit, and holds the others.
-    fn speak(&mut self, hurry: bool) -> Result<(), DriverError> {
+    fn submit_and_send(&mut self, hurry: bool) -> Result<(), DriverError> {
         self.write_trace()?;
-        let hand = &mut self.hand;
-        if !hand.saves.is_empty() && (hand.urgent || hurry) {
-            self.commits.submit(hand.commit, &mut hand.saves);
-            hand.commit += 1;
-            hand.urgent = false;
+        let iteration = &mut self.iteration;
+        if !iteration.saves.is_empty() && (iteration.urgent || hurry) {
+            self.commits.submit(iteration.commit, &mut iteration.saves);
+            iteration.commit += 1;
+            iteration.urgent = false;
         }
         let mut released = 0;
-        for said in hand.said.drain(..) {
-            if said.after <= hand.durable {
-                self.outbox.send(said.src, said.dst, said.msg);
+        for outgoing in iteration.outgoing.drain(..) {
+            if outgoing.after <= iteration.durable {
+                self.outbox.send(outgoing.src, outgoing.dst, outgoing.msg);
                 released += 1;
             } else {
-                self.held.keep(said);
+                self.held.keep(outgoing);
             }
         }
         self.counters.released.fetch_add(released, Ordering::Relaxed);
@@ -307,12 +312,12 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
 
     /// Releases the messages whose commits are now durable, to the local queue or the outbox.
     fn release(&mut self) {
-        let (hand, outbox, mut released) = (&mut self.hand, &mut self.outbox, 0);
-        hand.durable = self.commits.durable();
-        self.held.release(hand.durable, |Said { src, dst, msg, .. }| {
+        let (iteration, outbox, mut released) = (&mut self.iteration, &mut self.outbox, 0);
+        iteration.durable = self.commits.durable();
+        self.held.release(iteration.durable, |Outgoing { src, dst, msg, .. }| {
             released += 1;
-            match hand.place(dst) {
-                Some(place) => hand.queue.push_back(Waiting { place, src, msg, bytes: 0 }),
+            match iteration.index(dst) {
+                Some(index) => iteration.queue.push_back(Waiting { index, src, msg, bytes: 0 }),
                 None => outbox.send(src, dst, msg),
             }
         });
@@ -320,14 +325,14 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
     }
 
     /// Submits the pending saves, and waits until they are durable.
-    pub(super) fn settle_turn(&mut self) -> Result<(), DriverError> {
-        self.speak(true)?;
-        self.settle()
+    pub(super) fn submit_and_sync(&mut self) -> Result<(), DriverError> {
+        self.submit_and_send(true)?;
+        self.wait_durable()
     }
 
     /// Waits until all submitted saves are durable, and releases their messages.
-    fn settle(&mut self) -> Result<(), DriverError> {
-        if !self.commits.wait(self.hand.commit - 1) {
+    fn wait_durable(&mut self) -> Result<(), DriverError> {
+        if !self.commits.wait(self.iteration.commit - 1) {
             return Err(self.commits.failure().unwrap_or(DriverError::Ended));
         }
         self.release();
@@ -355,17 +360,17 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
     }
 
     /// Returns how long the loop may sleep before a timer, save or deferred message is due.
-    fn patience(&self) -> Option<Duration> {
-        let saves = (!self.hand.saves.is_empty()).then(|| self.hand.since + LAZY);
-        let due = self.seats.iter().flat_map(|seat| [seat.deadlines.next(), seat.deferred.due()]);
+    fn sleep_time(&self) -> Option<Duration> {
+        let saves = (!self.iteration.saves.is_empty()).then(|| self.iteration.since + SAVE_DELAY);
+        let due = self.slots.iter().flat_map(|slot| [slot.deadlines.next(), slot.deferred.due()]);
         let next = due.flatten().chain(saves).min()?;
-        Some(next.saturating_sub(self.clock.now()).min(LONGEST_SLEEP))
+        Some(next.saturating_sub(self.clock.now()).min(MAX_SLEEP))
     }
 
     /// Shuts down: closes the inbox, finishes the submitted commits, and sends their messages.
     fn end(&mut self) {
         self.inbox.close();
-        if self.commits.wait(self.hand.commit - 1) {
+        if self.commits.wait(self.iteration.commit - 1) {
             self.release();
             self.outbox.flush();
         }
@@ -374,7 +379,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
             // The disk thread reports its own panics.
             let _ = disk.join();
         }
-        self.hand.queue = VecDeque::new();
+        self.iteration.queue = VecDeque::new();
     }
 }
 

@@ -34,7 +34,7 @@ impl Direct {
         needs.iter().all(|need| block.is_multiple_of(*need as usize)).then_some(())?;
         let flags = OFlags::WRONLY | OFlags::DIRECT | OFlags::CLOEXEC;
         let file = File::from(open(path, flags, Mode::empty()).ok()?);
-        crate::disk::is_at_its_place(same, path).ok()?;
+        crate::disk::check_not_moved(same, path).ok()?;
         Some(Direct { file, block, buffer: Vec::new() })
     }
 
@@ -85,7 +85,7 @@ mod tests {
         }
         let mut direct = direct.unwrap_or(Direct { file, block: BLOCK, buffer: Vec::new() });
         for (at, length) in [(2, 2 * PIECE + 1), (0, 1), (3, BLOCK), (5, BLOCK + 1)] {
-            let bytes: Vec<u8> = (0..length).map(|place| (place % 241 + at) as u8).collect();
+            let bytes: Vec<u8> = (0..length).map(|index| (index % 241 + at) as u8).collect();
             direct.write(&bytes, (at * BLOCK) as u64).unwrap();
             expected[at * BLOCK..][..length.next_multiple_of(BLOCK)].fill(0);
             expected[at * BLOCK..][..length].copy_from_slice(&bytes);

@@ -29,18 +29,18 @@ use std::path::{Path, PathBuf};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::direct::Direct;
-use crate::disk::{DiskError, is_at_its_place};
+use crate::disk::{DiskError, check_not_moved};
 
 /// Alignment of records in the file.
 pub(super) const BLOCK: usize = 4096;
 /// Size of a record's header.
-pub(super) const HEAD: usize = 20;
+pub(super) const RECORD_HEADER: usize = 20;
 const MAGIC: &[u8; 8] = b"CHRJRNL1";
 const HEADER: usize = 64;
 /// File mode: owner only, as for LMDB's files, since the journal contains clients' data.
-const OWNERS: u32 = 0o600;
+const FILE_MODE: u32 = 0o600;
 /// Upper bound on the records in a file, which has fewer blocks than this.
-const MOST_RECORDS: u64 = 1 << 20;
+const MAX_RECORDS: u64 = 1 << 20;
 
 /// A file of a journal, and where its next record goes.
 pub(super) struct JournalFile {
@@ -60,9 +60,9 @@ pub(super) struct Header {
     /// The journal's id.
     pub journal: u128,
     /// Increases by one at each switch between the two files.
-    pub turn: u64,
+    pub generation: u64,
     /// Random seed of the records' checksums.
-    drawn: u64,
+    salt: u64,
     /// All records in the file have higher numbers than this.
     after: u64,
     /// The length of the file.
@@ -78,17 +78,17 @@ pub(super) struct Record {
 
 impl Header {
     /// Creates a header with a new random salt, for records numbered above `after`.
-    pub fn draw(journal: u128, turn: u64, after: u64, size: usize) -> io::Result<Self> {
-        let mut drawn = [0; 8];
-        getrandom::fill(&mut drawn).map_err(|why| io::Error::other(why.to_string()))?;
-        Ok(Header { journal, turn, drawn: u64::from_le_bytes(drawn), after, size })
+    pub fn generate(journal: u128, generation: u64, after: u64, size: usize) -> io::Result<Self> {
+        let mut salt = [0; 8];
+        getrandom::fill(&mut salt).map_err(|why| io::Error::other(why.to_string()))?;
+        Ok(Header { journal, generation, salt: u64::from_le_bytes(salt), after, size })
     }
 
     fn to_bytes(self) -> Vec<u8> {
         let mut bytes = MAGIC.to_vec();
         bytes.extend(self.journal.to_le_bytes());
-        bytes.extend(self.turn.to_le_bytes());
-        bytes.extend(self.drawn.to_le_bytes());
+        bytes.extend(self.generation.to_le_bytes());
+        bytes.extend(self.salt.to_le_bytes());
         bytes.extend(self.after.to_le_bytes());
         bytes.extend((self.size as u64).to_le_bytes());
         bytes.extend(xxh3_64_with_seed(&bytes, 0).to_le_bytes());
@@ -97,14 +97,14 @@ impl Header {
 
     fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (journal, rest) = bytes.get(8..)?.split_first_chunk()?;
-        let (turn, rest) = rest.split_first_chunk()?;
-        let (drawn, rest) = rest.split_first_chunk()?;
+        let (generation, rest) = rest.split_first_chunk()?;
+        let (salt, rest) = rest.split_first_chunk()?;
         let (after, rest) = rest.split_first_chunk()?;
         let (size, _) = rest.split_first_chunk()?;
         let header = Header {
             journal: u128::from_le_bytes(*journal),
-            turn: u64::from_le_bytes(*turn),
-            drawn: u64::from_le_bytes(*drawn),
+            generation: u64::from_le_bytes(*generation),
+            salt: u64::from_le_bytes(*salt),
             after: u64::from_le_bytes(*after),
             size: usize::try_from(u64::from_le_bytes(*size)).ok()?,
         };
@@ -117,7 +117,7 @@ impl JournalFile {
     pub fn make(path: &Path, header: Header) -> Result<Self, DiskError> {
         let refused = |why| DiskError::io("make the journal", path, why);
         let mut options = OpenOptions::new();
-        options.read(true).write(true).create_new(true).mode(OWNERS);
+        options.read(true).write(true).create_new(true).mode(FILE_MODE);
         let file = options.open(path).map_err(refused)?;
         let mut made = JournalFile::of(file, path, header);
         made.fill(0, header.size).map_err(refused)?;
@@ -131,8 +131,8 @@ impl JournalFile {
         let file = OpenOptions::new().read(true).write(true).open(path).map_err(refused)?;
         // An earlier release created the file readable by other users.
         let metadata = file.metadata().map_err(refused)?;
-        if metadata.permissions().mode() & 0o777 & !OWNERS != 0 {
-            file.set_permissions(Permissions::from_mode(OWNERS)).map_err(refused)?;
+        if metadata.permissions().mode() & 0o777 & !FILE_MODE != 0 {
+            file.set_permissions(Permissions::from_mode(FILE_MODE)).map_err(refused)?;
         }
         let mut bytes = [0; HEADER];
         let length = metadata.len();
@@ -206,10 +206,10 @@ impl JournalFile {
 
     /// Fills in the header at the start of `record`, appends the record, and syncs.
     pub fn append(&mut self, number: u64, record: &mut [u8]) -> Result<(), DiskError> {
-        let length = (record.len() - HEAD) as u32;
+        let length = (record.len() - RECORD_HEADER) as u32;
         record[8..16].copy_from_slice(&number.to_le_bytes());
-        record[16..HEAD].copy_from_slice(&length.to_le_bytes());
-        let sum = xxh3_64_with_seed(&record[8..], self.header.drawn);
+        record[16..RECORD_HEADER].copy_from_slice(&length.to_le_bytes());
+        let sum = xxh3_64_with_seed(&record[8..], self.header.salt);
         record[..8].copy_from_slice(&sum.to_le_bytes());
         let refused = |why| DiskError::io("write to", &self.path, why);
         let written = match &mut self.direct {
@@ -227,8 +227,8 @@ impl JournalFile {
     }
 
     /// Fails if the file has been removed or replaced since it was opened.
-    pub fn is_at_its_place(&self) -> Result<(), DiskError> {
-        is_at_its_place(&self.file, &self.path)
+    pub fn check_not_moved(&self) -> Result<(), DiskError> {
+        check_not_moved(&self.file, &self.path)
     }
 
     /// Reads the whole file.
@@ -269,18 +269,18 @@ impl JournalFile {
         let (sum, rest) = bytes.get(at..)?.split_first_chunk()?;
         let number = u64::from_le_bytes(*rest.first_chunk()?);
         let length = u32::from_le_bytes(*rest.get(8..)?.first_chunk()?) as usize;
-        let covered = rest.get(..HEAD - 8 + length)?;
+        let covered = rest.get(..RECORD_HEADER - 8 + length)?;
         // Check the number first, to avoid hashing most blocks that only hold old data.
-        let may_be = (1..MOST_RECORDS).contains(&number.wrapping_sub(self.header.after));
-        let is_whole = || xxh3_64_with_seed(covered, self.header.drawn) == u64::from_le_bytes(*sum);
-        let content = at + HEAD..at + HEAD + length;
+        let may_be = (1..MAX_RECORDS).contains(&number.wrapping_sub(self.header.after));
+        let is_whole = || xxh3_64_with_seed(covered, self.header.salt) == u64::from_le_bytes(*sum);
+        let content = at + RECORD_HEADER..at + RECORD_HEADER + length;
         (may_be && is_whole()).then_some(Record { number, content })
     }
 
     /// Writes the header and the last record again, and syncs them.
     ///
     /// After a failed sync in the previous process, they may exist only in the page cache.
-    pub fn renew(&self) -> Result<(), DiskError> {
+    pub fn rewrite_tail(&self) -> Result<(), DiskError> {
         let refused = |why| DiskError::io("write to", &self.path, why);
         self.file.write_all_at(&self.header.to_bytes(), 0).map_err(refused)?;
         let mut bytes = vec![0; self.end - self.last];

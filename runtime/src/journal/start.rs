@@ -10,12 +10,12 @@ use chainring_store::OrderedKey;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::file::{HEAD, Header, JournalFile, Record};
-use super::follow::Other;
-use super::{JournalOptions, PART, Place};
+use super::checkpoint::InactiveFile;
+use super::file::{Header, JournalFile, RECORD_HEADER, Record};
+use super::{JournalOptions, PART_HEADER, StoreState};
 use crate::disk::DiskError;
-use crate::filesystem::{overwrite_in_place, sync_names};
-use crate::store::{Identity, LmdbDisk, LmdbStore, Newest};
+use crate::filesystem::{overwrite_in_place, sync_dir_and_parent};
+use crate::store::{Identity, LmdbDisk, LmdbStore, NewestFile};
 
 /// File names for the odd and the even generations.
 const FILES: [&str; 2] = ["odd", "even"];
@@ -25,18 +25,18 @@ pub(super) struct Started<K, V> {
     pub journal: u128,
     /// The file that receives new records.
     pub file: JournalFile,
-    pub other: Other,
+    pub other: InactiveFile,
     /// The number of the last record.
     pub number: u64,
-    pub places: Vec<Place<K, V>>,
+    pub states: Vec<StoreState<K, V>>,
     pub stores: Vec<LmdbDisk<K, V>>,
     /// Whether a new store is missing from the active file's list of stores.
-    pub lacks_name: bool,
+    pub has_unlisted_store: bool,
 }
 
 /// An entry in the list of stores at the start of a journal file.
 #[derive(Clone, Copy)]
-struct Named {
+struct StoreEntry {
     identity: Identity,
     /// The last record before this file that wrote to the store.
     record: u64,
@@ -52,17 +52,17 @@ pub(super) fn name(stores: impl ExactSizeIterator<Item = (Identity, u64)>, recor
 }
 
 /// The parsed contents of a journal file.
-struct Turn {
+struct Generation {
     bytes: Vec<u8>,
     /// The numbers of its first and last record.
     first: u64,
     last: u64,
-    names: Vec<Named>,
+    names: Vec<StoreEntry>,
     /// Each group of writes: its record number, store index and range in `bytes`.
     parts: Vec<(u64, usize, Range<usize>)>,
 }
 
-impl Turn {
+impl Generation {
     /// Parses a file. Returns `None` if it has no records.
     fn read(file: &mut JournalFile) -> Result<Option<Self>, DiskError> {
         let bytes = file.bytes()?;
@@ -82,33 +82,33 @@ impl Turn {
             }
             while at < content.end {
                 let part = read_part(&bytes[at..content.end]);
-                let (place, length) = part.ok_or_else(|| damaged(*number))?;
-                parts.push((*number, place, at + PART..at + PART + length));
-                at += PART + length;
+                let (index, length) = part.ok_or_else(|| damaged(*number))?;
+                parts.push((*number, index, at + PART_HEADER..at + PART_HEADER + length));
+                at += PART_HEADER + length;
             }
         }
-        Ok(Some(Turn { first, last, names, parts, bytes }))
+        Ok(Some(Generation { first, last, names, parts, bytes }))
     }
 
     /// Keeps only the data of `store`, which gets index 0.
     fn of(mut self, store: Identity) -> Self {
-        let place = self.names.iter().position(|named| named.identity == store);
-        self.names = place.map(|place| self.names[place]).into_iter().collect();
-        self.parts.retain(|(_, at, _)| Some(*at) == place);
+        let index = self.names.iter().position(|named| named.identity == store);
+        self.names = index.map(|index| self.names[index]).into_iter().collect();
+        self.parts.retain(|(_, at, _)| Some(*at) == index);
         self.parts.iter_mut().for_each(|(_, at, _)| *at = 0);
         self
     }
 }
 
 /// Decodes the list of stores, and advances `at` past it.
-fn read_names(content: &[u8], at: &mut usize) -> Option<Vec<Named>> {
+fn read_names(content: &[u8], at: &mut usize) -> Option<Vec<StoreEntry>> {
     let (count, mut rest) = content.split_first_chunk()?;
     let mut names = Vec::new();
     for _ in 0..u32::from_le_bytes(*count) {
         let (identity, more) = rest.split_first_chunk()?;
         let (record, more) = more.split_first_chunk()?;
         let identity = Identity(u128::from_le_bytes(*identity));
-        names.push(Named { identity, record: u64::from_le_bytes(*record) });
+        names.push(StoreEntry { identity, record: u64::from_le_bytes(*record) });
         rest = more;
     }
     *at += content.len() - rest.len();
@@ -117,10 +117,10 @@ fn read_names(content: &[u8], at: &mut usize) -> Option<Vec<Named>> {
 
 /// Parses a store index and the length of its writes, which must fit in `bytes`.
 fn read_part(bytes: &[u8]) -> Option<(usize, usize)> {
-    let (place, rest) = bytes.split_first_chunk()?;
+    let (index, rest) = bytes.split_first_chunk()?;
     let (length, rest) = rest.split_first_chunk()?;
     let length = u32::from_le_bytes(*length) as usize;
-    (length <= rest.len()).then_some((u32::from_le_bytes(*place) as usize, length))
+    (length <= rest.len()).then_some((u32::from_le_bytes(*index) as usize, length))
 }
 
 /// Creates an empty journal atomically. The caller must sync the parent directory.
@@ -132,17 +132,17 @@ fn make(dir: &Path, identities: &[Identity], options: JournalOptions) -> Result<
         _ => fs::create_dir_all(&unfinished).map_err(refused)?,
     }
     overwrite_in_place(&unfinished);
-    let journal = Identity::draw().map_err(refused)?;
-    for (turn, name_of) in (1..).zip(FILES) {
-        let header = Header::draw(journal.0, turn, 0, options.least).map_err(refused)?;
+    let journal = Identity::generate().map_err(refused)?;
+    for (generation, name_of) in (1..).zip(FILES) {
+        let header = Header::generate(journal.0, generation, 0, options.least).map_err(refused)?;
         let mut file = JournalFile::make(&unfinished.join(name_of), header)?;
-        if turn == 1 {
-            let mut record = vec![0; HEAD];
+        if generation == 1 {
+            let mut record = vec![0; RECORD_HEADER];
             name(identities.iter().map(|&identity| (identity, 0)), &mut record);
             file.append(1, &mut record)?;
         }
     }
-    Newest::make(&unfinished, journal, 1)?;
+    NewestFile::make(&unfinished, journal, 1)?;
     fs::rename(&unfinished, dir).map_err(|why| DiskError::io("rename", &unfinished, why))
 }
 
@@ -159,39 +159,47 @@ where
     let identities: Vec<_> = stores.iter().map(LmdbDisk::identity).collect();
     if !dir.exists() {
         if let Some(store) = stores.iter().find(|store| store.recorded().is_some()) {
-            return Err(without(store, dir));
+            return Err(missing_journal(store, dir));
         }
         make(dir, &identities, options)?;
     }
-    sync_names(dir)?;
+    sync_dir_and_parent(dir)?;
     let (mut older, mut newer) = open(dir)?;
     let journal = newer.header.journal;
-    belong(&stores, journal, dir)?;
-    let turns = read(&mut older, &mut newer, &stores, Turn::read)?;
-    let number = check(&stores, &turns, dir)?;
+    check_journal_id(&stores, journal, dir)?;
+    let generations = read(&mut older, &mut newer, &stores, Generation::read)?;
+    let number = check(&stores, &generations, dir)?;
     let (file, other) = match newer.is_empty() {
-        true => (older, Other::Next(newer)),
-        false => (newer, Other::Left(older)),
+        true => (older, InactiveFile::Next(newer)),
+        false => (newer, InactiveFile::Full(older)),
     };
-    file.renew()?;
-    if let Other::Next(next) = &other {
-        next.renew()?;
+    file.rewrite_tail()?;
+    if let InactiveFile::Next(next) = &other {
+        next.rewrite_tail()?;
     }
 
-    let (mut places, mut lacked) = (Vec::new(), 0);
+    let (mut states, mut lacked) = (Vec::new(), 0);
     for (at, store) in stores.iter_mut().enumerate() {
-        let (left, record) = replay(store, at, &turns, dir)?;
+        let (left, record) = replay(store, at, &generations, dir)?;
         lacked += left.bytes_since(0);
         let (identity, published, at) = (store.identity(), store.published(), left.position());
         store.mark(journal)?;
-        places.push(Place { identity, published, left: Some(left), at, record, turned: at.stamp });
+        states.push(StoreState {
+            identity,
+            published,
+            left: Some(left),
+            at,
+            record,
+            switched: at.stamp,
+        });
     }
     if lacked > 0 {
         let path = dir.display();
         tracing::info!(%path, bytes = lacked, "the journal had writes that its stores lacked");
     }
-    let lacks_name = turns.last().is_some_and(|turn| turn.names.len() < stores.len());
-    Ok(Started { journal, file, other, number, places, stores, lacks_name })
+    let has_unlisted_store =
+        generations.last().is_some_and(|generation| generation.names.len() < stores.len());
+    Ok(Started { journal, file, other, number, states, stores, has_unlisted_store })
 }
 
 /// Returns how many stores the journal in `dir` lists, or 0 if there is no journal.
@@ -200,11 +208,11 @@ pub fn stores_of(dir: &Path) -> Result<usize, DiskError> {
         return Ok(0);
     }
     let (mut older, mut newer) = open(dir)?;
-    let turn = match Turn::read(&mut newer)? {
-        Some(turn) => turn,
-        None => Turn::read(&mut older)?.ok_or_else(|| nothing_in(&older))?,
+    let generation = match Generation::read(&mut newer)? {
+        Some(generation) => generation,
+        None => Generation::read(&mut older)?.ok_or_else(|| nothing_in(&older))?,
     };
-    Ok(turn.names.len())
+    Ok(generation.names.len())
 }
 
 /// Returns one store with its journaled writes replayed. Writes nothing, and needs no other store.
@@ -217,27 +225,28 @@ where
         return Ok(disk.store()); // the store has never had a journal
     }
     if !dir.exists() {
-        return Err(without(disk, dir));
+        return Err(missing_journal(disk, dir));
     }
     let (mut older, mut newer) = open(dir)?;
     let (journal, stores) = (newer.header.journal, slice::from_ref(disk));
-    belong(stores, journal, dir)?;
-    let turns = read(&mut older, &mut newer, stores, |file| {
-        Turn::read(file).map(|turn| turn.map(|turn| turn.of(disk.identity())))
+    check_journal_id(stores, journal, dir)?;
+    let generations = read(&mut older, &mut newer, stores, |file| {
+        Generation::read(file)
+            .map(|generation| generation.map(|generation| generation.of(disk.identity())))
     })?;
-    let number = check(stores, &turns, dir)?;
-    Newest::compare(dir, Identity(journal), number)?;
-    replay(disk, 0, &turns, dir).map(|(store, _)| store)
+    let number = check(stores, &generations, dir)?;
+    NewestFile::compare(dir, Identity(journal), number)?;
+    replay(disk, 0, &generations, dir).map(|(store, _)| store)
 }
 
 /// Reads the ids of the stores that the journal in `dir` lists.
 pub(super) fn stores(dir: &Path) -> Result<Vec<Identity>, DiskError> {
     let (mut older, mut newer) = open(dir)?;
-    let turn = match Turn::read(&mut newer)? {
-        Some(turn) => turn,
-        None => Turn::read(&mut older)?.ok_or_else(|| nothing_in(&older))?,
+    let generation = match Generation::read(&mut newer)? {
+        Some(generation) => generation,
+        None => Generation::read(&mut older)?.ok_or_else(|| nothing_in(&older))?,
     };
-    Ok(turn.names.iter().map(|named| named.identity).collect())
+    Ok(generation.names.iter().map(|named| named.identity).collect())
 }
 
 /// Parses the one or two files whose writes the stores may lack, older first.
@@ -245,23 +254,25 @@ fn read<K, V>(
     older: &mut JournalFile,
     newer: &mut JournalFile,
     stores: &[LmdbDisk<K, V>],
-    turn_of: impl Fn(&mut JournalFile) -> Result<Option<Turn>, DiskError>,
-) -> Result<Vec<Turn>, DiskError> {
-    let turn = match turn_of(newer)? {
-        Some(turn) if lacking(stores, &turn.names).is_none() => return Ok(vec![turn]),
-        turn => turn,
+    parse_file: impl Fn(&mut JournalFile) -> Result<Option<Generation>, DiskError>,
+) -> Result<Vec<Generation>, DiskError> {
+    let generation = match parse_file(newer)? {
+        Some(generation) if lacking(stores, &generation.names).is_none() => {
+            return Ok(vec![generation]);
+        }
+        generation => generation,
     };
-    let before = turn_of(older)?.ok_or_else(|| nothing_in(older))?;
-    if let Some(turn) = &turn
-        && before.last + 1 != turn.first
+    let before = parse_file(older)?.ok_or_else(|| nothing_in(older))?;
+    if let Some(generation) = &generation
+        && before.last + 1 != generation.first
     {
         let what = format!(
             "it ends with record {}, and the file after it begins with record {}",
-            before.last, turn.first
+            before.last, generation.first
         );
         return Err(DiskError::Damaged { path: older.path().to_path_buf(), what });
     }
-    Ok([Some(before), turn].into_iter().flatten().collect())
+    Ok([Some(before), generation].into_iter().flatten().collect())
 }
 
 /// Opens both files of a journal, the older one first.
@@ -269,20 +280,20 @@ fn open(dir: &Path) -> Result<(JournalFile, JournalFile), DiskError> {
     let [odd, even] = FILES.map(|name| JournalFile::open(&dir.join(name)));
     let (odd, even) = (odd?, even?);
     let (one, other) = (odd.header, even.header);
-    let in_turn = one.turn % 2 == 1 && one.turn.abs_diff(other.turn) == 1;
-    if one.journal != other.journal || !in_turn {
+    let are_consecutive = one.generation % 2 == 1 && one.generation.abs_diff(other.generation) == 1;
+    if one.journal != other.journal || !are_consecutive {
         let what = format!(
             "its files are of generations {} and {}, or of different journals, but must be \
              consecutive: one of them is an older copy, or from another node",
-            one.turn, other.turn
+            one.generation, other.generation
         );
         return Err(DiskError::Damaged { path: dir.to_path_buf(), what });
     }
-    Ok(if one.turn < other.turn { (odd, even) } else { (even, odd) })
+    Ok(if one.generation < other.generation { (odd, even) } else { (even, odd) })
 }
 
 /// Returns the error for a store whose journal is not there.
-fn without<K, V>(store: &LmdbDisk<K, V>, dir: &Path) -> DiskError {
+fn missing_journal<K, V>(store: &LmdbDisk<K, V>, dir: &Path) -> DiskError {
     let what = format!(
         "its newest writes are in a journal at {}, which is missing. Restore it: without it, the \
          store lacks data that other nodes rely on",
@@ -302,13 +313,20 @@ fn contains<K, V>(store: &LmdbDisk<K, V>) -> u64 {
 }
 
 /// Finds a store that lacks records from before the file that lists `names`.
-fn lacking<'a, K, V>(stores: &'a [LmdbDisk<K, V>], names: &[Named]) -> Option<&'a LmdbDisk<K, V>> {
+fn lacking<'a, K, V>(
+    stores: &'a [LmdbDisk<K, V>],
+    names: &[StoreEntry],
+) -> Option<&'a LmdbDisk<K, V>> {
     let mut pairs = stores.iter().zip(names);
     pairs.find(|(store, named)| contains(store) < named.record).map(|(store, _)| store)
 }
 
 /// Refuses stores of another journal.
-fn belong<K, V>(stores: &[LmdbDisk<K, V>], journal: u128, dir: &Path) -> Result<(), DiskError> {
+fn check_journal_id<K, V>(
+    stores: &[LmdbDisk<K, V>],
+    journal: u128,
+    dir: &Path,
+) -> Result<(), DiskError> {
     let foreign = |store: &&LmdbDisk<K, V>| {
         store.recorded().is_some_and(|recorded| recorded.journal != journal)
     };
@@ -327,15 +345,20 @@ fn belong<K, V>(stores: &[LmdbDisk<K, V>], journal: u128, dir: &Path) -> Result<
 
 /// Refuses stores that are older than their journal, and a journal that is older than its stores.
 /// Returns the number of its last record.
-fn check<K, V>(stores: &[LmdbDisk<K, V>], turns: &[Turn], dir: &Path) -> Result<u64, DiskError> {
-    let (names, number) = (&turns[0].names, turns[turns.len() - 1].last);
-    let are_named = |Turn { names, .. }: &Turn| {
+fn check<K, V>(
+    stores: &[LmdbDisk<K, V>],
+    generations: &[Generation],
+    dir: &Path,
+) -> Result<u64, DiskError> {
+    let (names, number) = (&generations[0].names, generations[generations.len() - 1].last);
+    let are_named = |Generation { names, .. }: &Generation| {
         let identities = stores.iter().map(LmdbDisk::identity).take(names.len());
         identities.eq(names.iter().map(|named| named.identity))
     };
     // A store that the journal does not list yet must have none of its records.
-    let mut unnamed = stores.iter().skip(turns[turns.len() - 1].names.len());
-    if names.is_empty() || !turns.iter().all(are_named) || unnamed.any(|it| contains(it) > 0) {
+    let mut unnamed = stores.iter().skip(generations[generations.len() - 1].names.len());
+    if names.is_empty() || !generations.iter().all(are_named) || unnamed.any(|it| contains(it) > 0)
+    {
         let what =
             "the journal belongs to other stores than this node's. Check which directory this \
              node was given"
@@ -365,8 +388,8 @@ fn check<K, V>(stores: &[LmdbDisk<K, V>], turns: &[Turn], dir: &Path) -> Result<
 /// it.
 fn replay<K, V>(
     disk: &LmdbDisk<K, V>,
-    place: usize,
-    turns: &[Turn],
+    index: usize,
+    generations: &[Generation],
     dir: &Path,
 ) -> Result<(LmdbStore<K, V>, u64), DiskError>
 where
@@ -374,12 +397,13 @@ where
     V: Serialize + DeserializeOwned + 'static,
 {
     let mut store = disk.store();
-    let mut record = turns[0].names.get(place).map_or(0, |it| it.record).max(contains(disk));
-    for turn in turns {
-        let parts = turn.parts.iter().filter(|(number, at, _)| *at == place && *number > record);
+    let mut record = generations[0].names.get(index).map_or(0, |it| it.record).max(contains(disk));
+    for generation in generations {
+        let parts =
+            generation.parts.iter().filter(|(number, at, _)| *at == index && *number > record);
         let parts: Vec<_> = parts.collect();
         for (number, _, writes) in parts {
-            if !store.replay(&turn.bytes[writes.clone()]) {
+            if !store.replay(&generation.bytes[writes.clone()]) {
                 let what = format!("record {number} has a valid checksum but cannot be decoded");
                 return Err(DiskError::Damaged { path: dir.to_path_buf(), what });
             }

@@ -8,14 +8,14 @@ use hashbrown::HashTable;
 use super::table::hash;
 
 /// Misses before caching starts, so that a rarely read store uses no memory for it.
-const FIRST: usize = 1024;
-/// Capacity in bytes, including [`ENTRY`] bytes of index per row.
-const MOST: usize = 20 << 20;
-const ENTRY: usize = 32;
+const WARM_UP_MISSES: usize = 1024;
+/// Capacity in bytes, including [`ENTRY_OVERHEAD`] bytes of index per row.
+const CAPACITY: usize = 20 << 20;
+const ENTRY_OVERHEAD: usize = 32;
 /// Longer rows are not cached.
-const LONGEST: usize = 1024;
+const MAX_CACHED_ROW: usize = 1024;
 /// A full cache is cleared after this many misses per cached row.
-const MISSES: usize = 8;
+const MISSES_PER_ROW: usize = 8;
 
 #[derive(Default)]
 pub(super) struct Cache {
@@ -51,11 +51,11 @@ impl Cache {
         let Cache { bytes, entries, misses } = self;
         *misses += 1;
         let length = row.map_or(0, <[u8]>::len);
-        if *misses <= FIRST || length > LONGEST {
+        if *misses <= WARM_UP_MISSES || length > MAX_CACHED_ROW {
             return;
         }
-        if bytes.len() + ENTRY * entries.len() + key.len() + length > MOST {
-            if *misses > MISSES * entries.len() {
+        if bytes.len() + ENTRY_OVERHEAD * entries.len() + key.len() + length > CAPACITY {
+            if *misses > MISSES_PER_ROW * entries.len() {
                 *self = Cache::default();
             }
             return;
@@ -76,14 +76,14 @@ mod tests {
     fn it_is_bounded_and_comes_to_have_what_is_read_last() {
         let mut cache = Cache::default();
         let mut is_known = |number: u32| {
-            let (key, row) = (number.to_be_bytes(), [number as u8; LONGEST + 1]);
+            let (key, row) = (number.to_be_bytes(), [number as u8; MAX_CACHED_ROW + 1]);
             let row = [None, Some(&row[..0]), Some(&row[1..]), Some(&row[..])][number as usize % 4];
             let hashed = (&key[..], hash(&key));
             let found = cache.get(hashed).inspect(|found| assert_eq!(*found, row)).is_some();
             if !found {
                 cache.missed(hashed, row);
             }
-            assert!(cache.bytes.len() <= MOST);
+            assert!(cache.bytes.len() <= CAPACITY);
             found
         };
         assert!(!(0..100_000).any(&mut is_known));

@@ -24,42 +24,42 @@ use super::engine::{Batch, Engine, EngineError, Published, Tables};
 use super::identity::{IDENTITY, Identity};
 use super::lock::Directory;
 use super::owner::own;
-use super::pages::{self, ABOUT, Fault, Found, Look, RECORD, ROWS, Scrub, Unfinished};
-use super::proof::{Newest, Record, Recorded, Sum};
-use super::rows::{open, seal};
+use super::pages::{self, ABOUT, Depth, Fault, FileInfo, RECORD, ROWS, Scrub, Unfinished};
+use super::proof::{JournalPosition, NewestFile, Record, RowSum};
+use super::rows::{open, row_crc};
 use super::table::Frame;
 use super::{LmdbStore, Position, decode_key, decode_row};
 use crate::disk::{Disk, DiskError};
-use crate::filesystem::{self, Kind, overwrite_in_place, sync_names};
-pub(crate) use write::AT_ONCE;
+use crate::filesystem::{self, Kind, overwrite_in_place, sync_dir_and_parent};
+pub(crate) use write::UNSLICED;
 use write::apply;
 
 /// The name that LMDB gives its file in a directory.
 pub const DATA: &str = "data.mdb";
 /// Temporary directory in which a new store is built.
-const UNFINISHED: &str = "init.tmp";
+const TEMP_NAME: &str = "init.tmp";
 
 /// The version of what this module writes. Older stores are opened, and become this version with
 /// their first commit, or when their journal is opened. Newer ones are refused.
 pub const FORMAT: u32 = 5;
 /// The format version whose commits have no [`Record`]. (Version 2 has one, without the journal
 /// position.)
-const UNPROVED: u32 = 1;
+const FIRST_FORMAT: u32 = 1;
 
 /// The map grows by doubling, but by at most this many bytes.
-const LARGEST_STEP: usize = 1 << 30;
+const MAX_GROWTH: usize = 1 << 30;
 /// Bytes of the map to keep free while the disk has space; at most a quarter of the map.
-const AHEAD: u64 = 256 << 20;
+const HEADROOM: u64 = 256 << 20;
 /// Map sizes are multiples of this, and so of every page size in use.
-const GRAIN: usize = 64 << 10;
+const MAP_ALIGN: usize = 64 << 10;
 /// LMDB's id of the transaction that creates a store.
 const FIRST_COMMIT: u64 = 1;
 /// A store is large when its rows take more leaf pages than this.
-const LARGE: u64 = 8 << 10;
+const LARGE_LEAVES: u64 = 8 << 10;
 /// Chunk size for allocating the holes of a sparse file.
-const PIECE: u64 = 16 << 20;
+const CHUNK: u64 = 16 << 20;
 /// Maximum number of open LMDB read transactions.
-const MOST_SNAPSHOTS: u32 = 1024;
+const MAX_READERS: u32 = 1024;
 
 /// An actor's store on a disk: commits the [`LmdbStore`] that the actor saves.
 ///
@@ -74,10 +74,10 @@ pub struct LmdbDisk<K, V> {
     /// Cluster and kind, if the identity record has an older format and must be rewritten.
     outdated: Option<(u64, String)>,
     /// The journal position that the store has reached, if it has a journal.
-    recorded: Option<Recorded>,
+    recorded: Option<JournalPosition>,
     /// Count and digest of the rows in the newest commit.
-    sum: Sum,
-    newest: Newest,
+    sum: RowSum,
+    newest: NewestFile,
     /// Invariant: holds every commit that is newer than the oldest open read transaction.
     recent: VecDeque<Batch>,
     scrub: Scrub,
@@ -139,12 +139,12 @@ impl<K, V> LmdbDisk<K, V> {
 
     /// Verifies all rows of the newest commit and their pages, at once.
     pub fn scrub(&mut self) -> Result<(), DiskError> {
-        self.has_not_failed("read")?;
+        self.check_not_failed("read")?;
         Scrub::all(&self.engine.newest()).map_err(|fault| unusable(self.path(), fault))
     }
 
     /// Fails if an earlier commit has failed, which may have left the file unmapped.
-    fn has_not_failed(&self, what: &'static str) -> Result<(), DiskError> {
+    fn check_not_failed(&self, what: &'static str) -> Result<(), DiskError> {
         let source = "an earlier commit failed, and what the disk holds now is unknown";
         let failed = || DiskError::Engine { what, path: self.path().into(), source: source.into() };
         if self.failed { Err(failed()) } else { Ok(()) }
@@ -155,7 +155,7 @@ impl<K, V> LmdbDisk<K, V> {
     }
 
     /// Returns the journal position that the store has reached, if it has a journal.
-    pub(crate) fn recorded(&self) -> Option<Recorded> {
+    pub(crate) fn recorded(&self) -> Option<JournalPosition> {
         self.recorded
     }
 
@@ -181,7 +181,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
     ) -> Result<Identity, DiskError> {
         fs::create_dir_all(dir).map_err(|why| DiskError::io("create", dir, why))?;
         let _owner = own(dir)?;
-        let (path, unfinished) = (dir.join(DATA), dir.join(UNFINISHED));
+        let (path, unfinished) = (dir.join(DATA), dir.join(TEMP_NAME));
         if path.exists() {
             return Err(DiskError::Exists { path });
         }
@@ -199,19 +199,19 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         let made = unfinished.join(DATA);
         // The initial rows must fit in the map. LMDB's overhead is far below a factor of four.
         let content = first.dump().map(|(key, row)| key.len() + row.len() + 64);
-        let size = grain(options.map_size.max(4 * content.sum::<usize>()));
-        let id =
-            Identity::draw().map_err(|why| DiskError::io("generate an identity for", dir, why))?;
+        let size = align_map_size(options.map_size.max(4 * content.sum::<usize>()));
+        let id = Identity::generate()
+            .map_err(|why| DiskError::io("generate an identity for", dir, why))?;
         {
             let env = environment(&unfinished, Some(size))?;
-            make(&env, &first, About { id, cluster, kind })
+            make(&env, &first, IdentityRecord { id, cluster, kind })
                 .map_err(|why| engine_error("write", &made, why))?;
         }
         reserve(&made, size, size)?;
-        Newest::make(dir, id, FIRST_COMMIT)?;
+        NewestFile::make(dir, id, FIRST_COMMIT)?;
         move_to(&made, &path)?;
         fs::remove_dir_all(&unfinished).map_err(|why| DiskError::io("remove", &unfinished, why))?;
-        sync_names(dir)?;
+        sync_dir_and_parent(dir)?;
         Ok(id)
     }
 
@@ -241,8 +241,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             let (path, commit) = (path.display(), seen.commit);
             tracing::warn!(%path, commit, "repaired the store's meta page after a failed write");
         }
-        sync_names(dir)?;
-        let newest = Newest::open(dir, seen.identity, seen.commit)?;
+        sync_dir_and_parent(dir)?;
+        let newest = NewestFile::open(dir, seen.identity, seen.commit)?;
         let env = environment(dir, None).map_err(|why| match why {
             DiskError::Engine { source, .. } => damaged(&path, format!("LMDB says: {source}")),
             other => other,
@@ -261,7 +261,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                 damaged(&path, "it is an LMDB file, but not a Chainring store".to_string())
             })?;
         let engine = Engine::new(env, tables, path.clone(), owner, seen.checksums.as_deref());
-        let engine = engine.map_err(|why| refusal("read", &path, why))?;
+        let engine = engine.map_err(|why| disk_error("read", &path, why))?;
         let base = engine
             .snapshot(Position::default(), Vec::new())
             .map_err(|why| engine_error("read", &engine.path, why))?;
@@ -300,7 +300,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
     }
 
     /// Fails if the store has a journal, since it must then be used through that.
-    fn is_alone(&self) -> Result<(), DiskError> {
+    fn check_no_journal(&self) -> Result<(), DiskError> {
         let what = "its newest writes are in its node's journal. Open them together";
         let refused = || DiskError::Foreign { path: self.path().into(), what: what.into() };
         self.recorded.map_or(Ok(()), |_| Err(refused()))
@@ -308,11 +308,11 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
 
     fn try_commit(&mut self, save: LmdbStore<K, V>) -> Result<(), DiskError> {
         let committed = self.published.newest().at;
-        save.follows(&self.published, committed)?;
+        save.check_descent(&self.published, committed)?;
         if save.position == committed {
             return Ok(());
         }
-        self.advance(save, None, |_| AT_ONCE, drop)
+        self.advance(save, None, |_| UNSLICED, drop)
     }
 
     /// Records the journal's id and the current format in the store, if either is missing. Only
@@ -321,62 +321,62 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         if self.recorded.is_some() && self.outdated.is_none() {
             return Ok(());
         }
-        let recorded = self.recorded.unwrap_or(Recorded { journal, record: 0 });
-        self.advance(self.store(), Some(recorded), |_| AT_ONCE, drop)
+        let recorded = self.recorded.unwrap_or(JournalPosition { journal, record: 0 });
+        self.advance(self.store(), Some(recorded), |_| UNSLICED, drop)
     }
 
     /// Returns whether the store has so many pages that most writes touch different ones.
     pub(crate) fn is_large(&self) -> bool {
-        self.engine.newest().leaves() > LARGE
+        self.engine.newest().leaves() > LARGE_LEAVES
     }
 
     /// Grows the map before it is full, by at most half of the free disk space, so that deletes
     /// still fit when other programs fill the disk. Returns the map's length and the bytes that the
     /// store can still take.
-    pub(crate) fn look_ahead(&self) -> Result<(u64, u64), DiskError> {
+    pub(crate) fn grow_ahead(&self) -> Result<(u64, u64), DiskError> {
         self.keep_free(0)
     }
 
-    /// Works like [`look_ahead`](Self::look_ahead), and leaves `needed` more bytes for the next
+    /// Works like [`grow_ahead`](Self::grow_ahead), and leaves `needed` more bytes for the next
     /// commit.
     fn keep_free(&self, needed: u64) -> Result<(u64, u64), DiskError> {
         let LmdbStats { map_bytes, used_bytes, free_bytes, .. } = self.stats()?;
-        let (path, ahead) = (&self.engine.path, AHEAD.min(map_bytes / 4) + needed);
+        let (path, ahead) = (&self.engine.path, HEADROOM.min(map_bytes / 4) + needed);
         // A restart forgets growth of the map that no commit has recorded, but the file keeps its
         // length.
         let length = length(path).unwrap_or(map_bytes);
         let kept = length.saturating_sub(map_bytes);
-        let mut disk = room_behind(path, length).saturating_add(kept);
+        let mut disk = growth_limit(path, length).saturating_add(kept);
         // Holes in the file are also part of the disk's free space, and must not count twice.
         let holes = unreserved(path).min(free_bytes + kept);
         if free_bytes < ahead && disk >= ahead {
-            match self.grow((disk / 2).min(LARGEST_STEP as u64) as usize) {
+            match self.grow((disk / 2).min(MAX_GROWTH as u64) as usize) {
                 // A quota was reached, which `statvfs` does not show.
                 Err(DiskError::Full { .. }) => disk = 0,
                 // Growing moves free space from the disk into the map, so the total stays valid.
                 grown => grown?,
             }
         }
-        let room = disk.saturating_add(free_bytes).saturating_sub(holes);
+        let available = disk.saturating_add(free_bytes).saturating_sub(holes);
         // A large row needs adjacent pages, so a quarter of the reported space must be contiguous.
         let mut contiguous = disk.saturating_add(map_bytes.saturating_sub(used_bytes));
-        if contiguous < room / 4 {
+        if contiguous < available / 4 {
             let runs = self.engine.newest().bytes_in_free_runs();
             contiguous += runs.map_err(|fault| unusable(path, fault))?;
         }
-        Ok((map_bytes, room.min(contiguous.saturating_mul(4))))
+        Ok((map_bytes, available.min(contiguous.saturating_mul(4))))
     }
 
-    /// Doubles the map, but adds at most `most` bytes, and no more than the disk has free.
-    fn grow(&self, most: usize) -> Result<(), DiskError> {
+    /// Doubles the map, but adds at most `max` bytes, and no more than the disk has free.
+    fn grow(&self, max: usize) -> Result<(), DiskError> {
         let Engine { env, path, .. } = &*self.engine;
         let now = env.info().map_size;
-        let size = grain(now.saturating_add(now.min(most)));
-        let size = reserve(path, grain(now + 1), size)?;
+        let size = align_map_size(now.saturating_add(now.min(max)));
+        let size = reserve(path, align_map_size(now + 1), size)?;
         tracing::info!(path = %path.display(), from = now, to = size, "enlarging the store's memory map");
         self.engine
             .remap(size, &self.recent)
-            .map_err(|why| refusal("enlarge the map of", path, why))
+            .map_err(|why| disk_error("enlarge the map of", path, why))
     }
 }
 
@@ -390,12 +390,12 @@ where
     /// Returns the store, never `None`. Fails for a journaled store, whose newest writes may be
     /// only in its [`Journal`](crate::journal::Journal).
     fn load(&mut self) -> Result<Option<LmdbStore<K, V>>, DiskError> {
-        self.is_alone().map(|()| Some(self.store()))
+        self.check_no_journal().map(|()| Some(self.store()))
     }
 
     fn commit(&mut self, save: LmdbStore<K, V>) -> Result<(), DiskError> {
-        self.has_not_failed("write to")?;
-        let result = self.is_alone().and_then(|()| self.try_commit(save));
+        self.check_not_failed("write to")?;
+        let result = self.check_no_journal().and_then(|()| self.try_commit(save));
         self.failed = result.is_err();
         result
     }
@@ -403,9 +403,9 @@ where
     /// Checks that the data file was not moved, syncs the file `newest`, and continues the
     /// [scrub](LmdbDisk::set_scrub_rate).
     fn tend(&mut self) -> Result<(), DiskError> {
-        self.newest.settle();
-        self.forget();
-        self.engine.is_at_its_place()?;
+        self.newest.sync_if_idle();
+        self.prune_recent();
+        self.engine.check_not_moved()?;
         if self.failed {
             return Ok(());
         }
@@ -430,13 +430,13 @@ impl Default for LmdbOptions {
 }
 
 /// A store's identity record: format (4 bytes), id (16), cluster (8), kind (UTF-8) and checksum.
-struct About<'a> {
+struct IdentityRecord<'a> {
     id: Identity,
     cluster: u64,
     kind: &'a str,
 }
 
-impl<'a> About<'a> {
+impl<'a> IdentityRecord<'a> {
     fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = FORMAT.to_le_bytes().to_vec();
         bytes.extend(self.id.0.to_le_bytes());
@@ -459,7 +459,7 @@ impl<'a> About<'a> {
         }
         let (id, bytes) = bytes.get(4..)?.split_first_chunk()?;
         let (cluster, kind) = bytes.split_first_chunk()?;
-        Some(About {
+        Some(IdentityRecord {
             id: Identity(u128::from_le_bytes(*id)),
             cluster: u64::from_le_bytes(*cluster),
             kind: str::from_utf8(kind).ok()?,
@@ -484,21 +484,21 @@ fn find(dir: &Path) -> Result<PathBuf, DiskError> {
 pub fn whose(dir: &Path) -> Result<(u64, String), DiskError> {
     let path = find(dir)?;
     let owner = own(dir)?.and_data(&path)?;
-    let found = pages::examine(owner.data(), Look::Identity);
+    let found = pages::examine(owner.data(), Depth::Identity);
     let found = found.map_err(|fault| unusable(&path, fault))?;
-    match found.identity.as_deref().and_then(About::from_bytes) {
+    match found.identity.as_deref().and_then(IdentityRecord::from_bytes) {
         Some((_, Some(about))) => Ok((about.cluster, about.kind.to_string())),
         _ => Err(unidentified(&path)),
     }
 }
 
 /// Metadata of a file that has passed [`inspect`].
-struct Seen {
+struct Inspection {
     identity: Identity,
     commit: u64,
-    sum: Sum,
+    sum: RowSum,
     format: u32,
-    recorded: Option<Recorded>,
+    recorded: Option<JournalPosition>,
     checksums: Option<Vec<u32>>,
     unfinished: Option<Unfinished>,
 }
@@ -510,7 +510,7 @@ fn inspect<K: OrderedKey, V: DeserializeOwned>(
     cluster: u64,
     kind: &str,
     check: Check,
-) -> Result<Seen, DiskError> {
+) -> Result<Inspection, DiskError> {
     // The checksum shows that a row is intact. Decoding one row per page is enough to check the
     // types.
     let row = |key: &[u8], value: &[u8], is_first: bool| {
@@ -524,42 +524,42 @@ fn inspect<K: OrderedKey, V: DeserializeOwned>(
             .map_err(|why| format!("the row at {key:?} is unreadable: {why}"))
     };
     let failed = |fault| unusable(path, fault);
-    let looked = pages::examine(file, Look::Identity).map_err(failed)?;
+    let looked = pages::examine(file, Depth::Identity).map_err(failed)?;
     let (identity, format) = check_about(path, &looked, cluster, kind)?;
-    let unproved = format == UNPROVED;
-    looked.verify(identity.0, unproved, false).map_err(|what| damaged(path, what))?;
+    let is_first_format = format == FIRST_FORMAT;
+    looked.verify(identity.0, is_first_format, false).map_err(|what| damaged(path, what))?;
     let record = looked.record(identity.0);
     let mut sum = record.map(|record| record.sum);
     let (mut checksums, mut unfinished) = (None, None);
     if check == Check::Rows || sum.is_none() || looked.unfinished.is_some() {
-        let found = pages::examine(file, Look::All(&row)).map_err(failed)?;
-        found.verify(identity.0, unproved, true).map_err(|what| damaged(path, what))?;
+        let found = pages::examine(file, Depth::All(&row)).map_err(failed)?;
+        found.verify(identity.0, is_first_format, true).map_err(|what| damaged(path, what))?;
         (sum, checksums, unfinished) = (Some(found.sum), found.checksums, found.unfinished);
     }
     let recorded = record.and_then(|record| record.recorded);
     let (commit, sum) = (looked.commit, sum.unwrap_or_default());
-    Ok(Seen { identity, commit, sum, format, recorded, checksums, unfinished })
+    Ok(Inspection { identity, commit, sum, format, recorded, checksums, unfinished })
 }
 
 fn check_about(
     path: &Path,
-    found: &Found,
+    found: &FileInfo,
     cluster: u64,
     kind: &str,
 ) -> Result<(Identity, u32), DiskError> {
     let foreign = |what| DiskError::Foreign { path: path.to_path_buf(), what };
-    match found.identity.as_deref().and_then(About::from_bytes) {
-        Some((UNPROVED..=FORMAT, Some(about))) if about.cluster != cluster => {
+    match found.identity.as_deref().and_then(IdentityRecord::from_bytes) {
+        Some((FIRST_FORMAT..=FORMAT, Some(about))) if about.cluster != cluster => {
             Err(foreign(format!(
                 "it belongs to cluster {}, and this is cluster {cluster}. Check which directory this node was given",
                 about.cluster
             )))
         }
-        Some((UNPROVED..=FORMAT, Some(about))) if about.kind != kind => Err(foreign(format!(
+        Some((FIRST_FORMAT..=FORMAT, Some(about))) if about.kind != kind => Err(foreign(format!(
             "it belongs to a {}, and this is a {kind}. Check which directory this actor was given",
             about.kind
         ))),
-        Some((format @ UNPROVED..=FORMAT, Some(about))) => Ok((about.id, format)),
+        Some((format @ FIRST_FORMAT..=FORMAT, Some(about))) => Ok((about.id, format)),
         // The checksum is valid, so this is a future version and not a damaged number.
         Some((format, Some(_))) => Err(foreign(format!(
             "its format is version {format}, and this program writes version {FORMAT}. Use the program that made it"
@@ -579,7 +579,7 @@ fn unusable(path: &Path, fault: Fault) -> DiskError {
     }
 }
 
-fn refusal(what: &'static str, path: &Path, why: EngineError) -> DiskError {
+fn disk_error(what: &'static str, path: &Path, why: EngineError) -> DiskError {
     match why {
         EngineError::Lmdb(why) => engine_error(what, path, why),
         EngineError::Pages(fault) => unusable(path, fault),
@@ -589,7 +589,7 @@ fn refusal(what: &'static str, path: &Path, why: EngineError) -> DiskError {
 /// Opens a fully synced LMDB environment. Without `size`, the map size comes from the file.
 fn environment(dir: &Path, size: Option<usize>) -> Result<Env<WithoutTls>, DiskError> {
     let mut options = EnvOpenOptions::new().read_txn_without_tls();
-    options.max_dbs(2).max_readers(MOST_SNAPSHOTS);
+    options.max_dbs(2).max_readers(MAX_READERS);
     if let Some(size) = size {
         options.map_size(size);
     }
@@ -621,17 +621,17 @@ fn tables(env: &Env<WithoutTls>) -> heed::Result<Option<Tables>> {
 fn make<K: OrderedKey, V: Serialize + DeserializeOwned>(
     env: &Env<WithoutTls>,
     first: &LmdbStore<K, V>,
-    about: About<'_>,
+    about: IdentityRecord<'_>,
 ) -> heed::Result<()> {
     env.create_databases_and_commit(env.write_txn()?, |opener, txn| {
         let rows: Database<'_, Bytes, Bytes> = opener.create_database(txn, Some(ROWS))?;
         let table: Database<'_, Bytes, Bytes> = opener.create_database(txn, Some(ABOUT))?;
         let main: Database<'_, Bytes, Bytes> = opener.create_database(txn, None)?;
-        let mut sum = Sum::default();
+        let mut sum = RowSum::default();
         for (key, row) in first.dump() {
-            let seal = seal(&key, Some(&row));
-            sum.add(&key, row.len(), seal);
-            apply(txn, rows, &[Frame { key: &key, row: Some(&row), seal }])?;
+            let row_crc = row_crc(&key, Some(&row));
+            sum.add(&key, row.len(), row_crc);
+            apply(txn, rows, &[Frame { key: &key, row: Some(&row), row_crc }])?;
         }
         table.put(txn, IDENTITY, &about.to_bytes())?;
         let (commit, map_size) = (txn.id() as u64, env.info().map_size as u64);
@@ -642,19 +642,19 @@ fn make<K: OrderedKey, V: Serialize + DeserializeOwned>(
     Ok(())
 }
 
-/// Durably extends and preallocates the file to `most` bytes, or to as few as `least` if the disk
+/// Durably extends and preallocates the file to `max` bytes, or to as few as `min` if the disk
 /// lacks space. Returns the new length.
-fn reserve(path: &Path, least: usize, most: usize) -> Result<usize, DiskError> {
+fn reserve(path: &Path, min: usize, max: usize) -> Result<usize, DiskError> {
     let refused = |why| DiskError::io("reserve space for", path, why);
     let file = OpenOptions::new().write(true).open(path).map_err(refused)?;
-    let (before, mut size) = (length(path)?, most);
+    let (before, mut size) = (length(path)?, max);
     while let Err(why) = lengthen(&file, before, size as u64) {
         // Give a partial allocation back to the file system.
         file.set_len(before).map_err(refused)?;
-        if size <= least || !matches!(why, Errno::NOSPC | Errno::DQUOT | Errno::FBIG) {
+        if size <= min || !matches!(why, Errno::NOSPC | Errno::DQUOT | Errno::FBIG) {
             return Err(refused(why.into()));
         }
-        size = least + (size - least) / 2 / GRAIN * GRAIN;
+        size = min + (size - min) / 2 / MAP_ALIGN * MAP_ALIGN;
     }
     if unreserved(path) > 0 {
         fill_holes(&file, before);
@@ -679,9 +679,9 @@ fn lengthen(file: &File, before: u64, size: u64) -> Result<(), Errno> {
 
 /// Preallocates the holes of a sparse file, as far as the disk has space.
 fn fill_holes(file: &File, length: u64) {
-    let mut pieces = (0..length).step_by(PIECE as usize);
+    let mut pieces = (0..length).step_by(CHUNK as usize);
     // Remaining holes are accounted for in the store's free space.
-    let _ = pieces.try_for_each(|at| allocate(file, at, PIECE.min(length - at)));
+    let _ = pieces.try_for_each(|at| allocate(file, at, CHUNK.min(length - at)));
 }
 
 fn allocate(file: &File, at: u64, length: u64) -> Result<(), Errno> {
@@ -691,7 +691,7 @@ fn allocate(file: &File, at: u64, length: u64) -> Result<(), Errno> {
 
 /// Returns how many bytes a file of this length can grow, given the free disk space and the file
 /// size limit. A file system that reports no size counts as unlimited.
-fn room_behind(path: &Path, length: u64) -> u64 {
+fn growth_limit(path: &Path, length: u64) -> u64 {
     let disk = rustix::fs::statvfs(path).ok().filter(|disk| disk.f_blocks > 0);
     let disk = disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
     let limit = getrlimit(Resource::Fsize).current.unwrap_or(u64::MAX);
@@ -724,8 +724,8 @@ fn move_to(made: &Path, path: &Path) -> Result<(), DiskError> {
     }
 }
 
-fn grain(size: usize) -> usize {
-    size.next_multiple_of(GRAIN)
+fn align_map_size(size: usize) -> usize {
+    size.next_multiple_of(MAP_ALIGN)
 }
 
 fn damaged(path: &Path, what: String) -> DiskError {

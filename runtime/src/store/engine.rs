@@ -16,8 +16,8 @@ use super::gaps::Reader;
 use super::identity::IDENTITY;
 use super::owner::Owner;
 use super::pages::{Commit, Fault, Verified};
-use super::rows::{Open, Way, layered, lock};
-use super::table::{Opened, Span, under};
+use super::rows::{Direction, ScanMode, layered, lock};
+use super::table::{SortedView, Span, overlay};
 use crate::disk::DiskError;
 
 /// Estimated memory of an undo entry, in addition to its key and row.
@@ -155,7 +155,7 @@ impl Engine {
         // SAFETY: the map is valid until `remap`, which replaces every readable `Commit`: `newest`,
         // and those in views, each of which also holds its transaction.
         #[allow(unsafe_code)]
-        let newest = unsafe { Commit::open(file, landmark(&env, tables, &txn)?, checksums) }?;
+        let newest = unsafe { Commit::open(file, map_anchor(&env, tables, &txn)?, checksums) }?;
         drop(txn);
         let newest = Mutex::new(newest);
         Ok(Arc::new(Engine { slots: Mutex::default(), newest, tables, env, path, owner }))
@@ -175,7 +175,7 @@ impl Engine {
     }
 
     /// Fails if the file has been removed or replaced since it was opened.
-    pub(super) fn is_at_its_place(&self) -> Result<(), DiskError> {
+    pub(super) fn check_not_moved(&self) -> Result<(), DiskError> {
         self.owner.is_at(&self.path)
     }
 
@@ -257,7 +257,7 @@ impl Engine {
         let txn = self.env.read_txn()?;
         // SAFETY: as in `new`.
         #[allow(unsafe_code)]
-        let moved = unsafe { self.newest().moved(landmark(&self.env, self.tables, &txn)?) }?;
+        let moved = unsafe { self.newest().moved(map_anchor(&self.env, self.tables, &txn)?) }?;
         *lock(&self.newest) = moved;
         for (view, undo) in views.iter_mut().zip(undos) {
             **view = undo.map(|undo| self.view(undo)).transpose()?;
@@ -268,7 +268,7 @@ impl Engine {
 
 /// Returns the mapped identity record, from which the map's address is derived, and the map's
 /// length.
-fn landmark<'t>(
+fn map_anchor<'t>(
     env: &Env<WithoutTls>,
     tables: Tables,
     txn: &'t RoTxn<'_, WithoutTls>,
@@ -375,20 +375,21 @@ impl Base {
     /// Passes the rows of a range to `read`, merged with the newer writes in `tables`.
     pub(super) fn range(
         &self,
-        (range, way): (Range<&[u8]>, Way),
-        tables: &[Opened<'_>],
-        open: Open,
+        (range, direction): (Range<&[u8]>, Direction),
+        tables: &[SortedView<'_>],
+        open: ScanMode,
         read: Reader<'_>,
     ) -> Result<(), String> {
         let view = self.slot.read();
         let View { undo, commit, .. } = view.as_ref().ok_or_else(closed)?;
-        let undo = way.of(undo.range::<[u8], _>((Included(range.start), Excluded(range.end))));
+        let undo =
+            direction.of(undo.range::<[u8], _>((Included(range.start), Excluded(range.end))));
         let undo = undo.map(|(key, row)| (&**key, row.as_deref()));
-        let rows = commit.range(range.clone(), way, open).map(|row| match row {
+        let rows = commit.range(range.clone(), direction, open).map(|row| match row {
             Ok((key, row)) => Ok((key, Some(row))),
             Err(fault) => Err(fault.to_string()),
         });
-        read(&mut under(tables, (range, way), layered(way, undo, rows)))
+        read(&mut overlay(tables, (range, direction), layered(direction, undo, rows)))
     }
 }
 

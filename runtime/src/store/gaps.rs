@@ -8,15 +8,15 @@ use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::ops::Range;
 
-use super::rows::{Row, Way, Written, after};
+use super::rows::{Direction, Row, Written, after};
 
 /// Consecutive deletes after which a scan records a gap, or looks for a known one.
-const FEW: usize = 8;
+const MIN_GAP_DELETES: usize = 8;
 /// Consecutive deletes after which a scan releases its locks, so that a scan on another thread does
 /// not block the actor's writes.
-const MANY: usize = 512;
+const YIELD_DELETES: usize = 512;
 /// At this count all gaps are dropped. Scans rediscover those that matter.
-const MOST: usize = 4096;
+const MAX_GAPS: usize = 4096;
 
 /// Key ranges without rows, by start key. They are non-empty and disjoint.
 #[derive(Default)]
@@ -57,24 +57,26 @@ impl Gaps {
     }
 
     /// Passes the rows of a range to `each` until it returns `false`. `seek` supplies the writes of
-    /// a range. Returns the remaining range if the scan reached a gap or [`MANY`] deletes.
+    /// a range. Returns the remaining range if the scan reached a gap or [`YIELD_DELETES`] deletes.
     pub fn scan(
         &mut self,
         mut range: Range<Vec<u8>>,
-        way: Way,
+        direction: Direction,
         seek: impl FnOnce(Range<&[u8]>, Reader<'_>) -> Result<(), String>,
         each: &mut impl FnMut(Row<'_>) -> Result<bool, String>,
     ) -> Result<Option<Range<Vec<u8>>>, String> {
-        self.narrow(&mut range, way);
+        self.narrow(&mut range, direction);
         if range.is_empty() {
             return Ok(None);
         }
         let (left, mut stop) = (&range.start[..]..&range.end[..], None);
         seek(left.clone(), &mut |writes| {
-            stop = self.pass(writes, way.near(&left), way, each)?;
+            stop = self.pass(writes, direction.near(&left), direction, each)?;
             Ok(())
         })?;
-        Ok(stop.map(|stop| if way == Way::Up { stop..range.end } else { range.start..stop }))
+        Ok(stop.map(|stop| {
+            if direction == Direction::Ascending { stop..range.end } else { range.start..stop }
+        }))
     }
 
     /// Scans `writes` from the bound `near`, and records gaps. Returns the bound at which to
@@ -83,29 +85,31 @@ impl Gaps {
         &mut self,
         writes: Writes<'_, '_>,
         near: &[u8],
-        way: Way,
+        direction: Direction,
         each: &mut impl FnMut(Row<'_>) -> Result<bool, String>,
     ) -> Result<Option<Vec<u8>>, String> {
         // The last row, the last delete, and how many deletes have followed that row.
         let (mut live, mut dead, mut deletes) = (None, near, 0);
         let passed = |live: Option<&[u8]>, dead: &[u8]| {
-            let near = live.map_or_else(|| near.to_vec(), |key| way.behind(key));
-            match way {
-                Way::Up => near..way.behind(dead),
-                Way::Down => way.behind(dead)..near,
+            let near = live.map_or_else(|| near.to_vec(), |key| direction.behind(key));
+            match direction {
+                Direction::Ascending => near..direction.behind(dead),
+                Direction::Descending => direction.behind(dead)..near,
             }
         };
         for write in writes {
             let (key, row) = write?;
             let Some(row) = row else {
                 (dead, deletes) = (key, deletes + 1);
-                if deletes >= MANY || deletes >= FEW && self.around(key).is_some() {
+                if deletes >= YIELD_DELETES
+                    || deletes >= MIN_GAP_DELETES && self.around(key).is_some()
+                {
                     self.add(passed(live, dead));
-                    return Ok(Some(way.behind(key)));
+                    return Ok(Some(direction.behind(key)));
                 }
                 continue;
             };
-            if deletes >= FEW {
+            if deletes >= MIN_GAP_DELETES {
                 self.add(passed(live, dead));
             }
             (live, deletes) = (Some(key), 0);
@@ -113,15 +117,15 @@ impl Gaps {
                 break;
             }
         }
-        if deletes >= FEW {
+        if deletes >= MIN_GAP_DELETES {
             self.add(passed(live, dead));
         }
         Ok(None)
     }
 
     /// Shrinks `range` to skip the gap in which the scan would start.
-    fn narrow(&mut self, range: &mut Range<Vec<u8>>, way: Way) {
-        if way == Way::Up {
+    fn narrow(&mut self, range: &mut Range<Vec<u8>>, direction: Direction) {
+        if direction == Direction::Ascending {
             if let Some((_, gap)) = self.around(&range.start) {
                 gap.is_used = true;
                 range.start.clone_from(&gap.end);
@@ -156,7 +160,7 @@ impl Gaps {
     }
 
     fn insert(&mut self, start: Vec<u8>, gap: Gap) {
-        if self.0.len() >= MOST {
+        if self.0.len() >= MAX_GAPS {
             self.0.clear();
         }
         if start < gap.end {
@@ -172,11 +176,11 @@ mod tests {
 
     #[test]
     fn a_long_run_of_deletes_is_passed_in_bounded_parts() {
-        for way in [Way::Up, Way::Down] {
-            let keys: Vec<_> = (0..4 * MANY as u16 + 1).map(u16::to_be_bytes).collect();
-            let (live, seen) = (keys[2 * MANY], Cell::new(0));
+        for direction in [Direction::Ascending, Direction::Descending] {
+            let keys: Vec<_> = (0..4 * YIELD_DELETES as u16 + 1).map(u16::to_be_bytes).collect();
+            let (live, seen) = (keys[2 * YIELD_DELETES], Cell::new(0));
             let seek = |range: Range<&[u8]>, read: Reader<'_>| {
-                let within = way.of(keys.iter().filter(|key| range.contains(&&key[..])));
+                let within = direction.of(keys.iter().filter(|key| range.contains(&&key[..])));
                 let within = within.inspect(|_| seen.set(seen.get() + 1));
                 read(&mut within.map(|key| Ok((&key[..], (*key == live).then_some(&[][..])))))
             };
@@ -187,8 +191,8 @@ mod tests {
                     found.push(key.to_vec());
                     Ok(true)
                 };
-                rest = gaps.scan(range, way, seek, &mut each).unwrap();
-                assert!(seen.take() <= MANY + 1);
+                rest = gaps.scan(range, direction, seek, &mut each).unwrap();
+                assert!(seen.take() <= YIELD_DELETES + 1);
             }
             assert_eq!(found, [live]);
         }
@@ -198,7 +202,7 @@ mod tests {
     /// reinserts a popped one.
     #[test]
     fn a_scan_does_not_pass_the_same_deletes_again() {
-        for way in [Way::Up, Way::Down] {
+        for direction in [Direction::Ascending, Direction::Descending] {
             let key = |number: u16| number.to_be_bytes().to_vec();
             let mut all: BTreeMap<_, _> = (0..3000).map(|number| (key(number), true)).collect();
             let (mut gaps, mut rng) = (Gaps::default(), fastrand::Rng::with_seed(1));
@@ -206,17 +210,22 @@ mod tests {
                 let (seen, mut first) = (Cell::new(0), None);
                 let seek = |range: Range<&[u8]>, read: Reader<'_>| {
                     let writes = all.range::<[u8], _>((Included(range.start), Excluded(range.end)));
-                    let writes = way.of(writes).inspect(|_| seen.set(seen.get() + 1));
+                    let writes = direction.of(writes).inspect(|_| seen.set(seen.get() + 1));
                     read(&mut writes.map(|(key, is)| Ok((&key[..], is.then_some(&[][..])))))
                 };
                 let mut each = |(key, _): Row<'_>| Ok(first.replace(key.to_vec()).is_some());
                 let mut rest = Some(vec![]..vec![255]);
                 while let Some(range) = rest {
-                    rest = gaps.scan(range, way, seek, &mut each).unwrap();
+                    rest = gaps.scan(range, direction, seek, &mut each).unwrap();
                 }
-                let right = way.of(all.iter()).find(|(_, is)| **is).map(|(key, _)| key.clone());
+                let right =
+                    direction.of(all.iter()).find(|(_, is)| **is).map(|(key, _)| key.clone());
                 assert_eq!(first, right);
-                assert!(seen.get() <= 4 * FEW, "step {step} has seen {} writes", seen.get());
+                assert!(
+                    seen.get() <= 4 * MIN_GAP_DELETES,
+                    "step {step} has seen {} writes",
+                    seen.get()
+                );
                 all.insert(first.unwrap(), false);
                 if step % 3 == 0 {
                     let back = key(rng.u16(..3000));

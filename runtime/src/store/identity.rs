@@ -15,7 +15,7 @@ pub(super) const IDENTITY: &[u8] = b"identity";
 pub struct Identity(pub u128);
 
 impl Identity {
-    pub(crate) fn draw() -> io::Result<Self> {
+    pub(crate) fn generate() -> io::Result<Self> {
         let mut bytes = [0; 16];
         getrandom::fill(&mut bytes).map_err(|why| io::Error::other(why.to_string()))?;
         Ok(Identity(u128::from_le_bytes(bytes)))

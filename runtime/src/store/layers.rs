@@ -10,13 +10,13 @@ use std::sync::Arc;
 use super::Position;
 use super::engine::{Base, Published};
 use super::gaps::{Gaps, Reader};
-use super::rows::{Open, Row, Way};
-use super::table::{FULL, Frame, Kinds, Span, Table, under};
+use super::rows::{Direction, Row, ScanMode};
+use super::table::{FULL, FirstBytes, Frame, Memtable, Span, overlay};
 
 /// Number of older memtables above which the small ones are merged.
-const MOST: usize = 8;
+const MAX_LAYERS: usize = 8;
 /// Maximum size of a merged memtable.
-const SMALL: usize = 1 << 20;
+const MAX_MERGED_BYTES: usize = 1 << 20;
 
 /// The bottom layer: an LMDB commit, or a map for a store without a disk.
 #[derive(Clone)]
@@ -35,12 +35,12 @@ pub(super) struct Layers {
     /// Older memtables, oldest first.
     below: Vec<Layer>,
     /// The memtable for the next write.
-    pub top: Arc<Table>,
+    pub top: Arc<Memtable>,
 }
 
 #[derive(Clone)]
 struct Layer {
-    table: Arc<Table>,
+    table: Arc<Memtable>,
     /// Writes above this stamp belong to a forked handle, and are ignored.
     upto: u64,
 }
@@ -52,7 +52,7 @@ impl Layers {
             Origin::Disk { published, base } => (base.at, published.epoch()),
             Origin::Memory { at, .. } => (*at, 0),
         };
-        Layers { origin, epoch, below: Vec::new(), top: Table::after(at, None) }
+        Layers { origin, epoch, below: Vec::new(), top: Memtable::after(at, None) }
     }
 
     /// Returns the position of the bottom layer.
@@ -102,13 +102,13 @@ impl Layers {
     /// Starts a new memtable for the writes after `tip`.
     pub fn begin(&mut self, tip: Position) {
         let whole = self.top.ends_at(tip);
-        let next = Table::after(tip, whole.then_some(&self.top));
+        let next = Memtable::after(tip, whole.then_some(&self.top));
         next.inherit(&self.top);
         let table = std::mem::replace(&mut self.top, next);
         if table.start().stamp < tip.stamp && self.base().stamp < tip.stamp {
             self.below.push(Layer { table, upto: tip.stamp });
         }
-        if self.below.len() > MOST {
+        if self.below.len() > MAX_LAYERS {
             self.join();
         }
         if let Origin::Memory { at, rows } = &mut self.origin
@@ -129,10 +129,10 @@ impl Layers {
 
     /// Merges the newest small memtables, which pile up when handles fork repeatedly.
     fn join(&mut self) {
-        let mut room = SMALL;
+        let mut budget = MAX_MERGED_BYTES;
         let small = self.below.iter().rev().take_while(|layer| {
-            let left = room.checked_sub(layer.bytes());
-            room = left.unwrap_or(0);
+            let left = budget.checked_sub(layer.bytes());
+            budget = left.unwrap_or(0);
             left.is_some()
         });
         let first = self.below.len() - small.count();
@@ -143,14 +143,14 @@ impl Layers {
             layer.table.copy(layer.table.start().stamp, layer.upto, &mut bytes);
             upto = layer.upto;
         }
-        let table = Table::after(start, None);
+        let table = Memtable::after(start, None);
         let joined = table.extend(&bytes);
         debug_assert_eq!(joined.map(|position| position.stamp), Some(upto));
         self.below.push(Layer { table, upto });
     }
 
     /// Returns each memtable with the stamp of its last visible write, oldest first.
-    fn tables(&self, tip: u64) -> impl DoubleEndedIterator<Item = (&Arc<Table>, u64)> {
+    fn tables(&self, tip: u64) -> impl DoubleEndedIterator<Item = (&Arc<Memtable>, u64)> {
         let below = self.below.iter().map(|layer| (&layer.table, layer.upto));
         below.chain(iter::once((&self.top, tip)))
     }
@@ -201,15 +201,15 @@ impl Layers {
     /// Gives the rows of a range to `each`, until that returns `false`.
     pub fn scan(
         &self,
-        (range, way): (Range<Vec<u8>>, Way),
+        (range, direction): (Range<Vec<u8>>, Direction),
         tip: u64,
-        open: Open,
+        open: ScanMode,
         mut each: impl FnMut(Row<'_>) -> Result<bool, String>,
     ) -> Result<(), String> {
         let mut rest = Some(range);
         while let Some(range) = rest {
-            self.top.let_write();
-            rest = self.scan_part((range, way), tip, open, &mut each)?;
+            self.top.yield_to_writer();
+            rest = self.scan_part((range, direction), tip, open, &mut each)?;
         }
         Ok(())
     }
@@ -217,25 +217,25 @@ impl Layers {
     /// Scans under the locks of all tables, and returns what is left of the range.
     fn scan_part(
         &self,
-        (range, way): (Range<Vec<u8>>, Way),
+        (range, direction): (Range<Vec<u8>>, Direction),
         tip: u64,
-        open: Open,
+        open: ScanMode,
         each: &mut impl FnMut(Row<'_>) -> Result<bool, String>,
     ) -> Result<Option<Range<Vec<u8>>>, String> {
         let (mut known, mut none) = (self.top.gaps(tip), Gaps::default());
         let gaps = known.as_mut().map_or(&mut none, |known| &mut known.gaps);
-        let kinds = Kinds::of(&(&range.start[..]..&range.end[..]));
-        let opened = self.tables(tip).filter_map(|(table, upto)| table.open(upto, kinds));
+        let first_bytes = FirstBytes::of(&(&range.start[..]..&range.end[..]));
+        let opened = self.tables(tip).filter_map(|(table, upto)| table.open(upto, first_bytes));
         let opened: Vec<_> = opened.collect();
         let seek = |range: Range<&[u8]>, read: Reader<'_>| match &self.origin {
-            Origin::Disk { base, .. } => base.range((range, way), &opened, open, read),
+            Origin::Disk { base, .. } => base.range((range, direction), &opened, open, read),
             Origin::Memory { rows, .. } => {
                 let rows = rows.range::<[u8], _>((Included(range.start), Excluded(range.end)));
-                let rows = way.of(rows).map(|(key, row)| Ok((&**key, Some(&**row))));
-                read(&mut under(&opened, (range, way), rows))
+                let rows = direction.of(rows).map(|(key, row)| Ok((&**key, Some(&**row))));
+                read(&mut overlay(&opened, (range, direction), rows))
             }
         };
-        gaps.scan(range, way, seek, each)
+        gaps.scan(range, direction, seek, each)
     }
 }
 

@@ -50,7 +50,7 @@ impl<'a> Directory<'a> {
     }
 
     fn in_memory(dir: &Path) -> io::Result<Self> {
-        let path = PathBuf::from(format!("/dev/shm/chainring-{}", Identity::draw()?));
+        let path = PathBuf::from(format!("/dev/shm/chainring-{}", Identity::generate()?));
         DirBuilder::new().mode(0o700).create(&path)?;
         let made = Directory::InMemory(path);
         symlink(dir.canonicalize()?.join(DATA), made.path().join(DATA))?;

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use super::rows::Way;
+use super::rows::Direction;
 
 /// Initial number of keys in a chunk. A chunk splits at twice this size.
 const CHUNK: usize = 128;
@@ -22,7 +22,7 @@ impl Order {
     pub fn add<'a>(&mut self, mut fresh: Vec<u32>, key: impl Fn(u32) -> &'a [u8]) {
         self.len += fresh.len();
         if fresh.len() > self.len / 16 {
-            fresh.sort_by_cached_key(|&at| (beginning(key(at)), key(at)));
+            fresh.sort_by_cached_key(|&at| (sort_prefix(key(at)), key(at)));
             // A stable sort finds the two runs, and merges them.
             let mut all = self.chunks.concat();
             all.append(&mut fresh);
@@ -30,9 +30,9 @@ impl Order {
             self.chunks = all.chunks(CHUNK).map(<[u32]>::to_vec).collect();
         }
         for at in fresh {
-            let (chunk, place) = self.find(key(at), &key);
+            let (chunk, index) = self.find(key(at), &key);
             let keys = &mut self.chunks[chunk];
-            keys.insert(place, at);
+            keys.insert(index, at);
             if keys.len() >= 2 * CHUNK {
                 let upper = keys.split_off(CHUNK);
                 self.chunks.insert(chunk + 1, upper);
@@ -44,28 +44,28 @@ impl Order {
     pub fn range<'a>(
         &self,
         range: Range<&'a [u8]>,
-        way: Way,
+        direction: Direction,
         key: impl Fn(u32) -> &'a [u8],
     ) -> impl Iterator<Item = &'a [u8]> {
-        let (mut chunk, mut place) = self.find(way.near(&range), &key);
-        let places = std::iter::from_fn(move || match way {
-            Way::Up => {
-                if place == self.chunks.get(chunk)?.len() {
-                    (chunk, place) = (chunk + 1, 0);
+        let (mut chunk, mut index) = self.find(direction.near(&range), &key);
+        let offsets = std::iter::from_fn(move || match direction {
+            Direction::Ascending => {
+                if index == self.chunks.get(chunk)?.len() {
+                    (chunk, index) = (chunk + 1, 0);
                 }
-                place += 1;
-                Some(self.chunks.get(chunk)?[place - 1])
+                index += 1;
+                Some(self.chunks.get(chunk)?[index - 1])
             }
-            Way::Down => {
-                if place == 0 {
+            Direction::Descending => {
+                if index == 0 {
                     chunk = chunk.checked_sub(1)?;
-                    place = self.chunks[chunk].len();
+                    index = self.chunks[chunk].len();
                 }
-                place -= 1;
-                Some(self.chunks[chunk][place])
+                index -= 1;
+                Some(self.chunks[chunk][index])
             }
         });
-        places.map(key).take_while(move |key| !way.is_beyond(&range, key))
+        offsets.map(key).take_while(move |key| !direction.is_beyond(&range, key))
     }
 
     /// Returns the chunk in which a key belongs, and how many keys of that chunk are below it.
@@ -78,7 +78,7 @@ impl Order {
 
 /// Returns a key's first 32 bytes as integers with the same order. Most comparisons then avoid
 /// reading the keys, which are scattered in memory.
-pub(super) fn beginning(key: &[u8]) -> (u128, u128) {
+pub(super) fn sort_prefix(key: &[u8]) -> (u128, u128) {
     let mut first = [[0; 16]; 2];
     let length = key.len().min(size_of_val(&first));
     first.as_flattened_mut()[..length].copy_from_slice(&key[..length]);
@@ -112,9 +112,9 @@ mod tests {
             let [one, other] = [(); 2].map(|()| key(rng.u32(..20_000)));
             let range = one.min(other)..one.max(other);
             let (found, right) =
-                (|way| order.range(range.clone(), way, key), all.range(range.clone()));
-            assert!(found(Way::Up).take(300).eq(right.clone().copied().take(300)));
-            assert!(found(Way::Down).take(300).eq(right.rev().copied().take(300)));
+                (|direction| order.range(range.clone(), direction, key), all.range(range.clone()));
+            assert!(found(Direction::Ascending).take(300).eq(right.clone().copied().take(300)));
+            assert!(found(Direction::Descending).take(300).eq(right.rev().copied().take(300)));
         }
     }
 }

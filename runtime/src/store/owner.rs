@@ -6,7 +6,7 @@ use std::path::Path;
 
 use rustix::io::Errno;
 
-use crate::disk::{DiskError, is_at_its_place};
+use crate::disk::{DiskError, check_not_moved};
 
 /// The file whose lock says that a process has the store open.
 const OWNER: &str = "owner.lock";
@@ -43,7 +43,7 @@ impl Owner {
 
     /// Fails if `path` no longer refers to the locked data file.
     pub(super) fn is_at(&self, path: &Path) -> Result<(), DiskError> {
-        is_at_its_place(self.data(), path)
+        check_not_moved(self.data(), path)
     }
 }
 

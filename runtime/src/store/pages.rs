@@ -16,7 +16,7 @@
 //! - The list of free pages, as LMDB will use it: no page is free twice, none is free and in use,
 //!   none in use twice.
 //! - Each tree's recorded depth, page counts and entry count.
-//! - Each row, by the caller's callback, and all rows together by their [`Sum`].
+//! - Each row, by the caller's callback, and all rows together by their [`RowSum`].
 //!
 //! One thread per processor checks the rows.
 //!
@@ -59,7 +59,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use super::proof::{Record, Sum};
+use super::proof::{Record, RowSum};
 pub(super) use checksums::Verified;
 pub(super) use read::Commit;
 pub(super) use scrub::Scrub;
@@ -73,12 +73,12 @@ const OVERFLOW: u16 = 0x04;
 const META: u16 = 0x08;
 
 /// Flags of a leaf node: its value is in overflow pages, or is a named database.
-const IN_PAGES: u16 = 0x01;
+const OVERFLOW_VALUE: u16 = 0x01;
 const TABLE: u16 = 0x02;
 
 /// Sizes of a page header, a node header and a tree descriptor.
-const PAGE_HEAD: usize = 16;
-const NODE_HEAD: usize = 8;
+const PAGE_HEADER: usize = 16;
+const NODE_HEADER: usize = 8;
 const TREE: usize = 48;
 /// Offset in a meta page of the last used page number, which the commit number follows.
 const META_LAST: usize = 136;
@@ -88,9 +88,9 @@ const META_END: usize = 152;
 /// The root of a tree with nothing in it.
 const NO_PAGE: u64 = u64::MAX;
 /// Maximum tree depth that LMDB's cursors support.
-const DEEPEST: u16 = 32;
+const MAX_DEPTH: u16 = 32;
 /// Maximum length of a stored row: the codec's limit, plus space for the checksum.
-const LONGEST_ROW: usize = crate::codec::MAX_BYTES + 64;
+const MAX_ROW_LEN: usize = crate::codec::MAX_BYTES + 64;
 
 /// Names of the store's two LMDB databases.
 pub(super) const ROWS: &str = "rows";
@@ -143,7 +143,7 @@ impl Unfinished {
 
 /// The result of [`examine`].
 #[derive(Debug)]
-pub(super) struct Found {
+pub(super) struct FileInfo {
     /// The number of its newest commit.
     pub commit: u64,
     /// The encoded [`Record`] of the newest commit; `None` in format 1.
@@ -157,7 +157,7 @@ pub(super) struct Found {
     /// The record of the store's identity.
     pub identity: Option<Vec<u8>>,
     /// Count and digest of the rows. The digest is 0 if they were not read.
-    pub sum: Sum,
+    pub sum: RowSum,
     /// Checksums by page number, if the rows were read.
     pub checksums: Option<Vec<u32>>,
     /// Set if the newest meta page needs repair. Usable only if the rows were read.
@@ -165,7 +165,7 @@ pub(super) struct Found {
 }
 
 /// How much of the file [`examine`] reads.
-pub(super) enum Look<'a> {
+pub(super) enum Depth<'a> {
     /// Only the pages that lead to the identity record.
     Identity,
     /// Every page. The callback checks each row.
@@ -176,19 +176,19 @@ pub(super) enum Look<'a> {
 pub(super) type EachRow<'a> = dyn Fn(&[u8], &[u8], bool) -> Result<(), String> + Sync + 'a;
 
 /// Verifies an LMDB file, and returns its metadata.
-pub(super) fn examine(file: &File, look: Look<'_>) -> Result<Found, Fault> {
+pub(super) fn examine(file: &File, depth_to_read: Depth<'_>) -> Result<FileInfo, Fault> {
     let [older, newest] = metas(file)?;
     let next = unfinished(file, &older, &newest)?;
     let (older, newest) = next.map_or((older, newest), |next| (newest, next));
     // Page checksums are collected only when every page is read.
-    let mut walk = match look {
-        Look::Identity => Walk::new(file, &newest),
-        Look::All(_) => Walk::noting(file, &newest),
+    let mut walk = match depth_to_read {
+        Depth::Identity => Walk::new(file, &newest),
+        Depth::All(_) => Walk::with_checksums(file, &newest),
     };
     let main = walk.main(&newest.main)?;
     let identity = walk.about(&main.about)?;
-    let (mut sum, mut checksums) = (Sum { rows: main.rows.entries, digest: 0 }, None);
-    if let Look::All(each) = look {
+    let (mut sum, mut checksums) = (RowSum { rows: main.rows.entries, digest: 0 }, None);
+    if let Depth::All(each) = depth_to_read {
         sum = walk.rows(&main.rows, each)?;
         walk.free(&newest)?;
         checksums = Some(walk.checksums());
@@ -203,7 +203,7 @@ pub(super) fn examine(file: &File, look: Look<'_>) -> Result<Found, Fault> {
     } else {
         Some((older.commit, Walk::new(file, &older).main(&older.main)?.record))
     };
-    Ok(Found {
+    Ok(FileInfo {
         commit: newest.commit,
         record: main.record,
         before,
@@ -230,7 +230,7 @@ fn damaged<T>(what: impl Into<String>) -> Result<T, Fault> {
     Err(Fault::Damaged(what.into()))
 }
 
-fn wrong<T>(page: u64, what: impl Display) -> Result<T, Fault> {
+fn bad_page<T>(page: u64, what: impl Display) -> Result<T, Fault> {
     damaged(format!("page {page} {what}"))
 }
 
@@ -285,7 +285,7 @@ fn metas(file: &File) -> Result<[Meta; 2], Fault> {
     }
     let mut bytes = [0; META_END];
     file.read_exact_at(&mut bytes, 0)?;
-    if u32_at(&bytes, PAGE_HEAD) != 0xBEEF_C0DE {
+    if u32_at(&bytes, PAGE_HEADER) != 0xBEEF_C0DE {
         return damaged("it does not begin as an LMDB file does");
     }
     let page_size = u32_at(&bytes, 40);
@@ -313,24 +313,24 @@ fn metas(file: &File) -> Result<[Meta; 2], Fault> {
 /// Parses and validates one meta page.
 fn meta(page: u64, bytes: &[u8], page_size: u32, length: u64) -> Result<Meta, Fault> {
     if u64_at(bytes, 0) != page || u16_at(bytes, 10) != META || u32_at(bytes, 12) != 0 {
-        return wrong(page, "is not a meta page");
+        return bad_page(page, "is not a meta page");
     }
     if u32_at(bytes, 16) != 0xBEEF_C0DE {
-        return wrong(page, "does not begin as LMDB's meta pages do");
+        return bad_page(page, "does not begin as LMDB's meta pages do");
     }
     if u32_at(bytes, 20) != 1 {
         let version = u32_at(bytes, 20);
-        return wrong(page, format_args!("says that LMDB's format is {version}; it is 1"));
+        return bad_page(page, format_args!("says that LMDB's format is {version}; it is 1"));
     }
     if u64_at(bytes, 24) != 0 {
-        return wrong(page, "wants to be mapped at an address of its own");
+        return bad_page(page, "wants to be mapped at an address of its own");
     }
     if u32_at(bytes, 40) != page_size {
-        return wrong(page, format_args!("says that a page has {} bytes", u32_at(bytes, 40)));
+        return bad_page(page, format_args!("says that a page has {} bytes", u32_at(bytes, 40)));
     }
     // The free list has the flag `MDB_INTEGERKEY`, and the main tree has none.
     if u16_at(bytes, 44) != 0x08 || u32_at(bytes, 88) != 0 || u16_at(bytes, 92) != 0 {
-        return wrong(page, "describes trees of another kind than this program's");
+        return bad_page(page, "describes trees of another kind than this program's");
     }
     let meta = Meta {
         page_size: page_size as usize,
@@ -351,7 +351,7 @@ fn meta(page: u64, bytes: &[u8], page_size: u32, length: u64) -> Result<Meta, Fa
             }
         }
         _ => {
-            return wrong(
+            return bad_page(
                 page,
                 format_args!(
                     "says that its last page is {} in a map of {} bytes",
@@ -361,10 +361,10 @@ fn meta(page: u64, bytes: &[u8], page_size: u32, length: u64) -> Result<Meta, Fa
         }
     }
     if !meta.map_size.is_multiple_of(size) {
-        return wrong(page, format_args!("says that the map has {} bytes", meta.map_size));
+        return bad_page(page, format_args!("says that the map has {} bytes", meta.map_size));
     }
     if meta.commit & 1 != page && meta.commit != 0 {
-        return wrong(page, format_args!("says that it is of commit {}", meta.commit));
+        return bad_page(page, format_args!("says that it is of commit {}", meta.commit));
     }
     Ok(meta)
 }
@@ -390,7 +390,7 @@ impl Tree {
     }
 }
 
-impl Found {
+impl FileInfo {
     /// Compares the file's contents with the records of its last two commits.
     ///
     /// `is_old` means format 1, which has no records. `is_summed` means that the rows were read.

@@ -1,8 +1,8 @@
 //! Integrity records, by which a start detects a damaged or lost commit.
 //!
-//! - A [`Record`] in each commit has its number, the map's length and the [`Sum`] of all rows. It
-//!   is on a page that the transaction writes anyway.
-//! - A file beside the store, [`Newest`]: the number of the newest commit.
+//! - A [`Record`] in each commit has its number, the map's length and the [`RowSum`] of all rows.
+//!   It is on a page that the transaction writes anyway.
+//! - A file beside the store, [`NewestFile`]: the number of the newest commit.
 //!
 //! # The file, and what it catches
 //!
@@ -32,35 +32,35 @@ use crate::disk::DiskError;
 /// Name of the file that holds the newest commit's number.
 const NEWEST: &str = "newest";
 /// Temporary name of `newest` while it is created.
-const UNFINISHED: &str = "newest.tmp";
+const TEMP_NAME: &str = "newest.tmp";
 /// Start of `newest`, followed by the store id (16 bytes), commit number (8) and checksum (4).
 const MAGIC: &[u8; 8] = b"CHRNEWST";
 const LENGTH: usize = 36;
 
 /// The number of rows, and an order-independent digest of them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Sum {
+pub(super) struct RowSum {
     pub rows: u64,
-    /// The sum of the rows' [`weight`]s, modulo 2^128.
+    /// The sum of the rows' [`row_hash`]s, modulo 2^128.
     pub digest: u128,
 }
 
-impl Sum {
+impl RowSum {
     /// Adds a stored value, which is a row and its checksum. Returns `false` if it is too short.
     pub fn add_value(&mut self, key: &[u8], value: &[u8]) -> bool {
-        let Some((row, seal)) = value.split_last_chunk() else { return false };
-        self.add(key, row.len(), u32::from_le_bytes(*seal));
+        let Some((row, row_crc)) = value.split_last_chunk() else { return false };
+        self.add(key, row.len(), u32::from_le_bytes(*row_crc));
         true
     }
 
     /// Adds a row, given its length and checksum.
-    pub fn add(&mut self, key: &[u8], length: usize, seal: u32) {
+    pub fn add(&mut self, key: &[u8], length: usize, row_crc: u32) {
         self.rows = self.rows.wrapping_add(1);
-        self.digest = self.digest.wrapping_add(weight(key, length, seal));
+        self.digest = self.digest.wrapping_add(row_hash(key, length, row_crc));
     }
 
     /// Merges the sum of a disjoint set of rows.
-    pub fn add_all(&mut self, part: Sum) {
+    pub fn add_all(&mut self, part: RowSum) {
         self.rows = self.rows.wrapping_add(part.rows);
         self.digest = self.digest.wrapping_add(part.digest);
     }
@@ -68,24 +68,24 @@ impl Sum {
     /// Subtracts a stored value, which is a row and its checksum.
     pub fn remove_value(&mut self, key: &[u8], value: &[u8]) {
         // A value too short for a checksum was never counted. The next start detects that.
-        if let Some((row, seal)) = value.split_last_chunk() {
-            let seal = u32::from_le_bytes(*seal);
+        if let Some((row, row_crc)) = value.split_last_chunk() {
+            let row_crc = u32::from_le_bytes(*row_crc);
             self.rows = self.rows.wrapping_sub(1);
-            self.digest = self.digest.wrapping_sub(weight(key, row.len(), seal));
+            self.digest = self.digest.wrapping_sub(row_hash(key, row.len(), row_crc));
         }
     }
 }
 
 /// Hashes a row's key, length and checksum.
-fn weight(key: &[u8], length: usize, seal: u32) -> u128 {
-    const ROOM: usize = super::LONGEST_KEY + 12;
-    let mut bytes = [0; ROOM];
-    let (tail, room) = bytes.split_at_mut(12);
+fn row_hash(key: &[u8], length: usize, row_crc: u32) -> u128 {
+    const CAPACITY: usize = super::MAX_KEY_LEN + 12;
+    let mut bytes = [0; CAPACITY];
+    let (tail, key_buffer) = bytes.split_at_mut(12);
     tail[..8].copy_from_slice(&(length as u64).to_le_bytes());
-    tail[8..].copy_from_slice(&seal.to_le_bytes());
+    tail[8..].copy_from_slice(&row_crc.to_le_bytes());
     // This never truncates a valid key.
-    let key_length = key.len().min(room.len());
-    room[..key_length].copy_from_slice(&key[..key_length]);
+    let key_length = key.len().min(key_buffer.len());
+    key_buffer[..key_length].copy_from_slice(&key[..key_length]);
     xxh3_128(&bytes[..12 + key_length])
 }
 
@@ -94,14 +94,14 @@ fn weight(key: &[u8], length: usize, seal: u32) -> u128 {
 pub(super) struct Record {
     pub commit: u64,
     pub map_size: u64,
-    pub sum: Sum,
+    pub sum: RowSum,
     /// The journal position, if the store has a journal.
-    pub recorded: Option<Recorded>,
+    pub recorded: Option<JournalPosition>,
 }
 
 /// How much of its [journal](crate::journal) a store contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Recorded {
+pub(crate) struct JournalPosition {
     /// The journal's id.
     pub journal: u128,
     /// The store has all its writes up to this record number, and perhaps some later ones.
@@ -115,7 +115,7 @@ impl Record {
         bytes.extend(self.map_size.to_le_bytes());
         bytes.extend(self.sum.rows.to_le_bytes());
         bytes.extend(self.sum.digest.to_le_bytes());
-        if let Some(Recorded { journal, record }) = self.recorded {
+        if let Some(JournalPosition { journal, record }) = self.recorded {
             bytes.extend(journal.to_le_bytes());
             bytes.extend(record.to_le_bytes());
         }
@@ -134,14 +134,14 @@ impl Record {
         let (rows, bytes) = bytes.split_first_chunk()?;
         let (digest, bytes) = bytes.split_first_chunk()?;
         let recorded = match bytes.split_first_chunk() {
-            Some((journal, record)) => Some(Recorded {
+            Some((journal, record)) => Some(JournalPosition {
                 journal: u128::from_le_bytes(*journal),
                 record: u64::from_le_bytes(record.try_into().ok()?),
             }),
             None if bytes.is_empty() => None,
             None => return None,
         };
-        let sum = Sum { rows: u64::from_le_bytes(*rows), digest: u128::from_le_bytes(*digest) };
+        let sum = RowSum { rows: u64::from_le_bytes(*rows), digest: u128::from_le_bytes(*digest) };
         Some(Record {
             commit: u64::from_le_bytes(*commit),
             map_size: u64::from_le_bytes(*map_size),
@@ -159,22 +159,22 @@ fn checksum(bytes: &[u8], identity: u128) -> u32 {
 }
 
 /// The file that holds the number of a store's newest commit, or of a journal's newest record.
-pub(crate) struct Newest {
+pub(crate) struct NewestFile {
     file: File,
     path: PathBuf,
     identity: Identity,
     /// Whether the file has an unsynced write.
-    is_ahead: bool,
-    /// Whether a commit was noted since the last call of [`settle`](Self::settle).
+    is_dirty: bool,
+    /// Whether a commit was noted since the last call of [`sync_if_idle`](Self::sync_if_idle).
     is_busy: bool,
     /// Whether a write error was already logged.
-    is_mute: bool,
+    has_warned: bool,
 }
 
-impl Newest {
+impl NewestFile {
     /// Creates or replaces the file, atomically and durably.
     pub fn make(dir: &Path, identity: Identity, commit: u64) -> Result<Self, DiskError> {
-        let (path, unfinished) = (dir.join(NEWEST), dir.join(UNFINISHED));
+        let (path, unfinished) = (dir.join(NEWEST), dir.join(TEMP_NAME));
         let mut options = File::options();
         let file = options.read(true).write(true).create(true).truncate(true).open(&unfinished);
         let written = file.and_then(|file| {
@@ -186,16 +186,16 @@ impl Newest {
         fs::rename(&unfinished, &path)
             .and_then(|()| File::open(dir)?.sync_all())
             .map_err(|why| DiskError::io("rename", &unfinished, why))?;
-        Ok(Newest { file, path, identity, is_ahead: false, is_busy: false, is_mute: false })
+        Ok(NewestFile { file, path, identity, is_dirty: false, is_busy: false, has_warned: false })
     }
 
     /// Checks that the file is not ahead of `commit`, and updates or creates it.
     pub fn open(dir: &Path, identity: Identity, commit: u64) -> Result<Self, DiskError> {
         let path = dir.join(NEWEST);
-        if !Newest::compare(dir, identity, commit)? {
+        if !NewestFile::compare(dir, identity, commit)? {
             let file = path.display();
             tracing::info!(%file, "the store's `newest` file is missing; creating it");
-            return Newest::make(dir, identity, commit);
+            return NewestFile::make(dir, identity, commit);
         }
         let opened = File::options().read(true).write(true).open(&path).and_then(|file| {
             match file.write_all_at(&content(identity, commit), 0) {
@@ -205,7 +205,7 @@ impl Newest {
             }
         });
         let file = opened.map_err(|why| DiskError::io("write", &path, why))?;
-        Ok(Newest { file, path, identity, is_ahead: true, is_busy: false, is_mute: false })
+        Ok(NewestFile { file, path, identity, is_dirty: true, is_busy: false, has_warned: false })
     }
 
     /// Fails if the file is damaged or ahead of `commit`. Returns whether it exists.
@@ -217,16 +217,16 @@ impl Newest {
             Err(why) => return Err(DiskError::io("read", &path, why)),
         };
         let (path_of, file) = (|| dir.to_path_buf(), path.display());
-        let Some(said) = number(&bytes, identity) else {
+        let Some(stored) = number(&bytes, identity) else {
             let what = format!(
                 "{file} belongs to another store, or is damaged. If this is the right store, \
                  remove that file and start again"
             );
             return Err(DiskError::Damaged { path: path_of(), what });
         };
-        if said > commit {
+        if stored > commit {
             let what = format!(
-                "it ends with commit {commit}, and {file} says that commit {said} was durable: commits are lost"
+                "it ends with commit {commit}, and {file} says that commit {stored} was durable: commits are lost"
             );
             return Err(DiskError::Damaged { path: path_of(), what });
         }
@@ -239,21 +239,21 @@ impl Newest {
 
     /// Writes the number of a durable commit, without a sync.
     pub fn note(&mut self, commit: u64) {
-        (self.is_ahead, self.is_busy) = (true, true);
+        (self.is_dirty, self.is_busy) = (true, true);
         let written = self.file.write_all_at(&content(self.identity, commit), 0);
         if let Err(why) = written
-            && !self.is_mute
+            && !self.has_warned
         {
             // Keeping an older number is safe. If the disk is failing, the store's own writes
             // report it.
             tracing::warn!(path = %self.path.display(), "cannot record the newest commit: {why}");
-            self.is_mute = true;
+            self.has_warned = true;
         }
     }
 
     /// Syncs the file if no commit was recorded since the last call.
-    pub fn settle(&mut self) {
-        if !std::mem::take(&mut self.is_busy) && std::mem::take(&mut self.is_ahead) {
+    pub fn sync_if_idle(&mut self) {
+        if !std::mem::take(&mut self.is_busy) && std::mem::take(&mut self.is_dirty) {
             // A failure leaves an older number on disk, which is safe.
             let _ = self.file.sync_data();
         }

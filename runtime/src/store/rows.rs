@@ -12,7 +12,7 @@ pub(super) type Row<'a> = (&'a [u8], &'a [u8]);
 
 /// What a scan reads.
 #[derive(Clone, Copy, Eq, PartialEq)]
-pub(super) enum Open {
+pub(super) enum ScanMode {
     /// Keys and rows, with their checksums verified.
     Rows,
     /// Keys only, without touching the overflow pages of large rows.
@@ -21,30 +21,32 @@ pub(super) enum Open {
 
 /// Direction of a scan. In both, the range includes its start and excludes its end.
 #[derive(Clone, Copy, Eq, PartialEq)]
-pub(super) enum Way {
-    Up,
-    Down,
+pub(super) enum Direction {
+    Ascending,
+    Descending,
 }
 
-impl Way {
+impl Direction {
     /// Returns the bound of a range at which a scan begins.
     pub fn near<'a>(self, range: &Range<&'a [u8]>) -> &'a [u8] {
-        if self == Way::Up { range.start } else { range.end }
+        if self == Direction::Ascending { range.start } else { range.end }
     }
 
     /// Returns whether `key` is past the range in this direction.
     pub fn is_beyond(self, range: &Range<&[u8]>, key: &[u8]) -> bool {
-        if self == Way::Up { key >= range.end } else { key < range.start }
+        if self == Direction::Ascending { key >= range.end } else { key < range.start }
     }
 
     /// Returns the bound at which a scan resumes after `key`.
     pub fn behind(self, key: &[u8]) -> Vec<u8> {
-        if self == Way::Up { after(key) } else { key.to_vec() }
+        if self == Direction::Ascending { after(key) } else { key.to_vec() }
     }
 
     /// Iterates over ascending `items` in this direction.
     pub fn of<I: DoubleEndedIterator>(self, mut items: I) -> impl Iterator<Item = I::Item> {
-        iter::from_fn(move || if self == Way::Up { items.next() } else { items.next_back() })
+        iter::from_fn(
+            move || if self == Direction::Ascending { items.next() } else { items.next_back() },
+        )
     }
 }
 
@@ -61,7 +63,7 @@ pub(super) type Written<'a> = (&'a [u8], Option<&'a [u8]>);
 /// Deletes are passed on for the scan to filter. Skipping them here could traverse thousands of
 /// deletes whose keys a higher layer has rewritten.
 pub(super) fn layered<'a>(
-    way: Way,
+    direction: Direction,
     upper: impl Iterator<Item = Written<'a>>,
     lower: impl Iterator<Item = Result<Written<'a>, String>>,
 ) -> impl Iterator<Item = Result<Written<'a>, String>> {
@@ -70,7 +72,9 @@ pub(super) fn layered<'a>(
         let order = match (upper.peek(), lower.peek()) {
             (None, _) | (_, Some(Err(_))) => return lower.next(),
             (Some(_), None) => Ordering::Less,
-            (Some((upper, _)), Some(Ok((lower, _)))) if way == Way::Up => upper.cmp(lower),
+            (Some((upper, _)), Some(Ok((lower, _)))) if direction == Direction::Ascending => {
+                upper.cmp(lower)
+            }
             (Some((upper, _)), Some(Ok((lower, _)))) => lower.cmp(upper),
         };
         if order == Ordering::Greater {
@@ -84,7 +88,7 @@ pub(super) fn layered<'a>(
 }
 
 /// Returns the checksum of a write: of its key, of whether it is a put or a delete, and of its row.
-pub(super) fn seal(key: &[u8], row: Option<&[u8]>) -> u32 {
+pub(super) fn row_crc(key: &[u8], row: Option<&[u8]>) -> u32 {
     /// Input up to this size is concatenated first, because the CRC is slow on short pieces.
     const SHORT: usize = 256;
     // A key's length fits in 16 bits, so this encoding is unambiguous.
@@ -109,7 +113,7 @@ pub(super) fn open<'a>(key: &[u8], value: &'a [u8]) -> Result<&'a [u8], String> 
     let (row, found) = value
         .split_last_chunk()
         .ok_or_else(|| format!("the row at {} has no checksum", hex(key)))?;
-    if u32::from_le_bytes(*found) == seal(key, Some(row)) {
+    if u32::from_le_bytes(*found) == row_crc(key, Some(row)) {
         Ok(row)
     } else {
         Err(format!("the row at {} does not match its checksum", hex(key)))
@@ -135,7 +139,11 @@ mod tests {
         let layer = |row| keys.iter().map(move |key| (&key[..], row));
         let deleted = layer(None).inspect(|_| seen.set(seen.get() + 1));
         let base = layer(Some(&b"old"[..])).map(Ok);
-        let mut rows = layered(Way::Up, layer(Some(&b"new"[..])), layered(Way::Up, deleted, base));
+        let mut rows = layered(
+            Direction::Ascending,
+            layer(Some(&b"new"[..])),
+            layered(Direction::Ascending, deleted, base),
+        );
         assert_eq!(rows.next(), Some(Ok((&keys[0][..], Some(&b"new"[..])))));
         assert!(seen.get() < 5, "{} deletes were passed", seen.get());
         assert_eq!(rows.count(), 999);

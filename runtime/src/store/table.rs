@@ -1,7 +1,8 @@
 //! The memtable: a log of writes in memory, indexed by key.
 //!
-//! A [`Table`] is append-only, and each write links to the previous write of its key. So any prefix
-//! of it remains readable as a snapshot. A write costs a copy of its bytes and an index entry.
+//! A [`Memtable`] is append-only, and each write links to the previous write of its key. So any
+//! prefix of it remains readable as a snapshot. A write costs a copy of its bytes and an index
+//! entry.
 //!
 //! A write is encoded as a *frame*, which the journal stores unchanged:
 //!
@@ -30,9 +31,9 @@ use hashbrown::hash_table::Entry;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::gaps::Gaps;
-use super::order::{Order, beginning};
-use super::rows::{Way, Written, layered, lock};
-use super::{LONGEST_KEY, Position};
+use super::order::{Order, sort_prefix};
+use super::rows::{Direction, Written, layered, lock};
+use super::{MAX_KEY_LEN, Position};
 
 /// Size in bytes at which a memtable is full.
 pub(super) const FULL: usize = 8 << 20;
@@ -40,12 +41,12 @@ pub(super) const FULL: usize = 8 << 20;
 /// A memtable that outgrows this size allocates its full capacity at once.
 const SMALL: usize = 256 << 10;
 /// Full capacity of a memtable's buffer. Its last write may extend beyond [`FULL`].
-const ROOM: usize = FULL + SMALL;
+const CAPACITY: usize = FULL + SMALL;
 
 /// Buffers of dropped memtables, kept for reuse. A commit drops several at once; the allocator
 /// would unmap them, and the next memtable would fault in every page.
 static SPARE: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
-const MOST_SPARE: usize = 2;
+const MAX_SPARE: usize = 2;
 
 /// Size of a frame's length and checksum fields.
 const HEAD: usize = 8;
@@ -53,12 +54,12 @@ const HEAD: usize = 8;
 const NONE: u32 = u32::MAX;
 
 /// An append-only log of consecutive writes, indexed by key.
-pub(super) struct Table {
+pub(super) struct Memtable {
     /// The store's position before the first write.
     start: Position,
     writes: RwLock<Writes>,
     /// Whether a writer is waiting for the lock.
-    is_wanted: AtomicBool,
+    has_waiting_writer: AtomicBool,
     index: Mutex<Index>,
     gaps: Mutex<KnownGaps>,
 }
@@ -69,19 +70,19 @@ struct Writes {
     bytes: Vec<u8>,
     /// End of the last complete write in `bytes`. More bytes follow only if encoding a row failed.
     end: usize,
-    marks: Vec<Mark>,
+    marks: Vec<WriteInfo>,
     /// The newest write of each key.
     newest: HashTable<Newest>,
-    kinds: Kinds,
+    first_bytes: FirstBytes,
 }
 
 /// A bit set of the first bytes of keys. Each of an actor's logical tables has its own first byte,
 /// so a scan can skip the writes of the others.
 #[derive(Clone, Copy, Default, PartialEq)]
-pub(super) struct Kinds([u128; 2]);
+pub(super) struct FirstBytes([u128; 2]);
 
 /// Metadata of one write.
-struct Mark {
+struct WriteInfo {
     /// The digest of the history up to this write.
     digest: u64,
     /// Byte offset of the encoded write.
@@ -103,7 +104,7 @@ struct Newest {
 #[derive(Default)]
 struct Index {
     order: Arc<Order>,
-    kinds: Kinds,
+    first_bytes: FirstBytes,
     /// Number of writes indexed so far.
     seen: usize,
 }
@@ -121,7 +122,7 @@ pub(super) struct Frame<'a> {
     pub key: &'a [u8],
     /// `None` for a delete.
     pub row: Option<&'a [u8]>,
-    pub seal: u32,
+    pub row_crc: u32,
 }
 
 /// Hashes a key with a random seed, so that clients cannot choose colliding keys.
@@ -135,16 +136,16 @@ fn widened(hash: u32) -> u64 {
     u64::from(hash) << 32 | u64::from(hash)
 }
 
-impl Table {
+impl Memtable {
     /// Creates a memtable for the writes after `start`, with an index sized for those of `like`.
-    pub fn after(start: Position, like: Option<&Table>) -> Arc<Self> {
+    pub fn after(start: Position, like: Option<&Memtable>) -> Arc<Self> {
         let mut writes = Writes::default();
-        if let Some(like) = like.map(Table::read) {
+        if let Some(like) = like.map(Memtable::read) {
             writes.marks.reserve(like.marks.len());
             writes.newest.reserve(like.newest.len(), |_| 0);
         }
-        let (is_wanted, index, gaps) = Default::default();
-        Arc::new(Table { start, writes: RwLock::new(writes), is_wanted, index, gaps })
+        let (has_waiting_writer, index, gaps) = Default::default();
+        Arc::new(Memtable { start, writes: RwLock::new(writes), has_waiting_writer, index, gaps })
     }
 
     pub fn start(&self) -> Position {
@@ -163,20 +164,20 @@ impl Table {
     /// Returns how many bytes the writes after `from` and up to `upto` take.
     pub fn bytes(&self, from: u64, upto: u64) -> usize {
         let writes = self.read();
-        writes.place(self.count(upto)) - writes.place(self.count(from))
+        writes.offset(self.count(upto)) - writes.offset(self.count(from))
     }
 
     /// Locks the memtable for appending. Returns `None` if it is full, does not end at `tip`, or is
-    /// locked and `gives_way` says not to wait.
-    pub fn writer(&self, tip: Position, gives_way: impl Fn() -> bool) -> Option<Writer<'_>> {
+    /// locked and `skip_wait` says not to wait.
+    pub fn writer(&self, tip: Position, skip_wait: impl Fn() -> bool) -> Option<Writer<'_>> {
         let writes = match self.writes.try_write() {
             Ok(writes) => writes,
             Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
-            Err(TryLockError::WouldBlock) if gives_way() => return None,
+            Err(TryLockError::WouldBlock) if skip_wait() => return None,
             Err(TryLockError::WouldBlock) => {
-                self.is_wanted.store(true, Relaxed);
+                self.has_waiting_writer.store(true, Relaxed);
                 let writes = self.writes.write().unwrap_or_else(PoisonError::into_inner);
-                self.is_wanted.store(false, Relaxed);
+                self.has_waiting_writer.store(false, Relaxed);
                 writes
             }
         };
@@ -187,8 +188,8 @@ impl Table {
 
     /// Pauses if another thread waits to write. The lock is not fair: a thread that scans again and
     /// again would have it back each time before the other has woken up.
-    pub fn let_write(&self) {
-        if self.is_wanted.load(Relaxed) {
+    pub fn yield_to_writer(&self) {
+        if self.has_waiting_writer.load(Relaxed) {
             std::thread::sleep(Duration::from_millis(1));
         }
     }
@@ -200,10 +201,10 @@ impl Table {
         let mut tip = self.position_in(&writes, self.start.stamp + writes.marks.len() as u64)?;
         while !frames.is_empty() {
             let (frame, rest) = Frame::split(frames)?;
-            (1..=LONGEST_KEY).contains(&frame.key.len()).then_some(())?;
+            (1..=MAX_KEY_LEN).contains(&frame.key.len()).then_some(())?;
             let bytes = &frames[..frames.len() - rest.len()];
             writes.bytes.extend_from_slice(bytes);
-            tip = writes.mark(tip, frame.key.len(), frame.seal);
+            tip = writes.mark(tip, frame.key.len(), frame.row_crc);
             frames = rest;
         }
         Some(tip)
@@ -228,20 +229,20 @@ impl Table {
     /// Appends the encoded writes with stamps in `(from, upto]` to `bytes`.
     pub fn copy(&self, from: u64, upto: u64, bytes: &mut Vec<u8>) {
         let writes = self.read();
-        let (from, upto) = (writes.place(self.count(from)), writes.place(self.count(upto)));
+        let (from, upto) = (writes.offset(self.count(from)), writes.offset(self.count(upto)));
         bytes.extend_from_slice(&writes.bytes[from..upto]);
     }
 
     /// Locks the memtable for a scan as of `upto`. Returns `None` if no key starts with a byte in
-    /// `kinds`.
-    pub fn open(&self, upto: u64, kinds: Kinds) -> Option<Opened<'_>> {
+    /// `first_bytes`.
+    pub fn open(&self, upto: u64, first_bytes: FirstBytes) -> Option<SortedView<'_>> {
         let mut index = lock(&self.index);
         let writes = self.read();
-        if !writes.kinds.meet(kinds) {
+        if !writes.first_bytes.intersects(first_bytes) {
             return None;
         }
-        index.update(&writes, kinds);
-        Some(Opened { writes, order: Arc::clone(&index.order), count: self.count(upto) })
+        index.update(&writes, first_bytes);
+        Some(SortedView { writes, order: Arc::clone(&index.order), count: self.count(upto) })
     }
 
     /// Returns the known empty key ranges as of `upto`, or `None` if a newer handle has updated
@@ -262,7 +263,7 @@ impl Table {
 
     /// Copies the known empty key ranges from the previous memtable. `self` must have no writes
     /// yet.
-    pub fn inherit(&self, before: &Table) {
+    pub fn inherit(&self, before: &Memtable) {
         if let Some(known) = before.gaps(self.start.stamp) {
             lock(&self.gaps).gaps = known.gaps.inherit();
         }
@@ -295,8 +296,8 @@ impl Table {
 
 impl Drop for Writes {
     fn drop(&mut self) {
-        let mut spare = (self.bytes.capacity() == ROOM).then(|| lock(&SPARE));
-        if let Some(spare) = spare.as_mut().filter(|spare| spare.len() < MOST_SPARE) {
+        let mut spare = (self.bytes.capacity() == CAPACITY).then(|| lock(&SPARE));
+        if let Some(spare) = spare.as_mut().filter(|spare| spare.len() < MAX_SPARE) {
             self.bytes.clear();
             spare.push(std::mem::take(&mut self.bytes));
         }
@@ -305,16 +306,16 @@ impl Drop for Writes {
 
 impl Writes {
     /// Switches to a full-size buffer once, to avoid a copy at every doubling.
-    fn make_room(&mut self) {
-        if self.bytes.len() >= SMALL && self.bytes.capacity() < ROOM {
-            let mut room = lock(&SPARE).pop().unwrap_or_else(|| Vec::with_capacity(ROOM));
-            room.extend_from_slice(&self.bytes);
-            self.bytes = room;
+    fn reserve_space(&mut self) {
+        if self.bytes.len() >= SMALL && self.bytes.capacity() < CAPACITY {
+            let mut buffer = lock(&SPARE).pop().unwrap_or_else(|| Vec::with_capacity(CAPACITY));
+            buffer.extend_from_slice(&self.bytes);
+            self.bytes = buffer;
         }
     }
 
     /// Returns the byte offset of a write, or the end if it does not exist yet.
-    fn place(&self, write: usize) -> usize {
+    fn offset(&self, write: usize) -> usize {
         self.marks.get(write).map_or(self.end, |mark| mark.at as usize)
     }
 
@@ -335,11 +336,11 @@ impl Writes {
     }
 
     /// Indexes the write that was just appended after `tip`. `key` is the key's length.
-    fn mark(&mut self, tip: Position, key: usize, seal: u32) -> Position {
-        let Writes { bytes, end, marks, newest, kinds } = self;
+    fn mark(&mut self, tip: Position, key: usize, row_crc: u32) -> Position {
+        let Writes { bytes, end, marks, newest, first_bytes } = self;
         let key = &bytes[*end + HEAD + 2..][..key];
         let this = Newest { write: marks.len() as u32, at: *end as u32, hash: hash(key) as u32 };
-        kinds.add(key);
+        first_bytes.add(key);
         let is_it = |newest: &Newest| key_at(bytes, newest.at) == key;
         let before = match newest.entry(widened(this.hash), is_it, |newest| widened(newest.hash)) {
             Entry::Occupied(mut entry) => std::mem::replace(entry.get_mut(), this).write,
@@ -348,14 +349,14 @@ impl Writes {
                 NONE
             }
         };
-        let position = tip.after(seal);
-        marks.push(Mark { digest: position.digest, at: this.at, before });
+        let position = tip.after(row_crc);
+        marks.push(WriteInfo { digest: position.digest, at: this.at, before });
         *end = bytes.len();
         position
     }
 }
 
-impl Kinds {
+impl FirstBytes {
     /// Returns the possible first bytes of the keys in `range`.
     pub fn of(range: &Range<&[u8]>) -> Self {
         let first = range.start.first().copied().unwrap_or_default();
@@ -364,9 +365,9 @@ impl Kinds {
             [end] if end > first => end - 1,
             _ => range.end.first().copied().unwrap_or_default(),
         };
-        let mut kinds = Kinds::default();
-        (first..=last).for_each(|kind| kinds.add(&[kind]));
-        kinds
+        let mut first_bytes = FirstBytes::default();
+        (first..=last).for_each(|kind| first_bytes.add(&[kind]));
+        first_bytes
     }
 
     fn add(&mut self, key: &[u8]) {
@@ -379,7 +380,7 @@ impl Kinds {
         self.0[usize::from(kind >> 7)] & 1 << (kind & 127) != 0
     }
 
-    fn meet(self, other: Kinds) -> bool {
+    fn intersects(self, other: FirstBytes) -> bool {
         self.0[0] & other.0[0] != 0 || self.0[1] & other.0[1] != 0
     }
 }
@@ -419,7 +420,7 @@ impl Writer<'_> {
     }
 
     fn begin(&mut self, key: &[u8], kind: u8) {
-        self.writes.make_room();
+        self.writes.reserve_space();
         let Writes { bytes, end, .. } = &mut *self.writes;
         bytes.truncate(*end);
         bytes.extend_from_slice(&[0; HEAD]);
@@ -433,10 +434,10 @@ impl Writer<'_> {
         let writes = &mut *self.writes;
         let length = (writes.bytes.len() - row) as u32;
         let frame = &mut writes.bytes[writes.end..];
-        let seal = crc32fast::hash(&frame[HEAD..]);
+        let row_crc = crc32fast::hash(&frame[HEAD..]);
         frame[..4].copy_from_slice(&length.to_le_bytes());
-        frame[4..HEAD].copy_from_slice(&seal.to_le_bytes());
-        writes.mark(self.tip, key.len(), seal)
+        frame[4..HEAD].copy_from_slice(&row_crc.to_le_bytes());
+        writes.mark(self.tip, key.len(), row_crc)
     }
 }
 
@@ -444,27 +445,28 @@ impl<'a> Frame<'a> {
     /// Parses the first frame, and returns it with the remaining bytes.
     pub fn split(bytes: &'a [u8]) -> Option<(Self, &'a [u8])> {
         let (length, rest) = bytes.split_first_chunk()?;
-        let (seal, rest) = rest.split_first_chunk()?;
+        let (row_crc, rest) = rest.split_first_chunk()?;
         let (key, rest) = rest.split_first_chunk()?;
         let (key, rest) = rest.split_at_checked(usize::from(u16::from_le_bytes(*key)))?;
         let (&kind, rest) = rest.split_first()?;
         let (row, rest) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
         let row = (kind == 1).then_some(row);
-        Some((Frame { key, row, seal: u32::from_le_bytes(*seal) }, rest))
+        Some((Frame { key, row, row_crc: u32::from_le_bytes(*row_crc) }, rest))
     }
 }
 
 impl Index {
     /// Indexes the new writes, and older ones whose first byte is `wanted` for the first time.
-    fn update(&mut self, writes: &Writes, wanted: Kinds) {
-        let new = Kinds([0, 1].map(|half| wanted.0[half] & !self.kinds.0[half]));
-        self.kinds = Kinds([0, 1].map(|half| wanted.0[half] | self.kinds.0[half]));
+    fn update(&mut self, writes: &Writes, wanted: FirstBytes) {
+        let new = FirstBytes([0, 1].map(|half| wanted.0[half] & !self.first_bytes.0[half]));
+        self.first_bytes = FirstBytes([0, 1].map(|half| wanted.0[half] | self.first_bytes.0[half]));
         let key = |at| key_at(&writes.bytes, at);
         let (old, fresh) = writes.marks.split_at(self.seen);
-        let old = if writes.kinds.meet(new) { old } else { &[] };
+        let old = if writes.first_bytes.intersects(new) { old } else { &[] };
         let mut firsts = Vec::new();
-        for (marks, kinds) in [(old, new), (fresh, self.kinds)] {
-            let marks = marks.iter().filter(|mark| mark.before == NONE && kinds.has(key(mark.at)));
+        for (marks, first_bytes) in [(old, new), (fresh, self.first_bytes)] {
+            let marks =
+                marks.iter().filter(|mark| mark.before == NONE && first_bytes.has(key(mark.at)));
             firsts.extend(marks.map(|mark| mark.at));
         }
         self.seen = writes.marks.len();
@@ -475,18 +477,22 @@ impl Index {
 }
 
 /// A snapshot of a memtable, locked for reading in key order.
-pub(super) struct Opened<'a> {
+pub(super) struct SortedView<'a> {
     writes: RwLockReadGuard<'a, Writes>,
     order: Arc<Order>,
     /// Number of writes that are visible.
     count: usize,
 }
 
-impl Opened<'_> {
+impl SortedView<'_> {
     /// Returns the newest write of each key in a range.
-    fn range<'a>(&'a self, range: Range<&'a [u8]>, way: Way) -> impl Iterator<Item = Written<'a>> {
+    fn range<'a>(
+        &'a self,
+        range: Range<&'a [u8]>,
+        direction: Direction,
+    ) -> impl Iterator<Item = Written<'a>> {
         let writes = &*self.writes;
-        let keys = self.order.range(range, way, |at| key_at(&writes.bytes, at));
+        let keys = self.order.range(range, direction, |at| key_at(&writes.bytes, at));
         keys.filter_map(|key| Some((key, writes.newest(key, hash(key), self.count)?.row)))
     }
 }
@@ -515,13 +521,13 @@ impl Part<'_> {
 /// The writes of a memtable with stamps in `(from, upto]`.
 #[derive(Clone)]
 pub(super) struct Span {
-    table: Arc<Table>,
+    table: Arc<Memtable>,
     from: u64,
     upto: u64,
 }
 
 impl Span {
-    pub fn of(table: &Arc<Table>, from: u64, upto: u64) -> Self {
+    pub fn of(table: &Arc<Memtable>, from: u64, upto: u64) -> Self {
         Span { table: Arc::clone(table), from, upto }
     }
 
@@ -557,21 +563,21 @@ impl Span {
 pub(super) fn changes<'a>(parts: &'a [Part<'a>]) -> Vec<Frame<'a>> {
     let mut writes: Vec<_> = parts.iter().rev().flat_map(Part::newest).collect();
     // The sort is stable, so the newest write of each key stays first.
-    writes.sort_by_cached_key(|write| (beginning(write.key), write.key));
+    writes.sort_by_cached_key(|write| (sort_prefix(write.key), write.key));
     writes.dedup_by(|later, first| later.key == first.key);
     writes
 }
 
 /// Overlays the memtables' writes in `range` on `rows`. `tables` must be oldest first.
-pub(super) fn under<'a>(
-    tables: &'a [Opened<'a>],
-    (range, way): (Range<&'a [u8]>, Way),
+pub(super) fn overlay<'a>(
+    tables: &'a [SortedView<'a>],
+    (range, direction): (Range<&'a [u8]>, Direction),
     rows: impl Iterator<Item = Result<Written<'a>, String>> + 'a,
 ) -> impl Iterator<Item = Result<Written<'a>, String>> {
     type Layers<'a> = Box<dyn Iterator<Item = Result<Written<'a>, String>> + 'a>;
     tables.iter().fold(Box::new(rows) as Layers<'a>, |rows, table| {
-        let mut writes = table.range(range.clone(), way).peekable();
-        if writes.peek().is_none() { rows } else { Box::new(layered(way, writes, rows)) }
+        let mut writes = table.range(range.clone(), direction).peekable();
+        if writes.peek().is_none() { rows } else { Box::new(layered(direction, writes, rows)) }
     })
 }
 
@@ -583,14 +589,15 @@ mod tests {
     #[test]
     fn a_table_in_the_room_of_another_has_its_own_writes_alone() {
         for fill in 0..4_u8 {
-            let (table, mut tip) = (Table::after(Position::default(), None), Position::default());
+            let (table, mut tip) =
+                (Memtable::after(Position::default(), None), Position::default());
             let key = |number: usize| [fill, (number >> 8) as u8, number as u8];
             let rows = SMALL / 1000 + 50;
             for number in 0..rows {
                 let row = |to: &mut Vec<u8>| to.write_all(&[fill; 1000]);
                 tip = table.writer(tip, || false).unwrap().put(&key(number), row).unwrap();
             }
-            assert_eq!(table.read().bytes.capacity(), ROOM);
+            assert_eq!(table.read().bytes.capacity(), CAPACITY);
             let part = table.part(0, tip.stamp);
             let mut numbers = (0..rows).rev();
             for write in part.newest() {
@@ -599,7 +606,7 @@ mod tests {
             }
             assert_eq!(numbers.next(), None);
         }
-        assert!(lock(&SPARE).len() <= MOST_SPARE);
+        assert!(lock(&SPARE).len() <= MAX_SPARE);
     }
 
     #[test]
@@ -610,9 +617,9 @@ mod tests {
         let bounds = || keys.iter().map(Vec::as_slice).chain([&[][..]]);
         for range in bounds().flat_map(|start| bounds().map(move |end| start..end)) {
             for key in keys.iter().filter(|key| range.contains(&&key[..])) {
-                assert!(Kinds::of(&range).has(key), "{key:?} in {range:?}");
+                assert!(FirstBytes::of(&range).has(key), "{key:?} in {range:?}");
             }
         }
-        assert!(!Kinds::of(&(&[8][..]..&[9][..])).has(&[9]), "that is the table before");
+        assert!(!FirstBytes::of(&(&[8][..]..&[9][..])).has(&[9]), "that is the table before");
     }
 }

@@ -4,28 +4,28 @@ use std::hash::{Hash, Hasher};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 /// Initial buffer capacity, which is enough for most states.
-const USUAL: usize = 1024;
+const INITIAL_CAPACITY: usize = 1024;
 /// Maximum buffer size. A replica's state can have many megabytes.
-const MOST: usize = 16 << 10;
+const MAX_BUFFER: usize = 16 << 10;
 
 /// Returns a digest of a value, for [`Traced::digest`](super::Traced::digest): XXH3 of all that its
 /// [`Hash`] writes. It is the same in every process of one build.
 pub fn digest_of(value: &impl Hash) -> u64 {
-    let mut bytes = Gathered::new();
+    let mut bytes = BufferedHasher::new();
     value.hash(&mut bytes);
     bytes.finish()
 }
 
 /// A hasher that buffers its input, because XXH3 is slow on dozens of short writes.
-struct Gathered {
+struct BufferedHasher {
     bytes: Vec<u8>,
     /// Hash state of the input before `bytes`, once the buffer has overflowed.
     before: Option<Box<Xxh3>>,
 }
 
-impl Gathered {
+impl BufferedHasher {
     fn new() -> Self {
-        Gathered { bytes: Vec::with_capacity(USUAL), before: None }
+        BufferedHasher { bytes: Vec::with_capacity(INITIAL_CAPACITY), before: None }
     }
 
     /// Hashes the buffer and then `bytes`, without copying them.
@@ -38,10 +38,10 @@ impl Gathered {
     }
 }
 
-impl Hasher for Gathered {
+impl Hasher for BufferedHasher {
     #[inline]
     fn write(&mut self, bytes: &[u8]) {
-        if self.bytes.len() + bytes.len() > MOST {
+        if self.bytes.len() + bytes.len() > MAX_BUFFER {
             return self.pass_on(bytes);
         }
         self.bytes.extend_from_slice(bytes);
@@ -61,7 +61,7 @@ mod tests {
     /// Earlier builds wrote traces of this format with XXH3's own hasher.
     #[test]
     fn a_digest_is_that_of_xxh3_however_long_the_value_is() {
-        for length in [0, 1, 13, 100, USUAL, MOST, 3 * MOST + 1] {
+        for length in [0, 1, 13, 100, INITIAL_CAPACITY, MAX_BUFFER, 3 * MAX_BUFFER + 1] {
             let numbers: Vec<_> = (0..length).map(Some).collect();
             let value = ("state", numbers, vec![7_u8; length], Some(7_u32));
             let mut hasher = Xxh3::new();
@@ -72,8 +72,8 @@ mod tests {
 
     #[test]
     fn a_large_value_is_not_copied() {
-        let mut gathered = Gathered::new();
-        (vec![7_u8; 100 * MOST], vec![Some(7_u8); 100 * MOST]).hash(&mut gathered);
-        assert!(gathered.bytes.capacity() <= 2 * MOST, "{}", gathered.bytes.capacity());
+        let mut gathered = BufferedHasher::new();
+        (vec![7_u8; 100 * MAX_BUFFER], vec![Some(7_u8); 100 * MAX_BUFFER]).hash(&mut gathered);
+        assert!(gathered.bytes.capacity() <= 2 * MAX_BUFFER, "{}", gathered.bytes.capacity());
     }
 }

@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io::{self, BufReader, Read};
 
 /// The longest record; a message is at most half as long.
-const LONGEST_RECORD: usize = 16 << 20;
+const MAX_RECORD_LEN: usize = 16 << 20;
 
 /// Reads the valid records of a trace file.
 pub(super) struct Frames {
@@ -53,7 +53,7 @@ impl Frames {
         }
         let [l0, l1, l2, l3, c0, c1, c2, c3] = head;
         let length = u32::from_le_bytes([l0, l1, l2, l3]) as usize;
-        if length > LONGEST_RECORD {
+        if length > MAX_RECORD_LEN {
             self.damaged = true;
             return Ok(None);
         }

@@ -1,7 +1,7 @@
 //! Replays traces through the same actors, and compares every step.
 
-use super::alarms::Alarms;
 use super::frames::{Frames, Rest};
+use super::timers::TimerChecker;
 use super::{
     Cause, CauseOf, FORMAT, Header, Output, OutputOf, Record, RecordOf, Saved, Traced, digest_of,
     output,
@@ -149,7 +149,7 @@ pub trait Watcher<A: Actor> {
 }
 
 /// A message as sent or received: from, to, and a digest.
-type Said = (Id, Id, u64);
+type MessageId = (Id, Id, u64);
 
 /// Replays these traces, and shows each step to `watcher`, if given.
 ///
@@ -205,7 +205,7 @@ fn replay_all<P: Traced>(
     paths: &[PathBuf],
     mut watcher: Option<&mut dyn Watcher<P::Actor>>,
 ) -> Result<Replayed, ReplayError> {
-    let mut seen = Seen::default();
+    let mut seen = ReplayState::default();
     for (number, path) in paths.iter().enumerate() {
         seen.file::<P>(number, path, &mut watcher)?;
     }
@@ -214,17 +214,17 @@ fn replay_all<P: Traced>(
 
 /// State accumulated over all files of a replay.
 #[derive(Default)]
-struct Seen {
+struct ReplayState {
     replayed: Replayed,
-    sent: HashSet<Said>,
+    sent: HashSet<MessageId>,
     /// Where each message was received first: in which file, and in which of its steps.
-    received: HashMap<Said, (usize, u64)>,
+    received: HashMap<MessageId, (usize, u64)>,
     traced: HashSet<Id>,
     /// How many messages of each sender were received.
     deliveries: BTreeMap<Id, u64>,
 }
 
-impl Seen {
+impl ReplayState {
     /// Executes the steps of one file.
     fn file<P: Traced>(
         &mut self,
@@ -311,8 +311,9 @@ impl Seen {
                 self.replayed.from_elsewhere += count;
             }
         }
-        let unsent = self.received.iter().filter(|(said, _)| self.traced.contains(&said.0));
-        let mut unsent: Vec<_> = unsent.filter(|(said, _)| !self.sent.contains(said)).collect();
+        let unsent = self.received.iter().filter(|(message, _)| self.traced.contains(&message.0));
+        let mut unsent: Vec<_> =
+            unsent.filter(|(message, _)| !self.sent.contains(message)).collect();
         unsent.sort_by_key(|(_, at)| **at);
         match unsent.first() {
             None => Ok(self.replayed),
@@ -340,7 +341,7 @@ struct ActorReplay<P: Traced> {
     rows: Vec<(Vec<u8>, Vec<u8>)>,
     state: Cow<'static, P::State>,
     steps: u64,
-    alarms: Alarms<P::Timer>,
+    timers: TimerChecker<P::Timer>,
 }
 
 impl<P: Traced> FileReplay<'_, P> {
@@ -357,8 +358,8 @@ impl<P: Traced> FileReplay<'_, P> {
         }
         let actors = P::actors(process, about).map_err(|why| self.no_trace(why))?;
         let actors = actors.into_iter().map(|(id, actor, client)| {
-            let (rows, state, alarms) = (Vec::new(), Cow::Owned(P::stopped()), Alarms::new());
-            (id, ActorReplay { actor, client, rows, state, steps: 0, alarms })
+            let (rows, state, timers) = (Vec::new(), Cow::Owned(P::stopped()), TimerChecker::new());
+            (id, ActorReplay { actor, client, rows, state, steps: 0, timers })
         });
         self.actors = actors.collect();
         self.process = process;
@@ -446,12 +447,12 @@ impl<P: Traced> FileReplay<'_, P> {
         event: &CauseOf<'_, P>,
         out: &[OutputOf<'_, P>],
     ) -> Result<(), ReplayError> {
-        let Some(ActorReplay { alarms, .. }) = self.actors.get_mut(&id) else { return Ok(()) };
+        let Some(ActorReplay { timers, .. }) = self.actors.get_mut(&id) else { return Ok(()) };
         let fired = match event {
             Cause::Timeout { timer } => Some(timer),
             Cause::Start { .. } | Cause::Deliver { .. } => None,
         };
-        alarms.step(now, fired).map_err(|what| ReplayError::Untimely {
+        timers.step(now, fired).map_err(|what| ReplayError::Untimely {
             path: self.path.to_path_buf(),
             step: self.step,
             actor: usize::from(id),
@@ -459,8 +460,8 @@ impl<P: Traced> FileReplay<'_, P> {
         })?;
         for output in out {
             match output {
-                Output::Set { timer, from, to } => alarms.set(*timer, *from, *to),
-                Output::Cancel { timer } => alarms.cancel(timer),
+                Output::Set { timer, from, to } => timers.set(*timer, *from, *to),
+                Output::Cancel { timer } => timers.cancel(timer),
                 Output::Send { .. } | Output::Save { .. } => {}
             }
         }

@@ -4,7 +4,7 @@ use std::io;
 use std::net::{SocketAddr, UdpSocket};
 
 /// Maximum datagrams in one batch.
-const MOST: usize = 16;
+const MAX_BATCH: usize = 16;
 
 /// A batch of encrypted datagrams with their destinations.
 #[derive(Default)]
@@ -22,15 +22,15 @@ impl Bundle {
     }
 
     pub fn is_full(&self) -> bool {
-        self.datagrams.len() >= MOST
+        self.datagrams.len() >= MAX_BATCH
     }
 
-    /// Sends all datagrams in order, and reports each result to `tell`. A failed one is dropped
+    /// Sends all datagrams in order, and reports each result to `report`. A failed one is dropped
     /// without blocking the others.
     pub fn send(
         &mut self,
         socket: &UdpSocket,
-        mut tell: impl FnMut(SocketAddr, io::Result<usize>),
+        mut report: impl FnMut(SocketAddr, io::Result<usize>),
     ) {
         let (mut bytes, mut datagrams) = (&self.bytes[..], &self.datagrams[..]);
         while let Some(&(to, _)) = datagrams.first() {
@@ -40,8 +40,8 @@ impl Bundle {
             };
             let (done, rest) = datagrams.split_at(*sent.as_ref().unwrap_or(&1));
             match sent {
-                Ok(_) => done.iter().for_each(|&(to, length)| tell(to, Ok(length))),
-                Err(error) => tell(to, Err(error)),
+                Ok(_) => done.iter().for_each(|&(to, length)| report(to, Ok(length))),
+                Err(error) => report(to, Err(error)),
             }
             let length: usize = done.iter().map(|(_, length)| length).sum();
             (bytes, datagrams) = (&bytes[length..], rest);

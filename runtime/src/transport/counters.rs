@@ -12,11 +12,11 @@ macro_rules! counters {
 
         /// The live, atomic counters.
         #[derive(Default)]
-        pub(super) struct Tally {
+        pub(super) struct AtomicCounters {
             $(pub $name: AtomicU64,)*
         }
 
-        impl Tally {
+        impl AtomicCounters {
             pub fn snapshot(&self) -> TransportCounters {
                 TransportCounters {
                     $($name: self.$name.load(Ordering::Relaxed),)*

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use stateright::actor::Id;
 
-use super::counters::{Tally, add};
+use super::counters::{AtomicCounters, add};
 use super::wire::{self, Acknowledgement, BITMAP, FRAGMENT_HEADER, Fragment, Kind};
 
 /// A fragment is taken for lost when this many that were sent after it have arrived.
@@ -35,7 +35,7 @@ const LOST: Duration = Duration::from_millis(200);
 /// How long an idle peer's round-trip estimate is kept.
 const REMEMBERED: Duration = Duration::from_secs(60);
 /// Maximum retransmission timeout.
-const LONGEST_SILENCE: Duration = Duration::from_millis(500);
+const MAX_RTO: Duration = Duration::from_millis(500);
 
 /// Limits for sending fragmented messages.
 #[derive(Clone, Copy)]
@@ -48,20 +48,20 @@ pub(super) struct Limits {
     /// Maximum bytes of fragmented messages kept for retransmission.
     pub kept: usize,
     /// How long a message is retransmitted before it is abandoned.
-    pub patience: Duration,
+    pub timeout: Duration,
     /// Minimum retransmission timeout for fragments.
     pub repeat: Duration,
 }
 
 /// All fragmented messages being sent. Invariant: `kept` is their total length.
-pub(super) struct Large {
+pub(super) struct Fragmenter {
     limits: Limits,
     nonce: u64,
     started: u64,
     kept: usize,
     peers: HashMap<SocketAddr, Peer>,
     /// The limits for each peer whose path is known.
-    fitted: HashMap<SocketAddr, Limits>,
+    peer_limits: HashMap<SocketAddr, Limits>,
     datagram: Vec<u8>,
 }
 
@@ -69,25 +69,25 @@ pub(super) struct Large {
 /// fragments.
 struct Peer {
     messages: VecDeque<Message>,
-    books: Books,
+    summary: QueueSummary,
     in_flight: usize,
     /// How many fragments were sent to this peer so far.
     sent: u64,
     /// The time that an acknowledgement takes, smoothed.
     round_trip: Duration,
-    silence: Duration,
+    rto: Duration,
     /// Start of the retransmission timer: the last acknowledgement or timeout.
-    heard: Instant,
+    acked: Instant,
     /// Whether nothing was acknowledged since the last timeout. The peer may just be busy, with a
     /// full buffer, so only part of a window is resent.
-    is_hushed: bool,
+    is_backing_off: bool,
 }
 
 /// A summary of a peer's queued messages, which avoids scanning them.
 #[derive(Default)]
-struct Books {
+struct QueueSummary {
     /// The messages' fingerprints, to detect duplicates.
-    known: HashSet<Name>,
+    known: HashSet<Fingerprint>,
     /// The messages' total length.
     kept: usize,
     /// Number of messages longer than [`SHORT`].
@@ -95,22 +95,22 @@ struct Books {
 }
 
 /// A message's source, destination and checksum. Collisions have a chance of one in 4 billion.
-type Name = (Id, Id, u32);
+type Fingerprint = (Id, Id, u32);
 
 /// A message being sent. Invariant: each fragment below `next` is acknowledged, in `flying` or in
 /// `missing`.
 struct Message {
     whole: Fragment,
     bytes: Vec<u8>,
-    born: Instant,
+    queued_at: Instant,
     /// Index of the first fragment that was never sent.
     next: u32,
-    flying: Vec<Flying>,
+    flying: Vec<InFlight>,
     missing: Vec<u32>,
 }
 
-struct Flying {
-    place: u32,
+struct InFlight {
+    index: u32,
     /// Sequence number among all fragments sent to the peer.
     order: u64,
     at: Instant,
@@ -118,23 +118,23 @@ struct Flying {
     again: bool,
 }
 
-impl Large {
+impl Fragmenter {
     pub fn new(limits: Limits, nonce: u64) -> Self {
-        let (peers, fitted, datagram) = Default::default();
-        Self { limits, nonce, started: 0, kept: 0, peers, fitted, datagram }
+        let (peers, peer_limits, datagram) = Default::default();
+        Self { limits, nonce, started: 0, kept: 0, peers, peer_limits, datagram }
     }
 
     /// Sets the maximum datagram size and the window for a peer, in bytes.
-    pub fn fit(&mut self, to: SocketAddr, size: usize, window: usize) {
+    pub fn set_limits(&mut self, to: SocketAddr, size: usize, window: usize) {
         // The cast is safe: `size` is between 256 and 65,507.
         let (fragment, window) = ((size - FRAGMENT_HEADER) as u16, window.min(self.limits.window));
-        let before = self.fitted.insert(to, Limits { fragment, window, ..self.limits });
+        let before = self.peer_limits.insert(to, Limits { fragment, window, ..self.limits });
         let has_changed = before.unwrap_or(self.limits).fragment != fragment;
         let Some(peer) = self.peers.get_mut(&to).filter(|_| has_changed) else { return };
         for message in &mut peer.messages {
             if message.whole.size > fragment || message.next == 0 {
                 peer.in_flight -= message.flying_bytes();
-                message.begin_anew();
+                message.restart();
                 (message.whole.size, message.whole.number) = (fragment, self.started);
                 self.started += 1;
             }
@@ -143,7 +143,7 @@ impl Large {
 
     /// Drops the limits of addresses that `is_known` rejects.
     pub fn retain(&mut self, is_known: impl Fn(SocketAddr) -> bool) {
-        self.fitted.retain(|to, _| is_known(*to));
+        self.peer_limits.retain(|to, _| is_known(*to));
     }
 
     /// Queues a message, and sends what the window allows. A duplicate of a queued message is
@@ -154,26 +154,27 @@ impl Large {
         (src, dst): (Id, Id),
         bytes: Vec<u8>,
         now: Instant,
-        counters: &Tally,
+        counters: &AtomicCounters,
         send: &mut dyn FnMut(&mut [u8], SocketAddr),
     ) {
         let checksum = crc32fast::hash(&bytes);
         let name = (src, dst, checksum);
         let peer = self.peers.get(&to);
-        if peer.is_some_and(|peer| peer.books.known.contains(&name)) {
+        if peer.is_some_and(|peer| peer.summary.known.contains(&name)) {
             return;
         }
         let share = self.limits.kept / SHARE;
         let is_over = peer.is_some_and(|peer| {
-            let is_silent = peer.silence >= LONGEST_SILENCE;
-            peer.books.kept + bytes.len() > if is_silent { share } else { self.limits.kept - share }
+            let is_silent = peer.rto >= MAX_RTO;
+            peer.summary.kept + bytes.len()
+                > if is_silent { share } else { self.limits.kept - share }
         });
         if self.kept + bytes.len() > self.limits.kept || is_over {
             add(&counters.large_given_up, 1);
             return;
         }
         self.kept += bytes.len();
-        let limits = self.fitted.get(&to).unwrap_or(&self.limits);
+        let limits = self.peer_limits.get(&to).unwrap_or(&self.limits);
         let whole = Fragment {
             src,
             dst,
@@ -183,32 +184,38 @@ impl Large {
             total: bytes.len() as u32,
             checksum,
             size: limits.fragment,
-            place: 0,
+            index: 0,
         };
         self.started += 1;
         let peer = self.peers.entry(to).or_insert_with(|| Peer {
             messages: VecDeque::new(),
-            books: Books::default(),
+            summary: QueueSummary::default(),
             in_flight: 0,
             sent: 0,
             round_trip: Duration::ZERO,
-            silence: self.limits.repeat,
-            heard: now,
-            is_hushed: false,
+            rto: self.limits.repeat,
+            acked: now,
+            is_backing_off: false,
         });
         if peer.messages.is_empty() {
-            peer.heard = now;
+            peer.acked = now;
         }
         let lets_by = |message: &Message| {
-            let waited = now.saturating_duration_since(message.born);
-            message.bytes.len() > SHORT && waited < self.limits.patience / OVERTAKES
+            let waited = now.saturating_duration_since(message.queued_at);
+            message.bytes.len() > SHORT && waited < self.limits.timeout / OVERTAKES
         };
-        let overtakes = bytes.len() <= SHORT && peer.books.long > 0;
-        let place = overtakes.then(|| peer.messages.iter().position(lets_by)).flatten();
-        let message =
-            Message { whole, bytes, born: now, next: 0, flying: Vec::new(), missing: Vec::new() };
-        peer.books.enter(&message);
-        peer.messages.insert(place.unwrap_or(peer.messages.len()), message);
+        let overtakes = bytes.len() <= SHORT && peer.summary.long > 0;
+        let index = overtakes.then(|| peer.messages.iter().position(lets_by)).flatten();
+        let message = Message {
+            whole,
+            bytes,
+            queued_at: now,
+            next: 0,
+            flying: Vec::new(),
+            missing: Vec::new(),
+        };
+        peer.summary.insert(&message);
+        peer.messages.insert(index.unwrap_or(peer.messages.len()), message);
         peer.pump(to, limits, &mut self.datagram, now, counters, send);
     }
 
@@ -218,7 +225,7 @@ impl Large {
         from: SocketAddr,
         acknowledgement: &Acknowledgement<'_>,
         now: Instant,
-        counters: &Tally,
+        counters: &AtomicCounters,
         send: &mut dyn FnMut(&mut [u8], SocketAddr),
     ) {
         if acknowledgement.nonce != self.nonce {
@@ -239,18 +246,18 @@ impl Large {
             round_trip = first.map(|flying| now.saturating_duration_since(flying.at)).min();
             self.kept -= message.bytes.len();
             peer.in_flight -= message.flying_bytes();
-            peer.books.strike(message);
+            peer.summary.remove(message);
             peer.messages.remove(at);
-            peer.hear(now, round_trip, &self.limits);
+            peer.on_ack(now, round_trip, &self.limits);
         } else {
-            let (mut heard, mut newest) = (false, 0);
+            let (mut acked, mut newest) = (false, 0);
             let mut landed = 0;
             let whole = message.whole;
             message.flying.retain(|flying| {
-                let covered = acknowledgement.covers(flying.place);
+                let covered = acknowledgement.covers(flying.index);
                 if covered {
-                    heard = true;
-                    landed += length(&whole, flying.place);
+                    acked = true;
+                    landed += length(&whole, flying.index);
                     // The acknowledgement of a retransmitted fragment may be for its first copy, so
                     // it shows neither the round trip nor reordering.
                     if !flying.again {
@@ -260,21 +267,21 @@ impl Large {
                 }
                 !covered
             });
-            message.missing.retain(|place| !acknowledgement.covers(*place));
-            if heard {
+            message.missing.retain(|index| !acknowledgement.covers(*index));
+            if acked {
                 message.flying.retain(|flying| {
                     let overtaken = flying.order + OVERTAKEN < newest;
                     if overtaken {
-                        landed += length(&whole, flying.place);
-                        message.missing.push(flying.place);
+                        landed += length(&whole, flying.index);
+                        message.missing.push(flying.index);
                     }
                     !overtaken
                 });
                 peer.in_flight -= landed;
-                peer.hear(now, round_trip, &self.limits);
+                peer.on_ack(now, round_trip, &self.limits);
             }
         }
-        let limits = self.fitted.get(&from).unwrap_or(&self.limits);
+        let limits = self.peer_limits.get(&from).unwrap_or(&self.limits);
         peer.pump(from, limits, &mut self.datagram, now, counters, send);
     }
 
@@ -282,48 +289,48 @@ impl Large {
     pub fn tick(
         &mut self,
         now: Instant,
-        counters: &Tally,
+        counters: &AtomicCounters,
         send: &mut dyn FnMut(&mut [u8], SocketAddr),
     ) {
         for (to, peer) in &mut self.peers {
-            let Peer { messages, books, in_flight, .. } = peer;
+            let Peer { messages, summary, in_flight, .. } = peer;
             messages.retain(|message| {
-                let keep = now.saturating_duration_since(message.born) < self.limits.patience;
+                let keep = now.saturating_duration_since(message.queued_at) < self.limits.timeout;
                 if !keep {
                     self.kept -= message.bytes.len();
-                    books.strike(message);
+                    summary.remove(message);
                     *in_flight -= message.flying_bytes();
                     add(&counters.large_given_up, 1);
                 }
                 keep
             });
-            if peer.in_flight > 0 && now.saturating_duration_since(peer.heard) >= peer.silence {
+            if peer.in_flight > 0 && now.saturating_duration_since(peer.acked) >= peer.rto {
                 for message in &mut peer.messages {
-                    let flying = message.flying.drain(..).map(|flying| flying.place);
+                    let flying = message.flying.drain(..).map(|flying| flying.index);
                     message.missing.extend(flying);
                 }
-                (peer.in_flight, peer.is_hushed) = (0, true);
-                peer.silence = (peer.silence * 2).min(LONGEST_SILENCE);
-                peer.heard = now;
+                (peer.in_flight, peer.is_backing_off) = (0, true);
+                peer.rto = (peer.rto * 2).min(MAX_RTO);
+                peer.acked = now;
             } else {
-                peer.miss(now);
+                peer.detect_losses(now);
             }
-            let limits = self.fitted.get(to).unwrap_or(&self.limits);
+            let limits = self.peer_limits.get(to).unwrap_or(&self.limits);
             peer.pump(*to, limits, &mut self.datagram, now, counters, send);
         }
         // Keep idle peers for a while, to reuse their round-trip estimates.
         self.peers.retain(|_, peer| {
-            let idle = now.saturating_duration_since(peer.heard);
+            let idle = now.saturating_duration_since(peer.acked);
             !peer.messages.is_empty() || idle < REMEMBERED
         });
     }
 
     /// Resends all messages from the start, because the peer has restarted and lost their
     /// fragments. (Without encryption, restarts go unnoticed and these messages expire.)
-    pub fn begin_anew(&mut self, peer: SocketAddr) {
+    pub fn restart(&mut self, peer: SocketAddr) {
         let Some(peer) = self.peers.get_mut(&peer) else { return };
-        (peer.in_flight, peer.silence) = (0, self.limits.repeat);
-        peer.messages.iter_mut().for_each(Message::begin_anew);
+        (peer.in_flight, peer.rto) = (0, self.limits.repeat);
+        peer.messages.iter_mut().for_each(Message::restart);
     }
 
     /// Returns whether any message is still unacknowledged.
@@ -340,10 +347,10 @@ impl Peer {
         limits: &Limits,
         datagram: &mut Vec<u8>,
         now: Instant,
-        counters: &Tally,
+        counters: &AtomicCounters,
         send: &mut dyn FnMut(&mut [u8], SocketAddr),
     ) {
-        let window = if self.is_hushed { limits.window / 4 } else { limits.window };
+        let window = if self.is_backing_off { limits.window / 4 } else { limits.window };
         for message in &mut self.messages {
             // The window must fit in an acknowledgement's bitmap.
             let window = window.clamp(1, usize::from(message.whole.size) * BITMAP * 8);
@@ -351,8 +358,8 @@ impl Peer {
                 if self.in_flight >= window {
                     return;
                 }
-                let (place, again) = match message.missing.pop() {
-                    Some(place) => (place, true),
+                let (index, again) = match message.missing.pop() {
+                    Some(index) => (index, true),
                     None if message.next < message.whole.count() => {
                         message.next += 1;
                         (message.next - 1, false)
@@ -361,14 +368,14 @@ impl Peer {
                 };
                 datagram.clear();
                 wire::begin(datagram, Kind::Fragment, limits.cluster);
-                Fragment { place, ..message.whole }.write(datagram);
-                let start = place as usize * usize::from(message.whole.size);
-                let length = length(&message.whole, place);
+                Fragment { index, ..message.whole }.write(datagram);
+                let start = index as usize * usize::from(message.whole.size);
+                let length = length(&message.whole, index);
                 datagram.extend_from_slice(&message.bytes[start..start + length]);
                 send(datagram, to);
                 add(&counters.fragments_sent, 1);
                 add(&counters.fragments_repeated, u64::from(again));
-                message.flying.push(Flying { place, order: self.sent, at: now, again });
+                message.flying.push(InFlight { index, order: self.sent, at: now, again });
                 self.in_flight += length;
                 self.sent += 1;
             }
@@ -376,15 +383,15 @@ impl Peer {
     }
 
     /// Marks old unacknowledged fragments as lost, even if the peer acknowledges others.
-    fn miss(&mut self, now: Instant) {
-        let Peer { messages, in_flight, silence, .. } = self;
-        let patience = LOST.max(*silence);
+    fn detect_losses(&mut self, now: Instant) {
+        let Peer { messages, in_flight, rto, .. } = self;
+        let timeout = LOST.max(*rto);
         for Message { whole, flying, missing, .. } in messages {
             flying.retain(|flying| {
-                let is_lost = now.saturating_duration_since(flying.at) >= patience;
+                let is_lost = now.saturating_duration_since(flying.at) >= timeout;
                 if is_lost {
-                    *in_flight -= length(whole, flying.place);
-                    missing.push(flying.place);
+                    *in_flight -= length(whole, flying.index);
+                    missing.push(flying.index);
                 }
                 !is_lost
             });
@@ -394,25 +401,25 @@ impl Peer {
     /// Updates the retransmission timeout after an acknowledgement. Without a round-trip sample, it
     /// stays backed off (Karn & Partridge, SIGCOMM '87). Otherwise a slow peer would get everything
     /// twice, and slow down further.
-    fn hear(&mut self, now: Instant, round_trip: Option<Duration>, limits: &Limits) {
-        (self.heard, self.is_hushed) = (now, false);
+    fn on_ack(&mut self, now: Instant, round_trip: Option<Duration>, limits: &Limits) {
+        (self.acked, self.is_backing_off) = (now, false);
         if let Some(round_trip) = round_trip {
             let before = if self.round_trip.is_zero() { round_trip } else { self.round_trip };
             self.round_trip = (before * 7 + round_trip) / 8;
-            let longest = LONGEST_SILENCE.max(limits.repeat);
-            self.silence = (self.round_trip * 4).clamp(limits.repeat, longest);
+            let longest = MAX_RTO.max(limits.repeat);
+            self.rto = (self.round_trip * 4).clamp(limits.repeat, longest);
         }
     }
 }
 
-impl Books {
-    fn enter(&mut self, message: &Message) {
+impl QueueSummary {
+    fn insert(&mut self, message: &Message) {
         self.known.insert(message.name());
         self.kept += message.bytes.len();
         self.long += usize::from(message.bytes.len() > SHORT);
     }
 
-    fn strike(&mut self, message: &Message) {
+    fn remove(&mut self, message: &Message) {
         self.known.remove(&message.name());
         self.kept -= message.bytes.len();
         self.long -= usize::from(message.bytes.len() > SHORT);
@@ -420,25 +427,25 @@ impl Books {
 }
 
 impl Message {
-    fn begin_anew(&mut self) {
+    fn restart(&mut self) {
         self.next = 0;
         self.flying.clear();
         self.missing.clear();
     }
 
-    fn name(&self) -> Name {
+    fn name(&self) -> Fingerprint {
         (self.whole.src, self.whole.dst, self.whole.checksum)
     }
 
     fn flying_bytes(&self) -> usize {
-        let lengths = (self.flying.iter()).map(|flying| length(&self.whole, flying.place));
+        let lengths = (self.flying.iter()).map(|flying| length(&self.whole, flying.index));
         lengths.sum()
     }
 }
 
 /// Returns the payload length of the fragment with this index.
-fn length(whole: &Fragment, place: u32) -> usize {
-    let offset = place * u32::from(whole.size);
+fn length(whole: &Fragment, index: u32) -> usize {
+    let offset = index * u32::from(whole.size);
     (whole.total - offset).min(u32::from(whole.size)) as usize
 }
 
@@ -455,12 +462,12 @@ mod tests {
             fragment: FRAGMENT as u16,
             window: 4 * FRAGMENT,
             kept: 1 << 24,
-            patience: Duration::from_secs(4),
+            timeout: Duration::from_secs(4),
             repeat: Duration::from_secs(1),
         };
-        let mut large = Large::new(limits, 7);
+        let mut large = Fragmenter::new(limits, 7);
         let (begun, to) = (Instant::now(), "127.0.0.1:1".parse().unwrap());
-        let counters = Tally::default();
+        let counters = AtomicCounters::default();
         let mut sent = VecDeque::new();
         for (number, (length, after)) in lengths.iter().enumerate() {
             let (ids, bytes) = ((Id::from(1), Id::from(2)), vec![number as u8; *length]);
@@ -507,7 +514,7 @@ mod tests {
             fragment: FRAGMENT as u16,
             window: 64 * FRAGMENT,
             kept: 100 * FRAGMENT,
-            patience: Duration::from_secs(4),
+            timeout: Duration::from_secs(4),
             repeat: Duration::from_millis(20),
         }
     }
@@ -519,13 +526,13 @@ mod tests {
     impl Out {
         fn send(&mut self, datagram: &mut [u8], to: SocketAddr) {
             let (fragment, _) = Fragment::read(&datagram[wire::HEADER..]).unwrap();
-            self.0.push((fragment.number, fragment.place, to));
+            self.0.push((fragment.number, fragment.index, to));
         }
     }
 
     #[test]
     fn a_lost_fragment_is_repeated_while_other_messages_arrive() {
-        let (mut large, counters) = (Large::new(limits(), 7), Tally::default());
+        let (mut large, counters) = (Fragmenter::new(limits(), 7), AtomicCounters::default());
         let (begun, to) = (Instant::now(), "127.0.0.1:1".parse().unwrap());
         let (mut out, ids) = (Out::default(), (Id::from(1), Id::from(2)));
         large.start(to, ids, vec![0; 2 * FRAGMENT], begun, &counters, &mut |it, to| {
@@ -549,7 +556,7 @@ mod tests {
     /// The peer takes 60 ms per fragment, and the minimum retransmission timeout is 20 ms.
     #[test]
     fn a_slow_peer_does_not_get_everything_twice() {
-        let (mut large, counters) = (Large::new(limits(), 7), Tally::default());
+        let (mut large, counters) = (Fragmenter::new(limits(), 7), AtomicCounters::default());
         let (begun, to) = (Instant::now(), "127.0.0.1:1".parse().unwrap());
         let (mut out, (src, dst)) = (Out::default(), (Id::from(1), Id::from(2)));
         for number in 0..100_u64 {
@@ -569,29 +576,29 @@ mod tests {
 
     #[test]
     fn a_peer_that_begins_anew_gets_all_of_a_message() {
-        let (mut large, counters) = (Large::new(limits(), 7), Tally::default());
+        let (mut large, counters) = (Fragmenter::new(limits(), 7), AtomicCounters::default());
         let (now, to) = (Instant::now(), "127.0.0.1:1".parse().unwrap());
         let (mut out, (src, dst)) = (Out::default(), (Id::from(1), Id::from(2)));
         let mut send = |it: &mut [u8], to| out.send(it, to);
         large.start(to, (src, dst), vec![0; 3 * FRAGMENT], now, &counters, &mut send);
         let half = Acknowledgement { src, dst, nonce: 7, number: 0, below: 2, bitmap: &[] };
         large.acknowledged(to, &half, now, &counters, &mut send);
-        large.begin_anew(to);
+        large.restart(to);
         large.tick(now, &counters, &mut send);
-        let places: Vec<_> = out.0.iter().map(|(_, place, _)| *place).collect();
-        assert_eq!(places, [0, 1, 2, 0, 1, 2]);
+        let indexes: Vec<_> = out.0.iter().map(|(_, index, _)| *index).collect();
+        assert_eq!(indexes, [0, 1, 2, 0, 1, 2]);
     }
 
     #[test]
     fn a_message_whose_fragments_are_too_long_begins_again() {
-        let (mut large, counters) = (Large::new(limits(), 7), Tally::default());
+        let (mut large, counters) = (Fragmenter::new(limits(), 7), AtomicCounters::default());
         let (now, to) = (Instant::now(), "127.0.0.1:1".parse().unwrap());
         let (mut out, ids) = (Out::default(), (Id::from(1), Id::from(2)));
         let mut send = |it: &mut [u8], to| out.send(it, to);
         large.start(to, ids, vec![0; 2 * FRAGMENT], now, &counters, &mut send);
-        large.fit(to, FRAGMENT_HEADER + 700, usize::MAX);
+        large.set_limits(to, FRAGMENT_HEADER + 700, usize::MAX);
         large.tick(now, &counters, &mut send);
-        let sent: Vec<_> = out.0.iter().map(|(number, place, _)| (*number, *place)).collect();
+        let sent: Vec<_> = out.0.iter().map(|(number, index, _)| (*number, *index)).collect();
         assert_eq!(sent, [(0, 0), (0, 1), (1, 0), (1, 1), (1, 2)]);
     }
 
@@ -599,7 +606,7 @@ mod tests {
     fn a_peer_that_is_down_leaves_room_for_others() {
         // Three seconds of messages to the dead peer would fill this buffer.
         let limits = Limits { kept: 400 * FRAGMENT, ..limits() };
-        let (mut large, counters) = (Large::new(limits, 7), Tally::default());
+        let (mut large, counters) = (Fragmenter::new(limits, 7), AtomicCounters::default());
         let now = Instant::now();
         let late = now + Duration::from_secs(3);
         let [down, up] = ["127.0.0.1:1", "127.0.0.1:2"].map(|at| at.parse().unwrap());

@@ -24,7 +24,7 @@ pub(super) use self::size::BASE;
 use self::flow::Flow;
 use self::size::Search;
 use super::probe::Probe;
-use super::troubles::plain;
+use super::troubles::normalize;
 
 /// The socket operations that a path needs.
 pub(super) trait Sender {
@@ -37,27 +37,27 @@ pub(super) trait Sender {
     /// Sends a probe or an echo.
     fn probe(&self, probe: &Probe, to: SocketAddr);
     /// Sets the datagram size and window for fragmented messages to a peer.
-    fn fit(&self, to: SocketAddr, size: usize, window: usize);
+    fn set_limits(&self, to: SocketAddr, size: usize, window: usize);
 }
 
 /// Delay before MTU discovery starts on a new path, since a few messages are not worth it.
-const AT_FIRST: Duration = Duration::from_millis(250);
+const DISCOVERY_DELAY: Duration = Duration::from_millis(250);
 /// How long the path MTU keeps being probed after the last large datagram.
 const IN_USE: Duration = Duration::from_secs(10);
 /// How long to wait for a padded probe's echo, beyond a round trip, once the next probe is
 /// answered.
 const OVERTAKEN: Duration = Duration::from_millis(10);
 /// How long an echo is waited for, beyond two round trips.
-const SILENCE: Duration = Duration::from_millis(200);
+const ECHO_TIMEOUT: Duration = Duration::from_millis(200);
 /// Probe interval while flow control holds datagrams.
-const AGAIN: Duration = Duration::from_millis(20);
+const PROBE_INTERVAL: Duration = Duration::from_millis(20);
 /// Echoes that take longer than this are ignored.
 const STALE: Duration = Duration::from_secs(5);
 /// Unanswered probes after which a live peer is assumed not to support them.
 const IGNORED: u8 = 5;
 /// The round trip that windows are sized for. They scale up with a longer one, where most data is
 /// in transit and not in the peer's buffer.
-const NEAR: Duration = Duration::from_millis(2);
+const BASE_ROUND_TRIP: Duration = Duration::from_millis(2);
 
 /// A node's paths, by normalized peer address.
 #[derive(Default)]
@@ -105,14 +105,14 @@ struct Trial {
 
 impl Paths {
     /// Returns or creates the path to a peer. `ids` are the source and destination for its probes.
-    pub fn to(&self, to: SocketAddr, ids: (Id, Id), carrier: &impl Sender) -> Arc<Path> {
-        let new = || Arc::new(Path::new(to, ids, carrier));
-        Arc::clone(self.lock().entry(plain(to)).or_insert_with(new))
+    pub fn to(&self, to: SocketAddr, ids: (Id, Id), shared: &impl Sender) -> Arc<Path> {
+        let new = || Arc::new(Path::new(to, ids, shared));
+        Arc::clone(self.lock().entry(normalize(to)).or_insert_with(new))
     }
 
     /// Returns the path to a peer, if something was sent there.
     pub fn get(&self, to: SocketAddr) -> Option<Arc<Path>> {
-        self.lock().get(&plain(to)).cloned()
+        self.lock().get(&normalize(to)).cloned()
     }
 
     pub fn all(&self) -> Vec<Arc<Path>> {
@@ -132,11 +132,11 @@ impl Paths {
 
 impl Path {
     /// Creates a path, assuming until the first echo that the peer's buffer is as large as ours.
-    fn new(to: SocketAddr, ids: (Id, Id), carrier: &impl Sender) -> Self {
-        let (now, share) = (Instant::now(), carrier.buffer() / 2);
+    fn new(to: SocketAddr, ids: (Id, Id), shared: &impl Sender) -> Self {
+        let (now, share) = (Instant::now(), shared.buffer() / 2);
         let state = State {
             ids,
-            search: Search::new(carrier.mtu()),
+            search: Search::new(shared.mtu()),
             flow: Flow::new(share / 2, now),
             origin: (now, fastrand::u64(..)),
             asked: now,
@@ -174,24 +174,24 @@ impl Path {
     }
 
     /// Records that a message is being fragmented, which keeps MTU discovery active.
-    pub fn cuts(&self, ids: (Id, Id), now: Instant) {
+    pub fn note_fragmented(&self, ids: (Id, Id), now: Instant) {
         let mut state = self.lock();
         (state.ids, state.wanted) = (ids, Some(now));
     }
 
     /// Sends the queued datagrams that flow control allows, and any due probes.
-    pub fn pump(&self, carrier: &impl Sender) {
-        self.lock().pump(self.to, carrier, Instant::now());
+    pub fn pump(&self, shared: &impl Sender) {
+        self.lock().pump(self.to, shared, Instant::now());
     }
 
     /// Sends all queued datagrams at shutdown, since no more echoes will be received.
-    pub fn close(&self, carrier: &impl Sender) {
+    pub fn close(&self, shared: &impl Sender) {
         self.lock().flow.stop_waiting();
-        self.pump(carrier);
+        self.pump(shared);
     }
 
     /// Updates the round trip, window and MTU from a probe's echo.
-    pub fn echoed(&self, echo: &Probe, carrier: &impl Sender) {
+    pub fn echoed(&self, echo: &Probe, shared: &impl Sender) {
         let (mut state, now) = (self.lock(), Instant::now());
         let round_trip = Duration::from_micros(state.number(now).wrapping_sub(echo.number));
         if round_trip > STALE {
@@ -199,7 +199,8 @@ impl Path {
         }
         let shortest = state.round_trip.map_or(round_trip, |before| before.min(round_trip));
         (state.round_trip, state.answers, state.ignored) = (Some(shortest), true, 0);
-        let share = (f64::from(echo.share) * shortest.div_duration_f64(NEAR).max(1.0)) as usize;
+        let share =
+            (f64::from(echo.share) * shortest.div_duration_f64(BASE_ROUND_TRIP).max(1.0)) as usize;
         state.flow.echoed(echo.mark, share / 2, now);
         let length = echo.length as usize;
         state.search.passed(length, now);
@@ -212,18 +213,18 @@ impl Path {
                 state.trial = None;
             }
         }
-        state.pump(self.to, carrier, now);
-        self.publish(state, share, carrier, now);
+        state.pump(self.to, shared, now);
+        self.publish(state, share, shared, now);
     }
 
     /// Sends due datagrams and probes. Returns whether another tick is needed soon.
-    pub fn tick(&self, is_heard: bool, carrier: &impl Sender, now: Instant) -> bool {
+    pub fn tick(&self, is_heard: bool, shared: &impl Sender, now: Instant) -> bool {
         let mut state = self.lock();
         state.is_heard |= is_heard;
-        state.pump(self.to, carrier, now);
-        let is_probing = state.try_sizes(self.to, carrier, now);
+        state.pump(self.to, shared, now);
+        let is_probing = state.try_sizes(self.to, shared, now);
         let is_busy = is_probing || state.flow.is_waiting();
-        self.publish(state, self.share.load(Relaxed), carrier, now);
+        self.publish(state, self.share.load(Relaxed), shared, now);
         is_busy
     }
 
@@ -236,7 +237,7 @@ impl Path {
         now: Instant,
     ) {
         let (peer, mtu) = (self.to, by.mtu());
-        match state.search.news(now) {
+        match state.search.take_change(now) {
             Some(passes) if passes < mtu => tracing::warn!(
                 %peer, passes, mtu,
                 "the path MTU to this peer is smaller than `mtu`: sending shorter datagrams"
@@ -249,7 +250,7 @@ impl Path {
         let before = (self.size.swap(size, Relaxed), self.share.swap(share, Relaxed));
         drop(state);
         if before != (size, share) {
-            by.fit(self.to, self.size(), self.window());
+            by.set_limits(self.to, self.size(), self.window());
         }
     }
 
@@ -260,23 +261,29 @@ impl Path {
 }
 
 impl State {
-    fn pump(&mut self, to: SocketAddr, carrier: &impl Sender, now: Instant) {
+    fn pump(&mut self, to: SocketAddr, shared: &impl Sender, now: Instant) {
         loop {
-            if self.flow.wants_mark() || self.flow.is_waiting() && now >= self.asked + AGAIN {
-                self.probe(Probe::SHORT, to, carrier, now);
+            if self.flow.wants_mark()
+                || self.flow.is_waiting() && now >= self.asked + PROBE_INTERVAL
+            {
+                self.probe(Probe::SHORT, to, shared, now);
             }
             let Some(mut datagram) = self.flow.release(now) else { return };
-            carrier.send(&mut datagram, to);
+            shared.send(&mut datagram, to);
         }
     }
 
     /// Finishes a timed-out MTU test, and starts the next if due. Returns whether discovery is
     /// active.
-    fn try_sizes(&mut self, to: SocketAddr, carrier: &impl Sender, now: Instant) -> bool {
+    fn try_sizes(&mut self, to: SocketAddr, shared: &impl Sender, now: Instant) -> bool {
         if let Some(Trial { size, at, is_overtaken }) = self.trial {
             let round_trip = self.round_trip.unwrap_or_default();
             if now
-                < at + if is_overtaken { round_trip + OVERTAKEN } else { 2 * round_trip + SILENCE }
+                < at + if is_overtaken {
+                    round_trip + OVERTAKEN
+                } else {
+                    2 * round_trip + ECHO_TIMEOUT
+                }
             {
                 return true;
             }
@@ -291,12 +298,12 @@ impl State {
         if !(is_wanted || is_there && self.search.is_open()) {
             return false;
         }
-        if now >= self.origin.0 + AT_FIRST
+        if now >= self.origin.0 + DISCOVERY_DELAY
             && let Some(size) = self.search.candidate(now)
         {
             let size = Some(size).filter(|_| self.answers);
             for length in size.into_iter().chain([Probe::SHORT]) {
-                self.probe(length, to, carrier, now);
+                self.probe(length, to, shared, now);
             }
             (self.trial, self.is_heard) =
                 (Some(Trial { size, at: now, is_overtaken: false }), false);
@@ -304,10 +311,10 @@ impl State {
         true
     }
 
-    fn probe(&mut self, length: usize, to: SocketAddr, carrier: &impl Sender, now: Instant) {
+    fn probe(&mut self, length: usize, to: SocketAddr, shared: &impl Sender, now: Instant) {
         let ((src, dst), number, mark) = (self.ids, self.number(now), self.flow.mark());
         let length = length as u32;
-        carrier.probe(&Probe { src, dst, is_echo: false, number, length, mark, share: 0 }, to);
+        shared.probe(&Probe { src, dst, is_echo: false, number, length, mark, share: 0 }, to);
         self.asked = now;
     }
 

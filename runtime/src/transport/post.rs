@@ -14,20 +14,20 @@ use stateright::actor::Id;
 
 use super::book::Reader;
 use super::bundle::Bundle;
-use super::counters::{Tally, add};
-use super::large::Large;
+use super::counters::{AtomicCounters, add};
+use super::large::Fragmenter;
 use super::lossy::LossyLink;
 use super::path::{Admitted, Path, Paths, Sender};
 use super::probe::Probe;
 use super::request::Request;
-use super::seal::Seals;
-use super::troubles::{Trouble, Troubles};
-use super::wire::{self, HEADER, Kind, Refusal};
+use super::seal::Sessions;
+use super::troubles::{ErrorTable, PeerErrorKind};
+use super::wire::{self, HEADER, Kind, Rejection};
 use crate::codec;
 use crate::driver::Outbox;
 
 /// The socket and state that a node's outboxes and its receiver share.
-pub(super) struct Carrier {
+pub(super) struct SharedSocket {
     pub cluster: u64,
     pub mtu: usize,
     pub largest: usize,
@@ -37,19 +37,19 @@ pub(super) struct Carrier {
     pub paths: Paths,
     /// Whether any path has pending probes or queued datagrams.
     pub is_pacing: AtomicBool,
-    pub seals: Seals,
+    pub sessions: Sessions,
     pub lossy: Option<LossyLink>,
-    pub counters: Tally,
-    pub troubles: Troubles,
+    pub counters: AtomicCounters,
+    pub troubles: ErrorTable,
     /// The latest greeting of each peer.
     pub greetings: Mutex<HashMap<SocketAddr, Vec<u8>>>,
     /// This node's new greeting, until the receiver picks it up.
-    pub news: Mutex<Option<Vec<u8>>>,
-    pub large: Mutex<Large>,
+    pub new_greeting: Mutex<Option<Vec<u8>>>,
+    pub large: Mutex<Fragmenter>,
     pub listener: OnceLock<Listener>,
 }
 
-impl Sender for Carrier {
+impl Sender for SharedSocket {
     fn mtu(&self) -> usize {
         self.mtu
     }
@@ -59,19 +59,19 @@ impl Sender for Carrier {
     }
 
     fn send(&self, datagram: &mut [u8], to: SocketAddr) {
-        Carrier::send(self, datagram, to);
+        SharedSocket::send(self, datagram, to);
     }
 
     fn probe(&self, probe: &Probe, to: SocketAddr) {
-        Carrier::probe(self, probe, to);
+        SharedSocket::probe(self, probe, to);
     }
 
-    fn fit(&self, to: SocketAddr, size: usize, window: usize) {
-        self.large().fit(to, size, window);
+    fn set_limits(&self, to: SocketAddr, size: usize, window: usize) {
+        self.large().set_limits(to, size, window);
     }
 }
 
-impl Carrier {
+impl SharedSocket {
     /// Encrypts a datagram in place, and sends it. It is dropped if the peer has no session.
     pub fn send(&self, datagram: &mut [u8], to: SocketAddr) {
         if self.seal(datagram, to) {
@@ -88,7 +88,7 @@ impl Carrier {
     /// fail.
     pub fn probe(&self, probe: &Probe, to: SocketAddr) {
         let mut datagram = probe.datagram(self.cluster);
-        if self.seals.seal(&mut datagram, to)
+        if self.sessions.seal(&mut datagram, to)
             && let Ok(length) = self.transmit(&datagram, to)
         {
             self.count(to, Ok(length));
@@ -123,7 +123,7 @@ impl Carrier {
 
     /// Encrypts a datagram. Returns `false`, and counts a loss, if the peer has no session.
     fn seal(&self, datagram: &mut [u8], to: SocketAddr) -> bool {
-        let is_sealed = self.seals.seal(datagram, to);
+        let is_sealed = self.sessions.seal(datagram, to);
         if !is_sealed {
             add(&self.counters.no_link, 1);
         }
@@ -139,24 +139,24 @@ impl Carrier {
             }
             Err(error) => {
                 add(&self.counters.send_failed, 1);
-                self.troubles.note(to, Trouble::of(&error), to);
+                self.troubles.note(to, PeerErrorKind::of(&error), to);
             }
         }
     }
 
     /// Counts a rejected incoming datagram.
-    pub fn refuse(&self, from: SocketAddr, refusal: Refusal) {
+    pub fn refuse(&self, from: SocketAddr, rejection: Rejection) {
         let counters = &self.counters;
-        let (counter, trouble) = match refusal {
-            Refusal::Foreign => (&counters.foreign, Trouble::Foreign),
-            Refusal::OtherVersion => (&counters.foreign, Trouble::OtherVersion),
-            Refusal::OtherCluster => (&counters.other_cluster, Trouble::OtherCluster),
-            Refusal::Damaged => (&counters.damaged, Trouble::Damaged),
-            Refusal::OtherKey => (&counters.other_key, Trouble::OtherKey),
-            Refusal::Forged => (&counters.forged, Trouble::Forged),
-            Refusal::NoLink => (&counters.of_no_link, Trouble::NoLink),
-            Refusal::Late => return add(&counters.of_no_link, 1),
-            Refusal::Exchanged => return add(&counters.other_key, 1),
+        let (counter, trouble) = match rejection {
+            Rejection::Foreign => (&counters.foreign, PeerErrorKind::Foreign),
+            Rejection::OtherVersion => (&counters.foreign, PeerErrorKind::OtherVersion),
+            Rejection::OtherCluster => (&counters.other_cluster, PeerErrorKind::OtherCluster),
+            Rejection::Damaged => (&counters.damaged, PeerErrorKind::Damaged),
+            Rejection::OtherKey => (&counters.other_key, PeerErrorKind::OtherKey),
+            Rejection::Forged => (&counters.forged, PeerErrorKind::Forged),
+            Rejection::NoLink => (&counters.of_no_link, PeerErrorKind::NoLink),
+            Rejection::Late => return add(&counters.of_no_link, 1),
+            Rejection::RotatingKey => return add(&counters.other_key, 1),
         };
         add(counter, 1);
         self.troubles.note(from, trouble, from);
@@ -168,28 +168,28 @@ impl Carrier {
     }
 
     /// Ignores lock poisoning, since a greeting is replaced in one assignment.
-    pub fn news(&self) -> MutexGuard<'_, Option<Vec<u8>>> {
-        self.news.lock().unwrap_or_else(PoisonError::into_inner)
+    pub fn new_greeting(&self) -> MutexGuard<'_, Option<Vec<u8>>> {
+        self.new_greeting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Ignores lock poisoning, since no update can panic halfway.
-    pub fn large(&self) -> MutexGuard<'_, Large> {
+    pub fn large(&self) -> MutexGuard<'_, Fragmenter> {
         self.large.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The request handler. A [`Post`] never calls it, and so stays unwind safe.
+/// The request handler. A [`UdpOutbox`] never calls it, and so stays unwind safe.
 type Listener = AssertUnwindSafe<Box<dyn Fn(Request) + Send + Sync>>;
 
 /// An outbox that sends over UDP. Each actor has its own, and all share the node's socket.
 ///
 /// Messages are encoded straight into their peer's datagram. That is sent at the next flush,
 /// earlier if a batch fills up, or later if flow control holds it.
-pub struct Post<Msg> {
-    carrier: Arc<Carrier>,
+pub struct UdpOutbox<Msg> {
+    shared: Arc<SharedSocket>,
     book: Reader,
     /// Where each `Id`'s peer is in `peers`.
-    places: hashbrown::HashMap<Id, usize>,
+    indexes: hashbrown::HashMap<Id, usize>,
     peers: Vec<Peer>,
     bundle: Bundle,
     msg: PhantomData<fn(Msg)>,
@@ -203,73 +203,73 @@ struct Peer {
     ids: Option<(Id, Id)>,
 }
 
-impl<Msg> Post<Msg> {
-    pub(super) fn new(carrier: Arc<Carrier>, book: Reader) -> Self {
-        let (places, peers, bundle) = Default::default();
-        Self { carrier, book, places, peers, bundle, msg: PhantomData }
+impl<Msg> UdpOutbox<Msg> {
+    pub(super) fn new(shared: Arc<SharedSocket>, book: Reader) -> Self {
+        let (indexes, peers, bundle) = Default::default();
+        Self { shared, book, indexes, peers, bundle, msg: PhantomData }
     }
 
-    fn place(&mut self, src: Id, dst: Id) -> Option<usize> {
-        if let Some(place) = self.places.get(&dst) {
-            return Some(*place);
+    fn index(&mut self, src: Id, dst: Id) -> Option<usize> {
+        if let Some(index) = self.indexes.get(&dst) {
+            return Some(*index);
         }
         let address = self.book.address(dst)?;
         let known = self.peers.iter().position(|peer| peer.path.to == address);
-        let place = known.unwrap_or_else(|| {
-            let path = self.carrier.paths.to(address, (src, dst), &*self.carrier);
-            let datagram = Vec::with_capacity(self.carrier.mtu);
+        let index = known.unwrap_or_else(|| {
+            let path = self.shared.paths.to(address, (src, dst), &*self.shared);
+            let datagram = Vec::with_capacity(self.shared.mtu);
             self.peers.push(Peer { path, datagram, ids: None });
             self.peers.len() - 1
         });
-        self.places.insert(dst, place);
-        Some(place)
+        self.indexes.insert(dst, index);
+        Some(index)
     }
 }
 
-impl<Msg: Serialize> Outbox<Msg> for Post<Msg> {
+impl<Msg: Serialize> Outbox<Msg> for UdpOutbox<Msg> {
     fn send(&mut self, src: Id, dst: Id, msg: Msg) {
-        let Some(place) = self.place(src, dst) else {
-            add(&self.carrier.counters.no_address, 1);
+        let Some(index) = self.index(src, dst) else {
+            add(&self.shared.counters.no_address, 1);
             return;
         };
-        let carrier = &*self.carrier;
-        let Peer { path, datagram, ids } = &mut self.peers[place];
+        let shared = &*self.shared;
+        let Peer { path, datagram, ids } = &mut self.peers[index];
         let (ids, size) = (*ids.insert((src, dst)), path.size());
         if datagram.is_empty() {
-            wire::begin(datagram, Kind::Messages, carrier.cluster);
+            wire::begin(datagram, Kind::Messages, shared.cluster);
         }
         let record = datagram.len();
         let message = wire::begin_record(datagram, src, dst);
         let encoded = codec::encode_into(&msg, datagram);
         let length = datagram.len() - message;
-        if encoded.is_err() || length > carrier.largest {
-            add(&carrier.counters.not_sendable, 1);
+        if encoded.is_err() || length > shared.largest {
+            add(&shared.counters.not_sendable, 1);
             datagram.truncate(if record == HEADER { 0 } else { record });
-            datagram.shrink_to(carrier.mtu.max(64 << 10));
+            datagram.shrink_to(shared.mtu.max(64 << 10));
             return;
         }
-        add(&carrier.counters.messages_sent, 1);
+        add(&shared.counters.messages_sent, 1);
         if HEADER + (datagram.len() - record) > size {
             // The message needs fragments. Send the earlier messages first, to mostly keep the
             // order.
             let bytes = datagram[message..].to_vec();
             datagram.truncate(record);
-            dispatch(carrier, &mut self.bundle, path, datagram, ids, false);
+            dispatch(shared, &mut self.bundle, path, datagram, ids, false);
             datagram.clear();
-            carrier.send_all(&mut self.bundle);
-            datagram.shrink_to(carrier.mtu.max(64 << 10));
-            add(&carrier.counters.large_sent, 1);
-            let mut send = |datagram: &mut [u8], to| carrier.send(datagram, to);
+            shared.send_all(&mut self.bundle);
+            datagram.shrink_to(shared.mtu.max(64 << 10));
+            add(&shared.counters.large_sent, 1);
+            let mut send = |datagram: &mut [u8], to| shared.send(datagram, to);
             let now = Instant::now();
-            path.cuts(ids, now);
-            carrier.large().start(path.to, ids, bytes, now, &carrier.counters, &mut send);
+            path.note_fragmented(ids, now);
+            shared.large().start(path.to, ids, bytes, now, &shared.counters, &mut send);
             return;
         }
         wire::end_record(datagram, message);
         if datagram.len() > size {
             // The new message does not fit: send the others, and start the next datagram with it.
             let end = datagram.len();
-            dispatch(carrier, &mut self.bundle, path, &mut datagram[..record], ids, true);
+            dispatch(shared, &mut self.bundle, path, &mut datagram[..record], ids, true);
             datagram.copy_within(record..end, HEADER);
             datagram.truncate(HEADER + end - record);
         }
@@ -278,18 +278,18 @@ impl<Msg: Serialize> Outbox<Msg> for Post<Msg> {
     fn flush(&mut self) {
         for Peer { path, datagram, ids } in &mut self.peers {
             if let Some(ids) = *ids {
-                dispatch(&self.carrier, &mut self.bundle, path, datagram, ids, false);
+                dispatch(&self.shared, &mut self.bundle, path, datagram, ids, false);
                 datagram.clear();
             }
         }
-        self.carrier.send_all(&mut self.bundle);
+        self.shared.send_all(&mut self.bundle);
         for Peer { path, ids, .. } in &mut self.peers {
             if ids.take().is_some() {
-                path.pump(&*self.carrier);
+                path.pump(&*self.shared);
             }
         }
         if self.book.refresh() {
-            self.places.clear();
+            self.indexes.clear();
             self.peers.clear();
         }
     }
@@ -297,7 +297,7 @@ impl<Msg: Serialize> Outbox<Msg> for Post<Msg> {
 
 /// Adds a non-empty datagram to the batch, unless flow control queues or drops it.
 fn dispatch(
-    carrier: &Carrier,
+    shared: &SharedSocket,
     bundle: &mut Bundle,
     path: &Path,
     datagram: &mut [u8],
@@ -308,12 +308,12 @@ fn dispatch(
         return;
     }
     match path.admit(datagram, ids, is_full) {
-        Admitted::Now => carrier.send_with(bundle, datagram, path.to),
+        Admitted::Now => shared.send_with(bundle, datagram, path.to),
         Admitted::Later => {
             // Flush the batch, so that the queued datagram cannot overtake it.
-            carrier.send_all(bundle);
-            carrier.is_pacing.store(true, Ordering::Relaxed);
+            shared.send_all(bundle);
+            shared.is_pacing.store(true, Ordering::Relaxed);
         }
-        Admitted::Never => add(&carrier.counters.send_failed, 1),
+        Admitted::Never => add(&shared.counters.send_failed, 1),
     }
 }

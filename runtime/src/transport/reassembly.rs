@@ -25,7 +25,7 @@ type Name = (u64, u64);
 pub(super) struct Reassembly {
     per_peer: usize,
     in_total: usize,
-    patience: Duration,
+    timeout: Duration,
     peers: HashMap<SocketAddr, Peer>,
     held: usize,
 }
@@ -51,7 +51,7 @@ struct Partial {
 
 /// The result of receiving a fragment.
 #[derive(Debug)]
-pub(super) enum Taken {
+pub(super) enum FragmentOutcome {
     /// The fragment was stored, and the message is still incomplete.
     Kept,
     /// The fragment completed this message.
@@ -59,14 +59,14 @@ pub(super) enum Taken {
     /// The completed message has a wrong checksum.
     Damaged,
     /// The fragment is a duplicate.
-    Useless,
+    Duplicate,
     /// The buffer is full, or the fragment contradicts earlier ones.
     Refused,
 }
 
 impl Reassembly {
-    pub fn new(per_peer: usize, in_total: usize, patience: Duration) -> Self {
-        Self { per_peer, in_total, patience, peers: HashMap::new(), held: 0 }
+    pub fn new(per_peer: usize, in_total: usize, timeout: Duration) -> Self {
+        Self { per_peer, in_total, timeout, peers: HashMap::new(), held: 0 }
     }
 
     /// Adds a fragment that [`Fragment::read`] has validated.
@@ -76,28 +76,28 @@ impl Reassembly {
         fragment: &Fragment,
         bytes: &[u8],
         now: Instant,
-    ) -> Taken {
+    ) -> FragmentOutcome {
         let name = (fragment.nonce, fragment.number);
         let peer = self.peers.entry(from).or_default();
         if peer.completed.contains(&name) {
-            return Taken::Useless;
+            return FragmentOutcome::Duplicate;
         }
         let known = peer.partial.get(&name);
         if let Some(partial) = known {
-            let first = Fragment { place: fragment.place, ..partial.fragment };
+            let first = Fragment { index: fragment.index, ..partial.fragment };
             if first != *fragment {
-                return Taken::Refused;
+                return FragmentOutcome::Refused;
             }
-            if fragment.place < partial.next || partial.ahead.contains_key(&fragment.place) {
-                return Taken::Useless;
+            if fragment.index < partial.next || partial.ahead.contains_key(&fragment.index) {
+                return FragmentOutcome::Duplicate;
             }
         }
-        let in_order = fragment.place == known.map_or(0, |partial| partial.next);
+        let in_order = fragment.index == known.map_or(0, |partial| partial.next);
         let cost = bytes.len()
             + if known.is_none() { OVERHEAD } else { 0 }
             + if in_order { 0 } else { AHEAD };
         if peer.held + cost > self.per_peer || self.held + cost > self.in_total {
-            return Taken::Refused;
+            return FragmentOutcome::Refused;
         }
         peer.held += cost;
         self.held += cost;
@@ -119,21 +119,21 @@ impl Reassembly {
                 partial.next += 1;
             }
         } else {
-            partial.ahead.insert(fragment.place, bytes.into());
+            partial.ahead.insert(fragment.index, bytes.into());
         }
         if partial.next < fragment.count() {
-            return Taken::Kept;
+            return FragmentOutcome::Kept;
         }
         let Some(partial) = peer.partial.remove(&name) else {
-            return Taken::Kept;
+            return FragmentOutcome::Kept;
         };
         peer.held -= partial.held;
         self.held -= partial.held;
         peer.remember(name);
         if crc32fast::hash(&partial.head) == fragment.checksum {
-            Taken::Complete(partial.head)
+            FragmentOutcome::Complete(partial.head)
         } else {
-            Taken::Damaged
+            FragmentOutcome::Damaged
         }
     }
 
@@ -152,8 +152,8 @@ impl Reassembly {
             return Some(fragment.count());
         }
         let partial = peer.partial.get(&name)?;
-        for place in partial.ahead.keys() {
-            let bit = (place - partial.next) as usize;
+        for index in partial.ahead.keys() {
+            let bit = (index - partial.next) as usize;
             if bit >= BITMAP * 8 {
                 break;
             }
@@ -170,7 +170,7 @@ impl Reassembly {
         let mut expired = 0;
         for peer in self.peers.values_mut() {
             peer.partial.retain(|_, partial| {
-                let keep = now.saturating_duration_since(partial.touched) < self.patience;
+                let keep = now.saturating_duration_since(partial.touched) < self.timeout;
                 if !keep {
                     expired += 1;
                     peer.held -= partial.held;
@@ -220,13 +220,13 @@ mod tests {
             total: message.len() as u32,
             checksum: crc32fast::hash(message),
             size: 200,
-            place: 0,
+            index: 0,
         };
-        let place = |(place, bytes): (usize, &[u8])| {
-            let place = place as u32;
-            (Fragment { place, ..whole }, bytes.to_vec())
+        let index = |(index, bytes): (usize, &[u8])| {
+            let index = index as u32;
+            (Fragment { index, ..whole }, bytes.to_vec())
         };
-        message.chunks(200).enumerate().map(place).collect()
+        message.chunks(200).enumerate().map(index).collect()
     }
 
     #[test]
@@ -243,11 +243,11 @@ mod tests {
             let mut complete = 0;
             for (fragment, bytes) in &pieces {
                 match reassembly.take(from, fragment, bytes, now) {
-                    Taken::Complete(whole) => {
+                    FragmentOutcome::Complete(whole) => {
                         assert_eq!(whole, message);
                         complete += 1;
                     }
-                    Taken::Kept | Taken::Useless => {}
+                    FragmentOutcome::Kept | FragmentOutcome::Duplicate => {}
                     other => panic!("{other:?}"),
                 }
             }
@@ -266,7 +266,7 @@ mod tests {
         let mut refused = 0;
         for number in 0..100 {
             for (fragment, bytes) in pieces(&message, number).iter().skip(1) {
-                if matches!(reassembly.take(from, fragment, bytes, now), Taken::Refused) {
+                if matches!(reassembly.take(from, fragment, bytes, now), FragmentOutcome::Refused) {
                     refused += 1;
                 }
                 assert!(reassembly.held <= 5000);
@@ -285,7 +285,13 @@ mod tests {
         let mut pieces = pieces(&[1; 400], 1);
         pieces[1].1[0] = 2;
         let now = Instant::now();
-        assert!(matches!(reassembly.take(from, &pieces[0].0, &pieces[0].1, now), Taken::Kept));
-        assert!(matches!(reassembly.take(from, &pieces[1].0, &pieces[1].1, now), Taken::Damaged));
+        assert!(matches!(
+            reassembly.take(from, &pieces[0].0, &pieces[0].1, now),
+            FragmentOutcome::Kept
+        ));
+        assert!(matches!(
+            reassembly.take(from, &pieces[1].0, &pieces[1].1, now),
+            FragmentOutcome::Damaged
+        ));
     }
 }

@@ -12,7 +12,7 @@ use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::{Duration, Instant};
 
-use super::seal::{Key, Way};
+use super::seal::{Key, SessionKey};
 use super::wire::{self, HEADER, Kind, LARGEST_DATAGRAM};
 
 /// Maximum length of a reply, to which requests are padded. It fits any IPv6 path.
@@ -73,7 +73,7 @@ impl Requester {
     /// # Errors
     /// When the request cannot be sent, nothing listens at that port, or no reply comes in time. A
     /// node with another key does not reply.
-    pub fn ask(&self, to: SocketAddr, bytes: &[u8], patience: Duration) -> io::Result<Vec<u8>> {
+    pub fn ask(&self, to: SocketAddr, bytes: &[u8], timeout: Duration) -> io::Result<Vec<u8>> {
         if HEADER + 2 + bytes.len() + SALT > LARGEST_DATAGRAM {
             return Err(io::Error::other("the request does not fit into a datagram"));
         }
@@ -86,7 +86,7 @@ impl Requester {
         socket.set_read_timeout(Some(REPEAT))?;
         let (salt, start, mut buffer) = (salt()?, Instant::now(), [0; 2048]);
         let mut sent: Option<Instant> = None;
-        while start.elapsed() < patience {
+        while start.elapsed() < timeout {
             if sent.is_none_or(|sent| sent.elapsed() >= REPEAT) {
                 for key in &self.keys {
                     socket.send(&seal(key, Kind::Request, (salt, 0), &body))?;
@@ -122,7 +122,7 @@ fn seal(key: &Key, kind: Kind, (salt, answered): (u128, u128), body: &[u8]) -> V
     let mut datagram = Vec::with_capacity(HEADER + body.len() + SALT);
     wire::begin(&mut datagram, kind, key.number().into());
     datagram.extend_from_slice(body);
-    Way::once(key, salt, answered).seal(&mut datagram, 0);
+    SessionKey::once(key, salt, answered).seal(&mut datagram, 0);
     datagram.extend_from_slice(&salt.to_le_bytes());
     datagram
 }
@@ -139,9 +139,9 @@ fn open<'k, 'd>(
     let (key, header) = keys
         .iter()
         .find_map(|key| Some((key, wire::header(datagram, key.number().into()).ok()?)))?;
-    let way = Way::once(key, salt, answered);
-    let way = Some(way).filter(|way| (header.kind, header.link) == (kind, way.name))?;
-    Some((key, salt, way.open(&header, datagram)?))
+    let cipher = SessionKey::once(key, salt, answered);
+    let cipher = Some(cipher).filter(|cipher| (header.kind, header.link) == (kind, cipher.name))?;
+    Some((key, salt, cipher.open(&header, datagram)?))
 }
 
 #[cfg(test)]

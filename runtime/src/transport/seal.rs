@@ -44,7 +44,7 @@
 //!
 //! # Key rotation
 //!
-//! Each key has its own sessions. A node with two keys ([`Seals::renew`]) runs handshakes with
+//! Each key has its own sessions. A node with two keys ([`Sessions::renew`]) runs handshakes with
 //! both, and uses the newest that the peer has answered. So no datagram is lost while nodes get the
 //! new key one by one.
 //!
@@ -67,27 +67,27 @@ use ring::hmac;
 use stateright::actor::Id;
 
 pub use self::key::Key;
-pub(super) use self::key::Way;
+pub(super) use self::key::SessionKey;
 
-use self::handshake::Side;
-use super::troubles::plain;
-use super::wire::{self, Call, HEADER, Kind, Refusal};
+use self::handshake::HandshakeState;
+use super::troubles::normalize;
+use super::wire::{self, HEADER, Handshake, Kind, Rejection};
 
 /// Initial retry interval of a handshake. It doubles with each retry.
-const REPEAT: Duration = Duration::from_millis(50);
+const FIRST_RETRY: Duration = Duration::from_millis(50);
 /// Delay from a successful handshake to the next one.
-const AGAIN: Duration = Duration::from_secs(2);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum retry interval of a handshake. Retries never stop.
-const LONGEST_REPEAT: Duration = Duration::from_secs(2);
+const MAX_RETRY: Duration = Duration::from_secs(2);
 /// Grace period after a restart, in which datagrams of an unknown session are expected.
-const SETTLES: Duration = Duration::from_secs(3);
+const RESTART_GRACE: Duration = Duration::from_secs(3);
 /// Length of an HMAC-SHA256 signature.
 const SIGNATURE: usize = 32;
 
 /// Encrypts and decrypts the datagrams of one transport.
-pub(super) struct Seals {
+pub(super) struct Sessions {
     cluster: u64,
-    start: u128,
+    boot_id: u128,
     /// Counter for datagram nonces and handshake challenges.
     numbers: AtomicU64,
     state: RwLock<State>,
@@ -96,13 +96,13 @@ pub(super) struct Seals {
 /// Invariant: each peer has one session per key, in the order of `keys`.
 struct State {
     /// The cluster keys, newest first. Empty if traffic is unencrypted.
-    keys: Vec<Known>,
-    peers: HashMap<SocketAddr, Vec<Link>>,
+    keys: Vec<ClusterKey>,
+    peers: HashMap<SocketAddr, Vec<Session>>,
     /// A local actor whose address the peers know, used as the source of handshakes.
     caller: Id,
 }
 
-struct Known {
+struct ClusterKey {
     key: Key,
     name: u32,
     signer: hmac::Key,
@@ -110,60 +110,60 @@ struct Known {
 
 /// The result of processing a handshake message.
 #[derive(Default)]
-pub(super) struct Heard {
+pub(super) struct HandshakeOutcome {
     /// The datagram to send back.
     pub answer: Option<Vec<u8>>,
     /// Whether a session was established.
-    pub is_made: bool,
+    pub is_established: bool,
     /// Whether the peer's boot id was unknown under every key, as after a restart.
     pub is_new: bool,
 }
 
 /// A session with one peer under one cluster key.
-struct Link {
-    side: Side,
+struct Session {
+    side: HandshakeState,
     /// The sending and receiving keys, once the peer's boot id is known.
-    ways: Option<(Way, Way)>,
+    ciphers: Option<(SessionKey, SessionKey)>,
     /// When the session was created, or a different boot id was last seen.
     since: Instant,
     /// When the next handshake is due, and the retry interval after it.
     next: (Instant, Duration),
 }
 
-impl From<&Key> for Known {
+impl From<&Key> for ClusterKey {
     fn from(key: &Key) -> Self {
         Self { key: key.clone(), name: key.number(), signer: key.signer() }
     }
 }
 
-impl Link {
-    fn new(question: u64, now: Instant) -> Self {
-        let side = Side { theirs: 0, asks: question };
-        Self { side, ways: None, since: now, next: (now, REPEAT) }
+impl Session {
+    fn new(first_challenge: u64, now: Instant) -> Self {
+        let side = HandshakeState { peer_boot_id: 0, challenge: first_challenge };
+        Self { side, ciphers: None, since: now, next: (now, FIRST_RETRY) }
     }
 
     /// Returns whether the peer is responsive: at most two consecutive handshakes were lost.
     fn answers(&self) -> bool {
-        self.ways.is_some() && self.next.1 <= REPEAT * 4
+        self.ciphers.is_some() && self.next.1 <= FIRST_RETRY * 4
     }
 
     /// Schedules the next handshake, given the state `before` the peer's latest message.
-    fn heard(&mut self, before: Side, now: Instant) {
-        self.next = match (before.asks, self.side.asks) {
+    fn reschedule(&mut self, before: HandshakeState, now: Instant) {
+        self.next = match (before.challenge, self.side.challenge) {
             (0, 0) => self.next,
-            (_, 0) => (now + AGAIN, REPEAT),
-            (0, _) => (now, REPEAT),
+            (_, 0) => (now + REFRESH_INTERVAL, FIRST_RETRY),
+            (0, _) => (now, FIRST_RETRY),
             _ => self.next,
         };
     }
 }
 
-impl Seals {
+impl Sessions {
     /// Creates a transport's session table. Without keys, datagrams only get a checksum.
-    pub fn new(cluster: u64, start: u128, keys: &[Key]) -> Self {
-        let keys = keys.iter().map(Known::from).collect();
+    pub fn new(cluster: u64, boot_id: u128, keys: &[Key]) -> Self {
+        let keys = keys.iter().map(ClusterKey::from).collect();
         let state = State { keys, peers: HashMap::new(), caller: Id::from(0) };
-        Self { cluster, start, numbers: AtomicU64::new(1), state: RwLock::new(state) }
+        Self { cluster, boot_id, numbers: AtomicU64::new(1), state: RwLock::new(state) }
     }
 
     /// Encrypts a datagram in place. Returns `false` if the peer has no session yet.
@@ -175,9 +175,9 @@ impl Seals {
             wire::close(datagram, 0, 0, &tag);
             return true;
         }
-        let mut links = state.peers.get(&plain(to)).into_iter().flatten();
-        let Some((way, _)) = links.find_map(|link| link.ways.as_ref()) else { return false };
-        way.seal(datagram, self.number());
+        let mut links = state.peers.get(&normalize(to)).into_iter().flatten();
+        let Some((cipher, _)) = links.find_map(|link| link.ciphers.as_ref()) else { return false };
+        cipher.seal(datagram, self.number());
         true
     }
 
@@ -186,37 +186,39 @@ impl Seals {
         &self,
         datagram: &'a mut [u8],
         from: SocketAddr,
-    ) -> Result<(Kind, &'a [u8]), Refusal> {
+    ) -> Result<(Kind, &'a [u8]), Rejection> {
         let header = wire::header(datagram, self.cluster)?;
         let state = self.read();
-        if header.kind == Kind::Call {
-            state.prove(datagram, from)?;
-            return Ok((Kind::Call, &datagram[HEADER..]));
+        if header.kind == Kind::Handshake {
+            state.verify_signature(datagram, from)?;
+            return Ok((Kind::Handshake, &datagram[HEADER..]));
         }
         if (header.link == 0) != state.keys.is_empty() {
-            return Err(Refusal::OtherKey);
+            return Err(Rejection::OtherKey);
         }
         if state.keys.is_empty() {
             let is_whole = header.tag == wire::checksum(datagram);
-            return is_whole.then_some((header.kind, &datagram[HEADER..])).ok_or(Refusal::Damaged);
+            return is_whole
+                .then_some((header.kind, &datagram[HEADER..]))
+                .ok_or(Rejection::Damaged);
         }
-        let Some(links) = state.peers.get(&plain(from)) else { return Err(Refusal::NoLink) };
-        let mut ways = links.iter().filter_map(|link| link.ways.as_ref());
-        if let Some((_, way)) = ways.find(|(_, way)| way.name == header.link) {
-            let opened = way.open(&header, datagram).ok_or(Refusal::Forged)?;
+        let Some(links) = state.peers.get(&normalize(from)) else { return Err(Rejection::NoLink) };
+        let mut ciphers = links.iter().filter_map(|link| link.ciphers.as_ref());
+        if let Some((_, cipher)) = ciphers.find(|(_, cipher)| cipher.name == header.link) {
+            let opened = cipher.open(&header, datagram).ok_or(Rejection::Forged)?;
             return Ok((header.kind, opened));
         }
-        let is_new = links.iter().any(|link| link.since.elapsed() < SETTLES);
-        Err(if is_new { Refusal::Late } else { Refusal::NoLink })
+        let is_new = links.iter().any(|link| link.since.elapsed() < RESTART_GRACE);
+        Err(if is_new { Rejection::Late } else { Rejection::NoLink })
     }
 
     /// Replaces the set of peers. `caller` is a local actor, used as the source of handshakes.
-    pub fn know(&self, peers: &[SocketAddr], caller: Id) {
+    pub fn set_peers(&self, peers: &[SocketAddr], caller: Id) {
         let (mut state, now) = (self.write(), Instant::now());
         let State { keys, peers: known, .. } = &mut *state;
         known.retain(|peer, _| peers.contains(peer));
         for peer in peers {
-            let links = || keys.iter().map(|_| Link::new(self.number(), now)).collect();
+            let links = || keys.iter().map(|_| Session::new(self.number(), now)).collect();
             known.entry(*peer).or_insert_with(links);
         }
         state.caller = caller;
@@ -234,11 +236,11 @@ impl Seals {
             let mut before: Vec<_> = known.iter().zip(links.drain(..)).collect();
             links.extend(keys.iter().map(|key| {
                 let stays = before.iter().position(|(known, _)| known.key == *key);
-                let stays = stays.map(|place| before.swap_remove(place).1);
-                stays.unwrap_or_else(|| Link::new(self.number(), now))
+                let stays = stays.map(|index| before.swap_remove(index).1);
+                stays.unwrap_or_else(|| Session::new(self.number(), now))
             }));
         }
-        *known = keys.iter().map(Known::from).collect();
+        *known = keys.iter().map(ClusterKey::from).collect();
     }
 
     /// Returns the keys, the newest first.
@@ -249,17 +251,18 @@ impl Seals {
     /// Returns the peers that have not answered lately, under any key.
     pub fn silent(&self) -> Vec<SocketAddr> {
         let state = self.read();
-        let is_silent = |links: &[Link]| !links.is_empty() && !links.iter().any(Link::answers);
+        let is_silent =
+            |links: &[Session]| !links.is_empty() && !links.iter().any(Session::answers);
         state.peers.iter().filter(|(_, links)| is_silent(links)).map(|(peer, _)| *peer).collect()
     }
 
     /// Returns when the next handshake is due, if any.
-    pub fn next_call(&self) -> Option<Instant> {
+    pub fn next_handshake(&self) -> Option<Instant> {
         self.read().peers.values().flatten().map(|link| link.next.0).min()
     }
 
     /// Sends the handshakes that are due.
-    pub fn call(&self, now: Instant, send: &mut dyn FnMut(&[u8], SocketAddr)) {
+    pub fn handshake(&self, now: Instant, send: &mut dyn FnMut(&[u8], SocketAddr)) {
         let mut state = self.write();
         let State { keys, peers, caller } = &mut *state;
         for (peer, links) in peers {
@@ -269,56 +272,58 @@ impl Seals {
                     continue;
                 }
                 link.side.ask(self.number());
-                link.next = (now + pause, (pause * 2).min(LONGEST_REPEAT));
-                let (src, start, asks) = (*caller, self.start, link.side.asks);
-                let call = Call { src, key: known.name, start, asks, answers: (0, 0) };
-                send(&self.sign(known, &call), *peer);
+                link.next = (now + pause, (pause * 2).min(MAX_RETRY));
+                let (src, boot_id, challenge) = (*caller, self.boot_id, link.side.challenge);
+                let handshake =
+                    Handshake { src, key: known.name, boot_id, challenge, answers: (0, 0) };
+                send(&self.sign(known, &handshake), *peer);
             }
         }
     }
 
     /// Processes a handshake message whose signature and source address are already verified.
-    pub fn hear(&self, from: SocketAddr, call: &Call) -> Heard {
+    pub fn on_handshake(&self, from: SocketAddr, handshake: &Handshake) -> HandshakeOutcome {
         let (mut state, now) = (self.write(), Instant::now());
         let State { keys, peers, caller } = &mut *state;
-        let place = keys.iter().position(|known| known.name == call.key);
-        let (Some(place), Some(links)) = (place, peers.get_mut(&plain(from))) else {
-            return Heard::default();
+        let index = keys.iter().position(|known| known.name == handshake.key);
+        let (Some(index), Some(links)) = (index, peers.get_mut(&normalize(from))) else {
+            return HandshakeOutcome::default();
         };
-        let starts: Vec<_> = links.iter().map(|link| link.side.theirs).collect();
-        let known = &keys[place];
-        let link = &mut links[place];
+        let boot_ids: Vec<_> = links.iter().map(|link| link.side.peer_boot_id).collect();
+        let known = &keys[index];
+        let link = &mut links[index];
         let before = link.side;
-        let answer = link.side.hear(self.start, call, self.number());
-        link.heard(before, now);
-        if call.start != before.theirs {
+        let answer = link.side.on_handshake(self.boot_id, handshake, self.number());
+        link.reschedule(before, now);
+        if handshake.boot_id != before.peer_boot_id {
             link.since = now;
-            if link.side.asks != 0 {
+            if link.side.challenge != 0 {
                 // The peer has restarted or just got this key, so reset the backoff.
-                link.next = (link.next.0.min(now + REPEAT), REPEAT);
+                link.next = (link.next.0.min(now + FIRST_RETRY), FIRST_RETRY);
             }
         }
         // Also derive the keys again if a handshake under another cluster key has cleared them.
-        let is_answered = before.asks != 0 && link.side.asks == 0;
-        let is_made = link.side.theirs != before.theirs || is_answered && link.ways.is_none();
-        if is_made {
-            let (mine, theirs) = (self.start, link.side.theirs);
-            let way = |from, to| Way::new(&known.key, from, to);
-            link.ways = Some((way(mine, theirs), way(theirs, mine)));
+        let is_answered = before.challenge != 0 && link.side.challenge == 0;
+        let is_established =
+            link.side.peer_boot_id != before.peer_boot_id || is_answered && link.ciphers.is_none();
+        if is_established {
+            let (mine, peer_boot_id) = (self.boot_id, link.side.peer_boot_id);
+            let cipher = |from, to| SessionKey::new(&known.key, from, to);
+            link.ciphers = Some((cipher(mine, peer_boot_id), cipher(peer_boot_id, mine)));
             // Sessions with a different boot id under other keys are now obsolete.
-            for other in links.iter_mut().filter(|other| other.side.theirs != theirs) {
-                (other.ways, other.next) = (None, (now, REPEAT));
+            for other in links.iter_mut().filter(|other| other.side.peer_boot_id != peer_boot_id) {
+                (other.ciphers, other.next) = (None, (now, FIRST_RETRY));
             }
         }
-        let answer = answer.map(|answer| self.sign(known, &Call { src: *caller, ..answer }));
-        let is_new = is_made && !starts.contains(&links[place].side.theirs);
-        Heard { answer, is_made, is_new }
+        let answer = answer.map(|answer| self.sign(known, &Handshake { src: *caller, ..answer }));
+        let is_new = is_established && !boot_ids.contains(&links[index].side.peer_boot_id);
+        HandshakeOutcome { answer, is_established, is_new }
     }
 
-    fn sign(&self, known: &Known, call: &Call) -> Vec<u8> {
-        let mut datagram = Vec::with_capacity(HEADER + Call::LENGTH + SIGNATURE);
-        wire::begin(&mut datagram, Kind::Call, self.cluster);
-        call.write(&mut datagram);
+    fn sign(&self, known: &ClusterKey, handshake: &Handshake) -> Vec<u8> {
+        let mut datagram = Vec::with_capacity(HEADER + Handshake::LENGTH + SIGNATURE);
+        wire::begin(&mut datagram, Kind::Handshake, self.cluster);
+        handshake.write(&mut datagram);
         let signature = hmac::sign(&known.signer, &datagram);
         datagram.extend_from_slice(signature.as_ref());
         datagram
@@ -341,19 +346,19 @@ impl Seals {
 
 impl State {
     /// Verifies that a handshake message is signed with one of the cluster keys.
-    fn prove(&self, datagram: &[u8], from: SocketAddr) -> Result<(), Refusal> {
-        const SAID: usize = HEADER + Call::LENGTH;
-        if datagram.len() != SAID + SIGNATURE {
-            return Err(Refusal::Damaged);
+    fn verify_signature(&self, datagram: &[u8], from: SocketAddr) -> Result<(), Rejection> {
+        const SIGNED_LEN: usize = HEADER + Handshake::LENGTH;
+        if datagram.len() != SIGNED_LEN + SIGNATURE {
+            return Err(Rejection::Damaged);
         }
-        let (said, signature) = datagram.split_at(SAID);
-        let key = Call::read(&said[HEADER..])?.key;
+        let (signed, signature) = datagram.split_at(SIGNED_LEN);
+        let key = Handshake::read(&signed[HEADER..])?.key;
         let Some(known) = self.keys.iter().find(|known| known.name == key) else {
-            let mut links = self.peers.get(&plain(from)).into_iter().flatten();
-            let answers = links.any(Link::answers);
-            return Err(if answers { Refusal::Exchanged } else { Refusal::OtherKey });
+            let mut links = self.peers.get(&normalize(from)).into_iter().flatten();
+            let answers = links.any(Session::answers);
+            return Err(if answers { Rejection::RotatingKey } else { Rejection::OtherKey });
         };
-        hmac::verify(&known.signer, said, signature).map_err(|_| Refusal::Forged)
+        hmac::verify(&known.signer, signed, signature).map_err(|_| Rejection::Forged)
     }
 }
 
@@ -363,21 +368,21 @@ mod tests {
     use crate::transport::wire::CLEAR;
 
     /// Returns two transports that have completed a handshake, with their addresses.
-    fn linked() -> [(Seals, SocketAddr); 2] {
+    fn linked() -> [(Sessions, SocketAddr); 2] {
         let keys = [Key::from_bytes([1; 32])];
         let at = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
-        let nodes = [(1, 2), (2, 1)].map(|(mine, theirs)| {
-            let seals = Seals::new(9, u128::from(mine), &keys);
-            seals.know(&[at(theirs)], Id::from(usize::from(mine)));
-            (seals, at(mine))
+        let nodes = [(1, 2), (2, 1)].map(|(mine, peer_boot_id)| {
+            let sessions = Sessions::new(9, u128::from(mine), &keys);
+            sessions.set_peers(&[at(peer_boot_id)], Id::from(usize::from(mine)));
+            (sessions, at(mine))
         });
-        let mut said = Vec::new();
-        nodes[0].0.call(Instant::now(), &mut |call, _| said.push(call.to_vec()));
+        let mut signed = Vec::new();
+        nodes[0].0.handshake(Instant::now(), &mut |handshake, _| signed.push(handshake.to_vec()));
         let mut to = 1;
-        while let Some(mut call) = said.pop() {
-            let ((seals, _), (_, from)) = (&nodes[to], &nodes[1 - to]);
-            let (_, body) = seals.open(&mut call, *from).unwrap();
-            said.extend(seals.hear(*from, &Call::read(body).unwrap()).answer);
+        while let Some(mut handshake) = signed.pop() {
+            let ((sessions, _), (_, from)) = (&nodes[to], &nodes[1 - to]);
+            let (_, body) = sessions.open(&mut handshake, *from).unwrap();
+            signed.extend(sessions.on_handshake(*from, &Handshake::read(body).unwrap()).answer);
             to = 1 - to;
         }
         nodes
@@ -386,25 +391,26 @@ mod tests {
     /// Nodes reload their key files at different times. That is no error while they share a key.
     #[test]
     fn a_question_with_a_key_of_its_own_is_no_wonder_while_another_key_is_shared() {
-        let refusal = |receiver: &Seals, from, key| {
-            let stranger = Seals::new(9, 1, &[Key::from_bytes([key; 32])]);
-            let call = Call { src: Id::from(1), key: 0, start: 1, asks: 1, answers: (0, 0) };
+        let rejection = |receiver: &Sessions, from, key| {
+            let stranger = Sessions::new(9, 1, &[Key::from_bytes([key; 32])]);
+            let handshake =
+                Handshake { src: Id::from(1), key: 0, boot_id: 1, challenge: 1, answers: (0, 0) };
             let known = &stranger.read().keys[0];
-            let mut call = stranger.sign(known, &Call { key: known.name, ..call });
-            receiver.open(&mut call, from).map(|_| ())
+            let mut handshake = stranger.sign(known, &Handshake { key: known.name, ..handshake });
+            receiver.open(&mut handshake, from).map(|_| ())
         };
         let [(_, at), (receiver, _)] = linked();
-        assert_eq!(refusal(&receiver, at, 1), Ok(()));
-        assert_eq!(refusal(&receiver, at, 2), Err(Refusal::Exchanged));
+        assert_eq!(rejection(&receiver, at, 1), Ok(()));
+        assert_eq!(rejection(&receiver, at, 2), Err(Rejection::RotatingKey));
         let elsewhere = SocketAddr::from(([127, 0, 0, 1], 9));
-        assert_eq!(refusal(&receiver, elsewhere, 2), Err(Refusal::OtherKey));
+        assert_eq!(rejection(&receiver, elsewhere, 2), Err(Rejection::OtherKey));
         // Once the peer drops the shared key, its unanswered handshakes are soon noticed.
-        let mut now = Instant::now() + AGAIN;
+        let mut now = Instant::now() + REFRESH_INTERVAL;
         for _ in 0..4 {
-            receiver.call(now, &mut |_, _| {});
-            now += AGAIN;
+            receiver.handshake(now, &mut |_, _| {});
+            now += REFRESH_INTERVAL;
         }
-        assert_eq!(refusal(&receiver, at, 2), Err(Refusal::OtherKey));
+        assert_eq!(rejection(&receiver, at, 2), Err(Rejection::OtherKey));
     }
 
     fn datagram(length: usize) -> Vec<u8> {
@@ -433,20 +439,20 @@ mod tests {
     fn what_sealing_and_opening_a_datagram_costs() {
         let [(sender, at), (receiver, there)] = linked();
         for length in [100, 1400, 60_000] {
-            let (plain, rounds) = (datagram(length), 200_000_000 / (length as u32 + 2000));
-            let mut buffer = plain.clone();
+            let (normalize, rounds) = (datagram(length), 200_000_000 / (length as u32 + 2000));
+            let mut buffer = normalize.clone();
             let mut time = |what: &str, run: &mut dyn FnMut(&mut Vec<u8>)| {
                 let best = (0..7).map(|_| {
-                    let start = Instant::now();
+                    let boot_id = Instant::now();
                     (0..rounds / 7).for_each(|_| run(&mut buffer));
-                    start.elapsed() / (rounds / 7)
+                    boot_id.elapsed() / (rounds / 7)
                 });
                 println!("{length} bytes: {what} {:?}", best.min().unwrap_or_default());
             };
-            time("copied", &mut |buffer| buffer.copy_from_slice(&plain));
+            time("copied", &mut |buffer| buffer.copy_from_slice(&normalize));
             time("checksum", &mut |buffer| assert_ne!(wire::checksum(buffer), [1; 16]));
             time("sealed", &mut |buffer| assert!(sender.seal(buffer, there)));
-            let mut sealed = plain.clone();
+            let mut sealed = normalize.clone();
             assert!(sender.seal(&mut sealed, there));
             time("copied and opened", &mut |buffer| {
                 buffer.copy_from_slice(&sealed);

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 /// Why a datagram was rejected or could not be sent.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
-pub enum Trouble {
+pub enum PeerErrorKind {
     /// The datagram belongs to another protocol.
     Foreign,
     /// The datagram has another wire version.
@@ -44,11 +44,11 @@ pub enum Trouble {
 
 /// Statistics of one kind of error for one peer.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub struct Troubled {
+pub struct PeerErrors {
     /// The peer's address; `None` for all addresses that are not in the address book.
     pub peer: Option<SocketAddr>,
     /// The kind of error.
-    pub trouble: Trouble,
+    pub trouble: PeerErrorKind,
     /// Number of affected datagrams.
     pub count: u64,
     /// Remote address of the last affected datagram.
@@ -57,7 +57,7 @@ pub struct Troubled {
     pub ago: Duration,
 }
 
-impl Trouble {
+impl PeerErrorKind {
     /// Classifies a send error.
     pub(super) fn of(error: &io::Error) -> Self {
         use io::ErrorKind::{
@@ -65,44 +65,46 @@ impl Trouble {
         };
         const TOO_LONG: i32 = rustix::io::Errno::MSGSIZE.raw_os_error();
         // Sending from a loopback address to a remote one gives `EINVAL`.
-        const NO_WAY: i32 = rustix::io::Errno::INVAL.raw_os_error();
+        const NO_ROUTE: i32 = rustix::io::Errno::INVAL.raw_os_error();
         match error.kind() {
             HostUnreachable | NetworkDown | NetworkUnreachable | AddrNotAvailable => {
-                Trouble::Unreachable
+                PeerErrorKind::Unreachable
             }
-            PermissionDenied => Trouble::Forbidden,
-            _ if error.raw_os_error() == Some(NO_WAY) => Trouble::Unreachable,
-            _ if error.raw_os_error() == Some(TOO_LONG) => Trouble::TooLong,
-            _ => Trouble::NotTaken,
+            PermissionDenied => PeerErrorKind::Forbidden,
+            _ if error.raw_os_error() == Some(NO_ROUTE) => PeerErrorKind::Unreachable,
+            _ if error.raw_os_error() == Some(TOO_LONG) => PeerErrorKind::TooLong,
+            _ => PeerErrorKind::NotTaken,
         }
     }
 
     /// Returns whether this is an error in sending, as opposed to receiving.
     pub fn is_sending(self) -> bool {
-        use Trouble::{Forbidden, NotTaken, TooLong, Unreachable};
+        use PeerErrorKind::{Forbidden, NotTaken, TooLong, Unreachable};
         matches!(self, Unreachable | Forbidden | TooLong | NotTaken)
     }
 }
 
-impl Display for Trouble {
+impl Display for PeerErrorKind {
     /// Writes a phrase that completes "N datagrams …".
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Trouble::Foreign => "come from another program",
-            Trouble::OtherVersion => "have the wire format of another version",
-            Trouble::OtherCluster => "carry another cluster id, or incompatible settings",
-            Trouble::Damaged => "are damaged",
-            Trouble::OtherKey => "are not encrypted with this node's key",
-            Trouble::Forged => "fail authentication",
-            Trouble::NoLink => "belong to a session from before this node restarted, or are forged",
-            Trouble::Undecodable => "contain messages that this version does not know",
-            Trouble::WrongSource => {
+            PeerErrorKind::Foreign => "come from another program",
+            PeerErrorKind::OtherVersion => "have the wire format of another version",
+            PeerErrorKind::OtherCluster => "carry another cluster id, or incompatible settings",
+            PeerErrorKind::Damaged => "are damaged",
+            PeerErrorKind::OtherKey => "are not encrypted with this node's key",
+            PeerErrorKind::Forged => "fail authentication",
+            PeerErrorKind::NoLink => {
+                "belong to a session from before this node restarted, or are forged"
+            }
+            PeerErrorKind::Undecodable => "contain messages that this version does not know",
+            PeerErrorKind::WrongSource => {
                 "do not come from the sender's address in this node's cluster file"
             }
-            Trouble::Unreachable => "could not be sent: there is no route",
-            Trouble::Forbidden => "could not be sent: permission denied",
-            Trouble::TooLong => "could not be sent: they are too long for the network",
-            Trouble::NotTaken => "could not be sent: the operating system refused them",
+            PeerErrorKind::Unreachable => "could not be sent: there is no route",
+            PeerErrorKind::Forbidden => "could not be sent: permission denied",
+            PeerErrorKind::TooLong => "could not be sent: they are too long for the network",
+            PeerErrorKind::NotTaken => "could not be sent: the operating system refused them",
         })
     }
 }
@@ -110,12 +112,12 @@ impl Display for Trouble {
 /// The error table: at most one entry per kind for each peer, and for all unknown addresses
 /// together.
 #[derive(Default)]
-pub(super) struct Troubles(Mutex<State>);
+pub(super) struct ErrorTable(Mutex<State>);
 
 #[derive(Default)]
 struct State {
     known: HashSet<SocketAddr>,
-    entries: HashMap<(Option<SocketAddr>, Trouble), Entry>,
+    entries: HashMap<(Option<SocketAddr>, PeerErrorKind), Entry>,
 }
 
 struct Entry {
@@ -124,37 +126,37 @@ struct Entry {
     at: Instant,
 }
 
-impl Troubles {
+impl ErrorTable {
     /// Replaces the set of peers, and clears errors from before an address became a peer.
-    pub fn know(&self, peers: impl IntoIterator<Item = SocketAddr>) {
+    pub fn set_peers(&self, peers: impl IntoIterator<Item = SocketAddr>) {
         let mut state = self.lock();
-        state.known = peers.into_iter().map(plain).collect();
+        state.known = peers.into_iter().map(normalize).collect();
         let State { known, entries } = &mut *state;
         entries.retain(|(peer, _), entry| match peer {
             Some(peer) => known.contains(peer),
-            None => !known.contains(&plain(entry.last)),
+            None => !known.contains(&normalize(entry.last)),
         });
     }
 
     /// Counts an error for `peer`. `last` is the datagram's actual remote address.
-    pub fn note(&self, peer: SocketAddr, trouble: Trouble, last: SocketAddr) {
+    pub fn note(&self, peer: SocketAddr, trouble: PeerErrorKind, last: SocketAddr) {
         let mut state = self.lock();
-        let peer = Some(plain(peer)).filter(|peer| state.known.contains(peer));
+        let peer = Some(normalize(peer)).filter(|peer| state.known.contains(peer));
         let at = Instant::now();
         let entry = state.entries.entry((peer, trouble)).or_insert(Entry { count: 0, last, at });
         (entry.count, entry.last, entry.at) = (entry.count.saturating_add(1), last, at);
     }
 
     /// Clears these kinds of error for a peer.
-    pub fn settle(&self, peer: SocketAddr, troubles: &[Trouble]) {
-        let peer = Some(plain(peer));
+    pub fn clear(&self, peer: SocketAddr, troubles: &[PeerErrorKind]) {
+        let peer = Some(normalize(peer));
         self.lock().entries.retain(|(of, trouble), _| *of != peer || !troubles.contains(trouble));
     }
 
     /// Returns all entries, sorted by peer and kind.
-    pub fn all(&self) -> Vec<Troubled> {
+    pub fn all(&self) -> Vec<PeerErrors> {
         let state = self.lock();
-        let entries = state.entries.iter().map(|((peer, trouble), entry)| Troubled {
+        let entries = state.entries.iter().map(|((peer, trouble), entry)| PeerErrors {
             peer: *peer,
             trouble: *trouble,
             count: entry.count,
@@ -173,7 +175,7 @@ impl Troubles {
 }
 
 /// Strips the IPv6 flow label and scope, which differ between the two ends.
-pub(super) fn plain(address: SocketAddr) -> SocketAddr {
+pub(super) fn normalize(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(address.ip(), address.port())
 }
 
@@ -184,25 +186,25 @@ mod tests {
     #[test]
     fn strangers_are_counted_as_one() {
         let at = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
-        let troubles = Troubles::default();
-        troubles.know([at(1), at(2)]);
+        let troubles = ErrorTable::default();
+        troubles.set_peers([at(1), at(2)]);
         for port in 1..=1000 {
-            troubles.note(at(port), Trouble::Foreign, at(port));
+            troubles.note(at(port), PeerErrorKind::Foreign, at(port));
         }
-        troubles.note(at(1), Trouble::WrongSource, at(77));
-        let said: Vec<_> = (troubles.all().iter())
+        troubles.note(at(1), PeerErrorKind::WrongSource, at(77));
+        let signed: Vec<_> = (troubles.all().iter())
             .map(|it| (it.peer, it.trouble, it.count, it.last.port()))
             .collect();
         let expected = [
-            (Some(at(1)), Trouble::Foreign, 1, 1),
-            (Some(at(1)), Trouble::WrongSource, 1, 77),
-            (Some(at(2)), Trouble::Foreign, 1, 2),
-            (None, Trouble::Foreign, 998, 1000),
+            (Some(at(1)), PeerErrorKind::Foreign, 1, 1),
+            (Some(at(1)), PeerErrorKind::WrongSource, 1, 77),
+            (Some(at(2)), PeerErrorKind::Foreign, 1, 2),
+            (None, PeerErrorKind::Foreign, 998, 1000),
         ];
-        assert_eq!(said, expected);
-        troubles.know([at(2)]);
+        assert_eq!(signed, expected);
+        troubles.set_peers([at(2)]);
         assert_eq!(troubles.all().len(), 2, "one that is in the book no more is forgotten");
-        troubles.know([at(2), at(1000)]);
+        troubles.set_peers([at(2), at(1000)]);
         assert_eq!(troubles.all().len(), 1, "and so is what a newcomer sent before it was in it");
     }
 
@@ -210,14 +212,14 @@ mod tests {
     fn what_the_system_says_is_told_apart() {
         use rustix::io::Errno;
         for (errno, trouble) in [
-            (Errno::NETUNREACH, Trouble::Unreachable),
-            (Errno::HOSTUNREACH, Trouble::Unreachable),
-            (Errno::INVAL, Trouble::Unreachable),
-            (Errno::PERM, Trouble::Forbidden),
-            (Errno::MSGSIZE, Trouble::TooLong),
-            (Errno::AGAIN, Trouble::NotTaken),
+            (Errno::NETUNREACH, PeerErrorKind::Unreachable),
+            (Errno::HOSTUNREACH, PeerErrorKind::Unreachable),
+            (Errno::INVAL, PeerErrorKind::Unreachable),
+            (Errno::PERM, PeerErrorKind::Forbidden),
+            (Errno::MSGSIZE, PeerErrorKind::TooLong),
+            (Errno::AGAIN, PeerErrorKind::NotTaken),
         ] {
-            assert_eq!(Trouble::of(&io::Error::from(errno)), trouble, "{errno:?}");
+            assert_eq!(PeerErrorKind::of(&io::Error::from(errno)), trouble, "{errno:?}");
             assert!(trouble.is_sending());
         }
     }

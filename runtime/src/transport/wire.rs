@@ -75,14 +75,14 @@ pub(super) enum Kind {
     Fragment = 2,
     Acknowledgement = 3,
     Greeting = 4,
-    Call = 5,
+    Handshake = 5,
     Request = 6,
     Reply = 7,
 }
 
 /// Why an incoming datagram is rejected.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(super) enum Refusal {
+pub(super) enum Rejection {
     /// The datagram belongs to another protocol.
     Foreign,
     /// The datagram has another wire version.
@@ -101,7 +101,7 @@ pub(super) enum Refusal {
     Late,
     /// The key is unknown, but that is not reported as a peer error: during a key rotation, the
     /// peer still answers under a shared key.
-    Exchanged,
+    RotatingKey,
 }
 
 /// The parsed header of a datagram.
@@ -130,28 +130,28 @@ pub(super) fn close(datagram: &mut [u8], link: u32, number: u64, tag: &[u8]) {
 }
 
 /// Parses the header, without authenticating the datagram.
-pub(super) fn header(datagram: &[u8], cluster: u64) -> Result<Header, Refusal> {
+pub(super) fn header(datagram: &[u8], cluster: u64) -> Result<Header, Rejection> {
     // Check the version before the length, since another version may have a shorter header.
     match datagram.strip_prefix(&MAGIC) {
         Some([VERSION, ..]) => {}
-        Some([_, ..]) => return Err(Refusal::OtherVersion),
-        _ => return Err(Refusal::Foreign),
+        Some([_, ..]) => return Err(Rejection::OtherVersion),
+        _ => return Err(Rejection::Foreign),
     }
-    let header: &[u8; HEADER] = datagram.first_chunk().ok_or(Refusal::Foreign)?;
+    let header: &[u8; HEADER] = datagram.first_chunk().ok_or(Rejection::Foreign)?;
     let kind = match header[5] {
         1 => Kind::Messages,
         2 => Kind::Fragment,
         3 => Kind::Acknowledgement,
         4 => Kind::Greeting,
-        5 => Kind::Call,
+        5 => Kind::Handshake,
         6 => Kind::Request,
         7 => Kind::Reply,
-        _ => return Err(Refusal::Damaged),
+        _ => return Err(Rejection::Damaged),
     };
     let mut fields = Fields(&header[6..]);
     let theirs = fields.u64()?;
-    if theirs != cluster && !matches!(kind, Kind::Greeting | Kind::Call) {
-        return Err(Refusal::OtherCluster);
+    if theirs != cluster && !matches!(kind, Kind::Greeting | Kind::Handshake) {
+        return Err(Rejection::OtherCluster);
     }
     Ok(Header { kind, link: fields.u32()?, number: fields.u64()?, tag: fields.array()? })
 }
@@ -193,7 +193,7 @@ pub(super) struct Record<'a> {
 }
 
 /// Parses the first record, and returns it with the remaining bytes.
-pub(super) fn record(bytes: &[u8]) -> Result<(Record<'_>, &[u8]), Refusal> {
+pub(super) fn record(bytes: &[u8]) -> Result<(Record<'_>, &[u8]), Rejection> {
     let mut fields = Fields(bytes);
     let (src, dst, length) = (fields.variable()?, fields.variable()?, fields.u16()?);
     let message = fields.take(usize::from(length))?;
@@ -210,7 +210,7 @@ pub(super) struct Fragment {
     pub total: u32,
     pub checksum: u32,
     pub size: u16,
-    pub place: u32,
+    pub index: u32,
 }
 
 impl Fragment {
@@ -226,11 +226,11 @@ impl Fragment {
         datagram.extend_from_slice(&self.total.to_le_bytes());
         datagram.extend_from_slice(&self.checksum.to_le_bytes());
         datagram.extend_from_slice(&self.size.to_le_bytes());
-        datagram.extend_from_slice(&self.place.to_le_bytes());
+        datagram.extend_from_slice(&self.index.to_le_bytes());
     }
 
     /// Parses a fragment, and validates its size, index and payload length.
-    pub fn read(bytes: &[u8]) -> Result<(Self, &[u8]), Refusal> {
+    pub fn read(bytes: &[u8]) -> Result<(Self, &[u8]), Rejection> {
         let mut fields = Fields(bytes);
         let fragment = Self {
             src: fields.id()?,
@@ -240,16 +240,16 @@ impl Fragment {
             total: fields.u32()?,
             checksum: fields.u32()?,
             size: fields.u16()?,
-            place: fields.u32()?,
+            index: fields.u32()?,
         };
-        if fragment.size < SMALLEST_FRAGMENT || fragment.place >= fragment.count() {
-            return Err(Refusal::Damaged);
+        if fragment.size < SMALLEST_FRAGMENT || fragment.index >= fragment.count() {
+            return Err(Rejection::Damaged);
         }
         // No overflow: the index is below the count, so the offset is below the total.
-        let offset = fragment.place * u32::from(fragment.size);
+        let offset = fragment.index * u32::from(fragment.size);
         let expected = (fragment.total - offset).min(u32::from(fragment.size));
         if fields.0.len() != expected as usize {
-            return Err(Refusal::Damaged);
+            return Err(Rejection::Damaged);
         }
         Ok((fragment, fields.0))
     }
@@ -276,7 +276,7 @@ impl<'a> Acknowledgement<'a> {
         datagram.extend_from_slice(self.bitmap);
     }
 
-    pub fn read(bytes: &'a [u8]) -> Result<Self, Refusal> {
+    pub fn read(bytes: &'a [u8]) -> Result<Self, Rejection> {
         let mut fields = Fields(bytes);
         let acknowledgement = Self {
             src: fields.id()?,
@@ -287,14 +287,14 @@ impl<'a> Acknowledgement<'a> {
             bitmap: fields.0,
         };
         if acknowledgement.bitmap.len() > BITMAP {
-            return Err(Refusal::Damaged);
+            return Err(Rejection::Damaged);
         }
         Ok(acknowledgement)
     }
 
     /// Returns whether the fragment with this index is acknowledged.
-    pub fn covers(&self, place: u32) -> bool {
-        match place.checked_sub(self.below) {
+    pub fn covers(&self, index: u32) -> bool {
+        match index.checked_sub(self.below) {
             None => true,
             Some(bit) => {
                 (self.bitmap.get(bit as usize / 8)).is_some_and(|byte| byte & (1 << (bit % 8)) != 0)
@@ -305,39 +305,39 @@ impl<'a> Acknowledgement<'a> {
 
 /// A handshake message.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
-pub(super) struct Call {
+pub(super) struct Handshake {
     /// An actor of the sending node.
     pub src: Id,
     /// Id of the signing key.
     pub key: u32,
     /// The sender's boot id.
-    pub start: u128,
+    pub boot_id: u128,
     /// The sender's challenge; 0 for none.
-    pub asks: u64,
+    pub challenge: u64,
     /// The boot id and challenge that this message answers; 0 for none.
     pub answers: (u128, u64),
 }
 
-impl Call {
+impl Handshake {
     /// Encoded length, without the signature.
     pub const LENGTH: usize = 60;
 
     pub fn write(&self, datagram: &mut Vec<u8>) {
         datagram.extend_from_slice(&id(self.src).to_le_bytes());
         datagram.extend_from_slice(&self.key.to_le_bytes());
-        datagram.extend_from_slice(&self.start.to_le_bytes());
-        datagram.extend_from_slice(&self.asks.to_le_bytes());
+        datagram.extend_from_slice(&self.boot_id.to_le_bytes());
+        datagram.extend_from_slice(&self.challenge.to_le_bytes());
         datagram.extend_from_slice(&self.answers.0.to_le_bytes());
         datagram.extend_from_slice(&self.answers.1.to_le_bytes());
     }
 
-    pub fn read(bytes: &[u8]) -> Result<Self, Refusal> {
+    pub fn read(bytes: &[u8]) -> Result<Self, Rejection> {
         let mut fields = Fields(bytes);
         Ok(Self {
             src: fields.id()?,
             key: fields.u32()?,
-            start: fields.array().map(u128::from_le_bytes)?,
-            asks: fields.u64()?,
+            boot_id: fields.array().map(u128::from_le_bytes)?,
+            challenge: fields.u64()?,
             answers: (fields.array().map(u128::from_le_bytes)?, fields.u64()?),
         })
     }
@@ -360,36 +360,36 @@ fn variable(datagram: &mut Vec<u8>, number: Id) {
 struct Fields<'a>(&'a [u8]);
 
 impl<'a> Fields<'a> {
-    fn take(&mut self, length: usize) -> Result<&'a [u8], Refusal> {
-        let (taken, rest) = self.0.split_at_checked(length).ok_or(Refusal::Damaged)?;
+    fn take(&mut self, length: usize) -> Result<&'a [u8], Rejection> {
+        let (taken, rest) = self.0.split_at_checked(length).ok_or(Rejection::Damaged)?;
         self.0 = rest;
         Ok(taken)
     }
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], Refusal> {
-        let (taken, rest) = self.0.split_first_chunk().ok_or(Refusal::Damaged)?;
+    fn array<const N: usize>(&mut self) -> Result<[u8; N], Rejection> {
+        let (taken, rest) = self.0.split_first_chunk().ok_or(Rejection::Damaged)?;
         self.0 = rest;
         Ok(*taken)
     }
 
-    fn u16(&mut self) -> Result<u16, Refusal> {
+    fn u16(&mut self) -> Result<u16, Rejection> {
         self.array().map(u16::from_le_bytes)
     }
 
-    fn u32(&mut self) -> Result<u32, Refusal> {
+    fn u32(&mut self) -> Result<u32, Rejection> {
         self.array().map(u32::from_le_bytes)
     }
 
-    fn u64(&mut self) -> Result<u64, Refusal> {
+    fn u64(&mut self) -> Result<u64, Rejection> {
         self.array().map(u64::from_le_bytes)
     }
 
-    fn id(&mut self) -> Result<Id, Refusal> {
-        let number = usize::try_from(self.u64()?).map_err(|_| Refusal::Damaged)?;
+    fn id(&mut self) -> Result<Id, Rejection> {
+        let number = usize::try_from(self.u64()?).map_err(|_| Rejection::Damaged)?;
         Ok(Id::from(number))
     }
 
-    fn variable(&mut self) -> Result<Id, Refusal> {
+    fn variable(&mut self) -> Result<Id, Rejection> {
         let mut number = 0u64;
         for shift in (0..64).step_by(7) {
             let [byte] = self.array()?;
@@ -398,11 +398,11 @@ impl<'a> Fields<'a> {
             }
             number |= u64::from(byte & 0x7f) << shift;
             if byte < 0x80 {
-                let number = usize::try_from(number).map_err(|_| Refusal::Damaged)?;
+                let number = usize::try_from(number).map_err(|_| Rejection::Damaged)?;
                 return Ok(Id::from(number));
             }
         }
-        Err(Refusal::Damaged)
+        Err(Rejection::Damaged)
     }
 }
 
@@ -429,12 +429,12 @@ mod tests {
             rest = more;
         }
         assert!(rest.is_empty());
-        assert_eq!(header(&datagram, 8), Err(Refusal::OtherCluster));
+        assert_eq!(header(&datagram, 8), Err(Rejection::OtherCluster));
     }
 
     #[test]
     fn a_header_comes_back_and_greetings_and_calls_may_name_any_cluster() {
-        for kind in [Kind::Greeting, Kind::Call] {
+        for kind in [Kind::Greeting, Kind::Handshake] {
             let mut datagram = Vec::new();
             begin(&mut datagram, kind, 9);
             close(&mut datagram, 5, 6, &[7; 16]);
@@ -444,18 +444,19 @@ mod tests {
                 assert_eq!(header(&datagram, cluster), Ok(expected));
             }
             datagram[4] = 1;
-            assert_eq!(header(&datagram, 9), Err(Refusal::OtherVersion));
+            assert_eq!(header(&datagram, 9), Err(Rejection::OtherVersion));
         }
     }
 
     #[test]
     fn a_call_comes_back() {
-        let (src, start) = (Id::from(3), u128::MAX - 5);
-        let call = Call { src, key: 7, start, asks: 8, answers: (u128::MAX / 3, 9) };
+        let (src, boot_id) = (Id::from(3), u128::MAX - 5);
+        let handshake =
+            Handshake { src, key: 7, boot_id, challenge: 8, answers: (u128::MAX / 3, 9) };
         let mut bytes = Vec::new();
-        call.write(&mut bytes);
-        assert_eq!((bytes.len(), Call::read(&bytes)), (Call::LENGTH, Ok(call)));
-        assert_eq!(Call::read(&bytes[1..]), Err(Refusal::Damaged));
+        handshake.write(&mut bytes);
+        assert_eq!((bytes.len(), Handshake::read(&bytes)), (Handshake::LENGTH, Ok(handshake)));
+        assert_eq!(Handshake::read(&bytes[1..]), Err(Rejection::Damaged));
     }
 
     #[test]
@@ -468,17 +469,17 @@ mod tests {
             total: 1000,
             checksum: 5,
             size: 300,
-            place: 3,
+            index: 3,
         };
         let mut bytes = Vec::new();
         fragment.write(&mut bytes);
         bytes.extend_from_slice(&[7; 100]);
         assert_eq!(Fragment::read(&bytes), Ok((fragment, &[7; 100][..])));
         bytes.push(7);
-        assert_eq!(Fragment::read(&bytes), Err(Refusal::Damaged));
+        assert_eq!(Fragment::read(&bytes), Err(Rejection::Damaged));
         for wrong in [
-            Fragment { place: 4, ..fragment },
-            Fragment { place: u32::MAX, ..fragment },
+            Fragment { index: 4, ..fragment },
+            Fragment { index: u32::MAX, ..fragment },
             Fragment { size: 0, ..fragment },
             Fragment { size: 1, ..fragment },
             Fragment { total: 0, ..fragment },
@@ -487,7 +488,7 @@ mod tests {
             bytes.clear();
             wrong.write(&mut bytes);
             bytes.extend_from_slice(&[7; 100]);
-            assert_eq!(Fragment::read(&bytes), Err(Refusal::Damaged), "{wrong:?}");
+            assert_eq!(Fragment::read(&bytes), Err(Rejection::Damaged), "{wrong:?}");
         }
     }
 }

@@ -10,14 +10,14 @@ use heed::{CommitOrAbort, Database, MdbError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{AHEAD, About, Check, DATA, LmdbDisk, LmdbOptions, UNFINISHED};
-use super::{apply, engine_error, environment, grain, inspect, length, reserve, whose};
+use super::{Check, DATA, HEADROOM, IdentityRecord, LmdbDisk, LmdbOptions, TEMP_NAME};
+use super::{align_map_size, apply, engine_error, environment, inspect, length, reserve, whose};
 use crate::disk::DiskError;
-use crate::filesystem::sync_names;
+use crate::filesystem::sync_dir_and_parent;
 use crate::store::identity::IDENTITY;
 use crate::store::pages::{ABOUT, RECORD, ROWS};
-use crate::store::proof::{Newest, Record};
-use crate::store::rows::seal;
+use crate::store::proof::{NewestFile, Record};
+use crate::store::rows::row_crc;
 use crate::store::table::Frame;
 
 /// Bytes of rows to copy in one transaction.
@@ -40,13 +40,13 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             let what = "it has an older format. Start its node once with this program".to_string();
             return Err(DiskError::Foreign { path: disk.path().into(), what });
         }
-        let (aside, before) = (dir.join(UNFINISHED), length(disk.path())?);
+        let (aside, before) = (dir.join(TEMP_NAME), length(disk.path())?);
         if aside.exists() {
             fs::remove_dir_all(&aside).map_err(|why| DiskError::io("remove", &aside, why))?;
         }
         fs::create_dir(&aside).map_err(|why| DiskError::io("create", &aside, why))?;
-        let about = About { id: disk.identity, cluster, kind: &kind };
-        let after = disk.copy(&aside, &about, grain(options.map_size)).and_then(|size| {
+        let about = IdentityRecord { id: disk.identity, cluster, kind: &kind };
+        let after = disk.copy(&aside, &about, align_map_size(options.map_size)).and_then(|size| {
             if size as u64 >= before {
                 return Ok(before);
             }
@@ -59,7 +59,12 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
     }
 
     /// Writes all rows and the store's records into a new file. Returns the length of its map.
-    fn copy(&self, to: &Path, about: &About<'_>, mut size: usize) -> Result<usize, DiskError> {
+    fn copy(
+        &self,
+        to: &Path,
+        about: &IdentityRecord<'_>,
+        mut size: usize,
+    ) -> Result<usize, DiskError> {
         let path = to.join(DATA);
         let store = self.store();
         let mut rows = store.dump().peekable();
@@ -70,7 +75,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                 part.push((key, row));
             }
             let frames: Vec<_> = (part.iter())
-                .map(|(key, row)| Frame { key, row: Some(row), seal: seal(key, Some(row)) })
+                .map(|(key, row)| Frame { key, row: Some(row), row_crc: row_crc(key, Some(row)) })
                 .collect();
             // A map cannot shrink, so it grows in small steps.
             loop {
@@ -86,7 +91,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                     },
                 );
                 match written {
-                    Err(heed::Error::Mdb(MdbError::MapFull)) => size = grain(size + PART),
+                    Err(heed::Error::Mdb(MdbError::MapFull)) => size = align_map_size(size + PART),
                     Err(why) => return Err(engine_error("write", &path, why)),
                     Ok(_) => break,
                 }
@@ -94,11 +99,16 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         }
         // With this much free, the store does not grow again at its next start.
         let used = fs::metadata(&path).map_or(0, |file| file.len() as usize);
-        size = grain(size.max(used + (used / 2).min(2 * AHEAD as usize) + SPARE));
+        size = align_map_size(size.max(used + (used / 2).min(2 * HEADROOM as usize) + SPARE));
         self.finish_copy(to, about, size).map(|()| size)
     }
 
-    fn finish_copy(&self, to: &Path, about: &About<'_>, size: usize) -> Result<(), DiskError> {
+    fn finish_copy(
+        &self,
+        to: &Path,
+        about: &IdentityRecord<'_>,
+        size: usize,
+    ) -> Result<(), DiskError> {
         let env = environment(to, Some(size))?;
         let written = env.write_txn().and_then(|txn| {
             env.create_databases_and_commit(txn, |opener, txn| {
@@ -118,7 +128,12 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
     }
 
     /// Verifies the copy, and renames it over the store's file.
-    fn replace_by(&self, dir: &Path, copy: &Path, about: &About<'_>) -> Result<(), DiskError> {
+    fn replace_by(
+        &self,
+        dir: &Path,
+        copy: &Path,
+        about: &IdentityRecord<'_>,
+    ) -> Result<(), DiskError> {
         let file = File::open(copy).map_err(|why| DiskError::io("open", copy, why))?;
         let seen = inspect::<K, V>(copy, &file, about.cluster, about.kind, Check::Rows)?;
         let old = fs::metadata(self.path()).map_err(|why| DiskError::io("inspect", dir, why))?;
@@ -130,8 +145,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         // The copy's commit numbers restart at 1. The lower number is valid for either file after a
         // crash.
         let lower = seen.commit.min(self.engine.env.info().last_txn_id as u64);
-        keep_owner(Newest::make(dir, self.identity, lower)?.path())?;
+        keep_owner(NewestFile::make(dir, self.identity, lower)?.path())?;
         fs::rename(copy, self.path()).map_err(|why| DiskError::io("rename", copy, why))?;
-        sync_names(dir)
+        sync_dir_and_parent(dir)
     }
 }

@@ -14,22 +14,22 @@ use heed::{Database, MdbError, PutFlags, ReservedSpace, RwTxn};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{About, LARGEST_STEP, LmdbDisk, engine_error, refusal, unusable};
+use super::{IdentityRecord, LmdbDisk, MAX_GROWTH, disk_error, engine_error, unusable};
 use crate::disk::DiskError;
 use crate::store::engine::{Batch, Engine, EngineError, Tables};
 use crate::store::identity::IDENTITY;
 use crate::store::pages::{RECORD, Verified, Verifier};
-use crate::store::proof::{Record, Recorded, Sum};
+use crate::store::proof::{JournalPosition, Record, RowSum};
 use crate::store::table::{FULL, Frame, Span, changes};
 use crate::store::{LmdbStore, Position};
 
 /// The slice size that puts all writes into one transaction.
-pub(crate) const AT_ONCE: usize = usize::MAX;
+pub(crate) const UNSLICED: usize = usize::MAX;
 /// For more writes than this, the map grows before the commit. Remapping in the middle would have
 /// to copy the old rows of all their keys into memory.
-const MANY: u64 = 16 << 10;
+const GROW_AHEAD_WRITES: u64 = 16 << 10;
 /// Bytes of a commit's newest writes that stay in memory for reads.
-const KEPT: usize = FULL + FULL / 2;
+const CACHED_BYTES: usize = FULL + FULL / 2;
 
 /// Maximum bytes of replaced rows that a snapshot keeps in memory instead of pinning their pages.
 const MAX_UNDO_BYTES: usize = 1 << 30;
@@ -43,8 +43,8 @@ struct Slice {
     /// Number of changes that the transaction has consumed.
     changes: usize,
     /// Count and digest of all rows after the transaction.
-    sum: Sum,
-    recorded: Option<Recorded>,
+    sum: RowSum,
+    recorded: Option<JournalPosition>,
     verified: Verified,
 }
 
@@ -55,21 +55,21 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
     pub(crate) fn advance(
         &mut self,
         save: LmdbStore<K, V>,
-        recorded: Option<Recorded>,
+        recorded: Option<JournalPosition>,
         slice: impl Fn(bool) -> usize,
         advanced: impl Fn(f64),
     ) -> Result<(), DiskError> {
         let (from, at) = (self.published.newest().at, save.position);
-        save.follows(&self.published, from)?;
+        save.check_descent(&self.published, from)?;
         self.published.read(at.stamp);
         let writes = save.since(from.stamp, at.stamp);
         // The save may pin an older commit, whose pages LMDB could not reuse.
         drop(save);
         let rebased = self.engine.rebase(&self.recent, MAX_UNDO_BYTES);
-        rebased.map_err(|why| refusal("read", self.path(), why))?;
-        self.forget();
-        if slice(false) != AT_ONCE && at.stamp - from.stamp > MANY {
-            self.make_room(&writes)?;
+        rebased.map_err(|why| disk_error("read", self.path(), why))?;
+        self.prune_recent();
+        if slice(false) != UNSLICED && at.stamp - from.stamp > GROW_AHEAD_WRITES {
+            self.reserve_space(&writes)?;
         }
         let (mut done, mut unpinned_at) = (0, None);
         'map: loop {
@@ -79,13 +79,13 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             let mostly_deletes = 2 * deletes > changes.len();
             loop {
                 let mut size = slice(mostly_deletes);
-                if unpinned_at.is_some() && size != AT_ONCE {
+                if unpinned_at.is_some() && size != UNSLICED {
                     size = size.min(FULL_DISK_SLICE);
                 }
                 let written = match self.write(&changes[done..], size, recorded) {
                     Ok(written) => written,
                     Err(EngineError::Lmdb(heed::Error::Mdb(MdbError::MapFull))) => break,
-                    Err(why) => return Err(refusal("write to", &self.engine.path, why)),
+                    Err(why) => return Err(disk_error("write to", &self.engine.path, why)),
                 };
                 if done == 0 {
                     let writes = writes.clone();
@@ -96,13 +96,13 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                 if done == changes.len() {
                     break 'map;
                 }
-                self.forget();
+                self.prune_recent();
                 advanced(done as f64 / changes.len() as f64);
             }
             // Unlock the memtables, because growing reads them too.
             drop(changes);
             drop(parts);
-            match self.grow(LARGEST_STEP) {
+            match self.grow(MAX_GROWTH) {
                 Err(full @ DiskError::Full { .. }) if unpinned_at != Some(done) => {
                     unpinned_at = Some(done);
                     self.unpin_pages(full)?;
@@ -120,26 +120,26 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
     fn unpin_pages(&mut self, full: DiskError) -> Result<(), DiskError> {
         let reopen_readers = |disk: &Self| {
             let reopened = disk.engine.remap(disk.engine.env.info().map_size, &disk.recent);
-            reopened.map_err(|why| refusal("map", disk.path(), why))
+            reopened.map_err(|why| disk_error("map", disk.path(), why))
         };
         reopen_readers(self)?;
         // LMDB reuses the pages that a transaction has freed only after one more transaction.
-        match self.write(&[], AT_ONCE, self.recorded) {
+        match self.write(&[], UNSLICED, self.recorded) {
             Ok(empty) => self.note(empty)?,
             Err(EngineError::Lmdb(heed::Error::Mdb(MdbError::MapFull))) => return Err(full),
-            Err(why) => return Err(refusal("write to", self.path(), why)),
+            Err(why) => return Err(disk_error("write to", self.path(), why)),
         }
         reopen_readers(self)
     }
 
     /// Drops the writes of commits that all open read transactions already include.
-    pub(super) fn forget(&mut self) {
+    pub(super) fn prune_recent(&mut self) {
         let oldest = self.engine.live().into_iter().min().unwrap_or(u64::MAX);
         self.recent.retain(|batch| batch.stamp > oldest);
     }
 
     /// Grows the map to fit these writes, if the disk has space.
-    fn make_room(&self, writes: &[Span]) -> Result<(), DiskError> {
+    fn reserve_space(&self, writes: &[Span]) -> Result<(), DiskError> {
         let (mut rows, mut bytes) = (0, 0);
         for span in writes {
             for write in span.open().newest() {
@@ -157,7 +157,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         &self,
         changes: &[Frame<'_>],
         slice: usize,
-        recorded: Option<Recorded>,
+        recorded: Option<JournalPosition>,
     ) -> Result<Slice, EngineError> {
         let Engine { env, tables: Tables { rows, about, main }, .. } = &*self.engine;
         let newest = self.engine.newest();
@@ -166,7 +166,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         for write in changes {
             let old = verifier.verify(write.key, write.row.is_none())?;
             old.inspect(|old| sum.remove_value(write.key, old));
-            write.row.inspect(|row| sum.add(write.key, row.len(), write.seal));
+            write.row.inspect(|row| sum.add(write.key, row.len(), write.row_crc));
             if old.is_some() || write.row.is_some() {
                 writes.push(*write);
             }
@@ -183,8 +183,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         let mut txn = env.write_txn()?;
         apply(&mut txn, *rows, &writes)?;
         if let Some((cluster, kind)) = &self.outdated {
-            let says = About { id: self.identity, cluster: *cluster, kind };
-            about.put(&mut txn, IDENTITY, &says.to_bytes())?;
+            let identity_record = IdentityRecord { id: self.identity, cluster: *cluster, kind };
+            about.put(&mut txn, IDENTITY, &identity_record.to_bytes())?;
         }
         let (commit, map_size) = (txn.id() as u64, env.info().map_size as u64);
         let record = Record { commit, map_size, sum, recorded };
@@ -196,19 +196,19 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
     fn note(&mut self, slice: Slice) -> Result<(), DiskError> {
         (self.sum, self.recorded, self.outdated) = (slice.sum, slice.recorded, None);
         // A write to a file that has been removed is not durable.
-        self.engine.is_at_its_place()?;
+        self.engine.check_not_moved()?;
         self.newest.note(slice.commit);
         self.engine.committed(&slice.verified).map_err(|fault| unusable(&self.engine.path, fault))
     }
 
     /// Offers the newest commit, which contains `writes`, to handles as their new base.
     fn publish(&mut self, at: Position, mut writes: Vec<Span>) -> Result<(), DiskError> {
-        while writes.iter().map(Span::bytes).sum::<usize>() > KEPT {
+        while writes.iter().map(Span::bytes).sum::<usize>() > CACHED_BYTES {
             writes.remove(0);
         }
         let base = self.engine.snapshot(at, writes);
         self.published.publish(base.map_err(|why| engine_error("read", &self.engine.path, why))?);
-        self.forget();
+        self.prune_recent();
         Ok(())
     }
 }
@@ -226,11 +226,11 @@ pub(super) fn apply(
         }
         // A cursor is faster, because it tries its current page before searching from the root.
         let mut cursor = rows.iter_mut(txn)?;
-        for &Frame { key, row, seal } in run {
+        for &Frame { key, row, row_crc } in run {
             let row = row.unwrap_or_default();
             let write = |value: &mut ReservedSpace<'_>| {
                 value.write_all(row)?;
-                value.write_all(&seal.to_le_bytes())
+                value.write_all(&row_crc.to_le_bytes())
             };
             // SAFETY: neither key nor row is borrowed from LMDB, and nothing was read through this
             // transaction. Without the flag `CURRENT` this is a put at any key.

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::map::{Map, Nodes};
-use super::{BRANCH, Fault, LEAF, NO_PAGE, Tree, u16_at, wrong};
+use super::{BRANCH, Fault, LEAF, NO_PAGE, Tree, bad_page, u16_at};
 
 /// The numbers of pages that were verified for a commit.
 pub(in crate::store) type Verified = hashbrown::HashSet<u64>;
@@ -30,7 +30,7 @@ pub(super) struct Branch {
 /// A page number with its expected checksum, which is absent if the store was opened without a full
 /// check.
 #[derive(Clone, Copy)]
-pub(super) struct Known<'a> {
+pub(super) struct PageRef<'a> {
     pub page: u64,
     checksum: Option<u32>,
     branch: Option<&'a Arc<Branch>>,
@@ -43,24 +43,24 @@ pub(super) fn checksum(page: &[u8]) -> u32 {
     hash as u32
 }
 
-impl<'a> Known<'a> {
+impl<'a> PageRef<'a> {
     /// Returns the root of a tree, if it is not empty.
     pub fn root(tree: &Tree, top: Option<&'a Branch>) -> Option<Self> {
         match top {
             Some(top) => top.child(0),
-            None => (tree.root != NO_PAGE).then(|| Known::unchecked(tree.root)),
+            None => (tree.root != NO_PAGE).then(|| PageRef::unchecked(tree.root)),
         }
     }
 
     fn unchecked(page: u64) -> Self {
-        Known { page, checksum: None, branch: None }
+        PageRef { page, checksum: None, branch: None }
     }
 
     /// Returns child `at` of this branch page, whose contents are `nodes`.
     pub fn child(&self, nodes: &Nodes<'_>, at: usize) -> Result<Self, Fault> {
         match self.branch {
             Some(branch) => branch.child(at).map_or_else(|| self.has_changed(), Ok),
-            None => Ok(Known::unchecked(nodes.node(at)?.child())),
+            None => Ok(PageRef::unchecked(nodes.node(at)?.child())),
         }
     }
 
@@ -80,7 +80,7 @@ impl<'a> Known<'a> {
     }
 
     fn has_changed<T>(&self) -> Result<T, Fault> {
-        wrong(self.page, "does not match its checksum")
+        bad_page(self.page, "does not match its checksum")
     }
 }
 
@@ -89,7 +89,7 @@ impl Branch {
     pub fn first(map: &Map, tree: &Tree, checksums: &[u32]) -> Result<Self, Fault> {
         let of = |page: u64, _| match checksums.get(page as usize) {
             Some(checksum) => Ok(*checksum),
-            None => wrong(page, "is in the tree of rows, and was not when the file was checked"),
+            None => bad_page(page, "is in the tree of rows, and was not when the file was checked"),
         };
         Branch::default().follow(map, 0, tree, &Verified::new(), of)
     }
@@ -143,10 +143,10 @@ impl Branch {
                         let mut passed = old.by_ref().inspect(|old| gone.push(*old));
                         let kept = passed.find(|old| old.page == page);
                         gone.pop();
-                        kept.map_or_else(|| wrong(page, "is out of its place"), Ok)?
+                        kept.map_or_else(|| bad_page(page, "is out of its place"), Ok)?
                     } else {
                         let checksum = Some(checksum_of(page, kind)?);
-                        let new = Known { page, checksum, branch: None };
+                        let new = PageRef { page, checksum, branch: None };
                         if kind == BRANCH {
                             fresh.push(children(&new.read(map, kind)?)?);
                         }
@@ -179,12 +179,12 @@ impl Branch {
         Ok(made.pop().unwrap_or_default())
     }
 
-    fn child(&self, at: usize) -> Option<Known<'_>> {
+    fn child(&self, at: usize) -> Option<PageRef<'_>> {
         let (page, checksum) = (*self.pages.get(at)?, self.checksums.get(at).copied());
-        Some(Known { page, checksum, branch: self.below.get(at) })
+        Some(PageRef { page, checksum, branch: self.below.get(at) })
     }
 
-    fn children(&self) -> impl Iterator<Item = Known<'_>> + Clone {
+    fn children(&self) -> impl Iterator<Item = PageRef<'_>> + Clone {
         (0..self.pages.len()).filter_map(|at| self.child(at))
     }
 }

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::{ptr, slice};
 
 use super::page::{Node, Page, bounds};
-use super::{Fault, IN_PAGES, LEAF, NODE_HEAD, PAGE_HEAD, damaged, u16_at, u64_at, wrong};
+use super::{
+    Fault, LEAF, NODE_HEADER, OVERFLOW_VALUE, PAGE_HEADER, bad_page, damaged, u16_at, u64_at,
+};
 use crate::filesystem::read_ahead;
 
 /// Values of more pages than this are requested from the disk at once. The map has no read-ahead.
@@ -45,7 +47,7 @@ impl Map {
         let offset = leaf as usize * page_size + (first.as_ptr().addr() - bytes.as_ptr().addr());
         let address = value.as_ptr().expose_provenance().wrapping_sub(offset);
         if first != value || !address.is_multiple_of(rustix::param::page_size()) {
-            return wrong(leaf, "is not the same in the file and in its map");
+            return bad_page(leaf, "is not the same in the file and in its map");
         }
         Ok(Map { address, length, page_size, file })
     }
@@ -72,15 +74,15 @@ impl Map {
 
     /// Returns the value of a node of a leaf.
     pub fn value<'a>(&'a self, node: &Node<'a>) -> Result<&'a [u8], Fault> {
-        if node.flags & IN_PAGES == 0 {
+        if node.flags & OVERFLOW_VALUE == 0 {
             return Ok(node.data);
         }
-        let (first, length) = (u64_at(node.data, 0), PAGE_HEAD + node.length);
+        let (first, length) = (u64_at(node.data, 0), PAGE_HEADER + node.length);
         let run = self.bytes(first, length)?;
         if length > FEW_PAGES * self.page_size {
             read_ahead(&self.file, first * self.page_size as u64, length as u64);
         }
-        Ok(&run[PAGE_HEAD..])
+        Ok(&run[PAGE_HEADER..])
     }
 }
 
@@ -99,7 +101,7 @@ pub(super) struct Nodes<'a> {
 impl<'a> Nodes<'a> {
     pub fn of(number: u64, bytes: &'a [u8], kind: u16) -> Result<Self, Fault> {
         let (lower, upper) = bounds(number, bytes, kind)?;
-        Ok(Nodes { number, count: (lower - PAGE_HEAD) / 2, bytes, upper, kind })
+        Ok(Nodes { number, count: (lower - PAGE_HEADER) / 2, bytes, upper, kind })
     }
 
     /// Returns how many bytes the nodes take.
@@ -111,7 +113,7 @@ impl<'a> Nodes<'a> {
     pub fn node(&self, at: usize) -> Result<Node<'a>, Fault> {
         let offset = self.offset(at);
         let node = Node::read(self.bytes, offset, self.kind).filter(|_| offset >= self.upper);
-        node.map_or_else(|| self.leaves_it(offset), Ok)
+        node.map_or_else(|| self.out_of_bounds(offset), Ok)
     }
 
     /// Returns the index of the first node whose key is not below this one, and whether they are
@@ -121,10 +123,10 @@ impl<'a> Nodes<'a> {
         while low < high {
             let middle = low.midpoint(high);
             let offset = self.offset(middle);
-            let node = self.bytes.get(offset..).and_then(|node| node.split_at_checked(NODE_HEAD));
+            let node = self.bytes.get(offset..).and_then(|node| node.split_at_checked(NODE_HEADER));
             let found = node.and_then(|(head, rest)| rest.get(..usize::from(u16_at(head, 6))));
             match found.map(|found| found.cmp(key)) {
-                None => return self.leaves_it(offset),
+                None => return self.out_of_bounds(offset),
                 Some(Ordering::Less) => low = middle + 1,
                 Some(Ordering::Equal) => return Ok((middle, true)),
                 Some(Ordering::Greater) => high = middle,
@@ -139,10 +141,10 @@ impl<'a> Nodes<'a> {
     }
 
     fn offset(&self, at: usize) -> usize {
-        usize::from(u16_at(self.bytes, PAGE_HEAD + 2 * at))
+        usize::from(u16_at(self.bytes, PAGE_HEADER + 2 * at))
     }
 
-    fn leaves_it<T>(&self, offset: usize) -> Result<T, Fault> {
-        wrong(self.number, format_args!("has an entry that leaves it, at {offset}"))
+    fn out_of_bounds<T>(&self, offset: usize) -> Result<T, Fault> {
+        bad_page(self.number, format_args!("has an entry that leaves it, at {offset}"))
     }
 }

@@ -17,15 +17,15 @@ use std::sync::{Arc, OnceLock};
 
 use xxhash_rust::xxh3::Xxh3Default;
 
-use super::checksums::{Branch, Known, Verified, checksum};
+use super::checksums::{Branch, PageRef, Verified, checksum};
 use super::map::{Map, Nodes};
 use super::page::Node;
 use super::walk::Walk;
 use super::{
-    ABOUT, BRANCH, DEEPEST, Fault, IN_PAGES, LEAF, META_END, Meta, OVERFLOW, PAGE_HEAD, ROWS, TREE,
-    Tree, damaged, meta, metas, u16_at, u32_at, u64_at, wrong,
+    ABOUT, BRANCH, Fault, LEAF, MAX_DEPTH, META_END, Meta, OVERFLOW, OVERFLOW_VALUE, PAGE_HEADER,
+    ROWS, TREE, Tree, bad_page, damaged, meta, metas, u16_at, u32_at, u64_at,
 };
-use crate::store::rows::{Open, Row, Way, open};
+use crate::store::rows::{Direction, Row, ScanMode, open};
 
 /// Bytes of the free list that are verified: its oldest part, which LMDB uses first.
 const FREE_LIST: usize = 1 << 20;
@@ -92,13 +92,16 @@ impl Commit {
         let page = number & 1;
         let meta = meta(page, map.bytes(page, META_END)?, map.page_size as u32, map.length as u64)?;
         if meta.commit != number {
-            return wrong(page, format_args!("is of commit {}, and not of {number}", meta.commit));
+            return bad_page(
+                page,
+                format_args!("is of commit {}, and not of {number}", meta.commit),
+            );
         }
         // The main tree has three entries, on one page.
         let main = map.page(meta.main.root, LEAF)?;
         let table = |name: &str| match main.search(name.as_bytes())? {
             (at, true) if main.node(at)?.data.len() == TREE => Ok(Tree::read(main.node(at)?.data)),
-            _ => wrong(main.number, format_args!("does not name the table `{name}`")),
+            _ => bad_page(main.number, format_args!("does not name the table `{name}`")),
         };
         let (rows, about) = (table(ROWS)?, table(ABOUT)?);
         let checksums =
@@ -136,7 +139,7 @@ impl Commit {
         }
         let map = &self.map;
         let mut free = vec![0_u64; self.meta.last as usize / 64 + 1];
-        let mut leaves = Leaves::of(map, &self.meta.free, None, &[], Way::Up);
+        let mut leaves = Leaves::of(map, &self.meta.free, None, &[], Direction::Ascending);
         while let Some(leaf) = leaves.next()? {
             let leaf = leaf.read(map, LEAF)?;
             for at in 0..leaf.count {
@@ -145,7 +148,7 @@ impl Commit {
                 let count = list.next().unwrap_or(0);
                 for page in list.take(count) {
                     let Some(word) = free.get_mut(page / 64) else {
-                        return wrong(leaf.number, "lists a free page outside of the file");
+                        return bad_page(leaf.number, "lists a free page outside of the file");
                     };
                     *word |= 1 << (page % 64);
                 }
@@ -178,32 +181,33 @@ impl Commit {
     pub fn range<'a>(
         &'a self,
         range: Range<&'a [u8]>,
-        way: Way,
-        open: Open,
+        direction: Direction,
+        open: ScanMode,
     ) -> impl Iterator<Item = Result<Row<'a>, Fault>> {
-        let near = way.near(&range);
-        let mut leaves = Leaves::of(&self.map, &self.rows, self.checksums.as_deref(), near, way);
+        let near = direction.near(&range);
+        let mut leaves =
+            Leaves::of(&self.map, &self.rows, self.checksums.as_deref(), near, direction);
         // The current leaf, and the indexes of its remaining nodes.
         let mut leaf: Option<(Nodes<'_>, Range<usize>)> = None;
         let mut next = move || loop {
             let found =
-                leaf.as_mut().and_then(|(nodes, left)| Some((*nodes, way.of(left).next()?)));
+                leaf.as_mut().and_then(|(nodes, left)| Some((*nodes, direction.of(left).next()?)));
             let Some((nodes, at)) = found else {
                 let Some(next) = leaves.next()? else { return Ok(None) };
                 let nodes = next.read(&self.map, LEAF)?;
-                let left = match (&leaf, way) {
+                let left = match (&leaf, direction) {
                     (Some(_), _) => 0..nodes.count,
-                    (None, Way::Up) => nodes.search(near)?.0..nodes.count,
-                    (None, Way::Down) => 0..nodes.search(near)?.0,
+                    (None, Direction::Ascending) => nodes.search(near)?.0..nodes.count,
+                    (None, Direction::Descending) => 0..nodes.search(near)?.0,
                 };
                 leaf = Some((nodes, left));
                 continue;
             };
             let node = nodes.node(at)?;
-            if way.is_beyond(&range, node.key) {
+            if direction.is_beyond(&range, node.key) {
                 return Ok(None);
             }
-            let row = if open == Open::Rows { self.open_row(&node)? } else { &[] };
+            let row = if open == ScanMode::Rows { self.open_row(&node)? } else { &[] };
             return Ok(Some((node.key, row)));
         };
         let mut is_over = false;
@@ -224,18 +228,18 @@ impl Commit {
 
     /// Verifies the header of a run of overflow pages, since LMDB frees as many as it states.
     pub(super) fn verify_run(&self, first: u64, head: &[u8], length: usize) -> Result<(), Fault> {
-        let needed = (PAGE_HEAD + length).div_ceil(self.map.page_size) as u64;
+        let needed = (PAGE_HEADER + length).div_ceil(self.map.page_size) as u64;
         let fits = (needed..=(self.meta.last + 1).saturating_sub(first))
             .contains(&u64::from(u32_at(head, 12)));
         if u64_at(head, 0) == first && u16_at(head, 10) == OVERFLOW && fits {
             return Ok(());
         }
-        wrong(first, "is not the first page of a large value, which it should be")
+        bad_page(first, "is not the first page of a large value, which it should be")
     }
 
     /// Iterates over the leaves, starting at the one that covers `key`.
     pub(super) fn leaves_from<'a>(&'a self, key: &'a [u8]) -> Leaves<'a> {
-        Leaves::of(&self.map, &self.rows, self.checksums.as_deref(), key, Way::Up)
+        Leaves::of(&self.map, &self.rows, self.checksums.as_deref(), key, Direction::Ascending)
     }
 
     /// Finds the leaf that covers `key`. Calls `passed` with each branch and the chosen child's
@@ -243,11 +247,11 @@ impl Commit {
     pub(super) fn descend<'a>(
         &'a self,
         key: &[u8],
-        mut passed: impl FnMut(&Known<'a>, &Nodes<'a>, usize) -> Result<(), Fault>,
-    ) -> Result<Option<Known<'a>>, Fault> {
-        let root = Known::root(&self.rows, self.checksums.as_deref());
+        mut passed: impl FnMut(&PageRef<'a>, &Nodes<'a>, usize) -> Result<(), Fault>,
+    ) -> Result<Option<PageRef<'a>>, Fault> {
+        let root = PageRef::root(&self.rows, self.checksums.as_deref());
         let Some(mut known) = root else { return Ok(None) };
-        for _ in 1..self.rows.depth.min(DEEPEST) {
+        for _ in 1..self.rows.depth.min(MAX_DEPTH) {
             let branch = self.map.page(known.page, BRANCH)?;
             let at = branch.child_for(key)?;
             passed(&known, &branch, at)?;
@@ -275,7 +279,7 @@ impl Commit {
             hash.update(&checksum(map.bytes(page, map.page_size)?).to_le_bytes());
         }
         let (mut leaves, mut left) =
-            (Leaves::of(map, &self.meta.free, None, &[], Way::Up), FREE_LIST);
+            (Leaves::of(map, &self.meta.free, None, &[], Direction::Ascending), FREE_LIST);
         while left > 0
             && let Some(leaf) = leaves.next()?
         {
@@ -284,8 +288,8 @@ impl Commit {
             left = left.saturating_sub(map.page_size);
             for at in 0..leaf.count {
                 let node = leaf.node(at)?;
-                if node.flags & IN_PAGES != 0 {
-                    let length = left.min(PAGE_HEAD + node.length);
+                if node.flags & OVERFLOW_VALUE != 0 {
+                    let length = left.min(PAGE_HEADER + node.length);
                     hash.update(map.bytes(u64_at(node.data, 0), length)?);
                     left -= length;
                 }
@@ -299,26 +303,42 @@ impl Commit {
 pub(super) struct Leaves<'a> {
     map: &'a Map,
     depth: usize,
-    way: Way,
+    direction: Direction,
     /// The root and the key to seek, until the first leaf is found.
-    start: Option<(Known<'a>, &'a [u8])>,
+    start: Option<(PageRef<'a>, &'a [u8])>,
     /// The branches above the last leaf, each with the index of the child that was taken.
-    path: Vec<(Known<'a>, Nodes<'a>, usize)>,
+    path: Vec<(PageRef<'a>, Nodes<'a>, usize)>,
 }
 
 impl<'a> Leaves<'a> {
-    fn of(map: &'a Map, tree: &Tree, top: Option<&'a Branch>, key: &'a [u8], way: Way) -> Self {
-        let start = Known::root(tree, top).map(|root| (root, key));
-        Leaves { map, depth: usize::from(tree.depth.min(DEEPEST)), way, start, path: Vec::new() }
+    fn of(
+        map: &'a Map,
+        tree: &Tree,
+        top: Option<&'a Branch>,
+        key: &'a [u8],
+        direction: Direction,
+    ) -> Self {
+        let start = PageRef::root(tree, top).map(|root| (root, key));
+        Leaves {
+            map,
+            depth: usize::from(tree.depth.min(MAX_DEPTH)),
+            direction,
+            start,
+            path: Vec::new(),
+        }
     }
 
     /// Returns the next leaf, without reading or verifying it.
-    pub fn next(&mut self) -> Result<Option<Known<'a>>, Fault> {
+    pub fn next(&mut self) -> Result<Option<PageRef<'a>>, Fault> {
         let (mut known, key) = match self.start.take() {
             Some((root, key)) => (root, Some(key).filter(|key| !key.is_empty())),
             None => loop {
                 let Some((known, branch, at)) = self.path.last_mut() else { return Ok(None) };
-                *at = if self.way == Way::Up { *at + 1 } else { at.wrapping_sub(1) };
+                *at = if self.direction == Direction::Ascending {
+                    *at + 1
+                } else {
+                    at.wrapping_sub(1)
+                };
                 if *at < branch.count {
                     break (known.child(branch, *at)?, None);
                 }
@@ -327,10 +347,10 @@ impl<'a> Leaves<'a> {
         };
         while self.path.len() + 1 < self.depth {
             let branch = known.read(self.map, BRANCH)?;
-            let at = match (key, self.way) {
+            let at = match (key, self.direction) {
                 (Some(key), _) => branch.child_for(key)?,
-                (None, Way::Up) => 0,
-                (None, Way::Down) => branch.count - 1,
+                (None, Direction::Ascending) => 0,
+                (None, Direction::Descending) => branch.count - 1,
             };
             self.path.push((known, branch, at));
             known = known.child(&branch, at)?;

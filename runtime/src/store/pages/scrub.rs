@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use super::map::Nodes;
 use super::read::Commit;
-use super::{Fault, IN_PAGES, LEAF, LONGEST_ROW, PAGE_HEAD, u64_at, wrong};
+use super::{Fault, LEAF, MAX_ROW_LEN, OVERFLOW_VALUE, PAGE_HEADER, bad_page, u64_at};
 use crate::store::rows::open;
 
 /// The default rate, in bytes a second.
@@ -86,18 +86,21 @@ fn verify(
         let (at, is_done) = nodes.search(&from)?;
         for at in at + usize::from(is_done)..nodes.count {
             let node = nodes.node(at)?;
-            let is_large = node.flags & IN_PAGES != 0;
+            let is_large = node.flags & OVERFLOW_VALUE != 0;
             if is_large {
-                if node.length > LONGEST_ROW {
-                    return wrong(leaf.page, format_args!("has a value of {} bytes", node.length));
+                if node.length > MAX_ROW_LEN {
+                    return bad_page(
+                        leaf.page,
+                        format_args!("has a value of {} bytes", node.length),
+                    );
                 }
                 let first = u64_at(node.data, 0);
-                run.resize(PAGE_HEAD + node.length, 0);
+                run.resize(PAGE_HEADER + node.length, 0);
                 file.read_exact_at(&mut run, first.saturating_mul(size as u64))?;
                 read += run.len() as u64;
                 commit.verify_run(first, &run, node.length)?;
             }
-            let value = if is_large { &run[PAGE_HEAD..] } else { node.data };
+            let value = if is_large { &run[PAGE_HEADER..] } else { node.data };
             open(node.key, value).map_err(Fault::Damaged)?;
             if (is_large || at + 1 == nodes.count) && is_enough(read) {
                 *after = node.key.to_vec();

@@ -1,9 +1,9 @@
 //! Verifies the pages that a commit will touch, before LMDB reads them.
 
-use super::checksums::{Known, Verified};
+use super::checksums::{PageRef, Verified};
 use super::map::Nodes;
 use super::read::Commit;
-use super::{Fault, IN_PAGES, LEAF, PAGE_HEAD, u64_at};
+use super::{Fault, LEAF, OVERFLOW_VALUE, PAGE_HEADER, u64_at};
 
 /// Verifies the pages for the keys of the next commit, which must come in ascending order.
 pub(in crate::store) struct Verifier<'a> {
@@ -24,7 +24,7 @@ impl<'a> Verifier<'a> {
     pub fn verify(&mut self, key: &[u8], is_deleted: bool) -> Result<Option<&'a [u8]>, Fault> {
         let Verifier { commit, verified, leaf: last } = self;
         let (commit, map) = (*commit, &commit.map);
-        let mut verify = |known: &Known<'_>| match verified.insert(known.page) {
+        let mut verify = |known: &PageRef<'_>| match verified.insert(known.page) {
             true => known.verify(map.bytes(known.page, map.page_size)?),
             false => Ok(()),
         };
@@ -51,12 +51,12 @@ impl<'a> Verifier<'a> {
                 beside.try_for_each(|at| verify(&known.child(branch, at)?))
             })?;
         }
-        if node.flags & IN_PAGES == 0 {
+        if node.flags & OVERFLOW_VALUE == 0 {
             return Ok(Some(node.data));
         }
         let first = u64_at(node.data, 0);
-        let run = map.bytes(first, PAGE_HEAD + node.length)?;
+        let run = map.bytes(first, PAGE_HEADER + node.length)?;
         commit.verify_run(first, run, node.length)?;
-        Ok(Some(&run[PAGE_HEAD..]))
+        Ok(Some(&run[PAGE_HEADER..]))
     }
 }

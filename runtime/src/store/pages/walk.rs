@@ -1,7 +1,7 @@
 //! Traverses the trees of one commit, and checks every reference before LMDB follows it.
 //!
 //! Several threads share a deep tree. All visit the pages near the root, and the first to reach a
-//! subtree of [`SHARE`] levels checks it.
+//! subtree of [`SUBTREE_DEPTH`] levels checks it.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -13,20 +13,21 @@ use std::{iter, panic};
 use super::checksums::checksum;
 use super::page::Page;
 use super::{
-    ABOUT, BRANCH, DEEPEST, EachRow, Fault, IN_PAGES, LEAF, LONGEST_ROW, Meta, NO_PAGE, OVERFLOW,
-    PAGE_HEAD, RECORD, ROWS, TABLE, TREE, Tree, damaged, u16_at, u32_at, u64_at, wrong,
+    ABOUT, BRANCH, EachRow, Fault, LEAF, MAX_DEPTH, MAX_ROW_LEN, Meta, NO_PAGE, OVERFLOW,
+    OVERFLOW_VALUE, PAGE_HEADER, RECORD, ROWS, TABLE, TREE, Tree, bad_page, damaged, u16_at,
+    u32_at, u64_at,
 };
 use crate::filesystem::read_ahead;
 use crate::store::identity::IDENTITY;
-use crate::store::proof::Sum;
-use crate::store::{LONGEST_KEY, hex};
+use crate::store::proof::RowSum;
+use crate::store::{MAX_KEY_LEN, hex};
 
 /// Depth of the subtrees that are divided among threads: about a hundred leaves each.
-const SHARE: u16 = 2;
+const SUBTREE_DEPTH: u16 = 2;
 /// More threads than this bring no speed-up.
-const MOST_WALKS: usize = 8;
+const MAX_THREADS: usize = 8;
 /// Maximum distance between pages that share a read-ahead request.
-const NEAR: u64 = 8;
+const READ_AHEAD_GAP: u64 = 8;
 
 /// Contents of LMDB's main tree: the other trees' descriptors and the commit record.
 pub(super) struct Main {
@@ -47,7 +48,7 @@ enum Order {
 impl Order {
     fn fits(self, key: &[u8]) -> bool {
         match self {
-            Order::Bytes => (1..=LONGEST_KEY).contains(&key.len()),
+            Order::Bytes => (1..=MAX_KEY_LEN).contains(&key.len()),
             Order::Numbers => key.len() == 8,
         }
     }
@@ -73,7 +74,7 @@ struct Rules<'a> {
 
 /// The key range that a subtree may contain.
 #[derive(Clone, Copy)]
-struct Between<'a> {
+struct KeyRange<'a> {
     low: Option<&'a [u8]>,
     high: Option<&'a [u8]>,
 }
@@ -124,7 +125,7 @@ impl<'a> Walk<'a> {
     }
 
     /// Creates a walk that collects the [`checksums`](Self::checksums) of the pages that it reads.
-    pub fn noting(file: &'a File, meta: &Meta) -> Self {
+    pub fn with_checksums(file: &'a File, meta: &Meta) -> Self {
         Self::with(file, meta, (0..=meta.last).map(|_| AtomicU32::new(0)).collect())
     }
 
@@ -160,7 +161,7 @@ impl<'a> Walk<'a> {
     }
 
     /// Creates a walk for another thread that shares this one's work.
-    fn beside(&self) -> Self {
+    fn fork(&self) -> Self {
         let shared = Arc::clone(&self.shared);
         let (spare, large, found) = (Vec::new(), Vec::new(), Tree::default());
         Walk { shared, leads: false, spare, large, found, ..*self }
@@ -178,11 +179,11 @@ impl<'a> Walk<'a> {
                     match str::from_utf8(key) {
                         Ok(ROWS) if (pad, flags) == (0, 0) => rows = table,
                         Ok(ABOUT) if (pad, flags) == (0, 0) => about = table,
-                        _ => return wrong(entry.page, "names a table that no store has"),
+                        _ => return bad_page(entry.page, "names a table that no store has"),
                     }
                 }
                 (RECORD, 0) => record = Some(entry.value.to_vec()),
-                _ => return wrong(entry.page, "holds what no store's main tree does"),
+                _ => return bad_page(entry.page, "holds what no store's main tree does"),
             }
             Ok(())
         })?;
@@ -198,7 +199,7 @@ impl<'a> Walk<'a> {
         let mut identity = None;
         self.tree(&rules, tree, &mut |entry| {
             if entry.key != IDENTITY {
-                return wrong(entry.page, "says more of the store than its identity");
+                return bad_page(entry.page, "says more of the store than its identity");
             }
             identity = Some(entry.value.to_vec());
             Ok(())
@@ -207,14 +208,14 @@ impl<'a> Walk<'a> {
     }
 
     /// Checks all rows, with one thread per processor if the tree is deep.
-    pub fn rows(&mut self, tree: &Tree, each: &EachRow<'_>) -> Result<Sum, Fault> {
-        let nodes = &[0, IN_PAGES];
-        let rules = &Rules { name: ROWS, order: Order::Bytes, nodes, longest: LONGEST_ROW };
+    pub fn rows(&mut self, tree: &Tree, each: &EachRow<'_>) -> Result<RowSum, Fault> {
+        let nodes = &[0, OVERFLOW_VALUE];
+        let rules = &Rules { name: ROWS, order: Order::Bytes, nodes, longest: MAX_ROW_LEN };
         let walks = match available_parallelism() {
-            Ok(processors) if tree.depth > SHARE => processors.get().min(MOST_WALKS),
+            Ok(processors) if tree.depth > SUBTREE_DEPTH => processors.get().min(MAX_THREADS),
             _ => 1,
         };
-        let others: Vec<_> = (1..walks).map(|_| self.beside()).collect();
+        let others: Vec<_> = (1..walks).map(|_| self.fork()).collect();
         let parts: Vec<_> = thread::scope(|scope| {
             // If a thread cannot start, the others do its share.
             let go = |mut walk: Walk<'a>| {
@@ -227,13 +228,13 @@ impl<'a> Walk<'a> {
             };
             iter::once(own).chain(others.into_iter().map(ended)).collect::<Result<_, Fault>>()
         })?;
-        let mut all = Sum::default();
+        let mut all = RowSum::default();
         self.found = Tree { depth: self.found.depth, root: self.found.root, ..Tree::default() };
         for (found, sum) in parts {
             self.found.add(&found);
             all.add_all(sum);
         }
-        self.is_as_described(rules, tree)?;
+        self.check_counts(rules, tree)?;
         Ok(all)
     }
 
@@ -243,13 +244,13 @@ impl<'a> Walk<'a> {
         rules: &Rules<'_>,
         tree: &Tree,
         each: &EachRow<'_>,
-    ) -> Result<(Tree, Sum), Fault> {
-        let mut sum = Sum::default();
+    ) -> Result<(Tree, RowSum), Fault> {
+        let mut sum = RowSum::default();
         let gone =
-            self.go_through(rules, tree, &mut |Entry { page, key, value, is_first, .. }| {
+            self.traverse(rules, tree, &mut |Entry { page, key, value, is_first, .. }| {
                 each(key, value, is_first).map_err(Fault::Damaged)?;
                 if !sum.add_value(key, value) {
-                    return wrong(page, format_args!("has a row too short at {}", hex(key)));
+                    return bad_page(page, format_args!("has a row too short at {}", hex(key)));
                 }
                 Ok(())
             });
@@ -266,14 +267,14 @@ impl<'a> Walk<'a> {
         let rules = Rules {
             name: "the list of free pages",
             order: Order::Numbers,
-            nodes: &[0, IN_PAGES],
+            nodes: &[0, OVERFLOW_VALUE],
             longest: usize::MAX,
         };
         let mut lists = Vec::new();
         self.tree(&rules, &meta.free, &mut |entry| {
             let commit = u64_at(entry.key, 0);
             if !(1..=meta.commit).contains(&commit) {
-                return wrong(
+                return bad_page(
                     entry.page,
                     format_args!("lists pages that commit {commit} made free"),
                 );
@@ -281,7 +282,7 @@ impl<'a> Walk<'a> {
             let words = entry.value.len() / 8;
             let pages = if words == 0 { u64::MAX } else { u64_at(entry.value, 0) };
             if !entry.value.len().is_multiple_of(8) || pages >= words as u64 {
-                return wrong(entry.page, "has a list of free pages that does not end");
+                return bad_page(entry.page, "has a list of free pages that does not end");
             }
             let list = entry.value[8..8 + 8 * pages as usize].chunks_exact(8);
             lists.push((entry.page, list.map(|page| u64_at(page, 0)).collect::<Vec<_>>()));
@@ -289,10 +290,10 @@ impl<'a> Walk<'a> {
         })?;
         for (at, list) in lists {
             if !list.is_sorted_by(|one, next| one > next) {
-                return wrong(at, "has a list of free pages that is out of order");
+                return bad_page(at, "has a list of free pages that is out of order");
             }
             for page in list {
-                self.see(page, "the list of free pages")?;
+                self.mark_page(page, "the list of free pages")?;
             }
         }
         Ok(())
@@ -300,11 +301,11 @@ impl<'a> Walk<'a> {
 
     /// Checks a tree, and compares its counts with its descriptor.
     fn tree(&mut self, rules: &Rules<'_>, tree: &Tree, each: &mut Each<'_>) -> Result<(), Fault> {
-        self.go_through(rules, tree, each)?;
-        self.is_as_described(rules, tree)
+        self.traverse(rules, tree, each)?;
+        self.check_counts(rules, tree)
     }
 
-    fn go_through(
+    fn traverse(
         &mut self,
         rules: &Rules<'_>,
         tree: &Tree,
@@ -315,14 +316,14 @@ impl<'a> Walk<'a> {
         if root == NO_PAGE {
             self.found.depth = 0;
             Ok(())
-        } else if !(1..=DEEPEST).contains(&depth) {
+        } else if !(1..=MAX_DEPTH).contains(&depth) {
             damaged(format!("{} is said to be {depth} pages deep", rules.name))
         } else {
-            self.descend(rules, root, depth, Between { low: None, high: None }, each)
+            self.descend(rules, root, depth, KeyRange { low: None, high: None }, each)
         }
     }
 
-    fn is_as_described(&self, rules: &Rules<'_>, tree: &Tree) -> Result<(), Fault> {
+    fn check_counts(&self, rules: &Rules<'_>, tree: &Tree) -> Result<(), Fault> {
         if self.found == *tree {
             return Ok(());
         }
@@ -330,16 +331,16 @@ impl<'a> Walk<'a> {
     }
 
     /// Marks a page as referenced. Fails if it is out of range or already marked.
-    fn see(&mut self, page: u64, by: &str) -> Result<(), Fault> {
+    fn mark_page(&mut self, page: u64, by: &str) -> Result<(), Fault> {
         if page < 2 || page > self.last {
-            return wrong(
+            return bad_page(
                 page,
                 format_args!("is in {by}, and is none of pages 2 to {}", self.last),
             );
         }
         let (word, bit) = ((page / 64) as usize, 1 << (page % 64));
         if self.shared.seen[word].fetch_or(bit, Relaxed) & bit != 0 {
-            return wrong(page, format_args!("is in {by}, and already somewhere else"));
+            return bad_page(page, format_args!("is in {by}, and already somewhere else"));
         }
         Ok(())
     }
@@ -356,15 +357,15 @@ impl<'a> Walk<'a> {
         rules: &Rules<'_>,
         number: u64,
         depth: u16,
-        between: Between<'_>,
+        between: KeyRange<'_>,
         each: &mut Each<'_>,
     ) -> Result<(), Fault> {
-        if depth == SHARE && !self.is_first() {
+        if depth == SUBTREE_DEPTH && !self.is_first() {
             return Ok(());
         }
-        let is_noted = depth <= SHARE || self.leads;
+        let is_noted = depth <= SUBTREE_DEPTH || self.leads;
         if is_noted {
-            self.see(number, rules.name)?;
+            self.mark_page(number, rules.name)?;
         }
         let mut bytes = self.spare.pop().unwrap_or_else(|| vec![0; self.page_size]);
         self.file.read_exact_at(&mut bytes, number * self.page_size as u64)?;
@@ -388,22 +389,25 @@ impl<'a> Walk<'a> {
         rules: &Rules<'_>,
         page: &Page<'_>,
         depth: u16,
-        Between { low, high }: Between<'_>,
+        KeyRange { low, high }: KeyRange<'_>,
         each: &mut Each<'_>,
     ) -> Result<(), Fault> {
         let number = page.number;
         // LMDB allows a branch with one child only in its free list.
         if page.nodes.len() < 2 && rules.order == Order::Bytes {
-            return wrong(number, "is a branch with one child");
+            return bad_page(number, "is a branch with one child");
         }
         let mut below = low;
         for key in page.nodes.iter().skip(1).map(|node| node.key) {
             if !rules.order.fits(key) {
-                return wrong(number, format_args!("has a separator of {} bytes", key.len()));
+                return bad_page(number, format_args!("has a separator of {} bytes", key.len()));
             }
             let rises = below.is_none_or(|below| rules.order.is_less(below, key));
             if !rises || !high.is_none_or(|high| rules.order.is_less(key, high)) {
-                return wrong(number, format_args!("has the separator {} out of order", hex(key)));
+                return bad_page(
+                    number,
+                    format_args!("has the separator {} out of order", hex(key)),
+                );
             }
             below = Some(key);
         }
@@ -411,7 +415,7 @@ impl<'a> Walk<'a> {
         for (at, node) in page.nodes.iter().enumerate() {
             let low = if at == 0 { low } else { Some(node.key) };
             let high = page.nodes.get(at + 1).map(|next| next.key).or(high);
-            self.descend(rules, node.child(), depth - 1, Between { low, high }, each)?;
+            self.descend(rules, node.child(), depth - 1, KeyRange { low, high }, each)?;
         }
         Ok(())
     }
@@ -420,13 +424,13 @@ impl<'a> Walk<'a> {
         &mut self,
         rules: &Rules<'_>,
         page: &Page<'_>,
-        Between { low, high }: Between<'_>,
+        KeyRange { low, high }: KeyRange<'_>,
         each: &mut Each<'_>,
     ) -> Result<(), Fault> {
         let number = page.number;
         let mut runs = Vec::new();
         for node in &page.nodes {
-            if node.flags == IN_PAGES {
+            if node.flags == OVERFLOW_VALUE {
                 runs.push((u64_at(node.data, 0), self.pages(node.length)));
             }
         }
@@ -435,7 +439,7 @@ impl<'a> Walk<'a> {
         for (at, node) in page.nodes.iter().enumerate() {
             let key = node.key;
             if !rules.order.fits(key) || !rules.nodes.contains(&node.flags) {
-                return wrong(number, "has an entry that this program does not write");
+                return bad_page(number, "has an entry that this program does not write");
             }
             let rises = match (before, low) {
                 (Some(before), _) => rules.order.is_less(before, key),
@@ -443,14 +447,14 @@ impl<'a> Walk<'a> {
                 (None, None) => true,
             };
             if !rises || !high.is_none_or(|high| rules.order.is_less(key, high)) {
-                return wrong(number, format_args!("has the key {} out of order", hex(key)));
+                return bad_page(number, format_args!("has the key {} out of order", hex(key)));
             }
             before = Some(key);
             self.found.entries += 1;
             let (flags, page, is_first) = (node.flags, number, at == 0);
-            if flags == IN_PAGES {
+            if flags == OVERFLOW_VALUE {
                 self.large(rules, u64_at(node.data, 0), node.length)?;
-                let value = &self.large[PAGE_HEAD..PAGE_HEAD + node.length];
+                let value = &self.large[PAGE_HEADER..PAGE_HEADER + node.length];
                 each(Entry { page, flags, key, value, is_first })?;
             } else {
                 each(Entry { page, flags, key, value: node.data, is_first })?;
@@ -461,28 +465,31 @@ impl<'a> Walk<'a> {
 
     /// Returns how many pages a value of this length takes.
     fn pages(&self, length: usize) -> u64 {
-        (PAGE_HEAD + length).div_ceil(self.page_size) as u64
+        (PAGE_HEADER + length).div_ceil(self.page_size) as u64
     }
 
     /// Reads a value from overflow pages into `self.large`, including the page header.
     fn large(&mut self, rules: &Rules<'_>, first: u64, length: usize) -> Result<(), Fault> {
-        let mut head = [0; PAGE_HEAD];
-        self.see(first, rules.name)?;
+        let mut head = [0; PAGE_HEADER];
+        self.mark_page(first, rules.name)?;
         let at = first * self.page_size as u64;
         self.file.read_exact_at(&mut head, at)?;
         if u64_at(&head, 0) != first || u16_at(&head, 10) != OVERFLOW {
-            return wrong(first, "is not the first page of a large value, which it should be");
+            return bad_page(first, "is not the first page of a large value, which it should be");
         }
         let pages = u64::from(u32_at(&head, 12));
         if pages < self.pages(length) || length > rules.longest {
-            return wrong(first, format_args!("has {pages} pages for a value of {length} bytes"));
+            return bad_page(
+                first,
+                format_args!("has {pages} pages for a value of {length} bytes"),
+            );
         }
         for page in first + 1..first + pages {
             // This fails at the end of the file, so a corrupt count cannot prolong the loop.
-            self.see(page, rules.name)?;
+            self.mark_page(page, rules.name)?;
         }
         self.found.overflows += pages;
-        let all = PAGE_HEAD + length;
+        let all = PAGE_HEADER + length;
         if self.large.len() < all {
             self.large.resize(all, 0);
         }
@@ -502,7 +509,7 @@ impl<'a> Walk<'a> {
         let mut ahead = runs[0];
         let advise = |(first, pages): (u64, u64)| read_ahead(self.file, first * size, pages * size);
         for (first, pages) in runs.into_iter().skip(1) {
-            if first <= ahead.0 + ahead.1 + NEAR {
+            if first <= ahead.0 + ahead.1 + READ_AHEAD_GAP {
                 ahead.1 = ahead.1.max(first + pages - ahead.0);
             } else {
                 advise(ahead);

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 /// The UDP payload that fits IPv6's minimum MTU of 1280.
 pub(in crate::transport) const BASE: usize = 1232;
 /// Lower bound of the search, which every IPv4 host accepts.
-const LEAST: usize = 512;
+const MIN_SIZE: usize = 512;
 const TRIES: u8 = 5;
 /// How often the size in use is probed again.
 const CONFIRM: Duration = Duration::from_millis(200);
@@ -65,7 +65,7 @@ impl Search {
         if self.bad == self.good + 1 && self.raise.is_some_and(|at| now >= at) {
             (self.bad, self.raise) = (self.mtu + 1, Some(now + RAISE));
         }
-        let is_in_doubt = self.good > BASE || self.bad <= self.mtu && self.good > LEAST;
+        let is_in_doubt = self.good > BASE || self.bad <= self.mtu && self.good > MIN_SIZE;
         if is_in_doubt && !self.is_confirmed(now, CONFIRM) {
             Some(self.good)
         } else if self.bad == self.good + 1 {
@@ -93,7 +93,7 @@ impl Search {
         }
         self.lost.1 = 0;
         if size == self.good {
-            (self.good, self.confirmed) = (if size > BASE { BASE } else { LEAST }, None);
+            (self.good, self.confirmed) = (if size > BASE { BASE } else { MIN_SIZE }, None);
         }
         if size > self.good {
             self.bad = size;
@@ -101,8 +101,9 @@ impl Search {
     }
 
     /// Returns the result of a search that has just finished, if the MTU has changed.
-    pub fn news(&mut self, now: Instant) -> Option<usize> {
-        let is_over = self.bad == self.good + 1 && (self.confirmed.is_some() || self.good == LEAST);
+    pub fn take_change(&mut self, now: Instant) -> Option<usize> {
+        let is_over =
+            self.bad == self.good + 1 && (self.confirmed.is_some() || self.good == MIN_SIZE);
         if !is_over || self.found == Some(self.good) {
             return None;
         }
@@ -122,7 +123,7 @@ mod tests {
 
     /// Probes a simulated path with MTU `passes`, and returns the reported changes.
     fn probe(search: &mut Search, now: &mut Instant, passes: usize, seconds: u32) -> Vec<usize> {
-        let mut news = Vec::new();
+        let mut take_change = Vec::new();
         for _ in 0..seconds * 100 {
             *now += Duration::from_millis(10);
             match search.candidate(*now) {
@@ -130,9 +131,9 @@ mod tests {
                 Some(size) => search.was_lost(size),
                 None => {}
             }
-            news.extend(search.news(*now));
+            take_change.extend(search.take_change(*now));
         }
-        news
+        take_change
     }
 
     #[test]
@@ -159,7 +160,7 @@ mod tests {
             now += CONFIRM;
             (1..TRIES).for_each(|_| search.was_lost(1400));
             search.passed(1400, now);
-            assert_eq!((search.size(now), search.news(now)), (1400, None));
+            assert_eq!((search.size(now), search.take_change(now)), (1400, None));
         }
     }
 

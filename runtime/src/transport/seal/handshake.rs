@@ -7,46 +7,56 @@
 //! A node sends a challenge:
 //! - when it does not know the peer yet;
 //! - when the peer's handshake has an unknown boot id;
-//! - every few seconds ([`Side::ask`]), because the peer may have restarted since its response, and
-//!   its own handshakes may be lost.
+//! - every few seconds ([`HandshakeState::ask`]), because the peer may have restarted since its
+//!   response, and its own handshakes may be lost.
 //!
 //! A challenge is repeated until it is answered. One message can carry a response and a challenge,
 //! so three establish both directions. The tests check this exhaustively for two restarting nodes,
 //! on a network that loses, reorders and repeats messages.
 
-use crate::transport::wire::Call;
+use crate::transport::wire::Handshake;
 
 /// One node's handshake state for a peer.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
-pub(super) struct Side {
+pub(super) struct HandshakeState {
     /// The peer's boot id from its latest response; 0 before the first.
-    pub theirs: u128,
+    pub peer_boot_id: u128,
     /// The unanswered challenge; 0 for none.
-    pub asks: u64,
+    pub challenge: u64,
 }
 
-impl Side {
+impl HandshakeState {
     /// Makes `number` the challenge, unless one is already pending.
     pub fn ask(&mut self, number: u64) {
-        if self.asks == 0 {
-            self.asks = number;
+        if self.challenge == 0 {
+            self.challenge = number;
         }
     }
 
     /// Processes a peer's handshake message, and returns the reply. `me` is this node's boot id,
     /// and `number` a fresh challenge in case one is needed.
-    pub fn hear(&mut self, me: u128, call: &Call, number: u64) -> Option<Call> {
-        if call.start == me {
+    pub fn on_handshake(
+        &mut self,
+        me: u128,
+        handshake: &Handshake,
+        number: u64,
+    ) -> Option<Handshake> {
+        if handshake.boot_id == me {
             // This node's own message was reflected back.
             return None;
         }
-        if self.asks != 0 && call.answers == (me, self.asks) {
-            (self.theirs, self.asks) = (call.start, 0);
-        } else if call.start != self.theirs {
+        if self.challenge != 0 && handshake.answers == (me, self.challenge) {
+            (self.peer_boot_id, self.challenge) = (handshake.boot_id, 0);
+        } else if handshake.boot_id != self.peer_boot_id {
             self.ask(number);
         }
-        let answers = (call.start, call.asks);
-        (call.asks != 0).then_some(Call { start: me, asks: self.asks, answers, ..*call })
+        let answers = (handshake.boot_id, handshake.challenge);
+        (handshake.challenge != 0).then_some(Handshake {
+            boot_id: me,
+            challenge: self.challenge,
+            answers,
+            ..*handshake
+        })
     }
 }
 
@@ -56,9 +66,9 @@ mod tests {
     use std::collections::{BTreeSet, HashMap, VecDeque};
 
     /// How many times each node boots.
-    const STARTS: u128 = 2;
+    const BOOTS: u128 = 2;
     /// Maximum challenges per boot.
-    const QUESTIONS: u64 = 2;
+    const CHALLENGES: u64 = 2;
 
     #[derive(Clone, Copy, Eq, PartialEq)]
     enum Lacks {
@@ -71,9 +81,9 @@ mod tests {
 
     #[derive(Clone, Debug, Eq, Hash, PartialEq)]
     struct Node {
-        start: u128,
+        boot_id: u128,
         asked: u64,
-        side: Side,
+        side: HandshakeState,
     }
 
     /// Two nodes and their sent messages, each of which may arrive any number of times. Boot ids
@@ -88,34 +98,34 @@ mod tests {
     impl Pair {
         fn new() -> Self {
             let mut pair = Pair { nodes: [1, 2].map(Node::new), calls: BTreeSet::new() };
-            (0..2).for_each(|node| pair.say(node));
+            (0..2).for_each(|node| pair.resend(node));
             pair
         }
 
         /// Resends the node's pending challenge, if any.
-        fn say(&mut self, node: usize) {
-            let Node { start, side, .. } = self.nodes[node];
-            if side.asks != 0 {
-                self.calls.insert((start, side.asks, (0, 0)));
+        fn resend(&mut self, node: usize) {
+            let Node { boot_id, side, .. } = self.nodes[node];
+            if side.challenge != 0 {
+                self.calls.insert((boot_id, side.challenge, (0, 0)));
             }
         }
 
         /// Returns whether each node knows the other's current boot id.
         fn is_linked(&self) -> bool {
             let [one, other] = &self.nodes;
-            (one.side.theirs, other.side.theirs) == (other.start, one.start)
+            (one.side.peer_boot_id, other.side.peer_boot_id) == (other.boot_id, one.boot_id)
         }
 
         fn next(&self, lacks: Lacks) -> Vec<Self> {
             let mut next = Vec::new();
             // The network loses all messages in flight.
             let mut lost = Pair { calls: BTreeSet::new(), ..self.clone() };
-            (0..2).for_each(|node| lost.say(node));
+            (0..2).for_each(|node| lost.resend(node));
             next.push(lost);
             for node in 0..2 {
                 let mut pair = self.clone();
-                pair.nodes[node] = Node::new(self.nodes[node].start + 2);
-                pair.say(node);
+                pair.nodes[node] = Node::new(self.nodes[node].boot_id + 2);
+                pair.resend(node);
                 next.push(pair);
                 if lacks != Lacks::AskingAgain {
                     next.push(self.after(node, lacks, |node, number| {
@@ -124,16 +134,16 @@ mod tests {
                     }));
                 }
             }
-            for (start, asks, answers) in &self.calls {
-                let (start, asks, answers) = (*start, *asks, *answers);
-                let call = Call { src: 0.into(), key: 0, start, asks, answers };
+            for (boot_id, challenge, answers) in &self.calls {
+                let (boot_id, challenge, answers) = (*boot_id, *challenge, *answers);
+                let handshake = Handshake { src: 0.into(), key: 0, boot_id, challenge, answers };
                 // The parity of the sender's boot id identifies the receiver.
-                next.push(self.after((start % 2) as usize, lacks, |to, number| {
-                    let answer = to.side.hear(to.start, &call, number)?;
-                    Some((answer.start, 0, answer.answers))
+                next.push(self.after((boot_id % 2) as usize, lacks, |to, number| {
+                    let answer = to.side.on_handshake(to.boot_id, &handshake, number)?;
+                    Some((answer.boot_id, 0, answer.answers))
                 }));
             }
-            let is_small = |node: &Node| node.asked <= QUESTIONS && node.start <= 2 * STARTS;
+            let is_small = |node: &Node| node.asked <= CHALLENGES && node.boot_id <= 2 * BOOTS;
             next.retain(|pair| pair.nodes.iter().all(is_small));
             next
         }
@@ -148,18 +158,18 @@ mod tests {
         ) -> Self {
             let mut pair = self.clone();
             let it = &mut pair.nodes[node];
-            let (before, number) = (it.side.asks, it.asked + 1);
+            let (before, number) = (it.side.challenge, it.asked + 1);
             let answer = step(it, if lacks == Lacks::NewNumbers { 1 } else { number });
-            it.asked += u64::from(before == 0 && it.side.asks != 0);
+            it.asked += u64::from(before == 0 && it.side.challenge != 0);
             pair.calls.extend(answer);
-            pair.say(node);
+            pair.resend(node);
             pair
         }
     }
 
     impl Node {
-        fn new(start: u128) -> Self {
-            Self { start, asked: 1, side: Side { theirs: 0, asks: 1 } }
+        fn new(boot_id: u128) -> Self {
+            Self { boot_id, asked: 1, side: HandshakeState { peer_boot_id: 0, challenge: 1 } }
         }
     }
 
@@ -174,31 +184,31 @@ mod tests {
 
     fn explore(lacks: Lacks) -> Explored {
         let mut pairs = vec![Pair::new()];
-        let mut places = HashMap::from([(Pair::new(), 0)]);
+        let mut indexes = HashMap::from([(Pair::new(), 0)]);
         let (mut waiting, mut before) = (VecDeque::from([0]), vec![Vec::new()]);
         let mut goes_back = false;
-        while let Some(place) = waiting.pop_front() {
-            for pair in pairs[place].next(lacks) {
-                goes_back |= pair.nodes.iter().zip(&pairs[place].nodes).any(|(now, then)| {
-                    now.start == then.start && now.side.theirs < then.side.theirs
+        while let Some(index) = waiting.pop_front() {
+            for pair in pairs[index].next(lacks) {
+                goes_back |= pair.nodes.iter().zip(&pairs[index].nodes).any(|(now, then)| {
+                    now.boot_id == then.boot_id && now.side.peer_boot_id < then.side.peer_boot_id
                 });
-                let known = *places.entry(pair.clone()).or_insert_with(|| {
+                let known = *indexes.entry(pair.clone()).or_insert_with(|| {
                     pairs.push(pair);
                     before.push(Vec::new());
                     waiting.push_back(pairs.len() - 1);
                     pairs.len() - 1
                 });
-                before[known].push(place);
+                before[known].push(index);
             }
         }
         let mut leads = vec![false; pairs.len()];
         let mut found: Vec<_> = (0..pairs.len()).filter(|at| pairs[*at].is_linked()).collect();
-        while let Some(place) = found.pop() {
-            if !std::mem::replace(&mut leads[place], true) {
-                found.extend(&before[place]);
+        while let Some(index) = found.pop() {
+            if !std::mem::replace(&mut leads[index], true) {
+                found.extend(&before[index]);
             }
         }
-        let has_questions = |pair: &Pair| pair.nodes.iter().all(|node| node.asked < QUESTIONS);
+        let has_questions = |pair: &Pair| pair.nodes.iter().all(|node| node.asked < CHALLENGES);
         let is_stuck = pairs.iter().zip(leads).any(|(pair, leads)| !leads && has_questions(pair));
         Explored { states: pairs.len(), goes_back, is_stuck }
     }

@@ -75,13 +75,13 @@ impl hkdf::KeyType for Length {
 }
 
 /// The encryption key for one direction of a session.
-pub(in crate::transport) struct Way {
+pub(in crate::transport) struct SessionKey {
     /// The session id in datagram headers. Never 0, which means unencrypted.
     pub name: u32,
     key: LessSafeKey,
 }
 
-impl Way {
+impl SessionKey {
     /// Derives the key for one direction from the sender's and the receiver's boot ids.
     pub fn new(key: &Key, from: u128, to: u128) -> Self {
         Self::derived(key, b"chainring link", from, to)
@@ -142,10 +142,10 @@ mod tests {
     fn each_way_has_a_key_of_its_own() {
         let key = Key::from_bytes([1; 32]);
         let names =
-            [(1, 2), (2, 1), (1, 3), (3, 2)].map(|(from, to)| Way::new(&key, from, to).name);
+            [(1, 2), (2, 1), (1, 3), (3, 2)].map(|(from, to)| SessionKey::new(&key, from, to).name);
         let distinct: std::collections::BTreeSet<_> = names.into_iter().collect();
         assert_eq!(distinct.len(), 4);
-        assert_eq!(Way::new(&key, 1, 2).name, names[0]);
-        assert_ne!(Way::new(&Key::from_bytes([2; 32]), 1, 2).name, names[0]);
+        assert_eq!(SessionKey::new(&key, 1, 2).name, names[0]);
+        assert_ne!(SessionKey::new(&Key::from_bytes([2; 32]), 1, 2).name, names[0]);
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use stateright::actor::{Actor, Command, Id, Out};
 
 use super::deadlines::Deadlines;
-use super::hand::Hand;
+use super::iteration::Iteration;
 use super::shaper::Deferred;
 
 /// A scheduled event: a timer, or the delivery of a random choice.
@@ -19,10 +19,10 @@ pub(super) enum Alarm<Timer> {
 }
 
 /// One actor of a driver.
-pub(super) struct Seat<A: Actor + 'static> {
+pub(super) struct ActorSlot<A: Actor + 'static> {
     pub id: Id,
     /// The actor's index in its driver.
-    pub place: usize,
+    pub index: usize,
     pub actor: A,
     /// `None` before the actor starts and after it stops.
     pub state: Option<Cow<'static, A::State>>,
@@ -34,12 +34,12 @@ pub(super) struct Seat<A: Actor + 'static> {
     pub deferred: Deferred<A::Msg>,
 }
 
-impl<A: Actor + 'static> Seat<A> {
-    pub fn new(place: usize, id: Id, actor: A) -> Self {
+impl<A: Actor + 'static> ActorSlot<A> {
+    pub fn new(index: usize, id: Id, actor: A) -> Self {
         let (deadlines, choices) = (Deadlines::new(), HashMap::new());
         Self {
             id,
-            place,
+            index,
             actor,
             state: None,
             deadlines,
@@ -50,24 +50,24 @@ impl<A: Actor + 'static> Seat<A> {
     }
 
     /// Executes a handler's commands, as `ActorModel::process_commands` does in a model.
-    pub fn interpret(&mut self, out: Out<A>, now: Duration, hand: &mut Hand<A>) {
+    pub fn interpret(&mut self, out: Out<A>, now: Duration, iteration: &mut Iteration<A>) {
         // A step is atomic, so even messages emitted before its save must wait for it.
         if out.iter().any(|command| matches!(command, Command::Save(_))) {
-            self.saved = hand.commit;
+            self.saved = iteration.commit;
         }
         for command in out {
             match command {
                 Command::Send(dst, msg) => {
-                    hand.say(&self.actor, self.saved, (self.id, dst), msg);
+                    iteration.send(&self.actor, self.saved, (self.id, dst), msg);
                 }
-                Command::Save(storage) => hand.save(self.place, storage, now),
+                Command::Save(storage) => iteration.save(self.index, storage, now),
                 Command::SetTimer(timer, range) => {
-                    if (hand.releases.waits_for_company)(&self.actor, &timer) {
+                    if (iteration.releases.waits_for_company)(&self.actor, &timer) {
                         let from = now.saturating_add(range.start);
-                        let due = now.saturating_add(pick(&mut hand.rng, last_quarter(range)));
+                        let due = now.saturating_add(pick(&mut iteration.rng, last_quarter(range)));
                         self.deadlines.set_early(Alarm::Timer(timer), from, due);
                     } else {
-                        let due = now.saturating_add(pick(&mut hand.rng, range));
+                        let due = now.saturating_add(pick(&mut iteration.rng, range));
                         self.deadlines.set(Alarm::Timer(timer), due);
                     }
                 }
@@ -77,8 +77,8 @@ impl<A: Actor + 'static> Seat<A> {
                         self.choices.remove(&key);
                         self.deadlines.cancel(&Alarm::Random(key));
                     } else {
-                        let chosen = choices.swap_remove(hand.rng.usize(..choices.len()));
-                        let delay = pick(&mut hand.rng, hand.random_delay.clone());
+                        let chosen = choices.swap_remove(iteration.rng.usize(..choices.len()));
+                        let delay = pick(&mut iteration.rng, iteration.random_delay.clone());
                         self.choices.insert(key.clone(), chosen);
                         self.deadlines.set(Alarm::Random(key), now.saturating_add(delay));
                     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// One actor's active timers, reconstructed from its trace.
 #[derive(Debug)]
-pub(super) struct Alarms<T> {
+pub(super) struct TimerChecker<T> {
     now: Duration,
     set: HashMap<T, Alarm>,
 }
@@ -24,9 +24,9 @@ struct Alarm {
     latest: Duration,
 }
 
-impl<T: Copy + Debug + Eq + Hash> Alarms<T> {
+impl<T: Copy + Debug + Eq + Hash> TimerChecker<T> {
     pub fn new() -> Self {
-        Alarms { now: Duration::ZERO, set: HashMap::new() }
+        TimerChecker { now: Duration::ZERO, set: HashMap::new() }
     }
 
     /// Checks the time of a step. `fired` is the timer that caused it, if any.
@@ -81,39 +81,39 @@ mod tests {
     }
 
     /// Sets timer `a` at 10 ms, with a delay of 20 to 30 ms.
-    fn set() -> Alarms<char> {
-        let mut alarms = Alarms::new();
-        alarms.step(ms(10), None).expect("nothing is set");
-        alarms.set('a', ms(20), ms(30));
-        alarms
+    fn set() -> TimerChecker<char> {
+        let mut timers = TimerChecker::new();
+        timers.step(ms(10), None).expect("nothing is set");
+        timers.set('a', ms(20), ms(30));
+        timers
     }
 
     #[test]
     fn a_timer_fires_in_its_time_and_once() {
-        let said = |fired: Result<(), String>| fired.expect_err("it must not");
-        assert!(said(set().step(ms(29), Some(&'a'))).contains("before 30ms"));
-        assert!(said(set().step(ms(35), Some(&'b'))).contains("was not set"));
-        let mut alarms = set();
-        assert_eq!(alarms.step(ms(30), Some(&'a')), Ok(()));
-        assert!(said(alarms.step(ms(90), Some(&'a'))).contains("was not set"));
-        let mut alarms = set();
-        alarms.cancel(&'a');
-        assert!(said(alarms.step(ms(35), Some(&'a'))).contains("was not set"));
+        let message = |fired: Result<(), String>| fired.expect_err("it must not");
+        assert!(message(set().step(ms(29), Some(&'a'))).contains("before 30ms"));
+        assert!(message(set().step(ms(35), Some(&'b'))).contains("was not set"));
+        let mut timers = set();
+        assert_eq!(timers.step(ms(30), Some(&'a')), Ok(()));
+        assert!(message(timers.step(ms(90), Some(&'a'))).contains("was not set"));
+        let mut timers = set();
+        timers.cancel(&'a');
+        assert!(message(timers.step(ms(35), Some(&'a'))).contains("was not set"));
     }
 
     #[test]
     fn what_is_due_fires_before_a_message_is_handled() {
         assert_eq!(set().step(ms(39), None), Ok(()));
-        assert!(set().step(ms(40), None).is_err_and(|said| said.contains("due at 40ms")));
+        assert!(set().step(ms(40), None).is_err_and(|message| message.contains("due at 40ms")));
         // A zero-delay timer is not overdue until the next iteration.
-        let mut alarms = set();
-        alarms.set('b', ms(0), ms(0));
-        assert_eq!(alarms.step(ms(10), None), Ok(()));
-        assert!(alarms.step(ms(11), None).is_err());
+        let mut timers = set();
+        timers.set('b', ms(0), ms(0));
+        assert_eq!(timers.step(ms(10), None), Ok(()));
+        assert!(timers.step(ms(11), None).is_err());
     }
 
     #[test]
     fn the_clock_never_goes_back() {
-        assert!(set().step(ms(9), None).is_err_and(|said| said.contains("went back")));
+        assert!(set().step(ms(9), None).is_err_and(|message| message.contains("went back")));
     }
 }

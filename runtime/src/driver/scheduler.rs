@@ -1,4 +1,4 @@
-//! Lets a [`Lead`] choose each step, instead of the clock and the order of arrival.
+//! Lets a [`Scheduler`] choose each step, instead of the clock and the order of arrival.
 //!
 //! Real processes with real disks can thus reproduce a run of a model. The scheduler controls only
 //! the timing and order of events, as an arbitrary network and clock could. It may deliver a
@@ -10,7 +10,7 @@ use std::time::Duration;
 use stateright::actor::{Actor, Id};
 
 use super::inbox::Waiting;
-use super::seat::Alarm;
+use super::slot::Alarm;
 use super::{DriverError, Loop, Outbox};
 
 /// A possible next step: delivering a message or firing a timer.
@@ -36,7 +36,7 @@ pub struct Choice {
 }
 
 /// Chooses the order in which a driver's actors take their steps.
-pub trait Lead: Send {
+pub trait Scheduler: Send {
     /// Returns whether the actors may start. It is polled every few milliseconds until then.
     fn may_start(&mut self) -> bool {
         true
@@ -48,70 +48,76 @@ pub trait Lead: Send {
 }
 
 /// Interval at which the scheduler is polled.
-pub(super) const PAUSE: Duration = Duration::from_millis(2);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
     /// Runs the steps that the scheduler chooses, until it chooses none.
-    pub(super) fn follow(&mut self, lead: &mut dyn Lead, now: Duration) -> Result<(), DriverError> {
+    pub(super) fn run_scheduled(
+        &mut self,
+        scheduler: &mut dyn Scheduler,
+        now: Duration,
+    ) -> Result<(), DriverError> {
         loop {
             self.outbox.flush();
-            for waiting in self.hand.queue.drain(..) {
+            for waiting in self.iteration.queue.drain(..) {
                 let is_same = |known: &Waiting<A::Msg>| {
-                    (known.place, known.src, &known.msg)
-                        == (waiting.place, waiting.src, &waiting.msg)
+                    (known.index, known.src, &known.msg)
+                        == (waiting.index, waiting.src, &waiting.msg)
                 };
-                if !self.under_way.iter().any(is_same) {
-                    self.under_way.push(waiting);
+                if !self.in_flight.iter().any(is_same) {
+                    self.in_flight.push(waiting);
                 }
             }
             let timers = self.timers();
-            let fires = timers.iter().map(|(place, timer, due)| Offer {
+            let fires = timers.iter().map(|(index, timer, due)| Offer {
                 src: None,
-                id: self.seats[*place].id,
+                id: self.slots[*index].id,
                 what: format!("{timer:?}"),
                 due: Some(*due),
             });
-            let hears = self.under_way.iter().map(|Waiting { place, src, msg, .. }| Offer {
+            let deliveries = self.in_flight.iter().map(|Waiting { index, src, msg, .. }| Offer {
                 src: Some(*src),
-                id: self.seats[*place].id,
+                id: self.slots[*index].id,
                 what: format!("{msg:?}"),
                 due: None,
             });
-            let offers: Vec<_> = fires.chain(hears).collect();
-            let Some(Choice { place, is_last }) = lead.choose(&offers) else { return Ok(()) };
-            match place.checked_sub(timers.len()) {
+            let offers: Vec<_> = fires.chain(deliveries).collect();
+            let Some(Choice { place: index, is_last }) = scheduler.choose(&offers) else {
+                return Ok(());
+            };
+            match index.checked_sub(timers.len()) {
                 None => {
-                    let (place, timer, _) = timers[place].clone();
-                    self.seats[place].deadlines.cancel(&Alarm::Timer(timer.clone()));
-                    self.ring(place, Alarm::Timer(timer), now);
+                    let (index, timer, _) = timers[index].clone();
+                    self.slots[index].deadlines.cancel(&Alarm::Timer(timer.clone()));
+                    self.run_alarm(index, Alarm::Timer(timer), now);
                 }
-                Some(message) => self.hear(message, is_last, now),
+                Some(message) => self.deliver_chosen(message, is_last, now),
             }
             self.count_turn(1);
-            self.settle_turn()?;
+            self.submit_and_sync()?;
         }
     }
 
     /// Delivers the in-flight message with this index, and removes it if `is_last`.
-    fn hear(&mut self, message: usize, is_last: bool, now: Duration) {
-        let Waiting { place, src, msg, .. } = &self.under_way[message];
-        let waiting = Waiting { place: *place, src: *src, msg: msg.clone(), bytes: 0 };
+    fn deliver_chosen(&mut self, message: usize, is_last: bool, now: Duration) {
+        let Waiting { index, src, msg, .. } = &self.in_flight[message];
+        let waiting = Waiting { index: *index, src: *src, msg: msg.clone(), bytes: 0 };
         if is_last {
-            self.under_way.remove(message);
+            self.in_flight.remove(message);
         }
-        let barrier = self.hand.releases.barrier;
-        self.hand.at_barrier = barrier(&self.seats[waiting.place].actor, &waiting.msg);
+        let barrier = self.iteration.releases.barrier;
+        self.iteration.at_barrier = barrier(&self.slots[waiting.index].actor, &waiting.msg);
         self.handle(waiting, now);
-        self.hand.at_barrier = false;
+        self.iteration.at_barrier = false;
     }
 
     /// Returns each active timer with its actor's index and its deadline.
     fn timers(&self) -> Vec<(usize, A::Timer, Duration)> {
         let mut timers = Vec::new();
-        for (place, seat) in self.seats.iter().enumerate() {
-            for (due, alarm) in seat.deadlines.iter() {
+        for (index, slot) in self.slots.iter().enumerate() {
+            for (due, alarm) in slot.deadlines.iter() {
                 if let Alarm::Timer(timer) = alarm {
-                    timers.push((place, timer.clone(), due));
+                    timers.push((index, timer.clone(), due));
                 }
             }
         }

@@ -11,27 +11,27 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::file::{Header, JournalFile};
-use super::{JournalOptions, Room};
+use super::{FreeSpace, JournalOptions};
 use crate::disk::{Disk, DiskError};
-use crate::store::{AT_ONCE, LmdbDisk, LmdbStore, Recorded};
+use crate::store::{JournalPosition, LmdbDisk, LmdbStore, UNSLICED};
 
 /// A journal file that fills within this time is enlarged.
-const SOON: Duration = Duration::from_secs(4);
+const FAST_FILL: Duration = Duration::from_secs(4);
 /// Interval of the stores' periodic maintenance.
-const TENDING: Duration = Duration::from_millis(500);
+const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
 /// Bounds on the writes per journal file. The lower applies to a large store with little free
 /// space.
-const LEAST_WRITES: u64 = 16 << 10;
-const MOST_WRITES: u64 = 128 << 10;
+const MIN_WRITES: u64 = 16 << 10;
+const MAX_WRITES: u64 = 128 << 10;
 /// Free space that a large store needs per write in a journal file: a new and a replaced page for
 /// each of the two files, doubled as a margin.
-const ROOM_A_WRITE: u64 = 8 * 4096;
+const SPACE_PER_WRITE: u64 = 8 * 4096;
 /// Transaction size for deletes while checkpoints keep up. No client waits for expired keys to be
 /// deleted, but journal syncs queue behind each transaction. Other writes use large ones, since
 /// small ones write up to 50 % more bytes.
-const CALM_SLICE: usize = 512 << 10;
+const DELETE_SLICE: usize = 512 << 10;
 /// Fraction of a journal file by which commits may lead a large store's checkpoint.
-const AHEAD: f64 = 0.25;
+const MAX_LEAD: f64 = 0.25;
 
 /// A save that has yet to be applied to LMDB.
 pub(super) struct Save<K, V> {
@@ -43,9 +43,9 @@ pub(super) struct Save<K, V> {
 }
 
 /// The inactive one of a journal's two files.
-pub(super) enum Other {
+pub(super) enum InactiveFile {
     /// It may have records that LMDB still lacks.
-    Left(JournalFile),
+    Full(JournalFile),
     /// It is empty and ready for use.
     Next(JournalFile),
 }
@@ -55,15 +55,15 @@ pub(super) struct Shared<K, V> {
     dir: PathBuf,
     state: Mutex<State<K, V>>,
     /// Wakes the checkpoint thread for urgent work.
-    asked: Condvar,
+    work_ready: Condvar,
     /// Wakes the disk thread when a checkpoint progresses or fails.
-    answered: Condvar,
+    work_done: Condvar,
     /// Whether any store is large enough for commits to be throttled.
     is_large: AtomicBool,
     /// Whether the journal has run far ahead of LMDB since the last checkpoint started.
     is_behind: AtomicBool,
     /// After how many writes a file counts as full.
-    most_writes: AtomicU64,
+    max_writes: AtomicU64,
 }
 
 struct State<K, V> {
@@ -74,8 +74,8 @@ struct State<K, V> {
     /// The number of the newest record.
     record: u64,
     /// Numbers of batches of saves that were submitted, and that were applied to LMDB.
-    handed: u64,
-    followed: u64,
+    submitted: u64,
+    applied: u64,
     /// The full journal file, which is needed until its checkpoint is complete.
     left: Option<JournalFile>,
     /// The recycled, empty file to switch to next.
@@ -92,18 +92,23 @@ struct State<K, V> {
 }
 
 impl<K, V> Shared<K, V> {
-    pub fn new(dir: PathBuf, saves: Vec<Option<Save<K, V>>>, record: u64, other: Other) -> Self {
+    pub fn new(
+        dir: PathBuf,
+        saves: Vec<Option<Save<K, V>>>,
+        record: u64,
+        other: InactiveFile,
+    ) -> Self {
         let (left, next) = match other {
-            Other::Left(file) => (Some(file), None),
-            Other::Next(file) => (None, Some(file)),
+            InactiveFile::Full(file) => (Some(file), None),
+            InactiveFile::Next(file) => (None, Some(file)),
         };
-        let (is_large, most_writes) = (AtomicBool::new(false), AtomicU64::new(MOST_WRITES));
+        let (is_large, max_writes) = (AtomicBool::new(false), AtomicU64::new(MAX_WRITES));
         let state = State {
             saves,
             since: Some(Instant::now()),
             record,
-            handed: 0,
-            followed: 0,
+            submitted: 0,
+            applied: 0,
             left,
             next,
             progress: 0.0,
@@ -113,53 +118,61 @@ impl<K, V> Shared<K, V> {
             has_failed: false,
             error: None,
         };
-        let (asked, answered) = (Condvar::new(), Condvar::new());
+        let (work_ready, work_done) = (Condvar::new(), Condvar::new());
         let is_behind = AtomicBool::new(false);
-        Shared { dir, state: Mutex::new(state), asked, answered, is_large, is_behind, most_writes }
+        Shared {
+            dir,
+            state: Mutex::new(state),
+            work_ready,
+            work_done,
+            is_large,
+            is_behind,
+            max_writes,
+        }
     }
 
     /// Fails if the checkpoint thread has stopped.
-    pub fn is_well(&self) -> Result<(), DiskError> {
+    pub fn check_running(&self) -> Result<(), DiskError> {
         self.check(&mut self.lock())
     }
 
     /// Queues saves, each with its store's index. Returns a batch number for
     /// [`wait_for`](Self::wait_for).
-    pub fn hand_over(&self, saves: impl Iterator<Item = (usize, Save<K, V>)>) -> u64 {
+    pub fn submit(&self, saves: impl Iterator<Item = (usize, Save<K, V>)>) -> u64 {
         let mut older = Vec::new();
         let mut state = self.lock();
-        for (place, mut save) in saves {
-            let before = state.saves[place].take();
+        for (index, mut save) in saves {
+            let before = state.saves[index].take();
             save.at_once |= before.as_ref().is_some_and(|before| before.at_once);
             state.record = save.record;
-            state.saves[place] = Some(save);
+            state.saves[index] = Some(save);
             older.push(before);
         }
         state.since.get_or_insert_with(Instant::now);
-        state.handed += 1;
-        let handed = state.handed;
+        state.submitted += 1;
+        let submitted = state.submitted;
         drop(state);
         // Free the replaced saves outside the lock.
         drop(older);
-        handed
+        submitted
     }
 
     /// Requests a checkpoint, and waits until it covers the batch with this number.
-    pub fn wait_for(&self, handed: u64) -> Result<(), DiskError> {
+    pub fn wait_for(&self, submitted: u64) -> Result<(), DiskError> {
         self.lock().is_awaited = true;
-        self.asked.notify_one();
-        self.wait(|state| (state.followed >= handed).then_some(()))
+        self.work_ready.notify_one();
+        self.wait(|state| (state.applied >= submitted).then_some(()))
     }
 
-    pub fn most_writes(&self) -> u64 {
-        self.most_writes.load(Ordering::Relaxed)
+    pub fn max_writes(&self) -> u64 {
+        self.max_writes.load(Ordering::Relaxed)
     }
 
     /// Throttles a commit, given the used fraction of the active file. If a large store's
     /// checkpoint is far behind, this waits for one of its transactions.
-    pub fn keep_step(&self, share: f64) -> Result<(), DiskError> {
+    pub fn throttle(&self, share: f64) -> Result<(), DiskError> {
         let is_in_step = |state: &State<K, V>| {
-            state.next.is_some() || share <= AHEAD + (1.0 - AHEAD) * state.progress
+            state.next.is_some() || share <= MAX_LEAD + (1.0 - MAX_LEAD) * state.progress
         };
         let slices = match &*self.lock() {
             state if is_in_step(state) => return Ok(()),
@@ -178,7 +191,7 @@ impl<K, V> Shared<K, V> {
         state.slices += 1;
         state.progress = progress.unwrap_or(state.progress);
         drop(state);
-        self.answered.notify_all();
+        self.work_done.notify_all();
     }
 
     /// Waits for the recycled journal file, and takes it.
@@ -191,13 +204,13 @@ impl<K, V> Shared<K, V> {
         let mut state = self.lock();
         (state.left, state.progress) = (Some(file), 0.0);
         drop(state);
-        self.asked.notify_one();
+        self.work_ready.notify_one();
     }
 
     /// Asks the thread to exit after a last checkpoint.
     pub fn end(&self) {
         self.lock().ends = true;
-        self.asked.notify_one();
+        self.work_ready.notify_one();
     }
 
     fn wait<T>(&self, ready: impl Fn(&mut State<K, V>) -> Option<T>) -> Result<T, DiskError> {
@@ -207,7 +220,7 @@ impl<K, V> Shared<K, V> {
             if let Some(ready) = ready(&mut state) {
                 return Ok(ready);
             }
-            state = self.answered.wait(state).unwrap_or_else(PoisonError::into_inner);
+            state = self.work_done.wait(state).unwrap_or_else(PoisonError::into_inner);
         }
     }
 
@@ -232,23 +245,23 @@ struct Work<K, V> {
     saves: Vec<Option<Save<K, V>>>,
     left: Option<JournalFile>,
     record: u64,
-    handed: u64,
+    submitted: u64,
     ends: bool,
 }
 
 /// The thread that applies journaled writes to LMDB.
-pub(super) struct Follower<K, V> {
+pub(super) struct Checkpointer<K, V> {
     pub stores: Vec<LmdbDisk<K, V>>,
     pub shared: Arc<Shared<K, V>>,
     /// The journal's id.
     pub journal: u128,
     pub options: JournalOptions,
     /// When a journal file was last recycled.
-    pub turned: Instant,
-    pub room: Room,
+    pub switched: Instant,
+    pub room: FreeSpace,
 }
 
-impl<K, V> Follower<K, V>
+impl<K, V> Checkpointer<K, V>
 where
     K: OrderedKey + 'static,
     V: Serialize + DeserializeOwned + 'static,
@@ -260,7 +273,7 @@ where
         loop {
             let work = self.wait();
             let ends = work.ends;
-            match self.follow(work) {
+            match self.checkpoint(work) {
                 Err(error) => return fails.error = Some(error),
                 Ok(()) if ends => return,
                 Ok(()) => {}
@@ -275,22 +288,22 @@ where
         loop {
             let is_late = state.since.is_some_and(|since| since.elapsed() >= self.options.lag);
             let is_asked = state.ends || state.is_awaited || state.left.is_some() || is_late;
-            let patience = TENDING.saturating_sub(start.elapsed());
-            if is_asked || patience.is_zero() {
+            let timeout = MAINTENANCE_INTERVAL.saturating_sub(start.elapsed());
+            if is_asked || timeout.is_zero() {
                 let none = state.saves.iter().map(|_| None).collect();
                 let saves = if is_asked { mem::replace(&mut state.saves, none) } else { none };
                 if is_asked {
                     (state.since, state.is_awaited) = (None, false);
                 }
-                let State { record, handed, ends, .. } = *state;
-                return Work { saves, left: state.left.take(), record, handed, ends };
+                let State { record, submitted, ends, .. } = *state;
+                return Work { saves, left: state.left.take(), record, submitted, ends };
             }
-            let waited = self.shared.asked.wait_timeout(state, patience);
+            let waited = self.shared.work_ready.wait_timeout(state, timeout);
             state = waited.unwrap_or_else(PoisonError::into_inner).0;
         }
     }
 
-    fn follow(&mut self, work: Work<K, V>) -> Result<(), DiskError> {
+    fn checkpoint(&mut self, work: Work<K, V>) -> Result<(), DiskError> {
         let is_all = work.saves.iter().any(Option::is_some) || work.left.is_some();
         let lacked = |(store, save): (&LmdbDisk<K, V>, &Option<Save<K, V>>)| {
             save.as_ref().map_or(0, |save| save.store.stamp() - store.published().stamp()) as f64
@@ -301,12 +314,12 @@ where
         let was_behind = is_all && is_behind.swap(false, Ordering::Relaxed);
         let slice = |mostly_deletes: bool| {
             let is_calm = mostly_deletes && !was_behind && !is_behind.load(Ordering::Relaxed);
-            if is_calm { largest.min(CALM_SLICE) } else { largest }
+            if is_calm { largest.min(DELETE_SLICE) } else { largest }
         };
         for ((store, save), lacked) in self.stores.iter_mut().zip(work.saves).zip(lacked) {
             if let Some(Save { store: save, record, at_once }) = save {
-                let recorded = Recorded { journal: self.journal, record };
-                let slice = |mostly_deletes| if at_once { AT_ONCE } else { slice(mostly_deletes) };
+                let recorded = JournalPosition { journal: self.journal, record };
+                let slice = |mostly_deletes| if at_once { UNSLICED } else { slice(mostly_deletes) };
                 store.advance(save, Some(recorded), slice, |share| {
                     let progress = (done + share * lacked) / all;
                     self.shared.advanced(work.left.is_some().then_some(progress));
@@ -315,44 +328,44 @@ where
             }
             store.tend()?;
         }
-        self.look_ahead()?;
+        self.grow_ahead()?;
         // LMDB now has every record of the full file, so it can be recycled.
-        let next = work.left.map(|left| self.prepare(left, work.record)).transpose()?;
+        let next = work.left.map(|left| self.recycle(left, work.record)).transpose()?;
         if is_all {
             let mut state = self.shared.lock();
-            state.followed = work.handed;
+            state.applied = work.submitted;
             // Restart the lag timer, or a slow store would never get a whole file in one
             // checkpoint.
             state.since = state.since.map(|_| Instant::now());
             state.next = next.or(state.next.take());
             drop(state);
-            self.shared.answered.notify_all();
+            self.shared.work_done.notify_all();
         }
         Ok(())
     }
 
     /// Grows the stores' maps ahead of need, and publishes the free space of the largest, which is
     /// the one that grows. Updates the limits for throttling.
-    pub fn look_ahead(&self) -> Result<(), DiskError> {
-        let (mut largest, mut is_large, mut writes) = ((0, 0), false, MOST_WRITES);
+    pub fn grow_ahead(&self) -> Result<(), DiskError> {
+        let (mut largest, mut is_large, mut writes) = ((0, 0), false, MAX_WRITES);
         for store in &self.stores {
-            let (map, room) = store.look_ahead()?;
+            let (map, room) = store.grow_ahead()?;
             largest = largest.max((map, room));
             if store.is_large() {
-                (is_large, writes) = (true, writes.min(room / ROOM_A_WRITE));
+                (is_large, writes) = (true, writes.min(room / SPACE_PER_WRITE));
             }
         }
         self.shared.is_large.store(is_large, Ordering::Relaxed);
-        self.shared.most_writes.store(writes.max(LEAST_WRITES), Ordering::Relaxed);
+        self.shared.max_writes.store(writes.max(MIN_WRITES), Ordering::Relaxed);
         self.room.0.store(largest.1, Ordering::Relaxed);
         Ok(())
     }
 
     /// Recycles a checkpointed file, and enlarges it if it filled quickly.
-    fn prepare(&mut self, mut file: JournalFile, record: u64) -> Result<JournalFile, DiskError> {
-        let Header { turn, mut size, .. } = file.header;
+    fn recycle(&mut self, mut file: JournalFile, record: u64) -> Result<JournalFile, DiskError> {
+        let Header { generation, mut size, .. } = file.header;
         let longer = (2 * size).min(self.options.most);
-        if mem::replace(&mut self.turned, Instant::now()).elapsed() < SOON && size < longer {
+        if mem::replace(&mut self.switched, Instant::now()).elapsed() < FAST_FILL && size < longer {
             match file.fill(size, longer) {
                 Ok(()) => size = longer,
                 // The journal still works at its old size.
@@ -361,7 +374,7 @@ where
                 }
             }
         }
-        let header = Header::draw(self.journal, turn + 2, record, size);
+        let header = Header::generate(self.journal, generation + 2, record, size);
         let header = header.map_err(|why| DiskError::io("generate an id for", file.path(), why))?;
         file.begin(header)?;
         Ok(file)
@@ -378,7 +391,7 @@ impl<K, V> Drop for FailsWhenDropped<'_, K, V> {
         let mut state = self.shared.lock();
         (state.has_failed, state.error) = (true, self.error.take());
         drop(state);
-        self.shared.answered.notify_all();
+        self.shared.work_done.notify_all();
     }
 }
 
@@ -390,22 +403,22 @@ mod tests {
     #[test]
     fn commits_keep_step_with_a_large_store_and_not_with_a_small_one() {
         let dir = tempfile::tempdir().unwrap();
-        let header = Header::draw(1, 1, 0, 64 << 10).unwrap();
-        let left = Other::Left(JournalFile::make(&dir.path().join("odd"), header).unwrap());
+        let header = Header::generate(1, 1, 0, 64 << 10).unwrap();
+        let left = InactiveFile::Full(JournalFile::make(&dir.path().join("odd"), header).unwrap());
         let shared = Shared::<(), ()>::new(dir.path().into(), Vec::new(), 0, left);
         // There is no checkpoint thread, so a commit that waited would hang.
-        shared.keep_step(AHEAD).unwrap();
+        shared.throttle(MAX_LEAD).unwrap();
         assert!(!shared.is_behind.load(Ordering::Relaxed));
-        shared.keep_step(1.0).unwrap();
+        shared.throttle(1.0).unwrap();
         assert!(shared.is_behind.load(Ordering::Relaxed));
         shared.is_large.store(true, Ordering::Relaxed);
-        shared.keep_step(AHEAD).unwrap();
+        shared.throttle(MAX_LEAD).unwrap();
         shared.advanced(Some(0.5));
-        shared.keep_step(0.6).unwrap();
+        shared.throttle(0.6).unwrap();
         // A commit that is further ahead waits for one transaction, not for the whole checkpoint.
         shared.is_behind.store(false, Ordering::Relaxed);
         thread::scope(|scope| {
-            let commit = scope.spawn(|| shared.keep_step(0.7));
+            let commit = scope.spawn(|| shared.throttle(0.7));
             while !shared.is_behind.load(Ordering::Relaxed) && !commit.is_finished() {
                 thread::yield_now();
             }
@@ -414,6 +427,6 @@ mod tests {
         });
         // Only a commit that waits notices a failed store.
         shared.lock().has_failed = true;
-        assert!(shared.keep_step(0.6).is_ok() && shared.keep_step(0.7).is_err());
+        assert!(shared.throttle(0.6).is_ok() && shared.throttle(0.7).is_err());
     }
 }
