@@ -55,6 +55,7 @@
 
 mod commits;
 mod deadlines;
+mod event_loop;
 mod inbox;
 mod iteration;
 mod observe;
@@ -62,7 +63,6 @@ mod route;
 mod scheduler;
 mod shaper;
 mod slot;
-mod turn;
 
 use std::any::Any;
 use std::collections::VecDeque;
@@ -77,12 +77,12 @@ use std::time::Duration;
 use stateright::actor::{Actor, Id};
 use thiserror::Error;
 
+pub use self::event_loop::{Loop, Next};
 pub use self::inbox::Inbox;
 pub use self::observe::{CommandOf, Event, Observer, Step};
 pub use self::route::{Outbox, Router, Routes};
 pub use self::scheduler::{Choice, Offer, Scheduler};
 pub use self::shaper::Shaper;
-pub use self::turn::{Loop, Next};
 pub use crate::compat::{Lead, Releases};
 
 use self::commits::{Commits, Committer};

@@ -57,7 +57,7 @@
 mod checkpoint;
 mod direct;
 mod file;
-mod start;
+mod recovery;
 
 use std::fmt;
 use std::path::Path;
@@ -75,7 +75,7 @@ use crate::disk::{DiskError, Disks};
 use crate::store::{Identity, LmdbDisk, LmdbStore, NewestFile, Position, Published};
 use checkpoint::{Checkpointer, Save, Shared};
 use file::{BLOCK, JournalFile, RECORD_HEADER};
-pub use start::stores_of;
+pub use recovery::stores_of;
 
 /// Minimum file size, which is enough to list a few thousand stores.
 const MIN_FILE_SIZE: usize = 64 << 10;
@@ -192,8 +192,8 @@ where
         options: JournalOptions,
     ) -> Result<Self, DiskError> {
         let options = options.in_blocks();
-        let start::Started { file, other, number, states, stores, journal, has_unlisted_store } =
-            start::start(dir, stores, options)?;
+        let recovery::Started { file, other, number, states, stores, journal, has_unlisted_store } =
+            recovery::start(dir, stores, options)?;
         let newest = NewestFile::open(dir, Identity(journal), number)?;
         let lacked = states.iter().map(|index| {
             let store = index.left.clone().filter(|store| store.stamp() > 0)?;
@@ -237,12 +237,12 @@ where
     ///
     /// Applies the same checks as [`open`](Self::open).
     pub fn look(dir: &Path, store: &LmdbDisk<K, V>) -> Result<LmdbStore<K, V>, DiskError> {
-        start::look(dir, store)
+        recovery::look(dir, store)
     }
 
     /// Reads the ids of the stores that the journal in `dir` lists.
     pub fn stores(dir: &Path) -> Result<Vec<Identity>, DiskError> {
-        start::stores(dir)
+        recovery::stores(dir)
     }
 
     /// Returns a live view of the journal's record count.
@@ -309,7 +309,7 @@ where
             self.has_unlisted_store = false;
             self.stores.iter_mut().for_each(|index| index.switched = index.at.stamp);
             let states = self.stores.iter();
-            start::name(states.map(|index| (index.identity, index.record)), &mut self.record);
+            recovery::name(states.map(|index| (index.identity, index.record)), &mut self.record);
         }
         // Both lengths include the record header.
         let is_recorded = self.file.fits(length + self.record.len() - RECORD_HEADER);

@@ -9,7 +9,7 @@
 //! An [`LmdbStore`] is a *handle* with three parts:
 //!
 //! - The **base** is an LMDB read transaction. It shows one commit, whatever commits follow.
-//! - The **memtables** hold every write since that commit, in order (module `table`). A write's
+//! - The **memtables** hold every write since that commit, in order (module `memtable`). A write's
 //!   *stamp* is its sequence number since the store was opened.
 //! - The **position** is the stamp of the handle's last write. Writes with higher stamps were made
 //!   through other handles, and are invisible to this one.
@@ -136,15 +136,15 @@ mod disk;
 mod engine;
 mod gaps;
 mod identity;
+mod integrity;
 mod keys;
 mod layers;
 mod lock;
+mod memtable;
 mod order;
 mod owner;
 mod pages;
-mod proof;
 mod rows;
-mod table;
 
 use std::any::Any;
 use std::convert::Infallible;
@@ -168,11 +168,11 @@ pub(crate) use disk::UNSLICED;
 pub use disk::{Check, DATA, FORMAT, LmdbDisk, LmdbOptions, LmdbStats, whose};
 pub(crate) use engine::Published;
 pub use identity::Identity;
+pub(crate) use integrity::{JournalPosition, NewestFile};
 use keys::KeyBytes;
 use layers::{Layers, Origin};
-pub(crate) use proof::{JournalPosition, NewestFile};
+use memtable::{Span, Writer};
 use rows::{Direction, ScanMode, after};
-use table::{Span, Writer};
 
 /// LMDB takes keys of 1 to 511 bytes.
 const MAX_KEY_LEN: usize = 511;

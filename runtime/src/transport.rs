@@ -14,7 +14,7 @@
 //! - **Bounds.** Messages on their way in and out are bounded in bytes, per peer and in total.
 //!   Nothing is allocated by a length that was sent.
 //! - **Authentication.** A datagram must be encrypted for this very process with the cluster's
-//!   [`Key`] (module `seal`), and a message must come from its source's address in the
+//!   [`Key`] (module `session`), and a message must come from its source's address in the
 //!   [`AddressBook`]. All else is dropped and counted. Without keys, which is allowed only on
 //!   loopback, a checksum detects accidents but not forgery.
 //! - **A failed send is a loss**, counted like every other.
@@ -33,15 +33,15 @@ mod advice;
 mod book;
 mod bundle;
 mod counters;
-mod large;
+mod fragmenter;
 mod lossy;
+mod outbox;
 mod path;
-mod post;
+mod peer_errors;
 mod probe;
 mod reassembly;
 mod request;
-mod seal;
-mod troubles;
+mod session;
 mod wire;
 
 use std::collections::HashMap;
@@ -64,21 +64,21 @@ pub use self::advice::bind_advice;
 pub use self::book::AddressBook;
 pub use self::counters::TransportCounters;
 pub use self::lossy::{Faults, LossyLink};
-pub use self::post::UdpOutbox;
+pub use self::outbox::UdpOutbox;
+pub use self::peer_errors::{PeerErrorKind, PeerErrors};
 pub use self::request::{LONGEST_REPLY, Request, Requester};
-pub use self::seal::Key;
-pub use self::troubles::{PeerErrorKind, PeerErrors};
+pub use self::session::Key;
 pub use self::wire::VERSION as WIRE_VERSION;
 pub use crate::compat::{Post, Trouble, Troubled};
 
 use self::book::Reader;
 use self::counters::add;
-use self::large::{Fragmenter, Limits};
-use self::post::SharedSocket;
+use self::fragmenter::{Fragmenter, Limits};
+use self::outbox::SharedSocket;
+use self::peer_errors::normalize;
 use self::probe::Probe;
 use self::reassembly::{FragmentOutcome, Reassembly, answers};
-use self::seal::{HandshakeOutcome, Sessions};
-use self::troubles::normalize;
+use self::session::{HandshakeOutcome, Sessions};
 use self::wire::{
     Acknowledgement, FRAGMENT_HEADER, Fragment, Handshake, Kind, LARGEST_DATAGRAM, Record,
     Rejection,

@@ -5,7 +5,7 @@
 
 use hashbrown::HashTable;
 
-use super::table::hash;
+use super::memtable::hash;
 
 /// Misses before caching starts, so that a rarely read store uses no memory for it.
 const WARM_UP_MISSES: usize = 1024;

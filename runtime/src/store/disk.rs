@@ -22,12 +22,12 @@ use serde::de::DeserializeOwned;
 
 use super::engine::{Batch, Engine, EngineError, Published, Tables};
 use super::identity::{IDENTITY, Identity};
+use super::integrity::{JournalPosition, NewestFile, Record, RowSum};
 use super::lock::Directory;
+use super::memtable::Frame;
 use super::owner::own;
 use super::pages::{self, ABOUT, Depth, Fault, FileInfo, RECORD, ROWS, Scrub, Unfinished};
-use super::proof::{JournalPosition, NewestFile, Record, RowSum};
 use super::rows::{open, row_crc};
-use super::table::Frame;
 use super::{LmdbStore, Position, decode_key, decode_row};
 use crate::disk::{Disk, DiskError};
 use crate::filesystem::{self, Kind, overwrite_in_place, sync_dir_and_parent};
@@ -221,7 +221,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
     /// belongs to another cluster, kind or version; if another process, `LmdbDisk` or handle has it
     /// open; or if it has lost commits. With [`Check::Rows`] it also fails on a damaged page or
     /// row, or a wrong digest of all rows. The checks run before LMDB maps the file, since a bad
-    /// page could crash the process. The modules `pages` and `proof` list the checks and their
+    /// page could crash the process. The modules `pages` and `integrity` list the checks and their
     /// limits.
     pub fn open(
         dir: &Path,

@@ -14,10 +14,10 @@ use super::Position;
 use super::cache::Cache;
 use super::gaps::Reader;
 use super::identity::IDENTITY;
+use super::memtable::{SortedView, Span, overlay};
 use super::owner::Owner;
 use super::pages::{Commit, Fault, Verified};
 use super::rows::{Direction, ScanMode, layered, lock};
-use super::table::{SortedView, Span, overlay};
 use crate::disk::DiskError;
 
 /// Estimated memory of an undo entry, in addition to its key and row.

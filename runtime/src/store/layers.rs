@@ -10,8 +10,8 @@ use std::sync::Arc;
 use super::Position;
 use super::engine::{Base, Published};
 use super::gaps::{Gaps, Reader};
+use super::memtable::{FULL, FirstBytes, Frame, Memtable, Span, overlay};
 use super::rows::{Direction, Row, ScanMode};
-use super::table::{FULL, FirstBytes, Frame, Memtable, Span, overlay};
 
 /// Number of older memtables above which the small ones are merged.
 const MAX_LAYERS: usize = 8;
@@ -186,7 +186,7 @@ impl Layers {
         tip: u64,
         read: impl Fn(Option<&[u8]>) -> T,
     ) -> Result<T, String> {
-        let hashed = (key, super::table::hash(key));
+        let hashed = (key, super::memtable::hash(key));
         for (table, upto) in self.tables(tip).rev() {
             if let Some(found) = table.find(hashed, upto, &read) {
                 return Ok(found);

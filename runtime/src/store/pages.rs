@@ -59,7 +59,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use super::proof::{Record, RowSum};
+use super::integrity::{Record, RowSum};
 pub(super) use checksums::Verified;
 pub(super) use read::Commit;
 pub(super) use scrub::Scrub;

@@ -23,8 +23,8 @@ pub(super) use self::size::BASE;
 
 use self::flow::Flow;
 use self::size::Search;
+use super::peer_errors::normalize;
 use super::probe::Probe;
-use super::troubles::normalize;
 
 /// The socket operations that a path needs.
 pub(super) trait Sender {

@@ -12,7 +12,7 @@
 //! | 8 | the sender's datagram counter, used as the nonce |
 //! | 16 | authentication tag; without encryption, the CRC-32 of all other bytes, and zeros |
 //!
-//! The body is [encrypted](super::seal). Its plaintext depends on the kind:
+//! The body is [encrypted](super::session). Its plaintext depends on the kind:
 //!
 //! *Messages*: any number of records, one after the other, to the end of the datagram: source and
 //! destination (variable integers of 7 bits a byte, least significant first), length (2 bytes), and

@@ -15,10 +15,10 @@ use super::{align_map_size, apply, engine_error, environment, inspect, length, r
 use crate::disk::DiskError;
 use crate::filesystem::sync_dir_and_parent;
 use crate::store::identity::IDENTITY;
+use crate::store::integrity::{NewestFile, Record};
+use crate::store::memtable::Frame;
 use crate::store::pages::{ABOUT, RECORD, ROWS};
-use crate::store::proof::{NewestFile, Record};
 use crate::store::rows::row_crc;
-use crate::store::table::Frame;
 
 /// Bytes of rows to copy in one transaction.
 const PART: usize = 16 << 20;

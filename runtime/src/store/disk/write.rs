@@ -18,9 +18,9 @@ use super::{IdentityRecord, LmdbDisk, MAX_GROWTH, disk_error, engine_error, unus
 use crate::disk::DiskError;
 use crate::store::engine::{Batch, Engine, EngineError, Tables};
 use crate::store::identity::IDENTITY;
+use crate::store::integrity::{JournalPosition, Record, RowSum};
+use crate::store::memtable::{FULL, Frame, Span, changes};
 use crate::store::pages::{RECORD, Verified, Verifier};
-use crate::store::proof::{JournalPosition, Record, RowSum};
-use crate::store::table::{FULL, Frame, Span, changes};
 use crate::store::{LmdbStore, Position};
 
 /// The slice size that puts all writes into one transaction.

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::filesystem::read_ahead;
 use crate::store::identity::IDENTITY;
-use crate::store::proof::RowSum;
+use crate::store::integrity::RowSum;
 use crate::store::{MAX_KEY_LEN, hex};
 
 /// Depth of the subtrees that are divided among threads: about a hundred leaves each.

@@ -70,7 +70,7 @@ pub use self::key::Key;
 pub(super) use self::key::SessionKey;
 
 use self::handshake::HandshakeState;
-use super::troubles::normalize;
+use super::peer_errors::normalize;
 use super::wire::{self, HEADER, Handshake, Kind, Rejection};
 
 /// Initial retry interval of a handshake. It doubles with each retry.
