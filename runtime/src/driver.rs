@@ -155,7 +155,7 @@ impl<A: Actor> Default for SendRules<A> {
     }
 }
 
-/// Why actors did not start, or ended.
+/// Why a driver failed to start, or stopped.
 #[derive(Debug, Error)]
 pub enum DriverError {
     /// An actor's storage could not be loaded.
@@ -245,7 +245,7 @@ impl AtomicCounters {
     }
 }
 
-/// Actors that are about to run.
+/// A builder for running actors on one event loop.
 ///
 /// Their inboxes already exist, so [`Routes`] can be set up before any actor sends.
 pub struct Driver<A: Actor, D> {

@@ -76,8 +76,8 @@
 //! one. So a failed read unwinds with a [`Failed`] as payload. The driver reports it, and stops the
 //! actor without sending anything. Every row has a checksum that also covers its key. LMDB's pages
 //! have none on disk, so they are verified with all rows when the store is opened (`pages` and
-//! `proof`), and their checksums are then kept in memory. Reads and commits verify the pages that
-//! they use, so later damage never appears as an absent row or an older value. A
+//! `integrity`), and their checksums are then kept in memory. Reads and commits verify the pages
+//! that they use, so later damage never appears as an absent row or an older value. A
 //! [scrub](LmdbDisk::set_scrub_rate) covers rows that nobody reads. (One fault goes unnoticed until
 //! the next start: exactly the pages of a large value revert to an older value of the same key and
 //! length.)
@@ -476,8 +476,8 @@ impl<K, V> Hash for LmdbStore<K, V> {
 impl Position {
     /// Returns the position after one more write with this checksum.
     fn after(self, row_crc: u32) -> Position {
-        // The finalizer of splitmix64, a bijection: histories that differ before the last write
-        // stay different.
+        // The finalizer of splitmix64, a bijection: two different digests stay different after the
+        // same write.
         let mut mixed = self.digest.rotate_left(23) ^ u64::from(row_crc);
         mixed = mixed.wrapping_add(0x9e37_79b9_7f4a_7c15);
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

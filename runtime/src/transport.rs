@@ -324,7 +324,7 @@ impl Endpoint {
 /// Returns the size of the socket's receive buffer, and logs if it is less than `asked`.
 fn granted(socket: &UdpSocket, asked: usize) -> usize {
     let buffer = sockopt::socket_recv_buffer_size(socket).unwrap_or(0);
-    // Linux doubles what it grants, for its own bookkeeping.
+    // Linux reports twice the granted size, to cover its own overhead.
     let (granted, sysctl) = match cfg!(target_os = "linux") {
         true => (buffer / 2, "net.core.rmem_max"),
         false => (buffer, "kern.ipc.maxsockbuf"),
@@ -435,7 +435,7 @@ impl Drop for Transport {
         if let Some(thread) = self.thread.take()
             && thread.thread().id() != thread::current().id()
         {
-            // If it panicked, that was reported on stderr, and there is nothing to add.
+            // A panic of the thread was already printed.
             let _ = thread.join();
         }
     }

@@ -276,7 +276,7 @@ fn a_save_of_any_size_is_committed() {
 /// After how many writes a file counts as full, at most.
 const WRITES: u32 = 128 << 10;
 
-/// Makes stores of which the first is large, where pages have 4 KiB.
+/// Creates the stores. With 4 KiB pages, the first is large enough to throttle commits.
 fn init_large(path: &Path) {
     let fill = |store: &mut TheStore| {
         (0..20_000).for_each(|key| store.put(Key(key), "x".repeat(1900)));

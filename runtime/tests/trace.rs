@@ -164,7 +164,7 @@ fn a_client_that_calls_wrongly_is_found_out() {
     let file = directory.path().join("trace");
     run(&file, 7, 101, |now| now);
     let found = trace::replay::<Adders<0>>(&[file], None).expect_err("the last number is too much");
-    // The first step is the start.
+    // The step number includes the actor's start.
     assert!(matches!(found, ReplayError::WrongCall { step: 102, node: 7, .. }), "{found}");
 }
 

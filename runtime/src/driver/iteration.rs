@@ -97,7 +97,7 @@ pub(super) struct Held<Msg> {
     /// The commit that `lists[0]` waits for.
     first: u64,
     lists: VecDeque<Vec<Outgoing<Msg>>>,
-    /// An emptied list, to be filled again.
+    /// An empty list whose allocation is reused.
     spare: Vec<Outgoing<Msg>>,
     /// Total number of held messages.
     pub count: usize,

@@ -42,7 +42,7 @@ const FILE_MODE: u32 = 0o600;
 /// Upper bound on the records in a file, which has fewer blocks than this.
 const MAX_RECORDS: u64 = 1 << 20;
 
-/// A file of a journal, and where its next record goes.
+/// An open journal file with its append offset.
 pub(super) struct JournalFile {
     file: File,
     /// A second descriptor with `O_DIRECT` for writing records, if supported.

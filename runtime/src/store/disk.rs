@@ -39,7 +39,7 @@ pub const DATA: &str = "data.mdb";
 /// Temporary directory in which a new store is built.
 const TEMP_NAME: &str = "init.tmp";
 
-/// The version of what this module writes. Older stores are opened, and become this version with
+/// The store format that this release writes. Older stores are opened, and become this version with
 /// their first commit, or when their journal is opened. Newer ones are refused.
 pub const FORMAT: u32 = 5;
 /// The format version whose commits have no [`Record`]. (Version 2 has one, without the journal

@@ -41,7 +41,7 @@ pub(super) struct Tables {
 /// Invariant: only the committing thread opens read transactions, between its write transactions.
 /// Other threads read a [`Commit`] only through a locked [`View`].
 pub(super) struct Engine {
-    /// Invariant: has every slot whose `view` is not `None`.
+    /// All slots that have an open read transaction, and perhaps some closed ones.
     slots: Mutex<Vec<Arc<Slot>>>,
     /// The newest commit, for the committing thread. The published base pins its pages.
     newest: Mutex<Commit>,
@@ -56,9 +56,9 @@ pub(super) struct Engine {
 /// Holds a snapshot's read transaction, so that the committing thread can replace it.
 #[derive(Default)]
 struct Slot {
-    /// Stamp of the commit whose rows the slot shows.
+    /// Sequence number of the commit whose rows the slot shows.
     stamp: u64,
-    /// Stamp up to which the undo map covers all later commits.
+    /// Sequence number up to which the undo map covers all later commits.
     rebased_to: AtomicU64,
     undo_bytes: AtomicUsize,
     /// Set when the undo map would exceed its limit. The slot is no longer rebased then.
@@ -116,7 +116,7 @@ type Undo = BTreeMap<Box<[u8]>, Option<Box<[u8]>>>;
 
 /// The writes of one commit.
 pub(super) struct Batch {
-    /// Stamp of the previous commit.
+    /// Sequence number of the previous commit.
     pub(super) from: u64,
     pub(super) stamp: u64,
     pub(super) writes: Vec<Span>,
@@ -135,7 +135,7 @@ pub(super) struct Base {
 pub(crate) struct Published {
     /// The newest commit, which handles adopt at their next write.
     newest: Mutex<Arc<Base>>,
-    /// The committing thread is reading the memtables that start below this stamp.
+    /// The committing thread is reading the memtables that start below this sequence number.
     read_upto: AtomicU64,
     /// Counts changes to the other fields, so that handles need to poll only this one.
     epoch: AtomicU64,
@@ -201,8 +201,8 @@ impl Engine {
         Ok(View { undo, commit, cache, _txn: Mutex::new(self.env.clone().static_read_txn()?) })
     }
 
-    /// Returns, for each live snapshot, the stamp of the last full commit that it was opened on or
-    /// rebased to.
+    /// Returns, for each live snapshot, the sequence number of the last full commit that it was
+    /// opened on or rebased to.
     pub(super) fn live(&self) -> Vec<u64> {
         let slots = lock(&self.slots);
         let live = slots.iter().filter(|slot| Arc::strong_count(slot) > 1);
@@ -255,7 +255,7 @@ impl Engine {
         #[allow(unsafe_code)]
         unsafe { self.env.resize(size) }?;
         let txn = self.env.read_txn()?;
-        // SAFETY: as in `new`.
+        // SAFETY: the new map is valid until the next `remap`, which replaces every `Commit`.
         #[allow(unsafe_code)]
         let moved = unsafe { self.newest().moved(map_anchor(&self.env, self.tables, &txn)?) }?;
         *lock(&self.newest) = moved;

@@ -165,7 +165,7 @@ pub(crate) struct NewestFile {
     identity: Identity,
     /// Whether the file has an unsynced write.
     is_dirty: bool,
-    /// Whether a commit was noted since the last call of [`sync_if_idle`](Self::sync_if_idle).
+    /// Whether a commit was recorded since the last call of [`sync_if_idle`](Self::sync_if_idle).
     is_busy: bool,
     /// Whether a write error was already logged.
     has_warned: bool,

@@ -41,7 +41,7 @@ pub(super) struct Layers {
 #[derive(Clone)]
 struct Layer {
     table: Arc<Memtable>,
-    /// Writes above this stamp belong to a forked handle, and are ignored.
+    /// Writes above this sequence number belong to a forked handle, and are ignored.
     upto: u64,
 }
 
@@ -149,7 +149,7 @@ impl Layers {
         self.below.push(Layer { table, upto });
     }
 
-    /// Returns each memtable with the stamp of its last visible write, oldest first.
+    /// Returns each memtable with the sequence number of its last visible write, oldest first.
     fn tables(&self, tip: u64) -> impl DoubleEndedIterator<Item = (&Arc<Memtable>, u64)> {
         let below = self.below.iter().map(|layer| (&layer.table, layer.upto));
         below.chain(iter::once((&self.top, tip)))

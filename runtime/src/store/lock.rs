@@ -68,7 +68,7 @@ impl Drop for Directory<'_> {
     }
 }
 
-/// Fills the lock file with zeros. The first process that opens it writes its content anyway.
+/// Fills the lock file with zeros. This allocates its blocks, and LMDB initialises it anyway.
 fn reserve(dir: &Path) -> io::Result<()> {
     let mut options = OpenOptions::new();
     let file = options.write(true).create(true).truncate(false).mode(0o600).open(dir.join(LOCK))?;

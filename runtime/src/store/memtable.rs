@@ -83,7 +83,7 @@ pub(super) struct FirstBytes([u128; 2]);
 
 /// Metadata of one write.
 struct WriteInfo {
-    /// The digest of the history up to this write.
+    /// Digest of all writes up to and including this one.
     digest: u64,
     /// Byte offset of the encoded write.
     at: u32,
@@ -210,7 +210,8 @@ impl Memtable {
         Some(tip)
     }
 
-    /// Passes the newest write of a key up to stamp `upto` to `read`, if this memtable has one.
+    /// Passes the newest write of a key up to sequence number `upto` to `read`, if this memtable
+    /// has one.
     pub fn find<T>(
         &self,
         (key, hash): (&[u8], u64),
@@ -226,7 +227,7 @@ impl Memtable {
         self.position_in(&self.read(), stamp)
     }
 
-    /// Appends the encoded writes with stamps in `(from, upto]` to `bytes`.
+    /// Appends the encoded writes with sequence numbers in `(from, upto]` to `bytes`.
     pub fn copy(&self, from: u64, upto: u64, bytes: &mut Vec<u8>) {
         let writes = self.read();
         let (from, upto) = (writes.offset(self.count(from)), writes.offset(self.count(upto)));
@@ -269,7 +270,7 @@ impl Memtable {
         }
     }
 
-    /// Locks the writes with stamps in `(from, upto]` for reading.
+    /// Locks the writes with sequence numbers in `(from, upto]` for reading.
     pub fn part(&self, from: u64, upto: u64) -> Part<'_> {
         Part { writes: self.read(), from: self.count(from), to: self.count(upto) }
     }
@@ -278,7 +279,7 @@ impl Memtable {
         self.writes.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Converts a stamp to a count of writes since this memtable's start.
+    /// Converts a sequence number to a count of writes since this memtable's start.
     fn count(&self, stamp: u64) -> usize {
         stamp.saturating_sub(self.start.stamp) as usize
     }
@@ -518,7 +519,7 @@ impl Part<'_> {
     }
 }
 
-/// The writes of a memtable with stamps in `(from, upto]`.
+/// The writes of a memtable with sequence numbers in `(from, upto]`.
 #[derive(Clone)]
 pub(super) struct Span {
     table: Arc<Memtable>,

@@ -23,7 +23,7 @@ impl Order {
         self.len += fresh.len();
         if fresh.len() > self.len / 16 {
             fresh.sort_by_cached_key(|&at| (sort_prefix(key(at)), key(at)));
-            // A stable sort finds the two runs, and merges them.
+            // Old and new keys are each sorted, so a stable sort only has to merge them.
             let mut all = self.chunks.concat();
             all.append(&mut fresh);
             all.sort_by_key(|&at| key(at));

@@ -42,7 +42,7 @@ impl<T: Hash + Serialize + DeserializeOwned> Saved for T {
     }
 
     fn dump(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
-        // A value that cannot be encoded could not be saved either.
+        // Encoding cannot fail here, since the value was already saved once.
         codec::encode(self).ok().map(|row| (Vec::new(), row)).into_iter()
     }
 

@@ -180,7 +180,7 @@ impl Fragmenter {
             dst,
             nonce: self.nonce,
             number: self.started,
-            // The caller checks the length against a limit far below 4 GiB.
+            // The cast is safe: the caller limits the length to far below 4 GiB.
             total: bytes.len() as u32,
             checksum,
             size: limits.fragment,

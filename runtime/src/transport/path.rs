@@ -82,7 +82,7 @@ struct State {
     /// When the last probe left.
     asked: Instant,
     trial: Option<Trial>,
-    /// When a datagram was last longer than [`BASE`], or would have been.
+    /// When traffic last needed datagrams larger than [`BASE`].
     wanted: Option<Instant>,
     /// Whether the last MTU probe was answered.
     answers: bool,

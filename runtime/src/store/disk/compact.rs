@@ -83,7 +83,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                 let written = env.create_databases_and_commit(
                     env.write_txn().map_err(|why| engine_error("write", &path, why))?,
                     |opener, txn| {
-                        // Opening a store expects both tables in its last two commits.
+                        // Create this table now, since `open` requires it in both of the last two
+                        // commits.
                         let _: Database<'_, Bytes, Bytes> =
                             opener.create_database(txn, Some(ABOUT))?;
                         let table = opener.create_database(txn, Some(ROWS))?;
@@ -97,7 +98,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                 }
             }
         }
-        // With this much free, the store does not grow again at its next start.
+        // Leave enough free space that the store does not grow again at its next start.
         let used = fs::metadata(&path).map_or(0, |file| file.len() as usize);
         size = align_map_size(size.max(used + (used / 2).min(2 * HEADROOM as usize) + SPARE));
         self.finish_copy(to, about, size).map(|()| size)

@@ -23,7 +23,7 @@ pub(in crate::store) type Verified = hashbrown::HashSet<u64>;
 pub(super) struct Branch {
     pages: Vec<u64>,
     checksums: Vec<u32>,
-    /// Empty where the children are leaves.
+    /// The children's own subtrees; empty if the children are leaves.
     below: Vec<Arc<Branch>>,
 }
 

@@ -40,7 +40,7 @@ pub(in crate::store) struct Commit {
     meta: Meta,
     rows: Tree,
     about: Tree,
-    /// `None` in a store that was opened without a full check.
+    /// Page checksums; `None` in a store that was opened without a full check.
     checksums: Option<Arc<Branch>>,
     /// Result of [`Commit::bookkeeping`] right after this commit, to detect later damage.
     bookkeeping: u64,

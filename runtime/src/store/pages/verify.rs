@@ -44,7 +44,7 @@ impl<'a> Verifier<'a> {
         let node = leaf.node(at)?;
         let left = left.saturating_sub(node.size());
         *last = Some((leaf, left));
-        // LMDB fills up a page that is less than a quarter full from a neighbour.
+        // LMDB rebalances a page below a quarter full, so verify its neighbours too.
         if is_deleted && left < map.page_size / 3 {
             commit.descend(key, |known, branch, at| {
                 let mut beside = at.saturating_sub(1)..branch.count.min(at + 2);

@@ -26,9 +26,9 @@ pub(super) struct Search {
     good: usize,
     /// When a probe last confirmed `good`.
     confirmed: Option<Instant>,
-    /// The shortest size that does not pass.
+    /// The smallest size that the path is known to drop.
     bad: usize,
-    /// Which size was lost last, and how often in a row.
+    /// Size of the last lost probe, and its number of consecutive losses.
     lost: (usize, u8),
     /// Result of the last completed search.
     found: Option<usize>,
