@@ -7,7 +7,7 @@ use std::path::Path;
 
 use crate::disk::DiskError;
 
-pub(crate) use system::{kind, overwrite_in_place, read_ahead};
+pub(crate) use system::{kind, overwrite_in_place, punch_hole, read_ahead};
 
 /// How a file system differs from an ordinary local one.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -57,7 +57,9 @@ mod system {
     use std::num::NonZeroU64;
     use std::path::Path;
 
-    use rustix::fs::{Advice, IFlags, fadvise, ioctl_getflags, ioctl_setflags, statfs};
+    use rustix::fs::{
+        Advice, FallocateFlags, IFlags, fadvise, fallocate, ioctl_getflags, ioctl_setflags, statfs,
+    };
 
     use super::Kind;
 
@@ -87,6 +89,11 @@ mod system {
         }
     }
 
+    /// Tries to give the disk blocks of a byte range back to the file system.
+    pub fn punch_hole(file: &File, at: u64, length: u64) {
+        let _ = fallocate(file, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, at, length);
+    }
+
     /// Asks the kernel to prefetch a byte range.
     pub fn read_ahead(file: &File, at: u64, length: u64) {
         let _ = fadvise(file, at, NonZeroU64::new(length), Advice::WillNeed);
@@ -103,6 +110,8 @@ mod system {
     }
 
     pub fn overwrite_in_place(_: &Path) {}
+
+    pub fn punch_hole(_: &File, _: u64, _: u64) {}
 
     pub fn read_ahead(_: &File, _: u64, _: u64) {}
 }

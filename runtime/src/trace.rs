@@ -2,12 +2,12 @@
 //!
 //! For each step, a trace records the event, the handler's output and a digest of the new state.
 //! That covers the volatile state and the storage's [`Position`], which digests all its writes.
-//! ([`Traced`] may omit large parts from most digests; a difference then shows later.) A [`replay`]
-//! rebuilds the actors from the trace's header, feeds them the same events, and expects the same
-//! outputs and digests. It also checks that timers fired on time, and that each message received
-//! from a traced actor was sent by it. This shows that the checked code is the running code, and
-//! that handlers are deterministic. Clients have no trace, so their calls are validated on receipt
-//! ([`Traced::judge`]).
+//! ([`Traced`] may omit large parts from most digests; a difference then shows later.) A
+//! [`replay()`] rebuilds the actors from the trace's header, feeds them the same events, and
+//! expects the same outputs and digests. It also checks that timers fired on time, and that each
+//! message received from a traced actor was sent by it. This shows that the checked code is the
+//! running code, and that handlers are deterministic. Clients have no trace, so their calls are
+//! validated on receipt ([`Traced::judge`]).
 //!
 //! Steps are written before the batch that they belong to is committed or released, so the trace of
 //! a killed node lacks no step whose effects were seen. It may end in the middle of a record; such

@@ -5,6 +5,7 @@
 
 use std::fs::{self, File};
 use std::io::Write;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -227,4 +228,33 @@ fn child_deletes_from_every_page() {
 #[test]
 fn deletes_may_copy_more_pages_than_a_full_disk_has_left() {
     on("tmpfs", "child_deletes_from_every_page");
+}
+
+#[test]
+#[ignore = "the child of another test"]
+fn child_compacts() {
+    let Some(disk) = std::env::var_os("FULL_DISK") else { return };
+    let (disk, dir) = (Path::new(&disk), Path::new(&disk).join("replica"));
+    let mut journal = nearly_full_store(disk, 220, 100_000);
+    for rows in [0..219, 219..220] {
+        let mut store = journal.load(0).unwrap().unwrap();
+        rows.filter(|n| n % 10 != 0).for_each(|n| store.delete(&Key(n)));
+        journal.commit(&mut vec![(0, store)]).unwrap();
+        drop(journal);
+        journal = open(disk).unwrap();
+    }
+    drop(journal);
+    // The first copy does not fit, which must leave the store intact and its space reserved.
+    for (map_size, fits) in [(23 << 20, false), (8 << 20, true)] {
+        let result = TheDisk::compact(&dir, LmdbOptions { map_size, ..LmdbOptions::default() });
+        assert_eq!(result.as_ref().ok(), fits.then_some(&(24 << 20, 8 << 20)), "{result:?}");
+        let file = fs::metadata(dir.join("data.mdb")).unwrap();
+        assert!(file.blocks() * 512 >= file.len());
+        assert_eq!(open(disk).unwrap().load(0).unwrap().unwrap().dump().count(), 22);
+    }
+}
+
+#[test]
+fn a_fragmented_store_is_compacted_on_a_full_disk() {
+    on("tmpfs", "child_compacts");
 }

@@ -10,10 +10,13 @@ use heed::{CommitOrAbort, Database, MdbError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{Check, DATA, HEADROOM, IdentityRecord, LmdbDisk, LmdbOptions, TEMP_NAME};
+use super::{
+    Check, DATA, HEADROOM, IdentityRecord, LmdbDisk, LmdbOptions, TEMP_NAME, fill_holes,
+    growth_limit, unusable,
+};
 use super::{align_map_size, apply, engine_error, environment, inspect, length, reserve, whose};
 use crate::disk::DiskError;
-use crate::filesystem::sync_dir_and_parent;
+use crate::filesystem::{punch_hole, sync_dir_and_parent};
 use crate::store::identity::IDENTITY;
 use crate::store::integrity::{NewestFile, Record};
 use crate::store::memtable::Frame;
@@ -44,6 +47,11 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         if aside.exists() {
             fs::remove_dir_all(&aside).map_err(|why| DiskError::io("remove", &aside, why))?;
         }
+        // Only a full check verifies the list of free pages.
+        let sparse = match options.check {
+            Check::Rows => disk.release_free_pages(options.map_size as u64)?,
+            Check::Identity => None,
+        };
         fs::create_dir(&aside).map_err(|why| DiskError::io("create", &aside, why))?;
         let about = IdentityRecord { id: disk.identity, cluster, kind: &kind };
         let after = disk.copy(&aside, &about, align_map_size(options.map_size)).and_then(|size| {
@@ -55,7 +63,30 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         });
         let removed =
             fs::remove_dir_all(&aside).map_err(|why| DiskError::io("remove", &aside, why));
+        if let Some(file) = sparse
+            && !after.as_ref().is_ok_and(|after| *after < before)
+        {
+            fill_holes(&file, before);
+        }
         after.and_then(|after| removed.map(|()| (before, after)))
+    }
+
+    /// Gives the file's free pages back to the file system if the disk may be too full for a copy
+    /// of at least `min_size` bytes. Returns the file if it has done so.
+    fn release_free_pages(&self, min_size: u64) -> Result<Option<File>, DiskError> {
+        let (newest, path) = (self.engine.newest(), self.path());
+        let (_, _, row_bytes) = newest.sizes();
+        if growth_limit(path, 0) >= 2 * row_bytes + min_size + PART as u64 {
+            return Ok(None);
+        }
+        let file = File::options().write(true).open(path);
+        let file = file.map_err(|why| DiskError::io("open", path, why))?;
+        let released =
+            newest.unreachable_ranges(|it| punch_hole(&file, it.start, it.end - it.start));
+        released.map_err(|fault| unusable(path, fault))?;
+        // Some file systems reuse the blocks only after a sync.
+        file.sync_all().map_err(|why| DiskError::io("sync", path, why))?;
+        Ok(Some(file))
     }
 
     /// Writes all rows and the store's records into a new file. Returns the length of its map.

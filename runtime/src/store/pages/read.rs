@@ -137,13 +137,40 @@ impl Commit {
         if let Some(bytes) = self.free_runs.get() {
             return Ok(*bytes);
         }
+        let (free, word_bytes) = (self.freed_before(u64::MAX)?, 64 * self.map.page_size);
+        let runs = free.split(|word| *word != u64::MAX).map(|run| run.len() * word_bytes);
+        let bytes: usize = runs.filter(|bytes| *bytes >= LONG_RUN).sum();
+        Ok(*self.free_runs.get_or_init(|| bytes as u64))
+    }
+
+    /// Calls `each` with the byte ranges of the file that neither of the two meta pages can reach.
+    pub fn unreachable_ranges(&self, mut each: impl FnMut(Range<u64>)) -> Result<(), Fault> {
+        let (free, size) = (self.freed_before(self.meta.commit)?, self.map.page_size as u64);
+        let used =
+            (0..=self.meta.last).filter(|page| free[*page as usize / 64] >> (page % 64) & 1 == 0);
+        let mut start = 0;
+        for end in used.map(|page| page * size).chain([self.map.length as u64]) {
+            if start < end {
+                each(start..end);
+            }
+            start = end + size;
+        }
+        Ok(())
+    }
+
+    /// Returns a bitmap of the free pages, without those that `commit` or a later one has freed.
+    fn freed_before(&self, commit: u64) -> Result<Vec<u64>, Fault> {
         let map = &self.map;
         let mut free = vec![0_u64; self.meta.last as usize / 64 + 1];
         let mut leaves = Leaves::of(map, &self.meta.free, None, &[], Direction::Ascending);
         while let Some(leaf) = leaves.next()? {
             let leaf = leaf.read(map, LEAF)?;
             for at in 0..leaf.count {
-                let (list, _) = map.value(&leaf.node(at)?)?.as_chunks();
+                let node = leaf.node(at)?;
+                if node.key.first_chunk().is_none_or(|key| u64::from_ne_bytes(*key) >= commit) {
+                    continue;
+                }
+                let (list, _) = map.value(&node)?.as_chunks();
                 let mut list = list.iter().map(|number| u64::from_ne_bytes(*number) as usize);
                 let count = list.next().unwrap_or(0);
                 for page in list.take(count) {
@@ -154,9 +181,7 @@ impl Commit {
                 }
             }
         }
-        let runs = free.split(|word| *word != u64::MAX).map(|run| run.len() * 64 * map.page_size);
-        let bytes: usize = runs.filter(|bytes| *bytes >= LONG_RUN).sum();
-        Ok(*self.free_runs.get_or_init(|| bytes as u64))
+        Ok(free)
     }
 
     pub fn row(&self, key: &[u8]) -> Result<Option<&[u8]>, Fault> {
