@@ -1,5 +1,5 @@
-//! The duties of the driver, one test for each. Nothing here sleeps for luck: disks block on
-//! channels, the clock is moved by hand, and every wait is for a condition.
+//! Tests of the driver's guarantees. They do not depend on timing: disks block on channels, the
+//! clock is manual, and every wait is for a condition.
 
 use std::borrow::Cow;
 use std::io;
@@ -10,32 +10,32 @@ use std::time::{Duration, Instant};
 use chainring_runtime::clock::ManualClock;
 use chainring_runtime::disk::{Disk, DiskError, MemoryDisk};
 use chainring_runtime::driver::{
-    Choice, Driver, DriverConfig, DriverError, Event, Lead, Next, Observer, Offer, Outbox,
-    Releases, Router, Routes, Shaper, Step,
+    Choice, Driver, DriverConfig, DriverError, Event, Next, Observer, Offer, Outbox, Router,
+    Routes, Scheduler, SendRules, Shaper, Step,
 };
 use stateright::actor::{Actor, Id, Out};
 
 const ME: usize = 1;
 const PEER: usize = 2;
 
-/// What the actor of these tests is told to do.
+/// Commands to the test actor, and its replies.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 enum Msg {
-    /// Save, then say this.
+    /// Save the number, and reply with it.
     Write(u32),
-    /// Say this, with no save.
+    /// Reply with the number, without saving.
     Say(u32),
     /// Set timer `.0` to `.1` milliseconds.
     Set(u8, u64),
     /// Set timer `.0` to any moment from `.1` to `.2` milliseconds.
     Between(u8, u64, u64),
     Cancel(u8),
-    /// Choose one of these, under this key.
+    /// Make a random choice among the numbers, under this key.
     Choose(&'static str, Vec<u32>),
-    /// Send this to yourself first, and say it when it comes.
+    /// Send the number to yourself, and reply when it arrives.
     Echo(u32),
     Panic,
-    /// What the actor says.
+    /// The actor's reply.
     Said(u32),
     Fired(u8),
     Chosen(u32),
@@ -81,7 +81,7 @@ impl Actor for Probe {
     fn on_timeout(&self, _: Id, _: &mut Cow<Vec<u32>>, timer: &u8, o: &mut Out<Self>) {
         o.send(Id::from(PEER), Msg::Fired(*timer));
         if *timer == 9 {
-            // At once, which means in the next turn.
+            // A zero delay fires in the next loop iteration.
             o.set_timer(9, Duration::ZERO..Duration::ZERO);
         }
     }
@@ -91,7 +91,7 @@ impl Actor for Probe {
     }
 }
 
-/// Shows each commit, and returns from it when it is told how.
+/// A disk that reports each commit, and blocks until the test supplies its result.
 struct Gate {
     began: Sender<Vec<u32>>,
     end: Receiver<bool>,
@@ -143,16 +143,16 @@ fn me<D: Disk<Storage = Vec<u32>>>(disk: D) -> Driver<Probe, Vec<D>> {
     Driver::new(Id::from(ME), Probe, disk)
 }
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn next<T>(from: &Receiver<T>) -> T {
-    from.recv_timeout(PATIENCE).expect("nothing came")
+    from.recv_timeout(TIMEOUT).expect("nothing came")
 }
 
 fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while !condition() {
-        assert!(start.elapsed() < PATIENCE, "never: {what}");
+        assert!(start.elapsed() < TIMEOUT, "never: {what}");
         std::thread::sleep(Duration::from_millis(1));
     }
 }
@@ -167,8 +167,7 @@ fn no_message_leaves_before_the_saves_of_its_actor_are_durable_nor_one_of_a_step
 
     inbox.try_deliver(peer, Msg::Write(1));
     assert_eq!(next(&commits), [1]);
-    // The first batch is being committed. The next ones are computed meanwhile; they save nothing,
-    // or something.
+    // While the first commit blocks, more steps run, with and without saves.
     inbox.try_deliver(peer, Msg::Say(2));
     until("the second is computed", || handle.counters().steps == 3);
     inbox.try_deliver(peer, Msg::Write(3));
@@ -177,19 +176,19 @@ fn no_message_leaves_before_the_saves_of_its_actor_are_durable_nor_one_of_a_step
     assert!(said.try_recv().is_err());
     assert_eq!(handle.counters().released, 0);
 
-    // What 2 may tell of is durable now, and what 3 and 4 tell of is not.
+    // The first commit releases replies 1 and 2, but not 3 and 4.
     verdict.send(true).unwrap();
     for n in [1, 2] {
         assert_eq!(next(&said), Msg::Said(n));
     }
-    // What piled up is one commit, of the newest save.
+    // The pending saves become one commit, of the newest.
     assert_eq!(next(&commits), [1, 3, 4]);
     assert!(said.try_recv().is_err());
     verdict.send(true).unwrap();
     for n in [3, 4] {
         assert_eq!(next(&said), Msg::Said(n));
     }
-    // Nothing is saved and everything before is durable: no commit.
+    // A step without a save needs no commit once the earlier ones are durable.
     inbox.try_deliver(peer, Msg::Say(5));
     assert_eq!(next(&said), Msg::Said(5));
     assert_eq!(handle.counters().commits, 2);
@@ -208,11 +207,11 @@ fn a_failed_commit_sends_nothing_and_ends_the_actor() {
     inbox.try_deliver(Id::from(PEER), Msg::Say(2));
     until("the second is computed", || handle.counters().steps == 3);
     verdict.send(false).unwrap();
-    // No stop: it ends by itself.
+    // The driver exits without being asked to stop.
     let error = handle.join().unwrap_err();
     assert!(matches!(error, DriverError::Commit(_)), "{error}");
     assert_eq!(said.iter().count(), 0);
-    // One try, no more.
+    // The commit is not retried.
     assert_eq!(commits.iter().count(), 0);
     assert!(!inbox.try_deliver(Id::from(PEER), Msg::Say(3)));
 }
@@ -256,7 +255,7 @@ fn a_panic_keeps_what_went_before_and_sends_nothing_of_its_turn() {
 fn a_panicking_turn_says_nothing_of_what_it_did_before() {
     let (out, said) = wire();
     let driver = me(MemoryDisk::new());
-    // One batch: it waits before the actor starts.
+    // Queue the messages before the start, so that they form one batch.
     for msg in [Msg::Write(1), Msg::Say(2), Msg::Panic, Msg::Say(3)] {
         assert!(driver.inbox().try_deliver(Id::from(PEER), msg));
     }
@@ -286,7 +285,7 @@ fn due_timers_fire_before_the_messages_of_the_turn_earliest_first() {
     assert_eq!(next(&said), Msg::Fired(1));
     assert_eq!(next(&said), Msg::Said(7));
 
-    // A wake-up is a turn too; timer 4 is due, and no other any more.
+    // Waking the loop also fires due timers. Only timer 4 is left.
     clock.advance(Duration::from_millis(969));
     inbox.wake();
     tell(Msg::Say(8));
@@ -303,7 +302,7 @@ fn a_timer_that_waits_for_company_fires_with_the_first_turn_of_its_range() {
     let clock = ManualClock::new();
     let (out, said) = wire();
     let waits_for_company = |_: &_, timer: &u8| *timer == 1;
-    let releases = Releases { waits_for_company, ..Releases::default() };
+    let releases = SendRules { waits_for_company, ..SendRules::default() };
     let driver = me(MemoryDisk::new()).clock(clock.clone()).releases(releases);
     let inbox = driver.inbox();
     let tell = |msg| assert!(inbox.try_deliver(Id::from(PEER), msg));
@@ -312,10 +311,10 @@ fn a_timer_that_waits_for_company_fires_with_the_first_turn_of_its_range() {
         Ok(Next::Wait(Some(pause))) => pause.as_millis(),
         next => panic!("{next:?}"),
     };
-    // By itself it fires in the last quarter of its range.
+    // On an idle loop, the timer fires in the last quarter of its range.
     tell(Msg::Between(1, 40, 80));
     assert!((70..80).contains(&turn()));
-    // Any other timer fires when it is drawn to.
+    // An ordinary timer waits for its random deadline.
     tell(Msg::Between(2, 40, 3_600_000));
     turn();
     for (pause, msg) in [(39, Msg::Say(7)), (1, Msg::Say(8))] {
@@ -359,8 +358,7 @@ fn deadlines_count_from_the_reading_of_the_turn() {
         .unwrap();
     handle.inbox().try_deliver(Id::from(PEER), Msg::Say(0));
     assert_eq!(next(&said), Msg::Said(0));
-    // Set for 50 ms after the reading; the handler took 100 ms; so it is due, though the clock
-    // stands still.
+    // The 50 ms count from before the handler, which took 100 ms, so the timer is already due.
     assert_eq!(next(&said), Msg::Fired(1));
 }
 
@@ -374,10 +372,10 @@ fn a_timer_that_is_set_for_at_once_does_not_keep_messages_waiting() {
         assert_eq!(next(&said), Msg::Fired(9));
     }
     inbox.try_deliver(Id::from(PEER), Msg::Say(1));
-    // Without a pause: the timer says much while this thread has no turn.
+    // Drain without sleeping, since the timer floods the channel.
     let start = Instant::now();
     while next(&said) != Msg::Said(1) {
-        assert!(start.elapsed() < PATIENCE, "the message is never heard");
+        assert!(start.elapsed() < TIMEOUT, "the message is never heard");
     }
     inbox.try_deliver(Id::from(PEER), Msg::Cancel(9));
     handle.stop();
@@ -410,25 +408,25 @@ fn a_random_choice_comes_once_and_the_newest_of_its_key_counts() {
 #[test]
 fn an_actor_can_write_to_itself_and_to_its_neighbours() {
     let (out, said) = wire();
-    let (at_door, door) = channel();
+    let (listener_tx, deliveries) = channel();
     let driver = me(MemoryDisk::new());
     let neighbour = Driver::new(Id::from(PEER), Probe, MemoryDisk::new());
-    let at_door = Mutex::new(at_door);
+    let listener_tx = Mutex::new(listener_tx);
     let routes = Arc::new(Routes::new().inbox(Id::from(ME), driver.inbox()).listener(
         Id::from(PEER),
         move |src, dst, msg| {
-            at_door.lock().unwrap().send((src, dst, msg)).unwrap();
+            listener_tx.lock().unwrap().send((src, dst, msg)).unwrap();
         },
     ));
     let handle = driver.spawn(Router::new(Arc::clone(&routes), out)).unwrap();
     let neighbour = neighbour.spawn(Router::new(routes, ())).unwrap();
     handle.inbox().try_deliver(Id::from(PEER), Msg::Echo(1));
     let (me, peer) = (Id::from(ME), Id::from(PEER));
-    assert_eq!(next(&door), (me, peer, Msg::Said(1)));
-    // The neighbour speaks to its own `Id`, which is delivered to itself and not through its door.
+    assert_eq!(next(&deliveries), (me, peer, Msg::Said(1)));
+    // The neighbour replies to its own `Id`, which reaches its inbox and not the listener.
     neighbour.inbox().try_deliver(me, Msg::Say(2));
     until("it hears itself", || neighbour.counters().steps == 3);
-    assert!(door.try_recv().is_err() && said.try_recv().is_err());
+    assert!(deliveries.try_recv().is_err() && said.try_recv().is_err());
 }
 
 #[test]
@@ -530,12 +528,18 @@ fn a_trace_that_cannot_be_written_ends_the_actor() {
 
 #[test]
 fn what_leaves_at_once_waits_for_no_sync_and_nothing_passes_a_barrier() {
+    run_barrier(true);
+    run_barrier(false);
+}
+
+/// Sends messages around a barrier, whose commit succeeds only if `syncs`.
+fn run_barrier(syncs: bool) {
     let (disk, commits, verdict) = gate();
     let (out, said) = wire();
-    let releases = Releases {
+    let releases = SendRules {
         leaves_at_once: |_, _, _, msg| matches!(msg, Msg::Said(1 | 3)),
         barrier: |_, msg| matches!(msg, Msg::Write(3)),
-        ..Releases::default()
+        ..SendRules::default()
     };
     let handle = me(disk).releases(releases).spawn(out).unwrap();
     let inbox = handle.inbox();
@@ -548,17 +552,19 @@ fn what_leaves_at_once_waits_for_no_sync_and_nothing_passes_a_barrier() {
     for msg in [Msg::Write(2), Msg::Write(3), Msg::Say(4)] {
         inbox.try_deliver(Id::from(PEER), msg);
     }
-    // What comes before the barrier is stored by itself, and so is what the barrier saves.
+    // The saves before the barrier and the barrier's own save are separate commits.
     assert_eq!(next(&commits), [1, 2]);
     assert!(said.try_recv().is_err());
     verdict.send(true).unwrap();
     assert_eq!(next(&commits), [1, 2, 3]);
     assert_eq!(next(&said), Msg::Said(2));
-    // The barrier's own message waits, too, though any other of its kind leaves at once.
-    assert!(said.recv_timeout(Duration::from_millis(50)).is_err(), "something passed the barrier");
-    verdict.send(true).unwrap();
-    for n in [3, 4] {
-        assert_eq!(next(&said), Msg::Said(n));
+    // The barrier's own message waits too, although its kind is otherwise sent at once.
+    verdict.send(syncs).unwrap();
+    if syncs {
+        assert_eq!([next(&said), next(&said)], [3, 4].map(Msg::Said));
+    } else {
+        handle.join().unwrap_err();
+        assert_eq!(said.try_recv().ok(), None, "a message passed the barrier");
     }
 }
 
@@ -570,8 +576,8 @@ fn of_what_is_said_in_a_turn_only_the_newest_is_sent_where_it_covers_the_rest() 
         (Msg::Said(n), Msg::Said(m)) => n / 10 == m / 10,
         _ => false,
     };
-    let driver = me(MemoryDisk::new()).releases(Releases { covers, ..Releases::default() });
-    // One batch: it waits before the actor starts.
+    let driver = me(MemoryDisk::new()).releases(SendRules { covers, ..SendRules::default() });
+    // Queue the messages before the start, so that they form one batch.
     for n in [11, 21, 12, 13, 22] {
         assert!(driver.inbox().try_deliver(Id::from(PEER), Msg::Say(n)));
     }
@@ -604,13 +610,13 @@ fn a_flood_is_counted_and_the_order_is_kept() {
     assert!(counters.batches >= 15);
 }
 
-/// Chooses what it is told to, as soon as that is offered; and whether it is offered again.
-struct Told {
+/// A scheduler that picks each step that the test names, as soon as it is offered.
+struct Scripted {
     chosen: Receiver<(&'static str, bool)>,
     next: Option<(&'static str, bool)>,
 }
 
-impl Lead for Told {
+impl Scheduler for Scripted {
     fn choose(&mut self, offers: &[Offer]) -> Option<Choice> {
         let (what, is_last) = self.next.take().or_else(|| self.chosen.try_recv().ok())?;
         let place = offers.iter().position(|offer| offer.what == what);
@@ -625,13 +631,14 @@ impl Lead for Told {
 fn actors_that_are_led_do_what_is_chosen_and_nothing_else() {
     let (choose, chosen) = channel();
     let (out, said) = wire();
-    let lead = Box::new(Told { chosen, next: None });
-    let handle = me(MemoryDisk::new()).led(lead).spawn(out).unwrap();
-    let inbox = handle.inbox().clone();
+    let lead = Box::new(Scripted { chosen, next: None });
+    let driver = me(MemoryDisk::new()).led(lead);
+    let inbox = driver.inbox();
+    let mut running = driver.start(out).unwrap();
     for msg in [Msg::Set(7, 3_600_000), Msg::Say(1), Msg::Write(2)] {
         inbox.try_deliver(Id::from(PEER), msg);
     }
-    // The last message first, and again; a timer an hour before its time, and once.
+    // Deliver the last message first and twice, then fire a timer an hour early.
     for (what, is_last, heard) in [
         ("Write(2)", false, Some(Msg::Said(2))),
         ("Write(2)", true, Some(Msg::Said(2))),
@@ -639,23 +646,19 @@ fn actors_that_are_led_do_what_is_chosen_and_nothing_else() {
         ("7", true, Some(Msg::Fired(7))),
     ] {
         choose.send((what, is_last)).unwrap();
-        if let Some(heard) = heard {
-            assert_eq!(next(&said), heard);
-        }
+        running.turn().unwrap();
+        assert_eq!(said.try_recv().ok(), heard);
     }
     choose.send(("Write(2)", true)).unwrap();
-    std::thread::sleep(Duration::from_millis(20)); // nothing is to be waited for
+    running.turn().unwrap();
     assert!(said.try_recv().is_err(), "it was offered again");
-    assert_eq!(handle.counters().steps, 5, "a start, and what was chosen");
-    handle.stop();
-    handle.join().unwrap();
+    assert_eq!(running.counters().steps, 5, "a start, and what was chosen");
 }
 
-/// Drops what says 0, takes a `Say` for a repetition of a lower one, and holds `Echo` back until
-/// something is written.
-struct Thrifty;
+/// Drops reply 0, lets a `Say` replace a lower one, and defers `Echo` until something is written.
+struct Deduplicator;
 
-impl Shaper<Probe> for Thrifty {
+impl Shaper<Probe> for Deduplicator {
     fn drops(&self, _: Id, msg: &Msg) -> bool {
         *msg == Msg::Said(0)
     }
@@ -676,7 +679,7 @@ impl Shaper<Probe> for Thrifty {
 #[test]
 fn a_shaper_drops_repeated_requests_and_defers_others_for_a_bounded_time() {
     let (clock, (out, said)) = (ManualClock::new(), wire());
-    let driver = me(MemoryDisk::new()).clock(clock.clone()).shaped(Thrifty);
+    let driver = me(MemoryDisk::new()).clock(clock.clone()).shaped(Deduplicator);
     let inbox = driver.inbox();
     let mut turns = driver.start(out).unwrap();
     let mut turn = |messages: Vec<(usize, Msg)>| {
@@ -702,7 +705,7 @@ fn a_shaper_drops_repeated_requests_and_defers_others_for_a_bounded_time() {
     assert_eq!(answers, [6, 4].map(Msg::Said));
 }
 
-/// Paces `Echo`, whose number is its work. An actor has as much under way as it wrote last.
+/// Batches `Echo`, whose number is its cost. The last written number is the work in flight.
 struct Pacer;
 
 impl Shaper<Probe> for Pacer {
@@ -741,7 +744,7 @@ fn paced_messages_wait_for_as_much_work_as_is_under_way_but_not_for_long() {
     clock.advance(longest);
     assert_eq!(turn(&[]).1, [Msg::Said(4)]);
 
-    // What is under way shrinks.
+    // Less work in flight releases the waiting message.
     assert_eq!(turn(&[Msg::Echo(3)]).1, []);
     let mut answers = turn(&[Msg::Write(2)]).1;
     until("both are answered, with the clock standing still", || {

@@ -5,6 +5,7 @@
 
 use std::fs::{self, File};
 use std::io::Write;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -45,15 +46,24 @@ fn on(system: &str, test: &str) {
     child.args(["--exact", test, "--ignored", "--nocapture"]);
     let ran = child.current_dir(dir.path()).env("FULL_DISK", dir.path().join("disk")).output();
     if !dir.path().join("mounted").exists() {
-        // Past the capture of outputs, as the test passes.
-        let _ = writeln!(std::io::stderr(), "\nNOT TESTED: {system} cannot be mounted: {ran:?}");
+        let error = ran.map(|ran| String::from_utf8_lossy(&ran.stderr).trim().to_string());
+        let why = format!(
+            "{system} cannot be mounted ({}): run the tests as root, with loop devices and the \
+             packages util-linux, e2fsprogs, xfsprogs and btrfs-progs",
+            error.unwrap_or_else(|error| format!("unshare: {error}"))
+        );
+        let is_needed = std::env::var_os("CHAINRING_ALL_TOOLS").is_some();
+        assert!(!is_needed, "CHAINRING_ALL_TOOLS asks for this test, but {why}");
+        // Unlike `eprintln!`, this is also shown for a test that passes.
+        let _ = writeln!(std::io::stderr(), "\nNOT TESTED: {why}");
         return;
     }
     let ran = ran.unwrap();
     assert!(ran.status.success(), "{}: {}", ran.status, String::from_utf8_lossy(&ran.stderr));
+    assert!(String::from_utf8_lossy(&ran.stdout).contains(" 1 passed"), "{test} did not run");
 }
 
-/// Takes what is left of a disk, as another program might, but for so many bytes.
+/// Fills the disk as another program might, leaving `but` bytes free.
 fn fill(disk: &Path, but: u64) {
     let mut file = File::options().create(true).append(true).open(disk.join("other")).unwrap();
     let mut piece = 64 << 20;
@@ -66,7 +76,7 @@ fn fill(disk: &Path, but: u64) {
     }
     while file.write_all(&[1; 4096]).and_then(|()| file.sync_all()).is_ok() {}
     file.set_len(file.metadata().unwrap().len() - but).unwrap();
-    // So that the next write to a mapped page has to find space again.
+    // Sync, so that the next write to a mapped page has to allocate again.
     rustix::fs::syncfs(&file).unwrap();
 }
 
@@ -86,9 +96,10 @@ fn child_deletes_on_a_full_disk() {
         (0..400).for_each(|n| store.put(Key(n), "x".repeat(1000)));
     })
     .unwrap();
-    // A node saves such a file, too, before it serves.
+    // A node also commits to a `WholeDisk` before it serves.
     WholeDisk::init(node.join("past")).unwrap().commit(Vec::<u8>::new()).unwrap();
-    // It runs when the disk is filled; it starts on it; it starts without its lock files.
+    // The disk fills under a running store. Later rounds start on a full disk, one with emptied
+    // lock files.
     for start in 0..4 {
         if start == 2 {
             fs::write(node.join("replica/owner.lock"), "").unwrap();
@@ -109,7 +120,7 @@ fn child_deletes_on_a_full_disk() {
                 journal.commit(&mut vec![(0, store.clone())]).unwrap();
             }
         }
-        // More than the journal takes, so this returns when the store has it.
+        // This is too large for the journal, so the commit waits for LMDB.
         (0..400).for_each(|_| store.put(Key(999), "x".repeat(100_000)));
         journal.commit(&mut vec![(0, store)]).unwrap();
         journal.tend().unwrap();
@@ -153,4 +164,97 @@ fn child_grows_by_less_than_it_has() {
 #[test]
 fn on_xfs_a_store_grows_into_less_free_space_than_its_own_size() {
     on("xfs", "child_grows_by_less_than_it_has");
+}
+
+/// Creates a store whose `rows` rows of `length` bytes take most of its 24 MiB, and fills the disk.
+fn nearly_full_store(disk: &Path, rows: u32, length: usize) -> Journal<Key, String> {
+    let dir = disk.join("replica");
+    let options = LmdbOptions { map_size: 24 << 20, ..LmdbOptions::default() };
+    TheDisk::init(&dir, 1, "replica", options, |_| ()).unwrap();
+    let mut lmdb = TheDisk::open(&dir, 1, "replica", options).unwrap();
+    let mut store = lmdb.store();
+    (0..rows).for_each(|n| store.put(Key(n), "x".repeat(length)));
+    lmdb.commit(store).unwrap();
+    drop(lmdb);
+    let journal = open(disk).unwrap();
+    fill(disk, 0);
+    assert!(journal.room().bytes() < 10 << 20);
+    journal
+}
+
+#[test]
+#[ignore = "the child of another test"]
+fn child_reuses_deleted_space() {
+    let Some(disk) = std::env::var_os("FULL_DISK") else { return };
+    let mut journal = nearly_full_store(Path::new(&disk), 22, 1 << 20);
+    for row in ["a", "b"].map(|letter| letter.repeat(1 << 20)) {
+        let mut store = journal.load(0).unwrap().unwrap();
+        (0..22).for_each(|n| store.delete(&Key(n)));
+        journal.commit(&mut vec![(0, store)]).unwrap();
+        drop(journal);
+        journal = open(Path::new(&disk)).unwrap();
+        assert!(journal.room().bytes() > 23 << 20, "{} bytes", journal.room().bytes());
+        let mut store = journal.load(0).unwrap().unwrap();
+        (0..20).for_each(|n| store.put(Key(n), row.clone()));
+        journal.commit(&mut vec![(0, store)]).unwrap();
+        drop(journal);
+        journal = open(Path::new(&disk)).unwrap();
+    }
+}
+
+#[test]
+fn deleted_space_counts_as_free_and_takes_large_rows_on_a_full_disk() {
+    on("tmpfs", "child_reuses_deleted_space");
+}
+
+#[test]
+#[ignore = "the child of another test"]
+fn child_deletes_from_every_page() {
+    const ROWS: u32 = 16_500;
+    let Some(disk) = std::env::var_os("FULL_DISK") else { return };
+    let mut journal = nearly_full_store(Path::new(&disk), ROWS, 980);
+    let mut store = journal.load(0).unwrap().unwrap();
+    let snapshot = store.clone();
+    (0..ROWS).step_by(3).for_each(|n| store.delete(&Key(n)));
+    journal.commit(&mut vec![(0, store)]).unwrap();
+    drop(journal);
+    assert_eq!(snapshot.dump().count(), ROWS as usize);
+    drop(snapshot);
+    let dir = Path::new(&disk).join("replica");
+    let lmdb = TheDisk::open(&dir, 1, "replica", LmdbOptions::default()).unwrap();
+    assert_eq!(lmdb.stats().unwrap().rows, u64::from(ROWS / 3 * 2));
+}
+
+#[test]
+fn deletes_may_copy_more_pages_than_a_full_disk_has_left() {
+    on("tmpfs", "child_deletes_from_every_page");
+}
+
+#[test]
+#[ignore = "the child of another test"]
+fn child_compacts() {
+    let Some(disk) = std::env::var_os("FULL_DISK") else { return };
+    let (disk, dir) = (Path::new(&disk), Path::new(&disk).join("replica"));
+    let mut journal = nearly_full_store(disk, 220, 100_000);
+    for rows in [0..219, 219..220] {
+        let mut store = journal.load(0).unwrap().unwrap();
+        rows.filter(|n| n % 10 != 0).for_each(|n| store.delete(&Key(n)));
+        journal.commit(&mut vec![(0, store)]).unwrap();
+        drop(journal);
+        journal = open(disk).unwrap();
+    }
+    drop(journal);
+    // The first copy does not fit, which must leave the store intact and its space reserved.
+    for (map_size, fits) in [(23 << 20, false), (8 << 20, true)] {
+        let result = TheDisk::compact(&dir, LmdbOptions { map_size, ..LmdbOptions::default() });
+        assert_eq!(result.as_ref().ok(), fits.then_some(&(24 << 20, 8 << 20)), "{result:?}");
+        let file = fs::metadata(dir.join("data.mdb")).unwrap();
+        assert!(file.blocks() * 512 >= file.len());
+        assert_eq!(open(disk).unwrap().load(0).unwrap().unwrap().dump().count(), 22);
+    }
+}
+
+#[test]
+fn a_fragmented_store_is_compacted_on_a_full_disk() {
+    on("tmpfs", "child_compacts");
 }

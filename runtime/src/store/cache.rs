@@ -1,35 +1,34 @@
-//! Copies of rows that were read from one commit of LMDB.
+//! A cache of the rows that were read from one LMDB commit.
 //!
-//! A read from LMDB searches a tree and verifies a whole page. A row that is read again comes from
-//! here. A commit never changes, so no copy goes out of date; they go with their commit.
+//! It saves a tree search and the verification of a page. Commits are immutable, so entries never
+//! go stale; the cache is dropped with its commit.
 
 use hashbrown::HashTable;
 
-use super::table::hash;
+use super::memtable::hash;
 
-/// So many reads of a commit are not kept: a store that is seldom read takes no memory for it.
-const FIRST: usize = 1024;
-/// How many bytes are kept at most. [`ENTRY`] of them count for the index of each row.
-const MOST: usize = 20 << 20;
-const ENTRY: usize = 32;
-/// Longer rows are not kept.
-const LONGEST: usize = 1024;
-/// A full cache starts again after this many reads that it has missed for each of its rows.
-const MISSES: usize = 8;
+/// Misses before caching starts, so that a rarely read store uses no memory for it.
+const WARM_UP_MISSES: usize = 1024;
+/// Capacity in bytes, including [`ENTRY_OVERHEAD`] bytes of index per row.
+const CAPACITY: usize = 20 << 20;
+const ENTRY_OVERHEAD: usize = 32;
+/// Longer rows are not cached.
+const MAX_CACHED_ROW: usize = 1024;
+/// A full cache is cleared after this many misses per cached row.
+const MISSES_PER_ROW: usize = 8;
 
 #[derive(Default)]
 pub(super) struct Cache {
-    /// Keys, each with its row behind it.
+    /// Concatenated keys, each followed by its row.
     bytes: Vec<u8>,
     entries: HashTable<Entry>,
-    /// How many reads it has missed.
     misses: usize,
 }
 
 struct Entry {
     at: u32,
     key: u16,
-    /// `None` where the key has no row.
+    /// Length of the row, or `None` if the key is absent.
     row: Option<u16>,
 }
 
@@ -40,23 +39,23 @@ impl Entry {
 }
 
 impl Cache {
-    /// What the commit has at a key, which comes with its hash, if that is known.
+    /// Looks up a key. Returns `None` on a miss, and `Some(None)` if the key is cached as absent.
     pub fn get(&self, (key, hash): (&[u8], u64)) -> Option<Option<&[u8]>> {
         let entry = self.entries.find(hash, |entry| entry.key(&self.bytes) == key)?;
         let behind = &self.bytes[entry.at as usize + key.len()..];
         Some(entry.row.map(|length| &behind[..usize::from(length)]))
     }
 
-    /// Notes what the commit has at a key that was not known.
+    /// Counts a miss, and caches the row if there is space.
     pub fn missed(&mut self, (key, hashed): (&[u8], u64), row: Option<&[u8]>) {
         let Cache { bytes, entries, misses } = self;
         *misses += 1;
         let length = row.map_or(0, <[u8]>::len);
-        if *misses <= FIRST || length > LONGEST {
+        if *misses <= WARM_UP_MISSES || length > MAX_CACHED_ROW {
             return;
         }
-        if bytes.len() + ENTRY * entries.len() + key.len() + length > MOST {
-            if *misses > MISSES * entries.len() {
+        if bytes.len() + ENTRY_OVERHEAD * entries.len() + key.len() + length > CAPACITY {
+            if *misses > MISSES_PER_ROW * entries.len() {
                 *self = Cache::default();
             }
             return;
@@ -77,14 +76,14 @@ mod tests {
     fn it_is_bounded_and_comes_to_have_what_is_read_last() {
         let mut cache = Cache::default();
         let mut is_known = |number: u32| {
-            let (key, row) = (number.to_be_bytes(), [number as u8; LONGEST + 1]);
+            let (key, row) = (number.to_be_bytes(), [number as u8; MAX_CACHED_ROW + 1]);
             let row = [None, Some(&row[..0]), Some(&row[1..]), Some(&row[..])][number as usize % 4];
             let hashed = (&key[..], hash(&key));
             let found = cache.get(hashed).inspect(|found| assert_eq!(*found, row)).is_some();
             if !found {
                 cache.missed(hashed, row);
             }
-            assert!(cache.bytes.len() <= MOST);
+            assert!(cache.bytes.len() <= CAPACITY);
             found
         };
         assert!(!(0..100_000).any(&mut is_known));

@@ -1,10 +1,10 @@
-//! LMDB as the rest of the store sees it: snapshots that outlive a move of the map.
+//! Wraps LMDB, and provides snapshots that survive remapping the file.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound::{Excluded, Included};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use heed::types::Bytes;
@@ -14,20 +14,23 @@ use super::Position;
 use super::cache::Cache;
 use super::gaps::Reader;
 use super::identity::IDENTITY;
+use super::memtable::{SortedView, Span, overlay};
 use super::owner::Owner;
 use super::pages::{Commit, Fault, Verified};
-use super::rows::{Open, Way, layered, lock};
-use super::table::{Opened, Span, under};
+use super::rows::{Direction, ScanMode, layered, lock};
 use crate::disk::DiskError;
 
-/// The table of rows. A value is the row and, behind it, its [`seal`].
+/// Estimated memory of an undo entry, in addition to its key and row.
+const UNDO_OVERHEAD: usize = 96;
+
+/// An LMDB database. In that of the rows, each value is a row followed by its checksum.
 pub(super) type Rows = Database<'static, Bytes, Bytes>;
 
-/// The tables of a store.
+/// The LMDB databases of a store.
 #[derive(Clone, Copy)]
 pub(super) struct Tables {
     pub(super) rows: Rows,
-    /// What the store is.
+    /// Holds the identity record.
     pub(super) about: Rows,
     /// The main tree, which names the other two and holds the record of the newest commit.
     pub(super) main: Rows,
@@ -35,13 +38,12 @@ pub(super) struct Tables {
 
 /// An open LMDB environment, and every read transaction in it.
 ///
-/// Invariant: a read transaction is opened by [`Engine::snapshot`] or [`Engine::remap`] and by
-/// nothing else once the engine exists, and both are called by the committer alone, between its
-/// write transactions. Others read a [`Commit`] only through a view, under its lock.
+/// Invariant: only the committing thread opens read transactions, between its write transactions.
+/// Other threads read a [`Commit`] only through a locked [`View`].
 pub(super) struct Engine {
-    /// Invariant: has every slot whose `view` is not `None`.
+    /// All slots that have an open read transaction, and perhaps some closed ones.
     slots: Mutex<Vec<Arc<Slot>>>,
-    /// The newest commit, for the committer. The base that is published keeps its pages.
+    /// The newest commit, for the committing thread. The published base pins its pages.
     newest: Mutex<Commit>,
     pub(super) tables: Tables,
     pub(super) env: Env<WithoutTls>,
@@ -51,14 +53,21 @@ pub(super) struct Engine {
     owner: Owner,
 }
 
-/// Where a base keeps its read transaction, so that the committer can exchange it.
+/// Holds a snapshot's read transaction, so that the committing thread can replace it.
+#[derive(Default)]
 struct Slot {
+    /// Sequence number of the commit whose rows the slot shows.
     stamp: u64,
-    /// Readers share it, so that a long scan on another thread holds up no actor.
+    /// Sequence number up to which the undo map covers all later commits.
+    rebased_to: AtomicU64,
+    undo_bytes: AtomicUsize,
+    /// Set when the undo map would exceed its limit. The slot is no longer rebased then.
+    is_too_old: AtomicBool,
+    /// A read-write lock, so that a long scan on another thread blocks no actor.
     view: RwLock<Option<View>>,
 }
 
-/// Every change under this lock is one assignment, so a poisoned one is sound.
+/// Lock poisoning is ignored, because a panic cannot leave the view inconsistent.
 impl Slot {
     fn read(&self) -> RwLockReadGuard<'_, Option<View>> {
         self.view.read().unwrap_or_else(PoisonError::into_inner)
@@ -67,9 +76,34 @@ impl Slot {
     fn write(&self) -> RwLockWriteGuard<'_, Option<View>> {
         self.view.write().unwrap_or_else(PoisonError::into_inner)
     }
+
+    /// Copies the slot's row of each key that `recent` has changed into its undo map. Returns
+    /// `false`, and changes nothing, if the map would then exceed `limit` bytes.
+    fn extend_undo(&self, recent: &VecDeque<Batch>, limit: usize) -> Result<bool, Fault> {
+        let (mut added, mut bytes) = (Undo::new(), self.undo_bytes.load(Ordering::Relaxed));
+        let from = self.rebased_to.load(Ordering::Relaxed);
+        for key in recent.iter().filter(|batch| batch.stamp > from).flat_map(Batch::keys) {
+            // Locked for one key at a time, so that an actor which drops its base hardly waits.
+            let view = self.read();
+            let Some(View { undo, commit, .. }) = &*view else { break };
+            if !undo.contains_key(&key) && !added.contains_key(&key) {
+                let row = commit.row(&key)?;
+                bytes += UNDO_OVERHEAD + key.len() + row.map_or(0, <[u8]>::len);
+                added.insert(key, row.map(Box::from));
+            }
+            if bytes > limit {
+                return Ok(false);
+            }
+        }
+        self.undo_bytes.store(bytes, Ordering::Relaxed);
+        if let Some(view) = &mut *self.write() {
+            view.undo.extend(added);
+        }
+        Ok(true)
+    }
 }
 
-/// The rows of a commit: those of `undo`, and for all other keys those of `commit`.
+/// A snapshot's rows: those of `commit`, overridden by the older versions in `undo`.
 struct View {
     undo: Undo,
     commit: Commit,
@@ -80,34 +114,35 @@ struct View {
 
 type Undo = BTreeMap<Box<[u8]>, Option<Box<[u8]>>>;
 
-/// What one commit wrote.
+/// The writes of one commit.
 pub(super) struct Batch {
+    /// Sequence number of the previous commit.
+    pub(super) from: u64,
     pub(super) stamp: u64,
     pub(super) writes: Vec<Span>,
 }
 
-/// The commit that lies under a handle.
+/// The LMDB commit that a handle reads when its memtables lack a key.
 pub(super) struct Base {
     pub(super) at: Position,
-    /// The last writes of the commit, the oldest first. They are still in memory, and what was
-    /// written lately is asked for most.
+    /// The commit's last writes, oldest first. They are cached because recent writes are read most.
     written: Vec<Span>,
     slot: Arc<Slot>,
     engine: Arc<Engine>,
 }
 
-/// What the committer says to handles.
+/// State that the committing thread shares with all handles of a store.
 pub(crate) struct Published {
-    /// The newest commit, for handles to move to.
+    /// The newest commit, which handles adopt at their next write.
     newest: Mutex<Arc<Base>>,
-    /// Tables that begin below this stamp are being read.
+    /// The committing thread is reading the memtables that start below this sequence number.
     read_upto: AtomicU64,
-    /// How often something was said. Handles look at this, and at the rest when it has changed.
+    /// Counts changes to the other fields, so that handles need to poll only this one.
     epoch: AtomicU64,
 }
 
 impl Engine {
-    /// `checksums` are those of the file's pages, if it was checked.
+    /// Wraps an open environment. `checksums` has one entry per page, if the file was verified.
     pub(super) fn new(
         env: Env<WithoutTls>,
         tables: Tables,
@@ -117,45 +152,46 @@ impl Engine {
     ) -> Result<Arc<Self>, EngineError> {
         let file = owner.data().try_clone().map_err(Fault::Io)?;
         let txn = env.read_txn()?;
-        // SAFETY: the map stays until `remap`, which replaces every commit that can be read. Those
-        // are in views, each beside its transaction, and in `newest`.
+        // SAFETY: the map is valid until `remap`, which replaces every readable `Commit`: `newest`,
+        // and those in views, each of which also holds its transaction.
         #[allow(unsafe_code)]
-        let newest = unsafe { Commit::open(file, landmark(&env, tables, &txn)?, checksums) }?;
+        let newest = unsafe { Commit::open(file, map_anchor(&env, tables, &txn)?, checksums) }?;
         drop(txn);
         let newest = Mutex::new(newest);
         Ok(Arc::new(Engine { slots: Mutex::default(), newest, tables, env, path, owner }))
     }
 
-    /// The newest commit. For the committer, which does not keep it beyond its next commit or move
-    /// of the map.
+    /// Returns the newest commit. Only the committing thread may use it, and only until its next
+    /// commit or remap.
     pub(super) fn newest(&self) -> Commit {
         lock(&self.newest).clone()
     }
 
-    /// Takes note of the commit that was just made, before its snapshot is opened.
+    /// Updates `newest` after a commit. Call this before opening the commit's snapshot.
     pub(super) fn committed(&self, verified: &Verified) -> Result<(), Fault> {
         let next = self.newest().next(verified)?;
         *lock(&self.newest) = next;
         Ok(())
     }
 
-    /// An error if the file has been removed or replaced since it was opened.
-    pub(super) fn is_at_its_place(&self) -> Result<(), DiskError> {
+    /// Fails if the file has been removed or replaced since it was opened.
+    pub(super) fn check_not_moved(&self) -> Result<(), DiskError> {
         self.owner.is_at(&self.path)
     }
 
-    /// Opens the newest commit. The committer calls this, and says where that commit is, and what
-    /// it wrote.
+    /// Opens a snapshot of the newest commit, given its position and its last writes.
     pub(super) fn snapshot(
         self: &Arc<Self>,
         at: Position,
         written: Vec<Span>,
     ) -> heed::Result<Arc<Base>> {
         let mut slots = lock(&self.slots);
-        // A slot that is only in this list has lost its base, and its transaction before that.
+        // A slot with no other reference belongs to a dropped snapshot, whose transaction is
+        // closed.
         slots.retain(|slot| Arc::strong_count(slot) > 1);
         let view = self.view(BTreeMap::new())?;
-        let slot = Arc::new(Slot { stamp: at.stamp, view: RwLock::new(Some(view)) });
+        let (stamp, view) = (at.stamp, RwLock::new(Some(view)));
+        let slot = Arc::new(Slot { stamp, rebased_to: stamp.into(), view, ..Slot::default() });
         slots.push(Arc::clone(&slot));
         Ok(Arc::new(Base { at, written, slot, engine: Arc::clone(self) }))
     }
@@ -165,35 +201,50 @@ impl Engine {
         Ok(View { undo, commit, cache, _txn: Mutex::new(self.env.clone().static_read_txn()?) })
     }
 
-    /// The stamps of the commits that are still looked at.
+    /// Returns, for each live snapshot, the sequence number of the last full commit that it was
+    /// opened on or rebased to.
     pub(super) fn live(&self) -> Vec<u64> {
         let slots = lock(&self.slots);
         let live = slots.iter().filter(|slot| Arc::strong_count(slot) > 1);
-        live.map(|slot| slot.stamp).collect()
+        live.map(|slot| slot.rebased_to.load(Ordering::Relaxed)).collect()
     }
 
-    /// Maps `size` bytes of the file. The committer calls this, with no write transaction open.
+    /// Moves long-lived snapshots to the newest commit, so that LMDB can reuse the pages that their
+    /// transactions pin. Each keeps up to `limit` bytes of replaced rows in its undo map instead.
+    ///
+    /// The last commit in `recent` must be complete. Snapshots of the commit before it are skipped,
+    /// because an actor's own handle is often that old.
+    pub(super) fn rebase(&self, recent: &VecDeque<Batch>, limit: usize) -> Result<(), EngineError> {
+        let Some(newest) = recent.back() else { return Ok(()) };
+        for slot in lock(&self.slots).iter().filter(|slot| Arc::strong_count(slot) > 1) {
+            if slot.stamp >= newest.from || slot.is_too_old.load(Ordering::Relaxed) {
+                continue;
+            }
+            if !slot.extend_undo(recent, limit)? {
+                slot.is_too_old.store(true, Ordering::Relaxed);
+            } else if let Some(view) = &mut *slot.write() {
+                let moved = self.view(Undo::new())?;
+                *view = View { undo: std::mem::take(&mut view.undo), ..moved };
+                slot.rebased_to.store(newest.stamp, Ordering::Relaxed);
+            }
+        }
+        Ok(())
+    }
+
+    /// Remaps the file with `size` bytes. Only the committing thread may call this, outside of a
+    /// write transaction.
     ///
     /// `recent` has all commits that are newer than the oldest live slot. After an error some slots
     /// may be empty; reads through them fail, and the committer must stop.
     pub(super) fn remap(&self, size: usize, recent: &VecDeque<Batch>) -> Result<(), EngineError> {
         self.newest().verify_bookkeeping()?;
-        // Before the views are locked, as a scan does.
-        let keys: Vec<_> = recent.iter().map(|batch| (batch.stamp, batch.keys())).collect();
         let slots = lock(&self.slots);
-        let mut views: Vec<_> = slots.iter().map(|slot| (slot.stamp, slot.write())).collect();
-        let mut undos = Vec::new();
-        for (stamp, view) in &mut views {
-            let Some(View { undo, commit, .. }) = view.as_mut() else {
-                continue;
-            };
-            for key in keys.iter().filter(|(at, _)| at > stamp).flat_map(|(_, keys)| keys) {
-                if !undo.contains_key(key) {
-                    undo.insert(key.clone(), commit.row(key)?.map(Box::from));
-                }
-            }
+        for slot in slots.iter() {
+            slot.extend_undo(recent, usize::MAX)?;
         }
-        for (_, view) in &mut views {
+        let mut views: Vec<_> = slots.iter().map(|slot| slot.write()).collect();
+        let mut undos = Vec::new();
+        for view in &mut views {
             undos.push(view.take().map(|View { undo, .. }| undo));
         }
         // SAFETY: no transaction of this process is open. A read transaction lives in the view of a
@@ -204,19 +255,20 @@ impl Engine {
         #[allow(unsafe_code)]
         unsafe { self.env.resize(size) }?;
         let txn = self.env.read_txn()?;
-        // SAFETY: as in `new`.
+        // SAFETY: the new map is valid until the next `remap`, which replaces every `Commit`.
         #[allow(unsafe_code)]
-        let moved = unsafe { self.newest().moved(landmark(&self.env, self.tables, &txn)?) }?;
+        let moved = unsafe { self.newest().moved(map_anchor(&self.env, self.tables, &txn)?) }?;
         *lock(&self.newest) = moved;
-        for ((_, view), undo) in views.iter_mut().zip(undos) {
+        for (view, undo) in views.iter_mut().zip(undos) {
             **view = undo.map(|undo| self.view(undo)).transpose()?;
         }
         Ok(())
     }
 }
 
-/// What tells where the map is: the store's identity in it, and its length.
-fn landmark<'t>(
+/// Returns the mapped identity record, from which the map's address is derived, and the map's
+/// length.
+fn map_anchor<'t>(
     env: &Env<WithoutTls>,
     tables: Tables,
     txn: &'t RoTxn<'_, WithoutTls>,
@@ -225,7 +277,7 @@ fn landmark<'t>(
     Ok((identity, env.info().map_size))
 }
 
-/// Why the map could not be found, or moved.
+/// An error from LMDB, or from verifying its pages.
 #[derive(Debug)]
 pub(super) enum EngineError {
     Lmdb(heed::Error),
@@ -261,7 +313,7 @@ impl Published {
         Arc::clone(&lock(&self.newest))
     }
 
-    /// How many writes the newest commit contains.
+    /// Returns how many writes the newest commit contains.
     pub(crate) fn stamp(&self) -> u64 {
         lock(&self.newest).at.stamp
     }
@@ -271,8 +323,8 @@ impl Published {
         self.epoch.fetch_add(1, Ordering::Release);
     }
 
-    /// Says that the committer reads the tables that begin below this stamp. A write would have to
-    /// wait, so handles begin others.
+    /// Announces a read of the memtables that start below `upto`. Handles then start new ones
+    /// instead of waiting for the lock.
     pub(super) fn read(&self, upto: u64) {
         self.read_upto.store(upto, Ordering::Relaxed);
         self.epoch.fetch_add(1, Ordering::Release);
@@ -292,7 +344,11 @@ impl Base {
         &self.engine.path
     }
 
-    /// What `read` makes of the row at a key, which comes with its hash.
+    pub(super) fn is_too_old(&self) -> bool {
+        self.slot.is_too_old.load(Ordering::Relaxed)
+    }
+
+    /// Looks up a key, given with its hash, and passes its row to `read`.
     pub(super) fn row<T>(
         &self,
         hashed: (&[u8], u64),
@@ -316,30 +372,30 @@ impl Base {
         Ok(read(row))
     }
 
-    /// Lets `read` go through the rows of a range, under what is in `tables`.
+    /// Passes the rows of a range to `read`, merged with the newer writes in `tables`.
     pub(super) fn range(
         &self,
-        (range, way): (Range<&[u8]>, Way),
-        tables: &[Opened<'_>],
-        open: Open,
+        (range, direction): (Range<&[u8]>, Direction),
+        tables: &[SortedView<'_>],
+        open: ScanMode,
         read: Reader<'_>,
     ) -> Result<(), String> {
         let view = self.slot.read();
         let View { undo, commit, .. } = view.as_ref().ok_or_else(closed)?;
-        let undo = way.of(undo.range::<[u8], _>((Included(range.start), Excluded(range.end))));
+        let undo =
+            direction.of(undo.range::<[u8], _>((Included(range.start), Excluded(range.end))));
         let undo = undo.map(|(key, row)| (&**key, row.as_deref()));
-        let rows = commit.range(range.clone(), way, open).map(|row| match row {
+        let rows = commit.range(range.clone(), direction, open).map(|row| match row {
             Ok((key, row)) => Ok((key, Some(row))),
             Err(fault) => Err(fault.to_string()),
         });
-        read(&mut under(tables, (range, way), layered(way, undo, rows)))
+        read(&mut overlay(tables, (range, direction), layered(direction, undo, rows)))
     }
 }
 
 impl Drop for Base {
     fn drop(&mut self) {
-        // Under the lock, so that the committer, holding it, knows that this transaction is open or
-        // gone.
+        // Close the transaction under the lock, so that this cannot race with a remap.
         *self.slot.write() = None;
     }
 }

@@ -1,4 +1,4 @@
-//! What a handle on a store stands on: a base, and the tables of the writes since.
+//! The layers of a store handle: a base commit, and memtables of the later writes.
 
 use std::collections::BTreeMap;
 use std::iter;
@@ -10,52 +10,52 @@ use std::sync::Arc;
 use super::Position;
 use super::engine::{Base, Published};
 use super::gaps::{Gaps, Reader};
-use super::rows::{Open, Row, Way};
-use super::table::{FULL, Frame, Kinds, Span, Table, under};
+use super::memtable::{FULL, FirstBytes, Frame, Memtable, Span, overlay};
+use super::rows::{Direction, Row, ScanMode};
 
-/// How many tables may lie under the newest before small ones are joined.
-const MOST: usize = 8;
-/// Together they are no larger than this.
-const SMALL: usize = 1 << 20;
+/// Number of older memtables above which the small ones are merged.
+const MAX_LAYERS: usize = 8;
+/// Maximum size of a merged memtable.
+const MAX_MERGED_BYTES: usize = 1 << 20;
 
-/// What lies under the tables.
+/// The bottom layer: an LMDB commit, or a map for a store without a disk.
 #[derive(Clone)]
 pub(super) enum Origin {
     Disk { published: Arc<Published>, base: Arc<Base> },
     Memory { at: Position, rows: Arc<BTreeMap<Vec<u8>, Vec<u8>>> },
 }
 
-/// A base, and above it tables, of which each begins where the history was when the one below it
-/// was left. Handles share it; what is the newest for one of them says its [`Position`], the *tip*.
+/// A base with a stack of memtables, each continuing the writes of the one below. Handles share it,
+/// and each sees the writes up to its own [`Position`], called the *tip*.
 #[derive(Clone)]
 pub(super) struct Layers {
     pub origin: Origin,
-    /// What the disk had said when this was last looked at: [`Published::epoch`].
+    /// The last seen value of [`Published::epoch`].
     epoch: u64,
-    /// The oldest first.
+    /// Older memtables, oldest first.
     below: Vec<Layer>,
-    /// Where the next write goes.
-    pub top: Arc<Table>,
+    /// The memtable for the next write.
+    pub top: Arc<Memtable>,
 }
 
 #[derive(Clone)]
 struct Layer {
-    table: Arc<Table>,
-    /// Writes above this stamp are of another history.
+    table: Arc<Memtable>,
+    /// Writes above this sequence number belong to a forked handle, and are ignored.
     upto: u64,
 }
 
 impl Layers {
-    /// No writes above an origin.
+    /// Creates layers with no writes on top of `origin`.
     pub fn over(origin: Origin) -> Self {
         let (at, epoch) = match &origin {
             Origin::Disk { published, base } => (base.at, published.epoch()),
             Origin::Memory { at, .. } => (*at, 0),
         };
-        Layers { origin, epoch, below: Vec::new(), top: Table::after(at, None) }
+        Layers { origin, epoch, below: Vec::new(), top: Memtable::after(at, None) }
     }
 
-    /// Where the origin is.
+    /// Returns the position of the bottom layer.
     pub fn base(&self) -> Position {
         match &self.origin {
             Origin::Disk { base, .. } => base.at,
@@ -63,7 +63,7 @@ impl Layers {
         }
     }
 
-    /// Where the store is, for messages.
+    /// Returns the store's path, for error messages.
     pub fn path(&self) -> PathBuf {
         match &self.origin {
             Origin::Disk { base, .. } => base.path().to_path_buf(),
@@ -71,7 +71,8 @@ impl Layers {
         }
     }
 
-    /// Whether the disk has said something that [`renew`](Self::renew) heeds.
+    /// Returns whether the committing thread has published a change since the last
+    /// [`renew`](Self::renew).
     pub fn is_behind(&self) -> bool {
         match &self.origin {
             Origin::Disk { published, .. } => published.epoch() != self.epoch,
@@ -79,8 +80,8 @@ impl Layers {
         }
     }
 
-    /// Moves to the published commit and forgets what it holds, if `tip` descends from it; leaves a
-    /// table that is being read.
+    /// Adopts the published commit and drops the memtables that it covers, if `tip` descends from
+    /// it. Starts a new memtable if the current one is being committed.
     pub fn renew(&mut self, tip: Position) {
         let Origin::Disk { published, base } = &self.origin else { return };
         let (epoch, newest) = (published.epoch(), published.newest());
@@ -98,16 +99,16 @@ impl Layers {
         }
     }
 
-    /// Begins another table behind `tip`.
+    /// Starts a new memtable for the writes after `tip`.
     pub fn begin(&mut self, tip: Position) {
         let whole = self.top.ends_at(tip);
-        let next = Table::after(tip, whole.then_some(&self.top));
+        let next = Memtable::after(tip, whole.then_some(&self.top));
         next.inherit(&self.top);
         let table = std::mem::replace(&mut self.top, next);
         if table.start().stamp < tip.stamp && self.base().stamp < tip.stamp {
             self.below.push(Layer { table, upto: tip.stamp });
         }
-        if self.below.len() > MOST {
+        if self.below.len() > MAX_LAYERS {
             self.join();
         }
         if let Origin::Memory { at, rows } = &mut self.origin
@@ -126,12 +127,12 @@ impl Layers {
         }
     }
 
-    /// Makes one table of the newest small ones: there are many where handles fork again and again.
+    /// Merges the newest small memtables, which pile up when handles fork repeatedly.
     fn join(&mut self) {
-        let mut room = SMALL;
+        let mut budget = MAX_MERGED_BYTES;
         let small = self.below.iter().rev().take_while(|layer| {
-            let left = room.checked_sub(layer.bytes());
-            room = left.unwrap_or(0);
+            let left = budget.checked_sub(layer.bytes());
+            budget = left.unwrap_or(0);
             left.is_some()
         });
         let first = self.below.len() - small.count();
@@ -142,19 +143,19 @@ impl Layers {
             layer.table.copy(layer.table.start().stamp, layer.upto, &mut bytes);
             upto = layer.upto;
         }
-        let table = Table::after(start, None);
+        let table = Memtable::after(start, None);
         let joined = table.extend(&bytes);
         debug_assert_eq!(joined.map(|position| position.stamp), Some(upto));
         self.below.push(Layer { table, upto });
     }
 
-    /// Tables with how far they count, the oldest first.
-    fn tables(&self, tip: u64) -> impl DoubleEndedIterator<Item = (&Arc<Table>, u64)> {
+    /// Returns each memtable with the sequence number of its last visible write, oldest first.
+    fn tables(&self, tip: u64) -> impl DoubleEndedIterator<Item = (&Arc<Memtable>, u64)> {
         let below = self.below.iter().map(|layer| (&layer.table, layer.upto));
         below.chain(iter::once((&self.top, tip)))
     }
 
-    /// Where the history of `tip` was at `stamp`, as far as it goes back.
+    /// Returns the position that the handle at `tip` had at `stamp`, if that is still in memory.
     pub fn position_at(&self, stamp: u64, tip: Position) -> Option<Position> {
         let base = self.base();
         if stamp <= base.stamp {
@@ -164,12 +165,12 @@ impl Layers {
         table.position_at(stamp)
     }
 
-    /// How many writes it holds.
+    /// Returns the number of writes in the memtables, up to `tip`.
     pub fn held(&self, tip: u64) -> u64 {
         self.tables(tip).map(|(table, upto)| upto - table.start().stamp).sum()
     }
 
-    /// The writes after `from` and up to `upto`, the oldest first.
+    /// Returns the writes after `from` and up to `upto`, the oldest first.
     pub fn since(&self, from: u64, upto: u64) -> Vec<Span> {
         let spans = self.tables(upto).map(|(table, end)| {
             let from = from.max(table.start().stamp);
@@ -178,14 +179,14 @@ impl Layers {
         spans.filter(|span| !span.is_empty()).collect()
     }
 
-    /// What `read` makes of the row of a key; an error if the disk fails.
+    /// Looks up a key as of `tip`, and passes its row to `read`. Fails on a disk error.
     pub fn row<T>(
         &self,
         key: &[u8],
         tip: u64,
         read: impl Fn(Option<&[u8]>) -> T,
     ) -> Result<T, String> {
-        let hashed = (key, super::table::hash(key));
+        let hashed = (key, super::memtable::hash(key));
         for (table, upto) in self.tables(tip).rev() {
             if let Some(found) = table.find(hashed, upto, &read) {
                 return Ok(found);
@@ -200,15 +201,15 @@ impl Layers {
     /// Gives the rows of a range to `each`, until that returns `false`.
     pub fn scan(
         &self,
-        (range, way): (Range<Vec<u8>>, Way),
+        (range, direction): (Range<Vec<u8>>, Direction),
         tip: u64,
-        open: Open,
+        open: ScanMode,
         mut each: impl FnMut(Row<'_>) -> Result<bool, String>,
     ) -> Result<(), String> {
         let mut rest = Some(range);
         while let Some(range) = rest {
-            self.top.let_write();
-            rest = self.scan_part((range, way), tip, open, &mut each)?;
+            self.top.yield_to_writer();
+            rest = self.scan_part((range, direction), tip, open, &mut each)?;
         }
         Ok(())
     }
@@ -216,25 +217,25 @@ impl Layers {
     /// Scans under the locks of all tables, and returns what is left of the range.
     fn scan_part(
         &self,
-        (range, way): (Range<Vec<u8>>, Way),
+        (range, direction): (Range<Vec<u8>>, Direction),
         tip: u64,
-        open: Open,
+        open: ScanMode,
         each: &mut impl FnMut(Row<'_>) -> Result<bool, String>,
     ) -> Result<Option<Range<Vec<u8>>>, String> {
         let (mut known, mut none) = (self.top.gaps(tip), Gaps::default());
         let gaps = known.as_mut().map_or(&mut none, |known| &mut known.gaps);
-        let kinds = Kinds::of(&(&range.start[..]..&range.end[..]));
-        let opened = self.tables(tip).filter_map(|(table, upto)| table.open(upto, kinds));
+        let first_bytes = FirstBytes::of(&(&range.start[..]..&range.end[..]));
+        let opened = self.tables(tip).filter_map(|(table, upto)| table.open(upto, first_bytes));
         let opened: Vec<_> = opened.collect();
         let seek = |range: Range<&[u8]>, read: Reader<'_>| match &self.origin {
-            Origin::Disk { base, .. } => base.range((range, way), &opened, open, read),
+            Origin::Disk { base, .. } => base.range((range, direction), &opened, open, read),
             Origin::Memory { rows, .. } => {
                 let rows = rows.range::<[u8], _>((Included(range.start), Excluded(range.end)));
-                let rows = way.of(rows).map(|(key, row)| Ok((&**key, Some(&**row))));
-                read(&mut under(&opened, (range, way), rows))
+                let rows = direction.of(rows).map(|(key, row)| Ok((&**key, Some(&**row))));
+                read(&mut overlay(&opened, (range, direction), rows))
             }
         };
-        gaps.scan(range, way, seek, each)
+        gaps.scan(range, direction, seek, each)
     }
 }
 

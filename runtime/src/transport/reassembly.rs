@@ -1,9 +1,8 @@
-//! Large messages on their way in.
+//! Reassembles fragmented messages.
 //!
-//! Nothing is allocated by a length that was sent: a message grows by the fragments that arrive.
-//! What arrives in order is appended; what is ahead of a gap waits in a map. Memory is bounded per
-//! peer and in total, and a fragment beyond the bound is simply not taken: its sender, which hears
-//! nothing, will repeat it.
+//! Declared lengths are not trusted: a message grows only as its fragments arrive. Those in order
+//! are appended, and the others wait in a map. Memory is bounded per peer and in total. A fragment
+//! beyond the bound is not acknowledged, so its sender retransmits it.
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::net::SocketAddr;
@@ -13,20 +12,20 @@ use stateright::actor::Id;
 
 use super::wire::{BITMAP, Fragment};
 
-/// What a started message costs beside its bytes, roughly; so that many tiny ones are bounded too.
+/// Estimated memory overhead of an incomplete message, so that many tiny ones are bounded too.
 const OVERHEAD: usize = 512;
-/// What a fragment ahead of a gap costs beside its bytes.
+/// Memory overhead of an out-of-order fragment.
 const AHEAD: usize = 64;
 /// How many completed messages of a peer are remembered, to acknowledge late repetitions.
 const REMEMBERED: usize = 4096;
 
-/// Names a large message of a peer: the nonce of its start, and a number.
+/// Identifies a fragmented message by its sender's per-process nonce and a sequence number.
 type Name = (u64, u64);
 
 pub(super) struct Reassembly {
     per_peer: usize,
     in_total: usize,
-    patience: Duration,
+    timeout: Duration,
     peers: HashMap<SocketAddr, Peer>,
     held: usize,
 }
@@ -39,8 +38,8 @@ struct Peer {
     in_order: VecDeque<Name>,
 }
 
-/// Invariants: `head` is the first `next` fragments; every key of `ahead` is above `next`; `held`
-/// is what the bounds count.
+/// An incomplete message. `head` has its first `next` fragments, `ahead` has later ones, and `held`
+/// is its memory use.
 struct Partial {
     fragment: Fragment,
     head: Vec<u8>,
@@ -50,55 +49,55 @@ struct Partial {
     touched: Instant,
 }
 
-/// What became of a fragment.
+/// The result of receiving a fragment.
 #[derive(Debug)]
-pub(super) enum Taken {
-    /// It was needed, and more are.
+pub(super) enum FragmentOutcome {
+    /// The fragment was stored, and the message is still incomplete.
     Kept,
-    /// It was the last one: here is the message.
+    /// The fragment completed this message.
     Complete(Vec<u8>),
-    /// It was the last one, and the whole does not fit its checksum.
+    /// The completed message has a wrong checksum.
     Damaged,
-    /// It was there already.
-    Useless,
-    /// There is no room for it, or it contradicts the others of its message.
+    /// The fragment is a duplicate.
+    Duplicate,
+    /// The buffer is full, or the fragment contradicts earlier ones.
     Refused,
 }
 
 impl Reassembly {
-    pub fn new(per_peer: usize, in_total: usize, patience: Duration) -> Self {
-        Self { per_peer, in_total, patience, peers: HashMap::new(), held: 0 }
+    pub fn new(per_peer: usize, in_total: usize, timeout: Duration) -> Self {
+        Self { per_peer, in_total, timeout, peers: HashMap::new(), held: 0 }
     }
 
-    /// Takes one fragment, which [`Fragment::read`] has found consistent.
+    /// Adds a fragment that [`Fragment::read`] has validated.
     pub fn take(
         &mut self,
         from: SocketAddr,
         fragment: &Fragment,
         bytes: &[u8],
         now: Instant,
-    ) -> Taken {
+    ) -> FragmentOutcome {
         let name = (fragment.nonce, fragment.number);
         let peer = self.peers.entry(from).or_default();
         if peer.completed.contains(&name) {
-            return Taken::Useless;
+            return FragmentOutcome::Duplicate;
         }
         let known = peer.partial.get(&name);
         if let Some(partial) = known {
-            let first = Fragment { place: fragment.place, ..partial.fragment };
+            let first = Fragment { index: fragment.index, ..partial.fragment };
             if first != *fragment {
-                return Taken::Refused;
+                return FragmentOutcome::Refused;
             }
-            if fragment.place < partial.next || partial.ahead.contains_key(&fragment.place) {
-                return Taken::Useless;
+            if fragment.index < partial.next || partial.ahead.contains_key(&fragment.index) {
+                return FragmentOutcome::Duplicate;
             }
         }
-        let in_order = fragment.place == known.map_or(0, |partial| partial.next);
+        let in_order = fragment.index == known.map_or(0, |partial| partial.next);
         let cost = bytes.len()
             + if known.is_none() { OVERHEAD } else { 0 }
             + if in_order { 0 } else { AHEAD };
         if peer.held + cost > self.per_peer || self.held + cost > self.in_total {
-            return Taken::Refused;
+            return FragmentOutcome::Refused;
         }
         peer.held += cost;
         self.held += cost;
@@ -120,26 +119,26 @@ impl Reassembly {
                 partial.next += 1;
             }
         } else {
-            partial.ahead.insert(fragment.place, bytes.into());
+            partial.ahead.insert(fragment.index, bytes.into());
         }
         if partial.next < fragment.count() {
-            return Taken::Kept;
+            return FragmentOutcome::Kept;
         }
         let Some(partial) = peer.partial.remove(&name) else {
-            return Taken::Kept;
+            return FragmentOutcome::Kept;
         };
         peer.held -= partial.held;
         self.held -= partial.held;
         peer.remember(name);
         if crc32fast::hash(&partial.head) == fragment.checksum {
-            Taken::Complete(partial.head)
+            FragmentOutcome::Complete(partial.head)
         } else {
-            Taken::Damaged
+            FragmentOutcome::Damaged
         }
     }
 
-    /// What an acknowledgement of this fragment's message says now: everything below the returned
-    /// place has arrived, and what is ahead is in the bitmap.
+    /// Builds the acknowledgement for a fragment's message. Returns the index of the first missing
+    /// fragment, and marks later arrivals in `bitmap`.
     pub fn progress(
         &self,
         from: SocketAddr,
@@ -153,8 +152,8 @@ impl Reassembly {
             return Some(fragment.count());
         }
         let partial = peer.partial.get(&name)?;
-        for place in partial.ahead.keys() {
-            let bit = (place - partial.next) as usize;
+        for index in partial.ahead.keys() {
+            let bit = (index - partial.next) as usize;
             if bit >= BITMAP * 8 {
                 break;
             }
@@ -166,12 +165,12 @@ impl Reassembly {
         Some(partial.next)
     }
 
-    /// Forgets messages of which nothing has come for a while; says how many.
+    /// Drops incomplete messages that have timed out, and returns their number.
     pub fn expire(&mut self, now: Instant) -> u64 {
         let mut expired = 0;
         for peer in self.peers.values_mut() {
             peer.partial.retain(|_, partial| {
-                let keep = now.saturating_duration_since(partial.touched) < self.patience;
+                let keep = now.saturating_duration_since(partial.touched) < self.timeout;
                 if !keep {
                     expired += 1;
                     peer.held -= partial.held;
@@ -183,7 +182,7 @@ impl Reassembly {
         expired
     }
 
-    /// Whether any message is incomplete.
+    /// Returns whether any message is incomplete.
     pub fn is_waiting(&self) -> bool {
         self.held > 0
     }
@@ -201,7 +200,7 @@ impl Peer {
     }
 }
 
-/// Whose message a fragment belongs to, for the acknowledgement that goes back.
+/// Returns the source and destination for a fragment's acknowledgement.
 pub(super) fn answers(fragment: &Fragment) -> (Id, Id) {
     (fragment.dst, fragment.src)
 }
@@ -221,13 +220,13 @@ mod tests {
             total: message.len() as u32,
             checksum: crc32fast::hash(message),
             size: 200,
-            place: 0,
+            index: 0,
         };
-        let place = |(place, bytes): (usize, &[u8])| {
-            let place = place as u32;
-            (Fragment { place, ..whole }, bytes.to_vec())
+        let index = |(index, bytes): (usize, &[u8])| {
+            let index = index as u32;
+            (Fragment { index, ..whole }, bytes.to_vec())
         };
-        message.chunks(200).enumerate().map(place).collect()
+        message.chunks(200).enumerate().map(index).collect()
     }
 
     #[test]
@@ -244,11 +243,11 @@ mod tests {
             let mut complete = 0;
             for (fragment, bytes) in &pieces {
                 match reassembly.take(from, fragment, bytes, now) {
-                    Taken::Complete(whole) => {
+                    FragmentOutcome::Complete(whole) => {
                         assert_eq!(whole, message);
                         complete += 1;
                     }
-                    Taken::Kept | Taken::Useless => {}
+                    FragmentOutcome::Kept | FragmentOutcome::Duplicate => {}
                     other => panic!("{other:?}"),
                 }
             }
@@ -267,7 +266,7 @@ mod tests {
         let mut refused = 0;
         for number in 0..100 {
             for (fragment, bytes) in pieces(&message, number).iter().skip(1) {
-                if matches!(reassembly.take(from, fragment, bytes, now), Taken::Refused) {
+                if matches!(reassembly.take(from, fragment, bytes, now), FragmentOutcome::Refused) {
                     refused += 1;
                 }
                 assert!(reassembly.held <= 5000);
@@ -286,7 +285,13 @@ mod tests {
         let mut pieces = pieces(&[1; 400], 1);
         pieces[1].1[0] = 2;
         let now = Instant::now();
-        assert!(matches!(reassembly.take(from, &pieces[0].0, &pieces[0].1, now), Taken::Kept));
-        assert!(matches!(reassembly.take(from, &pieces[1].0, &pieces[1].1, now), Taken::Damaged));
+        assert!(matches!(
+            reassembly.take(from, &pieces[0].0, &pieces[0].1, now),
+            FragmentOutcome::Kept
+        ));
+        assert!(matches!(
+            reassembly.take(from, &pieces[1].0, &pieces[1].1, now),
+            FragmentOutcome::Damaged
+        ));
     }
 }

@@ -10,30 +10,32 @@ use heed::{CommitOrAbort, Database, MdbError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{AHEAD, About, Check, DATA, LmdbDisk, LmdbOptions, UNFINISHED};
-use super::{apply, engine_error, environment, grain, inspect, length, reserve, whose};
+use super::{
+    Check, DATA, HEADROOM, IdentityRecord, LmdbDisk, LmdbOptions, TEMP_NAME, fill_holes,
+    growth_limit, unusable,
+};
+use super::{align_map_size, apply, engine_error, environment, inspect, length, reserve, whose};
 use crate::disk::DiskError;
-use crate::filesystem::sync_names;
+use crate::filesystem::{punch_hole, sync_dir_and_parent};
 use crate::store::identity::IDENTITY;
+use crate::store::integrity::{NewestFile, Record};
+use crate::store::memtable::Frame;
 use crate::store::pages::{ABOUT, RECORD, ROWS};
-use crate::store::proof::{Newest, Record};
-use crate::store::rows::seal;
-use crate::store::table::Frame;
+use crate::store::rows::row_crc;
 
-/// After how many bytes of rows a transaction of the copy takes no more.
+/// Bytes of rows to copy in one transaction.
 const PART: usize = 16 << 20;
 
-/// The pages that the tables of a store take beside its rows.
+/// Bytes allowed for the store's metadata pages.
 const SPARE: usize = 1 << 20;
 
 impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
-    /// Gives the free space of a store that no process has open back to the file system. Returns
-    /// the length of its file before and after.
+    /// Shrinks the file of a closed store. Returns its length before and after.
     ///
-    /// The rows are copied into a new file, of at least `options.map_size` bytes, which is verified
-    /// and then takes the place of the old one if it is smaller. So the disk needs space for the
-    /// rows once more, and a crash leaves one of the two files. The store keeps its identity and
-    /// its place in its journal.
+    /// The rows are copied into a new file of at least `options.map_size` bytes. That is verified,
+    /// and replaces the old one if it is smaller. So the disk needs space for a second copy of the
+    /// rows, and a crash leaves one of the two files. The store keeps its identity and journal
+    /// position.
     pub fn compact(dir: &Path, options: LmdbOptions) -> Result<(u64, u64), DiskError> {
         let (cluster, kind) = whose(dir)?;
         let disk = Self::open(dir, cluster, &kind, options)?;
@@ -41,13 +43,18 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             let what = "it has an older format. Start its node once with this program".to_string();
             return Err(DiskError::Foreign { path: disk.path().into(), what });
         }
-        let (aside, before) = (dir.join(UNFINISHED), length(disk.path())?);
+        let (aside, before) = (dir.join(TEMP_NAME), length(disk.path())?);
         if aside.exists() {
             fs::remove_dir_all(&aside).map_err(|why| DiskError::io("remove", &aside, why))?;
         }
+        // Only a full check verifies the list of free pages.
+        let sparse = match options.check {
+            Check::Rows => disk.release_free_pages(options.map_size as u64)?,
+            Check::Identity => None,
+        };
         fs::create_dir(&aside).map_err(|why| DiskError::io("create", &aside, why))?;
-        let about = About { id: disk.identity, cluster, kind: &kind };
-        let after = disk.copy(&aside, &about, grain(options.map_size)).and_then(|size| {
+        let about = IdentityRecord { id: disk.identity, cluster, kind: &kind };
+        let after = disk.copy(&aside, &about, align_map_size(options.map_size)).and_then(|size| {
             if size as u64 >= before {
                 return Ok(before);
             }
@@ -56,11 +63,39 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         });
         let removed =
             fs::remove_dir_all(&aside).map_err(|why| DiskError::io("remove", &aside, why));
+        if let Some(file) = sparse
+            && !after.as_ref().is_ok_and(|after| *after < before)
+        {
+            fill_holes(&file, before);
+        }
         after.and_then(|after| removed.map(|()| (before, after)))
     }
 
+    /// Gives the file's free pages back to the file system if the disk may be too full for a copy
+    /// of at least `min_size` bytes. Returns the file if it has done so.
+    fn release_free_pages(&self, min_size: u64) -> Result<Option<File>, DiskError> {
+        let (newest, path) = (self.engine.newest(), self.path());
+        let (_, _, row_bytes) = newest.sizes();
+        if growth_limit(path, 0) >= 2 * row_bytes + min_size + PART as u64 {
+            return Ok(None);
+        }
+        let file = File::options().write(true).open(path);
+        let file = file.map_err(|why| DiskError::io("open", path, why))?;
+        let released =
+            newest.unreachable_ranges(|it| punch_hole(&file, it.start, it.end - it.start));
+        released.map_err(|fault| unusable(path, fault))?;
+        // Some file systems reuse the blocks only after a sync.
+        file.sync_all().map_err(|why| DiskError::io("sync", path, why))?;
+        Ok(Some(file))
+    }
+
     /// Writes all rows and the store's records into a new file. Returns the length of its map.
-    fn copy(&self, to: &Path, about: &About<'_>, mut size: usize) -> Result<usize, DiskError> {
+    fn copy(
+        &self,
+        to: &Path,
+        about: &IdentityRecord<'_>,
+        mut size: usize,
+    ) -> Result<usize, DiskError> {
         let path = to.join(DATA);
         let store = self.store();
         let mut rows = store.dump().peekable();
@@ -71,7 +106,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                 part.push((key, row));
             }
             let frames: Vec<_> = (part.iter())
-                .map(|(key, row)| Frame { key, row: Some(row), seal: seal(key, Some(row)) })
+                .map(|(key, row)| Frame { key, row: Some(row), row_crc: row_crc(key, Some(row)) })
                 .collect();
             // A map cannot shrink, so it grows in small steps.
             loop {
@@ -79,7 +114,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                 let written = env.create_databases_and_commit(
                     env.write_txn().map_err(|why| engine_error("write", &path, why))?,
                     |opener, txn| {
-                        // Opening a store expects both tables in its last two commits.
+                        // Create this table now, since `open` requires it in both of the last two
+                        // commits.
                         let _: Database<'_, Bytes, Bytes> =
                             opener.create_database(txn, Some(ABOUT))?;
                         let table = opener.create_database(txn, Some(ROWS))?;
@@ -87,19 +123,24 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                     },
                 );
                 match written {
-                    Err(heed::Error::Mdb(MdbError::MapFull)) => size = grain(size + PART),
+                    Err(heed::Error::Mdb(MdbError::MapFull)) => size = align_map_size(size + PART),
                     Err(why) => return Err(engine_error("write", &path, why)),
                     Ok(_) => break,
                 }
             }
         }
-        // With this much free, the store does not grow again at its next start.
+        // Leave enough free space that the store does not grow again at its next start.
         let used = fs::metadata(&path).map_or(0, |file| file.len() as usize);
-        size = grain(size.max(used + (used / 2).min(2 * AHEAD as usize) + SPARE));
+        size = align_map_size(size.max(used + (used / 2).min(2 * HEADROOM as usize) + SPARE));
         self.finish_copy(to, about, size).map(|()| size)
     }
 
-    fn finish_copy(&self, to: &Path, about: &About<'_>, size: usize) -> Result<(), DiskError> {
+    fn finish_copy(
+        &self,
+        to: &Path,
+        about: &IdentityRecord<'_>,
+        size: usize,
+    ) -> Result<(), DiskError> {
         let env = environment(to, Some(size))?;
         let written = env.write_txn().and_then(|txn| {
             env.create_databases_and_commit(txn, |opener, txn| {
@@ -108,7 +149,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                 let main: Database<'_, Bytes, Bytes> = opener.create_database(txn, None)?;
                 table.put(txn, IDENTITY, &about.to_bytes())?;
                 let (commit, map_size) = (txn.id() as u64, env.info().map_size as u64);
-                // The old file's sum, so that a row which the copy lacks is found.
+                // Keep the old file's digest, so that verification detects a row missing from the
+                // copy.
                 let record = Record { commit, map_size, sum: self.sum, recorded: self.recorded };
                 main.put(txn, RECORD, &record.to_bytes(about.id.0))?;
                 Ok::<_, heed::Error>(CommitOrAbort::<_, ()>::Commit(()))
@@ -117,8 +159,13 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         written.map(drop).map_err(|why| engine_error("write", &to.join(DATA), why))
     }
 
-    /// Verifies the copy, and moves it to the place of the store's file.
-    fn replace_by(&self, dir: &Path, copy: &Path, about: &About<'_>) -> Result<(), DiskError> {
+    /// Verifies the copy, and renames it over the store's file.
+    fn replace_by(
+        &self,
+        dir: &Path,
+        copy: &Path,
+        about: &IdentityRecord<'_>,
+    ) -> Result<(), DiskError> {
         let file = File::open(copy).map_err(|why| DiskError::io("open", copy, why))?;
         let seen = inspect::<K, V>(copy, &file, about.cluster, about.kind, Check::Rows)?;
         let old = fs::metadata(self.path()).map_err(|why| DiskError::io("inspect", dir, why))?;
@@ -127,10 +174,11 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                 .map_err(|why| DiskError::io("set the owner of", path, why))
         };
         keep_owner(copy)?;
-        // The copy counts its commits from the beginning. The lower number fits both files.
+        // The copy's commit numbers restart at 1. The lower number is valid for either file after a
+        // crash.
         let lower = seen.commit.min(self.engine.env.info().last_txn_id as u64);
-        keep_owner(Newest::make(dir, self.identity, lower)?.path())?;
+        keep_owner(NewestFile::make(dir, self.identity, lower)?.path())?;
         fs::rename(copy, self.path()).map_err(|why| DiskError::io("rename", copy, why))?;
-        sync_names(dir)
+        sync_dir_and_parent(dir)
     }
 }

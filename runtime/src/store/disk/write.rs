@@ -1,11 +1,10 @@
-//! Bringing LMDB up to date with a save.
+//! Writes a save to LMDB.
 //!
-//! The last write of each key goes to LMDB in the order of keys, so each page is copied once. LMDB
-//! keeps a transaction's pages in memory, and syncs them all at once. So writes that a journal has
-//! go in *slices*, a transaction for each range of keys. After a crash LMDB may have some slices
-//! and not others. Only the last one says that the store contains the journal's records, so a start
-//! makes all of those writes again, in order, which leaves the same rows whatever was there. No
-//! handle sees a slice: the commit is published after the last one.
+//! The last write of each key is applied in key order, so each page is copied once. LMDB keeps a
+//! transaction's pages in memory and syncs them together, so journaled writes are split into
+//! *slices*: one transaction per key range. A crash may leave only some slices. Only the last one
+//! records the journal position, so recovery replays all of the writes, which is idempotent.
+//! Handles see no slice until the last one is committed.
 
 use std::io::Write;
 
@@ -15,96 +14,132 @@ use heed::{Database, MdbError, PutFlags, ReservedSpace, RwTxn};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{About, LARGEST_STEP, LmdbDisk, engine_error, refusal, unusable};
+use super::{IdentityRecord, LmdbDisk, MAX_GROWTH, disk_error, engine_error, unusable};
 use crate::disk::DiskError;
 use crate::store::engine::{Batch, Engine, EngineError, Tables};
 use crate::store::identity::IDENTITY;
+use crate::store::integrity::{JournalPosition, Record, RowSum};
+use crate::store::memtable::{FULL, Frame, Span, changes};
 use crate::store::pages::{RECORD, Verified, Verifier};
-use crate::store::proof::{Record, Recorded, Sum};
-use crate::store::table::{FULL, Frame, Span, changes};
 use crate::store::{LmdbStore, Position};
 
-/// The size of a slice that takes all writes.
-pub(crate) const AT_ONCE: usize = usize::MAX;
-/// For more writes than this the map grows beforehand. A map that moves between two slices has to
-/// keep the old rows of all their keys in memory.
-const MANY: u64 = 16 << 10;
-/// So many bytes of a commit's newest writes stay in memory for reads.
-const KEPT: usize = FULL + FULL / 2;
+/// The slice size that puts all writes into one transaction.
+pub(crate) const UNSLICED: usize = usize::MAX;
+/// For more writes than this, the map grows before the commit. Remapping in the middle would have
+/// to copy the old rows of all their keys into memory.
+const GROW_AHEAD_WRITES: u64 = 16 << 10;
+/// Bytes of a commit's newest writes that stay in memory for reads.
+const CACHED_BYTES: usize = FULL + FULL / 2;
+
+/// Maximum bytes of replaced rows that a snapshot keeps in memory instead of pinning their pages.
+const MAX_UNDO_BYTES: usize = 1 << 30;
+
+/// Size of a slice once the map is full and cannot grow.
+const FULL_DISK_SLICE: usize = 256 << 10;
 
 /// A transaction that was committed.
 struct Slice {
     commit: u64,
-    /// How many of the changes it has dealt with.
+    /// Number of changes that the transaction has consumed.
     changes: usize,
-    /// All rows that it leaves.
-    sum: Sum,
-    recorded: Option<Recorded>,
+    /// Count and digest of all rows after the transaction.
+    sum: RowSum,
+    recorded: Option<JournalPosition>,
     verified: Verified,
 }
 
 impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
-    /// Commits a save in slices. `slice` is told whether most writes are deletes, and says about
-    /// how many bytes of pages the next one changes. With the last one the store says `recorded` of
-    /// its journal. `advanced` is told after each which share is done.
+    /// Commits a save in several transactions, of which the last stores the journal position
+    /// `recorded`. `slice` returns how many bytes of pages the next one may change, given whether
+    /// most writes are deletes. `advanced` receives the completed fraction after each.
     pub(crate) fn advance(
         &mut self,
         save: LmdbStore<K, V>,
-        recorded: Option<Recorded>,
+        recorded: Option<JournalPosition>,
         slice: impl Fn(bool) -> usize,
         advanced: impl Fn(f64),
     ) -> Result<(), DiskError> {
         let (from, at) = (self.published.newest().at, save.position);
-        save.follows(&self.published, from)?;
+        save.check_descent(&self.published, from)?;
         self.published.read(at.stamp);
         let writes = save.since(from.stamp, at.stamp);
-        // It may stand on an older commit, whose pages LMDB cannot use again meanwhile.
+        // The save may pin an older commit, whose pages LMDB could not reuse.
         drop(save);
-        self.forget();
-        if slice(false) != AT_ONCE && at.stamp - from.stamp > MANY {
-            self.make_room(&writes)?;
+        let rebased = self.engine.rebase(&self.recent, MAX_UNDO_BYTES);
+        rebased.map_err(|why| disk_error("read", self.path(), why))?;
+        self.prune_recent();
+        if slice(false) != UNSLICED && at.stamp - from.stamp > GROW_AHEAD_WRITES {
+            self.reserve_space(&writes)?;
         }
-        let mut done = 0;
+        let (mut done, mut unpinned_at) = (0, None);
         'map: loop {
             let parts: Vec<_> = writes.iter().map(Span::open).collect();
             let changes = changes(&parts);
             let deletes = changes.iter().filter(|write| write.row.is_none()).count();
             let mostly_deletes = 2 * deletes > changes.len();
             loop {
-                let written = match self.write(&changes[done..], slice(mostly_deletes), recorded) {
+                let mut size = slice(mostly_deletes);
+                if unpinned_at.is_some() && size != UNSLICED {
+                    size = size.min(FULL_DISK_SLICE);
+                }
+                let written = match self.write(&changes[done..], size, recorded) {
                     Ok(written) => written,
                     Err(EngineError::Lmdb(heed::Error::Mdb(MdbError::MapFull))) => break,
-                    Err(why) => return Err(refusal("write to", &self.engine.path, why)),
+                    Err(why) => return Err(disk_error("write to", &self.engine.path, why)),
                 };
                 if done == 0 {
-                    self.recent.push_back(Batch { stamp: at.stamp, writes: writes.clone() });
+                    let writes = writes.clone();
+                    self.recent.push_back(Batch { from: from.stamp, stamp: at.stamp, writes });
                 }
                 done += written.changes;
                 self.note(written)?;
                 if done == changes.len() {
                     break 'map;
                 }
-                self.forget();
+                self.prune_recent();
                 advanced(done as f64 / changes.len() as f64);
             }
-            // Growing reads the tables, too.
+            // Unlock the memtables, because growing reads them too.
             drop(changes);
             drop(parts);
-            self.grow(LARGEST_STEP)?;
+            match self.grow(MAX_GROWTH) {
+                Err(full @ DiskError::Full { .. }) if unpinned_at != Some(done) => {
+                    unpinned_at = Some(done);
+                    self.unpin_pages(full)?;
+                }
+                grown => grown?,
+            }
         }
         self.publish(at, writes)?;
         advanced(1.0);
         Ok(())
     }
 
-    /// Lets go of the commits that no snapshot is older than.
-    pub(super) fn forget(&mut self) {
+    /// Makes all freed pages reusable, so that a commit can continue on a full disk. Returns `full`
+    /// if not even an empty transaction fits.
+    fn unpin_pages(&mut self, full: DiskError) -> Result<(), DiskError> {
+        let reopen_readers = |disk: &Self| {
+            let reopened = disk.engine.remap(disk.engine.env.info().map_size, &disk.recent);
+            reopened.map_err(|why| disk_error("map", disk.path(), why))
+        };
+        reopen_readers(self)?;
+        // LMDB reuses the pages that a transaction has freed only after one more transaction.
+        match self.write(&[], UNSLICED, self.recorded) {
+            Ok(empty) => self.note(empty)?,
+            Err(EngineError::Lmdb(heed::Error::Mdb(MdbError::MapFull))) => return Err(full),
+            Err(why) => return Err(disk_error("write to", self.path(), why)),
+        }
+        reopen_readers(self)
+    }
+
+    /// Drops the writes of commits that all open read transactions already include.
+    pub(super) fn prune_recent(&mut self) {
         let oldest = self.engine.live().into_iter().min().unwrap_or(u64::MAX);
         self.recent.retain(|batch| batch.stamp > oldest);
     }
 
-    /// Makes the map large enough for these writes, if the disk has room.
-    fn make_room(&self, writes: &[Span]) -> Result<(), DiskError> {
+    /// Grows the map to fit these writes, if the disk has space.
+    fn reserve_space(&self, writes: &[Span]) -> Result<(), DiskError> {
         let (mut rows, mut bytes) = (0, 0);
         for span in writes {
             for write in span.open().newest() {
@@ -117,12 +152,12 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         self.keep_free(copied + copied / 2 + 2 * bytes as u64).map(drop)
     }
 
-    /// Writes the first of these changes in one synced transaction, or none of them.
+    /// Commits a prefix of `changes` that touches about `slice` bytes, in one synced transaction.
     fn write(
         &self,
         changes: &[Frame<'_>],
         slice: usize,
-        recorded: Option<Recorded>,
+        recorded: Option<JournalPosition>,
     ) -> Result<Slice, EngineError> {
         let Engine { env, tables: Tables { rows, about, main }, .. } = &*self.engine;
         let newest = self.engine.newest();
@@ -131,12 +166,12 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         for write in changes {
             let old = verifier.verify(write.key, write.row.is_none())?;
             old.inspect(|old| sum.remove_value(write.key, old));
-            write.row.inspect(|row| sum.add(write.key, row.len(), write.seal));
+            write.row.inspect(|row| sum.add(write.key, row.len(), write.row_crc));
             if old.is_some() || write.row.is_some() {
                 writes.push(*write);
             }
             let length = write.row.map_or(0, |row| write.key.len() + row.len());
-            // A short row takes the place of the old one.
+            // A short row reuses the old row's space in its page.
             let is_short = length < newest.page_size() / 2;
             bytes += length.saturating_sub(old.filter(|_| is_short).map_or(0, <[u8]>::len));
             taken += 1;
@@ -148,8 +183,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         let mut txn = env.write_txn()?;
         apply(&mut txn, *rows, &writes)?;
         if let Some((cluster, kind)) = &self.outdated {
-            let says = About { id: self.identity, cluster: *cluster, kind };
-            about.put(&mut txn, IDENTITY, &says.to_bytes())?;
+            let identity_record = IdentityRecord { id: self.identity, cluster: *cluster, kind };
+            about.put(&mut txn, IDENTITY, &identity_record.to_bytes())?;
         }
         let (commit, map_size) = (txn.id() as u64, env.info().map_size as u64);
         let record = Record { commit, map_size, sum, recorded };
@@ -160,25 +195,25 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
 
     fn note(&mut self, slice: Slice) -> Result<(), DiskError> {
         (self.sum, self.recorded, self.outdated) = (slice.sum, slice.recorded, None);
-        // A commit to a file that was removed meanwhile is none.
-        self.engine.is_at_its_place()?;
+        // A write to a file that has been removed is not durable.
+        self.engine.check_not_moved()?;
         self.newest.note(slice.commit);
         self.engine.committed(&slice.verified).map_err(|fault| unusable(&self.engine.path, fault))
     }
 
-    /// Lets handles move to the newest commit, which has these writes.
+    /// Offers the newest commit, which contains `writes`, to handles as their new base.
     fn publish(&mut self, at: Position, mut writes: Vec<Span>) -> Result<(), DiskError> {
-        while writes.iter().map(Span::bytes).sum::<usize>() > KEPT {
+        while writes.iter().map(Span::bytes).sum::<usize>() > CACHED_BYTES {
             writes.remove(0);
         }
         let base = self.engine.snapshot(at, writes);
         self.published.publish(base.map_err(|why| engine_error("read", &self.engine.path, why))?);
-        self.forget();
+        self.prune_recent();
         Ok(())
     }
 }
 
-/// Makes writes that come in ascending order of keys.
+/// Applies writes that are sorted by key.
 pub(super) fn apply(
     txn: &mut RwTxn<'_>,
     rows: Database<'_, Bytes, Bytes>,
@@ -189,13 +224,13 @@ pub(super) fn apply(
             rows.delete(txn, key)?;
             continue;
         }
-        // A cursor looks in the page of its last key before it searches from the root.
+        // A cursor is faster, because it tries its current page before searching from the root.
         let mut cursor = rows.iter_mut(txn)?;
-        for &Frame { key, row, seal } in run {
+        for &Frame { key, row, row_crc } in run {
             let row = row.unwrap_or_default();
             let write = |value: &mut ReservedSpace<'_>| {
                 value.write_all(row)?;
-                value.write_all(&seal.to_le_bytes())
+                value.write_all(&row_crc.to_le_bytes())
             };
             // SAFETY: neither key nor row is borrowed from LMDB, and nothing was read through this
             // transaction. Without the flag `CURRENT` this is a put at any key.
@@ -206,4 +241,44 @@ pub(super) fn apply(
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::Disk;
+    use crate::store::LmdbOptions;
+    use chainring_store::Store;
+
+    #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
+    struct Key(u8);
+
+    impl OrderedKey for Key {
+        fn to_bytes(&self) -> Vec<u8> {
+            vec![self.0]
+        }
+
+        fn from_bytes(bytes: &[u8]) -> Option<Self> {
+            bytes.first().copied().map(Key)
+        }
+    }
+
+    #[test]
+    fn a_snapshot_beyond_the_undo_limit_is_too_old_and_stays_readable() {
+        let (dir, row) = (tempfile::tempdir().unwrap(), "x".repeat(10_000));
+        let options = LmdbOptions { map_size: 1 << 20, ..LmdbOptions::default() };
+        let fill =
+            |store: &mut LmdbStore<_, _>| (0..8).for_each(|n| store.put(Key(n), row.clone()));
+        LmdbDisk::init(dir.path(), 1, "test", options, fill).unwrap();
+        let mut disk = LmdbDisk::<Key, String>::open(dir.path(), 1, "test", options).unwrap();
+        let (snapshot, mut store) = (disk.store(), disk.store());
+        for n in 0..8 {
+            store.delete(&Key(n));
+            disk.commit(store.clone()).unwrap();
+            assert!(disk.engine.rebase(&disk.recent, 45_000).is_ok());
+            assert_eq!((snapshot.is_too_old(), store.is_too_old()), (n >= 4, false));
+            assert!(n >= 4 || disk.recent.len() <= 2, "later writes stay in memory");
+            assert!((0..8).all(|n| snapshot.get(&Key(n)).as_ref() == Some(&row)));
+        }
+    }
 }

@@ -4,31 +4,34 @@
 //! older value, or leaves the map. So reads go through here, and pages are verified by their
 //! [`checksums`](super::checksums):
 //!
-//! - A point read verifies its leaf. It takes the numbers of pages from memory, so a damaged branch
-//!   can only lead it to another leaf of this commit, and there the key is beyond the first or the
-//!   last. Only then are the branches verified.
+//! - A point read verifies its leaf. Page numbers come from memory, so a damaged branch can only
+//!   lead to another leaf of this commit, where the key is out of range. Only in that case are the
+//!   branches verified.
 //! - A scan verifies every page that it passes.
-//! - A commit, which is LMDB's work, has the pages verified first that LMDB will read (`verify`).
+//! - Before a commit, the pages that LMDB will read are verified (`verify`).
 
 use std::fs::File;
 use std::iter;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use xxhash_rust::xxh3::Xxh3Default;
 
-use super::checksums::{Branch, Known, Verified, checksum};
+use super::checksums::{Branch, PageRef, Verified, checksum};
 use super::map::{Map, Nodes};
 use super::page::Node;
 use super::walk::Walk;
 use super::{
-    ABOUT, BRANCH, DEEPEST, Fault, IN_PAGES, LEAF, META_END, Meta, OVERFLOW, PAGE_HEAD, ROWS, TREE,
-    Tree, damaged, meta, metas, u16_at, u32_at, u64_at, wrong,
+    ABOUT, BRANCH, Fault, LEAF, MAX_DEPTH, META_END, Meta, OVERFLOW, OVERFLOW_VALUE, PAGE_HEADER,
+    ROWS, TREE, Tree, bad_page, damaged, meta, metas, u16_at, u32_at, u64_at,
 };
-use crate::store::rows::{Open, Row, Way, open};
+use crate::store::rows::{Direction, Row, ScanMode, open};
 
-/// So many bytes of the list of free pages are verified: its oldest part, which LMDB uses first.
+/// Bytes of the free list that are verified: its oldest part, which LMDB uses first.
 const FREE_LIST: usize = 1 << 20;
+
+/// Minimum bytes of adjacent free pages that count as space for a large row.
+const LONG_RUN: usize = 8 << 20;
 
 /// One commit of a store.
 #[derive(Clone)]
@@ -37,18 +40,21 @@ pub(in crate::store) struct Commit {
     meta: Meta,
     rows: Tree,
     about: Tree,
-    /// `None` in a store that was opened without a full check.
+    /// Page checksums; `None` in a store that was opened without a full check.
     checksums: Option<Arc<Branch>>,
-    /// What [`Commit::bookkeeping`] was when this became the newest commit.
+    /// Result of [`Commit::bookkeeping`] right after this commit, to detect later damage.
     bookkeeping: u64,
+    /// Cached result of [`Commit::bytes_in_free_runs`].
+    free_runs: Arc<OnceLock<u64>>,
 }
 
 impl Commit {
-    /// The newest commit of a file. `checksums` are those of its pages, if it was checked.
+    /// Opens the newest commit. `checksums` has one entry per page, if the file was verified.
     ///
     /// # Safety
     ///
-    /// `identity` is the only value of the table `about`, and [`Map::around`] says the rest.
+    /// `identity` must be the only value of the table `about`, and meet the requirements of
+    /// [`Map::around`].
     #[allow(unsafe_code)]
     pub unsafe fn open(
         file: File,
@@ -58,14 +64,15 @@ impl Commit {
         let [_, meta] = metas(&file)?;
         let main = Walk::new(&file, &meta).main(&meta.main)?;
         let (rows, about, file) = (main.rows, main.about, Arc::new(file));
-        // SAFETY: passed on to the caller.
+        // SAFETY: the caller guarantees the requirements of `Map::around`.
         let map = unsafe { Map::around(identity, about.root, file, meta.page_size, map_size) }?;
         let checksums = checksums.map(|all| Branch::first(&map, &rows, all)).transpose()?;
         let checksums = checksums.map(Arc::new);
-        Commit { map, meta, rows, about, checksums, bookkeeping: 0 }.with_bookkeeping()
+        Commit { map, meta, rows, about, checksums, bookkeeping: 0, free_runs: Arc::default() }
+            .with_bookkeeping()
     }
 
-    /// The same commit, after LMDB has mapped the file again.
+    /// Returns this commit at its new address after a remap.
     ///
     /// # Safety
     ///
@@ -73,48 +80,51 @@ impl Commit {
     #[allow(unsafe_code)]
     pub unsafe fn moved(&self, (identity, map_size): (&[u8], usize)) -> Result<Self, Fault> {
         let (file, page_size) = (Arc::clone(&self.map.file), self.map.page_size);
-        // SAFETY: passed on to the caller.
+        // SAFETY: the caller guarantees the requirements of `Map::around`.
         let map = unsafe { Map::around(identity, self.about.root, file, page_size, map_size) }?;
         Ok(Commit { map, ..self.clone() })
     }
 
-    /// The commit that was just made on top of this one, for which these pages were verified.
+    /// Opens the commit that was just made after this one. Pages in `verified` are not checked
+    /// again.
     pub fn next(&self, verified: &Verified) -> Result<Self, Fault> {
         let (map, number) = (self.map.clone(), self.meta.commit + 1);
         let page = number & 1;
         let meta = meta(page, map.bytes(page, META_END)?, map.page_size as u32, map.length as u64)?;
         if meta.commit != number {
-            return wrong(page, format_args!("is of commit {}, and not of {number}", meta.commit));
+            return bad_page(
+                page,
+                format_args!("is of commit {}, and not of {number}", meta.commit),
+            );
         }
         // The main tree has three entries, on one page.
         let main = map.page(meta.main.root, LEAF)?;
         let table = |name: &str| match main.search(name.as_bytes())? {
             (at, true) if main.node(at)?.data.len() == TREE => Ok(Tree::read(main.node(at)?.data)),
-            _ => wrong(main.number, format_args!("does not name the table `{name}`")),
+            _ => bad_page(main.number, format_args!("does not name the table `{name}`")),
         };
         let (rows, about) = (table(ROWS)?, table(ABOUT)?);
         let checksums =
             self.checksums.as_ref().map(|old| old.next(&map, self.rows.depth, &rows, verified));
         let checksums = checksums.transpose()?.map(Arc::new);
-        Commit { map, meta, rows, about, checksums, bookkeeping: 0 }.with_bookkeeping()
+        Commit { map, meta, rows, about, checksums, bookkeeping: 0, free_runs: Arc::default() }
+            .with_bookkeeping()
     }
 
-    /// The number of rows.
     pub fn entries(&self) -> u64 {
         self.rows.entries
     }
 
-    /// The number of leaf pages that the rows take.
+    /// Returns the number of leaf pages that the rows take.
     pub fn leaves(&self) -> u64 {
         self.rows.leaves
     }
 
-    /// How many bytes a page has.
     pub fn page_size(&self) -> usize {
         self.map.page_size
     }
 
-    /// The length of the map, how many of its bytes were ever used, and how many the rows take.
+    /// Returns the map's length, its high-water mark and the size of the rows' pages, in bytes.
     pub fn sizes(&self) -> (u64, u64, u64) {
         let Tree { branches, leaves, overflows, .. } = self.rows;
         let size = self.map.page_size as u64;
@@ -122,7 +132,58 @@ impl Commit {
         (self.map.length as u64, used * size, taken * size)
     }
 
-    /// The row at a key.
+    /// Returns the total size of the runs of freed pages that have at least [`LONG_RUN`] bytes.
+    pub fn bytes_in_free_runs(&self) -> Result<u64, Fault> {
+        if let Some(bytes) = self.free_runs.get() {
+            return Ok(*bytes);
+        }
+        let (free, word_bytes) = (self.freed_before(u64::MAX)?, 64 * self.map.page_size);
+        let runs = free.split(|word| *word != u64::MAX).map(|run| run.len() * word_bytes);
+        let bytes: usize = runs.filter(|bytes| *bytes >= LONG_RUN).sum();
+        Ok(*self.free_runs.get_or_init(|| bytes as u64))
+    }
+
+    /// Calls `each` with the byte ranges of the file that neither of the two meta pages can reach.
+    pub fn unreachable_ranges(&self, mut each: impl FnMut(Range<u64>)) -> Result<(), Fault> {
+        let (free, size) = (self.freed_before(self.meta.commit)?, self.map.page_size as u64);
+        let used =
+            (0..=self.meta.last).filter(|page| free[*page as usize / 64] >> (page % 64) & 1 == 0);
+        let mut start = 0;
+        for end in used.map(|page| page * size).chain([self.map.length as u64]) {
+            if start < end {
+                each(start..end);
+            }
+            start = end + size;
+        }
+        Ok(())
+    }
+
+    /// Returns a bitmap of the free pages, without those that `commit` or a later one has freed.
+    fn freed_before(&self, commit: u64) -> Result<Vec<u64>, Fault> {
+        let map = &self.map;
+        let mut free = vec![0_u64; self.meta.last as usize / 64 + 1];
+        let mut leaves = Leaves::of(map, &self.meta.free, None, &[], Direction::Ascending);
+        while let Some(leaf) = leaves.next()? {
+            let leaf = leaf.read(map, LEAF)?;
+            for at in 0..leaf.count {
+                let node = leaf.node(at)?;
+                if node.key.first_chunk().is_none_or(|key| u64::from_ne_bytes(*key) >= commit) {
+                    continue;
+                }
+                let (list, _) = map.value(&node)?.as_chunks();
+                let mut list = list.iter().map(|number| u64::from_ne_bytes(*number) as usize);
+                let count = list.next().unwrap_or(0);
+                for page in list.take(count) {
+                    let Some(word) = free.get_mut(page / 64) else {
+                        return bad_page(leaf.number, "lists a free page outside of the file");
+                    };
+                    *word |= 1 << (page % 64);
+                }
+            }
+        }
+        Ok(free)
+    }
+
     pub fn row(&self, key: &[u8]) -> Result<Option<&[u8]>, Fault> {
         let Some(leaf) = self.descend(key, |_, _, _| Ok(()))? else { return Ok(None) };
         let leaf = leaf.read(&self.map, LEAF)?;
@@ -131,7 +192,7 @@ impl Commit {
             return self.open_row(&leaf.node(at)?).map(Some);
         }
         if self.checksums.is_none() {
-            // A key with a flipped bit is still at its place, which is where the search has ended.
+            // If the key is missing because of a flipped bit, it is next to where the search ended.
             for beside in at.saturating_sub(1)..leaf.count.min(at + 1) {
                 self.open_row(&leaf.node(beside)?)?;
             }
@@ -141,36 +202,37 @@ impl Commit {
         Ok(None)
     }
 
-    /// The rows of a range, up to the first error.
+    /// Returns the rows of a range, up to the first error.
     pub fn range<'a>(
         &'a self,
         range: Range<&'a [u8]>,
-        way: Way,
-        open: Open,
+        direction: Direction,
+        open: ScanMode,
     ) -> impl Iterator<Item = Result<Row<'a>, Fault>> {
-        let near = way.near(&range);
-        let mut leaves = Leaves::of(&self.map, &self.rows, self.checksums.as_deref(), near, way);
-        // The leaf in hand, and those of its nodes that are still to come.
+        let near = direction.near(&range);
+        let mut leaves =
+            Leaves::of(&self.map, &self.rows, self.checksums.as_deref(), near, direction);
+        // The current leaf, and the indexes of its remaining nodes.
         let mut leaf: Option<(Nodes<'_>, Range<usize>)> = None;
         let mut next = move || loop {
             let found =
-                leaf.as_mut().and_then(|(nodes, left)| Some((*nodes, way.of(left).next()?)));
+                leaf.as_mut().and_then(|(nodes, left)| Some((*nodes, direction.of(left).next()?)));
             let Some((nodes, at)) = found else {
                 let Some(next) = leaves.next()? else { return Ok(None) };
                 let nodes = next.read(&self.map, LEAF)?;
-                let left = match (&leaf, way) {
+                let left = match (&leaf, direction) {
                     (Some(_), _) => 0..nodes.count,
-                    (None, Way::Up) => nodes.search(near)?.0..nodes.count,
-                    (None, Way::Down) => 0..nodes.search(near)?.0,
+                    (None, Direction::Ascending) => nodes.search(near)?.0..nodes.count,
+                    (None, Direction::Descending) => 0..nodes.search(near)?.0,
                 };
                 leaf = Some((nodes, left));
                 continue;
             };
             let node = nodes.node(at)?;
-            if way.is_beyond(&range, node.key) {
+            if direction.is_beyond(&range, node.key) {
                 return Ok(None);
             }
-            let row = if open == Open::Rows { self.open_row(&node)? } else { &[] };
+            let row = if open == ScanMode::Rows { self.open_row(&node)? } else { &[] };
             return Ok(Some((node.key, row)));
         };
         let mut is_over = false;
@@ -181,7 +243,7 @@ impl Commit {
         })
     }
 
-    /// Verifies what LMDB keeps beside the rows. For the newest commit only.
+    /// Verifies LMDB's meta pages, main tree and free list. Valid only for the newest commit.
     pub fn verify_bookkeeping(&self) -> Result<(), Fault> {
         if self.bookkeeping()? == self.bookkeeping {
             return Ok(());
@@ -189,31 +251,32 @@ impl Commit {
         damaged("its meta pages, its tables or its list of free pages do not match their checksum")
     }
 
-    /// Verifies the header of a value that has pages of its own: LMDB frees as many as it says.
+    /// Verifies the header of a run of overflow pages, since LMDB frees as many as it states.
     pub(super) fn verify_run(&self, first: u64, head: &[u8], length: usize) -> Result<(), Fault> {
-        let needed = (PAGE_HEAD + length).div_ceil(self.map.page_size) as u64;
+        let needed = (PAGE_HEADER + length).div_ceil(self.map.page_size) as u64;
         let fits = (needed..=(self.meta.last + 1).saturating_sub(first))
             .contains(&u64::from(u32_at(head, 12)));
         if u64_at(head, 0) == first && u16_at(head, 10) == OVERFLOW && fits {
             return Ok(());
         }
-        wrong(first, "is not the first page of a large value, which it should be")
+        bad_page(first, "is not the first page of a large value, which it should be")
     }
 
-    /// The leaves of the rows, from the one in which this key belongs.
+    /// Iterates over the leaves, starting at the one that covers `key`.
     pub(super) fn leaves_from<'a>(&'a self, key: &'a [u8]) -> Leaves<'a> {
-        Leaves::of(&self.map, &self.rows, self.checksums.as_deref(), key, Way::Up)
+        Leaves::of(&self.map, &self.rows, self.checksums.as_deref(), key, Direction::Ascending)
     }
 
-    /// The leaf in which a key belongs. `passed` gets each branch, and the index of the child.
+    /// Finds the leaf that covers `key`. Calls `passed` with each branch and the chosen child's
+    /// index.
     pub(super) fn descend<'a>(
         &'a self,
         key: &[u8],
-        mut passed: impl FnMut(&Known<'a>, &Nodes<'a>, usize) -> Result<(), Fault>,
-    ) -> Result<Option<Known<'a>>, Fault> {
-        let root = Known::root(&self.rows, self.checksums.as_deref());
+        mut passed: impl FnMut(&PageRef<'a>, &Nodes<'a>, usize) -> Result<(), Fault>,
+    ) -> Result<Option<PageRef<'a>>, Fault> {
+        let root = PageRef::root(&self.rows, self.checksums.as_deref());
         let Some(mut known) = root else { return Ok(None) };
-        for _ in 1..self.rows.depth.min(DEEPEST) {
+        for _ in 1..self.rows.depth.min(MAX_DEPTH) {
             let branch = self.map.page(known.page, BRANCH)?;
             let at = branch.child_for(key)?;
             passed(&known, &branch, at)?;
@@ -230,7 +293,8 @@ impl Commit {
         Ok(Commit { bookkeeping: self.bookkeeping()?, ..self })
     }
 
-    /// A checksum of both meta pages, the main tree, the identity, and the list of free pages.
+    /// Returns a checksum of both meta pages, the main tree, the identity, and the list of free
+    /// pages.
     fn bookkeeping(&self) -> Result<u64, Fault> {
         let (map, mut hash) = (&self.map, Xxh3Default::new());
         for page in [0, 1] {
@@ -240,7 +304,7 @@ impl Commit {
             hash.update(&checksum(map.bytes(page, map.page_size)?).to_le_bytes());
         }
         let (mut leaves, mut left) =
-            (Leaves::of(map, &self.meta.free, None, &[], Way::Up), FREE_LIST);
+            (Leaves::of(map, &self.meta.free, None, &[], Direction::Ascending), FREE_LIST);
         while left > 0
             && let Some(leaf) = leaves.next()?
         {
@@ -249,8 +313,8 @@ impl Commit {
             left = left.saturating_sub(map.page_size);
             for at in 0..leaf.count {
                 let node = leaf.node(at)?;
-                if node.flags & IN_PAGES != 0 {
-                    let length = left.min(PAGE_HEAD + node.length);
+                if node.flags & OVERFLOW_VALUE != 0 {
+                    let length = left.min(PAGE_HEADER + node.length);
                     hash.update(map.bytes(u64_at(node.data, 0), length)?);
                     left -= length;
                 }
@@ -264,26 +328,42 @@ impl Commit {
 pub(super) struct Leaves<'a> {
     map: &'a Map,
     depth: usize,
-    way: Way,
-    /// Until the first leaf was found: the root, and a key that belongs in that leaf.
-    start: Option<(Known<'a>, &'a [u8])>,
+    direction: Direction,
+    /// The root and the key to seek, until the first leaf is found.
+    start: Option<(PageRef<'a>, &'a [u8])>,
     /// The branches above the last leaf, each with the index of the child that was taken.
-    path: Vec<(Known<'a>, Nodes<'a>, usize)>,
+    path: Vec<(PageRef<'a>, Nodes<'a>, usize)>,
 }
 
 impl<'a> Leaves<'a> {
-    fn of(map: &'a Map, tree: &Tree, top: Option<&'a Branch>, key: &'a [u8], way: Way) -> Self {
-        let start = Known::root(tree, top).map(|root| (root, key));
-        Leaves { map, depth: usize::from(tree.depth.min(DEEPEST)), way, start, path: Vec::new() }
+    fn of(
+        map: &'a Map,
+        tree: &Tree,
+        top: Option<&'a Branch>,
+        key: &'a [u8],
+        direction: Direction,
+    ) -> Self {
+        let start = PageRef::root(tree, top).map(|root| (root, key));
+        Leaves {
+            map,
+            depth: usize::from(tree.depth.min(MAX_DEPTH)),
+            direction,
+            start,
+            path: Vec::new(),
+        }
     }
 
-    /// The next leaf, which has not been read.
-    pub fn next(&mut self) -> Result<Option<Known<'a>>, Fault> {
+    /// Returns the next leaf, without reading or verifying it.
+    pub fn next(&mut self) -> Result<Option<PageRef<'a>>, Fault> {
         let (mut known, key) = match self.start.take() {
             Some((root, key)) => (root, Some(key).filter(|key| !key.is_empty())),
             None => loop {
                 let Some((known, branch, at)) = self.path.last_mut() else { return Ok(None) };
-                *at = if self.way == Way::Up { *at + 1 } else { at.wrapping_sub(1) };
+                *at = if self.direction == Direction::Ascending {
+                    *at + 1
+                } else {
+                    at.wrapping_sub(1)
+                };
                 if *at < branch.count {
                     break (known.child(branch, *at)?, None);
                 }
@@ -292,10 +372,10 @@ impl<'a> Leaves<'a> {
         };
         while self.path.len() + 1 < self.depth {
             let branch = known.read(self.map, BRANCH)?;
-            let at = match (key, self.way) {
+            let at = match (key, self.direction) {
                 (Some(key), _) => branch.child_for(key)?,
-                (None, Way::Up) => 0,
-                (None, Way::Down) => branch.count - 1,
+                (None, Direction::Ascending) => 0,
+                (None, Direction::Descending) => branch.count - 1,
             };
             self.path.push((known, branch, at));
             known = known.child(&branch, at)?;

@@ -1,30 +1,30 @@
-//! What LMDB will read to make a commit, verified before it does.
+//! Verifies the pages that a commit will touch, before LMDB reads them.
 
-use super::checksums::{Known, Verified};
+use super::checksums::{PageRef, Verified};
 use super::map::Nodes;
 use super::read::Commit;
-use super::{Fault, IN_PAGES, LEAF, PAGE_HEAD, u64_at};
+use super::{Fault, LEAF, OVERFLOW_VALUE, PAGE_HEADER, u64_at};
 
-/// Goes through the keys of a commit to come, in ascending order.
+/// Verifies the pages for the keys of the next commit, which must come in ascending order.
 pub(in crate::store) struct Verifier<'a> {
     commit: &'a Commit,
     pub verified: Verified,
-    /// The leaf of the last key, and how many of its bytes the writes may leave.
+    /// The previous key's leaf, and a lower bound on its used bytes after the writes.
     leaf: Option<(Nodes<'a>, usize)>,
 }
 
 impl<'a> Verifier<'a> {
-    /// For writes on top of this commit, which is the newest.
+    /// Starts verifying writes on top of `commit`, which must be the newest.
     pub fn new(commit: &'a Commit) -> Result<Self, Fault> {
         commit.verify_bookkeeping()?;
         Ok(Verifier { commit, verified: Verified::new(), leaf: None })
     }
 
-    /// Verifies what LMDB reads to write or delete a key. Returns the value that the key has.
+    /// Verifies the pages that LMDB reads to write or delete `key`. Returns its current value.
     pub fn verify(&mut self, key: &[u8], is_deleted: bool) -> Result<Option<&'a [u8]>, Fault> {
         let Verifier { commit, verified, leaf: last } = self;
         let (commit, map) = (*commit, &commit.map);
-        let mut verify = |known: &Known<'_>| match verified.insert(known.page) {
+        let mut verify = |known: &PageRef<'_>| match verified.insert(known.page) {
             true => known.verify(map.bytes(known.page, map.page_size)?),
             false => Ok(()),
         };
@@ -44,19 +44,19 @@ impl<'a> Verifier<'a> {
         let node = leaf.node(at)?;
         let left = left.saturating_sub(node.size());
         *last = Some((leaf, left));
-        // LMDB fills up a page that is less than a quarter full from a neighbour.
+        // LMDB rebalances a page below a quarter full, so verify its neighbours too.
         if is_deleted && left < map.page_size / 3 {
             commit.descend(key, |known, branch, at| {
                 let mut beside = at.saturating_sub(1)..branch.count.min(at + 2);
                 beside.try_for_each(|at| verify(&known.child(branch, at)?))
             })?;
         }
-        if node.flags & IN_PAGES == 0 {
+        if node.flags & OVERFLOW_VALUE == 0 {
             return Ok(Some(node.data));
         }
         let first = u64_at(node.data, 0);
-        let run = map.bytes(first, PAGE_HEAD + node.length)?;
+        let run = map.bytes(first, PAGE_HEADER + node.length)?;
         commit.verify_run(first, run, node.length)?;
-        Ok(Some(&run[PAGE_HEAD..]))
+        Ok(Some(&run[PAGE_HEADER..]))
     }
 }

@@ -1,7 +1,7 @@
-//! A walk through the trees of one commit, which follows every number before LMDB does.
+//! Traverses the trees of one commit, and checks every reference before LMDB follows it.
 //!
-//! Several walks share a deep tree. All of them pass the pages near its root; each subtree of
-//! [`SHARE`] levels is gone through by the walk that comes to it first.
+//! Several threads share a deep tree. All visit the pages near the root, and the first to reach a
+//! subtree of [`SUBTREE_DEPTH`] levels checks it.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -13,22 +13,23 @@ use std::{iter, panic};
 use super::checksums::checksum;
 use super::page::Page;
 use super::{
-    ABOUT, BRANCH, DEEPEST, EachRow, Fault, IN_PAGES, LEAF, LONGEST_ROW, Meta, NO_PAGE, OVERFLOW,
-    PAGE_HEAD, RECORD, ROWS, TABLE, TREE, Tree, damaged, u16_at, u32_at, u64_at, wrong,
+    ABOUT, BRANCH, EachRow, Fault, LEAF, MAX_DEPTH, MAX_ROW_LEN, Meta, NO_PAGE, OVERFLOW,
+    OVERFLOW_VALUE, PAGE_HEADER, RECORD, ROWS, TABLE, TREE, Tree, bad_page, damaged, u16_at,
+    u32_at, u64_at,
 };
 use crate::filesystem::read_ahead;
 use crate::store::identity::IDENTITY;
-use crate::store::proof::Sum;
-use crate::store::{LONGEST_KEY, hex};
+use crate::store::integrity::RowSum;
+use crate::store::{MAX_KEY_LEN, hex};
 
-/// How deep the subtrees are that one of several walks takes: about a hundred leaves.
-const SHARE: u16 = 2;
-/// More walks than this get nothing done sooner.
-const MOST_WALKS: usize = 8;
-/// Pages that are as close as this are read ahead together.
-const NEAR: u64 = 8;
+/// Depth of the subtrees that are divided among threads: about a hundred leaves each.
+const SUBTREE_DEPTH: u16 = 2;
+/// More threads than this bring no speed-up.
+const MAX_THREADS: usize = 8;
+/// Maximum distance between pages that share a read-ahead request.
+const READ_AHEAD_GAP: u64 = 8;
 
-/// The main tree: it names the others.
+/// Contents of LMDB's main tree: the other trees' descriptors and the commit record.
 pub(super) struct Main {
     pub rows: Tree,
     pub about: Tree,
@@ -38,16 +39,16 @@ pub(super) struct Main {
 /// How keys are ordered.
 #[derive(Clone, Copy, PartialEq)]
 enum Order {
-    /// As bytes.
+    /// Lexicographically.
     Bytes,
-    /// As one number of 8 bytes.
+    /// As 64-bit integers.
     Numbers,
 }
 
 impl Order {
     fn fits(self, key: &[u8]) -> bool {
         match self {
-            Order::Bytes => (1..=LONGEST_KEY).contains(&key.len()),
+            Order::Bytes => (1..=MAX_KEY_LEN).contains(&key.len()),
             Order::Numbers => key.len() == 8,
         }
     }
@@ -60,20 +61,20 @@ impl Order {
     }
 }
 
-/// What a tree is to be.
+/// Constraints that a tree must satisfy.
 struct Rules<'a> {
-    /// In messages.
+    /// The tree's name in error messages.
     name: &'a str,
     order: Order,
     /// Which flags a node of a leaf may have.
     nodes: &'a [u16],
-    /// The longest value that has pages of its own.
+    /// Maximum length of a value in overflow pages.
     longest: usize,
 }
 
-/// What lies between two separators.
+/// The key range that a subtree may contain.
 #[derive(Clone, Copy)]
-struct Between<'a> {
+struct KeyRange<'a> {
     low: Option<&'a [u8]>,
     high: Option<&'a [u8]>,
 }
@@ -84,7 +85,7 @@ struct Entry<'a> {
     flags: u16,
     key: &'a [u8],
     value: &'a [u8],
-    /// Whether no other entry of its page comes before it.
+    /// Whether this is the first entry of its page.
     is_first: bool,
 }
 
@@ -96,25 +97,25 @@ pub(super) struct Walk<'a> {
     page_size: usize,
     last: u64,
     shared: Arc<Shared>,
-    /// How many subtrees that are to be shared it has come to.
+    /// Number of shared subtrees that this thread has reached.
     passed: u64,
-    /// Whether it notes the pages that every walk passes.
+    /// Whether this thread counts the pages near the root, which all threads visit.
     leads: bool,
-    /// Pages to read into.
+    /// Reusable page buffers.
     spare: Vec<Vec<u8>>,
-    /// A value that has pages of its own.
+    /// Buffer for a value in overflow pages.
     large: Vec<u8>,
-    /// What was found of the tree in hand.
+    /// Pages and entries counted so far in the current tree.
     found: Tree,
 }
 
-/// What walks through the same trees have in common.
+/// State shared by the threads that check one commit.
 struct Shared {
-    /// A bit for each page: whether it is in use, or free.
+    /// One bit per page, set once it is found in a tree or in the free list.
     seen: Vec<AtomicU64>,
-    /// How many of the subtrees that are to be shared have been taken. No walk has passed more.
+    /// Number of subtrees that threads have claimed. No thread's `passed` is higher.
     taken: AtomicU64,
-    /// Of each page of a tree that was read, by its number. Empty where they are not wanted.
+    /// Checksums by page number; empty if they are not collected.
     checksums: Vec<AtomicU32>,
 }
 
@@ -123,13 +124,13 @@ impl<'a> Walk<'a> {
         Self::with(file, meta, Vec::new())
     }
 
-    /// A walk that notes the [`checksums`](Self::checksums) of the pages that it reads.
-    pub fn noting(file: &'a File, meta: &Meta) -> Self {
+    /// Creates a walk that collects the [`checksums`](Self::checksums) of the pages that it reads.
+    pub fn with_checksums(file: &'a File, meta: &Meta) -> Self {
         Self::with(file, meta, (0..=meta.last).map(|_| AtomicU32::new(0)).collect())
     }
 
     fn with(file: &'a File, meta: &Meta, checksums: Vec<AtomicU32>) -> Self {
-        // The meta page was found to lie in the file, so this is a small part of the file's length.
+        // `meta.last` was checked against the file's length, which bounds this allocation.
         let words = meta.last / 64 + 1;
         let seen: Vec<_> = (0..words).map(|_| AtomicU64::new(0)).collect();
         seen[0].store(0b11, Relaxed);
@@ -147,20 +148,20 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// The checksums that were noted, by the numbers of pages.
+    /// Returns the collected checksums, by page number.
     pub fn checksums(&self) -> Vec<u32> {
         self.shared.checksums.iter().map(|checksum| checksum.load(Relaxed)).collect()
     }
 
-    /// The highest page that was found in use, or free.
+    /// Returns the highest page number found in a tree or in the free list.
     pub fn highest(&self) -> u64 {
         let words = self.shared.seen.iter().map(|word| word.load(Relaxed));
         let bits = (0..).zip(words).filter_map(|(at, word)| Some((at, word.checked_ilog2()?)));
         bits.map(|(at, bit): (u64, u32)| 64 * at + u64::from(bit)).max().unwrap_or(1)
     }
 
-    /// Another walk through what this one is about to go through.
-    fn beside(&self) -> Self {
+    /// Creates a walk for another thread that shares this one's work.
+    fn fork(&self) -> Self {
         let shared = Arc::clone(&self.shared);
         let (spare, large, found) = (Vec::new(), Vec::new(), Tree::default());
         Walk { shared, leads: false, spare, large, found, ..*self }
@@ -178,11 +179,11 @@ impl<'a> Walk<'a> {
                     match str::from_utf8(key) {
                         Ok(ROWS) if (pad, flags) == (0, 0) => rows = table,
                         Ok(ABOUT) if (pad, flags) == (0, 0) => about = table,
-                        _ => return wrong(entry.page, "names a table that no store has"),
+                        _ => return bad_page(entry.page, "names a table that no store has"),
                     }
                 }
                 (RECORD, 0) => record = Some(entry.value.to_vec()),
-                _ => return wrong(entry.page, "holds what no store's main tree does"),
+                _ => return bad_page(entry.page, "holds what no store's main tree does"),
             }
             Ok(())
         })?;
@@ -192,13 +193,13 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// The record of the store's identity.
+    /// Checks the table `about`, and returns its identity record.
     pub fn about(&mut self, tree: &Tree) -> Result<Option<Vec<u8>>, Fault> {
         let rules = Rules { name: ABOUT, order: Order::Bytes, nodes: &[0], longest: 0 };
         let mut identity = None;
         self.tree(&rules, tree, &mut |entry| {
             if entry.key != IDENTITY {
-                return wrong(entry.page, "says more of the store than its identity");
+                return bad_page(entry.page, "says more of the store than its identity");
             }
             identity = Some(entry.value.to_vec());
             Ok(())
@@ -206,17 +207,17 @@ impl<'a> Walk<'a> {
         Ok(identity)
     }
 
-    /// Goes through all rows, with a walk for each processor if there are many.
-    pub fn rows(&mut self, tree: &Tree, each: &EachRow<'_>) -> Result<Sum, Fault> {
-        let nodes = &[0, IN_PAGES];
-        let rules = &Rules { name: ROWS, order: Order::Bytes, nodes, longest: LONGEST_ROW };
+    /// Checks all rows, with one thread per processor if the tree is deep.
+    pub fn rows(&mut self, tree: &Tree, each: &EachRow<'_>) -> Result<RowSum, Fault> {
+        let nodes = &[0, OVERFLOW_VALUE];
+        let rules = &Rules { name: ROWS, order: Order::Bytes, nodes, longest: MAX_ROW_LEN };
         let walks = match available_parallelism() {
-            Ok(processors) if tree.depth > SHARE => processors.get().min(MOST_WALKS),
+            Ok(processors) if tree.depth > SUBTREE_DEPTH => processors.get().min(MAX_THREADS),
             _ => 1,
         };
-        let others: Vec<_> = (1..walks).map(|_| self.beside()).collect();
+        let others: Vec<_> = (1..walks).map(|_| self.fork()).collect();
         let parts: Vec<_> = thread::scope(|scope| {
-            // A thread that the system refuses is not needed.
+            // If a thread cannot start, the others do its share.
             let go = |mut walk: Walk<'a>| {
                 thread::Builder::new().spawn_scoped(scope, move || walk.part(rules, tree, each))
             };
@@ -227,53 +228,53 @@ impl<'a> Walk<'a> {
             };
             iter::once(own).chain(others.into_iter().map(ended)).collect::<Result<_, Fault>>()
         })?;
-        let mut all = Sum::default();
+        let mut all = RowSum::default();
         self.found = Tree { depth: self.found.depth, root: self.found.root, ..Tree::default() };
         for (found, sum) in parts {
             self.found.add(&found);
             all.add_all(sum);
         }
-        self.is_as_described(rules, tree)?;
+        self.check_counts(rules, tree)?;
         Ok(all)
     }
 
-    /// Goes through the rows that no other walk has taken, and says what it found.
+    /// Checks the subtrees that no other thread has claimed. Returns their counts and digest.
     fn part(
         &mut self,
         rules: &Rules<'_>,
         tree: &Tree,
         each: &EachRow<'_>,
-    ) -> Result<(Tree, Sum), Fault> {
-        let mut sum = Sum::default();
+    ) -> Result<(Tree, RowSum), Fault> {
+        let mut sum = RowSum::default();
         let gone =
-            self.go_through(rules, tree, &mut |Entry { page, key, value, is_first, .. }| {
+            self.traverse(rules, tree, &mut |Entry { page, key, value, is_first, .. }| {
                 each(key, value, is_first).map_err(Fault::Damaged)?;
                 if !sum.add_value(key, value) {
-                    return wrong(page, format_args!("has a row too short at {}", hex(key)));
+                    return bad_page(page, format_args!("has a row too short at {}", hex(key)));
                 }
                 Ok(())
             });
         if gone.is_err() {
-            // The other walks have no more to take.
+            // Stop the other threads by claiming all remaining subtrees.
             self.shared.taken.store(u64::MAX, Relaxed);
         }
         gone.map(|()| (self.found, sum))
     }
 
-    /// The list of free pages: for each commit, those that it made free, in descending order,
-    /// behind their number.
+    /// Checks the free list. Each commit's entry is a count, and its freed pages in descending
+    /// order.
     pub fn free(&mut self, meta: &Meta) -> Result<(), Fault> {
         let rules = Rules {
             name: "the list of free pages",
             order: Order::Numbers,
-            nodes: &[0, IN_PAGES],
+            nodes: &[0, OVERFLOW_VALUE],
             longest: usize::MAX,
         };
         let mut lists = Vec::new();
         self.tree(&rules, &meta.free, &mut |entry| {
             let commit = u64_at(entry.key, 0);
             if !(1..=meta.commit).contains(&commit) {
-                return wrong(
+                return bad_page(
                     entry.page,
                     format_args!("lists pages that commit {commit} made free"),
                 );
@@ -281,7 +282,7 @@ impl<'a> Walk<'a> {
             let words = entry.value.len() / 8;
             let pages = if words == 0 { u64::MAX } else { u64_at(entry.value, 0) };
             if !entry.value.len().is_multiple_of(8) || pages >= words as u64 {
-                return wrong(entry.page, "has a list of free pages that does not end");
+                return bad_page(entry.page, "has a list of free pages that does not end");
             }
             let list = entry.value[8..8 + 8 * pages as usize].chunks_exact(8);
             lists.push((entry.page, list.map(|page| u64_at(page, 0)).collect::<Vec<_>>()));
@@ -289,22 +290,22 @@ impl<'a> Walk<'a> {
         })?;
         for (at, list) in lists {
             if !list.is_sorted_by(|one, next| one > next) {
-                return wrong(at, "has a list of free pages that is out of order");
+                return bad_page(at, "has a list of free pages that is out of order");
             }
             for page in list {
-                self.see(page, "the list of free pages")?;
+                self.mark_page(page, "the list of free pages")?;
             }
         }
         Ok(())
     }
 
-    /// Goes through a tree, and compares it with its description.
+    /// Checks a tree, and compares its counts with its descriptor.
     fn tree(&mut self, rules: &Rules<'_>, tree: &Tree, each: &mut Each<'_>) -> Result<(), Fault> {
-        self.go_through(rules, tree, each)?;
-        self.is_as_described(rules, tree)
+        self.traverse(rules, tree, each)?;
+        self.check_counts(rules, tree)
     }
 
-    fn go_through(
+    fn traverse(
         &mut self,
         rules: &Rules<'_>,
         tree: &Tree,
@@ -315,36 +316,36 @@ impl<'a> Walk<'a> {
         if root == NO_PAGE {
             self.found.depth = 0;
             Ok(())
-        } else if !(1..=DEEPEST).contains(&depth) {
+        } else if !(1..=MAX_DEPTH).contains(&depth) {
             damaged(format!("{} is said to be {depth} pages deep", rules.name))
         } else {
-            self.descend(rules, root, depth, Between { low: None, high: None }, each)
+            self.descend(rules, root, depth, KeyRange { low: None, high: None }, each)
         }
     }
 
-    fn is_as_described(&self, rules: &Rules<'_>, tree: &Tree) -> Result<(), Fault> {
+    fn check_counts(&self, rules: &Rules<'_>, tree: &Tree) -> Result<(), Fault> {
         if self.found == *tree {
             return Ok(());
         }
         damaged(format!("{} is said to be {tree:?}, and is {:?}", rules.name, self.found))
     }
 
-    /// Notes that a page is used, or free, which it may be once.
-    fn see(&mut self, page: u64, by: &str) -> Result<(), Fault> {
+    /// Marks a page as referenced. Fails if it is out of range or already marked.
+    fn mark_page(&mut self, page: u64, by: &str) -> Result<(), Fault> {
         if page < 2 || page > self.last {
-            return wrong(
+            return bad_page(
                 page,
                 format_args!("is in {by}, and is none of pages 2 to {}", self.last),
             );
         }
         let (word, bit) = ((page / 64) as usize, 1 << (page % 64));
         if self.shared.seen[word].fetch_or(bit, Relaxed) & bit != 0 {
-            return wrong(page, format_args!("is in {by}, and already somewhere else"));
+            return bad_page(page, format_args!("is in {by}, and already somewhere else"));
         }
         Ok(())
     }
 
-    /// Whether no other walk has come to this subtree, one of those that are to be shared.
+    /// Claims the next subtree. Returns `false` if another thread has claimed it.
     fn is_first(&mut self) -> bool {
         let at = self.passed;
         self.passed += 1;
@@ -356,15 +357,15 @@ impl<'a> Walk<'a> {
         rules: &Rules<'_>,
         number: u64,
         depth: u16,
-        between: Between<'_>,
+        between: KeyRange<'_>,
         each: &mut Each<'_>,
     ) -> Result<(), Fault> {
-        if depth == SHARE && !self.is_first() {
+        if depth == SUBTREE_DEPTH && !self.is_first() {
             return Ok(());
         }
-        let is_noted = depth <= SHARE || self.leads;
+        let is_noted = depth <= SUBTREE_DEPTH || self.leads;
         if is_noted {
-            self.see(number, rules.name)?;
+            self.mark_page(number, rules.name)?;
         }
         let mut bytes = self.spare.pop().unwrap_or_else(|| vec![0; self.page_size]);
         self.file.read_exact_at(&mut bytes, number * self.page_size as u64)?;
@@ -388,22 +389,25 @@ impl<'a> Walk<'a> {
         rules: &Rules<'_>,
         page: &Page<'_>,
         depth: u16,
-        Between { low, high }: Between<'_>,
+        KeyRange { low, high }: KeyRange<'_>,
         each: &mut Each<'_>,
     ) -> Result<(), Fault> {
         let number = page.number;
-        // LMDB may leave a branch of one child in its own list, and nowhere else.
+        // LMDB allows a branch with one child only in its free list.
         if page.nodes.len() < 2 && rules.order == Order::Bytes {
-            return wrong(number, "is a branch with one child");
+            return bad_page(number, "is a branch with one child");
         }
         let mut below = low;
         for key in page.nodes.iter().skip(1).map(|node| node.key) {
             if !rules.order.fits(key) {
-                return wrong(number, format_args!("has a separator of {} bytes", key.len()));
+                return bad_page(number, format_args!("has a separator of {} bytes", key.len()));
             }
             let rises = below.is_none_or(|below| rules.order.is_less(below, key));
             if !rises || !high.is_none_or(|high| rules.order.is_less(key, high)) {
-                return wrong(number, format_args!("has the separator {} out of order", hex(key)));
+                return bad_page(
+                    number,
+                    format_args!("has the separator {} out of order", hex(key)),
+                );
             }
             below = Some(key);
         }
@@ -411,7 +415,7 @@ impl<'a> Walk<'a> {
         for (at, node) in page.nodes.iter().enumerate() {
             let low = if at == 0 { low } else { Some(node.key) };
             let high = page.nodes.get(at + 1).map(|next| next.key).or(high);
-            self.descend(rules, node.child(), depth - 1, Between { low, high }, each)?;
+            self.descend(rules, node.child(), depth - 1, KeyRange { low, high }, each)?;
         }
         Ok(())
     }
@@ -420,13 +424,13 @@ impl<'a> Walk<'a> {
         &mut self,
         rules: &Rules<'_>,
         page: &Page<'_>,
-        Between { low, high }: Between<'_>,
+        KeyRange { low, high }: KeyRange<'_>,
         each: &mut Each<'_>,
     ) -> Result<(), Fault> {
         let number = page.number;
         let mut runs = Vec::new();
         for node in &page.nodes {
-            if node.flags == IN_PAGES {
+            if node.flags == OVERFLOW_VALUE {
                 runs.push((u64_at(node.data, 0), self.pages(node.length)));
             }
         }
@@ -435,7 +439,7 @@ impl<'a> Walk<'a> {
         for (at, node) in page.nodes.iter().enumerate() {
             let key = node.key;
             if !rules.order.fits(key) || !rules.nodes.contains(&node.flags) {
-                return wrong(number, "has an entry that this program does not write");
+                return bad_page(number, "has an entry that this program does not write");
             }
             let rises = match (before, low) {
                 (Some(before), _) => rules.order.is_less(before, key),
@@ -443,14 +447,14 @@ impl<'a> Walk<'a> {
                 (None, None) => true,
             };
             if !rises || !high.is_none_or(|high| rules.order.is_less(key, high)) {
-                return wrong(number, format_args!("has the key {} out of order", hex(key)));
+                return bad_page(number, format_args!("has the key {} out of order", hex(key)));
             }
             before = Some(key);
             self.found.entries += 1;
             let (flags, page, is_first) = (node.flags, number, at == 0);
-            if flags == IN_PAGES {
+            if flags == OVERFLOW_VALUE {
                 self.large(rules, u64_at(node.data, 0), node.length)?;
-                let value = &self.large[PAGE_HEAD..PAGE_HEAD + node.length];
+                let value = &self.large[PAGE_HEADER..PAGE_HEADER + node.length];
                 each(Entry { page, flags, key, value, is_first })?;
             } else {
                 each(Entry { page, flags, key, value: node.data, is_first })?;
@@ -459,30 +463,33 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// How many pages a value of this length takes.
+    /// Returns how many pages a value of this length takes.
     fn pages(&self, length: usize) -> u64 {
-        (PAGE_HEAD + length).div_ceil(self.page_size) as u64
+        (PAGE_HEADER + length).div_ceil(self.page_size) as u64
     }
 
-    /// Reads a value that has pages of its own, with the header before it.
+    /// Reads a value from overflow pages into `self.large`, including the page header.
     fn large(&mut self, rules: &Rules<'_>, first: u64, length: usize) -> Result<(), Fault> {
-        let mut head = [0; PAGE_HEAD];
-        self.see(first, rules.name)?;
+        let mut head = [0; PAGE_HEADER];
+        self.mark_page(first, rules.name)?;
         let at = first * self.page_size as u64;
         self.file.read_exact_at(&mut head, at)?;
         if u64_at(&head, 0) != first || u16_at(&head, 10) != OVERFLOW {
-            return wrong(first, "is not the first page of a large value, which it should be");
+            return bad_page(first, "is not the first page of a large value, which it should be");
         }
         let pages = u64::from(u32_at(&head, 12));
         if pages < self.pages(length) || length > rules.longest {
-            return wrong(first, format_args!("has {pages} pages for a value of {length} bytes"));
+            return bad_page(
+                first,
+                format_args!("has {pages} pages for a value of {length} bytes"),
+            );
         }
         for page in first + 1..first + pages {
-            // Ends at the file's last page, whatever the number says.
-            self.see(page, rules.name)?;
+            // This fails at the end of the file, so a corrupt count cannot prolong the loop.
+            self.mark_page(page, rules.name)?;
         }
         self.found.overflows += pages;
-        let all = PAGE_HEAD + length;
+        let all = PAGE_HEADER + length;
         if self.large.len() < all {
             self.large.resize(all, 0);
         }
@@ -490,8 +497,7 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// Tells the system which runs of pages are read next, in the order in which they lie in the
-    /// file.
+    /// Prefetches runs of pages, given as (first, count), in file order.
     fn read_ahead(&self, runs: impl Iterator<Item = (u64, u64)>) {
         let runs = runs.filter(|(first, _)| *first <= self.last);
         let mut runs: Vec<_> = runs.collect();
@@ -503,7 +509,7 @@ impl<'a> Walk<'a> {
         let mut ahead = runs[0];
         let advise = |(first, pages): (u64, u64)| read_ahead(self.file, first * size, pages * size);
         for (first, pages) in runs.into_iter().skip(1) {
-            if first <= ahead.0 + ahead.1 + NEAR {
+            if first <= ahead.0 + ahead.1 + READ_AHEAD_GAP {
                 ahead.1 = ahead.1.max(first + pages - ahead.0);
             } else {
                 advise(ahead);

@@ -1,19 +1,15 @@
-//! Large messages on their way out.
+//! Fragments and retransmits messages that do not fit in a datagram.
 //!
-//! A message that does not fit a datagram goes out as fragments, a window of them at a time for
-//! each peer. The receiver says what has arrived, and only what is missing is sent again: at once,
-//! when later fragments have arrived well before it, or after a silence that doubles each time. A
-//! message is kept until all of it is acknowledged or its time is up; then it is a lost message
-//! like any other.
+//! The receiver acknowledges fragments selectively. A missing one is retransmitted once enough
+//! later ones have arrived, or after a timeout that doubles each time. A message is kept until it
+//! is fully acknowledged, or expires and is lost.
 //!
-//! The window is per peer and not per message, in bytes: it is what keeps a burst from overrunning
-//! the receiver's socket buffer. Messages share it in the order in which they came, but short ones
-//! overtake long ones: a window that is full of values of 1 MiB would otherwise hold up what hardly
-//! exceeds a datagram. A long one that has waited for [`OVERTAKES`] of its time is not overtaken
-//! any more.
+//! Each peer has one window, in bytes, which keeps bursts from overflowing its socket buffer.
+//! Messages share it in order, except that short ones overtake long ones, so that values of 1 MiB
+//! do not block them. [`OVERTAKES`] limits how long a message can be overtaken.
 //!
-//! How long fragments are, and how wide the window is, depends on the [path](super::path). A
-//! message whose fragments turn out to be too long begins again, under another number.
+//! Fragment size and window depend on the [path](super::path). If a message's fragments turn out
+//! too large, it restarts under a new number.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::net::SocketAddr;
@@ -21,207 +17,215 @@ use std::time::{Duration, Instant};
 
 use stateright::actor::Id;
 
-use super::counters::{Tally, add};
+use super::counters::{AtomicCounters, add};
 use super::wire::{self, Acknowledgement, BITMAP, FRAGMENT_HEADER, Fragment, Kind};
 
 /// A fragment is taken for lost when this many that were sent after it have arrived.
 const OVERTAKEN: u64 = 16;
-/// A message of so many bytes overtakes longer ones.
+/// Messages up to this size overtake longer ones.
 const SHORT: usize = 64 << 10;
-/// For which part of its time a long message lets short ones overtake it: a quarter.
+/// A long message can be overtaken during the first 1/N of its timeout.
 const OVERTAKES: u32 = 4;
-/// A peer that is silent may take up this part of what is kept, and any other all but that part: so
-/// there is always room for another one.
+/// An unresponsive peer may fill 1/N of the retransmission buffer, and any other all but 1/N. So no
+/// peer can exhaust it.
 const SHARE: usize = 4;
-/// A fragment that was sent so long ago is lost, whatever else was heard since: far more than a
-/// round trip, and far less than an operation may take.
+/// Age at which an unacknowledged fragment counts as lost, even if others arrive. It is far above a
+/// round trip, and far below an operation's deadline.
 const LOST: Duration = Duration::from_millis(200);
-/// How long it is remembered how far away a peer is that gets no large messages.
+/// How long an idle peer's round-trip estimate is kept.
 const REMEMBERED: Duration = Duration::from_secs(60);
-/// The longest silence before what is missing is sent again.
-const LONGEST_SILENCE: Duration = Duration::from_millis(500);
+/// Maximum retransmission timeout.
+const MAX_RTO: Duration = Duration::from_millis(500);
 
-/// The sizes that matter here.
+/// Limits for sending fragmented messages.
 #[derive(Clone, Copy)]
 pub(super) struct Limits {
     pub cluster: u64,
-    /// Bytes of a fragment, until the path is known.
+    /// Payload bytes per fragment, until the path MTU is known.
     pub fragment: u16,
     /// Bytes in flight to one peer, at most.
     pub window: usize,
-    /// Bytes of all messages that are kept.
+    /// Maximum bytes of fragmented messages kept for retransmission.
     pub kept: usize,
-    /// How long a message is kept.
-    pub patience: Duration,
-    /// The shortest silence before what is missing is sent again.
+    /// How long a message is retransmitted before it is abandoned.
+    pub timeout: Duration,
+    /// Minimum retransmission timeout for fragments.
     pub repeat: Duration,
 }
 
-/// All large messages that are on their way out. Invariant: `kept` is the sum of their lengths.
-pub(super) struct Large {
+/// All fragmented messages being sent. Invariant: `kept` is their total length.
+pub(super) struct Fragmenter {
     limits: Limits,
     nonce: u64,
     started: u64,
     kept: usize,
     peers: HashMap<SocketAddr, Peer>,
     /// The limits for each peer whose path is known.
-    fitted: HashMap<SocketAddr, Limits>,
+    peer_limits: HashMap<SocketAddr, Limits>,
     datagram: Vec<u8>,
 }
 
-/// Invariant: `in_flight` is the sum of the fragments that are in the `flying` of its messages.
+/// Send state for one peer. Invariant: `in_flight` is the total size of its messages' `flying`
+/// fragments.
 struct Peer {
     messages: VecDeque<Message>,
-    books: Books,
+    summary: QueueSummary,
     in_flight: usize,
     /// How many fragments were sent to this peer so far.
     sent: u64,
     /// The time that an acknowledgement takes, smoothed.
     round_trip: Duration,
-    silence: Duration,
-    /// When something was last acknowledged, or sent into silence.
-    heard: Instant,
-    /// Whether nothing was acknowledged since the last silence. The peer may just be busy, with the
-    /// last window still in its buffer: so only a part of one is sent again.
-    is_hushed: bool,
+    rto: Duration,
+    /// Start of the retransmission timer: the last acknowledgement or timeout.
+    acked: Instant,
+    /// Whether nothing was acknowledged since the last timeout. The peer may just be busy, with a
+    /// full buffer, so only part of a window is resent.
+    is_backing_off: bool,
 }
 
-/// What is known of a peer's messages without looking at each.
+/// A summary of a peer's queued messages, which avoids scanning them.
 #[derive(Default)]
-struct Books {
-    /// Which they are, so that the same one is found among many.
-    known: HashSet<Name>,
-    /// The sum of their lengths.
+struct QueueSummary {
+    /// The messages' fingerprints, to detect duplicates.
+    known: HashSet<Fingerprint>,
+    /// The messages' total length.
     kept: usize,
-    /// How many of them short ones may overtake.
+    /// Number of messages longer than [`SHORT`].
     long: usize,
 }
 
-/// From, to, and the checksum of the bytes: what tells messages apart, but for one in 4 billion.
-type Name = (Id, Id, u32);
+/// A message's source, destination and checksum. Collisions have a chance of one in 4 billion.
+type Fingerprint = (Id, Id, u32);
 
-/// Invariants: every place below `next` is acknowledged, in `flying` or in `missing`.
+/// A message being sent. Invariant: each fragment below `next` is acknowledged, in `flying` or in
+/// `missing`.
 struct Message {
     whole: Fragment,
     bytes: Vec<u8>,
-    born: Instant,
-    /// The first place that was never sent.
+    queued_at: Instant,
+    /// Index of the first fragment that was never sent.
     next: u32,
-    flying: Vec<Flying>,
+    flying: Vec<InFlight>,
     missing: Vec<u32>,
 }
 
-struct Flying {
-    place: u32,
-    /// How many the peer had been sent before.
+struct InFlight {
+    index: u32,
+    /// Sequence number among all fragments sent to the peer.
     order: u64,
     at: Instant,
-    /// Whether it was sent before, so that its acknowledgement does not tell the round trip.
+    /// Whether this is a retransmission, which gives no valid round-trip sample.
     again: bool,
 }
 
-impl Large {
+impl Fragmenter {
     pub fn new(limits: Limits, nonce: u64) -> Self {
-        let (peers, fitted, datagram) = Default::default();
-        Self { limits, nonce, started: 0, kept: 0, peers, fitted, datagram }
+        let (peers, peer_limits, datagram) = Default::default();
+        Self { limits, nonce, started: 0, kept: 0, peers, peer_limits, datagram }
     }
 
-    /// From now on datagrams to this peer have at most `size` bytes, and `window` are in flight.
-    pub fn fit(&mut self, to: SocketAddr, size: usize, window: usize) {
-        // Sizes are at most 65,507 and at least 256.
+    /// Sets the maximum datagram size and the window for a peer, in bytes.
+    pub fn set_limits(&mut self, to: SocketAddr, size: usize, window: usize) {
+        // The cast is safe: `size` is between 256 and 65,507.
         let (fragment, window) = ((size - FRAGMENT_HEADER) as u16, window.min(self.limits.window));
-        let before = self.fitted.insert(to, Limits { fragment, window, ..self.limits });
+        let before = self.peer_limits.insert(to, Limits { fragment, window, ..self.limits });
         let has_changed = before.unwrap_or(self.limits).fragment != fragment;
         let Some(peer) = self.peers.get_mut(&to).filter(|_| has_changed) else { return };
         for message in &mut peer.messages {
             if message.whole.size > fragment || message.next == 0 {
                 peer.in_flight -= message.flying_bytes();
-                message.begin_anew();
+                message.restart();
                 (message.whole.size, message.whole.number) = (fragment, self.started);
                 self.started += 1;
             }
         }
     }
 
-    /// Forgets what is known of the paths to all other addresses.
+    /// Drops the limits of addresses that `is_known` rejects.
     pub fn retain(&mut self, is_known: impl Fn(SocketAddr) -> bool) {
-        self.fitted.retain(|to, _| is_known(*to));
+        self.peer_limits.retain(|to, _| is_known(*to));
     }
 
-    /// Takes a message and sends as much of it as the window allows. One that is on its way
-    /// already, to the same actor with the same bytes, is not taken again: protocols repeat what
-    /// they hear nothing of, and a large message takes its time.
+    /// Queues a message, and sends what the window allows. A duplicate of a queued message is
+    /// dropped, since protocols may retry before a large message is through.
     pub fn start(
         &mut self,
         to: SocketAddr,
         (src, dst): (Id, Id),
         bytes: Vec<u8>,
         now: Instant,
-        counters: &Tally,
+        counters: &AtomicCounters,
         send: &mut dyn FnMut(&mut [u8], SocketAddr),
     ) {
         let checksum = crc32fast::hash(&bytes);
         let name = (src, dst, checksum);
         let peer = self.peers.get(&to);
-        if peer.is_some_and(|peer| peer.books.known.contains(&name)) {
+        if peer.is_some_and(|peer| peer.summary.known.contains(&name)) {
             return;
         }
         let share = self.limits.kept / SHARE;
         let is_over = peer.is_some_and(|peer| {
-            let is_silent = peer.silence >= LONGEST_SILENCE;
-            peer.books.kept + bytes.len() > if is_silent { share } else { self.limits.kept - share }
+            let is_silent = peer.rto >= MAX_RTO;
+            peer.summary.kept + bytes.len()
+                > if is_silent { share } else { self.limits.kept - share }
         });
         if self.kept + bytes.len() > self.limits.kept || is_over {
             add(&counters.large_given_up, 1);
             return;
         }
         self.kept += bytes.len();
-        let limits = self.fitted.get(&to).unwrap_or(&self.limits);
+        let limits = self.peer_limits.get(&to).unwrap_or(&self.limits);
         let whole = Fragment {
             src,
             dst,
             nonce: self.nonce,
             number: self.started,
-            // The caller checks the length against a limit far below 4 GiB.
+            // The cast is safe: the caller limits the length to far below 4 GiB.
             total: bytes.len() as u32,
             checksum,
             size: limits.fragment,
-            place: 0,
+            index: 0,
         };
         self.started += 1;
         let peer = self.peers.entry(to).or_insert_with(|| Peer {
             messages: VecDeque::new(),
-            books: Books::default(),
+            summary: QueueSummary::default(),
             in_flight: 0,
             sent: 0,
             round_trip: Duration::ZERO,
-            silence: self.limits.repeat,
-            heard: now,
-            is_hushed: false,
+            rto: self.limits.repeat,
+            acked: now,
+            is_backing_off: false,
         });
         if peer.messages.is_empty() {
-            peer.heard = now;
+            peer.acked = now;
         }
         let lets_by = |message: &Message| {
-            let waited = now.saturating_duration_since(message.born);
-            message.bytes.len() > SHORT && waited < self.limits.patience / OVERTAKES
+            let waited = now.saturating_duration_since(message.queued_at);
+            message.bytes.len() > SHORT && waited < self.limits.timeout / OVERTAKES
         };
-        let overtakes = bytes.len() <= SHORT && peer.books.long > 0;
-        let place = overtakes.then(|| peer.messages.iter().position(lets_by)).flatten();
-        let message =
-            Message { whole, bytes, born: now, next: 0, flying: Vec::new(), missing: Vec::new() };
-        peer.books.enter(&message);
-        peer.messages.insert(place.unwrap_or(peer.messages.len()), message);
+        let overtakes = bytes.len() <= SHORT && peer.summary.long > 0;
+        let index = overtakes.then(|| peer.messages.iter().position(lets_by)).flatten();
+        let message = Message {
+            whole,
+            bytes,
+            queued_at: now,
+            next: 0,
+            flying: Vec::new(),
+            missing: Vec::new(),
+        };
+        peer.summary.insert(&message);
+        peer.messages.insert(index.unwrap_or(peer.messages.len()), message);
         peer.pump(to, limits, &mut self.datagram, now, counters, send);
     }
 
-    /// Takes an acknowledgement, and sends what it makes room for.
+    /// Processes an acknowledgement, and refills the window.
     pub fn acknowledged(
         &mut self,
         from: SocketAddr,
         acknowledgement: &Acknowledgement<'_>,
         now: Instant,
-        counters: &Tally,
+        counters: &AtomicCounters,
         send: &mut dyn FnMut(&mut [u8], SocketAddr),
     ) {
         if acknowledgement.nonce != self.nonce {
@@ -242,20 +246,20 @@ impl Large {
             round_trip = first.map(|flying| now.saturating_duration_since(flying.at)).min();
             self.kept -= message.bytes.len();
             peer.in_flight -= message.flying_bytes();
-            peer.books.strike(message);
+            peer.summary.remove(message);
             peer.messages.remove(at);
-            peer.hear(now, round_trip, &self.limits);
+            peer.on_ack(now, round_trip, &self.limits);
         } else {
-            let (mut heard, mut newest) = (false, 0);
+            let (mut acked, mut newest) = (false, 0);
             let mut landed = 0;
             let whole = message.whole;
             message.flying.retain(|flying| {
-                let covered = acknowledgement.covers(flying.place);
+                let covered = acknowledgement.covers(flying.index);
                 if covered {
-                    heard = true;
-                    landed += length(&whole, flying.place);
-                    // What was sent twice may have arrived at the first time: it tells neither the
-                    // round trip nor that something sent in between was overtaken.
+                    acked = true;
+                    landed += length(&whole, flying.index);
+                    // The acknowledgement of a retransmitted fragment may be for its first copy, so
+                    // it shows neither the round trip nor reordering.
                     if !flying.again {
                         newest = newest.max(flying.order);
                         round_trip = Some(now.saturating_duration_since(flying.at));
@@ -263,100 +267,99 @@ impl Large {
                 }
                 !covered
             });
-            message.missing.retain(|place| !acknowledgement.covers(*place));
-            if heard {
+            message.missing.retain(|index| !acknowledgement.covers(*index));
+            if acked {
                 message.flying.retain(|flying| {
                     let overtaken = flying.order + OVERTAKEN < newest;
                     if overtaken {
-                        landed += length(&whole, flying.place);
-                        message.missing.push(flying.place);
+                        landed += length(&whole, flying.index);
+                        message.missing.push(flying.index);
                     }
                     !overtaken
                 });
                 peer.in_flight -= landed;
-                peer.hear(now, round_trip, &self.limits);
+                peer.on_ack(now, round_trip, &self.limits);
             }
         }
-        let limits = self.fitted.get(&from).unwrap_or(&self.limits);
+        let limits = self.peer_limits.get(&from).unwrap_or(&self.limits);
         peer.pump(from, limits, &mut self.datagram, now, counters, send);
     }
 
-    /// Gives up what is too old and repeats what was met with silence.
+    /// Abandons expired messages, and retransmits timed-out fragments.
     pub fn tick(
         &mut self,
         now: Instant,
-        counters: &Tally,
+        counters: &AtomicCounters,
         send: &mut dyn FnMut(&mut [u8], SocketAddr),
     ) {
         for (to, peer) in &mut self.peers {
-            let Peer { messages, books, in_flight, .. } = peer;
+            let Peer { messages, summary, in_flight, .. } = peer;
             messages.retain(|message| {
-                let keep = now.saturating_duration_since(message.born) < self.limits.patience;
+                let keep = now.saturating_duration_since(message.queued_at) < self.limits.timeout;
                 if !keep {
                     self.kept -= message.bytes.len();
-                    books.strike(message);
+                    summary.remove(message);
                     *in_flight -= message.flying_bytes();
                     add(&counters.large_given_up, 1);
                 }
                 keep
             });
-            if peer.in_flight > 0 && now.saturating_duration_since(peer.heard) >= peer.silence {
+            if peer.in_flight > 0 && now.saturating_duration_since(peer.acked) >= peer.rto {
                 for message in &mut peer.messages {
-                    let flying = message.flying.drain(..).map(|flying| flying.place);
+                    let flying = message.flying.drain(..).map(|flying| flying.index);
                     message.missing.extend(flying);
                 }
-                (peer.in_flight, peer.is_hushed) = (0, true);
-                peer.silence = (peer.silence * 2).min(LONGEST_SILENCE);
-                peer.heard = now;
+                (peer.in_flight, peer.is_backing_off) = (0, true);
+                peer.rto = (peer.rto * 2).min(MAX_RTO);
+                peer.acked = now;
             } else {
-                peer.miss(now);
+                peer.detect_losses(now);
             }
-            let limits = self.fitted.get(to).unwrap_or(&self.limits);
+            let limits = self.peer_limits.get(to).unwrap_or(&self.limits);
             peer.pump(*to, limits, &mut self.datagram, now, counters, send);
         }
-        // What was learned of a peer is of use for its next message, too.
+        // Keep idle peers for a while, to reuse their round-trip estimates.
         self.peers.retain(|_, peer| {
-            let idle = now.saturating_duration_since(peer.heard);
+            let idle = now.saturating_duration_since(peer.acked);
             !peer.messages.is_empty() || idle < REMEMBERED
         });
     }
 
-    /// A peer is another process than before: it has nothing of what the one before it
-    /// acknowledged. (Where links are not sealed, a restart is not noticed, and such a message is
-    /// given up when its time is over.)
-    pub fn begin_anew(&mut self, peer: SocketAddr) {
+    /// Resends all messages from the start, because the peer has restarted and lost their
+    /// fragments. (Without encryption, restarts go unnoticed and these messages expire.)
+    pub fn restart(&mut self, peer: SocketAddr) {
         let Some(peer) = self.peers.get_mut(&peer) else { return };
-        (peer.in_flight, peer.silence) = (0, self.limits.repeat);
-        peer.messages.iter_mut().for_each(Message::begin_anew);
+        (peer.in_flight, peer.rto) = (0, self.limits.repeat);
+        peer.messages.iter_mut().for_each(Message::restart);
     }
 
-    /// Whether anything is on its way out.
+    /// Returns whether any message is still unacknowledged.
     pub fn is_busy(&self) -> bool {
         self.kept > 0
     }
 }
 
 impl Peer {
-    /// Sends as much as the window allows, what is missing first.
+    /// Sends as many fragments as the window allows, retransmissions first.
     fn pump(
         &mut self,
         to: SocketAddr,
         limits: &Limits,
         datagram: &mut Vec<u8>,
         now: Instant,
-        counters: &Tally,
+        counters: &AtomicCounters,
         send: &mut dyn FnMut(&mut [u8], SocketAddr),
     ) {
-        let window = if self.is_hushed { limits.window / 4 } else { limits.window };
+        let window = if self.is_backing_off { limits.window / 4 } else { limits.window };
         for message in &mut self.messages {
-            // An acknowledgement must be able to speak about a whole window.
+            // The window must fit in an acknowledgement's bitmap.
             let window = window.clamp(1, usize::from(message.whole.size) * BITMAP * 8);
             loop {
                 if self.in_flight >= window {
                     return;
                 }
-                let (place, again) = match message.missing.pop() {
-                    Some(place) => (place, true),
+                let (index, again) = match message.missing.pop() {
+                    Some(index) => (index, true),
                     None if message.next < message.whole.count() => {
                         message.next += 1;
                         (message.next - 1, false)
@@ -365,59 +368,58 @@ impl Peer {
                 };
                 datagram.clear();
                 wire::begin(datagram, Kind::Fragment, limits.cluster);
-                Fragment { place, ..message.whole }.write(datagram);
-                let start = place as usize * usize::from(message.whole.size);
-                let length = length(&message.whole, place);
+                Fragment { index, ..message.whole }.write(datagram);
+                let start = index as usize * usize::from(message.whole.size);
+                let length = length(&message.whole, index);
                 datagram.extend_from_slice(&message.bytes[start..start + length]);
                 send(datagram, to);
                 add(&counters.fragments_sent, 1);
                 add(&counters.fragments_repeated, u64::from(again));
-                message.flying.push(Flying { place, order: self.sent, at: now, again });
+                message.flying.push(InFlight { index, order: self.sent, at: now, again });
                 self.in_flight += length;
                 self.sent += 1;
             }
         }
     }
 
-    /// Fragments that were sent long ago are lost, whatever else the peer has acknowledged since.
-    fn miss(&mut self, now: Instant) {
-        let Peer { messages, in_flight, silence, .. } = self;
-        let patience = LOST.max(*silence);
+    /// Marks old unacknowledged fragments as lost, even if the peer acknowledges others.
+    fn detect_losses(&mut self, now: Instant) {
+        let Peer { messages, in_flight, rto, .. } = self;
+        let timeout = LOST.max(*rto);
         for Message { whole, flying, missing, .. } in messages {
             flying.retain(|flying| {
-                let is_lost = now.saturating_duration_since(flying.at) >= patience;
+                let is_lost = now.saturating_duration_since(flying.at) >= timeout;
                 if is_lost {
-                    *in_flight -= length(whole, flying.place);
-                    missing.push(flying.place);
+                    *in_flight -= length(whole, flying.index);
+                    missing.push(flying.index);
                 }
                 !is_lost
             });
         }
     }
 
-    /// The peer has acknowledged something, after this round trip. Of what was sent twice that is
-    /// not known: then a silence that has grown stays as long as it is. (Karn & Partridge, SIGCOMM
-    /// '87. If it were short again, a peer that is slower than that would get everything twice, and
-    /// be slower for it.)
-    fn hear(&mut self, now: Instant, round_trip: Option<Duration>, limits: &Limits) {
-        (self.heard, self.is_hushed) = (now, false);
+    /// Updates the retransmission timeout after an acknowledgement. Without a round-trip sample, it
+    /// stays backed off (Karn & Partridge, SIGCOMM '87). Otherwise a slow peer would get everything
+    /// twice, and slow down further.
+    fn on_ack(&mut self, now: Instant, round_trip: Option<Duration>, limits: &Limits) {
+        (self.acked, self.is_backing_off) = (now, false);
         if let Some(round_trip) = round_trip {
             let before = if self.round_trip.is_zero() { round_trip } else { self.round_trip };
             self.round_trip = (before * 7 + round_trip) / 8;
-            let longest = LONGEST_SILENCE.max(limits.repeat);
-            self.silence = (self.round_trip * 4).clamp(limits.repeat, longest);
+            let longest = MAX_RTO.max(limits.repeat);
+            self.rto = (self.round_trip * 4).clamp(limits.repeat, longest);
         }
     }
 }
 
-impl Books {
-    fn enter(&mut self, message: &Message) {
+impl QueueSummary {
+    fn insert(&mut self, message: &Message) {
         self.known.insert(message.name());
         self.kept += message.bytes.len();
         self.long += usize::from(message.bytes.len() > SHORT);
     }
 
-    fn strike(&mut self, message: &Message) {
+    fn remove(&mut self, message: &Message) {
         self.known.remove(&message.name());
         self.kept -= message.bytes.len();
         self.long -= usize::from(message.bytes.len() > SHORT);
@@ -425,25 +427,25 @@ impl Books {
 }
 
 impl Message {
-    fn begin_anew(&mut self) {
+    fn restart(&mut self) {
         self.next = 0;
         self.flying.clear();
         self.missing.clear();
     }
 
-    fn name(&self) -> Name {
+    fn name(&self) -> Fingerprint {
         (self.whole.src, self.whole.dst, self.whole.checksum)
     }
 
     fn flying_bytes(&self) -> usize {
-        let lengths = (self.flying.iter()).map(|flying| length(&self.whole, flying.place));
+        let lengths = (self.flying.iter()).map(|flying| length(&self.whole, flying.index));
         lengths.sum()
     }
 }
 
-/// How many bytes the fragment at this place has.
-fn length(whole: &Fragment, place: u32) -> usize {
-    let offset = place * u32::from(whole.size);
+/// Returns the payload length of the fragment with this index.
+fn length(whole: &Fragment, index: u32) -> usize {
+    let offset = index * u32::from(whole.size);
     (whole.total - offset).min(u32::from(whole.size)) as usize
 }
 
@@ -453,20 +455,19 @@ mod tests {
 
     const FRAGMENT: usize = 1000;
 
-    /// The numbers of the messages whose fragments go out, while each fragment is acknowledged at
-    /// once.
+    /// Returns the message number of each fragment in sending order, acknowledging each at once.
     fn order(lengths: &[(usize, u64)]) -> Vec<u64> {
         let limits = Limits {
             cluster: 1,
             fragment: FRAGMENT as u16,
             window: 4 * FRAGMENT,
             kept: 1 << 24,
-            patience: Duration::from_secs(4),
+            timeout: Duration::from_secs(4),
             repeat: Duration::from_secs(1),
         };
-        let mut large = Large::new(limits, 7);
+        let mut large = Fragmenter::new(limits, 7);
         let (begun, to) = (Instant::now(), "127.0.0.1:1".parse().unwrap());
-        let counters = Tally::default();
+        let counters = AtomicCounters::default();
         let mut sent = VecDeque::new();
         for (number, (length, after)) in lengths.iter().enumerate() {
             let (ids, bytes) = ((Id::from(1), Id::from(2)), vec![number as u8; *length]);
@@ -494,7 +495,7 @@ mod tests {
     fn a_short_message_does_not_wait_for_long_ones() {
         let order = order(&[(1 << 20, 0), (1 << 20, 1), (5 * FRAGMENT, 2), (2 * FRAGMENT, 3)]);
         let last = |number| order.iter().rposition(|of| *of == number).unwrap();
-        // Behind what was under way already; and the second short one behind the first.
+        // The short messages wait only for fragments already in flight, and keep their order.
         assert!(last(2) < 20 && last(2) < last(3) && last(3) < 20, "{}, {}", last(2), last(3));
         assert!(last(0) < last(1));
         assert_eq!(order.len(), 2 * (1_usize << 20).div_ceil(FRAGMENT) + 7);
@@ -513,32 +514,32 @@ mod tests {
             fragment: FRAGMENT as u16,
             window: 64 * FRAGMENT,
             kept: 100 * FRAGMENT,
-            patience: Duration::from_secs(4),
+            timeout: Duration::from_secs(4),
             repeat: Duration::from_millis(20),
         }
     }
 
-    /// What goes out of large messages: which place of which message, and to whom.
+    /// The sent fragments: message number, fragment index and destination.
     #[derive(Default)]
     struct Out(Vec<(u64, u32, SocketAddr)>);
 
     impl Out {
         fn send(&mut self, datagram: &mut [u8], to: SocketAddr) {
             let (fragment, _) = Fragment::read(&datagram[wire::HEADER..]).unwrap();
-            self.0.push((fragment.number, fragment.place, to));
+            self.0.push((fragment.number, fragment.index, to));
         }
     }
 
     #[test]
     fn a_lost_fragment_is_repeated_while_other_messages_arrive() {
-        let (mut large, counters) = (Large::new(limits(), 7), Tally::default());
+        let (mut large, counters) = (Fragmenter::new(limits(), 7), AtomicCounters::default());
         let (begun, to) = (Instant::now(), "127.0.0.1:1".parse().unwrap());
         let (mut out, ids) = (Out::default(), (Id::from(1), Id::from(2)));
         large.start(to, ids, vec![0; 2 * FRAGMENT], begun, &counters, &mut |it, to| {
             out.send(it, to)
         });
         assert_eq!(out.0.len(), 2);
-        // Neither of them arrives. Every 15 ms another message does.
+        // The first message's fragments are lost, while another message arrives every 15 ms.
         for number in 1..=40 {
             let now = begun + Duration::from_millis(15) * number as u32;
             let mut send = |it: &mut [u8], to| out.send(it, to);
@@ -552,10 +553,10 @@ mod tests {
         assert!(of_first.count() >= 4, "{:?}", out.0);
     }
 
-    /// A peer takes 60 ms for each fragment, and the shortest silence is 20 ms.
+    /// The peer takes 60 ms per fragment, and the minimum retransmission timeout is 20 ms.
     #[test]
     fn a_slow_peer_does_not_get_everything_twice() {
-        let (mut large, counters) = (Large::new(limits(), 7), Tally::default());
+        let (mut large, counters) = (Fragmenter::new(limits(), 7), AtomicCounters::default());
         let (begun, to) = (Instant::now(), "127.0.0.1:1".parse().unwrap());
         let (mut out, (src, dst)) = (Out::default(), (Id::from(1), Id::from(2)));
         for number in 0..100_u64 {
@@ -575,37 +576,37 @@ mod tests {
 
     #[test]
     fn a_peer_that_begins_anew_gets_all_of_a_message() {
-        let (mut large, counters) = (Large::new(limits(), 7), Tally::default());
+        let (mut large, counters) = (Fragmenter::new(limits(), 7), AtomicCounters::default());
         let (now, to) = (Instant::now(), "127.0.0.1:1".parse().unwrap());
         let (mut out, (src, dst)) = (Out::default(), (Id::from(1), Id::from(2)));
         let mut send = |it: &mut [u8], to| out.send(it, to);
         large.start(to, (src, dst), vec![0; 3 * FRAGMENT], now, &counters, &mut send);
         let half = Acknowledgement { src, dst, nonce: 7, number: 0, below: 2, bitmap: &[] };
         large.acknowledged(to, &half, now, &counters, &mut send);
-        large.begin_anew(to);
+        large.restart(to);
         large.tick(now, &counters, &mut send);
-        let places: Vec<_> = out.0.iter().map(|(_, place, _)| *place).collect();
-        assert_eq!(places, [0, 1, 2, 0, 1, 2]);
+        let indexes: Vec<_> = out.0.iter().map(|(_, index, _)| *index).collect();
+        assert_eq!(indexes, [0, 1, 2, 0, 1, 2]);
     }
 
     #[test]
     fn a_message_whose_fragments_are_too_long_begins_again() {
-        let (mut large, counters) = (Large::new(limits(), 7), Tally::default());
+        let (mut large, counters) = (Fragmenter::new(limits(), 7), AtomicCounters::default());
         let (now, to) = (Instant::now(), "127.0.0.1:1".parse().unwrap());
         let (mut out, ids) = (Out::default(), (Id::from(1), Id::from(2)));
         let mut send = |it: &mut [u8], to| out.send(it, to);
         large.start(to, ids, vec![0; 2 * FRAGMENT], now, &counters, &mut send);
-        large.fit(to, FRAGMENT_HEADER + 700, usize::MAX);
+        large.set_limits(to, FRAGMENT_HEADER + 700, usize::MAX);
         large.tick(now, &counters, &mut send);
-        let sent: Vec<_> = out.0.iter().map(|(number, place, _)| (*number, *place)).collect();
+        let sent: Vec<_> = out.0.iter().map(|(number, index, _)| (*number, *index)).collect();
         assert_eq!(sent, [(0, 0), (0, 1), (1, 0), (1, 1), (1, 2)]);
     }
 
     #[test]
     fn a_peer_that_is_down_leaves_room_for_others() {
-        // As much as the one that is down would be sent in these three seconds.
+        // Three seconds of messages to the dead peer would fill this buffer.
         let limits = Limits { kept: 400 * FRAGMENT, ..limits() };
-        let (mut large, counters) = (Large::new(limits, 7), Tally::default());
+        let (mut large, counters) = (Fragmenter::new(limits, 7), AtomicCounters::default());
         let now = Instant::now();
         let late = now + Duration::from_secs(3);
         let [down, up] = ["127.0.0.1:1", "127.0.0.1:2"].map(|at| at.parse().unwrap());

@@ -1,0 +1,391 @@
+//! The event loop. The documentation of [`driver`](super) explains the steps of an iteration.
+
+use std::borrow::Cow;
+use std::collections::VecDeque;
+use std::io::Write;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::{Poll, Waker};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use stateright::actor::{Actor, Out};
+
+use super::commits::Commits;
+use super::inbox::{Shared, Waiting};
+use super::iteration::{Held, Iteration, Outgoing};
+use super::observe::{Event, Observer, Step};
+use super::scheduler::{POLL_INTERVAL, Scheduler};
+use super::shaper::is_repeated;
+use super::slot::{ActorSlot, Alarm};
+use super::{AtomicCounters, Counters, DriverError, Outbox, message_of};
+use crate::clock::Clock;
+
+/// Maximum sleep while a timer is set. A suspended machine pauses sleeps, but not deadlines.
+const MAX_SLEEP: Duration = Duration::from_secs(1);
+
+/// How long a save that no message waits for is delayed, to share a sync with later ones.
+const SAVE_DELAY: Duration = Duration::from_millis(5);
+
+/// With more messages than this waiting for commits, the loop blocks on the disk.
+const MAX_HELD: usize = 1 << 16;
+
+/// When to call [`Loop::turn`] again.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum Next {
+    /// There is more work: yield to other tasks, and call again.
+    Now,
+    /// Wait until [`Loop::poll_ready`] is ready, or this timeout has passed.
+    Wait(Option<Duration>),
+    /// All actors have stopped.
+    Ended,
+}
+
+/// A driver's event loop, created by [`Driver::start`](super::Driver::start). Its owner calls
+/// [`turn`](Self::turn) repeatedly, on any thread.
+pub struct Loop<A: Actor + 'static, O> {
+    pub(super) slots: Vec<ActorSlot<A>>,
+    pub(super) iteration: Iteration<A>,
+    pub(super) held: Held<A::Msg>,
+    pub(super) inbox: Arc<Shared<A::Msg>>,
+    pub(super) stopped: Vec<bool>,
+    pub(super) clock: Box<dyn Clock>,
+    pub(super) batch: usize,
+    pub(super) observer: Option<Box<dyn Observer<A>>>,
+    pub(super) trace: Option<Box<dyn Write + Send>>,
+    /// Encoded steps that are not yet written to `trace`.
+    pub(super) steps: Vec<u8>,
+    pub(super) commits: Arc<Commits<A::Storage>>,
+    pub(super) disk: Option<JoinHandle<()>>,
+    pub(super) outbox: O,
+    pub(super) counters: Arc<AtomicCounters>,
+    /// An optional scheduler that chooses each step.
+    pub(super) scheduler: Option<Box<dyn Scheduler>>,
+    /// Messages that the scheduler may deliver.
+    pub(super) in_flight: Vec<Waiting<A::Msg>>,
+    /// The actors' loaded storages; empty once they have started.
+    pub(super) storages: Vec<Option<A::Storage>>,
+}
+
+impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
+    /// Runs one iteration of the loop. The first one starts the actors.
+    ///
+    /// # Errors
+    /// If a failure has stopped the actors. This iteration's messages are not sent.
+    pub fn turn(&mut self) -> Result<Next, DriverError> {
+        let ended = self.try_turn();
+        if !matches!(ended, Ok(Next::Now | Next::Wait(_))) {
+            self.end();
+        }
+        ended
+    }
+
+    /// Checks whether the loop has work. If not, `waker` is called when it has.
+    pub fn poll_ready(&mut self, waker: &Waker) -> Poll<()> {
+        if self.inbox.is_ready(waker) { Poll::Ready(()) } else { Poll::Pending }
+    }
+
+    /// Returns the driver's activity counters.
+    pub fn counters(&self) -> Counters {
+        self.counters.read(self.inbox.lost())
+    }
+
+    fn try_turn(&mut self) -> Result<Next, DriverError> {
+        if !self.storages.is_empty() {
+            if self.scheduler.as_mut().is_some_and(|scheduler| !scheduler.may_start()) {
+                return Ok(Next::Wait(Some(POLL_INTERVAL)));
+            }
+            self.start()?;
+        }
+        // Release first, so that messages between local actors are ahead of the new batch.
+        self.release();
+        self.inbox.take(&mut self.iteration.queue, self.batch, &mut self.stopped);
+        self.end_stopped();
+        if self.slots.iter().all(|slot| slot.state.is_none()) {
+            self.submit_and_send(true)?;
+            self.wait_durable()?;
+            self.outbox.flush();
+            return Ok(Next::Ended);
+        }
+        // Read the clock only after taking the batch: leases rely on this order.
+        let now = self.clock.now();
+        if let Some(mut scheduler) = self.scheduler.take() {
+            self.guarded(|this| this.run_scheduled(&mut *scheduler, now))?;
+            self.scheduler = Some(scheduler);
+            return Ok(Next::Wait(Some(POLL_INTERVAL)));
+        }
+        self.guarded(|this| {
+            let fired = this.fire(now);
+            let steps = fired + this.deliver(now)?;
+            this.count_turn(steps);
+            Ok(())
+        })?;
+        let is_lazy = now.saturating_sub(self.iteration.since) < SAVE_DELAY;
+        self.submit_and_send(!is_lazy)?;
+        self.outbox.flush();
+        if self.held.count > MAX_HELD {
+            self.wait_durable()?;
+        }
+        if let Some(failed) = self.commits.failure() {
+            return Err(failed);
+        }
+        if !self.iteration.queue.is_empty() || self.commits.durable() > self.iteration.durable {
+            return Ok(Next::Now);
+        }
+        Ok(Next::Wait(self.sleep_time()))
+    }
+
+    /// Starts the actors, and syncs their first saves before any message is sent or handled.
+    fn start(&mut self) -> Result<(), DriverError> {
+        let now = self.clock.now();
+        let storages = std::mem::take(&mut self.storages);
+        self.iteration.at_barrier = true;
+        self.guarded(|this| {
+            for (index, storage) in storages.into_iter().enumerate() {
+                let slot = &mut this.slots[index];
+                let mut out = Out::new();
+                let state = slot.actor.on_start(slot.id, &storage, &mut out);
+                slot.state = Some(Cow::Owned(state));
+                this.observe(index, &Event::Start { storage }, &out, now);
+                this.slots[index].interpret(out, now, &mut this.iteration);
+                this.count_turn(1);
+            }
+            Ok(())
+        })?;
+        self.iteration.at_barrier = false;
+        self.submit_and_sync()
+    }
+
+    /// Runs handlers. A panic becomes an error, and discards the iteration's output except its
+    /// trace.
+    fn guarded(
+        &mut self,
+        handlers: impl FnOnce(&mut Self) -> Result<(), DriverError>,
+    ) -> Result<(), DriverError> {
+        // This is unwind safe, because the actors' state is never used after a panic.
+        catch_unwind(AssertUnwindSafe(|| handlers(self))).unwrap_or_else(|panic| {
+            self.iteration.saves.clear();
+            self.iteration.outgoing.clear();
+            self.iteration.queue.clear();
+            self.write_trace()?;
+            Err(DriverError::Panicked { place: "a handler", what: message_of(&*panic) })
+        })
+    }
+
+    /// Drops the state and timers of actors that were asked to stop.
+    fn end_stopped(&mut self) {
+        for (slot, stopped) in self.slots.iter_mut().zip(&self.stopped) {
+            if *stopped && slot.state.is_some() {
+                slot.state = None;
+                slot.deadlines.clear();
+            }
+        }
+    }
+
+    /// Fires all due timers, and returns their number.
+    fn fire(&mut self, now: Duration) -> u64 {
+        let mut fired = 0;
+        for index in 0..self.slots.len() {
+            let mark = self.slots[index].deadlines.mark();
+            while let Some(alarm) = self.slots[index].deadlines.take_due(now, mark) {
+                fired += u64::from(self.run_alarm(index, alarm, now));
+            }
+        }
+        fired
+    }
+
+    /// Runs the handler for a timer or random choice. Returns whether one ran.
+    pub(super) fn run_alarm(
+        &mut self,
+        index: usize,
+        alarm: Alarm<A::Timer>,
+        now: Duration,
+    ) -> bool {
+        let slot = &mut self.slots[index];
+        let Some(state) = &mut slot.state else { return false };
+        let mut out = Out::new();
+        let event = match alarm {
+            Alarm::Timer(timer) => {
+                slot.actor.on_timeout(slot.id, state, &timer, &mut out);
+                Event::Timeout { timer }
+            }
+            Alarm::Random(key) => {
+                let Some(random) = slot.choices.remove(&key) else { return false };
+                slot.actor.on_random(slot.id, state, &random, &mut out);
+                Event::Random { random }
+            }
+        };
+        self.observe(index, &event, &out, now);
+        self.slots[index].interpret(out, now, &mut self.iteration);
+        true
+    }
+
+    /// Handles queued messages up to the batch limit or a barrier. Returns the number of steps.
+    fn deliver(&mut self, now: Duration) -> Result<u64, DriverError> {
+        let mut steps = 0;
+        self.slots.iter_mut().for_each(|slot| slot.deferred.close());
+        while steps < self.batch as u64
+            && let Some(waiting) = self.next_message(now)
+        {
+            let actor = &self.slots[waiting.index].actor;
+            if !(self.iteration.releases.barrier)(actor, &waiting.msg) {
+                steps += u64::from(self.handle(waiting, now));
+                continue;
+            }
+            self.submit_and_sync()?;
+            self.iteration.at_barrier = true;
+            steps += u64::from(self.handle(waiting, now));
+            self.iteration.at_barrier = false;
+            self.submit_and_sync()?;
+            break; // the syncs took time, so the clock must be read again
+        }
+        Ok(steps)
+    }
+
+    /// Returns the next message that the [shaper](super::Shaper) lets pass.
+    fn next_message(&mut self, now: Duration) -> Option<Waiting<A::Msg>> {
+        let Iteration { shaper, queue, .. } = &mut self.iteration;
+        let Some(shaper) = shaper.as_deref() else { return queue.pop_front() };
+        loop {
+            for ActorSlot { id, state, deferred, .. } in &mut self.slots {
+                deferred.release(shaper, (*id, state.as_deref()), queue, now);
+            }
+            let waiting = queue.pop_front()?;
+            let ActorSlot { id, state, deferred, .. } = &mut self.slots[waiting.index];
+            let admitted = deferred.admit(shaper, (*id, state.as_deref()), waiting, now);
+            if let Some(waiting) = admitted.filter(|it| !is_repeated(shaper, it, queue)) {
+                return Some(waiting);
+            }
+        }
+    }
+
+    /// Handles a message. Returns `false` if its actor has stopped.
+    pub(super) fn handle(
+        &mut self,
+        Waiting { index, src, msg, .. }: Waiting<A::Msg>,
+        now: Duration,
+    ) -> bool {
+        let slot = &mut self.slots[index];
+        let Some(state) = &mut slot.state else { return false };
+        let mut out = Out::new();
+        let observer = self.observer.as_ref().filter(|observer| observer.wants(&msg));
+        let event = observer.map(|_| Event::Deliver { src, msg: msg.clone() });
+        slot.actor.on_msg(slot.id, state, src, msg, &mut out);
+        if let Some(event) = event {
+            self.observe(index, &event, &out, now);
+        }
+        self.slots[index].interpret(out, now, &mut self.iteration);
+        true
+    }
+
+    fn observe(&mut self, index: usize, event: &Event<A>, out: &Out<A>, now: Duration) {
+        let ActorSlot { id, state, .. } = &self.slots[index];
+        if let (Some(observer), Some(state)) = (&mut self.observer, state) {
+            let step = Step { id: *id, now, event, state, out };
+            observer.step(step, &mut self.steps);
+        }
+    }
+
+    /// Submits the pending saves if a message waits for them or `hurry` is set. Sends the messages
+    /// that need no commit, and holds the others.
+    fn submit_and_send(&mut self, hurry: bool) -> Result<(), DriverError> {
+        self.write_trace()?;
+        let iteration = &mut self.iteration;
+        if !iteration.saves.is_empty() && (iteration.urgent || hurry) {
+            self.commits.submit(iteration.commit, &mut iteration.saves);
+            iteration.commit += 1;
+            iteration.urgent = false;
+        }
+        let mut released = 0;
+        for outgoing in iteration.outgoing.drain(..) {
+            if outgoing.after <= iteration.durable {
+                self.outbox.send(outgoing.src, outgoing.dst, outgoing.msg);
+                released += 1;
+            } else {
+                self.held.keep(outgoing);
+            }
+        }
+        self.counters.released.fetch_add(released, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Releases the messages whose commits are now durable, to the local queue or the outbox.
+    fn release(&mut self) {
+        let (iteration, outbox, mut released) = (&mut self.iteration, &mut self.outbox, 0);
+        iteration.durable = self.commits.durable();
+        self.held.release(iteration.durable, |Outgoing { src, dst, msg, .. }| {
+            released += 1;
+            match iteration.index(dst) {
+                Some(index) => iteration.queue.push_back(Waiting { index, src, msg, bytes: 0 }),
+                None => outbox.send(src, dst, msg),
+            }
+        });
+        self.counters.released.fetch_add(released, Ordering::Relaxed);
+    }
+
+    /// Submits the pending saves, and waits until they are durable.
+    pub(super) fn submit_and_sync(&mut self) -> Result<(), DriverError> {
+        self.submit_and_send(true)?;
+        self.wait_durable()
+    }
+
+    /// Waits until all submitted saves are durable, and releases their messages.
+    fn wait_durable(&mut self) -> Result<(), DriverError> {
+        if !self.commits.wait(self.iteration.commit - 1) {
+            return Err(self.commits.failure().unwrap_or(DriverError::Ended));
+        }
+        self.release();
+        Ok(())
+    }
+
+    fn write_trace(&mut self) -> Result<(), DriverError> {
+        if let Some(trace) = &mut self.trace
+            && !self.steps.is_empty()
+        {
+            trace
+                .write_all(&self.steps)
+                .and_then(|()| trace.flush())
+                .map_err(DriverError::Trace)?;
+        }
+        self.steps.clear();
+        Ok(())
+    }
+
+    pub(super) fn count_turn(&self, steps: u64) {
+        if steps > 0 {
+            self.counters.steps.fetch_add(steps, Ordering::Relaxed);
+            self.counters.batches.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns how long the loop may sleep before a timer, save or deferred message is due.
+    fn sleep_time(&self) -> Option<Duration> {
+        let saves = (!self.iteration.saves.is_empty()).then(|| self.iteration.since + SAVE_DELAY);
+        let due = self.slots.iter().flat_map(|slot| [slot.deadlines.next(), slot.deferred.due()]);
+        let next = due.flatten().chain(saves).min()?;
+        Some(next.saturating_sub(self.clock.now()).min(MAX_SLEEP))
+    }
+
+    /// Shuts down: closes the inbox, finishes the submitted commits, and sends their messages.
+    fn end(&mut self) {
+        self.inbox.close();
+        if self.commits.wait(self.iteration.commit - 1) {
+            self.release();
+            self.outbox.flush();
+        }
+        self.commits.close();
+        if let Some(disk) = self.disk.take() {
+            // The disk thread reports its own panics.
+            let _ = disk.join();
+        }
+        self.iteration.queue = VecDeque::new();
+    }
+}
+
+impl<A: Actor + 'static, O> Drop for Loop<A, O> {
+    fn drop(&mut self) {
+        self.inbox.close();
+        self.commits.close();
+    }
+}
