@@ -1,0 +1,525 @@
+//! Chain replication with crashes, view changes, learners and reads at every member.
+//!
+//! A *view* lists the members from head to tail. The head appends an entry, and sends it on before
+//! its own disk has it. `Durable` then passes down the chain, from each replica whose disk has the
+//! entry. So when the tail commits, every disk has it, and any member can become the head.
+//!
+//! A head that crashes may forget an entry that others have, so each start of a head begins a
+//! *term*. Only a different entry of a newer term replaces an entry. A node joins as a *learner*:
+//! it copies the tail's rows, and commits in its place once the tail has *handed over*.
+//!
+//! This assumes the claims of the [coordinators](crate::coordinators). Rows and clients are left
+//! out. [`logic`](crate::logic) explains the notation.
+
+pub(crate) mod proof;
+
+use crate::logic::*;
+
+/// # Claims
+///
+/// Each is about the `watched` index of the log, which stands for every index.
+impl State {
+    /// All replicas apply the same entry.
+    pub fn one_entry_an_index(&self, entry: Entry, other: Entry) -> bool {
+        implies(self.applied[entry] && self.applied[other], entry == other)
+    }
+
+    /// An applied entry is on the disk of every member of the newest view.
+    pub fn on_every_disk(&self, node: Node, entry: Entry) -> bool {
+        let index = self.watched;
+        let is_logged = index <= self.disk_last[node] && self.disk_log[(node, index)] == entry;
+        let is_stored = index <= self.disk_committed[node] || is_logged;
+        implies(self.applied[entry] && self.is_member(self.newest, node), is_stored)
+    }
+
+    /// A node that may read a key has applied each write of it that any replica has applied.
+    pub fn reads_miss_nothing(&self, node: Node, key: Key, entry: Entry) -> bool {
+        let is_written = self.applied[entry] && self.touches[(entry, key)];
+        implies(is_written && self.may_read(node, key), self.watched <= self.committed[node])
+    }
+
+    /// A node that may read shows nothing that is not committed.
+    pub fn reads_invent_nothing(&self, node: Node, key: Key) -> bool {
+        let is_shown = self.watched <= self.committed[node] && self.may_read(node, key);
+        implies(is_shown, self.any(|entry: Entry| self.applied[entry]))
+    }
+}
+
+sorts! {
+    /// A replica.
+    Node: Eq,
+    /// The content of a log entry.
+    Entry: Eq,
+    /// A key of the store.
+    Key: Eq,
+    /// The number of a view.
+    Epoch: Ord,
+    /// One start of one head. Zero means none.
+    Term: Ord,
+    /// A position in the log. Entries begin after zero.
+    Index: Ord,
+    /// A position in the chain. The head has zero.
+    Position: Ord,
+    /// One state transfer from a tail to a learner, which may last several epochs.
+    Transfer: Ord,
+}
+
+/// The views, the replicas, and all messages sent so far.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub struct State {
+    /// The order of the nodes in each view.
+    pub position: Given<Map<(Epoch, Node), Position>>,
+    /// The tail's position. Nodes beyond it are no members.
+    pub end: Given<Map<Epoch, Position>>,
+    /// The learner of each view, if it has one.
+    pub learner: Given<Map<(Epoch, Node), bool>>,
+    /// The transfer that each view belongs to.
+    pub transfer: Given<Map<Epoch, Transfer>>,
+    /// Whether the view cannot lose a member, not even a dead head.
+    pub at_min_copies: Given<Map<Epoch, bool>>,
+    /// The epoch of each term.
+    pub epoch_of: Given<Map<Term, Epoch>>,
+    /// The terms that a tail begins in place of a dead head.
+    pub is_final: Given<Map<Term, bool>>,
+    /// The keys that each entry writes.
+    pub touches: Given<Map<(Entry, Key), bool>>,
+
+    /// The installed view. It survives a crash.
+    pub epoch: Local<Map<Node, Epoch>>,
+    /// Whether this tail has left committing to its learner. It survives a crash.
+    pub handed_over: Local<Map<Node, bool>>,
+    /// The newest known term of the installed view.
+    pub term: Local<Map<Node, Term>>,
+    /// The log. Only the entries after `committed` and up to `last` count: they are *pending*.
+    pub log: Local<Map<(Node, Index), Entry>>,
+    /// The end of the log.
+    pub last: Local<Map<Node, Index>>,
+    /// The highest applied index.
+    pub committed: Local<Map<Node, Index>>,
+    /// The highest index known to match the head's log in this term.
+    pub matched: Local<Map<Node, Index>>,
+    /// The highest index that may have been committed without this tail knowing it.
+    pub doubt: Local<Map<Node, Index>>,
+    /// `term` at the last sync.
+    pub disk_term: Local<Map<Node, Term>>,
+    /// `log` at the last sync.
+    pub disk_log: Local<Map<(Node, Index), Entry>>,
+    /// `last` at the last sync.
+    pub disk_last: Local<Map<Node, Index>>,
+    /// `committed` at the last sync.
+    pub disk_committed: Local<Map<Node, Index>>,
+
+    /// `Install`: the newest decided view.
+    pub newest: Sent<Epoch>,
+    /// The announced terms.
+    pub begun: Sent<Map<Term, bool>>,
+    /// The end of the log with which a term began.
+    pub base: Payload<Map<Term, Index>>,
+    /// `Update`.
+    pub update: Sent<Map<(Term, Index, Entry), bool>>,
+    /// The terms whose updates the tail passes on to the learner.
+    pub forwarded: Sent<Map<Term, bool>>,
+    /// `Durable` from a node to itself, which arrives after its sync.
+    pub synced: Sent<Map<(Term, Node), Index>>,
+    /// `Durable` from another node, by receiver.
+    pub durable: Sent<Map<(Term, Node), Index>>,
+    /// `Ack`, by receiver.
+    pub ack: Sent<Map<(Epoch, Node), Index>>,
+    /// `Rows`, `Changes` and `Resumed`: the tail's data as of an index.
+    pub rows: Sent<Map<Transfer, Index>>,
+    /// Whether the learner has sent any `Caught`.
+    pub reported: Sent<Map<Transfer, bool>>,
+    /// `Caught`: how far the learner has come.
+    pub caught: Sent<Map<Transfer, Index>>,
+    /// `Ready`: the learner may become a member.
+    pub ready: Sent<Map<Transfer, bool>>,
+
+    /// The index that the claims are about.
+    pub watched: Arbitrary<Index>,
+    applied: Ghost<Map<Entry, bool>>, // by any replica, ever, at that index
+    passed: Auxiliary<Map<(Term, Node), bool>>,
+    won: Auxiliary<Map<(Term, Node), bool>>,
+    first: Auxiliary<Term>,
+    winner: Auxiliary<Node>,
+    scope: Scope,
+}
+
+/// # Steps of a write
+impl State {
+    /// Logs and sends an entry. Only the head appends, and only at the end, so a term has one
+    /// entry for each index.
+    pub fn append(&mut self, node: Node, index: Index, entry: Entry) -> Step {
+        let term = self.term[node];
+        self.need("head appends", self.is_head(self.epoch[node], node) && term != Term::ZERO)?;
+        self.need("at the end", is_next(self.last[node], index))?;
+        self.log[(node, index)] = entry;
+        self.last[node] = index;
+        self.matched[node] = index;
+        self.update[(term, index, entry)] = true;
+        Ok(())
+    }
+
+    /// Logs the next entry of the node's term, so `matched` covers no gap and no old entry. An
+    /// equal entry cuts nothing off, since what follows may be committed. A learner takes updates
+    /// only through its tail, which keeps outdated terms from it.
+    pub fn take_update(&mut self, node: Node, index: Index, entry: Entry) -> Step {
+        let term = self.term[node];
+        let is_member = self.is_member(self.epoch[node], node);
+        self.need("update of its term", self.update[(term, index, entry)])?;
+        self.need("no gap", is_next(self.matched[node], index))?;
+        self.need("learner follows the tail", is_member || self.forwarded[term])?;
+        let is_new = index > self.last[node] || self.log[(node, index)] != entry;
+        if self.rule("same entry stays", is_new) {
+            self.log[(node, index)] = entry;
+            self.last[node] = index;
+            self.doubt[node] = min(self.doubt[node], self.matched[node]);
+        }
+        self.matched[node] = index;
+        Ok(())
+    }
+
+    /// Writes the node's memory to its disk.
+    pub fn sync(&mut self, node: Node) -> Step {
+        self.flush(node);
+        Ok(())
+    }
+
+    /// Reports that all disks before the receiver have the log up to `index`. A member knows that
+    /// only for its successor, or of what is committed.
+    pub fn send_durable(&mut self, node: Node, to: Node, index: Index) -> Step {
+        let epoch = self.epoch[node];
+        let term = self.term[node];
+        let is_adjacent = is_next(self.position[(epoch, node)], self.position[(epoch, to)]);
+        let is_successor = self.is_member(epoch, to) && is_adjacent
+            || self.learner[(epoch, to)] && self.handed_over[node];
+        let knows = self.rule("to the successor", is_successor) && self.is_durable(node, index)
+            || index <= self.committed[node];
+        let is_active = self.is_member(epoch, node) && term != Term::ZERO;
+        self.need("report the durable", is_active && knows)?;
+        self.durable[(term, to)] = max(self.durable[(term, to)], index);
+        self.note_durable(node, index);
+        Ok(())
+    }
+
+    /// Commits up to `index`. Only at the last replica does "durable" cover every disk. After a
+    /// handover that is the learner, which may already be a member.
+    pub fn commit(&mut self, node: Node, term: Term, index: Index) -> Step {
+        let epoch = self.epoch[node];
+        let is_last = self.is_tail(epoch, node)
+            && self.rule("handover stops the tail", !self.handed_over[node]);
+        self.need("last replica commits", is_last || self.learner[(epoch, node)])?;
+        let is_logged = term == self.term[node] && index <= self.last[node];
+        self.need("commit the durable", is_logged && self.is_durable(node, index))?;
+        self.note_commit(node, index);
+        self.note_applied(node, index);
+        self.advance(node, index);
+        Ok(())
+    }
+
+    /// Reports what is committed, but to no removed node, whose log may hold other entries.
+    pub fn send_ack(&mut self, node: Node, to: Node) -> Step {
+        let epoch = self.epoch[node];
+        let to_view = self.is_member(epoch, to) || self.learner[(epoch, to)];
+        let from_learner = self.learner[(epoch, node)] && self.is_tail(epoch, to);
+        self.need("ack within the view", self.is_member(epoch, node) && to_view || from_learner)?;
+        self.ack[(epoch, to)] = max(self.ack[(epoch, to)], self.committed[node]);
+        Ok(())
+    }
+
+    /// Applies what another replica has committed. A learner's log may not reach that far.
+    pub fn take_ack(&mut self, node: Node, index: Index) -> Step {
+        self.need("acknowledged", index <= self.ack[(self.epoch[node], node)])?;
+        self.need("ack within the log", index <= self.last[node])?;
+        self.note_applied(node, index);
+        self.advance(node, index);
+        Ok(())
+    }
+}
+
+/// # Steps of a failure
+impl State {
+    /// Crashes and starts from the disk. A head needs a new term, since it may have forgotten
+    /// updates that it sent. A tail may have forgotten commits, so its whole log is in doubt.
+    pub fn restart(&mut self, node: Node, term: Term) -> Step {
+        let is_head = self.is_head(self.epoch[node], node);
+        self.need("own term", implies(is_head, self.is_head_term(self.epoch[node], term)))?;
+        self.need("new term", implies(is_head, term > self.term[node]))?;
+        self.term[node] = self.disk_term[node];
+        for index in self.each::<Index>() {
+            self.log[(node, index)] = self.disk_log[(node, index)];
+        }
+        self.last[node] = self.disk_last[node];
+        self.committed[node] = self.disk_committed[node];
+        let doubts = self.has_rule("doubt on start");
+        self.doubt[node] = if doubts { self.last[node] } else { Index::ZERO };
+        self.handed_over[node] &= self.has_rule("handover is durable");
+        self.resume(node, term);
+        Ok(())
+    }
+
+    /// Follows a newer term of the node's view, and drops what that term's head lacked, which
+    /// cannot be committed. Any other term might lack a committed entry. The remaining entries may
+    /// differ from the head's, so they are matched again.
+    pub fn enter_term(&mut self, node: Node, term: Term) -> Step {
+        let committed = self.committed[node];
+        self.need("term of another", self.begun[term] && !self.is_head(self.epoch[node], node))?;
+        self.need("term of this epoch", self.epoch_of[term] == self.epoch[node])?;
+        self.need("newer term", term > self.term[node])?;
+        self.term[node] = term;
+        self.last[node] = max(committed, min(self.last[node], self.base[term]));
+        self.doubt[node] = min(self.doubt[node], self.last[node]);
+        self.matched[node] = if self.has_rule("match again") { committed } else { self.last[node] };
+        Ok(())
+    }
+
+    /// Decides the next view. It may remove and reorder members, which all have every committed
+    /// entry. The only other node that has them is a ready learner.
+    ///
+    /// Not local: the coordinators agree on `newest` by consensus.
+    pub fn decide(&mut self, epoch: Epoch) -> Step {
+        let old = self.newest;
+        let is_ready = self.rule("append when ready", self.ready[self.transfer[old]]);
+        let all_have_data = self.all(|node: Node| {
+            let has_data = self.is_member(old, node) || self.learner[(old, node)] && is_ready;
+            implies(self.is_member(epoch, node), has_data)
+        });
+        self.need("next epoch", is_next(old, epoch))?;
+        self.need("join by learning", all_have_data)?;
+        self.newest = epoch;
+        Ok(())
+    }
+
+    /// Installs any later decided view, which ends the node's part in older ones. A head begins a
+    /// term. A new learner drops its log, which may be outdated. A node doubts its log unless it
+    /// was and stays the one that commits.
+    pub fn install(&mut self, node: Node, epoch: Epoch, term: Term) -> Step {
+        let old = self.epoch[node];
+        let is_head = self.is_head(epoch, node);
+        self.need("newer view", old < epoch)?;
+        self.need("decided view", epoch <= self.newest)?;
+        self.need("own term", implies(is_head, self.is_head_term(epoch, term)))?;
+        self.need("new term", implies(is_head, term > self.term[node]))?;
+        let same_transfer = self.transfer[old] == self.transfer[epoch];
+        if self.learner[(epoch, node)] && !same_transfer && self.has_rule("learner begins empty") {
+            self.committed[node] = Index::ZERO;
+            self.last[node] = Index::ZERO;
+        }
+        let stays_tail = self.is_tail(old, node) && self.is_tail(epoch, node);
+        if (!stays_tail || self.handed_over[node]) && self.has_rule("doubt on install") {
+            self.doubt[node] = self.last[node];
+        }
+        self.handed_over[node] &= self.rule("handover ends", same_transfer);
+        self.epoch[node] = epoch;
+        self.term[node] = Term::ZERO;
+        self.resume(node, term);
+        Ok(())
+    }
+}
+
+/// # Steps of a join
+impl State {
+    /// Sends the tail's committed data. Updates follow only after the handover, when the tail can
+    /// no longer commit other entries in their place.
+    pub fn send_rows(&mut self, node: Node) -> Step {
+        let transfer = self.transfer_of(node);
+        let term = self.term[node];
+        self.need("tail sends rows", self.is_tail(self.epoch[node], node))?;
+        self.rows[transfer] = max(self.rows[transfer], self.committed[node]);
+        let forwards = self.rule("forward after handover", self.handed_over[node]);
+        self.forwarded[term] |= forwards && term != Term::ZERO;
+        Ok(())
+    }
+
+    /// Gives the learner the result of the entries up to `index`, which its tail has committed.
+    pub fn take_rows(&mut self, node: Node, index: Index) -> Step {
+        let is_sent = index <= self.rows[self.transfer_of(node)];
+        self.need("copy what was sent", self.learner[(self.epoch[node], node)] && is_sent)?;
+        self.advance(node, index);
+        Ok(())
+    }
+
+    /// Reports the learner's progress, after a sync, so that a crash cannot undo it.
+    pub fn send_caught(&mut self, node: Node) -> Step {
+        let transfer = self.transfer_of(node);
+        self.need("learner reports", self.learner[(self.epoch[node], node)])?;
+        if self.has_rule("caught waits for the disk") {
+            self.flush(node);
+        }
+        self.reported[transfer] = true;
+        self.caught[transfer] = max(self.caught[transfer], self.matched[node]);
+        Ok(())
+    }
+
+    /// Stops the tail's commits. It has to know, even after a crash, how much the learner needs.
+    /// So it syncs, and ends its doubt first, unless it might wait for a dead head for ever.
+    pub fn hand_over(&mut self, node: Node) -> Step {
+        let epoch = self.epoch[node];
+        self.need("tail hands over", self.is_tail(epoch, node))?;
+        self.need("doubt ends first", self.is_sure(node) || self.at_min_copies[epoch])?;
+        self.handed_over[node] = true;
+        if self.has_rule("handover is a barrier") {
+            self.flush(node);
+        }
+        Ok(())
+    }
+
+    /// Lets the tail send its own log while the head is down. No other node begins a final term,
+    /// so that term too has one entry for each index.
+    pub fn give_up_on_head(&mut self, node: Node, term: Term) -> Step {
+        let epoch = self.epoch[node];
+        let is_final = self.is_final[term] && self.epoch_of[term] == epoch;
+        self.need("tail gives up", self.is_tail(epoch, node) && !self.is_head(epoch, node))?;
+        self.need("final term", is_final && term >= self.term[node])?;
+        self.begin_term(node, term);
+        self.flush(node);
+        Ok(())
+    }
+
+    /// Proposes the learner as a member. It has all that is or may be committed, and after the
+    /// handover nothing more is committed without it.
+    pub fn send_ready(&mut self, node: Node) -> Step {
+        let transfer = self.transfer_of(node);
+        let has_log = self.doubt[node] <= self.caught[transfer];
+        self.need("ready after handover", self.handed_over[node])?;
+        self.need("learner has reported", self.reported[transfer])?;
+        self.need("learner has caught up", self.committed[node] <= self.caught[transfer])?;
+        self.need("learner has the log", implies(self.at_min_copies[self.epoch[node]], has_log))?;
+        self.ready[transfer] = true;
+        Ok(())
+    }
+}
+
+/// # Definitions
+impl State {
+    /// Tells whether a node may answer a read from its committed data. A lease means that no view
+    /// has removed the node, so every committed write has passed through its log. If a pending
+    /// entry writes the key, only the replica that commits knows that it is not yet committed.
+    pub fn may_read(&self, node: Node, key: Key) -> bool {
+        let epoch = self.epoch[node];
+        let has_lease = self.all(|later: Epoch| {
+            implies(epoch <= later && later <= self.newest, self.is_member(later, node))
+        });
+        let is_dirty = self.any(|index: Index| {
+            self.is_pending(node, index) && self.touches[(self.log[(node, index)], key)]
+        });
+        let knows = self.rule("dirty keys at the tail", self.is_tail(epoch, node))
+            && self.rule("no dirty read after handover", !self.handed_over[node])
+            && self.rule("no dirty read in doubt", self.is_sure(node));
+        self.is_member(epoch, node) && self.rule("lease", has_lease) && implies(is_dirty, knows)
+    }
+
+    /// Tells whether the disks from the head to this node have its term's log up to `index`.
+    fn is_durable(&self, node: Node, index: Index) -> bool {
+        let term = self.term[node];
+        let before = self.is_head(self.epoch[node], node) || index <= self.durable[(term, node)];
+        term != Term::ZERO
+            && self.rule("own disk", index <= self.synced[(term, node)])
+            && self.rule("disks before", before)
+    }
+
+    fn resume(&mut self, node: Node, term: Term) {
+        self.matched[node] = self.committed[node];
+        if self.is_head(self.epoch[node], node) {
+            self.begin_term(node, term);
+        }
+        self.flush(node);
+    }
+
+    /// Announces a term, and sends all pending entries again in it.
+    fn begin_term(&mut self, node: Node, term: Term) {
+        self.term[node] = term;
+        self.matched[node] = self.last[node];
+        self.begun[term] = true;
+        self.base[term] = self.last[node];
+        for index in self.each::<Index>() {
+            self.update[(term, index, self.log[(node, index)])] |= self.is_pending(node, index);
+        }
+    }
+
+    fn flush(&mut self, node: Node) {
+        let term = self.term[node];
+        self.disk_term[node] = term;
+        for index in self.each::<Index>() {
+            self.disk_log[(node, index)] = self.log[(node, index)];
+        }
+        self.disk_last[node] = self.last[node];
+        self.disk_committed[node] = self.committed[node];
+        if term != Term::ZERO {
+            self.synced[(term, node)] = max(self.synced[(term, node)], self.matched[node]);
+        }
+    }
+
+    fn advance(&mut self, node: Node, index: Index) {
+        self.committed[node] = max(self.committed[node], index);
+        self.matched[node] = max(self.matched[node], index);
+        self.last[node] = max(self.last[node], index);
+    }
+
+    fn note_applied(&mut self, node: Node, index: Index) {
+        let entry = self.log[(node, self.watched)];
+        self.applied[entry] |= self.committed[node] < self.watched && self.watched <= index;
+    }
+
+    fn is_pending(&self, node: Node, index: Index) -> bool {
+        self.committed[node] < index && index <= self.last[node]
+    }
+
+    fn is_sure(&self, node: Node) -> bool {
+        self.doubt[node] <= self.committed[node]
+    }
+
+    fn is_member(&self, epoch: Epoch, node: Node) -> bool {
+        self.position[(epoch, node)] <= self.end[epoch]
+    }
+
+    fn is_head(&self, epoch: Epoch, node: Node) -> bool {
+        self.position[(epoch, node)] == Position::ZERO
+    }
+
+    fn is_tail(&self, epoch: Epoch, node: Node) -> bool {
+        self.position[(epoch, node)] == self.end[epoch]
+    }
+
+    fn is_head_term(&self, epoch: Epoch, term: Term) -> bool {
+        self.epoch_of[term] == epoch && !self.is_final[term]
+    }
+
+    fn transfer_of(&self, node: Node) -> Transfer {
+        self.transfer[self.epoch[node]]
+    }
+}
+
+/// # Axioms
+impl State {
+    /// Members have different positions. A view has at most one learner, which is no member.
+    pub fn views(&self) -> bool {
+        self.all(|epoch: Epoch, node: Node, other: Node| {
+            let collide = self.position[(epoch, node)] == self.position[(epoch, other)];
+            let learns = self.learner[(epoch, node)];
+            implies(self.is_member(epoch, node) && collide, node == other)
+                && implies(learns && self.learner[(epoch, other)], node == other)
+                && !(learns && self.is_member(epoch, node))
+        })
+    }
+
+    /// A transfer keeps its tail and its learner, and `min-copies` is not lowered during it.
+    pub fn transfers(&self) -> bool {
+        self.all(|old: Epoch, new: Epoch, node: Node| {
+            let same_tail = self.is_tail(old, node) == self.is_tail(new, node);
+            let same_minimum = implies(self.at_min_copies[old], self.at_min_copies[new]);
+            let continues = self.transfer[old] == self.transfer[new]
+                && self.rule("one tail a transfer", same_tail)
+                && self.learner[(old, node)] == self.learner[(new, node)]
+                && self.rule("min-copies stays", same_minimum);
+            implies(old <= new, self.transfer[old] < self.transfer[new] || continues)
+        })
+    }
+
+    /// Terms are ordered by their epochs first. Zero is neither a final term nor an entry's index.
+    pub fn terms(&self) -> bool {
+        let are_ordered = self.all(|old: Term, new: Term| {
+            implies(old <= new, self.epoch_of[old] <= self.epoch_of[new])
+        });
+        self.watched > Index::ZERO && !self.is_final[Term::ZERO] && are_ordered
+    }
+}

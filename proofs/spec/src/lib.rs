@@ -1,0 +1,131 @@
+//! Specifications of Chainring's protocols, which an SMT solver proves at any size.
+//!
+//! Read the source of [`chain`], [`coordinators`], [`ring`] or [`purge`]. rustc compiles each file,
+//! and the build script translates the same file to SMT-LIB. A [`Specification`] proves it, or
+//! makes it a stateright model. **The actors are not yet checked against the specifications.**
+//!
+//! A step is a plain method, and each state has its own sizes:
+//!
+//! ```
+//! use chainring_spec::chain::{Entry, Index, Node, State, Term};
+//! use chainring_spec::logic::Scope;
+//!
+//! let mut state = State::new(Scope::default().with::<Term>(2).with::<Index>(2));
+//! let (node, term, index) = (Node(0), Term(1), Index(1));
+//! state.restart(node, term)?;
+//! state.append(node, index, Entry(0))?;
+//! assert_eq!(state.commit(node, term, index), Err("commit the durable"));
+//! state.sync(node)?;
+//! state.commit(node, term, index)?;
+//! assert_eq!(state.committed[node], index);
+//! # Ok::<(), &str>(())
+//! ```
+//!
+//! The sorts, fields and steps of the four specifications change whenever the protocols do.
+
+pub mod chain;
+pub mod coordinators;
+mod finite;
+pub mod logic;
+mod model;
+mod prove;
+pub mod purge;
+mod query;
+pub mod ring;
+mod runs;
+mod schema;
+mod snapshot;
+mod solver;
+mod systems;
+mod term;
+#[cfg(test)]
+mod tests;
+
+pub use model::{Action, Search, SpecModel};
+pub use prove::{Mutant, Proof};
+pub use snapshot::Snapshot;
+pub use solver::Solver;
+
+/// A specification with its proof and its recorded runs.
+#[derive(Clone, Copy)]
+pub struct Specification {
+    name: &'static str,
+    schema: &'static schema::Schema,
+    runs: &'static str,
+    system: fn(&str) -> Snapshot,
+    /// The system of the stateright model, and the situations that it has to reach.
+    searched: &'static str,
+    reached: &'static str,
+}
+
+static ALL: [Specification; 4] = [
+    Specification {
+        name: "chain",
+        schema: &chain::proof::SCHEMA,
+        runs: include_str!("chain/runs.txt"),
+        system: systems::chain,
+        searched: "nodes=2 entries=2 indexes=1 terms=2 watched=1; members=0,1",
+        reached: "head_forgot_an_entry tail_reads_a_dirty_key",
+    },
+    Specification {
+        name: "coordinators",
+        schema: &coordinators::proof::SCHEMA,
+        runs: include_str!("coordinators/runs.txt"),
+        system: systems::coordinators,
+        searched: "nodes=2 decisions=1 ballots=1 heartbeats=0; group=1; group=0",
+        reached: "lease_outlives_its_granters",
+    },
+    Specification {
+        name: "ring",
+        schema: &ring::proof::SCHEMA,
+        runs: include_str!("ring/runs.txt"),
+        system: systems::ring,
+        searched: "nodes=2 ballots=1 max-ballot=1 watched=1; old=0 new=0; old=0 new=1; old=1 new=1",
+        reached: "read_by_fetched_votes_alone",
+    },
+    Specification {
+        name: "purge",
+        schema: &purge::proof::SCHEMA,
+        runs: include_str!("purge/runs.txt"),
+        system: systems::purge,
+        searched: "nodes=1 ballots=2 watched=1 tombstones=2",
+        reached: "all_have_purged",
+    },
+];
+
+impl Specification {
+    /// Lists the specifications.
+    pub fn all() -> &'static [Specification] {
+        &ALL
+    }
+
+    /// Returns the name of its module.
+    pub fn name(&self) -> &'static str {
+        self.name
+    }
+
+    /// Describes the tiny system of its [model](Self::model).
+    pub fn configuration(&self) -> &'static str {
+        self.searched
+    }
+
+    /// Lists the names of its claims.
+    pub fn claims(&self) -> Vec<&'static str> {
+        self.schema.all(schema::Kind::Claim).iter().map(|claim| claim.name).collect()
+    }
+
+    /// Lists the names of its rules.
+    pub fn rules(&self) -> &'static [&'static str] {
+        self.schema.rules
+    }
+
+    fn rule(&self, name: &str) -> Result<&'static str, String> {
+        self.rules().iter().copied().find(|rule| *rule == name).ok_or_else(|| {
+            format!(
+                "`{}` has no rule `{name}`. Its rules are: {}",
+                self.name,
+                self.rules().join(", ")
+            )
+        })
+    }
+}

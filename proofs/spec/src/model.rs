@@ -1,0 +1,144 @@
+//! One stateright model for all specifications, so that the checker is compiled once.
+
+use crate::Specification;
+use crate::schema::{Function, Kind, split};
+use crate::snapshot::Snapshot;
+use stateright::{Checker, Expectation, Model, Property};
+use std::fmt;
+use std::net::SocketAddr;
+
+/// A specification at a tiny size. Its claims and invariants are `always` properties.
+pub struct SpecModel {
+    pub(crate) start: Snapshot,
+    /// The claims, and the situations that the search has to reach.
+    predicates: Vec<&'static Function>,
+}
+
+/// A step with its arguments.
+#[derive(Clone)]
+pub struct Action {
+    step: &'static Function,
+    args: Vec<u8>,
+}
+
+/// The result of a search.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Search {
+    /// The number of distinct states.
+    pub unique_states: usize,
+    /// Each property's name, and why it fails if it does.
+    pub properties: Vec<(&'static str, Option<String>)>,
+}
+
+impl Specification {
+    /// Returns the model of the system that [`Self::configuration`] describes.
+    pub fn model(&self) -> SpecModel {
+        let mut predicates = self.schema.all(Kind::Claim);
+        for name in split(self.reached, " ") {
+            predicates.push(self.schema.function(name));
+        }
+        SpecModel { start: (self.system)(self.searched), predicates }
+    }
+}
+
+impl SpecModel {
+    /// Visits every state with stateright's checker.
+    pub fn search(self) -> Search {
+        let checker = self.checker().spawn_bfs().join();
+        let mut properties = Vec::new();
+        for Property { name, expectation, .. } in checker.model().properties() {
+            let failure = match (expectation, checker.discovery(name)) {
+                (Expectation::Always, Some(path)) => {
+                    Some(format!("is violated after {:#?}", path.into_actions()))
+                }
+                (Expectation::Sometimes, None) => Some("is never reached".to_string()),
+                _ => None,
+            };
+            properties.push((name, failure));
+        }
+        Search { unique_states: checker.unique_state_count(), properties }
+    }
+
+    /// Serves stateright's Explorer until the process ends. Panics if the address is taken.
+    pub fn serve(self, addr: SocketAddr, max_states: usize) {
+        self.checker().target_state_count(max_states).serve(addr);
+    }
+
+    fn holds<const N: usize>(&self, state: &Snapshot) -> bool {
+        state.machine().holds(self.predicates[N])
+    }
+}
+
+impl Model for SpecModel {
+    type State = Snapshot;
+    type Action = Action;
+
+    fn init_states(&self) -> Vec<Snapshot> {
+        vec![self.start.clone()]
+    }
+
+    /// Lists one action for each other state that a kind of step can lead to.
+    fn actions(&self, state: &Snapshot, actions: &mut Vec<Action>) {
+        let mut machine = state.machine();
+        for step in state.schema.all(Kind::Step) {
+            let mut seen = Vec::new();
+            state.scope.every(step.sorts, &mut |args| {
+                let next = machine.take(step, args).ok().map(|()| machine.save());
+                if let Some(next) = next.filter(|next| *next != state.cells) {
+                    machine.load(&state.cells);
+                    if !seen.contains(&next) {
+                        seen.push(next);
+                        actions.push(Action { step, args: args.to_vec() });
+                    }
+                }
+                true
+            });
+        }
+    }
+
+    fn next_state(&self, state: &Snapshot, action: Action) -> Option<Snapshot> {
+        let mut machine = state.machine();
+        machine.take(action.step, &action.args).ok()?;
+        Some(Snapshot::of(state.schema, &mut *machine))
+    }
+
+    fn format_step(&self, state: &Snapshot, action: Action) -> Option<String> {
+        Some(self.next_state(state, action)?.changes(&state.cells))
+    }
+
+    fn properties(&self) -> Vec<Property<Self>> {
+        // A property is a plain function, so it can know its predicate only by position.
+        let conditions = [
+            Self::holds::<0>,
+            Self::holds::<1>,
+            Self::holds::<2>,
+            Self::holds::<3>,
+            Self::holds::<4>,
+            Self::holds::<5>,
+            Self::holds::<6>,
+            Self::holds::<7>,
+        ];
+        let invariants = |_: &Self, state: &Snapshot| state.violated(Kind::Invariant).is_none();
+        let mut properties = vec![Property::always("invariants", invariants)];
+        for (n, predicate) in self.predicates.iter().enumerate() {
+            properties.push(match predicate.kind {
+                Kind::Situation => Property::sometimes(predicate.name, conditions[n]),
+                _ => Property::always(predicate.name, conditions[n]),
+            });
+        }
+        properties
+    }
+}
+
+impl PartialEq for Action {
+    fn eq(&self, other: &Self) -> bool {
+        std::ptr::eq(self.step, other.step) && self.args == other.args
+    }
+}
+
+impl fmt::Debug for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.step.show(&self.args))
+    }
+}

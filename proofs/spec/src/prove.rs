@@ -1,0 +1,163 @@
+//! Runs the proof of a specification, and checks that it fails for the mutants.
+
+use crate::query::{Obligation, Query, Theory};
+use crate::runs::Record;
+use crate::schema::{Kind, split};
+use crate::solver::{Answer, Seek, Solver};
+use crate::{Specification, finite};
+use std::fmt;
+
+/// The result of a proof.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum Proof {
+    /// The claims hold at any size, by this many queries, and the axioms have a model.
+    Proved(usize),
+    /// The first query that failed, with a small state if the solver found one.
+    Failed(String),
+}
+
+/// The result of dropping one rule. Each variant has a sentence for the user.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum Mutant {
+    /// A recorded run breaks a claim, and the solver refutes a query.
+    Unsafe(String),
+    /// The solver refutes a query, but no run is known that breaks a claim.
+    Unproved(String),
+    /// The rule is listed as not needed, and the proof passes without it.
+    NotNeeded(String),
+    /// The rule is not listed, or what is listed could not be confirmed.
+    Failed(String),
+}
+
+impl fmt::Display for Proof {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Proof::Proved(queries) => write!(f, "proved by {queries} queries"),
+            Proof::Failed(why) => f.write_str(why),
+        }
+    }
+}
+
+impl fmt::Display for Mutant {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Mutant::Unsafe(why) | Mutant::Failed(why) => f.write_str(why),
+            Mutant::Unproved(why) => write!(f, "no failing run is known, but {why}"),
+            Mutant::NotNeeded(why) => write!(f, "not needed, because {why}"),
+        }
+    }
+}
+
+impl Specification {
+    /// Proves the claims, perhaps `without` one rule. An error means that there is no verdict.
+    pub fn prove(&self, solver: Solver, without: Option<&str>) -> Result<Proof, String> {
+        let theory = Theory::new(self.schema, without.map(|rule| self.rule(rule)).transpose()?);
+        if !finite::satisfies(solver, &theory, &theory.axioms(), &(self.system)(self.searched))? {
+            return Ok(Proof::Failed(format!("the axioms do not hold of `{}`", self.searched)));
+        }
+        let mut queries = 0;
+        for obligation in Obligation::all(self.schema) {
+            let Some(query) = theory.query(obligation) else { continue };
+            let answer = solver.check(&theory.script(&query), "", Seek::Proof)?;
+            if answer != Answer::Unsat {
+                let why = explain(solver, &theory, obligation, &query)?.unwrap_or_else(|| {
+                    let verdict = if answer == Answer::Unknown { "unknown" } else { "sat" };
+                    format!("The solver answers `{verdict}`, and finds no small state.")
+                });
+                return Ok(Proof::Failed(format!("it is not proved that {obligation}.\n{why}")));
+            }
+            queries += 1;
+        }
+        Ok(Proof::Proved(queries))
+    }
+
+    /// Drops a rule, and confirms what the recorded runs say about it.
+    pub fn mutant(&self, solver: Solver, rule: &str) -> Result<Mutant, String> {
+        let theory = Theory::new(self.schema, Some(self.rule(rule)?));
+        let is_its = |it: &Record| it.get("without").as_deref() == Some(rule);
+        let Some(record) = Record::all(self).into_iter().find(is_its) else {
+            return Ok(Mutant::Failed("it has no paragraph in runs.txt".into()));
+        };
+        if let Some(reason) = record.get("not needed") {
+            return Ok(match self.prove(solver, Some(rule))? {
+                Proof::Proved(_) => Mutant::NotNeeded(reason),
+                Proof::Failed(why) => Mutant::Failed(why),
+            });
+        }
+        let Some(names) = record.get("refutes") else {
+            return self.refute_by_run(solver, &theory, record);
+        };
+        let function = |n: usize| self.schema.function(split(&names, " ")[n]);
+        let obligation = Obligation { step: Some(function(0)), goal: function(1) };
+        Ok(match theory.query(obligation) {
+            Some(query) if finite::find(solver, &theory, &query)?.is_some() => {
+                Mutant::Unproved(format!("the solver refutes that {obligation}"))
+            }
+            _ => Mutant::Failed(format!("the solver does not refute that {obligation}")),
+        })
+    }
+
+    /// Finds where a run first leaves the invariants. That state has to satisfy the query of that
+    /// step, or else the query assumes something false.
+    fn refute_by_run(
+        &self,
+        solver: Solver,
+        theory: &Theory,
+        run: Record,
+    ) -> Result<Mutant, String> {
+        let (transitions, last) = match run.replay(self) {
+            Ok(replayed) => replayed,
+            Err(why) => return Ok(Mutant::Failed(why)),
+        };
+        let claim = self.schema.function(&run.get("breaks").unwrap_or_default());
+        let (mut obligation, mut state) = (Obligation { step: None, goal: claim }, &last);
+        for (n, (step, _, before)) in transitions.iter().enumerate() {
+            let after = transitions.get(n + 1).map_or(&last, |(_, _, state)| state);
+            if let Some(goal) = after.violated(Kind::Invariant) {
+                (obligation, state) = (Obligation { step: Some(step), goal }, before);
+                break;
+            }
+        }
+        Ok(match theory.query(obligation) {
+            Some(query) if finite::satisfies(solver, theory, &query, state)? => {
+                Mutant::Unsafe(format!("`{}` fails at step {}", claim.name, transitions.len()))
+            }
+            _ => Mutant::Failed(format!("the solver does not refute that {obligation}")),
+        })
+    }
+}
+
+/// Describes a small state that satisfies a query, and runs the compiled step in it.
+pub fn explain(
+    solver: Solver,
+    theory: &Theory,
+    obligation: Obligation,
+    query: &Query,
+) -> Result<Option<String>, String> {
+    let Some((mut state, constants)) = finite::find(solver, theory, query)? else {
+        return Ok(None);
+    };
+    if obligation.is_start() {
+        for (cell, (field, _)) in state.cells.iter_mut().zip(&theory.schema.cells(&state.scope)) {
+            *cell *= u8::from(field.is_constant);
+        }
+    }
+    let (goal_args, rest) = constants.split_at(obligation.goal.params.len());
+    let mut text =
+        format!("In this state, which may be unreachable (zeros are left out):\n\n{state:?}");
+    let mut machine = state.machine();
+    if let Some(step) = obligation.step {
+        let args = &rest[..step.params.len()];
+        let call = step.show(args);
+        machine.take(step, args).map_err(|rule| {
+            format!("the solver allows {call}, but `{rule}` forbids it: please report this bug")
+        })?;
+        let after = crate::Snapshot::of(theory.schema, &mut *machine);
+        text += &format!("\n\n{call} writes:\n\n{}", after.changes(&state.cells));
+    }
+    let holds = machine.evaluate(obligation.goal, goal_args);
+    text += &format!("\n\nThen {} is {holds}.", obligation.goal.show(goal_args));
+    Ok(Some(text))
+}

@@ -1,0 +1,349 @@
+//! One key of the ring: CASPaxos through joint views, with fetched and repaired copies.
+//!
+//! A gateway collects promises from a quorum, computes a value from the highest one that they have
+//! accepted, and proposes it. The value is *chosen* when a quorum votes for it in one view. A
+//! ballot stands for the value that was proposed with it.
+//!
+//! The key moves through a *joint view*, in which a quorum needs a majority of the old replicas and
+//! one of the new. Every message waits for its sender's disk, so a crash changes nothing here.
+//! Deletes are in [`purge`](crate::purge). [`logic`](crate::logic) explains the notation.
+
+pub(crate) mod proof;
+
+use crate::logic::*;
+
+/// # Claims
+///
+/// Each is about the `watched` ballot, which stands for every ballot.
+impl State {
+    /// If a ballot is chosen, no higher one is built on a lower one. So every later value descends
+    /// from the chosen value.
+    pub fn one_lineage(&self, epoch: Epoch, voters: Set) -> bool {
+        implies(self.is_chosen(self.watched, epoch, voters), !self.is_skipped)
+    }
+
+    /// If a ballot is chosen, each quorum of `any_epoch` has a node that holds it or a higher one,
+    /// or that no longer answers in that epoch. So no operation that begins now can miss it.
+    pub fn no_quorum_misses(
+        &self,
+        epoch: Epoch,
+        voters: Set,
+        any_epoch: Epoch,
+        asked: Set,
+    ) -> bool {
+        let is_quorum = any_epoch <= self.newest && self.is_quorum(any_epoch, asked);
+        let notices = self.any(|node: Node| {
+            let is_ahead = self.epoch[node] > any_epoch || self.accepted[node] >= self.watched;
+            self.contains[(asked, node)] && is_ahead
+        });
+        implies(self.is_chosen(self.watched, epoch, voters) && is_quorum, notices)
+    }
+}
+
+sorts! {
+    /// A node that can store the key.
+    Node: Eq,
+    /// Any set of nodes.
+    Set: Eq,
+    /// A replica set of the key.
+    Group: Eq,
+    /// The number of nodes in a replica set.
+    Size: Eq,
+    /// The number of a view.
+    Epoch: Ord,
+    /// A ballot, together with its epoch. Zero stands for the absent key.
+    Ballot: Ord,
+}
+
+/// The views, the key's register at each node, and all messages sent so far.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub struct State {
+    /// The replicas that the key moves from.
+    pub old: Given<Map<Epoch, Group>>,
+    /// The replicas that the key moves to. In a stable view they are the old ones.
+    pub new: Given<Map<Epoch, Group>>,
+    /// The nodes of each replica set.
+    pub includes: Given<Map<(Group, Node), bool>>,
+    /// The size of each replica set.
+    pub size: Given<Map<Group, Size>>,
+    /// The elements of each set.
+    pub contains: Given<Map<(Set, Node), bool>>,
+    /// The sets that contain a majority of a replica set.
+    pub majority: Given<Map<(Group, Set), bool>>,
+    /// The epoch of each ballot.
+    pub epoch_of: Given<Map<Ballot, Epoch>>,
+
+    /// The installed view.
+    pub epoch: Local<Map<Node, Epoch>>,
+    /// The highest promised ballot.
+    pub promised: Local<Map<Node, Ballot>>,
+    /// The ballot of the stored value.
+    pub accepted: Local<Map<Node, Ballot>>,
+    /// Whether the node has only copied that value, so that it is no vote.
+    pub is_copy: Local<Map<Node, bool>>,
+    /// Whether the node has yet to fetch the key in this view.
+    pub fetching: Local<Map<Node, bool>>,
+    /// The nodes from which it has fetched in this view.
+    pub source: Local<Map<(Node, Node), bool>>,
+
+    /// `Install`: the newest decided view.
+    pub newest: Sent<Epoch>,
+    /// `Stabilized`: the node has finished fetching.
+    pub stabilized: Sent<Map<(Epoch, Node), bool>>,
+    /// `Promise`: the ballot, the replica, and the ballot of its value.
+    pub promise: Sent<Map<(Ballot, Node, Ballot), bool>>,
+    /// `Accept`.
+    pub proposed: Sent<Map<Ballot, bool>>,
+    /// `Accepted`, or another message that shows a value as a vote.
+    pub vote: Sent<Map<(Epoch, Node, Ballot), bool>>,
+    /// `Rows`: an old replica's value, for a new replica.
+    pub rows: Sent<Map<(Epoch, Node, Ballot), bool>>,
+
+    /// The ballot that the claims are about.
+    pub watched: Arbitrary<Ballot>,
+    is_skipped: Ghost<bool>, // a higher ballot was built on a lower one
+    low: Auxiliary<Map<(Epoch, Node), bool>>,
+    scope: Scope,
+}
+
+/// # Steps of an operation
+impl State {
+    /// Promises a ballot and shows the stored value. The epochs must agree, because the gateway
+    /// counts by its own view. A replica that is still fetching may lack the chosen value.
+    pub fn prepare(&mut self, node: Node, ballot: Ballot) -> Step {
+        self.need("promise in the epoch", self.epoch_of[ballot] == self.epoch[node])?;
+        self.need("fetch, then promise", self.serves(node))?;
+        self.promised[node] = max(self.promised[node], ballot);
+        self.promise[(ballot, node, self.accepted[node])] = true;
+        self.note_promise(node, ballot);
+        Ok(())
+    }
+
+    /// Proposes a value that a gateway has computed from that of `base`. No promise of a quorum
+    /// shows a higher one, so no ballot between the two can be chosen.
+    pub fn propose(&mut self, epoch: Epoch, ballot: Ballot, base: Ballot, quorum: Set) -> Step {
+        let is_quorum = epoch == self.epoch_of[ballot] && self.is_quorum(epoch, quorum);
+        let all_promised = self.all(|node: Node| {
+            let has_promised = self.any(|shown: Ballot| {
+                self.promise[(ballot, node, shown)] && self.rule("highest ballot", shown <= base)
+            });
+            implies(self.contains[(quorum, node)], has_promised)
+        });
+        self.need("quorum of promises", base < ballot && is_quorum)?;
+        self.need("promised", all_promised)?;
+        self.proposed[ballot] = true;
+        self.note_base(ballot, base);
+        Ok(())
+    }
+
+    /// Accepts a proposal, unless a higher ballot relies on the node's promise. A proposal of an
+    /// older epoch comes too late: new replicas may have fetched from this node already.
+    pub fn accept(&mut self, node: Node, ballot: Ballot) -> Step {
+        let is_current = self.epoch_of[ballot] == self.epoch[node];
+        self.need("accept in the epoch", self.proposed[ballot] && is_current)?;
+        self.need("promise kept", self.promised[node] <= ballot)?;
+        self.store(node, ballot, false);
+        Ok(())
+    }
+
+    /// Answers a write or a read with the node's vote. The claims do not need the guard.
+    pub fn answer(&mut self, node: Node) -> Step {
+        self.need("replica answers", self.serves(node))?;
+        self.show_vote(node);
+        Ok(())
+    }
+
+    /// Copies a newer value from another replica; an older one could replace what is chosen. This
+    /// ignores the node's promise, so the copy must not count as a vote.
+    pub fn repair(&mut self, node: Node, ballot: Ballot) -> Step {
+        let is_known = self.epoch_of[ballot] <= self.epoch[node];
+        self.need("copy a proposal", self.proposed[ballot] && is_known)?;
+        self.need("copy what is newer", self.accepted[node] < ballot)?;
+        self.store(node, ballot, self.has_rule("a repair is no vote"));
+        Ok(())
+    }
+}
+
+/// # Steps of a view change
+impl State {
+    /// Decides the next view. A move may begin or be abandoned at any time. The old replicas are
+    /// released only when all new ones have the value.
+    ///
+    /// Not local: the coordinators agree on `newest` by consensus.
+    pub fn decide(&mut self, epoch: Epoch) -> Step {
+        let last = self.newest;
+        let fetched =
+            self.all(|node: Node| !self.must_fetch(last, node) || self.stabilized[(last, node)]);
+        let moves = self.old[epoch] == self.new[last] && self.rule("all newcomers report", fetched);
+        self.need("next epoch", is_next(last, epoch))?;
+        self.need("through a joint view", self.old[epoch] == self.old[last] || moves)?;
+        self.newest = epoch;
+        Ok(())
+    }
+
+    /// Installs any later decided view, which ends the node's part in older ones. A fetch starts
+    /// over, since values may have been chosen without this node in between.
+    pub fn install(&mut self, node: Node, epoch: Epoch) -> Step {
+        self.need("newer view", self.epoch[node] < epoch)?;
+        self.need("decided view", epoch <= self.newest)?;
+        self.epoch[node] = epoch;
+        self.fetching[node] = self.must_fetch(epoch, node);
+        for from in self.each::<Node>() {
+            self.source[(node, from)] &= !self.has_rule("fetch in each view");
+        }
+        if self.fetching[node] && self.is_old(epoch, node) {
+            self.source[(node, node)] = true;
+            self.show_rows(node);
+        } else if self.fetching[node] && self.has_rule("newcomer forgets") {
+            self.promised[node] = Ballot::ZERO;
+            self.store(node, Ballot::ZERO, false);
+        }
+        Ok(())
+    }
+
+    /// Sends the stored value to new replicas. Only old replicas count towards a fetch.
+    pub fn send_rows(&mut self, node: Node) -> Step {
+        self.need("old replica sends rows", self.is_old(self.epoch[node], node))?;
+        self.show_rows(node);
+        Ok(())
+    }
+
+    /// Keeps the higher of a fetched value and the stored one. The source is in this epoch, so it
+    /// accepts nothing older afterwards. The result is a vote only if every source voted for it,
+    /// or else a minority's vote could multiply into a majority.
+    pub fn take_rows(&mut self, node: Node, from: Node, ballot: Ballot, voted: bool) -> Step {
+        let epoch = self.epoch[node];
+        let stored = self.accepted[node];
+        self.need("rows of this epoch", self.fetching[node] && self.rows[(epoch, from, ballot)])?;
+        self.need("a fetched copy is no vote", implies(voted, self.vote[(epoch, from, ballot)]))?;
+        let is_first = !self.any(|other: Node| self.source[(node, other)]);
+        let agrees = self.rule("all sources agree", !self.is_copy[node] && stored == ballot);
+        self.is_copy[node] = !(voted && (is_first && stored <= ballot || agrees));
+        self.promised[node] = max(self.promised[node], ballot);
+        self.accepted[node] = max(stored, ballot);
+        self.source[(node, from)] = true;
+        Ok(())
+    }
+
+    /// Ends a fetch from a majority of the old replicas, one of which has any chosen value.
+    pub fn finish_fetch(&mut self, node: Node, sources: Set) -> Step {
+        let epoch = self.epoch[node];
+        let is_complete = self.majority[(self.old[epoch], sources)]
+            && self.all(|from: Node| !self.contains[(sources, from)] || self.source[(node, from)]);
+        self.need("fetch from a majority", self.fetching[node] && is_complete)?;
+        self.fetching[node] = false;
+        self.stabilized[(epoch, node)] = true;
+        Ok(())
+    }
+}
+
+/// # Definitions
+impl State {
+    /// Tells whether a gateway may answer a write or a read with the value of `ballot`.
+    pub fn is_chosen(&self, ballot: Ballot, epoch: Epoch, voters: Set) -> bool {
+        self.is_quorum(epoch, voters)
+            && self.all(|node: Node| {
+                implies(self.contains[(voters, node)], self.vote[(epoch, node, ballot)])
+            })
+    }
+
+    /// Tells whether `set` has both majorities, since either replica set may be the one that stays.
+    fn is_quorum(&self, epoch: Epoch, set: Set) -> bool {
+        self.rule("old majority", self.majority[(self.old[epoch], set)])
+            && self.rule("new majority", self.majority[(self.new[epoch], set)])
+            && self.all(|node: Node| !self.contains[(set, node)] || self.is_replica(epoch, node))
+    }
+
+    /// Tells whether a node has to fetch. If the sizes differ, those that stay fetch too: they
+    /// could be a majority of the new replicas without being one of the old.
+    fn must_fetch(&self, epoch: Epoch, node: Node) -> bool {
+        let is_exempt = self.rule("unequal sets fetch", self.keeps_size(epoch));
+        self.includes[(self.new[epoch], node)] && !(self.is_old(epoch, node) && is_exempt)
+    }
+
+    fn store(&mut self, node: Node, ballot: Ballot, is_copy: bool) {
+        self.promised[node] = max(self.promised[node], ballot);
+        self.accepted[node] = ballot;
+        self.is_copy[node] = is_copy;
+    }
+
+    fn show_vote(&mut self, node: Node) {
+        let is_vote = self.rule("a copy is no vote", !self.is_copy[node]);
+        self.vote[(self.epoch[node], node, self.accepted[node])] |= is_vote;
+    }
+
+    fn show_rows(&mut self, node: Node) {
+        self.rows[(self.epoch[node], node, self.accepted[node])] = true;
+        self.show_vote(node);
+        self.note_rows(node);
+    }
+
+    fn note_base(&mut self, ballot: Ballot, base: Ballot) {
+        self.is_skipped |= base < self.watched && self.watched < ballot;
+    }
+
+    fn serves(&self, node: Node) -> bool {
+        self.is_replica(self.epoch[node], node) && !self.fetching[node]
+    }
+
+    fn is_replica(&self, epoch: Epoch, node: Node) -> bool {
+        self.is_old(epoch, node) || self.includes[(self.new[epoch], node)]
+    }
+
+    fn is_old(&self, epoch: Epoch, node: Node) -> bool {
+        self.includes[(self.old[epoch], node)]
+    }
+
+    fn keeps_size(&self, epoch: Epoch) -> bool {
+        self.size[self.old[epoch]] == self.size[self.new[epoch]]
+    }
+
+    fn meet(&self, group: Group, one: Set, other: Set) -> bool {
+        let overlap = self.any(|node: Node| {
+            let is_in_both = self.contains[(one, node)] && self.contains[(other, node)];
+            self.includes[(group, node)] && is_in_both
+        });
+        implies(self.majority[(group, one)] && self.majority[(group, other)], overlap)
+    }
+}
+
+/// # Axioms
+impl State {
+    /// Two majorities of a replica set have one of its nodes in common.
+    pub fn majorities_meet(&self, epoch: Epoch, one: Set, other: Set) -> bool {
+        self.meet(self.old[epoch], one, other) && self.meet(self.new[epoch], one, other)
+    }
+
+    /// With equal sizes, old replicas that are a majority of the new set are one of the old set.
+    pub fn equal_sizes(&self, epoch: Epoch) -> bool {
+        !self.keeps_size(epoch)
+            || self.all(|set: Set| {
+                let are_old =
+                    self.all(|node: Node| !self.contains[(set, node)] || self.is_old(epoch, node));
+                let is_new_majority = self.majority[(self.new[epoch], set)];
+                implies(is_new_majority && are_old, self.majority[(self.old[epoch], set)])
+            })
+    }
+
+    /// A majority of the old replicas is still one without its other nodes.
+    pub fn outsiders_do_not_count(&self, epoch: Epoch, set: Set) -> bool {
+        !self.majority[(self.old[epoch], set)]
+            || self.any(|subset: Set| {
+                self.majority[(self.old[epoch], subset)]
+                    && self.all(|node: Node| {
+                        let counts = self.contains[(set, node)] && self.is_old(epoch, node);
+                        implies(self.contains[(subset, node)], counts)
+                    })
+            })
+    }
+
+    /// The first view is stable, and ballots are ordered by their epochs first.
+    pub fn beginning(&self) -> bool {
+        self.watched > Ballot::ZERO
+            && self.epoch_of[Ballot::ZERO] == Epoch::ZERO
+            && self.old[Epoch::ZERO] == self.new[Epoch::ZERO]
+            && self.all(|low: Ballot, high: Ballot| {
+                implies(low <= high, self.epoch_of[low] <= self.epoch_of[high])
+            })
+    }
+}

@@ -1,0 +1,261 @@
+//! Why the ring's claims hold. Nothing in this file has to be trusted.
+//!
+//! A node is *low* in an epoch if it has shown less than `watched` there, and could no longer vote
+//! for it. No quorum of one epoch can vote for `watched` while a quorum of any other is low.
+//!
+//! `n` and `m` are nodes, `a` and `b` ballots, `e`, `f` and `g` epochs, and `q` and `r` sets.
+
+use super::*;
+
+include!(concat!(env!("OUT_DIR"), "/ring.rs"));
+
+/// # Definitions
+impl State {
+    pub(super) fn note_promise(&mut self, n: Node, b: Ballot) {
+        let e = self.epoch[n];
+        self.low[(e, n)] |= self.accepted[n] < self.watched && self.watched < b;
+    }
+
+    pub(super) fn note_rows(&mut self, n: Node) {
+        let e = self.epoch[n];
+        self.low[(e, n)] |= self.accepted[n] < self.watched && self.origin() < e;
+    }
+
+    fn origin(&self) -> Epoch {
+        self.epoch_of[self.watched]
+    }
+
+    fn is_since(&self, e: Epoch) -> bool {
+        self.origin() <= e && e <= self.newest
+    }
+
+    fn holds(&self, n: Node) -> bool {
+        self.accepted[n] == self.watched && !self.is_copy[n]
+    }
+
+    fn can_vote(&self, e: Epoch, n: Node) -> bool {
+        let is_free = self.epoch[n] == self.origin()
+            && (self.fetching[n] || self.promised[n] <= self.watched);
+        self.vote[(e, n, self.watched)]
+            || self.epoch[n] <= e && (self.holds(n) || self.epoch[n] < self.origin() || is_free)
+    }
+
+    fn can_be_low(&self, e: Epoch, n: Node) -> bool {
+        self.low[(e, n)] || self.epoch[n] <= e && self.accepted[n] < self.watched
+    }
+
+    /// New replicas matter only in the ballot's own epoch.
+    fn matters(&self, e: Epoch, n: Node) -> bool {
+        self.is_old(e, n) || e == self.origin() && self.includes[(self.new[e], n)]
+    }
+
+    fn suffices(&self, e: Epoch, q: Set) -> bool {
+        self.majority[(self.old[e], q)]
+            && (e != self.origin() || self.majority[(self.new[e], q)])
+            && self.all(|n: Node| !self.contains[(q, n)] || self.matters(e, n))
+    }
+
+    /// It forgets nothing between the two epochs.
+    fn stays(&self, n: Node, e: Epoch, f: Epoch) -> bool {
+        self.all(|g: Epoch| implies(e < g && g <= f || f < g && g <= e, self.is_old(g, n)))
+    }
+
+    fn has_fetched(&self, n: Node) -> bool {
+        self.stabilized[(self.newest, n)]
+    }
+
+    fn is_old_majority(&self, e: Epoch, q: Set) -> bool {
+        self.majority[(self.old[e], q)]
+            && self.all(|n: Node| !self.contains[(q, n)] || self.is_old(e, n))
+    }
+}
+
+/// # Invariants
+impl State {
+    fn registers(&self) -> bool {
+        self.all(|n: Node| {
+            let e = self.epoch[n];
+            e <= self.newest
+                && self.accepted[n] <= self.promised[n]
+                && self.epoch_of[self.accepted[n]] <= e
+                && implies(self.fetching[n] && self.is_old(e, n), self.source[(n, n)])
+        })
+    }
+
+    fn messages(&self) -> bool {
+        self.all(|e: Epoch, n: Node, a: Ballot| {
+            implies(
+                self.vote[(e, n, a)] || self.rows[(e, n, a)],
+                e <= self.epoch[n] && self.epoch_of[a] <= e,
+            ) && implies(self.rows[(e, n, a)], self.is_old(e, n))
+                && implies(
+                    self.rows[(e, n, a)] && a < self.watched && self.origin() < e,
+                    self.low[(e, n)],
+                )
+        }) && self.all(|e: Epoch, n: Node| implies(self.low[(e, n)], e <= self.epoch[n]))
+            && self.all(|e: Epoch, n: Node| {
+                implies(
+                    self.stabilized[(e, n)],
+                    e < self.epoch[n] || e == self.epoch[n] && !self.fetching[n],
+                )
+            })
+    }
+
+    fn promises(&self) -> bool {
+        self.all(|b: Ballot, n: Node, a: Ballot| {
+            implies(
+                self.promise[(b, n, a)] && a < self.watched && self.watched < b,
+                self.low[(self.epoch_of[b], n)],
+            )
+        })
+    }
+
+    fn old_replicas_have_fetched(&self) -> bool {
+        self.all(|n: Node, e: Epoch, f: Epoch| {
+            let is_ahead = self.epoch[n] < e || self.epoch[n] == e && self.fetching[n];
+            implies(is_ahead && e <= f && f <= self.newest && self.is_old(f, n), self.is_old(e, n))
+        })
+    }
+
+    fn sources(&self) -> bool {
+        self.all(|n: Node, m: Node| {
+            let e = self.epoch[n];
+            !self.source[(n, m)]
+                || self.is_old(e, m)
+                    && e <= self.epoch[m]
+                    && implies(self.origin() < e && self.holds(n), self.vote[(e, m, self.watched)])
+                    && implies(
+                        self.origin() < e && self.accepted[n] < self.watched,
+                        self.low[(e, m)],
+                    )
+        })
+    }
+
+    fn fetched_vote(&self) -> bool {
+        let e = self.newest;
+        !(self.origin() < e && self.any(|n: Node| self.has_fetched(n) && self.holds(n)))
+            || self.any(|voters: Set| {
+                self.is_old_majority(e, voters)
+                    && self.all(|m: Node| {
+                        !self.contains[(voters, m)] || self.vote[(e, m, self.watched)]
+                    })
+            })
+    }
+
+    fn fetched_less(&self) -> bool {
+        let e = self.newest;
+        !(self.origin() < e
+            && self.any(|n: Node| self.has_fetched(n) && self.accepted[n] < self.watched))
+            || self.any(|lows: Set| {
+                self.is_old_majority(e, lows)
+                    && self.all(|m: Node| !self.contains[(lows, m)] || self.low[(e, m)])
+            })
+    }
+
+    fn fetched_at_all(&self) -> bool {
+        let e = self.newest;
+        !self.any(|n: Node| self.has_fetched(n))
+            || self.any(|q: Set| {
+                self.is_old_majority(e, q)
+                    && self.all(|m: Node| !self.contains[(q, m)] || self.epoch[m] == e)
+            })
+    }
+
+    fn one_or_the_other(&self, e: Epoch, f: Epoch) -> bool {
+        !(self.origin() <= e && self.origin() <= f)
+            || self.all(|n: Node| {
+                !(self.matters(e, n) && self.matters(f, n) && self.stays(n, e, f))
+                    || !(self.vote[(e, n, self.watched)] && self.can_be_low(f, n))
+                        && !(self.low[(f, n)] && self.can_vote(e, n))
+            })
+    }
+
+    /// The heart of the proof.
+    fn quorums_conflict(&self, e: Epoch, f: Epoch, q: Set, r: Set) -> bool {
+        !(self.is_since(e) && self.is_since(f))
+            || !(self.suffices(e, q) && self.suffices(f, r))
+            || self.any(|n: Node| {
+                self.contains[(q, n)] && !self.can_vote(e, n)
+                    || self.contains[(r, n)] && !self.can_be_low(f, n)
+                    || self.contains[(q, n)] && self.contains[(r, n)] && self.stays(n, e, f)
+            })
+    }
+
+    fn older_views_end(&self, e: Epoch, f: Epoch) -> bool {
+        !(f < e && e <= self.newest)
+            || self.all(|q: Set, r: Set| {
+                !(self.is_old_majority(e, q) && self.is_quorum(f, r))
+                    || self.any(|n: Node| {
+                        self.contains[(r, n)] && (self.contains[(q, n)] || self.epoch[n] > f)
+                    })
+            })
+    }
+
+    fn witness_of_a_skip(&self) -> bool {
+        !self.is_skipped
+            || self.any(|f: Epoch, r: Set| {
+                self.is_since(f)
+                    && self.suffices(f, r)
+                    && self.all(|n: Node| !self.contains[(r, n)] || self.low[(f, n)])
+            })
+    }
+}
+
+/// # Situations
+impl State {
+    fn chosen_in_a_joint_view(&self, q: Set) -> bool {
+        self.old[self.origin()] != self.new[self.origin()]
+            && self.is_chosen(self.watched, self.origin(), q)
+    }
+
+    fn read_by_fetched_votes_alone(&self, e: Epoch, q: Set) -> bool {
+        self.is_chosen(self.watched, e, q)
+            && self.all(|n: Node| !(self.contains[(q, n)] && self.is_replica(self.origin(), n)))
+    }
+
+    fn a_vote_is_skipped(&self, n: Node) -> bool {
+        self.is_skipped && self.holds(n)
+    }
+}
+
+const HINTS: &[schema::Hint] = &[
+    ("*", "*", "beginning registers"),
+    (
+        "claim",
+        "*",
+        "messages +outsiders_do_not_count(epoch,voters) one_or_the_other(epoch,f|any_epoch)",
+    ),
+    ("claim", "*", "quorums_conflict(epoch,f|any_epoch,voters,r|asked)"),
+    ("claim", "*", "quorums_conflict(epoch,f|any_epoch,voters,subset)"),
+    ("claim", "*", "quorums_conflict(epoch,f|any_epoch,subset,r|asked)"),
+    ("claim", "*", "quorums_conflict(epoch,f|any_epoch,subset,subset)"),
+    ("claim", "*", "majorities_meet(epoch,voters,voters)"),
+    ("claim", "one_lineage", "+witness_of_a_skip"),
+    (
+        "claim",
+        "no_quorum_misses",
+        "older_views_end(epoch,any_epoch) +outsiders_do_not_count(any_epoch,asked)",
+    ),
+    (
+        "*",
+        "registers old_replicas_have_fetched sources fetched_vote fetched_less fetched_at_all \
+         one_or_the_other",
+        "messages",
+    ),
+    ("finish_fetch", "fetched_vote fetched_less fetched_at_all", "sources outsiders_do_not_count"),
+    ("install take_rows", "quorums_conflict", "old_replicas_have_fetched"),
+    ("decide", "quorums_conflict older_views_end", "equal_sizes(newest) messages"),
+    (
+        "decide",
+        "quorums_conflict older_views_end",
+        "majorities_meet(newest,q,r) majorities_meet(newest,q,q)",
+    ),
+    ("decide", "quorums_conflict", "majorities_meet(newest,r,r)"),
+    ("decide", "quorums_conflict", "quorums_conflict(e,newest,q,r) quorums_conflict(newest,f,q,r)"),
+    ("decide", "quorums_conflict", "+fetched_vote quorums_conflict(newest,f,voters,r)"),
+    ("decide", "quorums_conflict", "+fetched_less quorums_conflict(e,newest,q,lows)"),
+    ("decide", "quorums_conflict", "one_or_the_other(e,newest) one_or_the_other(newest,f)"),
+    ("decide", "older_views_end", "older_views_end(newest,f) fetched_at_all"),
+    ("propose", "witness_of_a_skip", "promises messages outsiders_do_not_count(epoch,quorum)"),
+    ("propose", "witness_of_a_skip", "majorities_meet(epoch,quorum,quorum)"),
+];

@@ -1,0 +1,177 @@
+//! What the build script generates for each specification, in types that all of them share.
+
+use crate::logic::{Scope, Sort, Step, Values};
+use crate::term::Term;
+
+/// The declarations and formulas of a specification.
+pub struct Schema {
+    /// Each sort's name, and whether it is ordered. The first is `Bool`.
+    pub sorts: &'static [(&'static str, bool)],
+    pub rules: &'static [&'static str],
+    pub fields: &'static [Field],
+    pub functions: &'static [Function],
+    pub hints: &'static [Hint],
+    pub new: fn(Scope) -> Box<dyn Machine>,
+}
+
+/// Steps, goals, and the axioms and invariants that their queries may assume.
+///
+/// Each is a list of names. `*` means all, and the step `claim` means the queries of claims. A fact
+/// with parameters is assumed of the query's constants: `fact(a,b|c)` narrows these by name.
+/// `+fact` adds the variables of the fact's `any` to the constants. A wrong hint can only fail a
+/// proof.
+pub type Hint = (&'static str, &'static str, &'static str);
+
+pub struct Field {
+    pub symbol: &'static str,
+    pub keys: &'static [usize],
+    pub sort: usize,
+    pub is_constant: bool,
+}
+
+pub struct Function {
+    pub number: usize,
+    pub name: &'static str,
+    pub kind: Kind,
+    pub params: &'static [&'static str],
+    pub sorts: &'static [usize],
+    /// The value of a predicate, or the guard of a step.
+    pub formula: &'static str,
+    /// The number and the new definition of each field that a step writes.
+    pub updates: &'static [(usize, &'static str)],
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Kind {
+    Claim,
+    Step,
+    Axiom,
+    Invariant,
+    Situation,
+}
+
+/// A compiled specification in some state. Arguments are the numbers of elements.
+pub trait Machine: crate::logic::Logic {
+    fn visit_fields(&mut self, visit: &mut dyn FnMut(&mut dyn Cells));
+    fn take(&mut self, step: &Function, args: &[u8]) -> Step;
+    fn evaluate(&self, predicate: &Function, args: &[u8]) -> bool;
+}
+
+impl dyn Machine {
+    /// Evaluates a situation for some arguments, and any other predicate for all.
+    pub fn holds(&self, predicate: &Function) -> bool {
+        let for_all = predicate.kind != Kind::Situation;
+        let mut test = |args: &[u8]| self.evaluate(predicate, args) == for_all;
+        self.scope().every(predicate.sorts, &mut test) == for_all
+    }
+
+    pub fn save(&mut self) -> Vec<u8> {
+        let mut cells = Vec::new();
+        self.visit_fields(&mut |field| field.save(&mut cells));
+        cells
+    }
+
+    pub fn load(&mut self, mut cells: &[u8]) {
+        self.visit_fields(&mut |field| cells = &cells[field.load(cells)..]);
+    }
+}
+
+/// A field as bytes, one for each tuple of keys.
+pub trait Cells {
+    fn save(&self, cells: &mut Vec<u8>);
+    /// Reads the first cells, and returns their number.
+    fn load(&mut self, cells: &[u8]) -> usize;
+}
+
+impl<S: Sort> Cells for S {
+    fn save(&self, cells: &mut Vec<u8>) {
+        cells.push(self.rank());
+    }
+
+    fn load(&mut self, cells: &[u8]) -> usize {
+        *self = S::from_rank(cells[0]);
+        1
+    }
+}
+
+impl<S: Sort> Cells for Values<S> {
+    fn save(&self, cells: &mut Vec<u8>) {
+        for value in &self.values {
+            cells.push(value.rank());
+        }
+    }
+
+    fn load(&mut self, cells: &[u8]) -> usize {
+        let mut count = 0;
+        for value in &mut self.values {
+            *value = S::from_rank(cells[count]);
+            count += 1;
+        }
+        count
+    }
+}
+
+impl Schema {
+    pub fn all(&self, kind: Kind) -> Vec<&'static Function> {
+        self.functions.iter().filter(|it| it.kind == kind).collect()
+    }
+
+    /// Finds a function that a hint or a run names. The tests cover all such names.
+    pub fn function(&self, name: &str) -> &'static Function {
+        let found = self.functions.iter().find(|it| it.name == name);
+        found.unwrap_or_else(|| panic!("the specification has no function `{name}`"))
+    }
+
+    /// Lists the cells of a state in the order in which they are saved.
+    pub fn cells(&self, scope: &Scope) -> Vec<(&'static Field, Vec<u8>)> {
+        let mut cells = Vec::new();
+        for field in self.fields {
+            for keys in scope.tuples(field.keys) {
+                cells.push((field, keys));
+            }
+        }
+        cells
+    }
+
+    /// Parses a formula, with all rules in force but `without`.
+    pub fn formula(&self, text: &str, without: Option<&str>) -> Term {
+        let term = text.parse().expect("the build script has printed a term");
+        self.resolve_rules(&term, without)
+    }
+
+    fn resolve_rules(&self, term: &Term, without: Option<&str>) -> Term {
+        let rule = term.head().strip_prefix("rule.").and_then(|it| name(it).parse::<usize>().ok());
+        match (rule, term.quantified()) {
+            (Some(number), _) => Term::truth(without != Some(self.rules[number])),
+            (_, Some((bound, body))) => {
+                Term::quantify(term.head(), &bound, self.resolve_rules(body, without))
+            }
+            _ => {
+                Term::apply(term.head(), &term.map_args(&mut |it| self.resolve_rules(it, without)))
+            }
+        }
+    }
+}
+
+impl Function {
+    /// Formats a call, with the names of the parameters.
+    pub fn show(&self, args: &[u8]) -> String {
+        let mut text = format!("{}(", self.name);
+        for (n, arg) in args.iter().enumerate() {
+            text += &format!("{}{}: {arg}", if n == 0 { "" } else { ", " }, name(self.params[n]));
+        }
+        text + ")"
+    }
+}
+
+/// Returns the name that a symbol has in the source.
+#[inline(never)]
+pub fn name(symbol: &str) -> &str {
+    symbol.split_once('.').map_or(symbol, |(name, _)| name)
+}
+
+/// Splits a list, and trims its items. One copy of this loop keeps the build short.
+#[inline(never)]
+pub fn split<'a>(list: &'a str, separator: &str) -> Vec<&'a str> {
+    list.split(separator).map(str::trim).filter(|item| !item.is_empty()).collect()
+}

@@ -1,0 +1,99 @@
+//! Pipes a script to an SMT solver, one process for each query.
+
+use std::io::{self, Read, Write};
+use std::process::{Command, Stdio};
+
+/// The longest answer that is read.
+const MAX_ANSWER_BYTES: u64 = 16 << 20;
+
+/// A program on the `PATH` that reads SMT-LIB.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[non_exhaustive]
+pub enum Solver {
+    /// The program `z3`.
+    Z3,
+    /// The program `cvc5`.
+    Cvc5,
+}
+
+#[derive(Debug, PartialEq)]
+pub enum Answer {
+    Unsat,
+    /// With the output of the commands after `check-sat`.
+    Sat(String),
+    Unknown,
+}
+
+/// The answer that a solver is tuned to find.
+#[derive(Clone, Copy)]
+pub enum Seek {
+    Proof,
+    Model,
+}
+
+impl Solver {
+    /// Returns the name of the program.
+    pub fn name(self) -> &'static str {
+        match self {
+            Solver::Z3 => "z3",
+            Solver::Cvc5 => "cvc5",
+        }
+    }
+
+    /// Returns the solver's version, or an error that says how to install it.
+    pub fn version(self) -> Result<String, String> {
+        let output = self.run(&["--version"], "")?;
+        let version = output.split_whitespace().find(|word| word.contains('.'));
+        Ok(version.unwrap_or("of an unknown version").to_string())
+    }
+
+    /// Checks a script. The limit counts the solver's own operations and not seconds, so a busy
+    /// machine gives the same answer.
+    pub(crate) fn check(self, script: &str, then: &str, seek: Seek) -> Result<Answer, String> {
+        let args: &[&str] = match (self, seek) {
+            (Solver::Z3, _) => &["-in", "rlimit=100000000"],
+            (Solver::Cvc5, Seek::Proof) => {
+                &["--lang=smt2", "--rlimit-per=3000000", "--full-saturate-quant"]
+            }
+            (Solver::Cvc5, Seek::Model) => {
+                &["--lang=smt2", "--rlimit-per=3000000", "--finite-model-find"]
+            }
+        };
+        self.answer(&self.run(args, &format!("{script}(check-sat)\n{then}\n"))?)
+    }
+
+    /// Reads the first line. A solver may go on after an error, so no later verdict counts.
+    pub(crate) fn answer(self, output: &str) -> Result<Answer, String> {
+        match output.split_once('\n').unwrap_or((output, "")) {
+            ("unsat", _) => Ok(Answer::Unsat),
+            ("sat", rest) => Ok(Answer::Sat(rest.to_string())),
+            ("unknown", _) => Ok(Answer::Unknown),
+            (line, _) => Err(format!(
+                "{} printed `{line:.200}` in place of a verdict: try another solver or version",
+                self.name()
+            )),
+        }
+    }
+
+    fn run(self, args: &[&str], input: &str) -> Result<String, String> {
+        let name = self.name();
+        pipe(Command::new(name).args(args), input.to_string()).map_err(|error| {
+            format!(
+                "cannot run the solver `{name}`: {error}. Install it, for example with \
+                 `apt-get install {name}`"
+            )
+        })
+    }
+}
+
+fn pipe(command: &mut Command, input: String) -> io::Result<String> {
+    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+    let (mut stdin, stdout) = child.stdin.take().zip(child.stdout.take()).expect("both are piped");
+    // A solver that stops reading says why in its output.
+    std::thread::spawn(move || _ = stdin.write_all(input.as_bytes()));
+    let mut output = String::new();
+    let read = stdout.take(MAX_ANSWER_BYTES).read_to_string(&mut output);
+    let _ = child.kill(); // it has normally ended
+    child.wait()?;
+    read.map(|_| output)
+}

@@ -1,0 +1,169 @@
+//! Builds first states of finite systems, for searches and recorded runs.
+//!
+//! A description has sections of `key=numbers`, separated by `;`. The first gives sizes, and each
+//! other one a view or a group. The number of a set of nodes is its bit mask.
+
+use crate::logic::Scope;
+use crate::schema::split;
+use crate::snapshot::Snapshot;
+
+/// Builds a chain. `terms` counts those of one epoch; the third is the final one.
+pub fn chain(description: &str) -> Snapshot {
+    use crate::chain::*;
+    let (sizes, views) = sections(description);
+    let (nodes, terms, epochs) =
+        (number(sizes, "nodes"), number(sizes, "terms"), views.len() as u8);
+    let scope = Scope::default()
+        .with::<Node>(nodes)
+        .with::<Entry>(number(sizes, "entries"))
+        .with::<Epoch>(epochs)
+        .with::<Term>(1 + terms * epochs)
+        .with::<Index>(1 + number(sizes, "indexes"))
+        .with::<Position>(1 + nodes)
+        .with::<Transfer>(epochs);
+    let mut state = State::new(scope);
+    state.watched = Index(number(sizes, "watched"));
+    state.touches[(Entry(0), Key(0))] = true;
+    for n in 0..terms * epochs {
+        state.epoch_of[Term(n + 1)] = Epoch(n / terms);
+        state.is_final[Term(n + 1)] = n % terms == 2;
+    }
+    for (n, view) in (0..).zip(views) {
+        let (epoch, members) = (Epoch(n), numbers(view, "members"));
+        for node in 0..nodes {
+            let position = members.iter().position(|member| *member == node);
+            state.position[(epoch, Node(node))] = Position(position.map_or(nodes, |it| it as u8));
+            state.learner[(epoch, Node(node))] = has(mask(view, "learner"), node);
+        }
+        state.end[epoch] = Position(members.len() as u8 - 1);
+        state.transfer[epoch] = Transfer(numbers(view, "transfer").pop().unwrap_or(n));
+        state.at_min_copies[epoch] = number(view, "at-min-copies") == 1;
+    }
+    Snapshot::of(&proof::SCHEMA, &mut state)
+}
+
+/// Builds coordinators with one member. Group G has view 2G with the member, and 2G + 1 without.
+/// `ballots` counts those of one epoch, and `heartbeats` lists the epoch of each.
+pub fn coordinators(description: &str) -> Snapshot {
+    use crate::coordinators::*;
+    let (sizes, groups) = sections(description);
+    let (nodes, ballots) = (number(sizes, "nodes"), number(sizes, "ballots"));
+    let (decisions, heartbeats) = (number(sizes, "decisions"), numbers(sizes, "heartbeats"));
+    let scope = Scope::default()
+        .with::<Node>(nodes)
+        .with::<View>(2 * groups.len() as u8)
+        .with::<Group>(groups.len() as u8)
+        .with::<Set>(1 << nodes)
+        .with::<Heartbeat>(heartbeats.len() as u8)
+        .with::<Epoch>(1 + decisions)
+        .with::<Ballot>(1 + ballots * decisions);
+    let mut state = State::new(scope);
+    for (n, group) in (0..).zip(groups) {
+        state.group[View(2 * n)] = Group(n);
+        state.group[View(2 * n + 1)] = Group(n);
+        state.includes[(View(2 * n), Member(0))] = true;
+        for set in 0..1 << nodes {
+            state.majority[(Group(n), Set(set))] = is_majority(mask(group, "group"), set);
+        }
+    }
+    for set in 0..1 << nodes {
+        for node in 0..nodes {
+            state.contains[(Set(set), Node(node))] = has(set, node);
+        }
+    }
+    for n in 0..ballots * decisions {
+        state.epoch_of[Ballot(n + 1)] = Epoch(n / ballots);
+        state.owns[(Node((n + 1) % nodes), Ballot(n + 1))] = true;
+    }
+    for (n, epoch) in (0..).zip(heartbeats) {
+        state.sent_in[Heartbeat(n)] = Epoch(epoch);
+    }
+    Snapshot::of(&proof::SCHEMA, &mut state)
+}
+
+/// Builds a ring. `ballots` counts those of one epoch, and `max-ballot` may end them early.
+pub fn ring(description: &str) -> Snapshot {
+    use crate::ring::*;
+    let (sizes, views) = sections(description);
+    let (nodes, ballots) = (number(sizes, "nodes"), number(sizes, "ballots"));
+    let (sets, epochs) = (1 << nodes, views.len() as u8);
+    let max_ballot = numbers(sizes, "max-ballot").pop().unwrap_or(ballots * epochs);
+    let scope = Scope::default()
+        .with::<Node>(nodes)
+        .with::<Set>(sets)
+        .with::<Group>(sets)
+        .with::<Size>(1 + nodes)
+        .with::<Epoch>(epochs)
+        .with::<Ballot>(1 + max_ballot);
+    let mut state = State::new(scope);
+    state.watched = Ballot(number(sizes, "watched"));
+    for set in 0..sets {
+        state.size[Group(set)] = Size(set.count_ones() as u8);
+        for node in 0..nodes {
+            state.includes[(Group(set), Node(node))] = has(set, node);
+            state.contains[(Set(set), Node(node))] = has(set, node);
+        }
+        for group in 0..sets {
+            state.majority[(Group(group), Set(set))] = is_majority(group, set);
+        }
+    }
+    for n in 0..max_ballot {
+        state.epoch_of[Ballot(n + 1)] = Epoch(n / ballots);
+    }
+    for (n, view) in (0..).zip(views) {
+        state.old[Epoch(n)] = Group(mask(view, "old"));
+        state.new[Epoch(n)] = Group(mask(view, "new"));
+    }
+    Snapshot::of(&proof::SCHEMA, &mut state)
+}
+
+/// Builds a key with deletes. From three nodes on, quorum N lacks node N.
+pub fn purge(sizes: &str) -> Snapshot {
+    use crate::purge::*;
+    let nodes = number(sizes, "nodes");
+    let scope = Scope::default().with::<Node>(nodes).with::<Quorum>(nodes);
+    let mut state = State::new(scope.with::<Ballot>(1 + number(sizes, "ballots")));
+    state.watched = Ballot(number(sizes, "watched"));
+    for quorum in 0..nodes {
+        for node in 0..nodes {
+            state.contains[(Quorum(quorum), Node(node))] = nodes < 3 || quorum != node;
+        }
+    }
+    for ballot in numbers(sizes, "tombstones") {
+        state.is_tombstone[Ballot(ballot)] = true;
+    }
+    Snapshot::of(&proof::SCHEMA, &mut state)
+}
+
+fn sections(description: &str) -> (&str, Vec<&str>) {
+    let mut sections = split(description, ";");
+    (sections.remove(0), sections)
+}
+
+fn numbers(section: &str, key: &str) -> Vec<u8> {
+    let list = split(section, " ").iter().find_map(|it| it.strip_prefix(key)?.strip_prefix('='));
+    parse(&split(list.unwrap_or_default(), ","))
+}
+
+/// Parses numbers from this crate's own text, all of which the tests read.
+pub fn parse(numbers: &[&str]) -> Vec<u8> {
+    numbers.iter().map(|it| it.parse().expect(it)).collect()
+}
+
+#[inline(never)]
+fn number(section: &str, key: &str) -> u8 {
+    numbers(section, key).pop().unwrap_or(0)
+}
+
+#[inline(never)]
+fn mask(section: &str, key: &str) -> u8 {
+    numbers(section, key).iter().map(|node| 1 << node).sum()
+}
+
+fn has(set: u8, node: u8) -> bool {
+    set & (1 << node) != 0
+}
+
+fn is_majority(group: u8, set: u8) -> bool {
+    2 * (group & set).count_ones() > group.count_ones()
+}
