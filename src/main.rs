@@ -20,7 +20,7 @@ use cli::{
 };
 #[cfg(feature = "mutants")]
 use lab::faulty::{NodeArgs, run as run_node};
-use lab::{bench, check, demo, draw, enact, explore, torture};
+use lab::{bench, check, demo, draw, enact, explore, prove, torture};
 use std::process::ExitCode;
 use std::sync::LazyLock;
 
@@ -61,6 +61,11 @@ struct Cli {
 enum Command {
     /// Model-check the protocols exhaustively.
     Check(check::CheckArgs),
+    /// Prove the protocols' specifications at any size.
+    ///
+    /// Needs the SMT solver z3 or cvc5. The proofs are about the specifications: the actors are
+    /// not yet checked against them.
+    Prove(prove::ProveArgs),
     /// Verify a certificate from `check` without searching again.
     VerifyCertificate(check::VerifyArgs),
     /// Step through the models in a browser.
@@ -201,6 +206,7 @@ fn main() -> ExitCode {
     log::init(tell::log);
     let done = match command {
         Command::Check(args) => check::check(&args),
+        Command::Prove(args) => prove::prove(&args),
         Command::VerifyCertificate(args) => check::verify(&args),
         Command::Explore(args) => explore::explore(&args),
         Command::Draw(args) => draw::draw(&args),

@@ -38,6 +38,7 @@ stand_in!(check: check(CheckArgs), verify(VerifyArgs));
 stand_in!(draw: draw(DrawArgs));
 stand_in!(enact: enact(EnactArgs));
 stand_in!(explore: explore(ExploreArgs));
+stand_in!(prove: prove(ProveArgs));
 stand_in!(torture: run(TortureArgs));
 
 pub mod demo {

@@ -16,6 +16,7 @@ use crate::lab::draw;
 use crate::lab::mutant::mechanism;
 use crate::lab::script;
 use crate::lab::simulate::{SimulateArgs, simulate};
+use crate::lab::spec;
 use crate::lab::table::count;
 use crate::lab::variant;
 use certificate::Certificates;
@@ -36,7 +37,8 @@ use walk::WalkArgs;
 pub struct CheckArgs {
     /// Models by name or by prefix: `chain` means all whose names begin with `chain-`, and
     /// `chain-reads*` all that begin with `chain-reads`. A model that is explored only in part
-    /// needs its full name. [default: all but those and the ones that --deep adds]
+    /// needs its full name. `spec` or `spec-NAME` searches the specifications of `chainring prove`.
+    /// [default: all but those and the ones that --deep adds]
     models: Vec<String>,
     /// List the models with their recorded states and seconds, and stop. With --mutants, list the
     /// mutants.
@@ -125,6 +127,15 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
     }
     if mutant.is_some() && args.certificate.is_some() {
         return Err("--certificate is for the real protocol: leave out --mutant".to_string());
+    }
+    if args.models.iter().any(|model| spec::is_spec(model)) {
+        let has_mode = args.bounds || args.deep || args.liveness || args.mutants;
+        if has_mode || mutant.is_some() || args.certificate.is_some() || args.engine.is_some() {
+            return Err("a specification takes only --list, --verbose and --json. For its \
+                        mutants, run `chainring prove --mutants`"
+                .to_string());
+        }
+        return spec::check(&args.models, args.list, args.verbose, args.json);
     }
     let effort = match (args.list || args.mutants, args.deep) {
         (true, _) => Effort::Partial,

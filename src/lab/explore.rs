@@ -12,7 +12,7 @@ mod stateright;
 mod workers;
 
 use crate::lab::page::Page;
-use crate::lab::variant;
+use crate::lab::{spec, variant};
 use address::Answer;
 use chainring_proofs::runs::Variant;
 use clap::Args;
@@ -25,8 +25,9 @@ use workers::Workers;
 /// What to open.
 #[derive(Args, Debug)]
 pub struct ExploreArgs {
-    /// The model to open, as `chainring check --list` prints it. [default: an index of all, or with
-    /// --mutant the model that catches that mutant]
+    /// The model to open, as `chainring check --list` prints it, or a specification such as
+    /// `spec-chain`. [default: an index of all, or with --mutant the model that catches that
+    /// mutant]
     model: Option<String>,
     /// Where to serve both explorers. There is no login: anyone who reaches this address can start
     /// searches.
@@ -66,6 +67,12 @@ struct Site {
 
 /// Serves the pages until the process ends.
 pub fn explore(args: &ExploreArgs) -> Result<ExitCode, String> {
+    if let Some(name) = args.model.as_deref().filter(|model| spec::is_spec(model)) {
+        if args.mutant.is_some() || args.path.is_some() {
+            return Err(format!("`{name}` is a specification: leave out --mutant and --path"));
+        }
+        return spec::explore(name, args.addr, args.max_states);
+    }
     let named = variant::named(args.model.as_deref(), args.mutant.as_deref())?;
     let first = match named.clone() {
         Some(named) => named,

@@ -1,0 +1,77 @@
+//! `chainring prove`, and the specifications in `check` and `explore`.
+
+use crate::harness::{Process, chainring, has_tool, run};
+use serde_json::Value;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+use std::os::unix::fs::symlink;
+use std::process::{Output, Stdio};
+
+fn text(output: Output, code: i32) -> String {
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert_eq!(output.status.code(), Some(code), "{text}");
+    text
+}
+
+#[test]
+fn a_proof_passes_and_fails_without_a_rule() {
+    if !has_tool("z3", &["--version"]) {
+        return;
+    }
+    let proved = text(run(&["prove", "purge"]), 0);
+    assert!(proved.contains("gone_for_good") && proved.contains("not yet checked"), "{proved}");
+    let failed = text(run(&["prove", "purge", "--without", "all hold it"]), 1);
+    assert!(failed.contains("`purge` keeps `purged_is_held`"), "{failed}");
+    assert!(text(run(&["prove", "purge", "--without", "x"]), 1).contains("Its rules are: "));
+    assert!(text(run(&["prove", "purge", "--mutants"]), 0).contains("\n14 break a claim, 0 "));
+}
+
+#[test]
+fn a_missing_solver_or_one_that_gives_up_proves_nothing() {
+    let folder = tempfile::tempdir().unwrap();
+    let prove = || {
+        let mut command = chainring();
+        text(command.args(["prove", "purge"]).env("PATH", folder.path()).output().unwrap(), 1)
+    };
+    assert!(prove().contains("apt-get install z3"));
+    let mock = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/prove/gives-up.sh");
+    symlink(mock, folder.path().join("z3")).unwrap();
+    assert!(prove().contains("The solver answers `unknown`"));
+}
+
+#[test]
+fn check_searches_a_specification() {
+    let reports = text(run(&["check", "spec-purge", "--json"]), 0);
+    let report = &serde_json::from_str::<Value>(&reports).unwrap()[0];
+    assert!(report["unique_states"].as_u64() > Some(100), "{report}");
+    assert_eq!(report["properties"][1]["property"], "one_lineage");
+    assert_eq!(text(run(&["check", "spec", "--list"]), 0).matches("spec-").count(), 4);
+}
+
+#[test]
+fn wrong_names_and_flags_are_refused() {
+    for (args, wanted) in [
+        (&["prove", "raft"][..], "one of chain, coordinators"),
+        (&["check", "spec-raft"], "one of spec-chain, "),
+        (&["check", "spec-ring", "ring"], "in a separate command"),
+        (&["check", "spec-ring", "--mutants"], "prove --mutants"),
+        (&["explore", "spec-ring", "--path", "0"], "leave out"),
+    ] {
+        assert!(text(run(args), 1).contains(wanted), "{args:?}");
+    }
+}
+
+#[test]
+fn the_explorer_offers_the_steps_of_a_specification() {
+    let mut command = chainring();
+    command.args(["explore", "spec-chain", "--addr", "127.0.0.1:0"]).stdout(Stdio::piped());
+    let mut process = Process(command.spawn().unwrap());
+    let mut lines = BufReader::new(process.0.stdout.take().unwrap()).lines();
+    let url = lines.next().unwrap().unwrap();
+    let addr = url.trim_start_matches("http://").trim_end_matches('/');
+    let (mut stream, mut steps) = (TcpStream::connect(addr).unwrap(), String::new());
+    stream.write_all(b"GET /.states/0 HTTP/1.0\r\n\r\n").unwrap();
+    stream.read_to_string(&mut steps).unwrap();
+    assert!(steps.contains("restart(node: 0, term: 1)"), "{steps}");
+    assert!(text(run(&["explore", "spec-ring", "--addr", addr]), 1).contains("another --addr"));
+}
