@@ -40,6 +40,7 @@ mod operate;
 mod outage;
 mod outputs;
 mod programs;
+mod prove;
 mod replay;
 mod resp;
 mod returns;

@@ -11,7 +11,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Recover from lost disks", &["replace", "force-remove", "recover"]),
     ("Manage users and keys", &["passwd", "keygen"]),
     ("Back up and restore", &["backup", "restore", "verify", "export", "import"]),
-    ("Check the protocols", &["check", "explore", "draw", "verify-certificate"]),
+    ("Check the protocols", &["check", "prove", "explore", "draw", "verify-certificate"]),
     ("Test and measure", &["torture", "bench", "replay", "reproduce"]),
     ("Set up your shell", &["completions", "man"]),
 ];
