@@ -112,6 +112,9 @@ impl Source {
             if RESERVED.contains(&name.as_str()) {
                 return Err(format!("`{name}` hides a method of `Logic`: rename it"));
             }
+            if kind != Kind::Step && text(&function.sig.output) == "-> Step" {
+                return Err(format!("`{name}` would not be proved: move it under `# Steps`"));
+            }
             let mut params = Vec::new();
             for input in &function.sig.inputs {
                 if let FnArg::Typed(typed) = input {

@@ -43,6 +43,12 @@ impl State {
         let is_shown = self.watched <= self.committed[node] && self.may_read(node, key);
         implies(is_shown, self.any(|entry: Entry| self.applied[entry]))
     }
+
+    /// The head executes a batch on top of its uncommitted entries. If the result is applied, at
+    /// any `later` index, then so is the entry that the head had `assumed` here.
+    pub fn executed_on_its_prefix(&self) -> bool {
+        implies(self.applied_depends, self.applied[self.assumed])
+    }
 }
 
 sorts! {
@@ -136,7 +142,18 @@ pub struct State {
 
     /// The index that the claims are about.
     pub watched: Arbitrary<Index>,
-    applied: Ghost<Map<Entry, bool>>, // by any replica, ever, at that index
+    /// Any index.
+    pub later: Arbitrary<Index>,
+    /// Any entry.
+    pub assumed: Arbitrary<Entry>,
+    /// The entries that any replica has ever applied at `watched`.
+    applied: Ghost<Map<Entry, bool>>,
+    /// Marks an entry at `later` that was executed while `assumed` was pending at `watched`. The
+    /// mark travels with each copy: in a log, on a disk, in an update, and when it is applied.
+    depends: Ghost<Map<Node, bool>>,
+    disk_depends: Ghost<Map<Node, bool>>,
+    update_depends: Ghost<Map<Term, bool>>,
+    applied_depends: Ghost<bool>,
     passed: Auxiliary<Map<(Term, Node), bool>>,
     won: Auxiliary<Map<(Term, Node), bool>>,
     first: Auxiliary<Term>,
@@ -152,6 +169,7 @@ impl State {
         let term = self.term[node];
         self.need("head appends", self.is_head(self.epoch[node], node) && term != Term::ZERO)?;
         self.need("at the end", is_next(self.last[node], index))?;
+        self.note_executed(node, index);
         self.log[(node, index)] = entry;
         self.last[node] = index;
         self.matched[node] = index;
@@ -160,8 +178,9 @@ impl State {
     }
 
     /// Logs the next entry of the node's term, so `matched` covers no gap and no old entry. An
-    /// equal entry cuts nothing off, since what follows may be committed. A learner takes updates
-    /// only through its tail, which keeps outdated terms from it.
+    /// equal entry cuts nothing off, since what follows may be committed. A different one does,
+    /// since what follows was executed on the old one. A learner takes updates only through its
+    /// tail, which keeps outdated terms from it.
     pub fn take_update(&mut self, node: Node, index: Index, entry: Entry) -> Step {
         let term = self.term[node];
         let is_member = self.is_member(self.epoch[node], node);
@@ -171,8 +190,11 @@ impl State {
         let is_new = index > self.last[node] || self.log[(node, index)] != entry;
         if self.rule("same entry stays", is_new) {
             self.log[(node, index)] = entry;
-            self.last[node] = index;
+            if index > self.last[node] || self.has_rule("another entry cuts the rest") {
+                self.last[node] = index;
+            }
             self.doubt[node] = min(self.doubt[node], self.matched[node]);
+            self.note_logged(node, index);
         }
         self.matched[node] = index;
         Ok(())
@@ -253,6 +275,7 @@ impl State {
         let doubts = self.has_rule("doubt on start");
         self.doubt[node] = if doubts { self.last[node] } else { Index::ZERO };
         self.handed_over[node] &= self.has_rule("handover is durable");
+        self.note_restart(node);
         self.resume(node, term);
         Ok(())
     }
@@ -434,6 +457,7 @@ impl State {
         for index in self.each::<Index>() {
             self.update[(term, index, self.log[(node, index)])] |= self.is_pending(node, index);
         }
+        self.note_resent(node, term);
     }
 
     fn flush(&mut self, node: Node) {
@@ -444,6 +468,7 @@ impl State {
         }
         self.disk_last[node] = self.last[node];
         self.disk_committed[node] = self.committed[node];
+        self.note_flush(node);
         if term != Term::ZERO {
             self.synced[(term, node)] = max(self.synced[(term, node)], self.matched[node]);
         }
@@ -453,11 +478,6 @@ impl State {
         self.committed[node] = max(self.committed[node], index);
         self.matched[node] = max(self.matched[node], index);
         self.last[node] = max(self.last[node], index);
-    }
-
-    fn note_applied(&mut self, node: Node, index: Index) {
-        let entry = self.log[(node, self.watched)];
-        self.applied[entry] |= self.committed[node] < self.watched && self.watched <= index;
     }
 
     fn is_pending(&self, node: Node, index: Index) -> bool {
@@ -521,5 +541,43 @@ impl State {
             implies(old <= new, self.epoch_of[old] <= self.epoch_of[new])
         });
         self.watched > Index::ZERO && !self.is_final[Term::ZERO] && are_ordered
+    }
+}
+
+/// # Definitions
+///
+/// These only record the history that the claims speak of.
+impl State {
+    fn note_applied(&mut self, node: Node, index: Index) {
+        let entry = self.log[(node, self.watched)];
+        self.applied[entry] |= self.committed[node] < self.watched && self.watched <= index;
+        let applies_later = self.committed[node] < self.later && self.later <= index;
+        self.applied_depends |= applies_later && self.depends[node];
+    }
+
+    fn note_executed(&mut self, node: Node, index: Index) {
+        if index == self.later {
+            let is_assumed = self.log[(node, self.watched)] == self.assumed;
+            self.depends[node] = self.is_pending(node, self.watched) && is_assumed;
+            self.update_depends[self.term[node]] |= self.depends[node];
+        }
+    }
+
+    fn note_logged(&mut self, node: Node, index: Index) {
+        if index == self.later {
+            self.depends[node] = self.update_depends[self.term[node]];
+        }
+    }
+
+    fn note_resent(&mut self, node: Node, term: Term) {
+        self.update_depends[term] |= self.is_pending(node, self.later) && self.depends[node];
+    }
+
+    fn note_flush(&mut self, node: Node) {
+        self.disk_depends[node] = self.depends[node];
+    }
+
+    fn note_restart(&mut self, node: Node) {
+        self.depends[node] = self.disk_depends[node];
     }
 }

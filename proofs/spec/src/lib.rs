@@ -1,6 +1,6 @@
 //! Specifications of Chainring's protocols, which an SMT solver proves at any size.
 //!
-//! Read the source of [`chain`], [`coordinators`], [`ring`] or [`purge`]. rustc compiles each file,
+//! Read `chain.rs`, `coordinators.rs`, `ring.rs` or `purge.rs`. rustc compiles each file,
 //! and the build script translates the same file to SMT-LIB. A [`Specification`] proves it, or
 //! makes it a stateright model. **The actors are not yet checked against the specifications.**
 //!
@@ -21,16 +21,21 @@
 //! # Ok::<(), &str>(())
 //! ```
 //!
-//! The sorts, fields and steps of the four specifications change whenever the protocols do.
+//! These modules change whenever the protocols do, so they are hidden here, and are no stable API.
 
+#[doc(hidden)]
 pub mod chain;
+#[doc(hidden)]
 pub mod coordinators;
 mod finite;
+#[doc(hidden)]
 pub mod logic;
 mod model;
 mod prove;
+#[doc(hidden)]
 pub mod purge;
 mod query;
+#[doc(hidden)]
 pub mod ring;
 mod runs;
 mod schema;

@@ -55,7 +55,10 @@ impl Specification {
     pub fn prove(&self, solver: Solver, without: Option<&str>) -> Result<Proof, String> {
         let theory = Theory::new(self.schema, without.map(|rule| self.rule(rule)).transpose()?);
         if !finite::satisfies(solver, &theory, &theory.axioms(), &(self.system)(self.searched))? {
-            return Ok(Proof::Failed(format!("the axioms do not hold of `{}`", self.searched)));
+            return Ok(Proof::Failed(format!(
+                "the solver does not confirm the axioms for `{}`",
+                self.searched
+            )));
         }
         let mut queries = 0;
         for obligation in Obligation::all(self.schema) {

@@ -51,7 +51,8 @@ impl Solver {
     /// machine gives the same answer.
     pub(crate) fn check(self, script: &str, then: &str, seek: Seek) -> Result<Answer, String> {
         let args: &[&str] = match (self, seek) {
-            (Solver::Z3, _) => &["-in", "rlimit=100000000"],
+            (Solver::Z3, Seek::Proof) => &["-in", "rlimit=50000000"],
+            (Solver::Z3, Seek::Model) => &["-in", "rlimit=50000000", "smt.ematching=false"],
             (Solver::Cvc5, Seek::Proof) => {
                 &["--lang=smt2", "--rlimit-per=3000000", "--full-saturate-quant"]
             }

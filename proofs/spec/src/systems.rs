@@ -23,6 +23,7 @@ pub fn chain(description: &str) -> Snapshot {
         .with::<Transfer>(epochs);
     let mut state = State::new(scope);
     state.watched = Index(number(sizes, "watched"));
+    state.later = Index(number(sizes, "indexes"));
     state.touches[(Entry(0), Key(0))] = true;
     for n in 0..terms * epochs {
         state.epoch_of[Term(n + 1)] = Epoch(n / terms);

@@ -93,6 +93,7 @@ fn code_outside_the_subset_is_refused() {
     }
     let axiom = block("Axioms", "fn quiet(&self, node: Node) -> bool { !self.sent[node] }");
     assert!(complaint(&axiom, "").contains("`sent` is Sent"));
+    assert!(complaint(&step("", "").replace("Steps", "Definitions"), "").contains("not be proved"));
     assert!(complaint("fn max() {}", "").contains("subset"));
     assert!(complaint(&block("Definitions", "fn all(&self) {}"), "").contains("hides"));
 }

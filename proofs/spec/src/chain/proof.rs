@@ -2,7 +2,8 @@
 //!
 //! A replica *wins* in a term if it commits index `watched` there and no commit of that epoch or an
 //! earlier one came before. A removed tail can win long after its view has ended. So the invariants
-//! are about every term in which a replica has won or still *could*.
+//! are about every term in which a replica has won or still can. `first` is the oldest term
+//! with a `winner`. A node has `passed` in a term if it reported the index durable before that.
 //!
 //! `n`, `m` and `c` are nodes, `t` and `u` terms, `e` and `f` epochs, `x` and `y` entries, `i` is
 //! an index and `s` a transfer.
@@ -93,6 +94,14 @@ impl State {
     fn leads(&self, n: Node, t: Term) -> bool {
         let e = self.epoch_of[t];
         self.is_final[t] && self.is_tail(e, n) || !self.is_final[t] && self.is_head(e, n)
+    }
+
+    /// Tells whether a log that holds the `later` index has `assumed` before it.
+    fn has_assumed(&self, committed: Index, last: Index, x: Entry) -> bool {
+        !(committed < self.later && self.later <= last)
+            || self.watched < self.later
+                && implies(committed < self.watched, x == self.assumed)
+                && implies(self.watched <= committed, self.applied[self.assumed])
     }
 }
 
@@ -355,6 +364,30 @@ impl State {
                 )
             })
     }
+
+    fn logs_keep_prefix(&self, n: Node) -> bool {
+        let x = self.log[(n, self.watched)];
+        let y = self.disk_log[(n, self.watched)];
+        let memory = self.has_assumed(self.committed[n], self.last[n], x);
+        let disk = self.has_assumed(self.disk_committed[n], self.disk_last[n], y);
+        !(self.is_member(self.epoch[n], n) || self.learns(n))
+            || implies(self.depends[n], memory) && implies(self.disk_depends[n], disk)
+    }
+
+    fn updates_keep_prefix(&self) -> bool {
+        self.all(|t: Term| {
+            let is_sent = self.update[(t, self.watched, self.assumed)];
+            let is_applied = self.applied[self.assumed] && self.first <= t;
+            implies(self.update_depends[t], self.watched < self.later && (is_sent || is_applied))
+        })
+    }
+
+    fn commits_keep_prefix(&self) -> bool {
+        self.executed_on_its_prefix()
+            && self.all(|n: Node| {
+                implies(self.depends[n] || self.disk_depends[n], self.watched < self.later)
+            })
+    }
 }
 
 /// # Situations
@@ -483,4 +516,28 @@ const HINTS: &[schema::Hint] = &[
         "transfers tail_knows_or_doubts(t,c) handover_without_doubt(t,c)",
     ),
     ("*", "later_terms_repeat", "one_entry_a_term"),
+    ("claim", "executed_on_its_prefix", "commits_keep_prefix"),
+    ("*", "updates_keep_prefix commits_keep_prefix", "logs_keep_prefix"),
+    ("take_update", "logs_keep_prefix commits_keep_prefix", "updates_keep_prefix"),
+    ("take_ack", "commits_keep_prefix", "acks_are_known"),
+    ("append", "updates_keep_prefix", "head_has_sent_all matched_was_sent"),
+    ("commit", "updates_keep_prefix", "applied_has_won"),
+    (
+        "install restart give_up_on_head",
+        "updates_keep_prefix",
+        "commits_are_known winners synced_in_term",
+    ),
+    ("install", "logs_keep_prefix updates_keep_prefix", "members_stay_or_were_ready"),
+    ("install", "updates_keep_prefix", "rows_are_known"),
+    (
+        "take_update take_rows",
+        "logs_keep_prefix",
+        "transfers applied_has_won one_entry_a_term winners synced_in_term rows_are_known",
+    ),
+    (
+        "take_update",
+        "logs_keep_prefix",
+        "matched_was_sent commits_are_known forwarded_later later_terms_repeat(first,winner)",
+    ),
+    ("take_rows", "logs_keep_prefix", "members_hold(first,winner) learner_agrees(first,winner)"),
 ];

@@ -1,5 +1,8 @@
 //! Why the coordinators' claims hold. Nothing in this file has to be trusted.
 //!
+//! `history` is the view of each epoch, `outcome` the view that it decided, and `deciding` the
+//! majority that did so. A ballot is `overruled` once one of its voters has voted for another view.
+//!
 //! `c` and `n` are coordinators, `a`, `b` and `s` ballots, `e`, `f` and `g` epochs, `u` and `v`
 //! views, `m` is a member, `h` a heartbeat and `q` a set.
 

@@ -164,16 +164,19 @@ impl State {
     fn one_or_the_other(&self, e: Epoch, f: Epoch) -> bool {
         !(self.origin() <= e && self.origin() <= f)
             || self.all(|n: Node| {
+                let voted_first = self.vote[(e, n, self.watched)] && self.can_be_low(f, n);
+                let low_first = self.low[(f, n)] && self.can_vote(e, n);
                 !(self.matters(e, n) && self.matters(f, n) && self.stays(n, e, f))
-                    || !(self.vote[(e, n, self.watched)] && self.can_be_low(f, n))
-                        && !(self.low[(f, n)] && self.can_vote(e, n))
+                    || !voted_first && !low_first
             })
     }
 
     /// The heart of the proof.
     fn quorums_conflict(&self, e: Epoch, f: Epoch, q: Set, r: Set) -> bool {
-        !(self.is_since(e) && self.is_since(f))
-            || !(self.suffices(e, q) && self.suffices(f, r))
+        let are_since = self.is_since(e) && self.is_since(f);
+        let suffice = self.suffices(e, q) && self.suffices(f, r);
+        !are_since
+            || !suffice
             || self.any(|n: Node| {
                 self.contains[(q, n)] && !self.can_vote(e, n)
                     || self.contains[(r, n)] && !self.can_be_low(f, n)

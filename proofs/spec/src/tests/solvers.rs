@@ -56,7 +56,7 @@ fn a_proof_fails_without_a_model_of_its_axioms() {
     let searched = "nodes=1 entries=1 indexes=1 terms=1 watched=1; members=0 learner=0";
     for solver in solvers() {
         let why = failure(Specification { searched, ..ALL[0] }.prove(solver, None));
-        assert!(why.starts_with("the axioms do not hold"), "{why}");
+        assert!(why.contains("does not confirm the axioms"), "{why}");
     }
 }
 
