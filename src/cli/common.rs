@@ -8,7 +8,6 @@ pub mod failure;
 pub mod file;
 mod help;
 pub mod identity;
-pub mod keys;
 pub mod log;
 pub mod login;
 pub mod members;
@@ -18,9 +17,10 @@ pub mod otlp;
 pub mod output;
 pub mod pages;
 pub mod plan;
-pub mod plural;
 pub mod secret;
 pub mod way;
+
+pub use chainring_tools::{export as keys, plural};
 
 use chainring::config::{Cluster, KEY_FILE};
 use clap::Args;

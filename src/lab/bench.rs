@@ -3,7 +3,6 @@
 mod chart;
 mod failover;
 mod generator;
-mod load;
 mod machine;
 mod measure;
 mod named;
@@ -13,10 +12,10 @@ mod seed;
 mod systems;
 
 mod turns;
-mod wire;
 
 use crate::cli::common::output::{self, File};
 use crate::cli::common::plan::ProtocolName;
+use chainring_tools::{load, wire};
 use clap::{Args, ValueEnum};
 use failover::Losses;
 use generator::Comparison;

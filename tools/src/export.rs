@@ -18,7 +18,7 @@
 //!
 //! Its number is a checksum of all words before it, but for the name of a `SET` without options.
 
-use crate::cli::common::plural::count;
+use crate::plural::count;
 use chainring_model::kv::MAX_VALUE_BYTES;
 use std::io::{self, BufRead, ErrorKind, Read, Write};
 use xxhash_rust::xxh3::Xxh3;
