@@ -26,7 +26,7 @@
 //!
 //! `changed` does all that for the files whose code is not that of the score in
 //! `proofs/data/mutation.tsv`, and writes their score there. It fails where a survivor has no
-//! reason. CI runs it.
+//! reason. A mutation that has one meets only the unit tests there. CI runs it.
 //!
 //! `arms` says which models take which arms of the protocols, as far as `run` has done them. Arms
 //! are no mutations, and `run` tries none of them.
@@ -66,13 +66,18 @@ fn changed(root: &Path, folder: &Path) -> Result<(), String> {
     if !files.is_empty() {
         copy::build(root, folder)?;
     }
+    let mut errors = Vec::new();
     for at in files {
         let (time, seeds) = (Duration::MAX, SEEDS as u64);
-        let options = run::Options { at, time, states: STATES, seeds, only: None };
+        let options =
+            run::Options { at, time, states: STATES, seeds, only: None, trusts_reasons: true };
         run::run(root, folder, &options)?;
-        score::record(root, report::report(root, folder, &options.at)?)?;
+        match report::report(root, folder, &options.at) {
+            Ok(rows) => score::record(root, rows)?,
+            Err(error) => errors.push(error),
+        }
     }
-    Ok(())
+    if errors.is_empty() { Ok(()) } else { Err(errors.join("\n")) }
 }
 
 /// Runs the step that the first argument names.
@@ -93,7 +98,8 @@ pub fn command(arguments: &[String]) -> Result<(), String> {
         Some("run") => {
             let time = Duration::from_secs(number("--seconds", usize::MAX)? as u64);
             let (states, seeds) = (number("--states", STATES)?, number("--seeds", SEEDS)? as u64);
-            run::run(root, &folder, &run::Options { at, time, states, seeds, only: option("--in") })
+            let (only, trusts_reasons) = (option("--in"), false);
+            run::run(root, &folder, &run::Options { at, time, states, seeds, only, trusts_reasons })
         }
         Some("changed") => changed(root, &folder),
         Some("report") => report::report(root, &folder, &at).map(|_| ()),

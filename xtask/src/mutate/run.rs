@@ -51,6 +51,9 @@ pub struct Options {
     pub seeds: u64,
     /// Instead, this check alone, whatever its size.
     pub only: Option<String>,
+    /// Whether a mutation with a written reason meets only the unit tests. It would pass every
+    /// other check, which takes half a minute. The score then never counts too many as caught.
+    pub trusts_reasons: bool,
 }
 
 /// What came of a mutation.
@@ -121,7 +124,11 @@ pub fn run(root: &Path, folder: &Path, options: &Options) -> Result<(), String> 
         for model in larger {
             attempt_larger(&build, model, point, &mut verdict)?;
         }
-        let matters = |known: &&Known| known.points.contains(&point.number);
+        let is_trusted = options.trusts_reasons
+            && reasons.iter().any(|it| it.is_of(point) && it.falls_in().is_none());
+        let matters = |known: &&Known| {
+            known.points.contains(&point.number) && (!is_trusted || known.check.is_of_tests())
+        };
         if let Some(tests) = known.iter().filter(matters).rfind(|it| it.check.is_of_tests()) {
             attempt_own_tests(&build, tests, point, &mut verdict)?;
         }
