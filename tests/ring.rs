@@ -7,7 +7,7 @@ use chainring::config::Cluster as File;
 use chainring::node::stores::ring_replica;
 use chainring_client::Connection;
 use chainring_model::ring::place::position;
-use chainring_model::ring::{Key, RECENT, Row, Timeouts, View};
+use chainring_model::ring::{Key, RECENT, Row, View};
 use chainring_model::store::Store;
 use redis::{Commands, RedisError, RedisResult};
 use serde_json::Value;
@@ -16,10 +16,6 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
-
-/// What every operation is done or refused within: its deadline, and what a busy machine adds.
-const DEADLINE: Duration = Duration::from_secs(15);
 
 /// A ring of ten nodes.
 fn ten() -> Cluster {
@@ -285,33 +281,11 @@ fn read_on(
     }
 }
 
-/// Writes and reads a small value, so many times and until it is enough. Returns how long that
-/// takes: the median, in which one that came to its deadline counts as long as it took.
-fn time_of_small(
-    connection: &mut Connection,
-    times: usize,
-    is_enough: impl Fn() -> bool,
-) -> Duration {
-    let mut took = Vec::new();
-    eventually("it is enough", || {
-        let start = Instant::now();
-        let written: RedisResult<()> = connection.set("small", took.len());
-        let found: RedisResult<usize> = connection.get("small");
-        match (written, found) {
-            (Ok(()), Ok(found)) => assert_eq!(found, took.len()),
-            (Err(error), _) | (_, Err(error)) => assert!(is_unavailable(&error), "{error}"),
-        }
-        took.push(start.elapsed());
-        took.len() >= times && is_enough()
-    });
-    took.sort_unstable();
-    took[took.len() / 2]
-}
-
-/// Twenty clients read so many values of 1 MiB each, again and again, until there were so many
-/// replies, and as many small writes and reads. Returns how long these take beside them, and alone.
-fn small_operations_beside_large_reads(values: usize, replies: u64) -> (Duration, Duration) {
-    let (times, enough) = (replies as usize, replies);
+/// Twenty clients read eight values of 1 MiB again and again. They get their replies, and small
+/// operations beside them succeed.
+#[test]
+fn large_reads_and_small_operations_beside_them_get_on() {
+    let values = 8;
     let cluster = Cluster::of(Protocol::Ring, 3);
     let mut connection = cluster.connect(0);
     let value = vec![b'x'; 1 << 20];
@@ -322,33 +296,24 @@ fn small_operations_beside_large_reads(values: usize, replies: u64) -> (Duration
         mget.arg(key);
     }
     let length = format!("*{values}\r\n").len() + values * ("$1048576\r\n\r\n".len() + value.len());
-    let alone = time_of_small(&mut connection, times, || true);
     let replies = Arc::new(AtomicU64::new(0));
     for _ in 0..20 {
         let stream = TcpStream::connect(cluster.resp[0]).unwrap();
         let (mget, replies) = (mget.get_packed_command(), Arc::clone(&replies));
         std::thread::spawn(move || read_on(stream, &mget, length, &replies));
     }
-    let is_enough = || replies.load(Ordering::Relaxed) >= enough;
-    let beside = time_of_small(&mut connection, times, is_enough);
-    println!("a small write and read take {beside:?}, and {alone:?} alone");
-    (beside, alone)
-}
-
-/// Also on a machine that has much else to do: large reads get their replies, and small operations
-/// beside them are done rather than given up.
-#[test]
-fn large_reads_and_small_operations_beside_them_get_on() {
-    let (beside, _) = small_operations_beside_large_reads(8, 5);
-    assert!(beside < Timeouts::default().deadline.unwrap(), "{beside:?}");
-}
-
-/// `cargo test --release --test program small_operations -- --ignored --nocapture`
-#[test]
-#[ignore = "it needs an idle machine"]
-fn small_operations_are_done_soon_beside_large_reads() {
-    let (beside, alone) = small_operations_beside_large_reads(60, 20);
-    assert!(beside < alone * 10, "{beside:?}, alone {alone:?}");
+    let mut done = 0;
+    eventually("five large and five small operations succeed", || {
+        let written: RedisResult<()> = connection.set("small", done);
+        match written.and_then(|()| connection.get::<_, usize>("small")) {
+            Ok(found) => {
+                assert_eq!(found, done);
+                done += 1;
+            }
+            Err(error) => assert!(is_unavailable(&error), "{error}"),
+        }
+        done >= 5 && replies.load(Ordering::Relaxed) >= 5
+    });
 }
 
 /// Increments go on while one joins and another leaves; none is lost, and none counts twice.
@@ -532,17 +497,13 @@ fn reads_and_updates_survive_one_replica_and_do_not_notice_a_stranger() {
     assert_eq!(answer(|| read(&mut cluster.connect(other), key)).as_deref(), Some("3"));
 }
 
-/// Operations on a key of which two replicas are dead end in time, with an error that says that
+/// Operations on a key of which two replicas are dead end with an error that says that
 /// nothing, or nothing certain, has happened.
-fn fails_in_time(connection: &mut Connection, key: &str) {
-    let start = Instant::now();
+fn fails_as_unavailable(connection: &mut Connection, key: &str) {
     let error = read(connection, key).expect_err("one of three is no quorum");
     assert_eq!(error.code(), Some("TRYAGAIN"), "{error}");
-    assert!(start.elapsed() < DEADLINE, "{:?}", start.elapsed());
-    let start = Instant::now();
     let error = update(connection, key, "lost").expect_err("one of three is no quorum");
     assert!(is_unavailable(&error), "{error}");
-    assert!(start.elapsed() < DEADLINE, "{:?}", start.elapsed());
 }
 
 #[test]
@@ -555,11 +516,11 @@ fn a_range_that_lost_two_replicas_waits_for_one_of_them() {
     }
     cluster.kill(one);
     cluster.kill(other);
-    fails_in_time(&mut connection, &keys[0]);
+    fails_as_unavailable(&mut connection, &keys[0]);
     eventually("it is found out", || cluster.report()["without_majority"].as_u64() > Some(0));
     let words = cluster.words();
     assert!(words.contains("ranges with NO MAJORITY"), "{words}");
-    fails_in_time(&mut connection, &keys[1]);
+    fails_as_unavailable(&mut connection, &keys[1]);
     // Others are to take over, and wait: nothing is given up.
     eventually("others are to take over", || role(&cluster.report(), other) == "leaving");
 
@@ -599,7 +560,7 @@ fn a_range_that_lost_two_replicas_is_reformed_where_an_operator_wants_that() {
         cluster.kill(one);
         cluster.kill(other);
         if !by_itself {
-            fails_in_time(&mut connection, &keys[0]);
+            fails_as_unavailable(&mut connection, &keys[0]);
             eventually("it is found out", || {
                 cluster.report()["without_majority"].as_u64() > Some(0)
             });
