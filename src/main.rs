@@ -24,10 +24,6 @@ use lab::{bench, check, demo, draw, enact, explore, prove, torture};
 use std::process::ExitCode;
 use std::sync::LazyLock;
 
-/// The checker lives from making and dropping small things.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 /// What `--version` says: also which nodes this program can talk to, and which stores it writes.
 static VERSIONS: LazyLock<String> = LazyLock::new(|| {
     format!("{} (wire version {WIRE_VERSION}, store format {FORMAT})", env!("CARGO_PKG_VERSION"))

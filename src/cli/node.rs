@@ -217,7 +217,7 @@ pub fn run_with(
         }
         _ => Err(format!("node {}: {error}", node.id)),
     };
-    let done = runtime.block_on(async {
+    let serve = async {
         let mut signals = Signals::new()?;
         let running = tokio::select! {
             running = Node::start_with(&cluster, &tuning, node, &base, options) => running,
@@ -245,7 +245,8 @@ pub fn run_with(
         }
         tracing::info!(node = node.id, "stopped");
         Ok(ExitCode::SUCCESS)
-    });
+    };
+    let done = chainring_tools::block_on(&runtime, std::pin::pin!(serve));
     // A thread that hangs on a disk is not waited for.
     runtime.shutdown_background();
     done

@@ -20,7 +20,7 @@
 
 use crate::plural::count;
 use chainring_model::kv::MAX_VALUE_BYTES;
-use std::io::{self, BufRead, ErrorKind, Read, Write};
+use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use xxhash_rust::xxh3::Xxh3;
 
 /// A word of a command.
@@ -83,6 +83,14 @@ impl Sum {
         self.hash.update(word);
     }
 
+    /// Adds a command, and returns its bytes for the file.
+    fn add_and_pack(&mut self, words: &[&[u8]]) -> Vec<u8> {
+        let Some((name, rest)) = words.split_first() else { return Vec::new() };
+        self.begin(name, words.len() as u64);
+        rest.iter().for_each(|word| self.add(word));
+        pack(words)
+    }
+
     /// What the end of the file says.
     fn end(&self) -> String {
         format!("chainring export: {} keys, {:016x}", self.keys, self.hash.digest())
@@ -130,10 +138,8 @@ impl<W: Write> Writer<W> {
     }
 
     fn put(&mut self, words: &[impl AsRef<[u8]>]) -> io::Result<()> {
-        let Some((name, rest)) = words.split_first() else { return Ok(()) };
-        self.sum.begin(name.as_ref(), words.len() as u64);
-        rest.iter().for_each(|word| self.sum.add(word.as_ref()));
-        self.to.write_all(&pack(words))
+        let words: Vec<_> = words.iter().map(AsRef::as_ref).collect();
+        self.to.write_all(&self.sum.add_and_pack(&words))
     }
 
     /// How many keys were written.
@@ -202,9 +208,10 @@ impl Command {
 /// handed on then.
 pub fn read(
     name: &str,
-    mut from: impl BufRead,
-    mut take: impl FnMut(Command) -> Result<(), String>,
+    from: &mut dyn Read,
+    take: &mut dyn FnMut(Command) -> Result<(), String>,
 ) -> Result<u64, String> {
+    let mut from = BufReader::with_capacity(64 << 10, from);
     let (mut sum, mut keys, mut db) = (Sum::default(), 0, 0);
     // The collection that the last `DEL` has begun.
     let mut begun = None;
@@ -339,7 +346,7 @@ mod tests {
 
     fn read_back(bytes: &[u8]) -> Result<Commands, String> {
         let mut commands = Vec::new();
-        read("it", bytes, |command| {
+        read("it", &mut &*bytes, &mut |command| {
             assert_eq!(command.is_cut, command.words.iter().any(|it| it.len() > MAX_VALUE_BYTES));
             commands.push((command.db, command.words));
             Ok(())

@@ -14,3 +14,21 @@ pub mod plural;
 #[cfg(feature = "load")]
 #[doc(hidden)]
 pub mod wire;
+
+use std::pin::Pin;
+use std::process::ExitCode;
+use tokio::runtime::Runtime;
+
+/// The checker and the node make many small allocations.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// Runs a command on a runtime. Tokio's scheduler loop is generic over the future, and all tasks
+/// of a node pass through it.
+#[doc(hidden)]
+pub fn block_on(
+    runtime: &Runtime,
+    command: Pin<&mut dyn Future<Output = Result<ExitCode, String>>>,
+) -> Result<ExitCode, String> {
+    runtime.block_on(command)
+}

@@ -99,11 +99,11 @@ const BUFFER: usize = 16 << 10;
 ///
 /// # Errors
 /// When a door cannot be reached, breaks off, refuses an operation, or is silent for too long.
-pub fn run<W: Wire>(
+pub fn run(
     load: &Load,
     doors: &[SocketAddr],
-    mut wire: impl FnMut() -> W,
-    tell: impl FnMut(Moment),
+    wire: &dyn Fn() -> Box<dyn Wire>,
+    tell: &mut dyn FnMut(Moment),
 ) -> Result<Taken, String> {
     let mut clients = Vec::with_capacity(load.clients);
     for (number, door) in doors.iter().cycle().take(load.clients).enumerate() {
@@ -114,9 +114,9 @@ pub fn run<W: Wire>(
 }
 
 /// A run under way.
-struct Run<'a, W> {
+struct Run<'a> {
     load: &'a Load,
-    clients: Vec<Client<W>>,
+    clients: Vec<Client>,
     poller: Poller,
     dice: Rng,
     start: Instant,
@@ -149,8 +149,8 @@ enum Until {
     Quiet,
 }
 
-impl<'a, W: Wire> Run<'a, W> {
-    fn new(load: &'a Load, clients: Vec<Client<W>>) -> std::io::Result<Self> {
+impl<'a> Run<'a> {
+    fn new(load: &'a Load, clients: Vec<Client>) -> std::io::Result<Self> {
         let poller = Poller::new(clients.iter().map(|client| &client.stream))?;
         Ok(Run {
             load,
@@ -292,11 +292,11 @@ fn cpu() -> Duration {
 }
 
 /// A client: a connection, and what it has asked.
-struct Client<W> {
+struct Client {
     number: u64,
     door: SocketAddr,
     stream: TcpStream,
-    wire: W,
+    wire: Box<dyn Wire>,
     out: Vec<u8>,
     /// How much of `out` has been written.
     written: usize,
@@ -320,8 +320,13 @@ struct Asked {
     is_write: bool,
 }
 
-impl<W: Wire> Client<W> {
-    fn connect(number: u64, door: SocketAddr, mut wire: W, load: &Load) -> Result<Self, String> {
+impl Client {
+    fn connect(
+        number: u64,
+        door: SocketAddr,
+        mut wire: Box<dyn Wire>,
+        load: &Load,
+    ) -> Result<Self, String> {
         let connect = || -> std::io::Result<TcpStream> {
             let stream = TcpStream::connect_timeout(&door, PATIENCE)?;
             stream.set_nodelay(true)?;

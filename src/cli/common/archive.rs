@@ -168,8 +168,9 @@ impl Archive {
     /// Reads all of its commands.
     pub fn verify_keys(&self) -> Result<(), String> {
         let file = File::open(&self.path).map_err(|error| keys::unreadable(&self.name, &error))?;
-        let export = BufReader::with_capacity(BUFFER, MultiGzDecoder::new(BufReader::new(file)));
-        let (keys, named) = (keys::read(&self.name, export, |_| Ok(()))?, self.manifest.keys);
+        let mut export = MultiGzDecoder::new(BufReader::new(file));
+        let (keys, named) =
+            (keys::read(&self.name, &mut export, &mut |_| Ok(()))?, self.manifest.keys);
         let differs = || format!("{} has {keys} keys, and its manifest says {named}", self.name);
         (keys == named).then_some(()).ok_or_else(differs)
     }

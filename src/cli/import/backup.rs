@@ -3,7 +3,7 @@
 use crate::cli::common::keys::{self, Command};
 use flate2::read::MultiGzDecoder;
 use std::fs::File;
-use std::io::{self, BufReader, Cursor, IsTerminal, Read, Seek, SeekFrom, Write};
+use std::io::{self, Cursor, IsTerminal, Read, Seek, SeekFrom, Write};
 use std::os::fd::AsFd;
 use std::path::Path;
 
@@ -93,7 +93,7 @@ fn no_copy(error: &io::Error) -> io::Error {
 fn read(
     name: &str,
     from: impl Read,
-    take: impl FnMut(Command) -> Result<(), String>,
+    mut take: impl FnMut(Command) -> Result<(), String>,
 ) -> Result<u64, String> {
     let failed = |error| keys::unreadable(name, &error);
     let (mut head, mut rest) = split(Box::new(from)).map_err(failed)?;
@@ -105,7 +105,7 @@ fn read(
     if let Some(what) = other_format(head) {
         return Err(format!("{name} {what}"));
     }
-    keys::read(name, BufReader::with_capacity(64 << 10, head.chain(rest)), take)
+    keys::read(name, &mut head.chain(rest), &mut take)
 }
 
 /// The first bytes of some input, and the rest.

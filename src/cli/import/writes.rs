@@ -124,7 +124,7 @@ impl Writes {
             redis::cmd("SELECT").arg(db).exec(&mut self.connection)?;
             self.selected = Some(db);
         }
-        let packed = commands.iter().flat_map(Command::packed).collect::<Vec<_>>();
+        let packed = commands.iter().map(Command::packed).collect::<Vec<_>>().concat();
         self.connection.req_packed_commands(&packed, 0, commands.len())
     }
 

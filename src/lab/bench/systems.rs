@@ -286,19 +286,19 @@ impl System {
     }
 
     /// Puts a load on the store, in the words that it understands.
-    fn carry(&self, load: &Load, tell: impl FnMut(Moment)) -> Result<Taken, String> {
+    fn carry(&self, load: &Load, mut tell: impl FnMut(Moment)) -> Result<Taken, String> {
         match self.speech {
             Speech::Resp { wait } => {
                 if let Some(command) = load.command {
                     let wire = Commands::new(command, load.keys, load.value, wait);
-                    return load::run(load, &self.doors, || wire.clone(), tell);
+                    return load::run(load, &self.doors, &|| Box::new(wire.clone()), &mut tell);
                 }
                 let resp = Resp::new(load.value, wait, load.read_policy);
-                load::run(load, &self.doors, || resp.clone(), tell)
+                load::run(load, &self.doors, &|| Box::new(resp.clone()), &mut tell)
             }
             Speech::Grpc => {
                 let grpc = Grpc::new(load.value);
-                load::run(load, &self.doors, || grpc.clone(), tell)
+                load::run(load, &self.doors, &|| Box::new(grpc.clone()), &mut tell)
             }
         }
     }
