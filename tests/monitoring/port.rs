@@ -78,6 +78,27 @@ fn a_node_is_ready_while_it_can_commit_and_live_throughout() {
 }
 
 #[test]
+fn any_host_is_served_unless_the_environment_lists_some() {
+    let statuses = |cluster: &Cluster, host: &str| {
+        ["/", "/state.json", "/metrics", "/health/live"].map(|path| {
+            let request = format!("GET {path} HTTP/1.1\r\nhost: {host}\r\n\r\n");
+            exchange(http(cluster, 0), request.as_bytes()).0
+        })
+    };
+    let mut cluster = Cluster::start(1);
+    assert_eq!(statuses(&cluster, "localhost.example:80"), [200; 4]);
+    cluster.stop();
+    let mut command = cluster.command(0);
+    command.env("CHAINRING_HTTP_HOSTS", "localhost, node.example");
+    let _node = harness::start(&mut command, &cluster.log_file(0));
+    eventually("it is healthy", || cluster.words().starts_with("HEALTHY"));
+    assert_eq!(statuses(&cluster, "localhost.example:80"), [403, 403, 403, 200]);
+    for host in ["LocalHost:80", "node.example.", "127.0.0.1", "[::1]:80"] {
+        assert_eq!(statuses(&cluster, host), [200; 4], "{host}");
+    }
+}
+
+#[test]
 fn bad_requests_are_refused_and_idle_connections_keep_no_probe_out() {
     let cluster = Cluster::start(1);
     let address = http(&cluster, 0);
@@ -91,10 +112,6 @@ fn bad_requests_are_refused_and_idle_connections_keep_no_probe_out() {
         ("OPTIONS /health/live HTTP/1.0\r\n\r\n", 200),
         ("GET http://localhost:1/metrics?a=/b HTTP/1.1\r\n\r\n", 200),
         ("GET http://localhost/nothing HTTP/1.1\r\n\r\n", 404),
-        ("GET /metrics HTTP/1.1\r\nhost: localhost.example:80\r\n\r\n", 403),
-        ("GET /health/live HTTP/1.1\r\nHost: node.example\r\n\r\n", 200),
-        ("GET / HTTP/1.1\r\nHost: LocalHost:80\r\n\r\n", 200),
-        ("GET / HTTP/1.1\r\nHost: [::1]:80\r\n\r\n", 200),
         (&long, 431),
         (&many, 431),
     ] {

@@ -32,7 +32,11 @@ const LINGER: Duration = Duration::from_millis(500);
 const POLICY: &str =
     "default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-/// What a request is answered with.
+/// The environment variable that restricts the `Host` header to a list of names. Without it any
+/// name is served, because proxies and scrapers use names that the node cannot know.
+const HOSTS_VARIABLE: &str = "CHAINRING_HTTP_HOSTS";
+
+/// An HTTP response.
 pub(super) struct Response {
     pub status: u16,
     pub content_type: &'static str,
@@ -40,7 +44,7 @@ pub(super) struct Response {
 }
 
 impl Response {
-    /// A line of plain text.
+    /// Makes a response of one line of plain text.
     pub fn text(status: u16, line: &str) -> Self {
         Response {
             status,
@@ -80,7 +84,7 @@ pub(super) async fn serve<R>(
 ) where
     R: Future<Output = Response> + Send + 'static,
 {
-    let is_loopback = listener.local_addr().is_ok_and(|address| address.ip().is_loopback());
+    let hosts = std::env::var_os(HOSTS_VARIABLE).map(|hosts| hosts.to_string_lossy().into_owned());
     let (mut tasks, mut open) = (JoinSet::new(), VecDeque::<AbortHandle>::new());
     loop {
         let Ok((stream, _)) = listener.accept().await else {
@@ -95,7 +99,7 @@ pub(super) async fn serve<R>(
         {
             oldest.abort();
         }
-        let exchange = timeout(LIFETIME, exchange(stream, is_loopback, respond.clone()));
+        let exchange = timeout(LIFETIME, exchange(stream, hosts.clone(), respond.clone()));
         // A client that has gone, or is too slow, is of no interest.
         open.push_back(tasks.spawn(async { drop(exchange.await) }));
         // The closed connection gives its descriptor back, and the new one gets its turn.
@@ -105,7 +109,7 @@ pub(super) async fn serve<R>(
 
 async fn exchange<R>(
     mut stream: TcpStream,
-    is_loopback: bool,
+    hosts: Option<String>,
     respond: impl FnOnce(String) -> R,
 ) -> io::Result<()>
 where
@@ -120,7 +124,7 @@ where
         }
         // A request that comes byte by byte is not parsed again for each.
         if request[before..].contains(&b'\n')
-            && let Some(parsed) = parse(&request, is_loopback).transpose()
+            && let Some(parsed) = parse(&request, hosts.as_deref()).transpose()
         {
             break parsed;
         }
@@ -139,7 +143,7 @@ where
 }
 
 /// Returns the path of a request and whether its response has a body, or `None` if incomplete.
-fn parse(bytes: &[u8], is_loopback: bool) -> Result<Option<(String, bool)>, Response> {
+fn parse(bytes: &[u8], hosts: Option<&str>) -> Result<Option<(String, bool)>, Response> {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS];
     let mut request = httparse::Request::new(&mut headers);
     match request.parse(bytes) {
@@ -160,12 +164,13 @@ fn parse(bytes: &[u8], is_loopback: bool) -> Result<Option<(String, bool)>, Resp
         Some(url) => url.find('/').map_or("/", |at| &url[at..]),
         None => target,
     };
-    let mut hosts = request.headers.iter().filter(|it| it.name.eq_ignore_ascii_case("host"));
-    if is_loopback && !path.starts_with("/health/") && hosts.any(|it| is_rebindable(it.value)) {
-        return Err(Response::text(
-            403,
-            "this port is on loopback: use `localhost` or an IP address as the host",
-        ));
+    let mut named = request.headers.iter().filter(|it| it.name.eq_ignore_ascii_case("host"));
+    if let Some(hosts) = hosts
+        && !path.starts_with("/health/")
+        && !named.all(|it| is_allowed(it.value, hosts))
+    {
+        let why = format!("unknown host: use an IP address, or add the name to {HOSTS_VARIABLE}");
+        return Err(Response::text(403, &why));
     }
     match request.method {
         // HAProxy's health check uses `OPTIONS`, so that gets the same status as `GET`.
@@ -176,14 +181,15 @@ fn parse(bytes: &[u8], is_loopback: bool) -> Result<Option<(String, bool)>, Resp
     }
 }
 
-/// Returns whether a `Host` header has a DNS name. A web page could point its own name at loopback,
-/// and so read this port through the operator's browser.
-fn is_rebindable(host: &[u8]) -> bool {
-    let host = String::from_utf8_lossy(host).to_ascii_lowercase();
+/// Returns whether a `Host` header has an IP address or one of the comma-separated `hosts`. A web
+/// page could point any other name at this port, and so read it through the operator's browser.
+fn is_allowed(host: &[u8], hosts: &str) -> bool {
+    let host = String::from_utf8_lossy(host);
     let name = match host.strip_prefix('[') {
         Some(rest) => rest.split(']').next(),
         None => host.split(':').next(),
     };
     let name = name.unwrap_or_default().trim_end_matches('.');
-    name.parse::<IpAddr>().is_err() && !matches!(name.rsplit('.').next(), Some("" | "localhost"))
+    name.parse::<IpAddr>().is_ok()
+        || hosts.split(',').any(|it| it.trim().eq_ignore_ascii_case(name))
 }
