@@ -7,7 +7,7 @@ use std::path::Path;
 
 use crate::disk::DiskError;
 
-pub(crate) use system::{kind, overwrite_in_place, punch_hole, read_ahead};
+pub(crate) use system::{kind, overwrite_in_place, punch_hole, read_ahead, sync_file_system};
 
 /// How a file system differs from an ordinary local one.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -94,6 +94,11 @@ mod system {
         let _ = fallocate(file, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, at, length);
     }
 
+    /// Tries to sync the whole file system, which makes the blocks of removed files reusable.
+    pub fn sync_file_system(file: &File) {
+        let _ = rustix::fs::syncfs(file);
+    }
+
     /// Asks the kernel to prefetch a byte range.
     pub fn read_ahead(file: &File, at: u64, length: u64) {
         let _ = fadvise(file, at, NonZeroU64::new(length), Advice::WillNeed);
@@ -112,6 +117,8 @@ mod system {
     pub fn overwrite_in_place(_: &Path) {}
 
     pub fn punch_hole(_: &File, _: u64, _: u64) {}
+
+    pub fn sync_file_system(_: &File) {}
 
     pub fn read_ahead(_: &File, _: u64, _: u64) {}
 }

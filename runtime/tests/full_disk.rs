@@ -176,6 +176,8 @@ fn nearly_full_store(disk: &Path, rows: u32, length: usize) -> Journal<Key, Stri
     (0..rows).for_each(|n| store.put(Key(n), "x".repeat(length)));
     lmdb.commit(store).unwrap();
     drop(lmdb);
+    // This is enough for the journal, and too little for the store to grow.
+    fill(disk, 5 << 20);
     let journal = open(disk).unwrap();
     fill(disk, 0);
     assert!(journal.room().bytes() < 10 << 20);
@@ -245,11 +247,12 @@ fn child_compacts() {
     }
     drop(journal);
     // The first copy does not fit, which must leave the store intact and its space reserved.
-    for (map_size, fits) in [(23 << 20, false), (8 << 20, true)] {
+    let is_btrfs = rustix::fs::statfs(disk).unwrap().f_type as u32 == 0x9123_683e;
+    for (map_size, fits) in [(23 << 20, false), (8 << 20, !is_btrfs)] {
         let result = TheDisk::compact(&dir, LmdbOptions { map_size, ..LmdbOptions::default() });
         assert_eq!(result.as_ref().ok(), fits.then_some(&(24 << 20, 8 << 20)), "{result:?}");
         let file = fs::metadata(dir.join("data.mdb")).unwrap();
-        assert!(file.blocks() * 512 >= file.len());
+        assert!(file.blocks() * 512 >= file.len(), "{fits}: {} blocks", file.blocks());
         assert_eq!(open(disk).unwrap().load(0).unwrap().unwrap().dump().count(), 22);
     }
 }
@@ -257,4 +260,50 @@ fn child_compacts() {
 #[test]
 fn a_fragmented_store_is_compacted_on_a_full_disk() {
     on("tmpfs", "child_compacts");
+}
+
+#[test]
+fn a_fragmented_store_is_compacted_on_a_full_ext4() {
+    on("ext4", "child_compacts");
+}
+
+#[test]
+fn a_fragmented_store_is_compacted_on_a_full_xfs() {
+    on("xfs", "child_compacts");
+}
+
+#[test]
+fn a_compaction_on_a_full_btrfs_fails_and_keeps_the_reserved_space() {
+    on("btrfs", "child_compacts");
+}
+
+#[test]
+#[ignore = "the child of another test"]
+fn child_opens_after_an_interrupted_compaction() {
+    use rustix::fs::{FallocateFlags as Flags, fallocate};
+    let Some(disk) = std::env::var_os("FULL_DISK") else { return };
+    let (disk, dir) = (Path::new(&disk), Path::new(&disk).join("replica"));
+    drop(nearly_full_store(disk, 220, 100_000));
+    // The copy has taken the blocks of the store's free pages.
+    let lmdb = TheDisk::open(&dir, 1, "replica", LmdbOptions::default());
+    let stats = lmdb.and_then(|lmdb| lmdb.stats()).unwrap();
+    let file = File::options().write(true).open(dir.join("data.mdb")).unwrap();
+    let unused = stats.map_bytes - stats.used_bytes;
+    fallocate(&file, Flags::PUNCH_HOLE | Flags::KEEP_SIZE, stats.used_bytes, unused).unwrap();
+    fs::create_dir(dir.join("init.tmp")).unwrap();
+    fill(&dir.join("init.tmp"), 0);
+
+    let mut journal = open(disk).unwrap();
+    fill(disk, 0);
+    let mut store = journal.load(0).unwrap().unwrap();
+    (0..90).for_each(|n| store.delete(&Key(n)));
+    journal.commit(&mut vec![(0, store)]).unwrap();
+    drop(journal);
+    let lmdb = TheDisk::open(&dir, 1, "replica", LmdbOptions::default()).unwrap();
+    assert_eq!(lmdb.stats().unwrap().rows, 130);
+}
+
+#[test]
+fn an_interrupted_compaction_leaves_space_for_deletes() {
+    on("tmpfs", "child_opens_after_an_interrupted_compaction");
 }

@@ -241,6 +241,9 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             let (path, commit) = (path.display(), seen.commit);
             tracing::warn!(%path, commit, "repaired the store's meta page after a failed write");
         }
+        if let Err(why) = compact::discard_copy(dir) {
+            tracing::warn!("an unfinished copy of the store may still take disk space: {why}");
+        }
         sync_dir_and_parent(dir)?;
         let newest = NewestFile::open(dir, seen.identity, seen.commit)?;
         let env = environment(dir, None).map_err(|why| match why {
@@ -679,9 +682,15 @@ fn lengthen(file: &File, before: u64, size: u64) -> Result<(), Errno> {
 
 /// Preallocates the holes of a sparse file, as far as the disk has space.
 fn fill_holes(file: &File, length: u64) {
-    let mut pieces = (0..length).step_by(CHUNK as usize);
+    let (mut at, mut chunk) = (0, CHUNK);
     // Remaining holes are accounted for in the store's free space.
-    let _ = pieces.try_for_each(|at| allocate(file, at, CHUNK.min(length - at)));
+    while at < length && chunk >= 4096 {
+        match allocate(file, at, chunk.min(length - at)) {
+            Ok(()) => at += chunk,
+            // XFS needs free space for the whole chunk, even where that is allocated.
+            Err(_) => chunk /= 2,
+        }
+    }
 }
 
 fn allocate(file: &File, at: u64, length: u64) -> Result<(), Errno> {

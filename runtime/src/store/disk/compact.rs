@@ -12,11 +12,11 @@ use serde::de::DeserializeOwned;
 
 use super::{
     Check, DATA, HEADROOM, IdentityRecord, LmdbDisk, LmdbOptions, TEMP_NAME, fill_holes,
-    growth_limit, unusable,
+    growth_limit, unreserved, unusable,
 };
 use super::{align_map_size, apply, engine_error, environment, inspect, length, reserve, whose};
 use crate::disk::DiskError;
-use crate::filesystem::{punch_hole, sync_dir_and_parent};
+use crate::filesystem::{self, Kind, punch_hole, sync_dir_and_parent, sync_file_system};
 use crate::store::identity::IDENTITY;
 use crate::store::integrity::{NewestFile, Record};
 use crate::store::memtable::Frame;
@@ -33,9 +33,9 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
     /// Shrinks the file of a closed store. Returns its length before and after.
     ///
     /// The rows are copied into a new file of at least `options.map_size` bytes. That is verified,
-    /// and replaces the old one if it is smaller. So the disk needs space for a second copy of the
-    /// rows, and a crash leaves one of the two files. The store keeps its identity and journal
-    /// position.
+    /// and replaces the old one if it is smaller. So a crash leaves one of the two files. The copy
+    /// needs free space on the disk or, on file systems such as ext4 and XFS, in the old file. The
+    /// store keeps its identity and journal position.
     pub fn compact(dir: &Path, options: LmdbOptions) -> Result<(u64, u64), DiskError> {
         let (cluster, kind) = whose(dir)?;
         let disk = Self::open(dir, cluster, &kind, options)?;
@@ -44,14 +44,11 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             return Err(DiskError::Foreign { path: disk.path().into(), what });
         }
         let (aside, before) = (dir.join(TEMP_NAME), length(disk.path())?);
-        if aside.exists() {
-            fs::remove_dir_all(&aside).map_err(|why| DiskError::io("remove", &aside, why))?;
+        // Only a full check verifies the list of free pages. btrfs frees an extent only as a
+        // whole, so holes there gain no space, and the store would lose what it has reserved.
+        if options.check == Check::Rows && filesystem::kind(dir) != Some(Kind::CopyOnWrite) {
+            disk.release_free_pages(options.map_size as u64)?;
         }
-        // Only a full check verifies the list of free pages.
-        let sparse = match options.check {
-            Check::Rows => disk.release_free_pages(options.map_size as u64)?,
-            Check::Identity => None,
-        };
         fs::create_dir(&aside).map_err(|why| DiskError::io("create", &aside, why))?;
         let about = IdentityRecord { id: disk.identity, cluster, kind: &kind };
         let after = disk.copy(&aside, &about, align_map_size(options.map_size)).and_then(|size| {
@@ -61,23 +58,17 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             reserve(&aside.join(DATA), size, size)?;
             disk.replace_by(dir, &aside.join(DATA), &about).map(|()| size as u64)
         });
-        let removed =
-            fs::remove_dir_all(&aside).map_err(|why| DiskError::io("remove", &aside, why));
-        if let Some(file) = sparse
-            && !after.as_ref().is_ok_and(|after| *after < before)
-        {
-            fill_holes(&file, before);
-        }
+        let removed = discard_copy(dir);
         after.and_then(|after| removed.map(|()| (before, after)))
     }
 
     /// Gives the file's free pages back to the file system if the disk may be too full for a copy
-    /// of at least `min_size` bytes. Returns the file if it has done so.
-    fn release_free_pages(&self, min_size: u64) -> Result<Option<File>, DiskError> {
+    /// of at least `min_size` bytes.
+    fn release_free_pages(&self, min_size: u64) -> Result<(), DiskError> {
         let (newest, path) = (self.engine.newest(), self.path());
         let (_, _, row_bytes) = newest.sizes();
         if growth_limit(path, 0) >= 2 * row_bytes + min_size + PART as u64 {
-            return Ok(None);
+            return Ok(());
         }
         let file = File::options().write(true).open(path);
         let file = file.map_err(|why| DiskError::io("open", path, why))?;
@@ -85,8 +76,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             newest.unreachable_ranges(|it| punch_hole(&file, it.start, it.end - it.start));
         released.map_err(|fault| unusable(path, fault))?;
         // Some file systems reuse the blocks only after a sync.
-        file.sync_all().map_err(|why| DiskError::io("sync", path, why))?;
-        Ok(Some(file))
+        file.sync_all().map_err(|why| DiskError::io("sync", path, why))
     }
 
     /// Writes all rows and the store's records into a new file. Returns the length of its map.
@@ -181,4 +171,21 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         fs::rename(copy, self.path()).map_err(|why| DiskError::io("rename", copy, why))?;
         sync_dir_and_parent(dir)
     }
+}
+
+/// Removes what is left of a compaction's copy, and gives its space back to the store's file.
+/// Without that space, not even a delete could be committed on a full disk.
+pub(super) fn discard_copy(dir: &Path) -> Result<(), DiskError> {
+    let (aside, path) = (dir.join(TEMP_NAME), dir.join(DATA));
+    if !aside.exists() {
+        return Ok(());
+    }
+    fs::remove_dir_all(&aside).map_err(|why| DiskError::io("remove", &aside, why))?;
+    if unreserved(&path) > 0 {
+        let file = File::options().write(true).open(&path);
+        let file = file.map_err(|why| DiskError::io("open", &path, why))?;
+        sync_file_system(&file);
+        fill_holes(&file, length(&path)?);
+    }
+    Ok(())
 }
