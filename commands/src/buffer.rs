@@ -52,6 +52,8 @@ pub(crate) struct Buffer<'a> {
     pub work: usize,
     byte_limit: usize,
     work_limit: usize,
+    /// How many random members this item has drawn uniformly.
+    pub draws: u64,
     /// Whether a scan of this item has passed over rows that the entry deletes.
     pub passed_deleted: bool,
     stored_keys: Option<u64>,
@@ -77,6 +79,7 @@ impl<'a> Buffer<'a> {
             work: 0,
             byte_limit: 0,
             work_limit: 0,
+            draws: 0,
             passed_deleted: false,
             stored_keys: None,
             added_keys: 0,
@@ -91,6 +94,11 @@ impl<'a> Buffer<'a> {
         self.passed_deleted = false;
         self.byte_limit = self.bytes + ENTRY_BYTES;
         self.work_limit = self.work + ITEM_WORK;
+        self.draws = 0;
+    }
+
+    pub fn raise_work_limit(&mut self, work: usize) {
+        self.work_limit = self.work_limit.saturating_add(work);
     }
 
     /// Lifts the bound on work, for an item that ends its slice by itself.

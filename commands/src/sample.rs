@@ -27,7 +27,8 @@ const SLOTS: usize = 16;
 /// The average work of drawing one row: four windows of four rows, and the search for each.
 const DRAW_WORK: u64 = 24;
 
-/// The most rows of one sample that are drawn one by one.
+/// The most rows that one command, script or transaction draws one by one. It gets extra work for
+/// them, so that fair draws do not reduce the number of members that it can pop.
 const MOST_DRAWS: u64 = 500;
 
 /// Parses the count of `HRANDFIELD`, `SRANDMEMBER` or `ZRANDMEMBER`. A negative one allows repeats.
@@ -44,13 +45,16 @@ pub(crate) struct Members<'a> {
 impl Members<'_> {
     /// Picks `count` different rows, in random order. The collection must have so many.
     pub fn distinct(&self, context: &mut Context, count: u64) -> Result<Vec<Element>> {
-        let draws = count.min(MOST_DRAWS);
+        let draws = count.min(MOST_DRAWS - context.buffer.draws);
+        context.buffer.draws += draws;
+        context.buffer.raise_work_limit((draws * DRAW_WORK) as usize);
         let mut rows = if self.of.len <= count + draws * DRAW_WORK {
             self.between(0, HASHES, Ascending).take(context, self.of.len as usize)?
         } else {
             let mut seen = BTreeSet::new();
             let mut rows = self.draw(context, draws as usize, &mut seen)?;
-            rows.extend(self.neighbours(context, count as usize - rows.len(), &seen)?);
+            let (missing, is_bunched) = (count as usize - rows.len(), rows.len() < draws as usize);
+            rows.extend(self.neighbours(context, missing, &seen, is_bunched)?);
             rows
         };
         keep_random(context, &mut rows, count as usize)?;
@@ -112,13 +116,18 @@ impl Members<'_> {
         context: &mut Context,
         count: usize,
         seen: &BTreeSet<Vec<u8>>,
+        is_bunched: bool,
     ) -> Result<Vec<Element>> {
         if count == 0 {
             return Ok(Vec::new());
         }
-        let (lowest, highest) = (self.end(context, Ascending)?, self.end(context, Descending)?);
+        let (lowest, highest) = if is_bunched {
+            (self.end(context, Ascending)?, self.end(context, Descending)?)
+        } else {
+            (0, HASHES - 1)
+        };
         let start = lowest + context.random_below(highest - lowest + 1);
-        let (wanted, mut rows) = (count + SLOTS, Vec::new());
+        let (wanted, mut rows) = (count + SLOTS - 1, Vec::new());
         for (from, to) in [(start, HASHES), (0, start)] {
             let mut walk = self.between(from, to, Ascending).expecting(wanted - rows.len());
             while rows.len() < wanted

@@ -11,6 +11,14 @@ fn numbered(len: usize) -> Store {
     store
 }
 
+/// Makes only the set `s`.
+fn set_of(len: usize) -> Store {
+    let mut store = Store::new();
+    let line = (0..len).fold("SADD s".to_string(), |line, it| line + &format!(" {it}"));
+    assert_eq!(store.run(&line), len.to_string());
+    store
+}
+
 fn numbers(answer: &str) -> Vec<u64> {
     answer.split('"').skip(1).step_by(2).map(|word| word.parse().unwrap()).collect()
 }
@@ -71,8 +79,7 @@ fn a_member_costs_about_sixteen_rows_on_average() {
 
 #[test]
 fn a_large_sample_has_no_repeats_and_reads_a_part_of_the_set() {
-    let mut store = Store::new();
-    store.run(&(0..20_000).fold("SADD s".to_string(), |line, it| line + &format!(" {it}")));
+    let mut store = set_of(20_000);
     assert!(store.rows_read("SPOP s 6000") < 15_000);
     assert_eq!(BTreeSet::from_iter(numbers(&store.run("SPOP s 6000"))).len(), 6000);
     store.check(&[("SCARD s", "14000")]);
@@ -89,4 +96,29 @@ fn members_with_bunched_hashes_are_all_picked() {
         *counts.entry(member).or_insert(0) += 1;
     }
     assert!(counts.len() == 60 && counts.values().all(|count| *count < 120), "{counts:?}");
+}
+
+#[test]
+fn the_cost_of_a_pop_does_not_grow_with_the_set() {
+    for len in [100, 20_000] {
+        let mut store = set_of(len);
+        let read = (0..1000).map(|seed| {
+            store.header.seed = seed;
+            store.rows_read("SPOP s")
+        });
+        let average = read.sum::<usize>() / 1000;
+        assert!(average <= 20, "{len}: {average}");
+    }
+}
+
+#[test]
+fn a_script_can_pop_thousands_of_members() {
+    for (len, calls, count) in [(20_000, 150, 100), (10_000, 100, 100), (1000, 1000, 1)] {
+        let script = format!(
+            "for i = 1, {calls} do redis.call('SPOP', 's', {count}) end \
+             return redis.call('SCARD', 's')"
+        );
+        let left = set_of(len).run_words(&["EVAL", &script, "0"]);
+        assert_eq!(left, (len - calls * count).to_string());
+    }
 }
