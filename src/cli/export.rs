@@ -12,6 +12,7 @@ mod walk;
 use crate::cli::common::keys::{self, Counted, Writer};
 use crate::cli::common::plural::count;
 use crate::cli::common::{Where, identity, output, pages, way};
+use chainring::config::Protocol;
 use chainring::files::Access;
 use chainring_client::Connection;
 use clap::Args;
@@ -63,8 +64,10 @@ pub fn run(args: &ExportArgs) -> Result<ExitCode, String> {
     match &args.from {
         Some(address) => export.other_store(address, args.db)?,
         None => {
-            let mut connection = way::connect_to_any(&args.cluster.read()?, PATIENCE)?;
-            export.cluster(&mut connection).map_err(|failure| failure.explain(pages::explain))?;
+            let cluster = args.cluster.read()?;
+            let mut connection = way::connect_to_any(&cluster, PATIENCE)?;
+            let explain = |error: &RedisError| explain(cluster.protocol, error);
+            export.cluster(&mut connection).map_err(|failure| failure.explain(explain))?;
         }
     }
     let left_out = export.finish(&args.file)?;
@@ -74,6 +77,16 @@ pub fn run(args: &ExportArgs) -> Result<ExitCode, String> {
     }
     Err("the export can be imported, but lacks what is listed above: pass --partial to accept that"
         .into())
+}
+
+/// Explains an error of the cluster. A listing has to delete the expired keys that it finds, so it
+/// can fail on a chain that still answers reads. A backup deletes nothing.
+fn explain(protocol: Protocol, error: &RedisError) -> String {
+    let mut text = pages::explain(error);
+    if protocol == Protocol::Chain && matches!(error.code(), Some("TRYAGAIN" | "UNKNOWN")) {
+        text += ". If the chain still answers reads, use `backup`: `import` reads its file too";
+    }
+    text
 }
 
 /// An export under way.
