@@ -8,7 +8,7 @@
 //! chainring-runtime = { package = "chainring", version = "0.1" }
 //! ```
 //!
-//! New code names both crates. `docs/library/crates.md` lists what has no alias.
+//! New code names both crates. `runtime/src/compat.rs` lists what has no alias.
 
 pub use crate::local::{links, ports};
 pub use crate::node::{shard, stores, trace};

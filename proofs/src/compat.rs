@@ -1,7 +1,29 @@
 //! Paths of an earlier release, so that programs written for it compile. New code uses the paths
-//! that these lead to; `docs/library/crates.md` lists what has no alias.
+//! that these lead to.
 //!
 //! Each module here is also at the root of the crate, or adds to the module of its name there.
+//!
+//! These items of commit cd87285 have no alias. Each is followed by what replaces it.
+//!
+//! - the model's `Mechanism::TailCommitsLog`: nothing; `Mechanism::ALL` lists the mechanisms
+//! - the model's `coordinator::Coordinator::is_past`: `prune::Prune`
+//! - `catalogue::Subject::Council`: `Subject::Coordinators`
+//! - `catalogue::Steps::Torn`: `Steps::CrashPoints`
+//! - `torn::{Torn, TornState, TornAction}`, `chain::Setup::{torn, check_torn}`:
+//!   `Checked::crash_points`, of any model
+//! - `drive::drive`: `checker::schedule::follow`
+//! - `drive::numbered`: `checker::schedule::names`
+//! - `explore::serve`: the command `chainring explore`; `checker::explore` for the steps of a state
+//! - `ring::catalogue`: `ring::models::all`, or `catalogue::all`
+//! - `ring::{mutant, script}`: `mutants::of`
+//! - `mutants::Mutant::{property, script}`: the fields `falls` and `schedule`
+//! - `history::History::invoke`: `History::call` and `History::begin`
+//! - `history::Decisions::{grant, keep_grants, end_grants, ended}`: nothing; `checker::clock`
+//!   orders timers
+//! - `simulate::{chain::Simulated, ring::Simulated, ring::Chronicle}`: `simulations::Simulation`
+//! - `simulate::engine::DID_NOT_FINISH`: `claim::Claim::DidNotFinish.name()`
+//! - the field `simulate::scene::Scene::under_way`: the method of that name
+//! - `invariants::pending`, `shared::Table`, `spent::alike`: nothing
 
 /// See [`checker::checked`](crate::checker::checked).
 pub mod checked {

@@ -1,5 +1,14 @@
 //! Names of an earlier release, so that programs written for it compile.
-//! `docs/library/crates.md` lists what has no alias.
+//!
+//! These items of commit cd87285 have no alias. Each is followed by what replaces it.
+//!
+//! - `node::{init, is_initialised}`: `chainring::node::stores::{init, is_initialised}`
+//! - `resp::markdown_table`: `chainring::resp::commands_md`
+//! - `driver::DriverConfig::depth`, `driver::Counters::saves`: nothing; `Counters::commits` counts
+//!   commits
+//! - `driver::Driver::at_end`: `Handle::is_finished`, `Handle::join`
+//! - `driver::Handle::id`: the `Id` given to `Driver::new`: a driver may have several actors
+//! - `store::LmdbStore::writes_since`: nothing
 
 use stateright::actor::Id;
 
