@@ -11,6 +11,7 @@
 //!   command contains that text, and `reset`, which ends all servers and empties the directory.
 //!   `$TOML` is the last `toml` block before the step.
 //!
+//! `cargo run --release --` runs the program that was built for these tests, as `chainring` does.
 //! Servers such as `chainring node` keep running in the background. Addresses and ports are
 //! replaced by free ones on loopback, clusters get longer timeouts, and every prompt is answered
 //! with the same password.

@@ -197,3 +197,16 @@ fn the_code_that_runs_an_actor_is_that_of_its_example() {
     let found: Vec<_> = code.lines().filter(|line| !built(line)).map(str::to_string).collect();
     assert_none("These lines of run-your-actor.md are not in counter.rs", &found);
 }
+
+#[test]
+fn the_handler_in_the_readme_is_that_of_its_source() {
+    const SOURCE: &str = "model/src/chain/replica/updates.rs";
+    let readme = files::read("README.md").text;
+    let code = readme.split("```rust\n").nth(1).and_then(|rest| rest.split("```").next());
+    let shown: Vec<_> = code.expect("the README shows a handler").lines().map(str::trim).collect();
+    let source = files::read(SOURCE).text;
+    let lines: Vec<_> = source.lines().map(str::trim).filter(|it| !it.starts_with("//")).collect();
+    assert!(readme.contains(&format!("]({SOURCE})")), "README.md: link to {SOURCE}");
+    let is_there = lines.windows(shown.len()).any(|lines| lines == shown);
+    assert!(is_there, "README.md: copy the excerpt again from {SOURCE}, without its comments");
+}
