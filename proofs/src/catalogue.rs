@@ -31,25 +31,25 @@ pub(crate) use question::Question;
 /// A model of any protocol.
 pub type Entry = entry::Entry<Subject>;
 
-/// What is checked.
+/// The configuration of a model, for any family of actors.
 #[derive(Clone, Debug)]
 pub enum Subject {
     /// A chain.
     Chain(chain::Setup),
     /// A ring.
     Ring(ring::Setup),
-    /// Coordinators by themselves.
+    /// Coordinators without replicas or clients.
     Coordinators(coordinators::Setup),
-    /// Members by themselves.
+    /// The ring's failure detector alone.
     Membership(membership::Setup),
-    /// Witnesses, and disks that go back in time.
+    /// Rollback detectors, with disks that are rolled back.
     Witnesses(witness::Setup),
-    /// Front doors.
+    /// Client connections in front of an abstract store.
     Front(front::Setup),
 }
 
 impl Subject {
-    /// Whether it has no bounds, as the system of a walk.
+    /// Returns whether the configuration has no bounds, as in a random walk.
     fn is_unbounded(&self) -> bool {
         matches!(self, Subject::Chain(setup) if setup.is_unbounded())
             || matches!(self, Subject::Ring(setup) if setup.is_unbounded())
@@ -76,12 +76,12 @@ impl Question for DepthFirst<'_> {
 }
 
 impl Entry {
-    /// Explores this configuration, of the protocol as it is, or without a mechanism.
+    /// Checks the model. `lacks` selects a mutant.
     pub fn run(&self, lacks: Option<Mechanism>, options: &Options) -> Report {
         self.run_lacking(lacks.into(), options)
     }
 
-    /// The same, where the protocol may break a rule.
+    /// Checks the model like [`Self::run`], for either kind of mutant.
     pub(crate) fn run_lacking(&self, lacks: Lack, options: &Options) -> Report {
         if self.steps == Steps::Fair {
             return self.endings_lacking(lacks, options).as_checked();
@@ -101,7 +101,7 @@ impl Entry {
     /// keeps no graph, so it does not ask whether the system can always finish.
     ///
     /// # Errors
-    /// For a model of liveness, which has no other question.
+    /// When the model has only liveness properties.
     pub fn run_in_stateright(&self, options: &Options) -> Result<Report, String> {
         if self.steps == Steps::Fair {
             return Err(format!(
@@ -114,8 +114,8 @@ impl Entry {
         Ok(Report { name: self.name.to_string(), configuration: self.configuration(), ..report })
     }
 
-    /// The features of a node that are off in this model. Nothing for a model that is of one part
-    /// of a node, and not of a chain or a ring.
+    /// Lists the node features that this model disables. Returns `None` unless it models a chain or
+    /// a ring.
     pub fn switched_off(&self) -> Option<Vec<&'static str>> {
         let (coordinators, off) = match &self.subject {
             Subject::Chain(setup) => (setup.coordinators, setup.switched_off()),
@@ -129,7 +129,7 @@ impl Entry {
         Some(absent.into_iter().chain(off.into_iter().map(Feature::name)).collect())
     }
 
-    /// Asks of this configuration whether all ends, with or without a mechanism.
+    /// Checks the model's liveness properties. `lacks` selects a mutant.
     pub fn endings(&self, lacks: Option<Mechanism>, options: &Options) -> liveness::Report {
         self.endings_lacking(lacks.into(), options)
     }
@@ -168,7 +168,7 @@ impl Entry {
         liveness::Report { name, configuration, ..report }
     }
 
-    /// The graph in which that is asked, for another checker.
+    /// Exports the state graph of the liveness check, for an independent checker.
     pub fn export(&self, lacks: Option<Mechanism>) -> liveness::Exported {
         fn export<A, H>((model, fair): (Checked<A, H>, liveness::Fair<A, H>)) -> liveness::Exported
         where
@@ -188,7 +188,7 @@ impl Entry {
         }
     }
 
-    /// What is claimed of it, and what must be reachable, by name.
+    /// Returns the names of the model's properties, including those for reachability.
     pub fn claims(&self) -> Vec<&'static str> {
         fn names<W: Model>(model: &W) -> Vec<&'static str> {
             model.properties().iter().map(|property| property.name).collect()
@@ -217,7 +217,7 @@ impl Entry {
         claims
     }
 
-    /// The configuration in words.
+    /// Describes the model's actors and bounds.
     pub fn configuration(&self) -> String {
         let torn = match self.steps {
             Steps::Whole | Steps::Graph | Steps::Fair => "",
@@ -235,12 +235,12 @@ impl Entry {
     }
 }
 
-/// The models that these patterns name; without a pattern, all. `chain-one` is the model of that
-/// name. `chain` is no model's name, so it means all models whose names begin with `chain-`.
-/// `chain-v*` means all whose names begin with `chain-v`.
+/// Returns the models that match `patterns`, or all if there is no pattern. `chain-one` is the
+/// model of that name. `chain` is no model's name, so it means all models whose names begin with
+/// `chain-`. `chain-v*` means all whose names begin with `chain-v`.
 ///
 /// # Errors
-/// When a pattern names nothing: a sentence with the names nearest to it.
+/// When a pattern matches no model. The message suggests similar names.
 pub fn select(patterns: &[String], effort: Effort) -> Result<Vec<Entry>, String> {
     let mut all = all();
     if !patterns.is_empty() {
@@ -249,10 +249,10 @@ pub fn select(patterns: &[String], effort: Effort) -> Result<Vec<Entry>, String>
     select_of(all, patterns, effort)
 }
 
-/// The same of the models in which it is asked whether all ends.
+/// Selects among the liveness models, with the patterns of [`select`].
 ///
 /// # Errors
-/// As of [`select`].
+/// When a pattern matches no liveness model.
 pub fn select_endings(patterns: &[String], effort: Effort) -> Result<Vec<Entry>, String> {
     let is_other = |pattern: &&String| all().iter().any(|entry| entry.name == **pattern);
     if let Some(other) = patterns.iter().find(is_other) {
@@ -290,7 +290,7 @@ fn select_of(all: Vec<Entry>, patterns: &[String], effort: Effort) -> Result<Vec
     Ok(chosen)
 }
 
-/// Why a name is refused, with those that it may have been meant to be.
+/// Returns the error message for an unknown model name, with suggestions.
 pub fn unknown(name: &str) -> String {
     let rules = Rule::ALL.iter().map(|rule| rule.mutant());
     if Mechanism::ALL.iter().map(|lacks| lacks.mutant()).chain(rules).any(|it| it == name) {
@@ -300,7 +300,7 @@ pub fn unknown(name: &str) -> String {
     }
     let all = all();
     let families = all.iter().filter_map(|entry| Some(entry.name.split_once('-')?.0));
-    // A family may be called like one of its models.
+    // A set, because a family may have the same name as one of its models.
     let names: BTreeSet<_> = families.chain(all.iter().map(|entry| entry.name)).collect();
     format!(
         "there is no model `{name}`. Near to it are {}; `chainring check --list` shows all {}",
@@ -309,7 +309,7 @@ pub fn unknown(name: &str) -> String {
     )
 }
 
-/// The three names that are nearest to a mistyped one, in words.
+/// Lists the three names most similar to a mistyped one.
 pub fn nearest<'a>(mistyped: &str, names: impl IntoIterator<Item = &'a str>) -> String {
     let mut names: Vec<_> =
         names.into_iter().map(|name| (strsim::jaro_winkler(mistyped, name), name)).collect();
@@ -318,8 +318,8 @@ pub fn nearest<'a>(mistyped: &str, names: impl IntoIterator<Item = &'a str>) -> 
     named.join(", ")
 }
 
-/// The model of this name. The system of a [walk](crate::walk) is in no list, and is found all the
-/// same: `walk-ring-7` is that of seed 7.
+/// Finds a model by name. Also accepts the unlisted models of [walks](crate::walk): `walk-ring-7`
+/// is the one for seed 7.
 pub fn find(name: &str) -> Option<Entry> {
     if let Some((protocol, seed)) = name.strip_prefix("walk-").and_then(|it| it.split_once('-')) {
         let subject = drawn(protocol, seed.parse().ok()?)?;
@@ -329,7 +329,7 @@ pub fn find(name: &str) -> Option<Entry> {
     all().into_iter().chain(endings()).find(|entry| entry.name == name)
 }
 
-/// The system that a seed draws for a walk through the protocol of this name.
+/// Generates the random configuration of a walk from a protocol's name and a seed.
 pub(crate) fn drawn(protocol: &str, seed: u64) -> Option<Subject> {
     let dice = &mut Dice::new(seed);
     match protocol {
@@ -339,7 +339,7 @@ pub(crate) fn drawn(protocol: &str, seed: u64) -> Option<Subject> {
     }
 }
 
-/// Every model in which it is asked whether all ends.
+/// Returns all liveness models.
 pub fn endings() -> Vec<Entry> {
     let mut all = Vec::new();
     let councils = coordinators::liveness::models().into_iter();
@@ -352,7 +352,7 @@ pub fn endings() -> Vec<Entry> {
     all
 }
 
-/// Every model.
+/// Returns all safety models.
 pub fn all() -> Vec<Entry> {
     let mut all = Vec::new();
     all.extend(coordinators::models::all().into_iter().map(|it| it.map(Subject::Coordinators)));

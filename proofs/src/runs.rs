@@ -1,7 +1,7 @@
-//! Single runs of models: following one, and showing it.
+//! Replaying and drawing single runs of models.
 //!
-//! A check counts the steps of a run as it takes them, and takes several steps of actors together.
-//! A picture has each of them; so have schedules, and the pages of `chainring explore`.
+//! A check merges several actor steps into one. Diagrams, schedules and `chainring explore` show
+//! each step separately.
 
 mod mutant;
 mod variant;
@@ -21,7 +21,7 @@ use crate::rules::Breach;
 use chainring_model::Mechanism;
 use chainring_model::prune::Prune;
 
-/// What comes of following a schedule, until a property falls.
+/// A request to follow a schedule until a property is violated.
 struct Follow<'a> {
     schedule: &'a str,
     until: Option<&'a str>,
@@ -46,13 +46,13 @@ impl Question for Follow<'_> {
 }
 
 impl Entry {
-    /// What the actors of this configuration are called, by id.
+    /// Returns the names of the model's actors, by id.
     pub fn cast(&self) -> Vec<String> {
         self.erased(None.into(), Pruning::Steps).stepper.actor_names()
     }
 
-    /// Takes this configuration through a schedule, of the protocol as it is or without a
-    /// mechanism, until a property falls; see [`schedule`](mod@crate::checker::schedule).
+    /// Follows a [`schedule`](mod@crate::checker::schedule) until the property `until` is violated.
+    /// `lacks` selects a mutant.
     pub fn follow(
         &self,
         lacks: Option<Mechanism>,
@@ -62,7 +62,7 @@ impl Entry {
         self.follow_lacking(lacks.into(), schedule, until)
     }
 
-    /// The same, where the protocol may break a rule.
+    /// Follows a schedule like [`Self::follow`], for either kind of mutant.
     pub(crate) fn follow_lacking(
         &self,
         lacks: Lack,
@@ -72,15 +72,15 @@ impl Entry {
         self.ask_of(lacks, Pruning::Steps, Follow { schedule, until, is_bounded: true })
     }
 
-    /// Takes this configuration through the steps that a picture shows, one after the other. A
-    /// check may go a little beyond the model's bounds (see [`reduce`](mod@crate::checker::reduce),
-    /// "Eager sending"): steps that are not possible within them are tried without.
+    /// Replays the steps of a diagram. A check may go a little beyond the model's bounds (see
+    /// [`reduce`](mod@crate::checker::reduce), "Eager sending"): steps that are not possible within
+    /// them are tried without.
     pub fn retrace(&self, lacks: Option<Mechanism>, steps: &str, until: Option<&str>) -> Followed {
         self.variant(lacks).retrace(steps, until)
     }
 
-    /// What there is to be seen of a run that a check has printed, of the protocol as it is or
-    /// without a mechanism; and what it shows: the name of a property.
+    /// Draws the run with the `path` that a check printed. `lacks` selects a mutant, and `shows`
+    /// names the property that the run violates or reaches.
     ///
     /// # Errors
     /// When there is no such run.
@@ -93,22 +93,22 @@ impl Entry {
         self.variant(lacks).picture(path, shows)
     }
 
-    /// The reductions with which a check, or a mutant's schedule, counts the steps of a run.
+    /// Returns the reductions under which a printed path is valid: those of the check, or of the
+    /// mutant's schedule.
     pub fn reductions_of_path(&self, lacks: Option<Mechanism>) -> Pruning {
         self.variant(lacks).reductions_of_path()
     }
 
-    /// What there is to be seen where a path ends, of the protocol as it is or without a mechanism.
-    /// Every step of an actor is a step here: see [`Self::single_steps`]. Nothing if there is no
-    /// such path.
+    /// Describes the state at the end of a path of [single steps](Self::single_steps), or returns
+    /// `None` if there is no such path. `lacks` selects a mutant.
     pub fn look(&self, lacks: Option<Mechanism>, path: &str) -> Option<Sight> {
         self.variant(lacks).stepper().sight(path)
     }
 
-    /// A path that a check has printed, as one of single steps.
+    /// Expands a path that a check printed into one with a step for each actor step.
     ///
     /// # Errors
-    /// When there is no such path; a sentence.
+    /// When the model has no such path.
     pub fn single_steps(&self, lacks: Option<Mechanism>, path: &str) -> Result<String, String> {
         let variant = self.variant(lacks);
         variant.single_steps(&variant.picture(path, None)?)
@@ -120,7 +120,7 @@ impl Entry {
 }
 
 impl Breach {
-    /// The counterexample of this mutant, as a picture.
+    /// Draws this mutant's counterexample.
     ///
     /// # Errors
     /// When the mutant is not caught.

@@ -1,30 +1,29 @@
 //! Random walks through systems that are too large to be explored, in virtual time and from a
 //! printed seed.
 //!
-//! Exploring visits every state of a small system. This visits a few states of a large one: the
-//! same actors, judged by the same properties after every step that saves or records something; but
-//! with the timeouts of production, a network with delays, processes that crash, pause and are cut
-//! off, and clocks that differ in rate. (TigerBeetle's VOPR and FoundationDB's simulator are the
-//! models for this.) What it finds it can show, and it proves nothing.
+//! A search visits every state of a small system; a simulation visits a few states of a large one.
+//! It runs the same actors, and checks the same properties after every step that saves or records
+//! something. It adds production timeouts, network delays, crashes, pauses, partitions and clock
+//! drift, following TigerBeetle's VOPR and FoundationDB's simulator. It can find and replay bugs,
+//! but proves nothing.
 //!
-//! - [`engine`] is the run; [`weather`] what goes wrong in it; [`dice`] where chance comes from. A
-//!   run can also be [led](engine::Lead), by what a search has found;
-//! - [`scene`] says what can be simulated: any system of stateright actors with properties, a
-//!   [`Subject`](scene::Subject);
-//! - `chain::simulate` and `ring::simulate` are such systems, and `clients` is what their clients
-//!   do;
-//! - [`simulations`](crate::simulations) takes seeds, and reports.
+//! - [`engine`] executes a run, [`weather`] defines its faults, and [`dice`] is its random
+//!   generator. A run can also be [scripted](engine::Lead) to replay a search's counterexample;
+//! - [`scene`] defines a [`Subject`](scene::Subject): any system of stateright actors with
+//!   properties;
+//! - `chain::simulate` and `ring::simulate` are such systems, and `clients` is their workload;
+//! - [`simulations`](crate::simulations) runs ranges of seeds and reports the results.
 //!
-//! For a while everything goes wrong at random; then it calms down, and within a generous time
-//! everything has to be finished. A run in which it is not *did not finish*: that is the one claim
-//! of liveness, and it is tested, not proved.
+//! Faults are injected at random for a while and then stop. All work must finish within a generous
+//! time after that, or the run fails with *did not finish*. This is the only liveness property
+//! here, and it is tested, not proved.
 //!
 //! # What is not simulated
 //!
-//! Handlers are atomic steps, as in the models; that a process makes them so is the business of the
-//! runtime's own tests, and the mutant *send before save* cannot show here. The lag of a commit
-//! behind its turn is a delay of what the turn said, which to others is the same. Clocks differ in
-//! rate only within the [clock assumption](crate::chain).
+//! Handlers are atomic, as in the models. The runtime's own tests check that, so the mutant *send
+//! before save* is not caught here. Commit latency is modelled as a delay of the messages that wait
+//! for the commit, which looks the same to other actors. Clock rates differ only within the [clock
+//! assumption](crate::chain).
 
 pub(crate) mod clients;
 pub mod dice;

@@ -1,5 +1,4 @@
-//! The systems that are simulated by name, and what comes of seeds: what `chainring check
-//! --simulate` runs.
+//! The named simulations that `chainring check --simulate` runs, and their reports.
 
 use crate::checker::run::grouped;
 use crate::claim::Claim;
@@ -18,7 +17,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// What can be simulated.
+/// A protocol that can be simulated.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Simulation {
     /// A chain.
@@ -27,46 +26,46 @@ pub enum Simulation {
     Ring,
 }
 
-/// How to simulate.
+/// The settings of a simulation.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// On how many threads.
+    /// The number of worker threads.
     pub threads: usize,
     /// Stop at the first seed that fails.
     pub until_failure: bool,
-    /// Called about once a second.
+    /// A progress callback, called about once a second.
     pub progress: Option<fn(&Progress)>,
 }
 
-/// How far a simulation is.
+/// The counters of a running simulation.
 #[derive(Clone, Copy, Debug)]
 pub struct Progress {
-    /// Seeds done.
+    /// The number of seeds completed.
     pub done: u64,
-    /// Of how many.
+    /// The total number of seeds.
     pub seeds: u64,
-    /// How many of them failed.
+    /// The number of seeds that failed so far.
     pub failed: u64,
-    /// Since when.
+    /// The time since the start.
     pub elapsed: Duration,
 }
 
-/// What came of a simulation.
+/// The result of simulating a range of seeds.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
-    /// What was simulated.
+    /// The simulated protocol's name.
     pub subject: &'static str,
-    /// The mechanism that it lacks, as a mutant's name.
+    /// The mutant's name, or `None` for the real protocol.
     pub mutant: Option<&'static str>,
     /// How many seeds were tried.
     pub seeds: u64,
     /// How many handlers ran.
     pub steps: u64,
-    /// What happened, and how often.
+    /// Event counts, summed over all seeds.
     pub figures: Figures,
     /// The seeds that failed, in order.
     pub failures: Vec<Failure>,
-    /// How long it took.
+    /// The elapsed real time.
     pub seconds: f64,
 }
 
@@ -75,11 +74,11 @@ pub struct Report {
 pub struct Failure {
     /// The seed.
     pub seed: u64,
-    /// The property that fell.
+    /// The violated property.
     pub property: String,
-    /// After how many steps.
+    /// The number of steps up to the violation.
     pub steps: u64,
-    /// When, in virtual milliseconds.
+    /// The virtual time of the violation.
     pub milliseconds: u64,
 }
 
@@ -90,10 +89,10 @@ impl Default for Options {
 }
 
 impl Simulation {
-    /// All of them.
+    /// All simulations.
     pub const ALL: [Simulation; 2] = [Simulation::Chain, Simulation::Ring];
 
-    /// What it is called.
+    /// Returns the simulation's name on the command line.
     pub fn name(self) -> &'static str {
         match self {
             Simulation::Chain => "chain",
@@ -101,13 +100,13 @@ impl Simulation {
         }
     }
 
-    /// The one of this name.
+    /// Finds a simulation by name.
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|it| it.name() == name)
     }
 
-    /// The mechanisms whose lack this could show: whatever the models that show it are made of is
-    /// in it.
+    /// Returns the mechanisms whose mutants this simulation could catch, because it contains their
+    /// actors.
     pub fn mechanisms(self) -> Vec<Mechanism> {
         let of_model = |lacks: Mechanism| mutants::of(lacks).entry.name;
         let is_here = |lacks: &Mechanism| match of_model(*lacks) {
@@ -118,17 +117,17 @@ impl Simulation {
         Mechanism::ALL.iter().copied().filter(is_here).collect()
     }
 
-    /// Simulates this, as it is or without a mechanism, for each of these seeds.
+    /// Simulates each of `seeds`. `lacks` selects a mutant.
     pub fn run(self, seeds: Range<u64>, lacks: Option<Mechanism>, options: &Options) -> Report {
         simulate(self, seeds, lacks, options)
     }
 
-    /// One run, told in words.
+    /// Simulates one seed with tracing on.
     pub fn tell(self, seed: u64, lacks: Option<Mechanism>) -> Run {
         self.once(seed, lacks, true)
     }
 
-    /// The end of a run, as a picture with so many rows.
+    /// Simulates one seed, and draws the last `rows` rows of its diagram.
     pub fn picture(self, seed: u64, lacks: Option<Mechanism>, rows: usize) -> Picture {
         let Run { fell, events, names, .. } = self.tell(seed, lacks);
         let without = lacks.map(|lacks| format!(", {}", lacks.mutant())).unwrap_or_default();
@@ -174,7 +173,7 @@ fn simulate(
     let (figures, failures) = (Figures::default(), Vec::new());
     let report =
         Mutex::new(Report { subject, mutant, seeds: 0, steps: 0, figures, failures, seconds: 0.0 });
-    // A thread that panics between two changes of a report leaves it whole.
+    // Poisoning is harmless: a thread can panic only between updates of the report.
     let report_of = || report.lock().unwrap_or_else(PoisonError::into_inner);
     std::thread::scope(|scope| {
         let work = || {
@@ -215,7 +214,7 @@ fn simulate(
     report
 }
 
-/// One run, and how it failed, if it did. A handler that panics is a failure, too.
+/// Simulates one seed, and returns its failure, if any. A panic counts as a failure.
 fn attempt(simulation: Simulation, seed: u64, lacks: Option<Mechanism>) -> (Run, Option<Failure>) {
     let run = catch_unwind(AssertUnwindSafe(|| simulation.once(seed, lacks, false)));
     let run = run.unwrap_or_else(|_| Run {
@@ -244,7 +243,7 @@ fn walk<S: Subject>(subject: &S, dice: Dice, is_told: bool) -> Run {
 }
 
 impl Report {
-    /// Whether no seed failed.
+    /// Returns whether no seed failed.
     pub fn stands(&self) -> bool {
         self.failures.is_empty()
     }

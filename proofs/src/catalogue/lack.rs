@@ -1,4 +1,4 @@
-//! What the protocol of a model lacks, and how its actors are made to lack it.
+//! Applies a mutant's defect to the actors of a model.
 
 use crate::chain::world::ChainModel;
 use crate::checker::model::Checked;
@@ -15,7 +15,7 @@ use chainring_model::ring::{Msg as RingMsg, RingActor, Script};
 use chainring_model::{Mechanism, Rule, Without};
 use stateright::actor::Actor;
 
-/// What a protocol lacks: nothing, a mechanism, or a rule.
+/// The mechanism or rule that a mutant lacks. Empty for the real protocol.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Lack {
     pub mechanisms: Without,
@@ -26,12 +26,12 @@ pub(crate) struct Lack {
 type Break<A, H> = fn(Checked<A, H>, Rule) -> Checked<A, H>;
 
 impl Lack {
-    /// The model of a chain that lacks this.
+    /// Builds a chain model with this defect.
     pub fn chain(self, setup: &chain::Setup, pruning: Pruning) -> ChainModel {
         self.apply(setup.model(self.mechanisms, pruning), break_in_chain)
     }
 
-    /// The model of a ring that lacks this.
+    /// Builds a ring model with this defect.
     pub fn ring(self, setup: &ring::Setup, pruning: Pruning) -> RingModel {
         self.apply(setup.model(self.mechanisms, pruning), break_in_ring)
     }
@@ -77,7 +77,7 @@ pub(super) fn break_in_chain(model: ChainModel, rule: Rule) -> ChainModel {
     })
 }
 
-/// Makes the witnesses break a rule.
+/// Makes the rollback detectors break a rule.
 pub(super) fn break_in_witness<H: Recorder<<Node as Actor>::Msg>>(
     model: Checked<Node, H>,
     rule: Rule,
@@ -97,7 +97,7 @@ pub(super) fn break_in_ring(model: RingModel, rule: Rule) -> RingModel {
         if let RingActor::Gateway(gateway) = actor {
             *gateway = gateway.clone().breaking(rule);
         }
-        // Pages are merged by the client, which asks for this mechanism there and nowhere else.
+        // The client merges the pages of a listing, and uses this mechanism only for that.
         if let RingActor::Script(Script { lists: Some(lists), .. }) = actor
             && rule == Rule::ListedJointly
         {

@@ -1,4 +1,4 @@
-//! Asking something of a model, of whichever protocol it is.
+//! Dispatches a generic operation to a model of any protocol.
 
 use super::lack::{self, Lack};
 use super::{Entry, Subject};
@@ -11,13 +11,13 @@ use crate::history::Recorder;
 use crate::{front, membership, ring, witness};
 use chainring_model::prune::Prune;
 
-/// What is asked of a model, of whichever protocol it is.
+/// An operation that is generic over a model's actor and history types.
 pub(crate) trait Question {
-    /// What comes of it.
+    /// The operation's result.
     type Answer;
 
-    /// Asks it of a model that can be made any number of times, and of which it is known in which
-    /// states all is finished.
+    /// Runs the operation. `model` builds a fresh model, and `finished` identifies the states with
+    /// no work left.
     fn ask<A, H>(
         self,
         model: impl Fn() -> Checked<A, H>,
@@ -53,12 +53,12 @@ impl Entry {
         self.ask_of(lacks, pruning, Erase)
     }
 
-    /// Asks the model that a check explores, of the protocol as it is or without a mechanism.
+    /// Runs `question` on the model with the reductions of a check. `lacks` selects a mutant.
     pub(crate) fn ask<Q: Question>(&self, lacks: impl Into<Lack>, question: Q) -> Q::Answer {
         self.ask_of(lacks, self.reductions(), question)
     }
 
-    /// Asks the model that has these reductions.
+    /// Runs `question` on the model with the given reductions.
     pub(crate) fn ask_of<Q: Question>(
         &self,
         lacks: impl Into<Lack>,
@@ -107,7 +107,7 @@ impl Entry {
         }
     }
 
-    /// The reductions that a check applies.
+    /// Returns the reductions that a check applies.
     pub(crate) fn reductions(&self) -> Pruning {
         match self.steps {
             Steps::Whole if self.subject.is_unbounded() => Pruning::Off,

@@ -41,7 +41,7 @@ pub struct Moment {
     down: BTreeSet<Id>,
     /// The timers that are set, in the order in which that was done.
     timers: Vec<(Id, Timer, Range<Duration>)>,
-    /// What was sent, and has not arrived.
+    /// The messages in flight.
     under_way: Vec<Envelope<Msg>>,
 }
 

@@ -1,5 +1,5 @@
-//! A system of actors, as it is checked: the actors and what they start from, what can go wrong,
-//! what is claimed, and what is left out. [`model`](super::model) explores it.
+//! The builder of a model: its actors, initial stores, faults, properties and reductions.
+//! [`model`](super::model) defines its transitions.
 
 use super::clock::Clock;
 use super::disks::{ChangeOf, DisksOf};
@@ -17,13 +17,13 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 pub(super) use super::state::{Reception, Sent, Step};
 
-/// A system of actors, as it is checked.
+/// A model of a system of actors, with its faults, properties and reductions.
 ///
-/// Any stateright actor can be in it that chooses nothing at random. Beside [`Actor`] it implements
-/// three traits. [`Prune`] says which messages can matter no more, and
-/// [`Release`](chainring_model::release::Release) which leave before the disk has what was saved:
-/// both may be left as they are. [`Depict`](crate::picture::Depict) says how pictures call it. `H`
-/// is what is recorded of a run: a [`Recorder`], or `()`.
+/// It accepts any stateright actor that makes no random choice. Besides [`Actor`], the actor
+/// implements three traits. [`Prune`] identifies obsolete messages, and
+/// [`Release`](chainring_model::release::Release) those that may be sent before a sync; both have
+/// usable defaults. [`Depict`](crate::picture::Depict) names the actor in diagrams. `H` is the
+/// history of a run: a [`Recorder`], or `()`.
 pub struct Checked<A, H>
 where
     A: Prune + Internable,
@@ -35,12 +35,12 @@ where
     pub(super) processes: Vec<Vec<Id>>,
     pub(super) crashes: u8,
     pub(super) slow: Vec<Id>,
-    /// Whether slow disks sync save by save, also where no crash can tell.
+    /// Whether each save is synced in a separate step, even if no crash could observe that.
     pub(super) stays_slow: bool,
     pub(super) hears_late: bool,
-    /// Which messages may leave before a sync, whatever their actors say.
+    /// Selects the messages that the property "persist, then send" allows before a sync.
     pub(super) may_leave_early: Option<Early<A>>,
-    /// Which ones a mutant lets leave so.
+    /// Selects the messages that a mutant sends before a sync.
     pub(super) leaves_early: Option<Early<A>>,
     pub(super) order: Option<Order>,
     pub(super) after_crash: DiskAfterCrash,
@@ -63,8 +63,8 @@ where
     pub(super) known: Box<Known<A, H>>,
 }
 
-/// What a model has found out, each by the parts of a system that it follows from. A number is the
-/// address of such a part, or the digest of a history.
+/// Memoized parts of transitions. A number in a key is the address of an interned value, or the
+/// digest of a history.
 pub(super) struct Known<A: Internable, H> {
     pub(super) starts: Memo<(Option<usize>, Id), &'static Step<A>>,
     pub(super) receptions: Memo<Arrival, Reception<A>>,
@@ -75,7 +75,7 @@ pub(super) struct Known<A: Internable, H> {
     pub(super) lost_timers: Memo<(Id, usize), Time<A>>,
     pub(super) crashed: Memo<(Id, usize, bool), Interned<Vec<bool>>>,
     pub(super) disks: Memo<(usize, ChangeOf<A>), Interned<DisksOf<A>>>,
-    /// The messages that would leave before a sync and may not, if there are any.
+    /// Messages found to leave before a sync although they must wait for it.
     pub(super) premature: OnceLock<Mutex<Vec<Sent<A>>>>,
 }
 
@@ -96,76 +96,74 @@ impl<A: Internable, H> Default for Known<A, H> {
     }
 }
 
-/// The timers of an actor, and the clock of all.
+/// One actor's pending timers, and the system's clock.
 pub(super) type Time<A> =
     (Interned<BTreeSet<<A as Actor>::Timer>>, Interned<Clock<<A as Actor>::Timer>>);
 
-/// Whose timer.
+/// A timer and the actor that owns it.
 pub(super) type Timed<A> = (Id, <A as Actor>::Timer);
 
-/// A timer that is set again when it ends, and the step that its actor takes then.
+/// A timer that re-arms itself, and the step that its actor takes when it fires.
 pub(super) type Reminder<A> = (<A as Actor>::Timer, &'static Step<A>);
 
-/// Which messages arrive at once.
+/// Selects the in-process messages, which are delivered in the step that sends them.
 pub(super) type Local<A> = Arc<dyn Fn(Envelope<&<A as Actor>::Msg>) -> bool + Send + Sync>;
 
-/// Which messages may as well arrive at once at a receiver in this state.
+/// Selects the messages whose delivery time no other actor can observe: see [`Checked::unseen`].
 pub(super) type Unseen<A> = fn(&<A as Actor>::State, &EnvelopeOf<A>) -> bool;
 
-/// Which messages can lead to nothing any more: see [`Checked::spent`].
+/// The callbacks that identify requests with no further effect: see [`Checked::spent`].
 pub(super) struct Spent<A: Internable, H> {
     pub(super) answer: Answer<A>,
     pub(super) is_useless: Useless<A, H>,
 }
 
-/// What stands for all answers of an actor in this state to a message.
+/// Returns one reply that represents all replies of an actor in this state to a message.
 type Answer<A> = Arc<
     dyn Fn(&<A as Actor>::State, &<A as Actor>::Msg) -> Option<<A as Actor>::Msg> + Send + Sync,
 >;
 
-/// Whether such an answer can matter no more.
+/// Returns whether a reply can no longer affect its receiver.
 type Useless<A, H> = Arc<dyn Fn(&System<A, H>, &EnvelopeOf<A>) -> bool + Send + Sync>;
 
-/// The actors from which a message would be the same.
+/// Returns the senders that are interchangeable for a message.
 pub(super) type EquivalentSenders<A> =
     Arc<dyn Fn(&EnvelopeOf<A>) -> Option<Interned<Vec<Id>>> + Send + Sync>;
 
-/// How the system is found that stands for all that differ from it in nothing but the names of its
-/// actors.
+/// The callbacks of the symmetry reduction: see [`Checked::representative`].
 pub(super) struct Representative<A: Internable, H> {
     pub(super) order: OrderOf<A, H>,
     pub(super) reorder: Reorder<A, H>,
 }
 
-/// Which actor each of the first ones of a system was before they changed places.
+/// A permutation of the first actors of a system: the old index of the actor at each new index.
 pub type Places = SmallVec<[usize; 8]>;
 
-/// In which order the actors of a system are to be, if that is another one.
+/// Returns the permutation that makes a system canonical, or `None` if it already is.
 type OrderOf<A, H> = Arc<dyn Fn(&System<A, H>) -> Option<Places> + Send + Sync>;
 
-/// Puts them into an order.
+/// Applies a permutation to the actors of a system.
 type Reorder<A, H> = Arc<dyn Fn(&mut System<A, H>, &[usize]) + Send + Sync>;
 
-/// Of whose time an actor's timer is, where it is measured.
+/// Returns the member whose lease a timer measures, or `None` if the timer may fire at any moment.
 pub(super) type Measured<A> = fn(Id, &<A as Actor>::Timer) -> Option<Id>;
 
-/// Of an actor and a message that it sends: whether the message leaves before the actor's disk has
-/// what was saved.
+/// Returns whether an actor sends a message before its saves are synced.
 pub(crate) type Early<A> = Arc<dyn Fn(&A, Envelope<&<A as Actor>::Msg>) -> bool + Send + Sync>;
 
-/// Which actions belong to a model.
+/// Returns whether an action is within a model's bounds.
 pub(super) type Scope<A, H> = Arc<
-    dyn Fn(&System<A, H>, &ActionOf<A>) -> bool + Send + Sync, // of the state before it
+    dyn Fn(&System<A, H>, &ActionOf<A>) -> bool + Send + Sync, // given the state before the action
 >;
 
-/// Leaves out the actions of a state that can come later.
+/// Removes the actions of a state that can be postponed, which leaves a persistent set.
 pub(super) type Persistent<A, H> = Arc<dyn Fn(&System<A, H>, &mut Vec<ActionIn<A>>) + Send + Sync>;
 
-/// Which states are possible in the world that a model stands for.
+/// Returns whether a state satisfies a model's assumptions about its environment.
 pub(super) type Assumption<A, H> = Arc<dyn Fn(&System<A, H>) -> bool + Send + Sync>;
 
-/// What a history takes from a step, beside the messages: of the state before, the action, and the
-/// state after.
+/// Returns the updated history, if any, given the state before a step, its action, and the state
+/// after it.
 pub(super) type Witness<A, H> = fn(&System<A, H>, Option<&ActionOf<A>>, &System<A, H>) -> Option<H>;
 
 /// An action of a model: a step of its system, or, where steps have crash points, one command of a
@@ -176,14 +174,15 @@ pub enum Action<Step> {
     Step(Step),
     /// An actor carries out the next of its commands.
     Perform(Id),
-    /// An actor's disk has the oldest save that a message waits for: see [`disks`](super::disks).
+    /// An actor's disk syncs up to the oldest save that a message waits for: see
+    /// [`disks`](super::disks).
     Sync(Id),
-    /// An actor crashes when its disk has so many more of its saves, which no message waits for.
+    /// An actor crashes after syncing this many more saves, none of which a message waits for.
     CrashAfter(Id, usize),
 }
 
 impl<Step> Action<Step> {
-    /// The step of a system that this is, if it is one.
+    /// Returns the content of an [`Action::Step`].
     pub fn step(&self) -> Option<&Step> {
         match self {
             Action::Step(step) => Some(step),
@@ -193,20 +192,20 @@ impl<Step> Action<Step> {
 }
 
 impl<Msg, Timer, Random> Action<ActorModelAction<Msg, Timer, Random>> {
-    /// Whether an actor crashes.
+    /// Returns whether the action crashes an actor.
     pub(super) fn is_crash(&self) -> bool {
         matches!(self, Action::Step(ActorModelAction::Crash(_)) | Action::CrashAfter(..))
     }
 }
 
-/// An action of a model of these actors.
+/// An action of a [`Checked`] model of actors `A`.
 pub type ActionIn<A> = Action<ActionOf<A>>;
 
-/// An action of a system of these actors.
+/// A stateright action of actors `A`, with its message interned.
 pub type ActionOf<A> =
     ActorModelAction<Interned<<A as Actor>::Msg>, <A as Actor>::Timer, <A as Actor>::Random>;
 
-/// What a crash leaves of an actor's disk.
+/// The effect of a crash on an actor's disk.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum DiskAfterCrash {
     Kept,
@@ -219,8 +218,8 @@ where
     A: Prune + Internable,
     H: Recorder<A::Msg>,
 {
-    /// A system in which no actor crashes, on a network that delays, reorders and duplicates, and
-    /// may withhold anything for ever.
+    /// Creates a model without actors or crashes. Its network delays, reorders and duplicates
+    /// messages, and may withhold any of them forever.
     pub fn new(history: H) -> Self {
         let inner = ActorModel::new((), history)
             .init_network(Network::new_unordered_duplicating([]))
@@ -259,7 +258,7 @@ where
         }
     }
 
-    /// Adds an actor with its initialised store. Its id is its place, from 0; there are at most 60.
+    /// Adds an actor with its initialised store. Ids count up from 0; there are at most 60 actors.
     pub fn actor(mut self, actor: A, store: Option<A::Storage>) -> Self {
         self.inner.actors.push(actor);
         self.stores.push(store);
@@ -267,40 +266,40 @@ where
         self
     }
 
-    /// Changes each actor, before anything is explored.
+    /// Applies `change` to each actor. Call this before the search starts.
     pub(crate) fn each_actor(mut self, change: impl FnMut(&mut A)) -> Self {
         self.inner.actors.iter_mut().for_each(change);
         self
     }
 
-    /// Lets these actors crash and recover, so many times in all, one at a time.
+    /// Lets the actors in `mortal` crash and recover, one at a time and `crashes` times in total.
     pub fn crashes(mut self, crashes: u8, mortal: impl IntoIterator<Item = Id>) -> Self {
         self.crashes = crashes;
         self.mortal = mortal.into_iter().collect();
         self
     }
 
-    /// Which actors are in one process, each process with its first actor first: they crash and
-    /// recover together. An actor that is named nowhere is a process of its own.
+    /// Groups actors into processes, which crash and recover as a unit. The first actor of a group
+    /// identifies it. An unlisted actor is a process of its own.
     pub fn processes(mut self, processes: impl IntoIterator<Item = Vec<Id>>) -> Self {
         self.processes = processes.into_iter().collect();
         self
     }
 
-    /// The actors that are in one process with this one, and it.
+    /// Returns all actors in the process of `id`, including `id`.
     pub(super) fn process(&self, id: Id) -> SmallVec<[Id; 4]> {
         let process = self.processes.iter().find(|process| process.contains(&id));
         SmallVec::from_slice(process.map_or(&[id], Vec::as_slice))
     }
 
-    /// Lets the network lose messages for good, other than local ones. Without this it merely may
-    /// never deliver them, which is the same to everything but a dead end.
+    /// Lets the network drop non-local messages permanently. By default it can only delay them
+    /// forever, which differs only in the check for dead ends.
     pub fn lossy(mut self) -> Self {
         self.inner.lossy_network = LossyNetwork::Yes;
         self
     }
 
-    /// Which messages never leave a process, and arrive at once.
+    /// Selects the in-process messages, which are delivered in the step that sends them.
     pub fn local(
         mut self,
         local: impl Fn(Envelope<&A::Msg>) -> bool + Send + Sync + 'static,
@@ -309,19 +308,19 @@ where
         self.anew()
     }
 
-    /// Which messages may as well arrive at once: only what their receiver says then can tell when
-    /// they arrived, and the network may delay that.
+    /// Selects messages that can be delivered immediately without losing a behaviour: only the
+    /// receiver's output reveals when they arrived, and the network may delay that output.
     pub fn unseen(mut self, unseen: Unseen<A>) -> Self {
         self.unseen = Some(unseen);
         self.anew()
     }
 
-    /// Which messages are spent: whatever they still lead to is a no-op, now and for ever. They are
-    /// dropped, as obsolete messages are, and the checker asserts that they lead to nothing now.
+    /// Defines which requests are *spent*: neither they nor their replies can ever have an effect.
+    /// The checker drops them like obsolete messages, and asserts that they have no effect now.
     ///
-    /// `answer` says what stands for all answers of a receiver to a message that leaves it as it is
-    /// for ever. `is_useless` says whether that answer can matter no more: it may look at the state
-    /// of the actor that the answer goes to, and at what this actor is being sent.
+    /// For a request that can never change its receiver, `answer` returns one reply that represents
+    /// all possible replies. `is_useless` returns whether that reply can no longer have an effect.
+    /// It may read the requester's state and the messages in flight to the requester.
     pub fn spent(
         mut self,
         answer: impl Fn(&A::State, &A::Msg) -> Option<A::Msg> + Send + Sync + 'static,
@@ -331,8 +330,8 @@ where
         self.anew()
     }
 
-    /// From which actors a message would be the same to its receiver. It counts as sent by the
-    /// first of them.
+    /// Defines, for each message, the senders that its receiver does not distinguish. The message
+    /// counts as sent by the first of them.
     pub fn equivalent_senders(
         mut self,
         senders: impl Fn(&EnvelopeOf<A>) -> Option<Interned<Vec<Id>>> + Send + Sync + 'static,
@@ -341,10 +340,10 @@ where
         self.anew()
     }
 
-    /// Which system stands for one that differs from it in nothing but the names of its actors.
-    /// `order` says which actor each of the first ones is there, or nothing if the system stands
-    /// for itself; `reorder` lets them change places. (Ip & Dill, "Better Verification Through
-    /// Symmetry", 1996.) Paths of such a model change names as they go; pictures of them do not.
+    /// Enables symmetry reduction (Ip & Dill, "Better Verification Through Symmetry", 1996).
+    /// `order` returns the permutation of actors that makes a system canonical, or `None` if it
+    /// already is; `reorder` applies it. Actor ids then change along a path, but not in its
+    /// diagram.
     pub fn representative(
         mut self,
         order: impl Fn(&System<A, H>) -> Option<Places> + Send + Sync + 'static,
@@ -355,15 +354,15 @@ where
         self
     }
 
-    /// Which timers are measured, and of whose time: of two of one member's, the one that was armed
-    /// earlier for less time ends first.
+    /// Selects the timers that the [clock](super::clock) orders, and assigns each to a member.
+    /// Among one member's timers, one that was armed earlier for a shorter time fires first.
     pub fn measured(mut self, measured: Measured<A>) -> Self {
         self.measured = measured;
         self.anew()
     }
 
-    /// Leaves out actions: so many timers of a kind, and no more. This is a bound, and stands in
-    /// the model's configuration.
+    /// Restricts the model to the actions that `scope` accepts, for example to limit retries. This
+    /// is a bound, so the model's description must state it.
     pub fn scope(
         mut self,
         scope: impl Fn(&System<A, H>, &ActionOf<A>) -> bool + Send + Sync + 'static,
@@ -372,14 +371,14 @@ where
         self
     }
 
-    /// Leaves out no actions: there is no bound.
+    /// Removes the bound set by [`Checked::scope`].
     pub fn unbounded(mut self) -> Self {
         self.scope = None;
         self
     }
 
-    /// Which steps stand for all in a state: the function leaves out the others, which can come
-    /// later. It is asked only with [`Pruning::On`].
+    /// Enables partial-order reduction: `persistent` removes the actions of a state that can be
+    /// postponed. Applies only with [`Pruning::On`].
     pub fn persistent_set(
         mut self,
         persistent: impl Fn(&System<A, H>, &mut Vec<ActionIn<A>>) + Send + Sync + 'static,
@@ -388,26 +387,26 @@ where
         self
     }
 
-    /// Whether an action belongs to this model, whatever is left out of it.
+    /// Returns whether an action is within the model's bounds, regardless of reductions.
     pub(super) fn is_in_scope(&self, system: &System<A, H>, action: &ActionOf<A>) -> bool {
         self.scope.as_ref().is_none_or(|scope| scope(system, action))
     }
 
-    /// Leaves out the actions of a state that others stand for.
+    /// Removes the actions that are not in the state's persistent set.
     pub(super) fn postpone(&self, system: &System<A, H>, actions: &mut Vec<ActionIn<A>>) {
         if let Some(persistent) = self.persistent.as_ref().filter(|_| self.pruning == Pruning::On) {
             persistent(system, actions);
         }
     }
 
-    /// Whether others stand for this action.
+    /// Returns whether the partial-order reduction postpones an action.
     pub(super) fn is_postponed(&self, system: &System<A, H>, action: ActionOf<A>) -> bool {
         let mut actions = vec![Action::Step(action)];
         self.postpone(system, &mut actions);
         actions.is_empty()
     }
 
-    /// Assumes something about the world: states without it do not occur.
+    /// Excludes the states that violate an assumption about the environment.
     pub fn assume(
         mut self,
         assumption: impl Fn(&System<A, H>) -> bool + Send + Sync + 'static,
@@ -416,62 +415,62 @@ where
         self
     }
 
-    /// Records steps in the history.
+    /// Sets a callback that updates the history after each step.
     pub fn witness(mut self, witness: Witness<A, H>) -> Self {
         self.witness = Some(witness);
         self
     }
 
-    /// With these messages under way at the start.
+    /// Puts messages in flight in the initial state.
     pub fn in_flight(mut self, envelopes: impl IntoIterator<Item = Envelope<A::Msg>>) -> Self {
         self.in_flight.extend(envelopes);
         self.anew()
     }
 
-    /// Where this actor starts when all others have started: its timers may wait for theirs.
+    /// Starts this actor after all others, so that its timers may have to wait for theirs.
     pub fn last_to_start(mut self, id: Id) -> Self {
         self.last_to_start = Some(id);
         self
     }
 
-    /// Begins with this system, in place of actors that start.
+    /// Uses `system` as the initial state instead of starting the actors.
     pub fn begun(mut self, system: System<A, H>) -> Self {
         self.begun = Some(system);
         self
     }
 
-    /// Where a crash takes the disk, too: the actor finds no store when it recovers, or, where
-    /// losing one is `mistaken` for being new, an initialised one.
+    /// Makes each crash destroy the disk. The actor recovers without a store or, if the loss is
+    /// `mistaken` for a first start, with its initial store.
     pub fn losing_disks(mut self, mistaken: bool) -> Self {
         self.after_crash = if mistaken { DiskAfterCrash::Renewed } else { DiskAfterCrash::Lost };
         self
     }
 
-    /// What to do about obsolete messages.
+    /// Selects the reductions to apply.
     pub fn pruning(mut self, pruning: Pruning) -> Self {
         self.pruning = pruning;
         self
     }
 
-    /// Adds something that is claimed.
+    /// Adds a property to check.
     pub fn property(mut self, property: Property<Self>) -> Self {
         self.properties.push(property);
         self
     }
 
-    /// Where this is not claimed.
+    /// Removes the property for `claim`.
     pub fn not_claiming(mut self, claim: Claim) -> Self {
         self.properties.retain(|property| property.name != claim.name());
         self
     }
 
-    /// The same, which has found nothing out yet: something has changed that steps depend on.
+    /// Clears the memoized transitions, after a change to a setting that they depend on.
     fn anew(mut self) -> Self {
         *self.known = Known::default();
         self
     }
 
-    /// What a crash leaves of an actor's disk.
+    /// Keeps, removes or resets a crashed actor's disk, as configured.
     pub(super) fn lose_disk(&self, system: &mut System<A, H>, id: Id) {
         let index = usize::from(id);
         match self.after_crash {
@@ -483,35 +482,35 @@ where
         }
     }
 
-    /// The actors, by id.
+    /// Returns the actors, by id.
     pub fn actors(&self) -> &[A] {
         &self.inner.actors
     }
 
-    /// The stores that the actors start from, by id.
+    /// Returns the stores that the actors start from, by id.
     pub fn stores(&self) -> &[Option<A::Storage>] {
         &self.stores
     }
 }
 
-/// In which order an interpreter carries out the commands of one step.
+/// The order in which the commands of one step are executed.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Order {
-    /// Persist, then speak.
+    /// Saves precede sends, as in the runtime.
     SaveFirst,
-    /// The mutant.
+    /// Sends precede saves. This mutant must violate a property.
     SendFirst,
 }
 
 /// Which reductions are applied: see the [table](super::reduce).
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Pruning {
-    /// All. Paths of such a model leave out steps that only send, and name one sender for several.
+    /// All reductions. Paths omit steps that only send, and show one sender for all equivalent
+    /// ones.
     On,
-    /// Of messages, only obsolete ones are dropped; each transition stays a separate step.
+    /// Drops only obsolete messages, and keeps each transition a separate step.
     Steps,
-    /// The same, and one sender is named for several whose message would be the same. This keeps
-    /// what ends: see [`liveness`](super::liveness).
+    /// Like `Steps`, and also merges equivalent senders. Preserves [`liveness`](super::liveness).
     Senders,
     /// No message is dropped.
     Off,

@@ -1,23 +1,21 @@
-//! What models know of time: which of two timers ends first.
+//! The model of time: a partial order on pending timers.
 //!
-//! A model has no numbers on a clock. Its timers fire at any moment, in any order, but for one
-//! rule, which is the only thing that is assumed of clocks: **of two timers, the one that was armed
-//! earlier, for less time, ends first**, on whichever machines the two are. "For less" is a number,
-//! because the clocks of two machines run at different rates: see [`ends_first`].
+//! A model has no clock readings. Its timers fire at any moment and in any order, except for one
+//! rule, the only assumption about clocks: **a timer that was armed earlier, for a shorter time,
+//! fires first**, even on another machine. It must be shorter by a margin, because clocks run at
+//! different rates: see [`ends_first`].
 //!
-//! So a [`Clock`] remembers pairs of pending timers: the later one, which is armed for longer,
-//! waits for the earlier one. The wait is over when the earlier one ends, is cancelled, is armed
-//! again, or is lost in a crash. A state has nothing else of the moments at which timers were
-//! armed.
+//! A [`Clock`] therefore stores pairs of pending timers, in which the later and longer one waits
+//! for the earlier one. The wait ends when the earlier one fires, is cancelled, is re-armed, or is
+//! lost in a crash. A state records nothing else about when timers were armed.
 //!
-//! The rule speaks of timers, never of what they are for. That a grant outlasts the lease that
-//! counts it has to *follow* from when, for how long and under which name the two are armed. A
-//! runtime makes the rule true for a process that slept: what is due fires before any message is
-//! handled.
+//! The rule ignores the purpose of a timer. That a grant outlasts its lease must *follow* from
+//! when, for how long and under which name the two are armed. The runtime keeps the rule for a
+//! paused process by firing expired timers before it handles any message.
 //!
-//! A model says which of its timers are measured so, and of which member's time each is; timers of
-//! the time of different members are not compared, and all others fire at any moment. To compare
-//! less is to assume less.
+//! A model selects the timers that the rule applies to (the *measured* ones) and assigns each to a
+//! member. Timers of different members are not compared, and unmeasured timers fire at any moment.
+//! Fewer comparisons mean a weaker assumption.
 
 use crate::sorted::{VecMap, VecSet};
 use chainring_model::coordinator::RATES;
@@ -28,18 +26,17 @@ use std::time::Duration;
 /// A timer of an actor.
 type Armed<Timer> = (Id, Timer);
 
-/// Which of the pending timers end before which others.
+/// The constraints on the order in which pending timers fire.
 #[derive(Clone, Debug, Hash, PartialEq)]
 pub struct Clock<Timer: Ord> {
-    /// The pending timers that are measured: of whose time, and for how long each was armed.
+    /// For each measured pending timer: its member, and its minimum and maximum duration.
     lasts: VecMap<Armed<Timer>, (Id, Duration, Duration)>,
-    /// Each with one that it waits for. Invariant: both are in `lasts`.
+    /// Pairs of a timer and another that must fire before it. Invariant: both are in `lasts`.
     waits: VecSet<(Armed<Timer>, Armed<Timer>)>,
 }
 
-/// Whether a timer that was armed for `earlier` ends before a timer that is armed for `later`, at
-/// the same moment or after it. The clock of the first runs at least at [`RATES`] of the rate of
-/// the second.
+/// Returns whether a timer of duration `earlier` is sure to fire before one of duration `later`
+/// that is armed no sooner. Assumes that the ratio of their clock rates is at least [`RATES`].
 pub fn ends_first(earlier: &Range<Duration>, later: &Range<Duration>) -> bool {
     let (slow, fast) = RATES;
     earlier.end * fast <= later.start * slow
@@ -52,7 +49,7 @@ impl<Timer: Ord> Default for Clock<Timer> {
 }
 
 impl<Timer: Clone + Ord> Clock<Timer> {
-    /// A timer of the time of `whose` is armed, perhaps again: now.
+    /// Arms or re-arms a timer, and orders it after the shorter pending timers of member `whose`.
     pub fn arm(&mut self, id: Id, timer: &Timer, whose: Id, lasts: &Range<Duration>) {
         self.end(id, timer);
         let armed = (id, timer.clone());
@@ -64,7 +61,7 @@ impl<Timer: Clone + Ord> Clock<Timer> {
         self.lasts.insert(armed, (whose, lasts.start, lasts.end));
     }
 
-    /// A timer fires, or is cancelled.
+    /// Removes a timer that fired or was cancelled.
     pub fn end(&mut self, id: Id, timer: &Timer) {
         let ended = (id, timer.clone());
         if self.lasts.remove(&ended).is_some() {
@@ -72,13 +69,13 @@ impl<Timer: Clone + Ord> Clock<Timer> {
         }
     }
 
-    /// An actor crashes, and its timers are lost.
+    /// Removes all timers of a crashed actor.
     pub fn crash(&mut self, id: Id) {
         self.lasts.retain(|((of, _), _)| *of != id);
         self.waits.retain(|((waiting, _), (other, _))| *waiting != id && *other != id);
     }
 
-    /// Whether a timer may fire now: it waits for no other one.
+    /// Returns whether a timer may fire now: it waits for no other one.
     pub fn may_fire(&self, id: Id, timer: &Timer) -> bool {
         self.waits.is_empty()
             || !self.waits.iter().any(|((waiting, this), _)| (*waiting, this) == (id, timer))

@@ -1,15 +1,14 @@
-//! What persist-then-speak is for: crashes between any two commands of a step.
+//! Crashes between any two commands of a step, to check the rule "persist, then send".
 //!
-//! The checker runs a handler and all its commands as one atomic step. A computer does not: it can
-//! crash after any of them. In a model with *crash points* the actors that may crash carry out
-//! their commands one at a time, with a crash possible in between, in one of two orders: saves
-//! before sends, which is what the runtime does and must be indistinguishable from the atomic step;
-//! and sends before saves, which must break something. Any model can be explored so, whichever its
-//! actors are.
+//! The checker normally runs a handler and its commands as one atomic step, but a computer can
+//! crash after any command. In a model with *crash points*, actors that may crash execute their
+//! commands one at a time, in one of two orders. Saves before sends is the runtime's order, and
+//! must be indistinguishable from the atomic step. Sends before saves must violate a property. This
+//! works for any actors.
 //!
-//! Nothing is left out here (of [`reduce`](super::reduce)), and local messages take their time. An
-//! obsolete message is a no-op to what its receiver has *saved*, and in between two commands an
-//! actor knows more than that. So configurations are small.
+//! The message reductions of [`reduce`](super::reduce) are off, and local messages can be delayed.
+//! Obsolescence is defined by a receiver's *saved* state, and in mid-step its memory is ahead of
+//! that. These models must therefore be small.
 
 use super::checked::{Action, ActionIn, ActionOf, Checked};
 use super::intern::Interned;
@@ -28,14 +27,13 @@ where
     A: Prune + Internable,
     H: Recorder<A::Msg>,
 {
-    /// With a crash possible between any two commands of an actor that may crash, which carries
-    /// them out in this order.
+    /// Allows a crash between any two commands of a step, which are executed in `order`.
     pub fn crash_points(mut self, order: Order) -> Self {
         self.order = Some(order);
         self
     }
 
-    /// All actors have started, and no start is torn: the model begins with all actors up.
+    /// Starts every actor atomically, so that all are up in the initial state.
     pub(super) fn start_whole(&self, state: &mut CheckedState<A, H>, order: Order) {
         for id in (0..self.inner.actors.len()).map(Id::from) {
             self.start(state, id, order);
@@ -45,8 +43,7 @@ where
         }
     }
 
-    /// What can happen next. An actor that has begun a step, and has not ended it, takes no other
-    /// one.
+    /// Lists the enabled actions. An actor in mid-step cannot begin another step.
     pub(super) fn actions_between_commands(
         &self,
         state: &CheckedState<A, H>,
@@ -80,7 +77,8 @@ where
         }
     }
 
-    /// The next state; nothing for what changes nothing, or is not part of such a model.
+    /// Returns the next state, or `None` if the action changes nothing or does not apply to models
+    /// with crash points.
     pub(super) fn next_between_commands(
         &self,
         last: &CheckedState<A, H>,
@@ -106,7 +104,7 @@ where
                 let content = Interned::get(*msg).clone();
                 self.inner.actors[index].on_msg(*dst, &mut state, *src, content, &mut out);
                 if let Cow::Owned(state) = state {
-                    // Only what changed its receiver was seen by it.
+                    // The history records a delivery only if it changed the receiver.
                     let envelope = Envelope { src: *src, dst: *dst, msg: *msg };
                     if let Some(history) = next.system.history.received(opened(&envelope)) {
                         next.system.history = history;
@@ -165,7 +163,7 @@ where
         self.decide(state, id, out, order);
     }
 
-    /// An actor is in another state.
+    /// Replaces an actor's in-memory state.
     fn believe(&self, system: &mut System<A, H>, id: Id, state: A::State) {
         let state = Interned::new(state);
         tell::<A>(|| Told::Becomes(id, state));

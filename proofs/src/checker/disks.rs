@@ -1,31 +1,31 @@
-//! Disks that take their time: a crash loses what was saved last.
+//! Slow disks: a crash loses the saves that are not synced yet.
 //!
-//! In a model an actor's step is atomic: it saves, and the save is durable. Where some messages of
-//! an actor leave before that (see [`release`](chainring_model::release)), this is too simple,
-//! because a crash may take back what other actors have heard. So in a model with *slow* disks each
-//! save waits in a queue of its actor, together with the messages that have to wait for it:
+//! By default a save is durable in the step that makes it. That is too simple for an actor that
+//! sends some messages before the sync (see [`release`](chainring_model::release)): a crash may
+//! undo a change that other actors have seen. With *slow* disks each save therefore waits in its
+//! actor's queue, together with the messages that it holds back:
 //!
 //! - A *sync* makes the oldest save durable and releases its messages.
 //! - A crash loses the queue.
-//! - A message of an actor to itself is heard in the step that releases it, once. In a model whose
-//!   actors [hear late](super::checked::Checked::hearing_late) it is heard at any later time.
+//! - An actor's message to itself is delivered once, in the step that releases it. With
+//!   [`hearing_late`](super::checked::Checked::hearing_late) it is delivered at any later time.
 //!
-//! When a disk syncs is left open only where a crash can tell: see [`reduce`](super::reduce),
-//! section "Slow disks". A save stays in the queue even if no message waits for it, because a crash
-//! may lose it together with a later save whose messages have left. Two mutants escape a model that
-//! forgets such saves.
+//! The checker varies the time of a sync only if a crash could observe it: see
+//! [`reduce`](super::reduce), section "Slow disks". A save stays in the queue even if no message
+//! waits for it, because a crash may lose it together with a later save whose messages have left.
+//! Two mutants escape a model that forgets such saves.
 
 use super::intern::Interned;
 use crate::sorted::{VecMap, VecSet};
 use stateright::actor::{Actor, Envelope, Id};
 use std::collections::BTreeSet;
 
-/// What actors have saved, and no disk has yet.
+/// The unsynced saves of all actors.
 #[derive(Clone, Debug, Hash, PartialEq)]
 pub struct Disks<Msg: 'static, Storage: 'static> {
     /// The actors that may still crash.
     doomed: BTreeSet<Id>,
-    /// Of each actor, the oldest first.
+    /// Each actor's unsynced saves, oldest first.
     queues: VecMap<Id, Vec<Unsynced<Msg, Storage>>>,
 }
 
@@ -36,84 +36,84 @@ struct Unsynced<Msg: 'static, Storage: 'static> {
     waiting: VecSet<Envelope<Interned<Msg>>>,
 }
 
-/// Of these actors.
+/// The [`Disks`] of actors `A`.
 pub type DisksOf<A> = Disks<<A as Actor>::Msg, <A as Actor>::Storage>;
 
-/// What can happen to disks.
+/// An update to [`Disks`].
 #[derive(Clone, Eq, Hash, PartialEq)]
 pub(super) enum Change<Saved, Sent> {
-    /// When an actor saves this.
+    /// An actor queues a save.
     Save(Id, Saved),
-    /// When a message has to wait for what its actor has saved so far.
+    /// A message is held back until its sender's saves so far are synced.
     Wait(Sent),
-    /// When the disk of an actor has so many more of its saves.
+    /// An actor's disk syncs this many saves.
     Sync(Id, usize),
-    /// When an actor crashes.
+    /// An actor crashes and loses its unsynced saves.
     Lose(Id),
-    /// When no actor can crash any more.
+    /// The crash budget is used up, so no actor can crash any more.
     SpareAll,
 }
 
-/// To the disks of these actors.
+/// A [`Change`] to the disks of actors `A`.
 pub(super) type ChangeOf<A> =
     Change<Interned<<A as Actor>::Storage>, Envelope<Interned<<A as Actor>::Msg>>>;
 
 impl<Msg: Ord, Storage> Disks<Msg, Storage> {
-    /// Disks that have everything, of actors of which these may crash.
+    /// Creates fully synced disks. Only the actors in `doomed` may crash.
     pub(super) fn new(doomed: BTreeSet<Id>) -> Self {
         Disks { doomed, queues: VecMap::new() }
     }
 
-    /// Whether an actor may still crash.
+    /// Returns whether an actor may still crash.
     pub(super) fn may_crash(&self, id: Id) -> bool {
         self.doomed.contains(&id)
     }
 
-    /// The messages that wait for an actor's disk.
+    /// Returns the messages that wait for an actor's disk.
     pub(super) fn waiting(&self, id: Id) -> impl Iterator<Item = &Envelope<Interned<Msg>>> {
         self.queues.get(&id).into_iter().flatten().flat_map(|unsynced| &*unsynced.waiting)
     }
 
-    /// The messages that leave when the disk of an actor has the oldest save that any waits for.
+    /// Returns the messages held back by an actor's oldest save that holds back any.
     pub(super) fn released(&self, id: Id) -> impl Iterator<Item = &Envelope<Interned<Msg>>> {
         let mut queue = self.queues.get(&id).into_iter().flatten();
         queue.find(|unsynced| unsynced.is_awaited()).into_iter().flat_map(|oldest| &*oldest.waiting)
     }
 
-    /// Whether the disk of an actor has everything.
+    /// Returns whether all saves of an actor are synced.
     pub(super) fn have_all_of(&self, id: Id) -> bool {
         self.queues.get(&id).is_none()
     }
 
-    /// The actors whose disks lack something that a message waits for.
+    /// Returns the actors with a message that waits for a sync.
     pub(super) fn awaited(&self) -> impl Iterator<Item = Id> {
         let is_awaited = |queue: &Vec<_>| queue.iter().any(Unsynced::is_awaited);
         self.queues.iter().filter(move |(_, queue)| is_awaited(queue)).map(|(id, _)| *id)
     }
 
-    /// How many of the oldest saves of an actor no message waits for.
+    /// Counts the saves at the front of an actor's queue that hold back no message.
     pub(super) fn silent(&self, id: Id) -> usize {
         let queue = self.queues.get(&id).into_iter().flatten();
         queue.take_while(|unsynced| !unsynced.is_awaited()).count()
     }
 
-    /// What a crash may leave of an actor, beside its newest save and what its disk has.
+    /// Returns an actor's unsynced saves except the newest. A crash may leave any of them on disk.
     pub(super) fn between(&self, id: Id) -> impl Iterator<Item = Interned<Storage>> {
         let queue = self.queues.get(&id).into_iter().flatten();
         queue.rev().skip(1).map(|unsynced| unsynced.saved)
     }
 
-    /// The newest save of an actor, if its disk lacks it.
+    /// Returns an actor's newest save, unless it is synced.
     pub fn newest(&self, id: Id) -> Option<Interned<Storage>> {
         Some(self.queues.get(&id)?.last()?.saved)
     }
 
-    /// The newest of so many of the oldest saves of an actor.
+    /// Returns the last of an actor's `count` oldest unsynced saves.
     pub(super) fn newest_of(&self, id: Id, count: usize) -> Option<Interned<Storage>> {
         Some(self.queues.get(&id)?.iter().take(count).next_back()?.saved)
     }
 
-    /// Something happens to the disks.
+    /// Applies an update to the queues or to the set of actors that may crash.
     pub(super) fn change(&mut self, change: Change<Interned<Storage>, Envelope<Interned<Msg>>>) {
         match change {
             Change::Save(id, saved) => {

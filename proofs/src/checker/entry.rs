@@ -1,65 +1,65 @@
-//! A configuration under a name.
+//! A named entry of the model catalogue.
 
 use super::crash_points::Order;
 
-/// A configuration under a name: `S` is what its protocol makes models of.
+/// A named model. `S` is its protocol's configuration type.
 #[derive(Clone, Debug)]
 pub struct Entry<S> {
-    /// What the command line calls it. It begins with the name of a family: the ring has one, the
-    /// chain several.
+    /// The name on the command line. It starts with the name of a family of models: the ring has
+    /// one family, the chain several.
     pub name: &'static str,
-    /// What it is for, in a line.
+    /// A one-line description of the model's purpose.
     pub about: &'static str,
-    /// How much has to be asked for before it is explored.
+    /// The cost class, which decides whether the model is checked by default.
     pub effort: Effort,
-    /// What is checked.
+    /// The configuration to build the model from.
     pub subject: S,
-    /// How the steps are interpreted.
+    /// The kind of search to run.
     pub steps: Steps,
 }
 
-/// How much work a model is.
+/// The cost class of a model.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub enum Effort {
-    /// Explored to the end whenever models are checked.
+    /// Explored exhaustively by default.
     Default,
-    /// Explored to the end, in minutes, when that is asked for.
+    /// Explored exhaustively on request, which takes minutes.
     Deep,
-    /// Too large to be explored to the end here, and so no claim: schedules of mutants lead through
-    /// it, or a part of it is explored by its name.
+    /// Too large to explore exhaustively, so it proves nothing. Used for the schedules of mutants,
+    /// and for partial searches by name.
     Partial,
 }
 
-/// How the steps of actors are interpreted.
+/// The granularity of steps and the kind of search.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Steps {
-    /// One after the other, whole.
+    /// Atomic steps.
     Whole,
     /// Command by command, with crashes in between.
     CrashPoints(Order),
-    /// One after the other, whole, keeping the graph, to ask whether all can always finish.
+    /// Atomic steps; keeps the state graph to check that every state can reach a finished one.
     Graph,
-    /// One after the other, whole, keeping the graph and what is due, to ask whether all ends.
+    /// Atomic steps; keeps the state graph to check liveness under fairness.
     Fair,
 }
 
 impl<S> Entry<S> {
-    /// A model that is explored whenever models are checked, step by step.
+    /// Creates an entry with atomic steps that is checked by default.
     pub fn new(name: &'static str, about: &'static str, subject: S) -> Self {
         Entry { name, about, effort: Effort::Default, subject, steps: Steps::Whole }
     }
 
-    /// The same, where that has to be asked for.
+    /// Marks the model as checked only on request.
     pub fn deep(self) -> Self {
         Entry { effort: Effort::Deep, ..self }
     }
 
-    /// The same, which is too large to be explored to the end.
+    /// Marks the model as too large to explore exhaustively.
     pub fn partial(self) -> Self {
         Entry { effort: Effort::Partial, ..self }
     }
 
-    /// The same of another subject.
+    /// Converts the configuration and keeps the other fields.
     pub fn map<T>(self, other: impl FnOnce(S) -> T) -> Entry<T> {
         let Entry { name, about, effort, subject, steps } = self;
         Entry { name, about, effort, subject: other(subject), steps }

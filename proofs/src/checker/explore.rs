@@ -17,31 +17,31 @@ use crate::picture::{Picture, short};
 use chainring_model::prune::Prune;
 use stateright::{Expectation, Model};
 
-/// A state, and what is around it.
+/// A state as the explorer shows it: the path to it, its next steps, and its properties.
 #[derive(Clone, Debug)]
 pub struct Sight {
-    /// How it was reached.
+    /// The sequence diagram of the path to the state.
     pub picture: Picture,
-    /// What can happen next.
+    /// The enabled steps.
     pub next: Vec<Next>,
-    /// What has to hold always, and does not hold here.
+    /// The properties that the state violates.
     pub fallen: Vec<&'static str>,
-    /// What has to be reachable, and is reached here.
+    /// The reachability properties that the state satisfies.
     pub reached: Vec<&'static str>,
-    /// What has to hold always, or wherever a run ends.
+    /// All of the model's `always` and `eventually` properties.
     pub always: Vec<&'static str>,
-    /// What has to be reachable.
+    /// All of the model's reachability properties.
     pub sometimes: Vec<&'static str>,
 }
 
-/// A step that is possible.
+/// An enabled step.
 #[derive(Clone, Debug)]
 pub struct Next {
-    /// Its place among the actions of the model.
+    /// The step's index among the state's actions.
     pub place: usize,
-    /// What it is, in few words.
+    /// A short description of the step.
     pub label: String,
-    /// The same, whole.
+    /// The full description of the step, as a schedule line.
     pub line: String,
 }
 
@@ -50,7 +50,7 @@ where
     A: Prune + Internable,
     H: Recorder<A::Msg>,
 {
-    /// What there is to be seen where a path ends; nothing if this model has no such path.
+    /// Describes the state at the end of a path, or returns `None` if there is no such path.
     pub(crate) fn look(&self, path: &str) -> Option<Sight> {
         let steps = self.walk(path)?;
         let (state, _) = steps.last()?;

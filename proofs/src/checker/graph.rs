@@ -1,9 +1,9 @@
-//! The whole state graph of a small model, and what can be asked of a graph only.
+//! The full state graph of a small model, used to check that it can always finish.
 //!
-//! stateright's checkers judge states, and forget how they are connected. Whether a system can get
-//! trapped is a question about connections: from every reachable state, is there *some* way to a
-//! state in which every script is finished (AG EF in CTL)? Where messages can be lost for good,
-//! that is what sending again is for. This is not liveness: a way out need not be taken.
+//! stateright's checkers evaluate states and discard the edges. Detecting a trap needs the edges:
+//! from every reachable state, is there *some* path to a state in which every client has finished
+//! (AG EF in CTL)? On a lossy network this checks retransmission. It is weaker than liveness, since
+//! the path need not be taken.
 //!
 //! This module shares no code with stateright's checkers, so that its count of states checks
 //! theirs.
@@ -20,7 +20,7 @@ use std::time::Instant;
 
 /// A state graph, in the order of a breadth-first search.
 pub struct Graph<W: Model> {
-    /// Every reachable state, with its predecessors, and the first way to it.
+    /// Every reachable state, with its predecessors.
     nodes: Vec<Node<W>>,
     edges: usize,
 }
@@ -28,8 +28,7 @@ pub struct Graph<W: Model> {
 struct Node<W: Model> {
     state: W::State,
     depth: usize,
-    /// The first predecessor, the action that leads from it, and the action's place among its
-    /// actions.
+    /// The predecessor that discovered this state, the action taken there, and that action's index.
     parent: Option<(usize, W::Action, usize)>,
     predecessors: Vec<usize>,
 }
@@ -73,13 +72,13 @@ where
         Graph { nodes, edges }
     }
 
-    /// Every reachable state.
+    /// Returns every reachable state.
     pub fn states(&self) -> impl Iterator<Item = &W::State> {
         self.nodes.iter().map(|node| &node.state)
     }
 
-    /// Of each state, how many steps lead from it to the nearest one for which `goal` holds;
-    /// nothing where no way does.
+    /// Returns each state's distance to the nearest state that satisfies `goal`, or `None` if it
+    /// reaches none.
     pub(crate) fn distances(&self, goal: impl Fn(&W::State) -> bool) -> Vec<Option<usize>> {
         let mut distances: Vec<_> = self.states().map(|state| goal(state).then_some(0)).collect();
         let mut queue: VecDeque<_> =
@@ -96,7 +95,7 @@ where
         distances
     }
 
-    /// The first way to a state.
+    /// Returns a shortest path to a state.
     fn trace(&self, model: &W, mut node: usize) -> Trace {
         let (mut steps, mut path) = (Vec::new(), Vec::new());
         while let Some((parent, action, place)) = &self.nodes[node].parent {
@@ -111,7 +110,7 @@ where
     }
 }
 
-/// Judges every property of a model, and that it can always reach what is called `finished`.
+/// Checks a model's properties, and that every state can reach one that satisfies `finished`.
 pub fn run<W: Model>(model: &W, finished: impl Fn(&W, &W::State) -> bool) -> Report
 where
     W::State: Clone + Debug + Hash + PartialEq,

@@ -1,18 +1,18 @@
-//! Steps that change nothing, found out without being taken.
+//! Detection of steps that change nothing, without executing them.
 //!
-//! The network uses no message up, and a timer that is set again fires again. So in most states an
-//! actor can say again what it has said before: a head answers a request that it has answered, a
-//! gateway asks once more. Such a step leads back to its state, and so it is none: see
-//! [`reduce`](super::reduce), section "Idle steps". To take it is as much work as any other step.
+//! Delivered messages stay in the network, and a re-armed timer fires again. So in most states an
+//! actor can repeat a message: a head answers a request again, or a gateway retries. Such a step is
+//! a self-loop and is discarded (see [`reduce`](super::reduce), section "Idle steps"), but
+//! executing it costs as much as any other step.
 //!
-//! A state is *settled* if [tidying](Checked::tidy) it up changes nothing, whichever actors are
-//! touched. So everything that an actor can send there without changing anything else is under way,
-//! or is dropped when it is sent, because it can matter no more: *eager sending* has seen to that.
-//! Therefore a step that [only sends](Checked::only_sends) changes nothing in a settled state.
-//! Whether a state is settled is found out once, for all of its steps.
+//! A state is *settled* if [`Checked::tidy`] on all actors leaves it unchanged. *Eager sending* has
+//! then put every message that an actor can repeat in flight, or dropped it as useless. A step that
+//! [only sends](Checked::only_sends) is therefore a self-loop. Whether a state is settled is
+//! computed once for all its steps.
 //!
-//! In a state that is not settled every step is taken. After a crash, for example, an actor may
-//! have to say again what another one knew before: it does so in the next step that touches it.
+//! In an unsettled state every step is executed. After a crash, for example, an actor may have to
+//! repeat a message that the crashed actor has forgotten; it does so in the next step that involves
+//! it.
 
 use super::checked::{Action, ActionIn, Checked, Reception, Step};
 use super::run::Spare;
@@ -28,8 +28,7 @@ where
     A: Prune + Internable,
     H: Recorder<A::Msg>,
 {
-    /// Whether an action of a state is known to lead back to it. One that is not known to may do so
-    /// all the same.
+    /// Returns whether an action is known to be a self-loop. `false` means unknown.
     pub(super) fn is_idle(
         &self,
         last: &CheckedState<A, H>,
@@ -38,7 +37,7 @@ where
     ) -> bool {
         let (system, Action::Step(action)) = (&last.system, action) else { return false };
         if is_heard() {
-            return false; // what is listened to is told by taking it
+            return false; // a step must be executed to be logged
         }
         let only_sends = |id: Id, step: &Step<A>| {
             self.sends_eagerly()
@@ -67,8 +66,8 @@ where
         }
     }
 
-    /// Whether a state is settled. While an actor is down, others may say to it what it knew
-    /// before: then it is not even asked.
+    /// Returns whether [`Checked::tidy`] would leave a state unchanged. Always `false` while an
+    /// actor is down, since others may repeat messages that it has forgotten.
     fn is_settled(
         &self,
         state: &CheckedState<A, H>,
@@ -98,7 +97,7 @@ mod tests {
     use crate::checker::told::listen;
     use stateright::Model;
 
-    /// Takes all steps of which it is known that they change nothing. How many are there?
+    /// Executes each step predicted to be a self-loop, checks the prediction, and counts them.
     struct Take;
 
     impl Question for Take {

@@ -1,15 +1,13 @@
-//! Values that are stored once.
+//! Interning: each distinct value is stored once.
 //!
-//! Of the millions of states of a model most differ in little: there are some thousand different
-//! states of each actor, and some hundred different messages. So a state of a model is made of
-//! references to these (Holzmann, "State Compression in SPIN", 1997, calls it *collapse*). Copying
-//! it copies references, comparing compares addresses, hashing reads digests, and whatever was
-//! found out of a part once can be remembered under its address.
+//! A model has millions of states, but only thousands of distinct actor states and hundreds of
+//! distinct messages. A state therefore consists of references to these (*collapse* in Holzmann,
+//! "State Compression in SPIN", 1997). Cloning copies references, comparing compares addresses,
+//! hashing reads stored digests, and results can be memoized by address.
 //!
 //! No two values of a type have the same digest: that is asserted when a value is stored.
 //!
-//! What is stored stays stored while the process lives: a check is a process, or a part of a short
-//! one.
+//! Interned values are never freed, since a process that runs checks is short-lived.
 
 use std::any::{Any, TypeId};
 use std::cmp::Ordering;
@@ -27,7 +25,7 @@ struct Stored<T> {
     value: T,
 }
 
-/// What may be shared.
+/// The bounds that a type needs in order to be interned.
 pub trait Intern: Debug + Hash + PartialEq + Send + Sync + 'static {}
 
 impl<T: Debug + Hash + PartialEq + Send + Sync + 'static> Intern for T {}
@@ -68,12 +66,12 @@ impl<T: Intern> Interned<T> {
 }
 
 impl<T> Interned<T> {
-    /// Where it is stored: different for different values.
+    /// Returns the value's address, which is unique to the value.
     pub fn address(this: Self) -> usize {
         std::ptr::from_ref(this.0).addr()
     }
 
-    /// The value, for as long as the process lives.
+    /// Returns a `'static` reference to the value.
     pub fn get(this: Self) -> &'static T {
         &this.0.value
     }
@@ -134,8 +132,7 @@ pub(crate) fn digest(value: &impl Hash) -> u64 {
     hasher.finish()
 }
 
-/// A quick hash of 64 bits that tells states apart, the same in each run. The seeds are digits of
-/// pi.
+/// Returns a fast 64-bit hash of a state, the same in each run. The seeds are digits of pi.
 #[inline]
 pub fn fingerprint(value: impl Hash) -> u64 {
     const SEEDED: ahash::RandomState = ahash::RandomState::with_seeds(

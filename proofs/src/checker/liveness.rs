@@ -1,66 +1,62 @@
-//! Whether what should happen does happen, on every run.
+//! Liveness checking under fairness.
 //!
-//! A safety property falls in a state. That something *ends* falls on a run that goes on for ever,
-//! or stops, without it: so the whole state graph is built, and searched for such a run. A run is
-//! only held against the protocol if the world was *fair* on it; else nothing would ever end, for a
-//! message could be withheld for ever. What a model asks of the world is this, and no more:
+//! A safety property is violated in a state. A liveness property is violated by a run that loops or
+//! stops without reaching its goal, so the whole state graph is built and searched for such a run.
+//! Only *fair* runs count; otherwise withholding one message forever would refute everything. The
+//! fairness assumptions are:
 //!
-//! 1. **What is due is done** (weak fairness). A timer that stays armed, and is not armed anew,
-//!    fires at last. A crashed actor comes back, where a model says so; where not, whether it does
-//!    is open. A message that a model calls certain arrives at an actor that stays up.
-//! 2. **What is sent again and again arrives again and again** (strong fairness of a channel), at
-//!    an actor that is up: the same message, from and to the same actors. What is sent a finite
-//!    number of times may be lost, all of it. When it arrives is for the world to choose: perhaps
-//!    always where it changes nothing.
+//! 1. **A due event eventually happens** (weak fairness). A timer that stays armed and is not
+//!    re-armed fires. A crashed actor recovers if the model requires that; otherwise it may stay
+//!    down. A message that the model marks as certain reaches an actor that stays up.
+//! 2. **A message sent infinitely often arrives infinitely often** (strong fairness of a channel),
+//!    if its receiver is up. Content, sender and receiver must be the same. If it is sent finitely
+//!    often, every copy may be lost. The time of arrival is arbitrary, and may always be one at
+//!    which the message has no effect.
 //! 3. **Failures and suspicions stop.** Crashes and false suspicions are never due, and the models
 //!    count them: so on every run there are finitely many.
 //!
-//! A claim is of the form: *whatever is open is closed at last*. A counterexample is a **lasso**: a
-//! way to a state, and a fair cycle from there back to it, on which it is open all the time. See
-//! `cycles` for how one is found. What is found is taken in [simulation](crate::simulate), too: see
-//! `simulated`.
+//! A claim has the form: *an open obligation is eventually met*. A counterexample is a **lasso**: a
+//! path to a state, and a fair cycle through that state on which the obligation stays open. The
+//! module `cycles` finds lassos, and `simulated` confirms each one in a
+//! [simulation](crate::simulate).
 //!
 //! # A lost message is one that never arrives
 //!
-//! The network is a set: what was sent stays there, and may arrive at any time, any number of
-//! times. So no step loses a message; a run on which it never arrives is the run on which it is
-//! lost, and rule 2 says when that is fair. (Steps that lose messages would be edges and states
-//! that add no run.) A step that sends what is under way already, and changes nothing, leads from a
-//! state to itself; it is an edge here, for it is what sending again is.
+//! The network is a set: a sent message stays in it and may arrive at any time, any number of
+//! times. No step loses a message. It is lost on the runs that never deliver it, and rule 2 says
+//! when that is fair. (Loss steps would add edges and states, but no run.) Resending a message that
+//! is already in flight is a self-loop; the graph keeps that edge, because it represents
+//! retransmission.
 //!
 //! # Bounds that must not make anything stall
 //!
-//! The models bound what would make the graph infinite. A bound that forbids a repair would show a
-//! stall that is none, and one that forbids a failure would hide one:
+//! Bounds keep the graph finite. A bound that forbids a repair would report a false stall, and one
+//! that forbids a failure would hide a real one:
 //!
-//! - **Timers that send again are not bounded**: those of requests, updates, fetches, reports,
-//!   questions for views. They send the same message each time, and lead to no new state.
-//! - **Crashes and false suspicions are bounded**, by number; a suspicion is due only of an actor
-//!   that is down. What it needs afterwards (view changes, to bring a removed member back) is not.
-//! - **What is sent again under a new number** (ballots, heartbeats, periods) would make a new
-//!   state each time. There a model has so many of them, any of which may be lost, and the last one
-//!   is certain: rule 2, of the kind of message instead of the message. No crash comes after that
-//!   one has begun.
-//! - **Rivals** need luck: two proposers may refuse each other for ever (Fischer, Lynch & Paterson,
-//!   JACM '85), and no fairness of these rules forbids it. Their timers are random, which is not in
-//!   a model. So where there are rivals the attempts are counted, and what is claimed is that each
-//!   attempt ends.
+//! - **Retransmission timers are not bounded**: those for requests, updates, fetches, reports and
+//!   view queries. They send the same message each time, and lead to no new state.
+//! - **Crashes and false suspicions are bounded** in number; a suspicion is due only if its target
+//!   is down. Recovery from them (view changes, re-adding a removed member) is not bounded.
+//! - **Retries with a new number** (ballots, heartbeats, periods) would create a new state each
+//!   time. A model allows a fixed number of them. Any may be lost but the last, which is certain:
+//!   rule 2, applied to the kind of message. No crash happens after the last one has begun.
+//! - **Competing proposers** may preempt each other forever (Fischer, Lynch & Paterson, JACM '85),
+//!   even under these rules. Real nodes escape by randomized timers, which models lack. So models
+//!   with competing proposers bound the attempts, and claim only that each attempt ends.
 //!
 //! # Which reductions keep this
 //!
-//! - *Obsolete messages are dropped* ([`Pruning::Senders`]). To receive one is no step, now and for
-//!   ever; so states that differ in it alone have the same fair runs, but for arrivals that change
-//!   nothing.
+//! - *Obsolete messages are dropped* ([`Pruning::Senders`]). Receiving one never has an effect, so
+//!   states that differ only in them have the same fair runs, apart from no-op deliveries.
 //! - *Local messages arrive at once*: a client and its gateway are one process.
-//! - *Questions arrive at once*, where a model names those that change nothing where they are
-//!   asked. One that is lost, or late, is the same as an answer that is lost, or another question.
+//! - *Read-only queries arrive at once*, if a model selects them. A lost or late query is
+//!   equivalent to a lost reply or a later query.
 //! - *Histories are left out*: no actor reads what was recorded.
-//! - *Senders whose message would be the same are one.* There are finitely many of them: if they
-//!   send it again and again, one of them does, and that one's arrives, which is the same as any
-//!   other's.
-//! - *Not kept:* symmetry (a run may owe something to one node, and pay it to another), sending at
-//!   once whatever can be sent (it is the sending that is asked about), messages that lead to what
-//!   is spent, and orders of independent steps. All are off.
+//! - *Equivalent senders are merged.* There are finitely many, so if they send a message infinitely
+//!   often, one of them does. That copy arrives, with the same effect as any other.
+//! - *Switched off:* symmetry (an obligation to one node could appear met at another), eager
+//!   sending (fairness depends on the sending steps), dropping spent messages, and partial-order
+//!   reduction.
 //!
 //! stateright's own `eventually` is not used: it misses cycles, and runs that join.
 
@@ -90,34 +86,34 @@ use std::hash::Hash;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// What a step does.
+/// An event to which fairness can apply.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub enum Deed<Message, Timer> {
     /// A message arrives.
     Arrives(Message),
     /// An actor's timer fires.
     Fires(Id, Timer),
-    /// An actor crashes, when its disk has so many more saves.
+    /// An actor crashes after syncing this many more saves.
     Crashes(Id, usize),
     /// A crashed actor comes back.
     Recovers(Id),
-    /// An actor's disk has the oldest save that a message waits for.
+    /// An actor's disk syncs up to the oldest save that a message waits for.
     Syncs(Id),
 }
 
-/// A deed in a system of these actors.
+/// The event type of a system of actors `A`.
 pub type DeedOf<A> = Deed<EnvelopeOf<A>, <A as stateright::actor::Actor>::Timer>;
 
-/// A question of a state.
+/// A predicate on states.
 type Asked<A, H> = Arc<dyn Fn(&CheckedState<A, H>) -> bool + Send + Sync>;
 
-/// Whether something is done at last, in this state, if it stays possible.
+/// Returns whether an event is due in a state: it must eventually happen if it stays enabled.
 type Due<A, H> = Arc<dyn Fn(&CheckedState<A, H>, &DeedOf<A>) -> bool + Send + Sync>;
 
-/// A step that was taken: where it leads, and all that it commands.
+/// The result of a step: the next state, and all commands issued.
 type Taken<A, H> = (CheckedState<A, H>, Vec<EffectOf<A>>);
 
-/// What is asked of the world, and what is claimed of the protocol then.
+/// A model's fairness assumptions and liveness claims.
 pub struct Fair<A: Internable, H> {
     due: Due<A, H>,
     instant: fn(&A::Msg) -> bool,
@@ -125,21 +121,21 @@ pub struct Fair<A: Internable, H> {
 }
 
 impl<A: Internable, H> Fair<A, H> {
-    /// A world in which these deeds are due.
+    /// Assumes weak fairness for the events that `due` selects.
     pub fn new(
         due: impl Fn(&CheckedState<A, H>, &DeedOf<A>) -> bool + Send + Sync + 'static,
     ) -> Self {
         Fair { due: Arc::new(due), instant: |_| false, claims: Vec::new() }
     }
 
-    /// Where these messages arrive in the step that sends them, or never: questions that change
-    /// nothing where they are asked. One that is lost, or late, is the same as an answer that is.
+    /// Selects read-only queries that arrive in the step that sends them, or never. A lost or late
+    /// query is equivalent to a lost or late reply.
     pub fn instant(mut self, instant: fn(&A::Msg) -> bool) -> Self {
         self.instant = instant;
         self
     }
 
-    /// Claims that whatever is open is closed at last.
+    /// Claims that `is_open` does not stay true forever on any fair run.
     pub fn claim(
         mut self,
         claim: Claim,
@@ -149,25 +145,25 @@ impl<A: Internable, H> Fair<A, H> {
         self
     }
 
-    /// What is claimed, by name.
+    /// Returns the names of the claims.
     pub fn claims(&self) -> Vec<&'static str> {
         self.claims.iter().map(|(claim, _)| claim.name()).collect()
     }
 }
 
-/// A graph, and what its numbers stand for.
+/// A full state graph, with the events that its edges refer to by index.
 struct Whole<A: Internable> {
     net: Net,
     deeds: Vec<DeedOf<A>>,
-    /// How many states the model may begin with: the first ones.
+    /// The number of initial states. They have the lowest indices.
     firsts: u32,
-    /// Of each other state, from which one it was found, by which mark.
+    /// For each non-initial state, the state and the edge label that discovered it.
     parents: Vec<(u32, u32)>,
-    /// Of each claim, in which states it is open.
+    /// For each claim and state, whether the claim's obligation is open.
     open: Vec<Vec<bool>>,
 }
 
-/// Numbers things.
+/// Assigns consecutive indices to distinct values.
 struct Numbers<T>(HashMap<T, u32>, Vec<T>);
 
 impl<T: Clone + Eq + Hash> Numbers<T> {
@@ -191,9 +187,8 @@ where
     A: Prune + Internable<Timer: Hash, Random = ()>,
     H: Recorder<A::Msg>,
 {
-    /// Takes a step, and tells all that it commands: the step's own commands, and those of the
-    /// local messages that arrive with it. Other than [`next_state`](Model::next_state) it also
-    /// takes a step that leads to the same state.
+    /// Executes a step and returns its commands too, including those caused by local messages.
+    /// Unlike [`next_state`](Model::next_state), it keeps self-loops.
     fn fair_step(
         &self,
         last: &CheckedState<A, H>,
@@ -223,7 +218,7 @@ where
         possible.then_some((next, effects))
     }
 
-    /// Lets questions arrive that were asked in a step, and answers leave.
+    /// Delivers a step's `instant` queries, and replaces them in `effects` by their replies.
     fn ask(
         &self,
         system: &mut System<A, H>,
@@ -251,7 +246,7 @@ where
         effects.retain(|effect| asked(effect).is_none());
     }
 
-    /// What an actor commands in a step.
+    /// Returns the commands that an action makes its actor issue.
     fn commands(&self, system: &System<A, H>, action: &ActionIn<A>) -> Vec<EffectOf<A>> {
         let commands = |step: Option<&Step<A>>| step.map_or(Vec::new(), |it| it.effects.clone());
         let action = match action {
@@ -280,7 +275,7 @@ where
     }
 }
 
-/// What an action does.
+/// Converts an action to its fairness event, if it has one.
 fn deed_of<A: Internable>(action: &ActionIn<A>) -> Option<DeedOf<A>> {
     let action = match action {
         Action::Step(action) => action,
@@ -299,7 +294,7 @@ fn deed_of<A: Internable>(action: &ActionIn<A>) -> Option<DeedOf<A>> {
     })
 }
 
-/// The action that does it.
+/// Converts a fairness event back to its action.
 fn action_of<A: Internable>(deed: &DeedOf<A>) -> ActionIn<A> {
     Action::Step(match deed.clone() {
         Deed::Arrives(Envelope { src, dst, msg }) => ActorModelAction::Deliver { src, dst, msg },
@@ -311,7 +306,7 @@ fn action_of<A: Internable>(deed: &DeedOf<A>) -> ActionIn<A> {
     })
 }
 
-/// Builds a graph while it grows.
+/// The state of the breadth-first search that builds the graph.
 struct Builder<'a, A: Internable + Prune, H: Recorder<A::Msg>> {
     model: &'a Checked<A, H>,
     fair: &'a Fair<A, H>,
@@ -327,7 +322,7 @@ where
     A: Prune + Internable<Timer: Hash, Random = ()>,
     H: Recorder<A::Msg>,
 {
-    /// A state, which may be a new one.
+    /// Returns a state's index, and queues the state if it is new.
     fn number(&mut self, state: CheckedState<A, H>, parent: (u32, u32)) -> u32 {
         match self.known.entry(state.fingerprint()) {
             Entry::Occupied(known) => *known.get(),
@@ -343,7 +338,7 @@ where
         }
     }
 
-    /// All that leads on from a state.
+    /// Adds all outgoing edges of a state.
     fn expand(&mut self, from: u32, state: &CheckedState<A, H>) {
         self.whole.net.starts.push(self.whole.net.edges.len());
         let mut actions = Vec::new();
@@ -432,7 +427,7 @@ impl<A: Internable> Whole<A> {
         whole
     }
 
-    /// A run that stays in a part.
+    /// Builds a counterexample that reaches `part` and then cycles in it.
     fn lasso<H>(
         &self,
         model: &Checked<A, H>,
@@ -474,8 +469,8 @@ impl<A: Internable> Whole<A> {
     }
 }
 
-/// The places of these actions among those of the model, in which questions are steps of their own:
-/// each is followed by the arrivals of what it asks.
+/// Converts actions to a path of action indices. In a path each `instant` query is a separate step,
+/// so its delivery is inserted after the action that sent it.
 fn places<A, H>(
     model: &Checked<A, H>,
     instant: fn(&A::Msg) -> bool,
@@ -503,7 +498,7 @@ where
                     path.push(found.to_string());
                     state = next;
                 }
-                None if place > 0 || found.is_some() => {} // it asks, or answers, nothing new
+                None if place > 0 || found.is_some() => {} // the step changes nothing
                 None => return path,
             }
         }
@@ -511,7 +506,7 @@ where
     path
 }
 
-/// Searches a model for fair runs on which something stays open.
+/// Searches a model for fair runs that violate a liveness claim.
 pub fn run<A, H>(
     model: &Checked<A, H>,
     fair: &Fair<A, H>,
@@ -541,7 +536,7 @@ where
     }
 }
 
-/// The graph of a model, for another checker.
+/// Exports a model's state graph for an independent checker.
 pub fn export<A, H>(model: &Checked<A, H>, fair: &Fair<A, H>) -> Exported
 where
     A: Prune + Internable<Timer: Hash, Random = ()>,

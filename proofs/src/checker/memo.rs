@@ -1,49 +1,49 @@
-//! Results of functions, remembered.
+//! Memoization with lock-free reads.
 //!
-//! A check asks the same few questions of the same [interned](super::intern) parts many times in
-//! each step. So an answer is found without a lock, and mostly in the first place that is looked
-//! at: an entry is written once, and never moves.
+//! Each step evaluates the same few functions on the same [interned](super::intern) values many
+//! times. A lookup therefore takes no lock and usually needs one probe: an entry is written once
+//! and never moves.
 
 use super::intern::Mix;
 use std::hash::{BuildHasher, BuildHasherDefault, Hash};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
-/// The values of a function for the keys that it was asked about. Threads may share it. For keys
-/// that are addresses or digests.
+/// A thread-safe cache of a function's results, for keys made of addresses or digests.
 pub struct Memo<K, V> {
     /// Each table is twice as long as the one before, and begins with its entries. A table that
     /// was outgrown stays, because a thread may still read it.
     tables: [OnceLock<Slots<K, V>>; TABLES],
-    /// Which table has all entries. Invariant: at least half of its slots are empty.
+    /// The index of the current table, which has all entries. Invariant: at least half of its slots
+    /// are empty.
     newest: AtomicUsize,
     /// How many entries there are. A thread that adds one holds this lock.
     count: Mutex<usize>,
 }
 
-/// An entry is in the first slot that was empty, from the one on that its key hashes to.
+/// A hash table with linear probing.
 type Slots<K, V> = Box<[OnceLock<(K, V)>]>;
 
 /// How many slots the first table has: a power of two.
 const FIRST: usize = 64;
 
-/// How many tables there can be: no memory holds the last one.
+/// Maximum number of tables. Memory runs out before this is reached.
 const TABLES: usize = 32;
 
-/// A function that remembers its values while the process lives. It is no closure, so it can read
-/// nothing of a state but its argument: [interned](super::intern) parts, and numbers.
+/// A function memoized for the life of the process. It cannot be a closure, so its result depends
+/// only on its argument: [interned](super::intern) values and numbers.
 pub struct Remembered<K, V> {
     function: fn(K) -> V,
     memo: Memo<K, V>,
 }
 
 impl<K: Copy + Eq + Hash, V: Copy> Remembered<K, V> {
-    /// This function, which was not called yet.
+    /// Wraps a function with an empty cache.
     pub const fn new(function: fn(K) -> V) -> Self {
         Remembered { function, memo: Memo::new() }
     }
 
-    /// Its value for an argument.
+    /// Returns the function's result, computing it on first use.
     pub fn of(&self, argument: K) -> V {
         *self.memo.get(argument, || (self.function)(argument))
     }
@@ -57,7 +57,7 @@ impl<K, V> Memo<K, V> {
 }
 
 impl<K: Clone + Eq + Hash, V: Clone> Memo<K, V> {
-    /// The value for a key. It is computed if it is not known, and has to follow from the key.
+    /// Returns the cached value for `key`, or computes it. The value must depend only on the key.
     #[inline]
     pub fn get(&self, key: K, compute: impl FnOnce() -> V) -> &V {
         let table = self.tables[self.newest.load(Ordering::Acquire)].get();
@@ -103,7 +103,7 @@ fn empty<K, V>(slots: usize) -> Slots<K, V> {
     (0..slots).map(|_| OnceLock::new()).collect()
 }
 
-/// The value of a key, or else the empty slot in which it belongs.
+/// Returns the value for a key, or else the index of the empty slot where the key belongs.
 #[inline]
 fn find<'a, K: Eq + Hash, V>(table: &'a Slots<K, V>, key: &K) -> Result<&'a V, usize> {
     let mut place = BuildHasherDefault::<Mix>::default().hash_one(key) as usize;

@@ -1,24 +1,23 @@
-//! A thin model around stateright's [`ActorModel`](stateright::actor::ActorModel) that makes state
-//! spaces small and crashes honest.
+//! The transitions of [`Checked`]: stateright's [`ActorModel`](stateright::actor::ActorModel) with
+//! smaller state spaces and more realistic crashes.
 //!
-//! What it changes of what happens:
+//! Its behaviour differs from stateright's as follows:
 //!
 //! - **A crashed actor has no volatile state.** stateright keeps the state of before the crash
 //!   until the recovery; here it becomes what the actor would be without its store.
-//! - **Stores are initialised, and crashes are counted.** The initial state is that of actors which
-//!   start from initialised stores. At most so many crashes happen in all, to those that may crash.
-//!   Actors of one *process*, where a model names any, crash and recover in one step.
-//! - **Of two messages of one step, the later may cover the earlier**: then only the later leaves,
+//! - **Stores are initialised, and crashes are counted.** Actors start from initialised stores. A
+//!   model limits the total number of crashes, and which actors may crash. The actors of one
+//!   *process* crash and recover in one step.
+//! - **A message may supersede an earlier one of the same step.** Only the later one is then sent,
 //!   as in the runtime: see [`uncovered`](chainring_model::release::uncovered).
-//! - **Of two timers, the one that was armed earlier for less time ends first**, where a model says
-//!   which timers are measured: see [`clock`](crate::checker::clock).
-//! - **Some timers fire so often and no more**, where a model says so (its *scope*), and
-//!   **impossible states are left out**, where a model names an assumption about the world. These
-//!   are its bounds.
+//! - **A timer that was armed earlier for a shorter time fires first**, among the timers that a
+//!   model selects: see [`clock`](crate::checker::clock).
+//! - **Models have bounds.** A *scope* limits how often some timers fire, and an *assumption* about
+//!   the environment excludes states.
 //! - **Steps may have crash points**: see [`crash_points`](crate::checker::crash_points).
 //!
-//! What it leaves out because no claim can tell the difference, and why, is a table in
-//! [`reduce`](crate::checker::reduce).
+//! [`reduce`](crate::checker::reduce) lists the reductions, and explains why they preserve every
+//! property.
 
 use super::checked::{ActionIn, ActionOf};
 use super::disks::Disks;
@@ -40,7 +39,7 @@ use std::collections::BTreeSet;
 
 pub use super::checked::{Action, Checked, Pruning};
 
-/// A first state, and what was done to get there.
+/// An initial state, and the start-up events that produced it.
 pub(crate) type Beginning<A, H> = (CheckedState<A, H>, Vec<Told<A>>);
 
 impl<A, H> Checked<A, H>
@@ -48,18 +47,18 @@ where
     A: Prune + Internable,
     H: Recorder<A::Msg>,
 {
-    /// What the actors are called, by id.
+    /// Returns the actors' names, by id.
     pub(crate) fn names(&self) -> Vec<String> {
         schedule::names(self.actors())
     }
 
-    /// The first states, each with what was done to get there.
+    /// Returns the initial states, each with its start-up events.
     pub(crate) fn beginnings(&self) -> Vec<Beginning<A, H>> {
         let doomed = self.doomed().into_iter();
         doomed.map(|doomed| listen(|| self.first_state(doomed))).collect()
     }
 
-    /// All actors have started, and these may crash.
+    /// Builds the initial state in which the actors in `doomed` may later crash.
     fn first_state(&self, doomed: BTreeSet<Id>) -> CheckedState<A, H> {
         if let Some(begun) = &self.begun {
             let mut system = begun.clone();
@@ -81,8 +80,8 @@ where
             self.start_whole(&mut state, order);
             return state;
         }
-        // Coordinators come last, and start first. So none of their timers waits for a timer of a
-        // member that has no grant yet. That allows more runs than the other order.
+        // Coordinators have the highest ids, and start first. So none of their timers waits for a
+        // timer of a member that has no grant yet. That allows more runs than the other order.
         let starts_last = |id: &Id| self.last_to_start == Some(*id);
         let others = ids().rev().filter(|id| !starts_last(id));
         for id in others.chain(self.last_to_start) {
@@ -92,7 +91,7 @@ where
         state
     }
 
-    /// Makes a copy of a state the one after an action. Says whether the action is a step.
+    /// Applies `action` to `next`, a copy of `last`. Returns whether the state changed.
     fn advance(
         &self,
         last: &CheckedState<A, H>,
@@ -191,7 +190,7 @@ where
             let others = far().filter(|envelope| !self.is_to_itself(envelope));
             others.for_each(|envelope| step(ActorModelAction::Drop(*envelope)));
         }
-        // A barrier waits for the disk.
+        // A barrier message is not delivered while its receiver holds messages back for a sync.
         let awaited: SmallVec<[Id; 4]> = system.disks.awaited().collect();
         let waits = |envelope: &EnvelopeOf<A>| {
             let actor = &self.inner.actors[usize::from(envelope.dst)];
@@ -258,7 +257,7 @@ where
         }
     }
 
-    /// Every step of an actor on the path, those too that a check takes together.
+    /// Draws every actor step on the path, including those that the search merges.
     fn as_svg(&self, path: Path<Self::State, Self::Action>) -> Option<String> {
         Some(self.picture_of(&path.into_vec()).to_svg(picture::WIDTH))
     }

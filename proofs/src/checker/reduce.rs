@@ -1,9 +1,9 @@
-//! What a model leaves out, and why nothing is lost by that.
+//! The state-space reductions, and why each is sound.
 //!
-//! A model is of a system of actors on a network that delays, reorders and duplicates. Where no
-//! claim can tell two states or two runs apart, the checker visits one of them. Each way to leave
-//! the other one out is a *reduction*. [`Pruning`] says which reductions a model applies; it is a
-//! parameter of `Setup::model`, and `chainring check` has no switch for it.
+//! A model is a system of actors on a network that delays, reorders and duplicates. If no property
+//! can distinguish two states or runs, a *reduction* lets the checker visit only one. [`Pruning`]
+//! selects the reductions; it is a parameter of `Setup::model`, and `chainring check` has no switch
+//! for it.
 //!
 //! Each row has a section of its name below: the argument, what is not visited, and the test. The
 //! last column says whether the reduction also applies where the network loses messages for good.
@@ -18,7 +18,7 @@
 //! | Equivalent senders | data symmetry | ✓ | ✓ | | | ✓ |
 //! | Spent messages (ring) | dead messages, one step further | ✓ | | | | ✓ |
 //! | Eager sending | eager invisible actions (partial order) | ✓ | | | | |
-//! | Word of the disks (chain) | eager invisible actions, persistent sets | ✓ | | | | |
+//! | Sync notices (chain) | eager invisible actions, persistent sets | ✓ | | | | |
 //! | Counted quorums (ring) | persistent sets (partial order) | ✓ | | | | |
 //! | Refused operations (ring) | persistent sets | ✓ | | | | |
 //! | Symmetric nodes (ring) | symmetry | ✓ | | | | |
@@ -43,42 +43,40 @@
 //!
 //! # Idle steps
 //!
-//! A step that changes nothing is no step, because no claim counts steps. So a state without steps
-//! is one in which nothing can happen any more, and *no dead end* is asked of it. (Most of these
-//! steps are known to change nothing, and not even taken: see `idle.rs`.)
+//! A step that changes nothing is discarded, because no property counts steps. A state without
+//! steps is then terminal, and *no dead end* is checked in it. (Most such steps are detected
+//! without being executed: see `idle.rs`.)
 //!
-//! *Not visited:* loops from a state to itself. *Tests:* as of the last delivery, and
+//! *Not visited:* self-loops. *Tests:* the one for *Last delivery*, and
 //! `steps_that_are_not_taken_would_change_nothing` (`proofs/src/checker/idle.rs`).
 //!
 //! # Local messages
 //!
-//! A client and its gateway are one process: what they say to each other is neither lost nor
-//! delayed. It is delivered in the step that sends it, if the receiver is up ([`Checked::local`]).
-//! A client that hears late sees a longer operation. Of two histories that differ in nothing else,
-//! the one with the longer operations is linearizable if the other one is. A script calls again at
-//! once, and a real client may wait before it does. Nothing is lost by that: a history counts an
-//! operation from the moment when its first message is *received*, and the network may delay that
-//! message for as long as any client waits.
+//! A client and its gateway share a process, so their messages are neither lost nor delayed. They
+//! are delivered in the step that sends them, if the receiver is up ([`Checked::local`]). A late
+//! reply would only lengthen an operation, and that keeps a linearizable history linearizable. A
+//! modelled client also starts its next operation immediately, whereas a real one may wait. That
+//! loses nothing: the history starts an operation when its first message is *received*, and the
+//! network may delay that message for as long as any client waits.
 //!
-//! *Not visited:* states in which a client has not heard yet. *Test:*
+//! *Not visited:* states in which a reply is on its way to the client. *Test:*
 //! `clients_that_hear_at_once_stand_for_those_that_hear_later` (`agreement.rs`), by
 //! `Setup::slow_clients`, which switches this off.
 //!
 //! # Slow disks
 //!
-//! In models of chains a crash loses the saves of replicas that are not on disk yet: see
-//! [`disks`](super::disks) and [`Checked::slow_disks`]. When a disk gets a save is left open only
-//! where a crash can tell:
+//! In chain models a crash loses a replica's unsynced saves: see [`disks`](super::disks) and
+//! [`Checked::slow_disks`]. The checker varies the time of a sync only if a crash could observe it:
 //!
-//! - No message waits for a save: only a crash can tell whether the disk has it. So the disk gets
-//!   it together with a later save, or the crash says how many such saves the disk had.
-//! - All messages of an actor wait for its disk: a crash before the sync is a crash before the
-//!   step, whose message may arrive again. So the disk has the save at once. (That all of them wait
-//!   is the property *persist, then send*.)
-//! - An actor does not crash any more: a message that waits for its disk is a message that the
-//!   network delays. So the disk has everything at once. (A model has an initial state for each
-//!   choice of the actors that will crash.)
-//! - A step is a barrier: a crash during it is a crash before it.
+//! - If no message waits for a save, only a crash reveals whether it was synced. So it is synced
+//!   with a later save, or the crash action chooses how many such saves survive.
+//! - If all messages of an actor wait for its disk, a crash before the sync equals a crash before
+//!   the step, whose message may be redelivered. So the save is synced at once. (The property
+//!   *persist, then send* checks that all of them wait.)
+//! - If an actor will not crash again, waiting for its disk equals a network delay. So its saves
+//!   are synced at once. (A model has one initial state for each choice of the actors that will
+//!   crash.)
+//! - If a step is a barrier, a crash during it equals a crash before it.
 //!
 //! *Not visited:* the other moments at which a disk gets a save. *Test:*
 //! `disks_that_sync_at_any_moment_show_nothing_more` (`reductions.rs`). The models `sync-all*` and
@@ -113,11 +111,10 @@
 //!
 //! # Spent messages
 //!
-//! A request is spent if it changes nothing at its receiver, now and for ever, and each answer to
-//! it is obsolete at the actor that sent the request ([`Checked::spent`]). So it is dropped, once
-//! the disks of both have everything. A question for a view is spent, too, if the view that answers
-//! it is under way already and nothing is lost. The checker asserts that a spent message leads to
-//! nothing now; `Audit` tries it again in each later state.
+//! A request is spent if it can never change its receiver, and every reply to it is obsolete at the
+//! requester ([`Checked::spent`]). It is dropped once both actors' disks are synced. A view query
+//! is also spent if its answer is already in flight on a network without loss. The checker asserts
+//! that a spent message has no effect now; `Audit` retries it in each later state.
 //!
 //! Dropping a spent message changes the history only if its operation has not begun. An operation
 //! begins where its first message is received, and a crash of its gateway, its deadline or a new
@@ -133,10 +130,10 @@
 //! `a_message_that_leads_to_something_is_not_spent` and
 //! `a_write_whose_messages_are_all_spent_never_begins` (`ring.rs`).
 //!
-//! # Word of the disks
+//! # Sync notices
 //!
-//! A chain's `Durable` tells a replica that all disks before it have the log up to an index. What
-//! follows is of a `Durable` of the term that the replica has entered.
+//! A chain's `Durable` tells a replica that all its predecessors have synced the log up to an
+//! index. This section applies to a `Durable` of the replica's current term.
 //!
 //! - *A replica that has a successor* only passes it on, as far as its own disk has the log. The
 //!   network may delay what it passes on, so no actor can tell when the `Durable` arrived: it
@@ -146,68 +143,68 @@
 //!   does nothing until the `Update` arrives, so it is delivered afterwards
 //!   ([`Checked::persistent_set`]).
 //!
-//! *Not visited:* states that differ in when a replica heard of other disks. *Test:*
+//! *Not visited:* states that differ in when a replica learned of its predecessors' syncs. *Test:*
 //! `whatever_is_pruned_the_same_is_reached` (`views.rs`).
 //!
 //! # Counted quorums
 //!
-//! A gateway of a ring counts promises, votes and acceptances. No other actor can tell how many it
-//! has counted before it has a quorum, and an answer that is not counted stays under way. So each
-//! answer can as well be counted just before the last one of its quorum: a gateway begins to count
-//! when a quorum of answers is under way, it counts them in the order of their senders, and no
-//! actor does anything else meanwhile ([`Checked::persistent_set`]).
+//! A ring's gateway counts promises, votes and acceptances. No other actor can observe the count
+//! before it reaches a quorum, and an uncounted reply stays in flight. So every reply can be
+//! postponed until just before the last one of its quorum: the gateway starts counting once a
+//! quorum of replies is in flight, and counts them in sender order while no other actor moves
+//! ([`Checked::persistent_set`]).
 //!
-//! The same holds for a node that counts which replicas hold a tombstone, and for a newcomer that
-//! counts which old replicas have given it a span. (Not for a newcomer where tombstones are purged:
-//! each answer raises its floors for good.)
+//! This also applies to a node that counts the replicas holding a tombstone, and to a joining
+//! replica that counts the old replicas that have sent it a token range. (Not to a joining replica
+//! if tombstones are purged: each reply then raises its floors permanently.)
 //!
 //! *Not visited:* states in which some answers of a quorum are counted, with steps of other actors
 //! in between. *Test:* `whatever_is_left_out_the_same_is_reached` (`ring.rs`).
 //!
 //! # Refused operations
 //!
-//! Between a refusal and the next attempt a gateway of a ring does nothing that it did not do
-//! before the refusal. So the refusal can come later, and the next attempt, or a new view, follows
-//! it at once ([`Checked::persistent_set`]). This is off where the gateway uses several lanes: they
-//! share a counter of ballots, so the order of their attempts matters.
+//! Between a refusal and the next attempt, a ring's gateway does nothing that it could not do
+//! before the refusal. So the refusal is postponed until just before the next attempt or a new view
+//! ([`Checked::persistent_set`]). This is off if the gateway uses several request slots: they share
+//! a ballot counter, so the order of their attempts matters.
 //!
 //! *Not visited:* other steps between refusal and attempt. *Test:*
 //! `whatever_is_left_out_the_same_is_reached` (`ring.rs`).
 //!
 //! # Symmetric nodes
 //!
-//! Some nodes of a ring cannot be told apart: they are in the same rings, hold the key in each of
-//! them, and are never newcomers. If two of them change places, the system goes on in the same way
-//! with other names (Ip & Dill, "Better Verification Through Symmetry", 1996). So one order of the
-//! nodes stands for all ([`Checked::representative`]).
+//! Ring nodes are interchangeable if they are in the same rings, hold the key in each, and never
+//! join a replica set. Swapping two of them only renames the system's runs (Ip & Dill, "Better
+//! Verification Through Symmetry", 1996). So one order of the nodes represents all
+//! ([`Checked::representative`]).
 //!
 //! *Not visited:* the other orders. *Test:* `whatever_is_left_out_the_same_is_reached` (`ring.rs`),
 //! which compares states up to the order of such nodes.
 //!
 //! # Bounds
 //!
-//! A bound is no reduction: what it leaves out is not claimed, and the model's configuration names
-//! it ([`Checked::scope`], [`Checked::assume`]). Some bounds of timers lose nothing all the same;
-//! the reasons are in the documentation of each `is_in_scope`. One of them has a test:
-//! `coordinators_that_wait_for_their_proposals_stand_for_those_that_do_not` (`views.rs`), by
-//! `Setup::impatient`, which switches that bound off.
+//! A bound is not a reduction: nothing is claimed about the runs that it excludes, and the model's
+//! description states it ([`Checked::scope`], [`Checked::assume`]). Some bounds of timers lose
+//! nothing all the same; the reasons are in the documentation of each `is_in_scope`. One of them
+//! has a test: `coordinators_that_wait_for_their_proposals_stand_for_those_that_do_not`
+//! (`views.rs`), by `Setup::impatient`, which switches that bound off.
 //!
 //! # Eager sending
 //!
-//! What can be sent without changing anything else is sent at once.
+//! A message that an actor can send without any other change is sent immediately.
 //!
 //! *Not visited:* states whose network lacks what can be sent, and the steps that only send.
 //! *Tests:* `what_is_sent_at_once_covers_what_is_sent_later` (`proofs/src/chain/tests.rs`), and the
 //! two that compare `On` with `Steps`.
 //!
-//! Say that a state *covers* another one if the two differ in nothing but messages under way, of
-//! which it has at least the other one's. The claim: every reachable state is covered by one that
-//! is visited, and every visited one is reachable. Then nothing is lost, because
+//! A state *covers* another if they differ only in the messages in flight, and it has a superset of
+//! them. We show that every reachable state is covered by a visited one, and that every visited
+//! state is reachable. That suffices, because
 //!
 //! - an *always* property can only forbid messages in flight. The covering state has at least the
 //!   same messages, so if it satisfies the property, the covered state does too;
-//! - a *sometimes* property asks of messages only that one is under way, so where a covered state
-//!   reaches it the covering one does;
+//! - a *sometimes* property can only require messages in flight, so if the covered state satisfies
+//!   it, the covering state does too;
 //! - a dead end has nothing left to send, so nothing but itself covers it.
 //!
 //! Visited states are reachable because each of them is made by steps of the full model: those that
@@ -221,14 +218,14 @@
 //!
 //! Reachable states are covered by induction. Let a state be covered, and take any step from it.
 //!
-//! 1. A step that only sends leads to a state that is covered as soon as what it sends is under
-//!    way: and it is, because the same step is enabled in the covering state.
-//! 2. Any other step is enabled in the covering state, too, and leads from there to a state that
-//!    covers. For a step reads one actor and one message or timer, never that a message is absent:
-//!    the network withholds what it likes and uses nothing up, so a message more disables nothing.
-//!    (A message can be lost for good on a lossy network only, where this reduction is off. A crash
-//!    takes timers and memory of its actor, and they are the same in both. Scopes and clocks ask
-//!    whether a message *is* under way, or ask timers.)
+//! 1. If the step only sends, its messages are already in flight in the covering state, where the
+//!    same step is enabled. So that state also covers the result.
+//! 2. Any other step is enabled in the covering state too, and its result there covers its result
+//!    here. A step reads one actor and one message or timer, and never tests that a message is
+//!    absent. The network may withhold any message and consumes none, so an extra message disables
+//!    nothing. (Only a lossy network drops messages, and there this reduction is off. A crash
+//!    erases an actor's timers and memory, which are equal in both states. Scopes and clocks read
+//!    only timers and the *presence* of messages.)
 //!
 //! A step *only sends* (`Checked::only_sends`) if no claim can see it change anything but the
 //! network: the actor's state and store are what they were; every timer that it sets
@@ -255,11 +252,11 @@ pub use super::checked::Pruning;
 /// Messages, each with the step that its receiver takes when it arrives.
 pub(super) type Heard<A> = SmallVec<[(EnvelopeOf<A>, &'static Step<A>); 16]>;
 
-/// Why an actor sends what changes nothing else.
+/// The trigger of a step that only sends messages.
 pub(super) enum Cause<A: Internable> {
-    /// It has heard this.
+    /// The actor received this message.
     Heard(EnvelopeOf<A>),
-    /// This timer of its has fired.
+    /// This timer fired.
     Fired(&'static A::Timer),
 }
 
@@ -276,27 +273,29 @@ where
     A: Prune + Internable,
     H: Recorder<A::Msg>,
 {
-    /// All actors from which this message would be the same; none where the sender matters.
+    /// Returns the interchangeable senders of a message; empty if the sender matters.
     pub(super) fn senders(&self, envelope: &EnvelopeOf<A>) -> &'static [Id] {
         let senders = self.equivalent.as_ref().and_then(|senders| senders(envelope));
         let senders = senders.filter(|senders| senders.contains(&envelope.src));
         senders.map(Interned::get).map_or(&[], Vec::as_slice)
     }
 
-    /// The message that stands for this one.
+    /// Returns a message with its sender replaced by the first equivalent one, if senders are
+    /// merged.
     pub(crate) fn one_of(&self, envelope: &EnvelopeOf<A>) -> EnvelopeOf<A> {
         self.under_way(&self.sent(envelope))
     }
 
-    /// What is under way when a message was sent: the message that stands for it.
+    /// Returns the envelope that the network stores for a sent message, after merging equivalent
+    /// senders.
     pub(super) fn under_way(&self, sent: &Sent<A>) -> EnvelopeOf<A> {
         let is_one = matches!(self.pruning, Pruning::On | Pruning::Senders);
         if is_one { Envelope { src: sent.first, ..sent.envelope } } else { sent.envelope }
     }
 
-    /// Delivers what is local, until nothing of it changes anything.
+    /// Delivers local messages until none has an effect.
     pub(super) fn deliver_local(&self, system: &mut System<A, H>, touched: &mut Touched) {
-        /// Far more than any step leads to. No time limit could end a step that never does.
+        /// Guards against an endless exchange within one step, which no time limit could interrupt.
         const MOST: usize = 100_000;
         let mut delivered = 0;
         while let Some((envelope, step)) = self.next_local(system, *touched) {
@@ -309,8 +308,8 @@ where
         }
     }
 
-    /// A local message that would change something, and what its receiver makes of it. What an
-    /// actor says to itself comes first, and is heard once.
+    /// Returns the next local message that has an effect, with its receiver's step. An actor's
+    /// messages to itself come first, and are delivered once.
     pub(super) fn next_local(
         &self,
         system: &mut System<A, H>,
@@ -344,8 +343,8 @@ where
         })
     }
 
-    /// Delivers what is local, drops or retires what has become obsolete, and sends what can be
-    /// sent without changing anything else, until there is nothing left to do of all that.
+    /// Normalizes a state: delivers local messages, drops obsolete ones and sends eagerly, until
+    /// nothing changes.
     pub(super) fn tidy(&self, state: &mut CheckedState<A, H>, mut touched: Touched) {
         while touched != Touched(0) {
             self.deliver_local(&mut state.system, &mut touched);
@@ -355,8 +354,8 @@ where
         }
     }
 
-    /// Drops or retires what has become obsolete. Notes as `heard` what is left, where it is
-    /// dropped, that the touched actors would do something about, and stay in their states.
+    /// Drops obsolete messages as `drop_useless` does, or only records them under
+    /// [`Pruning::Audit`].
     pub(super) fn drop_obsolete(
         &self,
         state: &mut CheckedState<A, H>,
@@ -386,8 +385,8 @@ where
         }
     }
 
-    /// Drops the messages that have become obsolete or spent. Notes the others that the touched
-    /// actors would do something about, and stay in their states.
+    /// Drops obsolete and spent messages. Adds to `heard` each remaining message that a touched
+    /// actor reacts to without changing its state.
     fn drop_useless(&self, system: &mut System<A, H>, touched: Touched, heard: &mut Heard<A>) {
         let mut useless = SmallVec::<[usize; 16]>::new();
         let spends = self.pruning == Pruning::On && self.spent.is_some();
@@ -409,7 +408,8 @@ where
         system.network.remove_at(&useless);
     }
 
-    /// Whether a receiver calls a message obsolete. Then it has to be a no-op.
+    /// Returns whether the receiver classes a message as obsolete, and if so asserts that it is a
+    /// no-op.
     #[inline]
     fn is_obsolete(
         system: &System<A, H>,
@@ -421,8 +421,7 @@ where
         is_obsolete
     }
 
-    /// Whether an obsolete message is so, too, if its receiver crashes before its disk has
-    /// everything.
+    /// Returns whether an obsolete message stays obsolete if its receiver loses unsynced saves.
     #[inline(never)]
     fn stays_obsolete(&self, system: &System<A, H>, envelope: &EnvelopeOf<A>) -> bool {
         let id = envelope.dst;
@@ -434,7 +433,7 @@ where
         }
     }
 
-    /// Whether a message is obsolete, also if its receiver crashes before its disk has everything.
+    /// Returns whether a message is obsolete now and after any crash of its receiver.
     #[inline]
     pub(super) fn is_obsolete_for_good(
         &self,
@@ -445,7 +444,7 @@ where
         Self::is_obsolete(system, envelope, reception) && self.stays_obsolete(system, envelope)
     }
 
-    /// Whether a message is spent, of which its receiver makes this.
+    /// Returns whether neither a request nor its reply can have an effect: see [`Checked::spent`].
     #[inline]
     pub(super) fn is_spent(
         &self,
@@ -458,8 +457,8 @@ where
         (spent.is_useless)(system, &answer) && self.stays_spent(system, envelope)
     }
 
-    /// Whether a message that the model calls spent is so, too, if one of its two actors crashes.
-    /// Then it has to lead to nothing.
+    /// Returns whether a spent message stays spent if its sender or receiver crashes, and if so
+    /// asserts that it has no effect.
     #[inline(never)]
     fn stays_spent(&self, system: &System<A, H>, envelope: &EnvelopeOf<A>) -> bool {
         let is_spent = [envelope.src, envelope.dst].iter().all(|id| system.disks.have_all_of(*id));
@@ -473,8 +472,8 @@ where
         is_spent
     }
 
-    /// The first thing that a message, delivered here and now, would lead to beside what is
-    /// obsolete, spent, or under way.
+    /// Describes the first effect of delivering a message now, ignoring replies that are obsolete,
+    /// spent or already in flight.
     fn first_use(
         &self,
         system: &System<A, H>,
@@ -489,7 +488,7 @@ where
         let is_nothing = |effect: &EffectOf<A>| match effect {
             Effect::Send(envelope) => {
                 let is_up = system.crashed.get(usize::from(envelope.dst)) == Some(&false);
-                !is_up // it is asked again when that is up
+                !is_up // checked again when the receiver is up
                     || Self::is_obsolete(system, envelope, self.receive(system, envelope))
                     || spent.contains(envelope)
                     || system.network.iter().any(|known| self.stands_for(known, envelope))
@@ -499,13 +498,13 @@ where
         step.effects.iter().find(|effect| !is_nothing(effect)).map(|effect| format!("{effect:?}"))
     }
 
-    /// Whether what can be sent without changing anything else is sent at once.
+    /// Returns whether the reduction "Eager sending" is on.
     pub(super) fn sends_eagerly(&self) -> bool {
         self.pruning == Pruning::On && self.inner.lossy_network != LossyNetwork::Yes
     }
 
-    /// Sends what the touched actors can send without changing anything else, on their own or
-    /// because of what they have heard. Returns the receivers.
+    /// Executes every timeout and delivery of the touched actors that only sends messages. Returns
+    /// the receivers.
     fn saturate(&self, system: &mut System<A, H>, touched: Touched, heard: &Heard<A>) -> Touched {
         let mut receivers = Touched(0);
         if !self.sends_eagerly() {
@@ -517,7 +516,7 @@ where
                 sent.extend(step.sent.iter().map(|sent| (cause, sent)));
             }
         };
-        // Most actors have said all that they can say: that is soon seen, so it is asked first.
+        // Most steps send nothing new, and that is cheap to test, so it is tested first.
         let has_news = |system: &System<A, H>, step: &Step<A>| {
             step.sent.iter().any(|it| self.is_news(system, it))
         };
@@ -551,8 +550,8 @@ where
         receivers
     }
 
-    /// The timers of an actor that are set again when they end, and leave its state as it is: with
-    /// the steps that it takes then.
+    /// Returns the timers that re-arm themselves without changing their actor's state, each with
+    /// its step.
     fn reminders(&self, system: &System<A, H>, id: Id) -> &'static [Reminder<A>] {
         let (state, timers) =
             (system.actor_states[usize::from(id)], system.timers_set[usize::from(id)]);
@@ -569,7 +568,7 @@ where
         })
     }
 
-    /// Whether all that a step does is to send messages that are not recorded.
+    /// Returns whether a step's only effect is to send messages that the history ignores.
     pub(super) fn only_sends(&self, system: &System<A, H>, id: Id, step: &Step<A>) -> bool {
         let index = usize::from(id);
         let timers = &system.timers_set[index];
@@ -588,9 +587,9 @@ where
             })
     }
 
-    /// Whether everything that was ever obsolete at an actor that is up is a no-op to it now, and
-    /// everything that was ever spent leads to nothing but what is obsolete (at the actors that are
-    /// up), spent or under way. A property for runs under [`Pruning::Audit`].
+    /// Checks the reductions under [`Pruning::Audit`], at the actors that are up. Every message
+    /// ever classed as obsolete must still be a no-op. Every spent one may cause only replies that
+    /// are obsolete, spent or already in flight.
     pub fn audit(&self, state: &CheckedState<A, H>) -> bool {
         let CheckedState { system, retired, spent, .. } = state;
         let up = |envelope: &&EnvelopeOf<A>| {
@@ -602,7 +601,7 @@ where
         }) && spent.iter().filter(up).all(|it| self.first_use(system, it, spent).is_none())
     }
 
-    /// Whether a message is the same as another one, or the same from another sender.
+    /// Returns whether two messages are equal up to equivalent senders.
     pub(super) fn stands_for(&self, one: &EnvelopeOf<A>, other: &EnvelopeOf<A>) -> bool {
         let is_same = (one.dst, one.msg) == (other.dst, other.msg);
         is_same && (one.src == other.src || self.senders(one).contains(&other.src))

@@ -1,4 +1,4 @@
-//! A path of a model, told as what really happened on it.
+//! Expands a path of a reduced model into the individual events of its actors, for a diagram.
 
 use super::checked::{Action, ActionIn, Checked};
 use super::intern::Interned;
@@ -19,8 +19,7 @@ where
     A: Prune + Internable,
     H: Recorder<A::Msg>,
 {
-    /// What there is to be seen of a path, as a check prints it: the places of its steps among the
-    /// actions of this model.
+    /// Returns the sequence diagram of a path, given as the action indices that a check prints.
     ///
     /// # Errors
     /// When this model has no such path.
@@ -38,7 +37,7 @@ where
         Ok(teller.picture(Calls::All))
     }
 
-    /// What there is to be seen of a path of this model.
+    /// Returns the sequence diagram of a path, with the invariants that its last state violates.
     pub(crate) fn picture_of(&self, steps: &Steps<A, H>) -> Picture {
         let mut violated = Vec::new();
         for property in self.properties.iter().filter(|it| it.expectation == Expectation::Always) {
@@ -49,12 +48,12 @@ where
         if violated.is_empty() {
             return self.retell(steps).picture(Calls::All);
         }
-        // A call of which nothing has come explains no violated invariant.
+        // Client calls without any effect do not explain the violation, so they are omitted.
         let ending = Some(Ending::violated(&violated));
         Picture { ending, ..self.retell(steps).picture(Calls::Needed) }
     }
 
-    /// The states of a path.
+    /// Parses a path of action indices and returns its states.
     pub(crate) fn walk(&self, path: &str) -> Option<Steps<A, H>> {
         let mut places = path.split('/').map(|place| place.parse::<usize>().ok());
         let mut state = self.init_states().into_iter().nth(places.next()??)?;
@@ -70,7 +69,7 @@ where
         Some(steps)
     }
 
-    /// What the actors do on a path, each step with all that it stands for.
+    /// Replays a path and collects all events, including those that reductions merge into one step.
     fn retell(&self, steps: &Steps<A, H>) -> Teller<'_, A, H> {
         let mut teller = Teller::new(self);
         for (state, told) in self.beginnings() {
@@ -98,18 +97,18 @@ where
     }
 }
 
-/// Turns what is told into events.
+/// Converts the checker's step log into diagram events.
 struct Teller<'a, A: Internable, H: Recorder<A::Msg>>
 where
     A: Prune,
 {
     model: &'a Checked<A, H>,
     events: Vec<Event>,
-    /// What events do to operations, each with the index of its event.
+    /// The progress of client operations, each entry with the index of the event that caused it.
     stages: Vec<(usize, Stage)>,
-    /// What each actor believes.
+    /// Each actor's current in-memory state.
     states: Vec<Interned<A::State>>,
-    /// What the actor of each number was called at first.
+    /// Each actor's original index, before the symmetry reduction permuted them.
     called: Vec<usize>,
 }
 
@@ -135,13 +134,13 @@ where
         }
     }
 
-    /// The last event does this to operations.
+    /// Attributes progress of client operations to the last event.
     fn stage(&mut self, stages: Vec<Stage>) {
         let last = self.events.len().saturating_sub(1);
         self.stages.extend(stages.into_iter().map(|stage| (last, stage)));
     }
 
-    /// What is told of one step of the model, or of its beginning.
+    /// Converts the log of one model step, or of the start-up, into events.
     fn take(&mut self, told: Vec<Told<A>>, is_beginning: bool) {
         let (mut is_first, mut at_once, mut aside) = (!is_beginning, false, false);
         for told in told {
@@ -174,8 +173,8 @@ where
                 Told::Syncs(id) => (id, Cause::Syncs),
                 Told::Performs(id) => (id, Cause::Performs),
             };
-            // What an actor tells itself is shown only if something comes of it. So is what changes
-            // nothing but what is under way.
+            // Messages to oneself and steps that only send are shown only if they have a
+            // consequence.
             let is_small = match &cause {
                 Cause::Hears(heard) => at_once && heard.from == id,
                 Cause::Starts
@@ -188,7 +187,7 @@ where
             };
             let is_client = self.model.actors().get(usize::from(id)).is_some_and(A::is_client);
             let is_shown = is_first || !(aside || is_beginning || is_client || is_small);
-            // Of a process that crashes or starts, one step is for all of its actors.
+            // A process's crash or start is one step for all of its actors.
             let is_heard = matches!(cause, Cause::Hears(_));
             let is_step = is_first || aside || !at_once && is_heard;
             self.add(cause, self.real(id), (is_shown, is_step), aside);
@@ -197,8 +196,8 @@ where
         }
     }
 
-    /// An actor does something. Of what changes nothing but what is under way, each message is told
-    /// of by itself: then it is the same event.
+    /// Appends an event. An eager step (`aside`) is logged once per message, so its repeats are
+    /// merged.
     fn add(&mut self, cause: Cause, id: Id, (is_shown, is_step): (bool, bool), aside: bool) {
         let last = self.events.last();
         if aside && last.is_some_and(|last| (last.id, &last.cause) == (id, &cause)) {
@@ -208,7 +207,7 @@ where
         self.events.push(Event { at, id, cause, marks, sends, is_shown, is_step, is_again });
     }
 
-    /// Something comes of the last event.
+    /// Applies a consequence of the last event: a state change, a sent message or a permutation.
     fn note(&mut self, told: Told<A>) {
         let (mut marks, mut sent) = (Vec::new(), None);
         match told {
@@ -234,7 +233,7 @@ where
             | Told::Syncs(_)
             | Told::Performs(_)
             | Told::AtOnce
-            | Told::Aside => {} // these are events, or say how
+            | Told::Aside => {} // handled by `take`
         }
         if let Some(event) = self.events.last_mut() {
             event.marks.extend(marks);
@@ -242,7 +241,7 @@ where
         }
     }
 
-    /// What an actor was called at first.
+    /// Returns an actor's original id, undoing the symmetry reduction.
     fn real(&self, id: Id) -> Id {
         self.called.get(usize::from(id)).map_or(id, |called| Id::from(*called))
     }

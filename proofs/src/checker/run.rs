@@ -1,4 +1,4 @@
-//! Exploring a model, and what came of it.
+//! Running a search on a model: its options and its report.
 
 mod depth;
 mod seen;
@@ -15,10 +15,10 @@ use std::hash::Hash;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A model that [`run`] explores. Any model of stateright can be one: both methods may be left as
-/// they are.
+/// A model that [`run`] can explore. Any stateright model can implement it, since both methods have
+/// defaults.
 pub trait Explorable: Model<State: Hash> {
-    /// What [`Model::next_state`] says, perhaps made of a spare state.
+    /// Returns the same state as [`Model::next_state`], but may reuse a spare state's allocation.
     fn successor(
         &self,
         last: &Self::State,
@@ -28,34 +28,34 @@ pub trait Explorable: Model<State: Hash> {
         self.next_state(last, action).map(Box::new)
     }
 
-    /// What the search depth first tells a state from all others by.
+    /// Returns the hash by which the depth-first search identifies a state.
     fn fingerprint(state: &Self::State) -> u64 {
         fingerprint(state)
     }
 }
 
-/// States that are not needed any more. Their memory is used for others.
+/// A pool of discarded states whose allocations can be reused.
 pub struct Spare<State>(Vec<Box<State>>);
 
-/// How to explore.
+/// The settings of a search.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// In which order states are visited.
     pub search: Search,
-    /// On how many threads.
+    /// The number of worker threads.
     pub threads: usize,
     /// Stop when this property has failed (or was reached), rather than when all is explored.
     /// The search goes on past violations of other properties, where a broken protocol may have
     /// states without end. Use [`Search::Breadth`] there: depth first may never turn back.
     pub until: Option<&'static str>,
-    /// Called about once a second.
+    /// A progress callback, called about once a second.
     pub progress: Option<Watcher>,
-    /// Stop after so long, whether all is explored or not. A search breadth first by one thread
-    /// goes on unheard until the process ends: it does not look at the time.
+    /// The time limit. A single-threaded breadth-first search does not check it: its report is
+    /// returned on time, but its thread keeps running until the process ends.
     pub most: Option<Duration>,
 }
 
-/// Is told how far a run is.
+/// A callback that receives the progress of a search.
 #[derive(Clone)]
 pub struct Watcher(Arc<dyn Fn(&Progress) + Send + Sync>);
 
@@ -64,79 +64,79 @@ pub struct Watcher(Arc<dyn Fn(&Progress) + Send + Sync>);
 pub enum Search {
     /// Breadth first, by stateright: shortest traces, more memory.
     Breadth,
-    /// Depth first: a few bytes a state, traces that ramble.
+    /// Depth first: a few bytes per state, but longer traces.
     Depth,
 }
 
-/// How far a run is.
+/// The counters of a running search.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Progress {
-    /// Different states found.
+    /// The number of distinct states found.
     pub unique_states: usize,
-    /// States generated, the same ones counted again.
+    /// The number of states generated, including duplicates.
     pub states: usize,
     /// Steps of the longest path so far.
     pub depth: usize,
-    /// Since when.
+    /// The time since the start.
     pub elapsed: Duration,
 }
 
-/// What came of a run.
+/// The result of a search.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
     /// The model's name.
     pub name: String,
-    /// What it consists of.
+    /// A description of the model's actors and bounds.
     pub configuration: String,
     /// Whether every state was visited.
     pub exhaustive: bool,
-    /// Different states found.
+    /// The number of distinct states found.
     pub unique_states: usize,
-    /// States generated, the same ones counted again.
+    /// The number of states generated, including duplicates.
     pub states: usize,
     /// Steps of the longest path.
     pub depth: usize,
-    /// How long it took.
+    /// The duration of the search.
     pub seconds: f64,
-    /// What is known of each property.
+    /// The result for each property.
     pub properties: Vec<Verdict>,
 }
 
-/// What is known of a property.
+/// The result for one property.
 #[derive(Clone, Debug, Serialize)]
 pub struct Verdict {
     /// The property's name.
     pub property: &'static str,
-    /// Whether it has to hold always, sometimes, or at every dead end.
+    /// Whether the property must hold always, sometimes, or at every dead end.
     pub expectation: Expectation,
-    /// Whether it stands: nothing found against an `always`, something found for a `sometimes`.
+    /// Whether the property passed: an `always` has no counterexample, a `sometimes` has an
+    /// example.
     pub stands: bool,
-    /// What that means: a search that stops at the first failure has not judged the other
-    /// properties.
+    /// The detailed result, which also shows if the search stopped before deciding the property.
     pub finding: Finding,
-    /// The run that shows it: a counterexample, or an example.
+    /// The counterexample or example, if one was found.
     pub trace: Option<Trace>,
 }
 
 /// What a search has found out about a property.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, Serialize)]
 pub enum Finding {
-    /// When every state was visited, and nothing speaks against it.
+    /// Every state was visited, and none violates the property.
     #[serde(rename = "holds")]
     Holds,
-    /// When a run shows that it can be.
+    /// A run reaches the property.
     #[serde(rename = "reached")]
     Reached,
-    /// When a run breaks it.
+    /// A run violates the property.
     #[serde(rename = "falls")]
     Falls,
-    /// When every state was visited, and it is in none.
+    /// Every state was visited, and none satisfies the property.
     #[serde(rename = "never reached")]
     Never,
-    /// When the search stopped at a failure before it could be judged.
+    /// The search stopped early, without finding a violation of this property.
     #[serde(rename = "not judged (stopped)")]
     NotJudged,
-    /// When the search stopped at a failure before it was reached.
+    /// The search stopped early, without reaching this property.
     #[serde(rename = "not reached (stopped)")]
     NotReached,
 }
@@ -144,25 +144,25 @@ pub enum Finding {
 /// A run of a model.
 #[derive(Clone, Debug, Serialize)]
 pub struct Trace {
-    /// Its steps, in words.
+    /// A description of each step.
     pub steps: Vec<String>,
-    /// Its steps by their places among the actions of the model that was explored, to draw it: see
-    /// `runs`.
+    /// The steps as action indices, such as `0/3/1`, from which [`runs`](crate::runs) draws a
+    /// diagram.
     pub path: String,
 }
 
 impl<State: Clone> Spare<State> {
-    /// More states than this are not kept.
+    /// Maximum number of pooled states.
     const MOST: usize = 256;
 
-    /// A copy of a state, made of a spare one if there is any.
+    /// Clones a state, reusing a pooled allocation if there is one.
     pub fn copy(&mut self, state: &State) -> Box<State> {
         let Some(mut copy) = self.0.pop() else { return Box::new(state.clone()) };
         State::clone_from(&mut copy, state);
         copy
     }
 
-    /// Keeps a state that is not needed any more.
+    /// Adds a discarded state to the pool, unless the pool is full.
     pub fn keep(&mut self, state: Box<State>) {
         if self.0.len() < Self::MOST {
             self.0.push(state);
@@ -177,12 +177,12 @@ impl<State> Default for Spare<State> {
 }
 
 impl Watcher {
-    /// Tells this function.
+    /// Wraps a progress callback.
     pub fn new(told: impl Fn(&Progress) + Send + Sync + 'static) -> Self {
         Watcher(Arc::new(told))
     }
 
-    /// Tells how far a run is.
+    /// Reports progress to the callback.
     pub(crate) fn tell(&self, progress: &Progress) {
         (self.0)(progress);
     }
@@ -195,7 +195,8 @@ impl Debug for Watcher {
 }
 
 impl Options {
-    /// Whether a search stops when it has found an example or a counterexample of this property.
+    /// Returns whether a search stops when it has found an example or a counterexample of this
+    /// property.
     fn stops_at(&self, property: &str, expectation: &Expectation) -> bool {
         self.until.map_or(expectation.discovery_is_failure(), |until| until == property)
     }
@@ -208,12 +209,12 @@ impl Default for Options {
 }
 
 impl Report {
-    /// Whether all was explored and every property stands.
+    /// Returns whether the search was exhaustive and every property passed.
     pub fn stands(&self) -> bool {
         self.exhaustive && self.properties.iter().all(|verdict| verdict.stands)
     }
 
-    /// What is known of the property of this name.
+    /// Returns the result for the property with this name.
     pub fn verdict(&self, property: impl AsRef<str>) -> Option<&Verdict> {
         let property = property.as_ref();
         self.properties.iter().find(|verdict| verdict.property == property)
@@ -221,8 +222,8 @@ impl Report {
 }
 
 impl Verdict {
-    /// What is known of a property of which a run was found, or none, in all states or until the
-    /// search stopped.
+    /// Derives a verdict from the example or counterexample found, if any, and from whether the
+    /// search was `exhaustive`.
     pub fn new(
         property: &'static str,
         expectation: Expectation,
@@ -325,7 +326,7 @@ where
         .report(options)
 }
 
-/// What a search has found, and how far it came.
+/// A search's discoveries and final counters.
 struct Explored {
     /// Each property, with its example or counterexample if there is one.
     found: Vec<(&'static str, Expectation, Option<Trace>)>,
@@ -413,7 +414,7 @@ impl Display for Verdict {
     }
 }
 
-/// A number as people read it: `141,276`.
+/// Formats a number with thousands separators: `141,276`.
 pub fn grouped(number: impl TryInto<u64>) -> String {
     let digits = number.try_into().unwrap_or(u64::MAX).to_string(); // counts all fit
     let mut text = String::with_capacity(digits.len() + digits.len() / 3);

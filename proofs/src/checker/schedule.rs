@@ -1,28 +1,28 @@
-//! Taking a model through a schedule of actions, an adversary's: a run that is too deep to be
-//! searched for is kept as a regression.
+//! Schedules: scripted runs of a model. They keep runs that are too deep for a search as regression
+//! tests.
 //!
-//! A schedule is lines, or parts between semicolons, of these forms; `//` begins a remark. Actors
-//! are called by what they are and their number among those: `r0` a replica of a chain, `n0` a node
-//! of a ring, `g0` a gateway, `s0` a client's script, `c0` a coordinator, `o0` an oracle.
+//! Steps are separated by newlines or semicolons, and `//` starts a comment. An actor's name is its
+//! role's letter and its number in that role: `r0` is a chain replica, `n0` a ring node, `g0` a
+//! gateway, `s0` a client script, `c0` a coordinator and `o0` an oracle.
 //!
 //! ```text
 //! g0 > r0: Request                deliver the Request that g0 sent to r0
 //! r0 > r1 > r2: Update            r0's Update to r1, then r1's to r2
 //! c0 > r0, r1, g0: Install        to each of these, in this order
 //! c1, c2 > c0: Promise            from each of these
-//! r0 > r1: Update epoch: 3 & #2   one that shows both of this when it is printed
+//! r0 > r1: Update epoch: 3 & #2   one whose printed form contains both parts
 //! r0: Resend                      let a timer fire; c0: Suspect(r1)
 //! r0: crash                       and  r0: recover
 //! r0: perform                     carry out a command, where steps have crash points
-//! r0: sync                        its disk has what a message waits for, where disks are slow
-//! r0: crash after 1               it crashes when its disk has one save that no message waits for
+//! r0: sync                        sync the save that a message waits for, on a slow disk
+//! r0: crash after 1               crash after syncing one save that no message waits for
 //! g0 > r0: drop Request           lose a message for good, where the network loses
 //! ```
 //!
-//! A step must be possible and change something. Where several messages fit, the one that sorts
-//! last is taken: the highest epoch, index or ballot. What is said of a message or a timer is
-//! compared with how Rust prints it, but that `Id(1)` is called by its name. A message may also be
-//! named as the model prints it, by its meaning: `ReadBatch` for a `Request`.
+//! A step must be enabled and change the state. If several messages match, the one that sorts last
+//! is taken: the highest epoch, index or ballot. Patterns are matched against the `Debug` output of
+//! a message or timer, with ids such as `Id(1)` replaced by names. A message may also be named as
+//! the model prints it, by its meaning: `ReadBatch` for a `Request`.
 
 use crate::checker::checked::Action;
 use crate::checker::run::{Trace, Verdict};
@@ -31,23 +31,22 @@ use stateright::actor::{ActorModelAction, Id};
 use stateright::{Expectation, Model};
 use std::fmt::Debug;
 
-/// What came of following a schedule.
+/// The result of following a schedule.
 #[derive(Clone, Debug)]
 pub struct Followed {
-    /// How the property fell, if it did; or how it was reached, if it is one of the *sometimes*.
+    /// The verdict, if the target property was violated or, for a *sometimes* property, reached.
     pub fell: Option<Verdict>,
-    /// The step that cannot be read, or that was not possible, and what was.
+    /// An error message if a step could not be parsed or was not enabled.
     pub stuck: Option<String>,
     /// The steps that were taken.
     pub trace: Trace,
 }
 
-/// The id of the first of those who say something and are no actors of a model: operators, and
-/// gateways that are gone.
+/// The first id for senders outside a model: operators, and gateways that no longer exist.
 pub(crate) const OUTSIDE: usize = 60;
 
-/// What actors are called, by id: by the letter of their kind, and their number among those. Those
-/// outside are `x0` and so on.
+/// Returns each actor's name by id: its role's letter and its number in that role. Senders outside
+/// the model are `x0`, `x1` and so on.
 pub fn names<A: Depict>(actors: &[A]) -> Vec<String> {
     let nobody = std::iter::repeat_n('-', OUTSIDE - actors.len());
     let letters = actors.iter().map(Depict::letter).chain(nobody).chain(['x'; 4]);
@@ -59,10 +58,10 @@ pub fn names<A: Depict>(actors: &[A]) -> Vec<String> {
     letters.iter().enumerate().map(name).collect()
 }
 
-/// Takes a model from a first state until the property `until` falls (or is reached), a step is not
-/// possible, or the schedule ends. A property of dead ends falls if the schedule ends in one. A
-/// model has several first states if it matters which actors are to crash: then it is the one from
-/// which the schedule goes furthest.
+/// Follows a schedule until the property `until` is violated (or reached), a step is not enabled,
+/// or the schedule ends. A property of dead ends is violated if the schedule ends in one. If the
+/// model has several initial states, one per choice of crashing actors, returns the run that gets
+/// furthest.
 ///
 /// # Panics
 /// When the model has no property `until`.
@@ -108,7 +107,7 @@ where
         let expectation = property?.expectation.clone();
         Some(Verdict::new(property?.name, expectation, Some(trace.clone()), false))
     };
-    // Whether the property falls here, or is reached.
+    // Whether the state violates the property or, for a `sometimes` property, reaches it.
     let shows = |state: &W::State| {
         property.is_some_and(|property| {
             let sought = property.expectation == Expectation::Sometimes;
@@ -168,7 +167,7 @@ enum Pattern {
     CrashAfter(Id, usize),
 }
 
-/// What is asked of a message or a timer: how it begins, and what it shows.
+/// A pattern for a printed message or timer: its name, and substrings that it must contain.
 #[derive(Clone)]
 struct What(String, Vec<String>);
 
@@ -179,7 +178,7 @@ impl What {
         What(name.to_string(), parts.map(str::to_string).collect())
     }
 
-    /// Compares this with the message or timer in a printed step.
+    /// Returns whether the pattern matches the message or timer in a printed step.
     fn fits(&self, line: &str) -> bool {
         let What(name, parts) = self;
         let text = line.split_once(": ").map_or(line, |(_, text)| text);
@@ -224,7 +223,7 @@ impl Pattern {
     }
 }
 
-/// The steps of a schedule, each with the line that it is from.
+/// Parses a schedule into steps, each with its source line.
 fn parse<'a>(schedule: &'a str, names: &[String]) -> Result<Vec<(&'a str, Pattern)>, String> {
     let lines = schedule.lines().map(|line| line.split("//").next().unwrap_or_default());
     let lines = lines.flat_map(|line| line.split(';')).map(str::trim);
@@ -239,7 +238,7 @@ fn parse<'a>(schedule: &'a str, names: &[String]) -> Result<Vec<(&'a str, Patter
     Ok(steps)
 }
 
-/// The actors of a list.
+/// Parses a comma-separated list of actor names.
 fn ids(list: &str, names: &[String]) -> Result<Vec<Id>, String> {
     let id = |name: &str| {
         let place = names.iter().position(|known| known == name);
@@ -252,7 +251,8 @@ fn ids(list: &str, names: &[String]) -> Result<Vec<Id>, String> {
     Ok(ids)
 }
 
-/// The steps of a line: of these actors, or from each list of them to the next.
+/// Expands one line into steps: one per actor if there is a single list, or else a message from
+/// each actor of a list to each of the next.
 fn patterns(stations: &[Vec<Id>], what: &str) -> Vec<Pattern> {
     if let [alone] = stations {
         let step = |id: &Id| match what {
@@ -278,13 +278,12 @@ fn patterns(stations: &[Vec<Id>], what: &str) -> Vec<Pattern> {
     steps
 }
 
-/// A message or timer as schedules speak of it: without the wrapper of a coordinator's, and with
-/// names.
+/// Formats a message or timer for a schedule, with actor names and without the `Views` wrapper.
 fn print(value: &impl Debug, names: &[String]) -> String {
     named(&format!("{value:?}"), names)
 }
 
-/// An action as schedules speak of it.
+/// Formats an action as a schedule line.
 pub fn show<Msg: Debug, Timer: Debug>(
     action: &Action<ActorModelAction<Msg, Timer, ()>>,
     names: &[String],

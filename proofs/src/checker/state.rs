@@ -1,4 +1,4 @@
-//! A system of actors as a state: what stateright's [`ActorModelState`] is, made of [`Interned`]
+//! The state of a system: the equivalent of stateright's [`ActorModelState`], made of [`Interned`]
 //! parts.
 
 use crate::checker::clock::Clock;
@@ -18,8 +18,8 @@ use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// An actor whose parts can be shared. It chooses nothing at random. Every actor is one whose types
-/// are as the bounds say: nothing has to be implemented.
+/// A deterministic actor whose state, messages, timers and store can be interned. Implemented
+/// automatically for every actor that meets the bounds.
 pub trait Internable:
     Release<State: Intern, Msg: Intern + Ord, Timer: Intern + Ord, Storage: Intern, Random = ()>
     + Depict
@@ -34,93 +34,92 @@ impl<A> Internable for A where
 {
 }
 
-/// A message under way.
+/// An interned message with its sender and receiver.
 pub type EnvelopeOf<A> = Envelope<Interned<<A as Actor>::Msg>>;
 
-/// An actor, what it believes, and what it has saved last.
+/// An actor's id, in-memory state and newest save.
 pub type Mind<A> = (Id, Interned<<A as Actor>::State>, Option<Interned<<A as Actor>::Storage>>);
 
-/// What a disk had before a step, and what it has afterwards.
+/// A disk's contents before and after a step.
 pub type Saves<Storage> = [Option<Interned<Storage>>; 2];
 
 /// The state of a system.
 pub struct System<A: Internable, H> {
-    /// What each actor believes.
+    /// Each actor's in-memory state.
     pub actor_states: Vec<Interned<A::State>>,
-    /// The messages that are under way.
+    /// The messages in flight.
     pub network: Envelopes<A>,
     /// The timers that each actor has set.
     pub timers_set: Vec<Interned<BTreeSet<A::Timer>>>,
-    /// Which of those that are measured end before which others.
+    /// The constraints on the order in which timers fire.
     pub clock: Interned<Clock<A::Timer>>,
     /// Which actors are down.
     pub crashed: Interned<Vec<bool>>,
-    /// What was recorded.
+    /// The recorded history of the run.
     pub history: H,
-    /// What the disk of each actor has.
+    /// Each actor's synced store.
     pub actor_storages: Vec<Option<Interned<A::Storage>>>,
-    /// What actors have saved beyond that.
+    /// The saves that are not synced yet.
     pub disks: Interned<DisksOf<A>>,
 }
 
-/// The messages that are under way, in order: a message is here once, and may arrive any number of
-/// times.
+/// The sorted set of messages in flight. Each may be delivered any number of times.
 pub struct Envelopes<A: Internable> {
     all: Vec<UnderWay<A>>,
-    /// Invariant: the sum of the fingerprints of all.
+    /// Invariant: the wrapping sum of the messages' fingerprints.
     sum: u64,
 }
 
-/// The places of the messages under way that may have to arrive at once.
+/// The indices of in-flight messages that may need immediate delivery.
 pub(super) type Near = SmallVec<[usize; 16]>;
 
-/// A message under way, and what is known of it.
+/// A message in flight, with its receiver's cached reaction.
 struct UnderWay<A: Internable> {
     envelope: EnvelopeOf<A>,
-    /// What its receiver made of it last, and where the state is stored that the receiver was in.
-    /// It follows from the rest of a system, and is no part of it.
+    /// A cache: the address of a receiver state, and the reaction in that state. Ignored by
+    /// equality and hashing.
     heard: Option<(usize, Reception<A>)>,
 }
 
-/// A command of an actor, carried out.
+/// An actor's command, with its payload interned.
 #[derive(Clone, Debug, Hash, PartialEq)]
 pub enum Effect<Msg: 'static, Timer, Storage: 'static> {
     /// A message is sent.
     Send(Envelope<Interned<Msg>>),
-    /// A timer is set, for so long.
+    /// A timer is set, with a duration in this range.
     Set(Timer, Range<Duration>),
     /// A timer is cancelled.
     Cancel(Timer),
-    /// This is saved.
+    /// The actor's store is saved.
     Save(Interned<Storage>),
 }
 
-/// A command of this actor, carried out.
+/// An [`Effect`] of actor `A`.
 pub type EffectOf<A> = Effect<<A as Actor>::Msg, <A as Actor>::Timer, <A as Actor>::Storage>;
 
-/// What an actor makes of an event: a function of its state and of the event, remembered.
+/// The memoized result of one handler call, which depends only on the actor's state and the event.
 pub(super) struct Step<A: Internable> {
-    /// Its next state, where that is another one.
+    /// The actor's next state, unless the handler left it untouched.
     pub(super) state: Option<Interned<A::State>>,
     pub(super) effects: Vec<EffectOf<A>>,
-    /// The messages among them.
+    /// The messages among `effects`.
     pub(super) sent: Vec<Sent<A>>,
-    /// What the step does to timers, if anything: also that the timer which fired is over.
+    /// The step's timer changes, if any, including removal of the timer that fired.
     pub(super) timing: Option<Timing<A>>,
 }
 
-/// A message that is sent, and what a model says of it in any state.
+/// A sent message, with the attributes that do not depend on the state.
 pub(super) struct Sent<A: Internable> {
     pub(super) envelope: EnvelopeOf<A>,
-    /// The first of the senders from which it would be the same.
+    /// The first of the message's equivalent senders.
     pub(super) first: Id,
-    /// Whether it is local, or its actor says it to itself.
+    /// Whether the message is local, or addressed to its own sender.
     pub(super) is_near: bool,
-    /// Whether any history takes note of it.
+    /// Whether a history may record the message.
     pub(super) is_heeded: bool,
 }
 
-/// A message at a receiver in some state, as a key: by addresses.
+/// The memoization key of a delivery: the receiver's state and the message, by address.
 #[derive(Clone, Eq, PartialEq)]
 pub struct Arrival {
     state: usize,
@@ -130,7 +129,7 @@ pub struct Arrival {
 }
 
 impl Arrival {
-    /// This message at a receiver in this state.
+    /// Builds the key for delivering `envelope` to a receiver in `state`.
     pub fn of<State, Msg>(state: Interned<State>, envelope: &Envelope<Interned<Msg>>) -> Self {
         let (state, msg) = (Interned::address(state), Interned::address(envelope.msg));
         Arrival { state, msg, src: envelope.src, dst: envelope.dst }
@@ -138,7 +137,8 @@ impl Arrival {
 }
 
 impl Hash for Arrival {
-    /// Two words do for four: ids are small, and addresses leave their highest bits alone.
+    /// Packs four fields into two words: ids are small, and addresses do not use their highest
+    /// bits.
     fn hash<S: Hasher>(&self, hasher: &mut S) {
         hasher.write_usize(self.state ^ usize::from(self.src).rotate_right(8));
         hasher.write_usize(self.msg ^ usize::from(self.dst).rotate_right(8));
@@ -148,20 +148,21 @@ impl Hash for Arrival {
 /// Commands that set and cancel timers.
 pub(super) type Timing<A> = Interned<Vec<EffectOf<A>>>;
 
-/// What an actor makes of a message.
+/// An actor's reaction to a message in one state.
 pub(super) struct Reception<A: Internable> {
-    /// Whether it says that the message can never matter again.
+    /// Whether the receiver declares that the message can never have an effect again.
     pub(super) is_obsolete: bool,
     /// Whether the message is local: it arrives in the step that sends it.
     pub(super) is_local: bool,
-    /// Whether it may as well arrive at once, because no actor can tell.
+    /// Whether the message can be delivered immediately, because no actor can observe when it
+    /// arrives.
     pub(super) is_unseen: bool,
-    /// Whether it stays in its state.
+    /// Whether the receiver's state stays unchanged.
     pub(super) stays: bool,
-    /// Where the message may be [spent](super::checked::Checked::spent): what stands for all
-    /// answers to it.
+    /// The reply that represents all replies, if the message may be
+    /// [spent](super::checked::Checked::spent).
     pub(super) answer: Option<Interned<A::Msg>>,
-    /// Nothing for a no-op.
+    /// The receiver's step, or `None` if it ignores the message.
     pub(super) step: Option<&'static Step<A>>,
 }
 
@@ -169,7 +170,7 @@ impl<A, H, T: 'static> System<A, H>
 where
     A: Internable + Actor<State = Option<T>>,
 {
-    /// The actors that are up, by id, where an actor that is down has no state.
+    /// Returns the id and state of each running actor, for actors whose state is `None` while down.
     pub fn up(&self) -> impl Iterator<Item = (Id, &'static T)> {
         let states = self.actor_states.iter().enumerate();
         states.filter_map(|(id, state)| Some((Id::from(id), Interned::get(*state).as_ref()?)))
@@ -177,7 +178,7 @@ where
 }
 
 impl<A: Internable, H: Recorder<A::Msg>> System<A, H> {
-    /// A system whose actors are down.
+    /// Creates a system whose actors are all down.
     pub fn new(
         down: Vec<Interned<A::State>>,
         storages: impl IntoIterator<Item = Option<A::Storage>>,
@@ -195,8 +196,7 @@ impl<A: Internable, H: Recorder<A::Msg>> System<A, H> {
         }
     }
 
-    /// A command of an actor is carried out; what that means to the history is the caller's
-    /// business.
+    /// Applies an actor's command. The caller updates the history.
     pub fn perform(&mut self, id: Id, effect: &EffectOf<A>) {
         let index = usize::from(id);
         match effect {
@@ -207,7 +207,7 @@ impl<A: Internable, H: Recorder<A::Msg>> System<A, H> {
         }
     }
 
-    /// A timer is over.
+    /// Removes a pending timer.
     pub fn cancel(&mut self, id: Id, timer: &A::Timer) {
         self.change_timers(usize::from(id), timer, false);
     }
@@ -225,31 +225,31 @@ impl<A: Internable, H: Recorder<A::Msg>> System<A, H> {
         }
     }
 
-    /// What is known of time changes.
+    /// Applies `change` to the constraints on timer order.
     pub fn change_clock(&mut self, change: impl FnOnce(&mut Clock<A::Timer>)) {
         let mut clock = Interned::get(self.clock).clone();
         change(&mut clock);
         self.clock = Interned::new(clock);
     }
 
-    /// What an actor has saved last, whether its disk has that or not.
+    /// Returns an actor's newest save, whether synced or not.
     pub fn newest_storage(&self, id: Id) -> Option<Interned<A::Storage>> {
         self.disks.newest(id).or(self.actor_storages[usize::from(id)])
     }
 
-    /// Each actor, with what it believes and what it has saved last.
+    /// Returns each actor's id, in-memory state and newest save.
     pub fn minds(&self) -> impl Iterator<Item = Mind<A>> {
         let states = self.actor_states.iter().enumerate();
         states.map(|(id, state)| (Id::from(id), *state, self.newest_storage(Id::from(id))))
     }
 
-    /// What each actor's disk had in an earlier system and what it has now, where that differs.
+    /// Returns the old and new contents of each disk that changed since `before`.
     pub fn saved_since(&self, before: &Self) -> impl Iterator<Item = Saves<A::Storage>> {
         let storages = before.actor_storages.iter().zip(&self.actor_storages);
         storages.filter(|(before, now)| before != now).map(|(before, now)| [*before, *now])
     }
 
-    /// An actor is down from now on, or up.
+    /// Marks an actor as down or up.
     pub fn set_crashed(&mut self, id: Id, is_down: bool) {
         let index = usize::from(id);
         if self.crashed[index] != is_down {
@@ -259,7 +259,7 @@ impl<A: Internable, H: Recorder<A::Msg>> System<A, H> {
         }
     }
 
-    /// This state as stateright would have it.
+    /// Converts to stateright's state type.
     pub fn to_stateright(&self) -> ActorModelState<A, H> {
         let timers = |set: &Interned<BTreeSet<A::Timer>>| {
             let mut timers = Timers::new();
@@ -289,7 +289,7 @@ impl<A: Internable, H: Recorder<A::Msg>> System<A, H> {
     }
 }
 
-/// The commands of an actor, but for what is [left out](uncovered).
+/// Converts an actor's commands to effects, without [superseded](uncovered) messages.
 pub fn effects<A: Internable>(actor: &A, id: Id, out: Out<A>) -> Vec<EffectOf<A>> {
     let effect = |command| match command {
         Command::Send(dst, msg) => Effect::Send(Envelope { src: id, dst, msg: Interned::new(msg) }),
@@ -301,33 +301,32 @@ pub fn effects<A: Internable>(actor: &A, id: Id, out: Out<A>) -> Vec<EffectOf<A>
     uncovered(actor, out).into_iter().map(effect).collect()
 }
 
-/// A message, without its being shared.
+/// Borrows the message of an interned envelope.
 pub fn opened<Msg>(envelope: &Envelope<Interned<Msg>>) -> Envelope<&Msg> {
     Envelope { src: envelope.src, dst: envelope.dst, msg: Interned::get(envelope.msg) }
 }
 
 impl<A: Internable> Envelopes<A> {
-    /// The messages, in order.
+    /// Returns the messages, in order.
     pub fn iter(&self) -> impl Iterator<Item = &EnvelopeOf<A>> {
         self.all.iter().map(|it| &it.envelope)
     }
 
-    /// The messages, in order, without their being shared.
+    /// Returns the messages in order, as plain references.
     pub fn iter_deliverable(&self) -> impl Iterator<Item = Envelope<&A::Msg>> {
         self.iter().map(opened)
     }
 
-    /// The messages, in order, each with what its receiver made of it when it was last
-    /// [asked](Self::hear).
+    /// Returns the messages in order, each with the reaction that [`Self::hear`] cached last.
     pub(super) fn iter_heard(
         &self,
     ) -> impl Iterator<Item = (&EnvelopeOf<A>, Option<&Reception<A>>)> {
         self.all.iter().map(|it| (&it.envelope, it.heard.as_ref().map(|(_, reception)| reception)))
     }
 
-    /// Asks what receivers in these states make of messages, of those that are `wanted`. A receiver
-    /// that is in the same state as when it was asked last is not asked again. Notes the
-    /// places of those that are `near`: from an actor to itself, or wanted, and local or unseen.
+    /// Caches the receiver's reaction to each `wanted` message, unless the receiver's state is
+    /// unchanged. Adds to `near` the indices of self-addressed messages, and of wanted ones that
+    /// are local or unobservable.
     pub(super) fn hear<'a>(
         &mut self,
         states: &[Interned<A::State>],
@@ -352,17 +351,17 @@ impl<A: Internable> Envelopes<A> {
         }
     }
 
-    /// The message at this place.
+    /// Returns the message at an index.
     pub(super) fn at(&self, place: usize) -> &EnvelopeOf<A> {
         &self.all[place].envelope
     }
 
-    /// A fingerprint of all messages. It is kept up to date, so no message is read for it.
+    /// Returns the fingerprint of all messages, which is maintained incrementally.
     pub fn fingerprint(&self) -> u64 {
         self.sum
     }
 
-    /// What the receiver of a message makes of it, if it was asked in the state that it is in now.
+    /// Returns the cached reaction to a message, if it is for the receiver's current state.
     pub(super) fn heard(
         &self,
         envelope: &EnvelopeOf<A>,
@@ -371,7 +370,8 @@ impl<A: Internable> Envelopes<A> {
         self.heard_at(self.all.iter().position(|it| it.is(envelope))?, states)
     }
 
-    /// The same of the message at this place.
+    /// Returns the cached reaction to the message at an index, if it is for the receiver's current
+    /// state.
     pub(super) fn heard_at(
         &self,
         place: usize,
@@ -383,9 +383,9 @@ impl<A: Internable> Envelopes<A> {
         (*of == Interned::address(*state)).then_some(reception)
     }
 
-    /// Whether a message is under way.
+    /// Returns whether a message is in flight.
     pub fn contains(&self, envelope: &EnvelopeOf<A>) -> bool {
-        // By addresses; a search would compare what messages say.
+        // A linear scan compares only addresses, whereas a binary search would compare contents.
         self.all.iter().any(|it| it.is(envelope))
     }
 
@@ -398,7 +398,7 @@ impl<A: Internable> Envelopes<A> {
         }
     }
 
-    /// Actors get other names, each one its own.
+    /// Renames senders and receivers by `other`, which must be a permutation.
     pub fn readdress(&mut self, other: impl Fn(Id) -> Id) {
         for UnderWay { envelope, heard } in &mut self.all {
             let (src, dst) = (other(envelope.src), other(envelope.dst));
@@ -408,7 +408,7 @@ impl<A: Internable> Envelopes<A> {
                 self.sum = self.sum.wrapping_add(fingerprint(&envelope));
             }
         }
-        // The messages from one actor to another one are in order still.
+        // The sort is stable, and the messages between any two actors are still in order.
         self.all.sort_by_key(|it| (it.envelope.src, it.envelope.dst));
     }
 
@@ -417,7 +417,7 @@ impl<A: Internable> Envelopes<A> {
         self.retain(|other| other != envelope);
     }
 
-    /// Drops the messages at these places, which ascend.
+    /// Removes the messages at these ascending indices.
     pub(super) fn remove_at(&mut self, places: &[usize]) {
         for place in places.iter().rev() {
             self.sum = self.sum.wrapping_sub(fingerprint(self.all.remove(*place).envelope));
@@ -433,7 +433,7 @@ impl<A: Internable> Envelopes<A> {
 }
 
 impl<A: Internable> UnderWay<A> {
-    /// Whether it is this message. Few messages say the same, so that is compared first.
+    /// Compares with an envelope, starting with the content because it differs most often.
     fn is(&self, Envelope { src, dst, msg }: &EnvelopeOf<A>) -> bool {
         self.envelope.msg == *msg && self.envelope.src == *src && self.envelope.dst == *dst
     }
@@ -455,11 +455,11 @@ impl<A: Internable> Clone for UnderWay<A> {
 
 impl<A: Internable> Copy for UnderWay<A> {}
 
-/// For how many more messages a copy has room: as many as most steps send.
+/// The spare capacity of a cloned network, enough for the messages of most steps.
 const ROOM: usize = 4;
 
 impl<A: Internable> Clone for Envelopes<A> {
-    /// A copy is made to take a step: what is sent then needs no more memory.
+    /// Clones with spare capacity, so that the next step's sends need no reallocation.
     fn clone(&self) -> Self {
         let mut envelopes = Vec::with_capacity(self.all.len() + ROOM);
         envelopes.extend_from_slice(&self.all);
@@ -472,7 +472,7 @@ impl<A: Internable> Clone for Envelopes<A> {
     }
 }
 
-/// Makes a vector a copy of another one, in the memory that it has.
+/// Overwrites `vector` with `source`, reusing its allocation.
 fn copy<T: Copy>(vector: &mut Vec<T>, source: &[T]) {
     vector.clear();
     vector.extend_from_slice(source);
@@ -577,24 +577,26 @@ pub struct CheckedState<A, H>
 where
     A: Internable,
 {
-    /// The actors, and what is between them.
+    /// The actors, network, timers, disks and history.
     pub system: System<A, H>,
     /// How many crashes there were.
     pub crashes: u8,
-    /// Under [`Pruning::Audit`](super::reduce::Pruning::Audit), what was ever obsolete.
+    /// Every message classed as obsolete so far, under
+    /// [`Pruning::Audit`](super::reduce::Pruning::Audit).
     pub retired: BTreeSet<EnvelopeOf<A>>,
-    /// Under [`Pruning::Audit`](super::reduce::Pruning::Audit), what was ever spent.
+    /// Every message classed as spent so far, under
+    /// [`Pruning::Audit`](super::reduce::Pruning::Audit).
     pub spent: BTreeSet<EnvelopeOf<A>>,
-    /// Where steps have [crash points](super::crash_points): what an actor has decided and not yet
-    /// done. While it has, it takes no other step.
+    /// With [crash points](super::crash_points), the commands that each actor has yet to execute
+    /// before it can take another step.
     pub undone: BTreeMap<Id, VecDeque<EffectOf<A>>>,
-    /// Whether this state is settled (see `idle.rs`), once that was asked. It follows from the
-    /// rest.
+    /// Caches whether the reductions leave this state unchanged (see `idle.rs`). Ignored by
+    /// equality and hashing.
     pub(super) is_settled: OnceLock<bool>,
 }
 
 impl<A: Internable, H> CheckedState<A, H> {
-    /// A system at the beginning of a run.
+    /// Wraps a system as an initial state.
     pub(super) fn new(system: System<A, H>) -> Self {
         CheckedState {
             system,
@@ -606,7 +608,8 @@ impl<A: Internable, H> CheckedState<A, H> {
         }
     }
 
-    /// What a search tells it from other states by. It covers what its hash does, more quickly.
+    /// Returns the hash by which a search identifies the state. Covers the same fields as `Hash`,
+    /// but is faster.
     pub(super) fn fingerprint(&self) -> u64
     where
         H: Hash,
@@ -622,7 +625,7 @@ impl<A: Internable, H> CheckedState<A, H> {
             actor_storages,
             disks,
         } = system;
-        // Four hashes that do not wait for each other are computed at the same time.
+        // The processor can compute four independent hashes in parallel.
         let actors =
             (fingerprint(actor_states), fingerprint(timers_set), fingerprint(actor_storages));
         let rare = (!self.is_plain()).then(|| fingerprint((retired, spent, undone)));
@@ -630,13 +633,13 @@ impl<A: Internable, H> CheckedState<A, H> {
         fingerprint((actors, network.fingerprint(), rest))
     }
 
-    /// Whether it has nothing that only audits and crash points need.
+    /// Returns whether the fields for audits and crash points are all empty.
     fn is_plain(&self) -> bool {
         self.retired.is_empty() && self.spent.is_empty() && self.undone.is_empty()
     }
 
-    /// Whether the actor is between two of its commands, so that its store is ahead of the saved
-    /// one.
+    /// Returns whether the actor is between two of its commands, so that its store is ahead of the
+    /// saved one.
     pub fn is_mid_step(&self, id: Id) -> bool {
         self.undone.contains_key(&id)
     }

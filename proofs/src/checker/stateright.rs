@@ -1,11 +1,11 @@
-//! Actions as stateright has them.
+//! Conversion to stateright's actions.
 
 use super::checked::ActionOf;
 use super::intern::Interned;
 use super::state::{Internable, opened};
 use stateright::actor::ActorModelAction;
 
-/// An action as stateright would have it.
+/// Converts an action to stateright's type, cloning its interned message.
 pub(crate) fn to_stateright<A: Internable>(
     action: &ActionOf<A>,
 ) -> ActorModelAction<A::Msg, A::Timer, A::Random> {

@@ -1,4 +1,4 @@
-//! What an actor makes of an event, and how a system takes a step.
+//! Runs and memoizes handlers, and applies their steps to a system.
 
 use super::checked::{Action, ActionIn, ActionOf, Checked, Reception, Sent, Step};
 use super::disks::Change;
@@ -12,9 +12,9 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, BuildHasherDefault};
 
-/// The actors whose state has changed, and those that were sent something: for the others
-/// everything under way is as it was. What is outside of a model may have any id: one from 64 on
-/// shares its bit with an actor, of which then more is looked at than has to be.
+/// A bit set of the actors that changed state or were sent a message; only their messages need
+/// re-examining. An id of 64 or more, from outside the model, shares a bit with an actor, which
+/// only causes extra work.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) struct Touched(pub(super) u64);
 
@@ -27,7 +27,7 @@ impl Touched {
         self.0.wrapping_shr(usize::from(id) as u32) & 1 == 1
     }
 
-    /// Whether the sender of a message is among them, or its receiver.
+    /// Returns whether the set contains a message's sender or receiver.
     pub(super) fn has_either<Msg>(self, envelope: &Envelope<Msg>) -> bool {
         self.has(envelope.src) || self.has(envelope.dst)
     }
@@ -38,13 +38,13 @@ where
     A: Prune + Internable,
     H: Recorder<A::Msg>,
 {
-    /// The state of an actor that is down.
+    /// Returns the state of an actor that is down.
     pub(crate) fn down(&self, id: Id) -> A::State {
         self.inner.actors[usize::from(id)].on_start(id, &None, &mut Out::new())
     }
 
-    /// The step in which an actor gets into a state and puts out commands, perhaps because a timer
-    /// has `fired`.
+    /// Builds a [`Step`] from a handler's next state and commands, and the timer that `fired`, if
+    /// any.
     pub(super) fn step_of(
         &self,
         id: Id,
@@ -70,7 +70,7 @@ where
         Box::leak(Box::new(Step { state, effects, sent, timing }))
     }
 
-    /// What this model says of a message that is sent.
+    /// Computes the state-independent attributes of a sent message.
     pub(super) fn sent(&self, envelope: &EnvelopeOf<A>) -> Sent<A> {
         Sent {
             envelope: *envelope,
@@ -80,12 +80,13 @@ where
         }
     }
 
-    /// What a receiver makes of a message.
+    /// Returns the receiver's reaction to a message.
     pub(super) fn receive(&self, system: &System<A, H>, envelope: &EnvelopeOf<A>) -> &Reception<A> {
         self.receive_by(&system.actor_states, envelope)
     }
 
-    /// The same of a message that is under way: mostly it is known beside the message.
+    /// Returns the receiver's reaction to an in-flight message, preferring the network's cached
+    /// one.
     pub(super) fn recall<'a>(
         &'a self,
         system: &'a System<A, H>,
@@ -95,7 +96,7 @@ where
         known.unwrap_or_else(|| self.receive(system, envelope))
     }
 
-    /// What the receiver of a message makes of it, where these are the states of all actors.
+    /// Returns the receiver's reaction to a message, given all actors' states.
     pub(super) fn receive_by(
         &self,
         states: &[Interned<A::State>],
@@ -103,7 +104,7 @@ where
     ) -> &Reception<A> {
         match states.get(usize::from(envelope.dst)) {
             Some(state) => self.receive_in(*state, envelope),
-            // It is addressed to no actor.
+            // The receiver is outside the model.
             None => &Reception {
                 answer: None,
                 is_obsolete: true,
@@ -115,7 +116,7 @@ where
         }
     }
 
-    /// What a receiver in this state makes of a message.
+    /// Returns the memoized reaction to a message of a receiver in `state`.
     pub(super) fn receive_in(
         &self,
         state: Interned<A::State>,
@@ -145,7 +146,7 @@ where
         })
     }
 
-    /// What an actor does when it starts and finds this on its disk.
+    /// Returns the step of an actor that starts from `storage`.
     fn started(&self, id: Id, storage: Option<Interned<A::Storage>>) -> &'static Step<A> {
         self.known.starts.get((storage.map(Interned::address), id), || {
             let storage = storage.map(|saved| Interned::get(saved).clone());
@@ -155,7 +156,7 @@ where
         })
     }
 
-    /// The state in which an actor starts that finds this on its disk.
+    /// Returns the state of an actor that has just started from `storage`.
     pub(super) fn restarted(
         &self,
         id: Id,
@@ -164,7 +165,7 @@ where
         self.started(id, storage).state.expect("to start is to have a new state")
     }
 
-    /// What an actor makes of a timer; nothing if all it does is to set it again.
+    /// Returns an actor's step for a timeout, or `None` if it only re-arms the timer.
     pub(super) fn expire(
         &self,
         system: &System<A, H>,
@@ -182,8 +183,8 @@ where
         })
     }
 
-    /// What the history becomes with a message that is sent or received, where that is another one.
-    /// Remembered by the digest of the history, which is what tells histories apart anyway.
+    /// Returns the history after a message is sent or received, if it changes. Memoized by the
+    /// history's digest, which the search also uses to identify it.
     #[inline]
     pub(super) fn record(
         &self,
@@ -200,7 +201,7 @@ where
         self.known.records.get(key, || record(history, opened(envelope))).as_ref()
     }
 
-    /// An actor takes a step that is durable at once.
+    /// Applies a step whose save is durable immediately.
     pub(super) fn take_whole(
         &self,
         step: &Step<A>,
@@ -215,7 +216,7 @@ where
         }
     }
 
-    /// An actor is in the state that a step leads to, and has set and cancelled its timers.
+    /// Applies a step's changes to its actor's state and timers.
     pub(super) fn change(
         &self,
         step: &Step<A>,
@@ -239,7 +240,7 @@ where
         }
     }
 
-    /// An actor crashes, and loses all that is not on its disk.
+    /// Crashes an actor, which loses everything that is not synced.
     pub(super) fn crash(&self, system: &mut System<A, H>, id: Id) {
         let (index, clock) = (usize::from(id), system.clock);
         system.actor_states[index] = self.restarted(id, None);
@@ -254,7 +255,7 @@ where
         self.forget_own(system, id);
     }
 
-    /// An actor is down from now on, or up.
+    /// Marks an actor as down or up.
     pub(super) fn set_crashed(&self, system: &mut System<A, H>, id: Id, is_down: bool) {
         let key = (id, Interned::address(system.crashed), is_down);
         system.crashed = *self.known.crashed.get(key, || {
@@ -263,7 +264,7 @@ where
         });
     }
 
-    /// A message leaves its actor.
+    /// Puts a message in flight, and records it in the history.
     pub(super) fn send(&self, system: &mut System<A, H>, sent: &Sent<A>, touched: &mut Touched) {
         tell::<A>(|| Told::Sends(sent.envelope));
         touched.add(sent.envelope.dst);
@@ -275,7 +276,7 @@ where
         system.network.insert(self.under_way(sent));
     }
 
-    /// Carries out a command that sends nothing, and keeps the time.
+    /// Applies a command, and updates the clock if it sets or cancels a measured timer.
     pub(super) fn perform(&self, system: &mut System<A, H>, id: Id, effect: &EffectOf<A>) {
         system.perform(id, effect);
         match effect {
@@ -289,14 +290,14 @@ where
         }
     }
 
-    /// A timer ends: nothing waits for it any more.
+    /// Removes a measured timer from the clock, which releases the timers that waited for it.
     pub(super) fn stop(&self, system: &mut System<A, H>, id: Id, timer: &A::Timer) {
         if (self.measured)(id, timer).is_some() {
             system.change_clock(|clock| clock.end(id, timer));
         }
     }
 
-    /// The receiver of a message takes a step.
+    /// Records a delivery, and applies the receiver's step.
     pub(super) fn deliver(
         &self,
         step: &Step<A>,
@@ -310,7 +311,7 @@ where
         let actor = &self.inner.actors[usize::from(envelope.dst)];
         let is_barrier = actor.is_barrier(&envelope.msg);
         if is_barrier {
-            self.sync(system, envelope.dst, touched); // what no message waits for
+            self.sync(system, envelope.dst, touched); // saves that hold back no message
         }
         tell::<A>(|| Told::Hears(*envelope));
         if is_barrier {
@@ -320,7 +321,7 @@ where
         }
     }
 
-    /// An actor starts, with what it has saved.
+    /// Starts an actor from its synced store.
     pub(super) fn start_up(&self, system: &mut System<A, H>, id: Id, touched: &mut Touched) {
         let index = usize::from(id);
         let step = self.started(id, system.actor_storages[index]);
@@ -333,7 +334,7 @@ where
         }
     }
 
-    /// The system after an action.
+    /// Applies an action to a copy of a system.
     pub(super) fn happen(
         &self,
         last: &System<A, H>,
@@ -343,7 +344,7 @@ where
         self.act(&mut next, action).map(|touched| (next, touched))
     }
 
-    /// Takes an action. Nothing for one that is no step.
+    /// Applies an action in place. Returns the affected actors, or `None` for a no-op.
     pub(super) fn act(&self, system: &mut System<A, H>, action: &ActionIn<A>) -> Option<Touched> {
         match action {
             Action::Step(step) => self.step(system, step),
@@ -360,7 +361,8 @@ where
         }
     }
 
-    /// Takes an action as stateright does; but the actors of a process crash and recover as one.
+    /// Applies an action as stateright does, except that the actors of a process crash and recover
+    /// together.
     pub(crate) fn step(&self, system: &mut System<A, H>, action: &ActionOf<A>) -> Option<Touched> {
         let mut touched = Touched(0);
         match action {
@@ -400,12 +402,12 @@ where
 }
 
 impl<A: Internable> Step<A> {
-    /// Whether the actor stays in the state that it is in.
+    /// Returns whether the step leaves `state` unchanged.
     pub(super) fn keeps(&self, state: Interned<A::State>) -> bool {
         self.state.is_none_or(|next| next == state)
     }
 
-    /// What the actor saves last, if anything.
+    /// Returns the step's last save, if any.
     pub(super) fn saved(&self) -> Option<Interned<A::Storage>> {
         self.effects.iter().rev().find_map(|effect| match effect {
             Effect::Save(storage) => Some(*storage),
@@ -413,7 +415,7 @@ impl<A: Internable> Step<A> {
         })
     }
 
-    /// Whether the actor sets this timer.
+    /// Returns whether the actor sets this timer.
     pub(super) fn sets(&self, timer: &A::Timer) -> bool {
         self.effects.iter().any(|effect| matches!(effect, Effect::Set(set, _) if set == timer))
     }

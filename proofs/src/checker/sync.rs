@@ -1,5 +1,5 @@
-//! Steps of actors whose [disks](super::disks) take their time: what waits, and what a sync
-//! releases.
+//! Steps of actors with slow [disks](super::disks): holding messages back, and releasing them on a
+//! sync.
 
 use super::checked::{Checked, Sent, Step};
 use super::disks::{Change, ChangeOf};
@@ -23,21 +23,21 @@ where
     A: Prune + Internable,
     H: Recorder<A::Msg>,
 {
-    /// Lets the disks of these actors take their time, where they may crash.
+    /// Delays the syncs of these actors for as long as they may crash.
     pub fn slow_disks(mut self, slow: impl IntoIterator<Item = Id>) -> Self {
         self.slow = slow.into_iter().collect();
         self
     }
 
-    /// Lets the disks of all actors take their time for the whole run, whether their actors crash
-    /// or not, and sync one save at a time. This switches the reduction *slow disks* off.
+    /// Delays the syncs of all actors throughout the run, and syncs one save at a time. This
+    /// switches the reduction *slow disks* off.
     pub(crate) fn slow_disks_everywhere(mut self) -> Self {
         self.stays_slow = true;
         self
     }
 
-    /// Claims that these messages, and no others, leave before a sync. Most models give most actors
-    /// a disk that has everything at once, which is sound only if that claim holds.
+    /// Adds the property that only messages selected by `but` leave before a sync. Most models sync
+    /// most disks immediately, which is sound only if this property holds.
     pub(crate) fn persisting_before_sending(
         mut self,
         but: impl Fn(&A, Envelope<&A::Msg>) -> bool + Send + Sync + 'static,
@@ -52,7 +52,7 @@ where
         self.property(Property::always(PERSIST_THEN_SEND, holds))
     }
 
-    /// The mutant in which these messages do not wait for a sync.
+    /// Creates a mutant in which the selected messages do not wait for a sync.
     pub(crate) fn sending_early(
         mut self,
         early: impl Fn(&A, Envelope<&A::Msg>) -> bool + Send + Sync + 'static,
@@ -61,14 +61,14 @@ where
         self
     }
 
-    /// Whether a message leaves before its actor's disk has what was saved.
+    /// Returns whether a message is sent without waiting for its sender's sync.
     pub(crate) fn leaves_at_once(&self, envelope: Envelope<&A::Msg>) -> bool {
         let actor = &self.inner.actors[usize::from(envelope.src)];
         actor.leaves_at_once(envelope.src, envelope.dst, envelope.msg)
             || self.leaves_early.as_ref().is_some_and(|early| early(actor, envelope))
     }
 
-    /// Notes a message that would leave before a sync, and may not.
+    /// Records a message if it would leave before a sync although it must wait.
     pub(super) fn note_premature(&self, sent: &Sent<A>) {
         let envelope = opened(&sent.envelope);
         let actor = &self.inner.actors[usize::from(envelope.src)];
@@ -80,21 +80,21 @@ where
         }
     }
 
-    /// Lets actors hear what they say to themselves at any later time.
+    /// Lets an actor's messages to itself be delayed arbitrarily.
     pub fn hearing_late(mut self) -> Self {
         self.hears_late = true;
         self
     }
 
-    /// Whether an actor says this to itself. It is asked of all messages, again and again, and most
-    /// have two ends: so that is seen without a call.
+    /// Returns whether an actor sent this message to itself. This is a hot path, so the common case
+    /// is decided without a call.
     #[inline]
     pub(super) fn is_to_itself(&self, envelope: &EnvelopeOf<A>) -> bool {
         envelope.src == envelope.dst && self.is_own(envelope)
     }
 
-    /// Whether an actor says this to itself that seems to. (One of several equivalent senders may
-    /// stand for another one; and what was under way at first is an operator's.)
+    /// Returns whether a self-addressed envelope really came from its receiver. Its sender could
+    /// instead represent an equivalent sender or, for an initial message, an operator.
     fn is_own(&self, envelope: &EnvelopeOf<A>) -> bool {
         let is_first = |it: &Envelope<A::Msg>| {
             (it.src, it.dst, &it.msg) == (envelope.src, envelope.dst, &*envelope.msg)
@@ -102,13 +102,13 @@ where
         self.senders(envelope).is_empty() && !self.in_flight.iter().any(is_first)
     }
 
-    /// An actor crashes, and what it has said to itself is lost.
+    /// Drops a crashed actor's messages to itself.
     pub(super) fn forget_own(&self, system: &mut System<A, H>, id: Id) {
         system.network.retain(|envelope| envelope.dst != id || !self.is_to_itself(envelope));
     }
 
-    /// An actor takes a step; what it saves, and what waits for that, is queued if its disk takes
-    /// its time.
+    /// Applies a step. With a slow disk, queues its save and the messages that must wait for the
+    /// sync.
     pub(super) fn take(
         &self,
         step: &Step<A>,
@@ -142,7 +142,7 @@ where
         }
     }
 
-    /// Something happens to the disks of a system.
+    /// Applies a memoized update to the unsynced saves.
     pub(super) fn change_disks(&self, system: &mut System<A, H>, change: ChangeOf<A>) {
         let disks = system.disks;
         system.disks = *self.known.disks.get((Interned::address(disks), change.clone()), || {
@@ -152,7 +152,8 @@ where
         });
     }
 
-    /// Whether a message is neither under way, nor waits for its actor's disk, and can matter.
+    /// Returns whether a message can still have an effect, and is neither in flight nor waiting for
+    /// a sync.
     pub(super) fn is_news(&self, system: &System<A, H>, sent: &Sent<A>) -> bool {
         let one = self.under_way(sent);
         let is_useless = || {
@@ -163,15 +164,15 @@ where
         !self.is_sent(system, sent) && !is_useless()
     }
 
-    /// Whether a message is under way, or waits for its actor's disk.
+    /// Returns whether a message is in flight or waiting for its sender's sync.
     pub(super) fn is_sent(&self, system: &System<A, H>, sent: &Sent<A>) -> bool {
         let envelope = &sent.envelope;
         system.network.contains(&self.under_way(sent))
             || system.disks.waiting(envelope.src).any(|it| it == envelope)
     }
 
-    /// A message leaves that changes nothing else, or waits for its actor's disk. Says whether it
-    /// is news to its receiver.
+    /// Sends a message eagerly, or queues it behind its sender's unsynced saves. Returns whether
+    /// the network gained a message.
     pub(super) fn leave(&self, system: &mut System<A, H>, cause: Cause<A>, sent: &Sent<A>) -> bool {
         if !self.is_news(system, sent) {
             return false;
@@ -192,8 +193,8 @@ where
         false
     }
 
-    /// An actor's disk has the oldest save that a message waits for, and those before; or all, if
-    /// none waits. What waited leaves.
+    /// Syncs up to the oldest save that a message waits for, and sends those messages. Syncs
+    /// everything if none waits.
     pub(super) fn sync(&self, system: &mut System<A, H>, id: Id, touched: &mut Touched) {
         if system.disks.have_all_of(id) {
             return;
@@ -204,7 +205,7 @@ where
         awaited.for_each(|envelope| self.send(system, &self.sent(envelope), touched));
     }
 
-    /// What an [`Action::Sync`](super::checked::Action::Sync) does.
+    /// Executes an [`Action::Sync`](super::checked::Action::Sync).
     pub(super) fn sync_next(&self, system: &mut System<A, H>, id: Id, touched: &mut Touched) {
         if self.stays_slow && system.disks.silent(id) > 0 {
             tell::<A>(|| Told::Syncs(id));
@@ -214,7 +215,7 @@ where
         }
     }
 
-    /// An actor's disk has so many more of its saves.
+    /// Makes an actor's `count` oldest unsynced saves durable.
     pub(super) fn keep(
         &self,
         system: &mut System<A, H>,
@@ -226,11 +227,11 @@ where
         self.change_disks(system, Change::Sync(id, count));
         if let Some(saved) = kept {
             system.actor_storages[usize::from(id)] = Some(saved);
-            touched.add(id); // what is obsolete to an actor may depend on what a crash leaves of it
+            touched.add(id); // a sync can make messages obsolete for good
         }
     }
 
-    /// No crash can come any more: from now on disks are at once.
+    /// Syncs all disks after the last allowed crash, and makes later saves durable immediately.
     pub(super) fn sync_all(&self, system: &mut System<A, H>, touched: &mut Touched) {
         if self.stays_slow {
             return;
@@ -244,9 +245,9 @@ where
         self.change_disks(system, Change::SpareAll);
     }
 
-    /// The sets of actors that may crash in a run; each set has an initial state. Processes with
-    /// slow disks are chosen one by one, as many as there are crashes. All others are chosen
-    /// together, because their disks have everything at once.
+    /// Returns the possible sets of crashing actors, one per initial state. Processes with slow
+    /// disks are chosen individually, as many as there are crashes. All others form one choice,
+    /// because their saves are durable immediately.
     pub(super) fn doomed(&self) -> Vec<BTreeSet<Id>> {
         if self.order.is_some() {
             return vec![BTreeSet::new()]; // a crash may be anywhere in a step

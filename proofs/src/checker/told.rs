@@ -1,10 +1,8 @@
-//! Telling what happens in a step of a model, one handler after the other.
+//! A log of the events within one model step.
 //!
-//! A step of a check is often more than one step of an actor: see [`reduce`](super::reduce). What
-//! is local arrives in the step that sends it, what changes nothing else is sent at once, one
-//! sender stands for several, and nodes that cannot be told apart change places. To show what
-//! really happened, a step is taken once more inside of [`listen`], and each thing that is done is
-//! told as it is done. A search does not listen.
+//! The [reductions](super::reduce) merge several actor steps into one: they deliver local messages,
+//! send eagerly, merge equivalent senders and permute symmetric nodes. To show the real events, a
+//! step is executed again inside [`listen`], which logs each one. A search runs with the log off.
 
 use super::intern::Interned;
 use super::state::{EnvelopeOf, Internable};
@@ -12,11 +10,11 @@ use stateright::actor::Id;
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 
-/// What happens in a step.
+/// An event in the log of a model step.
 pub(crate) enum Told<A: Internable> {
     /// An actor starts.
     Starts(Id),
-    /// An actor hears a message.
+    /// An actor receives a message.
     Hears(EnvelopeOf<A>),
     /// A timer of an actor fires.
     Fires(Id, A::Timer),
@@ -24,22 +22,21 @@ pub(crate) enum Told<A: Internable> {
     Crashes(Id),
     /// A message is lost for good.
     Loses(EnvelopeOf<A>),
-    /// The disk of an actor has what it has saved, and what waited for that leaves.
+    /// An actor's disk syncs, which releases the messages that waited for it.
     Syncs(Id),
     /// An actor carries out a command of the step that it has begun.
     Performs(Id),
-    /// What is told next follows from what was told last: no step is needed for it.
+    /// The next event follows automatically from the previous one, and needs no schedule line.
     AtOnce,
-    /// What is told next changes nothing but what is under way.
+    /// The next event only adds messages to the network.
     Aside,
-    /// An actor is in another state.
+    /// An actor changes to this state.
     Becomes(Id, Interned<A::State>),
     /// A message leaves its actor.
     Sends(EnvelopeOf<A>),
     /// A message waits for its actor's disk.
     Waits(EnvelopeOf<A>),
-    /// The nodes change places: the first is what the node of the first number was before, and so
-    /// on.
+    /// The symmetry reduction permutes the nodes. Lists the old index for each new one.
     Reorders(Vec<usize>),
 }
 
@@ -48,7 +45,7 @@ thread_local! {
     static TOLD: RefCell<Vec<Box<dyn Any>>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Tells what happens, inside of [`listen`].
+/// Logs an event, if called inside [`listen`].
 pub(crate) fn tell<A: Internable>(what: impl FnOnce() -> Told<A>) {
     if IS_HEARD.get() {
         record(Box::new(what()));
@@ -60,12 +57,12 @@ fn record(event: Box<dyn Any>) {
     TOLD.with_borrow_mut(|told| told.push(event));
 }
 
-/// Whether this is inside of [`listen`].
+/// Returns whether this thread is inside [`listen`].
 pub(crate) fn is_heard() -> bool {
     IS_HEARD.get()
 }
 
-/// What happens to actors of this kind while something is done, on this thread.
+/// Runs `done`, and returns its result with the events that it logged on this thread.
 pub(crate) fn listen<A: Internable, R>(done: impl FnOnce() -> R) -> (R, Vec<Told<A>>) {
     IS_HEARD.set(true);
     let result = done();

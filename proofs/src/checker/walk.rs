@@ -39,26 +39,26 @@ pub(crate) struct Walked<A: Prune + Internable>
 where
     History: Recorder<A::Msg>,
 {
-    /// Its disks are slow everywhere, and it has no bounds.
+    /// The model, with all disks slow and no bounds.
     pub model: Checked<A, History>,
     /// The model's safety properties, for states that are not interned.
     pub invariants: Vec<Invariant<A>>,
-    /// Notes what a change of a disk does to views.
+    /// Records the view changes between an old and a new store.
     pub note_views: fn(&mut Decisions, &A::Storage, &A::Storage),
-    /// The history after a change of an actor's state, where that is another one.
+    /// Returns the updated history, if any, after a change of an actor's state.
     pub note_state: fn(&History, Id, &StateOf<A>, &StateOf<A>) -> Option<History>,
-    /// Whether an actor has nothing left to ask for.
+    /// Returns whether an actor has no client operations left.
     pub is_finished: fn(&A, &StateOf<A>) -> bool,
-    /// How many moves a run has at the most: one of these.
+    /// The possible limits on a run's moves; each run picks one.
     pub lengths: &'static [usize],
 }
 
-/// What came of one run.
+/// The result of one walk.
 #[derive(Debug, Default)]
 pub(crate) struct Run {
     /// How many moves changed something.
     pub steps: usize,
-    /// Whether all clients got to their end.
+    /// Whether all clients finished their operations.
     pub is_finished: bool,
     /// The [kinds](kind) of the messages and timers that had an effect, and `crash`.
     #[cfg_attr(not(test), expect(dead_code, reason = "the table of pairs reads it"))]
@@ -67,27 +67,28 @@ pub(crate) struct Run {
     pub violation: Option<(&'static str, Trace, bool)>,
 }
 
-/// How many operations on one key may be open, the abandoned ones among them. A run ends beyond
-/// that, because the history would take as long as all orders of them.
+/// Maximum number of pending or abandoned operations on one key. A run ends beyond that, because
+/// checking its history would have to try all their orders.
 const OPEN: usize = 5;
 
-/// After how many moves that change no disk and no history a run ends.
+/// A run ends after this many consecutive moves that change neither a disk nor the history.
 const QUIET: usize = 100;
 
-/// For how many moves a run goes on when its clients have finished: the disks are still judged.
+/// The number of moves after the clients finish, during which invariants on disks are still
+/// checked.
 const AFTERMATH: usize = 40;
 
 impl<A: Prune + Internable> Walked<A>
 where
     History: Recorder<A::Msg>,
 {
-    /// Takes one run.
+    /// Runs one random walk.
     pub fn run(&self, dice: Dice) -> Run {
         self.wander(dice).0
     }
 
-    /// Takes one run, and the same moves in the model. Says whether both end with the same actors
-    /// and disks.
+    /// Runs a walk and replays it in the model. Returns whether both end with the same actors and
+    /// disks.
     #[cfg(test)]
     pub fn agrees_with_model(&self, dice: Dice) -> bool {
         let (_, moves, live) = self.wander(dice);
@@ -101,7 +102,7 @@ where
             && system.history.acknowledged() == live.history.acknowledged()
     }
 
-    /// One run, its moves, and the state in which it ends.
+    /// Runs one walk, and returns its result, its moves and its final state.
     fn wander(&self, mut dice: Dice) -> (Run, Vec<MoveOf<A>>, Live<A>) {
         let length = dice.pick(self.lengths);
         let mut live = self.start();
@@ -134,8 +135,8 @@ where
     }
 }
 
-/// What kind of message or timer this is: the name of its innermost variant. So a
-/// `Views(Report(Join))` is a `Join`, and a `Resend(0)` is a `Resend`.
+/// Returns the name of the innermost variant of a message or timer. So a `Views(Report(Join))` is a
+/// `Join`, and a `Resend(0)` is a `Resend`.
 pub(crate) fn kind(value: &dyn Debug) -> String {
     /// Keeps the last name, and ends the formatting at the first field.
     struct Name(String);
@@ -154,7 +155,7 @@ pub(crate) fn kind(value: &dyn Debug) -> String {
     }
 
     let mut name = Name(String::new());
-    let _ = write!(name, "{value:?}"); // it is ended on purpose
+    let _ = write!(name, "{value:?}"); // `Name` fails on purpose, to stop early
     name.0
 }
 

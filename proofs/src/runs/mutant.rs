@@ -17,19 +17,19 @@ enum Kind {
 }
 
 impl AnyMutant {
-    /// Every mutant.
+    /// Returns every mutant.
     pub fn all() -> Vec<Self> {
         let mechanisms = mutants::all().into_iter().map(Kind::Mechanism);
         mechanisms.chain(rules::all().into_iter().map(Kind::Rule)).map(AnyMutant).collect()
     }
 
-    /// The name of every mutant.
+    /// Returns the name of every mutant.
     pub fn names() -> impl Iterator<Item = &'static str> {
         let mechanisms = Mechanism::ALL.iter().map(|lacks| lacks.mutant());
         mechanisms.chain(Rule::ALL.iter().map(|rule| rule.mutant()))
     }
 
-    /// The mutant of this name.
+    /// Returns the mutant of this name.
     pub fn named(name: &str) -> Option<Self> {
         match Mechanism::ALL.iter().find(|lacks| lacks.mutant() == name) {
             Some(lacks) => Some(AnyMutant::from(*lacks)),
@@ -37,7 +37,7 @@ impl AnyMutant {
         }
     }
 
-    /// Its name, as `chainring check --mutants --list` prints it.
+    /// Returns the mutant's name, as `chainring check --mutants --list` prints it.
     pub fn name(&self) -> &'static str {
         match &self.0 {
             Kind::Mechanism(mutant) => mutant.lacks.mutant(),
@@ -45,7 +45,7 @@ impl AnyMutant {
         }
     }
 
-    /// The rule that the real protocol keeps and this mutant breaks, in a sentence or two.
+    /// Describes the rule that the real protocol keeps and this mutant breaks.
     pub fn rule(&self) -> String {
         let sentence = match &self.0 {
             Kind::Mechanism(mutant) => mutant.lacks.sentence(),
@@ -55,7 +55,7 @@ impl AnyMutant {
         letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).collect()
     }
 
-    /// What a picture or page says about it.
+    /// Returns the caption that introduces the mutant in a diagram or page.
     pub fn caption(&self) -> String {
         format!(
             "The mutant “{}” is the protocol with one deliberate bug. It does not keep this rule: {}",
@@ -64,14 +64,14 @@ impl AnyMutant {
         )
     }
 
-    /// The model that catches it.
+    /// Returns the model that catches the mutant.
     pub fn entry(&self) -> &Entry {
         match &self.0 {
             Kind::Mechanism(Mutant { entry, .. }) | Kind::Rule(Breach { entry, .. }) => entry,
         }
     }
 
-    /// The name of the property that it violates there.
+    /// Returns the name of the property that the mutant violates in its model.
     pub fn violates(&self) -> &'static str {
         match &self.0 {
             Kind::Mechanism(mutant) => mutant.falls.name(),
@@ -79,7 +79,7 @@ impl AnyMutant {
         }
     }
 
-    /// Looks for the shortest counterexample in that model, or follows the mutant's schedule.
+    /// Searches the mutant's model for the shortest counterexample, or follows its schedule.
     pub fn hunt(&self, progress: Option<Watcher>) -> Catch {
         match &self.0 {
             Kind::Mechanism(mutant) => mutant.hunt_watched(progress),
@@ -87,7 +87,7 @@ impl AnyMutant {
         }
     }
 
-    /// The run that shows it, where a search would take long.
+    /// Returns the scripted counterexample, for a mutant whose search would take too long.
     pub(super) fn schedule(&self) -> Option<&'static str> {
         match &self.0 {
             Kind::Mechanism(Mutant { schedule, .. }) | Kind::Rule(Breach { schedule, .. }) => {

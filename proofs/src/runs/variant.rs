@@ -26,7 +26,7 @@ pub struct Variant {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Inspection {
-    /// How it was reached, what holds there, and what can happen next.
+    /// The path to the state, its properties and its enabled steps.
     pub sight: Sight,
     /// Each actor, with what the last step has changed.
     pub actors: Vec<ActorView>,
@@ -37,7 +37,7 @@ pub struct Inspection {
 }
 
 impl Variant {
-    /// This model, of the real protocol or of a mutant.
+    /// Pairs a model with a mutant, or with `None` for the real protocol.
     pub fn new(mut entry: Entry, mutant: Option<AnyMutant>) -> Self {
         // One mutant differs in the order in which a model carries out commands.
         if let (Steps::CrashPoints(_), Some(steps @ Steps::CrashPoints(_))) =
@@ -48,17 +48,17 @@ impl Variant {
         Variant { entry, mutant }
     }
 
-    /// The model.
+    /// Returns the model.
     pub fn entry(&self) -> &Entry {
         &self.entry
     }
 
-    /// The mutant, if it is one.
+    /// Returns the mutant, or `None` for the real protocol.
     pub fn mutant(&self) -> Option<&AnyMutant> {
         self.mutant.as_ref()
     }
 
-    /// The names of the model and of the mutant.
+    /// Returns the names of the model and of the mutant.
     pub fn title(&self) -> String {
         match &self.mutant {
             Some(mutant) => format!("{}, {}", self.entry.name, mutant.name()),
@@ -66,8 +66,8 @@ impl Variant {
         }
     }
 
-    /// The picture of a run, by the path that a check has printed. `shows` names the property that
-    /// the run violates or reaches; without it, the picture names a violated one by itself.
+    /// Draws the run with the `path` that a check printed. `shows` names the property that the run
+    /// violates or reaches; without it, the picture names a violated one by itself.
     ///
     /// # Errors
     /// When there is no such run.
@@ -75,8 +75,9 @@ impl Variant {
         self.drawn(self.reductions_of_path(), path, shows)
     }
 
-    /// Searches for a run that violates or reaches a property, for so long at most. Without a
-    /// property: for a violation, or else, of the real protocol, for the longest example.
+    /// Searches for a run that violates or reaches the property `shows`, within the time limit
+    /// `most`. Without a property, returns any violation or else, for the real protocol, the
+    /// longest example.
     ///
     /// # Errors
     /// When the model has no such property, or no such run is found.
@@ -119,7 +120,7 @@ impl Variant {
         self.drawn(pruning, &path, Some(verdict.property))
     }
 
-    /// A path that a check has printed, without the steps after the one that violates an invariant.
+    /// Cuts a path that a check printed at the first state that violates `property`.
     pub fn shortened(&self, path: &str, property: &str) -> String {
         self.shortened_in(self.reductions_of_path(), path, property)
     }
@@ -152,10 +153,9 @@ impl Variant {
         self.entry.endings_lacking(self.lack(), options)
     }
 
-    /// The path of a picture's run in which every step of an actor is a step, as
-    /// [`inspect`](Self::inspect) and [`serve`](Self::serve) count them. A check may go a little
-    /// beyond the model's bounds (see [`Entry::retrace`]); the path of such a counterexample is
-    /// that of another one, which violates the same property within them.
+    /// Converts a diagram's run to a path of single actor steps, as [`inspect`](Self::inspect) and
+    /// [`serve`](Self::serve) count them. If the run exceeds the model's bounds (see
+    /// [`Entry::retrace`]), returns another counterexample to the same property within them.
     ///
     /// # Errors
     /// When its steps are not possible one by one, and no such counterexample is found.
@@ -178,7 +178,7 @@ impl Variant {
         self.entry.ask_of(self.lack(), Pruning::Steps, question)
     }
 
-    /// The state where a path of single steps ends; nothing if there is no such path.
+    /// Returns the state at the end of a path of single steps, or `None` if there is no such path.
     pub fn inspect(&self, path: &str) -> Option<Inspection> {
         let stepper = self.stepper();
         let sight = stepper.sight(path)?;
@@ -200,12 +200,13 @@ impl Variant {
     /// it has generated `max_states` states.
     ///
     /// # Panics
-    /// When the address cannot be bound: stateright does.
+    /// When stateright cannot bind the address.
     pub fn serve(&self, addr: SocketAddr, max_states: usize) {
         serve(self.stepper(), addr, max_states);
     }
 
-    /// The reductions with which a check, or a mutant's schedule, counts the steps of a run.
+    /// Returns the reductions under which a printed path is valid: those of the check, or of the
+    /// mutant's schedule.
     pub(super) fn reductions_of_path(&self) -> Pruning {
         match self.control().and_then(AnyMutant::schedule) {
             Some(_) => Pruning::Steps,
@@ -231,7 +232,7 @@ impl Variant {
         until_violated(stepper, path, property).unwrap_or_else(|| path.to_string())
     }
 
-    /// The mutant, if this is the model that catches it.
+    /// Returns the mutant, if this is the model that catches it.
     fn control(&self) -> Option<&AnyMutant> {
         self.mutant.as_ref().filter(|mutant| mutant.entry().name == self.entry.name)
     }
@@ -242,7 +243,7 @@ impl Variant {
 }
 
 impl From<AnyMutant> for Variant {
-    /// The mutant in the model that catches it.
+    /// Pairs a mutant with the model that catches it.
     fn from(mutant: AnyMutant) -> Self {
         Variant { entry: mutant.entry().clone(), mutant: Some(mutant) }
     }

@@ -1,27 +1,26 @@
-//! What clients of a simulated system do.
+//! The workload of simulated clients.
 
 use super::dice::Dice;
 use crate::history::History;
 use chainring_model::kv::{Key, Op, Value};
 
-/// How many operations on a key may be open, the unknown ones among them, before clients take
-/// another: with each, the ways in which the key may stand are many times as many.
+/// Maximum number of operations on a key that are pending or have an unknown outcome, before
+/// clients switch keys. Each one multiplies the possible linearizations.
 const OPEN: usize = 5;
 
-/// What clients like to do.
+/// The mix of keys and operations in a workload.
 pub(crate) struct Habits {
-    /// The keys that they work on at a time, by the first part of their names.
+    /// The prefixes of the keys in use at any one time.
     pub names: &'static [&'static str],
     /// How many operations work on the same few keys, before a client goes on to others.
     pub same_keys: usize,
-    /// Of a hundred operations, below which number one is a read, a read of an older key, a put, an
-    /// increment, a compare-and-swap, a create, an update; the others are deletes.
+    /// Cumulative percentages of reads, reads of an older key, puts, increments, compare-and-swaps,
+    /// creates and updates. The rest are deletes.
     pub below: [u64; 7],
 }
 
 impl Habits {
-    /// What a client does, in order. Values that are put are multiples of a thousand, each put
-    /// once.
+    /// Generates a client's operations. Written values are distinct multiples of 1,000.
     pub fn ops(&self, dice: &mut Dice, count: usize, value: &mut i64) -> Vec<(Key, Op)> {
         let mut fresh = || {
             *value += 1000;
@@ -52,7 +51,7 @@ impl Habits {
     }
 }
 
-/// The key that an operation is done on after all: another one where too much is open.
+/// Returns `key`, or a substitute if too many operations on it are pending.
 pub(crate) fn reconsidered(history: &History, mut key: Key, op: &Op) -> Key {
     let open = OPEN + usize::from(op.is_read());
     while history.open(&key) >= open {

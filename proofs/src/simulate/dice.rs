@@ -1,46 +1,45 @@
-//! Chance, from a seed. The generator is one whose numbers are specified (ChaCha with 8 rounds),
-//! and what is made of them here is whole numbers: a seed means the same run on every machine, and
-//! next year.
+//! Seeded random numbers. The algorithm is fixed (ChaCha with 8 rounds) and only integers are used,
+//! so a seed always gives the same run on every machine.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 use std::ops::Range;
 
-/// A million.
+/// The denominator of probabilities.
 const MILLION: u64 = 1_000_000;
 
-/// Draws numbers.
+/// A seeded random number generator.
 #[derive(Clone, Debug)]
 pub struct Dice(ChaCha8Rng);
 
 impl Dice {
-    /// Those of a seed.
+    /// Creates a generator from a seed.
     pub fn new(seed: u64) -> Self {
         Dice(ChaCha8Rng::seed_from_u64(seed))
     }
 
-    /// A number below `bound`; 0 where there is none.
+    /// Returns a random number below `bound`, or 0 if `bound` is 0.
     pub fn below(&mut self, bound: u64) -> u64 {
-        // The high half of a product: bounds are small, so that no number is noticeably likelier.
+        // Scales by the high half of a product. The bias is negligible for small bounds.
         ((u128::from(self.0.next_u64()) * u128::from(bound)) >> 64) as u64
     }
 
-    /// A number in a range; its start where the range is empty.
+    /// Returns a random number in `range`, or its start if it is empty.
     pub fn within(&mut self, range: Range<u64>) -> u64 {
         range.start + self.below(range.end.saturating_sub(range.start))
     }
 
-    /// A wait whose mean is this.
+    /// Returns a uniformly distributed number with this mean.
     pub fn about(&mut self, mean: u64) -> u64 {
         self.below(2 * mean)
     }
 
-    /// Whether something happens that happens so many times in a million.
+    /// Returns `true` with a probability given in parts per million.
     pub fn chance(&mut self, in_a_million: u64) -> bool {
         in_a_million > 0 && self.below(MILLION) < in_a_million
     }
 
-    /// One of these.
+    /// Returns a random element of a non-empty slice.
     pub fn pick<T: Clone>(&mut self, some: &[T]) -> T {
         some[self.below(some.len() as u64) as usize].clone()
     }

@@ -1,20 +1,18 @@
-//! A run: virtual time, a network, and everything that goes wrong.
+//! The simulator: virtual time, a network and fault injection.
 //!
-//! Nothing here waits. There is a table of what happens next (a message arrives, an actor has a
-//! turn, a fault strikes), and time is that of the earliest. What happens at the same time happens
-//! in the order of the table, so nothing depends on anything but the seed.
+//! The simulator never sleeps. It advances time to the earliest pending event: a message arrival,
+//! an actor's turn or a fault. Ties are broken in a fixed order, so a run depends only on its seed.
 //!
-//! **An actor's turn** is the driver's of `chainring-runtime`: whatever has arrived is taken;
-//! *then* the clock is read, once; every timer due at that reading fires, before any of the
-//! messages; then these are handled, in order; new deadlines count from the reading; and what was
-//! said leaves when the turn's commit is done, but for what [leaves at
-//! once](chainring_model::release). A paused process has no turns; its first turn afterwards
-//! takes all that came meanwhile. A crash is between two turns. It loses the saves that no disk has
-//! yet, with the messages that wait for them.
+//! **An actor's turn** mirrors one iteration of the event loop in `chainring-runtime`. It drains
+//! the inbox, *then* reads the clock once, fires every timer due at that reading, and handles the
+//! messages in order. New deadlines count from the reading. Messages are sent when the turn's
+//! commit completes, except those that [leave at once](chainring_model::release). A paused process
+//! has no turns, and its next turn handles the whole backlog. A crash happens between turns, and
+//! loses the unsynced saves with the messages that wait for them.
 //!
 //! **Clocks** differ in rate, by less than what the lease allows for; each process has its own.
 //!
-//! A run can also be [led](Lead): then what happens next is told, and not drawn.
+//! A run can also be [scripted](Lead): the caller then chooses each event.
 
 mod led;
 
@@ -37,33 +35,33 @@ use std::fmt::Debug;
 use std::ops::Range;
 use std::time::Duration;
 
-/// How long after the calm everything must be finished.
+/// The time after faults stop within which all work must finish.
 const PATIENCE: Micros = 90 * SECOND;
 
 /// How long a run goes on when everything is finished.
 const AFTERMATH: Micros = 200 * MS;
 
-/// A million, of which rates and chances are parts.
+/// The denominator of clock rates and probabilities.
 const MILLION: u64 = 1_000_000;
 
-/// What came of a run.
+/// The result of one simulated run.
 #[derive(Clone, Debug)]
 pub struct Run {
-    /// The property that fell, and when.
+    /// The violated property, if any, and the time of the violation.
     pub fell: Option<(&'static str, Micros)>,
     /// How many handlers ran.
     pub steps: u64,
-    /// What happened.
+    /// Counts of the run's events.
     pub figures: Figures,
-    /// What happened in words, where that was asked for.
+    /// The log lines, if tracing was on.
     pub trace: Vec<String>,
-    /// What happened, for a picture, where that was asked for.
+    /// The events for a diagram, if tracing was on.
     pub events: Vec<Event>,
-    /// What the actors are called.
+    /// The actors' names, by id.
     pub names: Vec<String>,
 }
 
-/// A run that goes on.
+/// A simulation in progress.
 pub struct Engine<'a, S: Subject> {
     subject: &'a S,
     properties: Vec<Property<S>>,
@@ -77,37 +75,37 @@ pub struct Engine<'a, S: Subject> {
     processes: Vec<Process>,
     thoughts: Thoughts<MsgOf<S>>,
     faults: Faults,
-    /// When a participant next says something unprompted.
+    /// The time at which [`Subject::say`] next injects messages.
     unprompted: Option<Micros>,
-    /// Of everything that has an order.
+    /// The sequence number that breaks ties among messages and among timers.
     serial: u64,
     steps: u64,
     figures: Figures,
-    /// Whether the step in hand saved or recorded anything.
+    /// Whether the current step changed a store or the history.
     is_news: bool,
     fell: Option<&'static str>,
     trace: Option<Vec<String>>,
     events: Vec<Event>,
 }
 
-/// What clients are about to say, and when.
+/// The client requests delayed by think time, with their send times.
 type Thoughts<Msg> = VecMap<(Id, u32), (Micros, Envelope<Msg>)>;
 
-/// What an actor has waiting.
+/// An actor's inbox, timers and unsynced saves.
 struct Seat<A: Actor> {
     inbox: Vec<(Id, A::Msg)>,
-    /// When each timer is due, and how many things came before it was set.
+    /// Each timer's deadline and sequence number.
     deadlines: VecMap<A::Timer, (Micros, u64)>,
-    /// Until when its last turn takes.
+    /// The time at which the actor's last turn ends.
     busy: Micros,
-    /// When what it has said so far is durable, and leaves.
+    /// The time at which the actor's saves so far are synced and its held messages leave.
     durable: Micros,
-    /// The saves that its disk does not have yet, and when it will have each.
+    /// The unsynced saves, each with the time of its sync.
     unsynced: Vec<(Micros, A::Storage)>,
 }
 
 impl<A: Actor> Seat<A> {
-    /// Of an actor that has nothing waiting.
+    /// Creates an empty inbox, with no timers or unsynced saves.
     fn new(now: Micros) -> Self {
         Seat {
             inbox: Vec::new(),
@@ -119,27 +117,27 @@ impl<A: Actor> Seat<A> {
     }
 }
 
-/// Actors that stop together.
+/// A group of actors that crash and pause together.
 struct Process {
     members: Vec<Id>,
-    /// How many microseconds its clock makes of a second.
+    /// The clock's rate, in local microseconds per true second.
     rate: u64,
     paused: Micros,
-    /// When it starts again, if it is down.
+    /// The restart time, if the process is down.
     back: Option<Micros>,
 }
 
-/// When what goes wrong next does, and what is wrong now.
+/// The next time of each kind of fault, and the active network faults.
 struct Faults {
     next: [Option<Micros>; 4],
-    /// Which processes are on the other side, until when, and whether only those do not hear the
-    /// rest.
+    /// The current partition: which processes are cut off, until when, and whether only their
+    /// incoming messages are dropped.
     cut: Option<(Vec<bool>, Micros, bool)>,
-    /// The slow links: from, to, until when, and how slow.
+    /// The slow links: source, destination, end time and added delay.
     drags: Vec<(usize, usize, Micros, Micros)>,
 }
 
-/// What happens next.
+/// The kind of the next simulator event.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 enum Next {
     Arrival,
@@ -151,7 +149,7 @@ enum Next {
 }
 
 impl<'a, S: Subject> Engine<'a, S> {
-    /// A run of a seed, which is told in words if that is asked for.
+    /// Draws a fault profile and starts all actors. `is_told` turns tracing on.
     pub fn new(subject: &'a S, mut dice: Dice, is_told: bool) -> Self {
         let weather = Weather::draw(&mut dice);
         let mut engine = Engine::down(subject, dice, weather, is_told);
@@ -160,7 +158,7 @@ impl<'a, S: Subject> Engine<'a, S> {
         engine
     }
 
-    /// A run in which no actor has started.
+    /// Creates a simulation in which no actor has started.
     fn down(subject: &'a S, mut dice: Dice, weather: Weather, is_told: bool) -> Self {
         let cast = subject.cast();
         let count = cast.len();
@@ -212,7 +210,7 @@ impl<'a, S: Subject> Engine<'a, S> {
         }
     }
 
-    /// Goes on until a property falls, or all is finished, or time is over.
+    /// Runs until a property is violated, all work is finished, or time runs out.
     pub fn run(mut self) -> Run {
         let mut finished_at = None;
         while self.fell.is_none() {
@@ -253,7 +251,7 @@ impl<'a, S: Subject> Engine<'a, S> {
         self.scene.now >= self.weather.calm
     }
 
-    /// What happens next, and when.
+    /// Returns the earliest pending event and its time.
     fn next(&self) -> Option<(Micros, Next)> {
         let arrival = self.scene.sent.first_key_value().map(|((at, _), _)| (*at, Next::Arrival));
         let thoughts = (self.thoughts.iter())
@@ -317,7 +315,7 @@ impl<'a, S: Subject> Engine<'a, S> {
         }
     }
 
-    /// Disks have what is due.
+    /// Completes the syncs that are due.
     fn sync(&mut self) {
         for (seat, disk) in self.seats.iter_mut().zip(&mut self.scene.disks) {
             let due = seat.unsynced.iter().take_while(|(at, _)| *at <= self.scene.now).count();
@@ -328,7 +326,7 @@ impl<'a, S: Subject> Engine<'a, S> {
         }
     }
 
-    /// An actor's disk has everything, before anything else happens: a step is a barrier.
+    /// Syncs all of an actor's saves immediately, as a barrier step requires.
     fn settle(&mut self, index: usize) {
         let seat = &mut self.seats[index];
         if let Some((_, saved)) = seat.unsynced.drain(..).next_back() {
@@ -341,7 +339,7 @@ impl<'a, S: Subject> Engine<'a, S> {
         }
     }
 
-    /// A turn of an actor.
+    /// Runs one event-loop iteration of an actor: due timers first, then its inbox.
     fn turn(&mut self, index: usize) {
         let now = self.scene.now;
         let batch = std::mem::take(&mut self.seats[index].inbox);
@@ -365,7 +363,7 @@ impl<'a, S: Subject> Engine<'a, S> {
         }
     }
 
-    /// A timer of an actor fires.
+    /// Fires an actor's timer.
     fn fire(&mut self, index: usize, timer: &<S::Actor as Actor>::Timer) {
         let id = Id::from(index);
         self.seats[index].deadlines.remove(timer);
@@ -374,7 +372,7 @@ impl<'a, S: Subject> Engine<'a, S> {
         self.step(id, name, |actor, state, out| actor.on_timeout(id, state, timer, out));
     }
 
-    /// An actor hears a message.
+    /// Delivers a message to an actor.
     fn hear(&mut self, index: usize, src: Id, msg: MsgOf<S>) {
         let id = Id::from(index);
         self.record(Envelope { src, dst: id, msg: &msg }, true);
@@ -394,7 +392,7 @@ impl<'a, S: Subject> Engine<'a, S> {
         }
     }
 
-    /// An actor handles an event.
+    /// Runs a handler, executes its commands and checks the properties.
     fn step(
         &mut self,
         id: Id,
@@ -416,8 +414,8 @@ impl<'a, S: Subject> Engine<'a, S> {
         self.end_step();
     }
 
-    /// Judges what has become of a step. What is claimed speaks of what is saved and recorded, so a
-    /// step that has done neither is not judged anew.
+    /// Checks the properties after a step. They concern stores and the history, so a step that
+    /// changed neither is skipped.
     fn end_step(&mut self) {
         self.steps += 1;
         if std::mem::take(&mut self.is_news) {
@@ -469,7 +467,7 @@ impl<'a, S: Subject> Engine<'a, S> {
         }
     }
 
-    /// How long a timer's time is, by the clock of its process.
+    /// Draws a timer's duration, and converts it from its process's clock to true time.
     fn duration(&mut self, index: usize, range: Range<Duration>) -> Micros {
         let micros = |duration: Duration| duration.as_micros() as u64;
         let drawn = self.dice.within(micros(range.start)..micros(range.end));
@@ -486,7 +484,7 @@ impl<'a, S: Subject> Engine<'a, S> {
         }
     }
 
-    /// A participant says something.
+    /// Sends a message, subject to think time, sync latency and network faults.
     fn say(&mut self, envelope: Envelope<MsgOf<S>>, link: Link) {
         let Envelope { src, dst, ref msg } = envelope;
         let now = self.scene.now;
@@ -538,7 +536,8 @@ impl<'a, S: Subject> Engine<'a, S> {
         self.scene.sent.insert((at, self.serial), Sent { leaves, envelope });
     }
 
-    /// How long a client thinks: hardly, or until they all begin again, so that they meet.
+    /// Draws a client's think time: either very short, or until a common tick so that clients
+    /// contend.
     fn think(&mut self) -> Micros {
         let hardly = self.dice.below(8 * MS);
         if self.dice.below(10) < 7 {
@@ -580,12 +579,12 @@ impl<'a, S: Subject> Engine<'a, S> {
         }
     }
 
-    /// Something goes wrong.
+    /// Injects a fault, and schedules the next one of its kind.
     fn strike(&mut self, kind: usize) {
         let now = self.scene.now;
         let weather = &self.weather;
         let mean = [weather.crash, weather.pause, weather.cut, weather.drag][kind];
-        // Beyond the calm there is one more, which ends what is wrong.
+        // The last event falls at the end of the fault period, and clears all faults.
         let next = mean.map(|mean| (now + 1 + self.dice.about(mean)).min(self.weather.calm));
         self.faults.next[kind] = next;
         let count = self.processes.len() as u64;
@@ -658,7 +657,7 @@ impl<'a, S: Subject> Engine<'a, S> {
         }
     }
 
-    /// An actor stops; its disk has what it has.
+    /// Crashes an actor, which loses its unsynced saves and held messages.
     fn go_down(&mut self, id: Id) {
         let (index, now) = (usize::from(id), self.scene.now);
         self.see(id, || Cause::Crashes(0));
@@ -669,7 +668,7 @@ impl<'a, S: Subject> Engine<'a, S> {
         self.scene.stores[index] = self.scene.disks[index].clone();
     }
 
-    /// What a participant is called, or what is outside and only hears.
+    /// Returns an actor's name, or `x` and the id for a receiver outside the system.
     fn name(&self, id: Id) -> String {
         let name = self.names.get(usize::from(id)).cloned();
         name.unwrap_or_else(|| format!("x{}", usize::from(id)))
@@ -697,7 +696,7 @@ impl<'a, S: Subject> Engine<'a, S> {
         }
     }
 
-    /// An actor does something, or something happens to it: it is remembered, if the run is told.
+    /// Records an event for the diagram, if tracing is on.
     fn see(&mut self, id: Id, cause: impl FnOnce() -> Cause) {
         if self.trace.is_some() {
             let at = Duration::from_micros(self.scene.now);

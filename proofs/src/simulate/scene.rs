@@ -1,4 +1,4 @@
-//! What is simulated: the actors, what is claimed of them, and the state that properties look at.
+//! The interface of a simulated system, and the state that its properties inspect.
 
 use super::dice::Dice;
 use super::weather::Micros;
@@ -11,8 +11,8 @@ use stateright::actor::{Actor, Envelope, Id};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
-/// The steps of a [`Subject`](crate::simulate::scene::Subject) as a [`Model`](stateright::Model):
-/// there are none, since only its properties are asked for.
+/// Implements the transition methods of [`Model`](stateright::Model) as empty, for a
+/// [`Subject`](crate::simulate::scene::Subject), which needs only properties.
 #[macro_export]
 macro_rules! never_explored {
     () => {
@@ -28,40 +28,40 @@ macro_rules! never_explored {
     };
 }
 
-/// A system to simulate. As a [`Model`] it has properties and no actions, which
-/// [`never_explored!`](crate::never_explored) says: the simulation finds the steps. Judged are its
-/// `always` properties.
+/// A system to simulate. As a [`Model`] it has properties but no actions (see
+/// [`never_explored!`](crate::never_explored)), since the simulator chooses the steps. Only
+/// `always` properties are checked.
 ///
-/// It has to say which [actors](Self::cast) there are, with what a [history](Self::history) begins,
-/// and when a run is [finished](Self::is_finished). The rest is for systems that need more.
+/// An implementation must provide the [actors](Self::cast), the initial [history](Self::history),
+/// and the condition for being [finished](Self::is_finished). The other methods are optional.
 pub trait Subject: Model<State = Scene<Self::Actor, Self::History>> + Sized {
-    /// Its actors, none of which chooses anything at random.
+    /// The actor type, which must make no random choices.
     type Actor: Release<Msg: Clone + Debug, Timer: Ord, Storage: Debug, Random = ()> + Depict;
 
-    /// What is recorded of a run.
+    /// The history recorded during a run.
     type History: Recorder<<Self::Actor as Actor>::Msg>;
 
-    /// The participants, by id.
+    /// Returns the participants, by id.
     fn cast(&self) -> Vec<Role<Self::Actor>>;
 
-    /// The history before anything has happened.
+    /// Returns the initial history.
     fn history(&self) -> Self::History;
 
-    /// Whether everything that was to be done is done.
+    /// Returns whether all work is finished.
     fn is_finished(&self, scene: &SceneOf<Self>) -> bool;
 
-    /// How a message travels: by default over the network.
+    /// Chooses how a message travels; by default over the network.
     fn link(&self, _: Envelope<&MsgOf<Self>>) -> Link {
         Link::Network
     }
 
-    /// A client has thought, and may say something else now.
+    /// Lets the system replace a client's message at the end of its think time.
     fn reconsider(&self, _: &SceneOf<Self>, msg: MsgOf<Self>) -> MsgOf<Self> {
         msg
     }
 
-    /// An actor has saved something else than `before`; what that is to the history, and to the
-    /// figures.
+    /// Reacts to a save that replaced `before`: may update the counters, and returns the new
+    /// history if it changes.
     fn saved(
         &self,
         _scene: &SceneOf<Self>,
@@ -72,31 +72,32 @@ pub trait Subject: Model<State = Scene<Self::Actor, Self::History>> + Sized {
         None
     }
 
-    /// Something is said, or heard, that the figures count.
+    /// Updates the counters for a sent message.
     fn count(&self, _: &SceneOf<Self>, _: Envelope<&MsgOf<Self>>, _: &mut Figures) {}
 
-    /// Whether a process may lose its disks for good, and all be well with the others: by default
+    /// Returns whether the system tolerates the permanent loss of this process's disks. By default
     /// no disk is lost.
     fn can_spare(&self, _: &SceneOf<Self>, _process: &[Id]) -> bool {
         false
     }
 
-    /// What is left of the store of an actor whose disk is lost.
+    /// Returns the store that an actor finds after losing its disk.
     fn renewed(&self, _: Id) -> Option<StorageOf<Self>> {
         None
     }
 
-    /// What a table of figures shows, also where it never happened.
+    /// Returns the counters that a report shows even if they are zero.
     fn shown(&self) -> &'static [&'static str] {
         &[]
     }
 
-    /// How often a participant says what no actor says of itself, if any does.
+    /// Returns the mean interval between calls of [`Self::say`], or `None` for no calls.
     fn unprompted(&self) -> Option<Micros> {
         None
     }
 
-    /// What is then said, and its sender; where it has calmed down, the truth.
+    /// Returns messages to inject, such as a failure detector's reports. They must be accurate once
+    /// faults have stopped (`is_calm`).
     fn say(&self, _: &SceneOf<Self>, _is_calm: bool, _: &mut Dice) -> Vec<Envelope<MsgOf<Self>>> {
         Vec::new()
     }
@@ -111,34 +112,34 @@ pub type StorageOf<S> = <<S as Subject>::Actor as Actor>::Storage;
 /// The state of a system.
 pub type SceneOf<S> = Scene<<S as Subject>::Actor, <S as Subject>::History>;
 
-/// A participant.
+/// An actor of a simulation, with its name, initial store and process.
 pub struct Role<A: Actor> {
-    /// What traces call it.
+    /// The actor's name in traces.
     pub name: String,
-    /// What it does.
+    /// The actor's handlers.
     pub actor: A,
-    /// The store that it begins with.
+    /// The initial store.
     pub store: Option<A::Storage>,
-    /// In which process it runs. Those of one process stop, pause and are cut off together. One
-    /// that is in none is a client: nothing happens to it.
+    /// The index of the actor's process, whose actors crash, pause and are partitioned together.
+    /// `None` is for a client, which suffers no faults.
     pub process: Option<usize>,
 }
 
 /// How a message travels.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Link {
-    /// Inside a process: at once, in order, and surely.
+    /// Inside a process: immediate, ordered and reliable.
     Inside,
     /// Like `Inside`, after a random think time. A newer message of the same sender and slot
     /// replaces a waiting one.
     Thinking(u32),
-    /// Over the network, where anything may happen to it.
+    /// Over the network, which may delay, duplicate or lose it.
     Network,
 }
 
 /// A message that was sent.
 pub struct Sent<Msg> {
-    /// When it leaves its sender's process: what it waits for is durable then.
+    /// The time at which the message leaves its process, after any sync that it waits for.
     pub leaves: Micros,
     /// The message.
     pub envelope: Envelope<Msg>,
@@ -146,28 +147,28 @@ pub struct Sent<Msg> {
 
 /// The state of a simulated system.
 pub struct Scene<A: Actor, H> {
-    /// The time.
+    /// The current virtual time.
     pub now: Micros,
-    /// What each actor believes.
+    /// Each actor's in-memory state.
     pub states: Vec<A::State>,
-    /// What each actor has saved last.
+    /// Each actor's newest save.
     pub stores: Vec<Option<A::Storage>>,
-    /// What the disk of each actor has, and a crash leaves.
+    /// Each actor's synced store, which survives a crash.
     pub disks: Vec<Option<A::Storage>>,
     /// Which actors are down.
     pub down: Vec<bool>,
-    /// Whose disks are lost.
+    /// The actors whose disks are lost.
     pub lost: BTreeSet<Id>,
-    /// What was sent and has not arrived, by when it arrives and which was sent first.
+    /// The undelivered messages, by arrival time and sequence number.
     pub sent: BTreeMap<(Micros, u64), Sent<A::Msg>>,
-    /// What was recorded.
+    /// The recorded history of the run.
     pub history: H,
     /// How many crashes there were.
     pub crashes: u64,
 }
 
 impl<A: Actor, H> Scene<A, H> {
-    /// The messages that have left their senders, and are under way.
+    /// Returns the messages that have left their senders and are in flight.
     pub fn under_way(&self) -> impl Iterator<Item = Envelope<&A::Msg>> {
         let left = self.sent.values().filter(|sent| sent.leaves <= self.now);
         left.map(|Sent { envelope: Envelope { src, dst, msg }, .. }| Envelope {
@@ -178,27 +179,27 @@ impl<A: Actor, H> Scene<A, H> {
     }
 }
 
-/// What happened, and how often.
+/// Named event counters.
 #[derive(Clone, Debug, Default, Eq, PartialEq, Serialize)]
 pub struct Figures(BTreeMap<&'static str, u64>);
 
 impl Figures {
-    /// It happened.
+    /// Adds to a counter.
     pub fn add(&mut self, what: &'static str, times: u64) {
         *self.0.entry(what).or_default() += times;
     }
 
-    /// How often it happened.
+    /// Returns a counter's value.
     pub fn of(&self, what: &str) -> u64 {
         self.0.get(what).copied().unwrap_or(0)
     }
 
-    /// All of it.
+    /// Returns all counters, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&'static str, u64)> {
         self.0.iter().map(|(what, times)| (*what, *times))
     }
 
-    /// Together with that of another run.
+    /// Adds the counters of another run.
     pub fn merge(&mut self, other: &Figures) {
         for (what, times) in other.iter() {
             self.add(what, times);

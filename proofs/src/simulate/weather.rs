@@ -1,6 +1,6 @@
-//! What goes wrong in a run, and how often. Each seed has a weather of its own, in which some of
-//! what may go wrong does not: faults that mask each other are so also seen apart. (Groce et al.,
-//! "Swarm Testing", ISSTA '12.)
+//! The kinds and rates of faults in a run. Each seed draws its own profile and disables some
+//! faults, so that faults which mask each other are also tested separately. (Groce et al., "Swarm
+//! Testing", ISSTA '12.)
 
 use super::dice::Dice;
 use std::ops::Range;
@@ -14,32 +14,33 @@ pub const MS: Micros = 1000;
 /// A second.
 pub const SECOND: Micros = 1000 * MS;
 
-/// What goes wrong, and how often, until it calms down. Chances are in a million.
+/// The latencies and fault rates of one run. Probabilities are in parts per million.
 #[derive(Clone, Debug)]
 pub struct Weather {
-    /// When it calms down: from then on messages arrive soon, and everyone is up.
+    /// The time at which faults stop: from then on messages arrive promptly, and all processes are
+    /// up.
     pub calm: Micros,
-    /// How long an actor's turn takes, before it looks into its inbox again.
+    /// The duration of one event-loop iteration.
     pub turn: Range<Micros>,
-    /// How long a commit takes, before what was said in its turn leaves.
+    /// The duration of a commit, which delays the messages that wait for it.
     pub commit: Range<Micros>,
     /// How long a message usually takes.
     pub delay: Range<Micros>,
-    /// How often it is lost.
+    /// The probability that a message is lost.
     pub lost: u64,
-    /// How often there are two of it.
+    /// The probability that a message is duplicated.
     pub doubled: u64,
-    /// How often it takes much longer, so that younger ones overtake it.
+    /// The probability that a message is delayed by up to 100 ms, so that later ones overtake it.
     pub slow: u64,
-    /// How often it comes so late that the world has changed.
+    /// The probability that a message is delayed by up to `lateness`.
     pub late: u64,
-    /// How much later that is, at the most.
+    /// The maximum extra delay of a late message.
     pub lateness: Micros,
-    /// How far a clock's rate is from true, at the most.
+    /// The maximum error of a clock's rate, in parts per million.
     pub drift: u64,
     /// The mean time between crashes, if there are any.
     pub crash: Option<Micros>,
-    /// How often a crash takes the disk as well.
+    /// The probability that a crash also destroys the disk.
     pub disk: u64,
     /// The mean time between pauses of a process.
     pub pause: Option<Micros>,
@@ -50,7 +51,7 @@ pub struct Weather {
 }
 
 impl Weather {
-    /// That of a seed.
+    /// Draws a random profile.
     pub fn draw(dice: &mut Dice) -> Self {
         let often =
             |dice: &mut Dice| dice.pick(&[None, Some(4 * SECOND), Some(SECOND), Some(400 * MS)]);
@@ -73,7 +74,7 @@ impl Weather {
         }
     }
 
-    /// One in which nothing ever goes wrong.
+    /// Returns a profile without faults.
     pub fn fair() -> Self {
         Weather {
             calm: 0,
@@ -94,8 +95,7 @@ impl Weather {
         }
     }
 
-    /// How long a message takes that is on its way through a network that is calm, or through this
-    /// one.
+    /// Draws a message's latency. `is_calm` means that faults have stopped.
     pub fn journey(&self, dice: &mut Dice, is_calm: bool) -> Micros {
         if is_calm {
             return dice.within(50..MS);
@@ -109,8 +109,7 @@ impl Weather {
         usual + more
     }
 
-    /// How long something that goes wrong lasts: mostly shorter than any actor notices, or long
-    /// enough to be suspected.
+    /// Draws a fault's duration, from too short to notice to long enough to cause a suspicion.
     pub fn spell(&self, dice: &mut Dice) -> Micros {
         match dice.below(3) {
             0 => dice.within(MS..100 * MS),

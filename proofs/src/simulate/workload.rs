@@ -1,4 +1,4 @@
-//! What the clients of a random walk do: a few operations on a few keys.
+//! The workload of a random walk: a few operations on a few keys.
 
 use super::dice::Dice;
 use chainring_model::kv::{Key, Op, Value};
@@ -6,8 +6,8 @@ use chainring_model::kv::{Key, Op, Value};
 /// The keys, of which a run uses the first one, two or three.
 pub(crate) const KEYS: [&str; 3] = ["x", "y", "z"];
 
-/// Lengths of long values. They are just above what a retained entry of a chain keeps, what a ring
-/// writes in one round, and what fills a part of a transfer.
+/// Lengths of long values, each just above a limit: that of a chain's retained entry, of a ring's
+/// one-round write, and of one part of a state transfer.
 const LONG: [usize; 3] = [300, 5_000, 263_000];
 
 /// Draws the operations of one run. Each run leaves some kinds of operations out, so that those
@@ -16,9 +16,9 @@ pub(crate) struct Workload {
     keys: &'static [&'static str],
     /// The kinds of operations, the likelier ones more than once.
     kinds: Vec<Kind>,
-    /// How long half of the values are, where any are long.
+    /// The length to which half of the values are padded, if this run has long values.
     long: Option<usize>,
-    /// The values that were drawn, after the one that key `x` may hold at the start.
+    /// The possible initial value of key `x`, followed by all values generated so far.
     values: Vec<Value>,
 }
 
@@ -31,7 +31,7 @@ enum Kind {
     Create,
     Update,
     Swap,
-    /// A swap of a value for itself: what a node's client does when it is asked for a rewrite.
+    /// A compare-and-swap of a value with itself, which is how a node rewrites a key.
     Rewrite,
 }
 
@@ -51,12 +51,12 @@ impl Workload {
         Workload { keys, kinds, long, values: vec!["1".into()] }
     }
 
-    /// Whether a listing of a ring has all keys on its first page, which ends after so many bytes.
+    /// Returns whether all keys fit within the byte limit of one page of a ring's listing.
     pub fn fits_one_page(&self) -> bool {
         self.keys.len() == 1 || self.long != Some(LONG[2])
     }
 
-    /// Up to so many operations of one client, and at least one.
+    /// Generates between 1 and `most` operations for one client.
     pub fn ops(&mut self, dice: &mut Dice, most: u64) -> Vec<(Key, Op)> {
         let count = dice.within(1..most + 1);
         (0..count).map(|_| (dice.pick(self.keys).into(), self.op(dice))).collect()
@@ -76,7 +76,7 @@ impl Workload {
         }
     }
 
-    /// A value that no other operation writes.
+    /// Generates a value that no other operation writes.
     fn value(&mut self, dice: &mut Dice) -> Value {
         let mut bytes = (100 * self.values.len()).to_string().into_bytes();
         if let Some(long) = self.long.filter(|_| dice.below(2) == 0) {

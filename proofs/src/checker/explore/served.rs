@@ -25,7 +25,7 @@ struct Chainring {
     stepper: Arc<dyn Stepper>,
     first: Vec<State>,
     recent: Mutex<VecDeque<State>>,
-    /// How many states the search has generated, and how many it may.
+    /// The number of states generated so far; `max_states` limits it.
     generated: AtomicUsize,
     max_states: usize,
 }
@@ -36,13 +36,13 @@ struct State(Arc<Node>);
 struct Node {
     position: Arc<dyn Position>,
     before: Option<State>,
-    /// Its place among the actions of the state before, or among the initial states.
+    /// The index of the action that led here, or the index among the initial states.
     place: usize,
-    /// The successors that are alive, by the places of their actions.
+    /// The successors that are still in memory, by action index.
     after: Mutex<Vec<(usize, Weak<Node>)>>,
 }
 
-/// The action at a place of a state.
+/// A state and the index of one of its actions.
 #[derive(Clone, PartialEq)]
 struct Action(State, usize);
 
@@ -66,7 +66,8 @@ impl Chainring {
         }
     }
 
-    /// The invariants that a state violates, and in a dead end what should have come before it.
+    /// Returns the invariants that a state violates and, in a dead end, the unmet `eventually`
+    /// properties.
     fn violated(&self, state: &State) -> Option<Ending> {
         let position = &state.0.position;
         let is_end = || (0..position.actions()).all(|place| position.after(place).is_none());
@@ -86,7 +87,7 @@ impl State {
         State(Arc::new(Node { position, before, place, after: Mutex::default() }))
     }
 
-    /// The places of the steps that lead here, as in `0/3/1`.
+    /// Returns the action indices that lead to this state, as in `0/3/1`.
     fn path(&self) -> String {
         let back = std::iter::successors(Some(self), |state| state.0.before.as_ref());
         let mut places: Vec<_> = back.map(|state| state.0.place.to_string()).collect();
@@ -136,7 +137,7 @@ impl Model for Chainring {
         Some(format!("What this step has changed:\n{changes}"))
     }
 
-    /// The sequence diagram, which also names the properties that are violated where it ends.
+    /// Draws the sequence diagram, with the properties that the last state violates.
     fn as_svg(&self, path: Path<State, Action>) -> Option<String> {
         let picture = self.stepper.drawn(&path.last_state().path()).ok()?;
         let picture = Picture { ending: self.violated(path.last_state()), ..picture };
@@ -147,8 +148,8 @@ impl Model for Chainring {
         super::erased::properties(&*self.stepper)
     }
 
-    /// Only the search asks this, once for each state that it generates. At its limit the search
-    /// waits forever: if it ended, the Explorer would say that every undecided property holds.
+    /// Counts each state that the search generates, and blocks forever at the limit: if the search
+    /// ended, the Explorer would report that every undecided property holds.
     fn within_boundary(&self, _: &State) -> bool {
         if self.generated.fetch_add(1, Ordering::Relaxed) >= self.max_states {
             loop {
@@ -160,7 +161,7 @@ impl Model for Chainring {
 }
 
 impl Drop for Node {
-    /// One predecessor after the other: a path may be longer than the stack is deep.
+    /// Drops predecessors in a loop, because recursion along a long path could overflow the stack.
     fn drop(&mut self) {
         let mut before = self.before.take();
         while let Some(mut node) = before.and_then(|state| Arc::into_inner(state.0)) {

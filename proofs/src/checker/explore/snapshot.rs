@@ -1,6 +1,6 @@
 //! A state of a model as text: the fields of each actor, and what a step has changed.
 //!
-//! Fields are read from how Rust prints a state, so an actor implements nothing for this.
+//! Fields are parsed from a state's `Debug` output, so actors need no extra trait.
 
 use crate::picture::{kind, named};
 use std::fmt::{self, Display, Formatter};
@@ -9,13 +9,13 @@ use std::fmt::{self, Display, Formatter};
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ActorView {
-    /// What it is called, such as `r0`.
+    /// The actor's name, such as `r0`.
     pub name: String,
-    /// What it is, such as `replica`.
+    /// The actor's role, such as `replica`.
     pub role: &'static str,
-    /// Whether it has crashed and not recovered.
+    /// Whether the actor has crashed and not recovered.
     pub is_down: bool,
-    /// Its state and its timers, and its disk where that has something else than its memory.
+    /// The actor's state and timers, and its disk if that differs from its memory.
     pub fields: Vec<Field>,
 }
 
@@ -23,43 +23,43 @@ pub struct ActorView {
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub struct Field {
-    /// Its name. An entry of a map is called `map[key]`.
+    /// The field's name. An entry of a map is called `map[key]`.
     pub name: String,
-    /// Its value before the step, if it existed.
+    /// The value before the step, if the field existed.
     pub before: Option<String>,
-    /// Its value after the step, if it exists.
+    /// The value after the step, if the field exists.
     pub after: Option<String>,
 }
 
-/// A state of a model, with each part as Rust prints it.
+/// The `Debug` output of each part of a model's state.
 pub(crate) struct Snapshot {
     pub names: Vec<String>,
     pub actors: Vec<Printed>,
-    /// The messages in flight, as schedules name them.
+    /// The messages in flight, as schedule lines.
     pub messages: Vec<String>,
-    /// What else tells this state from others, by name.
+    /// The remaining parts of the state, such as clock and history, each with a label.
     pub rest: Vec<(&'static str, String)>,
 }
 
-/// An actor, with each part as Rust prints it.
+/// The `Debug` output of an actor's state, timers and disk.
 pub(crate) struct Printed {
     pub is_down: bool,
     pub state: String,
     pub timers: String,
     pub disk: Option<String>,
-    /// Whether its disk has all that it has saved, so that its state says what is there.
+    /// Whether all saves are synced, in which case the disk need not be shown.
     pub is_synced: bool,
 }
 
 impl Field {
-    /// Whether the last step has changed it.
+    /// Returns whether the last step changed the field.
     pub fn is_changed(&self) -> bool {
         self.before != self.after
     }
 }
 
 impl Snapshot {
-    /// The actors, compared with an earlier state.
+    /// Returns each actor's fields, with their values in `before` and in this snapshot.
     pub fn since(&self, before: &Snapshot) -> Vec<ActorView> {
         let view = |((name, after), before): ((&String, &Printed), &Printed)| {
             let with_disk = before.shows_disk() || after.shows_disk();
@@ -70,7 +70,7 @@ impl Snapshot {
         self.names.iter().zip(&self.actors).zip(&before.actors).map(view).collect()
     }
 
-    /// What differs from an earlier state, a line for each field and each new message.
+    /// Lists the differences from `before`, one line per changed field or new message.
     pub fn changes(&self, before: &Snapshot) -> String {
         let mut lines = Vec::new();
         for ActorView { name, fields, .. } in self.since(before) {
@@ -129,7 +129,7 @@ impl Printed {
     }
 }
 
-/// A text in which each hash, such as a token of a ring, has its first digits only.
+/// Shortens each number of 16 or more digits, such as a ring token, to its first five.
 fn abbreviated(text: &str) -> String {
     let mut short = String::new();
     for word in text.split_inclusive(|letter: char| !letter.is_ascii_digit()) {
@@ -142,7 +142,7 @@ fn abbreviated(text: &str) -> String {
     short
 }
 
-/// The fields that exist after a step, and then those that it has removed.
+/// Pairs old and new values by field name. Removed fields come last.
 fn compare(mut before: Vec<(String, String)>, after: Vec<(String, String)>) -> Vec<Field> {
     let mut fields = Vec::new();
     for (name, value) in after {
@@ -155,7 +155,7 @@ fn compare(mut before: Vec<(String, String)>, after: Vec<(String, String)>) -> V
     fields
 }
 
-/// A value without wrappers such as `Some(…)` or `Replica(…)`.
+/// Strips wrappers such as `Some(…)` or `Replica(…)` from a printed value.
 fn unwrapped(mut text: &str) -> &str {
     while let Some((name, inner)) = text.strip_suffix(')').and_then(|it| it.split_once('('))
         && name.chars().all(char::is_alphanumeric)
@@ -166,12 +166,12 @@ fn unwrapped(mut text: &str) -> &str {
     text
 }
 
-/// The entries of a map that has any.
+/// Returns the entries of a map that has any.
 fn entries(text: &str) -> Option<Vec<(&str, &str)>> {
     Some(unwrapped(text)).filter(|text| text.starts_with('{')).and_then(parts)
 }
 
-/// The fields of a struct, or the entries of a map.
+/// Returns the fields of a struct, or the entries of a map.
 fn parts(text: &str) -> Option<Vec<(&str, &str)>> {
     let (_, inner) = text.strip_suffix('}')?.split_once('{')?;
     let pair = |item| match split(item, ": ")[..] {

@@ -20,37 +20,37 @@ use std::sync::{Arc, OnceLock};
 
 /// A model whose types are hidden.
 pub(crate) trait Stepper: Send + Sync {
-    /// Its initial states.
+    /// Returns the initial states.
     fn first(self: Arc<Self>) -> Vec<Arc<dyn Position>>;
 
     /// Returns the names of its actors, by id.
     fn actor_names(&self) -> Vec<String>;
 
-    /// Its properties.
+    /// Returns the kind and name of each property.
     fn claims(&self) -> Vec<(Expectation, &'static str)>;
 
-    /// What there is to be seen where a path ends.
+    /// Describes the state at the end of a path, or returns `None` if there is no such path.
     fn sight(&self, path: &str) -> Option<Sight>;
 
-    /// The picture of a path: see [`Checked::picture`].
+    /// Returns the diagram of a path: see [`Checked::picture`].
     fn drawn(&self, path: &str) -> Result<Picture, String>;
 }
 
-/// A state of such a model. Its actions go by their places.
+/// A state of a [`Stepper`]. Actions are identified by index.
 pub(crate) trait Position: Any + Send + Sync {
-    /// How many actions it has, those that change nothing included.
+    /// Counts the state's actions, including those that change nothing.
     fn actions(&self) -> usize;
 
-    /// An action as schedules name it.
+    /// Formats the action at an index as a schedule line.
     fn action(&self, place: usize) -> String;
 
-    /// The state after an action, if the action changes anything.
+    /// Returns the state after an action, if the action changes anything.
     fn after(&self, place: usize) -> Option<Arc<dyn Position>>;
 
-    /// Whether the condition of the property at this place is true.
+    /// Evaluates the condition of the property with this index.
     fn satisfies(&self, property: usize) -> bool;
 
-    /// What a search tells it from other states by.
+    /// Returns the hash by which a search identifies the state.
     fn fingerprint(&self) -> u64;
 
     /// Hashes the whole state, for tools that do not rely on its fingerprint.
@@ -58,19 +58,19 @@ pub(crate) trait Position: Any + Send + Sync {
 
     fn equals(&self, other: &dyn Position) -> bool;
 
-    /// The names of the actors that may still crash.
+    /// Returns the names of the actors that may still crash.
     fn mortal(&self) -> Vec<String>;
 
-    /// The state as text.
+    /// Returns the state as text.
     fn snapshot(&self) -> Snapshot;
 }
 
-/// The place of an invariant among the properties.
+/// Returns the index of an invariant among the properties.
 fn place_of(stepper: &dyn Stepper, invariant: &str) -> Option<usize> {
     stepper.claims().iter().position(|it| *it == (Expectation::Always, invariant))
 }
 
-/// A path up to its first state that violates an invariant, if it has one.
+/// Cuts a path at the first state that violates `invariant`. Returns `None` if no state does.
 pub(crate) fn until_violated(
     stepper: Arc<dyn Stepper>,
     path: &str,
@@ -87,9 +87,9 @@ pub(crate) fn until_violated(
     Some(places[..taken].join("/"))
 }
 
-/// The path to the nearest state that violates an invariant, if a short search finds one.
+/// Returns the path to the nearest state that violates an invariant, if a short search finds one.
 pub(crate) fn shortest_violation(stepper: Arc<dyn Stepper>, invariant: &str) -> Option<String> {
-    /// How many states are looked at.
+    /// Maximum number of states to visit.
     const MOST: usize = 200_000;
     let property = place_of(&*stepper, invariant)?;
     let first = stepper.first().into_iter().enumerate();

@@ -1,56 +1,55 @@
-//! Which parts of a graph a fair run can stay in for ever.
+//! The search for fair cycles in a state graph.
 //!
-//! A run that never ends stays, from some step on, in one strongly connected component, and takes
-//! some of its edges again and again. Whether it can do that fairly is decided by two questions of
-//! the component (Emerson & Lei, "Modalities for Model Checking", 1987):
+//! An infinite run eventually stays in one strongly connected component. Two tests decide whether
+//! it can do so fairly (Emerson & Lei, "Modalities for Model Checking", 1987):
 //!
-//! - Is there a deed that is *due* in every state of it, and that no edge of it does or ends? Then
-//!   no run stays there: nor in any smaller part, where it is due in every state, too.
-//! - Is a message sent by an edge of it, and *possible to receive* in every state of it, and
-//!   received by no edge of it? Then a run may still stay in what is left without the edges that
-//!   send it. What is left is taken apart again.
+//! - Is an event *due* in every state of the component, while no inner edge performs or cancels it?
+//!   Then no fair run stays in the component or in any part of it.
+//! - Is a message sent by an inner edge and *deliverable* in every state, while no inner edge
+//!   delivers it? Then a fair run must avoid the edges that send it. They are removed, and the rest
+//!   is split into components again.
 //!
-//! A component that passes is one that a fair run goes round in: it takes every edge of it again
-//! and again. A single state without any edge is asked the same, since a run may end.
+//! If a component passes both tests, the run that takes each of its edges infinitely often is fair.
+//! A single state without edges is tested too, since a run may stop.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// What a step does, as far as fairness goes; deeds are numbered.
+/// An edge label: the aspects of a step that matter for fairness. Events are given by index.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) struct Mark {
-    /// What it does.
+    /// The event that the step performs.
     pub(super) deed: u32,
-    /// Whether that was due in the state before.
+    /// Whether weak fairness applied to the event in the source state.
     pub(super) is_due: bool,
-    /// What is over by it: timers that are cancelled, or armed anew.
+    /// The timeouts that the step cancels or re-arms.
     pub(super) ends: Vec<u32>,
-    /// Which messages it sends, as the deeds that are to receive them.
+    /// The delivery events of the messages that the step sends.
     pub(super) sends: Vec<u32>,
 }
 
-/// A graph whose edges are marked. Of a state, no two edges are of one deed.
+/// A graph with labelled edges. A state has at most one outgoing edge per event.
 #[derive(Default)]
 pub(super) struct Net {
-    /// Where the edges of each state begin; and where the last one's end.
+    /// The offset in `edges` of each state's first edge, followed by the total length.
     pub(super) starts: Vec<usize>,
-    /// Where each leads, and its mark.
+    /// Each edge's target state and index in `marks`.
     pub(super) edges: Vec<(u32, u32)>,
-    /// The marks.
+    /// The distinct edge labels.
     pub(super) marks: Vec<Mark>,
 }
 
-/// States that a fair run can visit again and again, and what no edge of it sends.
+/// A subgraph: a set of states, without the edges that send a message in `lost`.
 #[derive(Clone, Debug)]
 pub(super) struct Part {
-    /// The states, in order.
+    /// State indices, ascending.
     pub(super) states: Vec<u32>,
     lost: BTreeSet<u32>,
 }
 
-/// An edge: from where, which mark, to where.
+/// An edge: source state, label and target state.
 pub(super) type Edge = (u32, u32, u32);
 
-/// What is known of a deed in a part of a graph, or on a cycle.
+/// Statistics on one event within a component or a cycle.
 #[derive(Clone, Copy, Default)]
 struct Tally {
     possible: usize,
@@ -60,27 +59,28 @@ struct Tally {
 }
 
 impl Tally {
-    /// Whether it stays undone though it is due all the time.
+    /// Returns whether the event violates weak fairness: it is always due but never happens.
     fn is_denied(self, states: usize) -> bool {
         self.due == states && !self.done
     }
 
-    /// Whether it is sent again and again and could always be received, and is not.
+    /// Returns whether a message violates channel fairness: it is resent and always deliverable,
+    /// but never delivered.
     fn is_withheld(self, states: usize) -> bool {
         self.sent && self.possible == states && !self.done
     }
 }
 
-/// What becomes of a component.
+/// Whether a fair run can stay in a component.
 enum Judgement {
     Fair,
     Unfair,
-    /// Fair only without the edges that send these.
+    /// A fair run must avoid the edges that send these messages.
     Without(BTreeSet<u32>),
 }
 
 impl Net {
-    /// The edges of a state.
+    /// Returns the target and label of each outgoing edge of a state.
     pub(super) fn edges_of(&self, state: u32) -> &[(u32, u32)] {
         let state = state as usize;
         &self.edges[self.starts[state]..self.starts[state + 1]]
@@ -98,8 +98,8 @@ impl Net {
         lost.is_empty() || !self.mark(mark).sends.iter().any(|sent| lost.contains(sent))
     }
 
-    /// The part with the earliest state in which a fair run can stay while all is `open`, if there
-    /// is any.
+    /// Finds a component of `open` states in which a fair run can stay. Prefers the one with the
+    /// lowest state index.
     pub(super) fn fair_part(&self, open: &[bool]) -> Option<Part> {
         let all = (0..self.len() as u32).filter(|state| open[*state as usize]).collect();
         let mut left = vec![Part { states: all, lost: BTreeSet::new() }];
@@ -125,7 +125,7 @@ impl Net {
         best
     }
 
-    /// Whether a run can stay in a component fairly; `of` says which component each state is in.
+    /// Decides whether a fair run can stay in a component. `of` maps each state to its component.
     fn judge(&self, of: &[u32], states: &[u32], lost: &BTreeSet<u32>) -> Judgement {
         let mut tallies: BTreeMap<u32, Tally> = BTreeMap::new();
         let here = of[states[0] as usize];
@@ -143,7 +143,7 @@ impl Net {
         if withheld.is_empty() { Judgement::Fair } else { Judgement::Without(withheld) }
     }
 
-    /// Counts an edge that is possible, and perhaps taken.
+    /// Adds an enabled edge to the tallies, with its effects if it `is_taken`.
     fn count(&self, tallies: &mut BTreeMap<u32, Tally>, mark: u32, is_taken: bool) {
         let Mark { deed, is_due, ends, sends } = self.mark(mark);
         let tally = tallies.entry(*deed).or_default();
@@ -160,8 +160,8 @@ impl Net {
         }
     }
 
-    /// A fair cycle through the first state of a fair part, as short as can easily be had. It has
-    /// no edges where nothing happens any more.
+    /// Greedily builds a short fair cycle through the first state of a fair component. The cycle is
+    /// empty if a fair run may stop there.
     pub(super) fn cycle(&self, part: &Part) -> Vec<Edge> {
         let start = part.states[0];
         let mut path: Vec<Edge> = Vec::new();
@@ -181,12 +181,12 @@ impl Net {
             };
             match self.way(part, end, serves) {
                 Some(more) if !more.is_empty() => path.extend(more),
-                _ => return cycle, // a fair part has a way
+                _ => return cycle, // unreachable in a fair component
             }
         }
     }
 
-    /// Whether a deed is due in a state, or, if that is not what matters, possible.
+    /// Returns whether event `asked` is enabled in a state and, if `matters` is set, also due.
     fn asks(&self, state: u32, (asked, matters): (u32, bool)) -> bool {
         let asks = |mark: u32| {
             let Mark { deed, is_due, .. } = self.mark(mark);
@@ -195,7 +195,8 @@ impl Net {
         self.edges_of(state).iter().any(|(_, mark)| asks(*mark))
     }
 
-    /// What a cycle leaves undone that it must not, and whether that is because it is due.
+    /// Returns an event that a cycle unfairly omits, with `true` for weak fairness and `false` for
+    /// channel fairness.
     fn unmet(&self, start: u32, cycle: &[Edge]) -> Option<(u32, bool)> {
         let states: BTreeSet<u32> = cycle.iter().map(|(from, ..)| *from).chain([start]).collect();
         let taken: BTreeSet<_> = cycle.iter().map(|(from, mark, _)| (*from, *mark)).collect();
@@ -211,7 +212,7 @@ impl Net {
         unmet.next().map(|(deed, tally)| (*deed, tally.is_denied(states.len())))
     }
 
-    /// The shortest way inside a part to a state, or through an edge, that is wanted.
+    /// Returns the shortest path inside `part` that ends with a `wanted` state or edge.
     fn way(
         &self,
         part: &Part,
@@ -257,10 +258,10 @@ impl Net {
 /// Tarjan's search for strongly connected components ("Depth-first search and linear graph
 /// algorithms", 1972), without recursion.
 struct Search {
-    /// In which order states were found, in this search; 0 for those that were not.
+    /// Each state's discovery number in the current search, or 0 if it is unvisited.
     found: Vec<u32>,
     low: Vec<u32>,
-    /// Which component, or part that is still to be searched, each state is in.
+    /// For each state, the id of its component or of the subgraph being searched.
     of: Vec<u32>,
     next: u32,
 }
@@ -270,7 +271,7 @@ impl Search {
         Search { found: vec![0; states], low: vec![0; states], of: vec![0; states], next: 1 }
     }
 
-    /// The strongly connected components of a part, each in the order of its states.
+    /// Returns the strongly connected components of a subgraph, each sorted by state index.
     fn components(&mut self, net: &Net, part: &Part) -> Vec<Vec<u32>> {
         let here = self.next;
         self.next += 1;
@@ -313,7 +314,7 @@ impl Search {
                 *edge += 1;
                 let to = to as usize;
                 if self.of[to] != here || !net.is_kept(mark, &part.lost) {
-                    continue; // elsewhere, or in a component that is whole
+                    continue; // outside the subgraph, or in a finished component
                 }
                 if self.found[to] == 0 {
                     enter = Some(to as u32);
@@ -335,7 +336,7 @@ impl Search {
         }
     }
 
-    /// A component is whole: everything on the stack down to its root.
+    /// Pops a finished component off the stack, down to its root.
     fn cut(&mut self, stack: &mut Vec<u32>, root: u32) -> Vec<u32> {
         let mut states = Vec::new();
         while let Some(state) = stack.pop() {
@@ -355,7 +356,7 @@ impl Search {
 mod tests {
     use super::*;
 
-    /// A graph of edges: from, to, deed, whether it is due, what it sends.
+    /// Builds a graph from edges: source, target, event, whether it is due, and messages sent.
     fn net(states: u32, edges: &[(u32, u32, u32, bool, &[u32])]) -> Net {
         let mut net = Net::default();
         for state in 0..states {
@@ -379,13 +380,13 @@ mod tests {
 
     #[test]
     fn what_is_due_is_done() {
-        // 0 goes round for ever, unless what leads to 1 is due.
+        // State 0 can loop forever, unless the edge to state 1 is due.
         for is_due in [false, true] {
             let net = net(2, &[(0, 0, 0, true, &[]), (0, 1, 1, is_due, &[])]);
             let stays = stays(&net, &[true, false]);
             assert_eq!(stays, (!is_due).then_some((vec![0], 1)));
         }
-        // It is due now and then only: weak fairness asks nothing.
+        // The exit is due only intermittently, so weak fairness does not force it.
         let edges: [(u32, u32, u32, bool, &[u32]); 3] =
             [(0, 1, 0, true, &[]), (1, 0, 0, true, &[]), (0, 2, 1, true, &[])];
         assert_eq!(stays(&net(3, &edges), &[true, true, false]), Some((vec![0, 1], 2)));
@@ -393,13 +394,13 @@ mod tests {
 
     #[test]
     fn what_is_sent_again_and_again_arrives() {
-        // 0 sends message 1 again and again, by deed 0.
+        // State 0 keeps resending message 1, by event 0.
         let sending = net(2, &[(0, 0, 0, true, &[1]), (0, 1, 1, false, &[])]);
         assert_eq!(stays(&sending, &[true, false]), None);
-        // 0 has sent it once, and does not again.
+        // The message was sent once and is never resent.
         let silent = net(2, &[(0, 0, 0, true, &[]), (0, 1, 1, false, &[])]);
         assert_eq!(stays(&silent, &[true, false]), Some((vec![0], 1)));
-        // It is not sent on every way round: the way that sends nothing is the one to stay on.
+        // Only one of the cycles sends the message, so a fair run can stay on the other.
         let edges: [(u32, u32, u32, bool, &[u32]); 6] = [
             (0, 1, 0, false, &[2]),
             (1, 0, 1, false, &[]),
@@ -419,8 +420,8 @@ mod tests {
         assert_eq!(stays(&net(3, &edges), &[true, true, false]), Some((vec![0, 1], 2)));
     }
 
-    /// Small graphs at random, against a search of all sets of edges: one that holds together, and
-    /// leaves nothing undone, is what a fair run goes round in.
+    /// Compares the search with brute force on small random graphs: a fair cycle is a strongly
+    /// connected set of edges that omits no required event.
     #[test]
     fn all_sets_of_edges_say_the_same() {
         let mut seed = 1_u32;
@@ -491,7 +492,7 @@ mod tests {
 
     #[test]
     fn a_cycle_does_all_that_is_due_on_it() {
-        // Two ways round from 0; what is due is done on the longer one only.
+        // Two cycles pass through state 0, and only the longer one performs the due event.
         let edges: [(u32, u32, u32, bool, &[u32]); 5] = [
             (0, 0, 0, false, &[]),
             (0, 1, 1, true, &[]),

@@ -1,4 +1,4 @@
-//! What came of asking whether all ends, and how it is told.
+//! The results of a liveness check, and their text form.
 
 use super::simulated::ROUNDS;
 use crate::checker::run::{self, Trace, grouped};
@@ -7,74 +7,75 @@ use serde::Serialize;
 use stateright::Expectation;
 use std::fmt::{self, Display, Formatter};
 
-/// What is known of a claim.
+/// The result for one liveness claim.
 #[derive(Clone, Debug, Serialize)]
 pub struct Verdict {
-    /// The claim.
+    /// The claim's name.
     pub claim: &'static str,
-    /// In how many states it asks for something.
+    /// The number of states in which the claim's obligation is open.
     pub open: usize,
-    /// A run on which that never comes.
+    /// A fair run that never meets the obligation, if there is one.
     pub lasso: Option<Lasso>,
 }
 
-/// A run that goes on for ever.
+/// An infinite run: a path followed by a repeating cycle.
 #[derive(Clone, Debug, Serialize)]
 pub struct Lasso {
     /// The steps to where the cycle begins.
     pub stem: Vec<String>,
-    /// The steps of the cycle; none, where nothing happens any more.
+    /// The steps of the cycle. Empty if the run stops.
     pub cycle: Vec<String>,
-    /// The same by the places of its steps, to draw it; [`AGAIN`](crate::picture::AGAIN) stands
-    /// between stem and cycle.
+    /// The run as action indices, for drawing. [`AGAIN`](crate::picture::AGAIN) separates stem and
+    /// cycle.
     pub path: String,
-    /// Why a simulation could not go this way, or did not come back to the same state in each
-    /// round; nothing if it did.
+    /// The reason why a simulation failed to reproduce the cycle, or `None` if it succeeded.
     pub astray: Option<String>,
 }
 
-/// What came of a search.
+/// The result of a liveness check.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
     /// The model's name.
     pub name: String,
-    /// What it consists of.
+    /// A description of the model's actors and bounds.
     pub configuration: String,
-    /// How many states there are.
+    /// The number of states.
     pub states: usize,
-    /// How many steps between them.
+    /// The number of transitions.
     pub edges: usize,
-    /// How long it took.
+    /// The duration of the check.
     pub seconds: f64,
-    /// What is known of each claim.
+    /// The result for each claim.
     pub verdicts: Vec<Verdict>,
 }
 
 /// The graph of a model, for another checker.
 #[derive(Clone, Debug, Serialize)]
 pub struct Exported {
-    /// How many states.
+    /// The number of states.
     pub states: usize,
-    /// Each edge: its two states, and its mark.
+    /// Each edge's source state, target state and index in `marks`.
     pub edges: Vec<(u32, u32, u32)>,
-    /// Each mark: the deed, whether it was due, what it ends, and what it sends.
+    /// The edge labels: the event, whether it was due, the timeouts cancelled, and the messages
+    /// sent.
     pub marks: Vec<(u32, bool, Vec<u32>, Vec<u32>)>,
-    /// Each claim, with the states in which it is open.
+    /// Each claim, with the states in which its obligation is open.
     pub open: Vec<(&'static str, Vec<u32>)>,
 }
 
 impl Report {
-    /// Whether every claim holds.
+    /// Returns whether every claim holds.
     pub fn holds(&self) -> bool {
         self.verdicts.iter().all(|verdict| verdict.lasso.is_none())
     }
 
-    /// What is known of a claim.
+    /// Returns the result for a claim, if the model checks it.
     pub fn verdict(&self, claim: Claim) -> Option<&Verdict> {
         self.verdicts.iter().find(|verdict| verdict.claim == claim.name())
     }
 
-    /// The same as a report of a check, in which the steps of a lasso stand one after the other.
+    /// Converts to the report type of safety checks. A lasso's trace is its stem followed by its
+    /// cycle.
     pub fn as_checked(&self) -> run::Report {
         let verdicts = self.verdicts.iter().map(|verdict| {
             let trace = verdict.lasso.as_ref().map(|lasso| {

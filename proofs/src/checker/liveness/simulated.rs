@@ -1,16 +1,15 @@
-//! A lasso in simulation: the actors go the way to the cycle, and then round and round.
+//! Confirms a lasso by replaying it in the simulator.
 //!
-//! A search finds a lasso among states, in which steps are taken together and remembered. Here the
-//! same actors take each of these steps by themselves, in [virtual time](crate::simulate): handlers
-//! run anew each time, a message arrives if it was sent, and a timer fires if it is set. The run is
-//! [led](Lead): the lasso says what happens next. In each round, those timers fire first that do
-//! nothing but set themselves again. Where nothing else happens any more, they are the round.
+//! The search merges and memoizes steps. Here the same actors execute each step separately, in
+//! [virtual time](crate::simulate): handlers run every time, a message arrives only if it was sent,
+//! and a timer fires only if it is set. The lasso [dictates](Lead) the order of events. Each round
+//! of the cycle first fires the timers that only re-arm themselves; if the cycle is empty, they are
+//! the whole round.
 //!
-//! Each round has to end where it began. The time does not, nor do the moments at which timers end,
-//! and copies of lost messages pile up: no actor reads any of these. So what is compared is what
-//! the model knows of each actor: whether it is up, what it believes, what it has saved, and which
-//! timers it has set. And no actor says anything that was not said before the end of the first
-//! round.
+//! Each round must end in the state in which it began. The time, timer deadlines and copies of lost
+//! messages do change, but no actor reads them. So only the model's view of each actor is compared:
+//! whether it is up, its state, its store and its set timers. No new message may appear after the
+//! first round.
 
 use crate::checker::checked::{ActionIn, Checked};
 use crate::checker::intern::Interned;
@@ -27,16 +26,16 @@ use stateright::Model;
 use stateright::actor::{Envelope, Id};
 use std::hash::Hash;
 
-/// How often the actors go round.
+/// The number of times the simulation repeats the cycle.
 pub(super) const ROUNDS: usize = 100;
 
-/// What a model does in a run of steps: where that ends, and what happens to actors on the way.
+/// The last state of a path, and the simulator events that reproduce the path.
 type Way<A, H> = (CheckedState<A, H>, Vec<Lead<A>>);
 
-/// Lets simulated actors go from one of the first states of a model to a cycle, and round it.
+/// Simulates `stem` from initial state `first`, and then repeats `cycle`.
 ///
 /// # Errors
-/// When they cannot, or are not where they were after a round: a sentence.
+/// Returns the reason if a step is impossible or a round ends in a different state.
 pub(super) fn go_round<A, H>(
     model: &Checked<A, H>,
     instant: fn(&A::Msg) -> bool,
@@ -72,7 +71,7 @@ where
     if said == Some(different(&run)) { Ok(()) } else { Err("each round says more".to_string()) }
 }
 
-/// Takes actions of a model from a state on.
+/// Executes `actions` from `state`, and collects the matching simulator events.
 fn way<A, H>(
     model: &Checked<A, H>,
     instant: fn(&A::Msg) -> bool,
@@ -93,8 +92,8 @@ where
     Some((state, leads))
 }
 
-/// What is to happen in a run that is led, where this happens in a step of a model that leads to
-/// `next`. What comes of it is the simulation's own business.
+/// Converts an event of a model step that ends in `next` to a simulator event. Returns `None` for
+/// consequences, which the simulator computes itself.
 fn lead<A: Internable, H>(told: Told<A>, next: &CheckedState<A, H>) -> Option<Lead<A>> {
     match told {
         Told::Starts(id) => Some(Lead::Starts(id)),
@@ -116,7 +115,7 @@ fn lead<A: Internable, H>(told: Told<A>, next: &CheckedState<A, H>) -> Option<Le
     }
 }
 
-/// The timers that do nothing but set themselves again: to a model they are no steps.
+/// Returns the timeouts that only re-arm their timer, which the model does not count as steps.
 fn idle<A, H>(model: &Checked<A, H>, system: &System<A, H>) -> Vec<Lead<A>>
 where
     A: Prune + Internable,
@@ -131,7 +130,7 @@ where
     idle
 }
 
-/// Whether simulated actors are where a model says that they are.
+/// Checks that each simulated actor matches its state in the model.
 fn compare<A, H>(
     run: &Engine<'_, Simulated<'_, A, H>>,
     system: &System<A, H>,
@@ -158,7 +157,7 @@ where
     Ok(())
 }
 
-/// How many different messages were sent.
+/// Counts the distinct messages sent so far.
 fn different<A, H>(run: &Engine<'_, Simulated<'_, A, H>>) -> usize
 where
     A: Clone + Prune + Internable,
@@ -169,7 +168,7 @@ where
     distinct.len()
 }
 
-/// The actors of a model, to be simulated. Nothing is recorded of them, and nothing claimed.
+/// Adapts a model's actors to the simulator, without history or properties.
 struct Simulated<'a, A: Prune + Internable, H: Recorder<A::Msg>>(&'a Checked<A, H>);
 
 impl<A, H> Model for Simulated<'_, A, H>
@@ -221,7 +220,7 @@ mod tests {
     use chainring_model::Without;
     use chainring_model::kv::Op;
 
-    /// The head takes an update: that is a step, and no way round.
+    /// A step in which the head accepts an update makes progress, so it is rejected as a cycle.
     #[test]
     fn what_gets_on_does_not_come_back() {
         let (model, _) = Setup::new(1, [Client::new([Op::Increment(1)])]).fair(Without(None));

@@ -1,14 +1,14 @@
-//! The search depth first, on any number of threads.
+//! A multi-threaded depth-first search.
 //!
 //! It visits the states that stateright's search visits, and comes to the same verdicts: see
 //! `breadth_first_and_depth_first_and_our_own_graph_agree`. It does less in each state:
 //!
-//! - A thread asks a property only until it has an example or a counterexample of it. Most
+//! - A thread evaluates a property only until it has an example or a counterexample. Most
 //!   *sometimes* properties are reached within the first thousand states.
-//! - It asks an *eventually* property only of runs that have come to an end.
-//! - Each thread has a model of its own, so no thread waits for the steps that a model remembers.
-//!   Threads share the fingerprints of the states that were seen, and hand each other work.
-//! - A new state is made in the memory of one that was visited, or seen before.
+//! - It evaluates an *eventually* property only on runs that have ended.
+//! - Each thread has its own model, so threads do not contend for memoized steps. They share the
+//!   fingerprints of visited states, and hand each other work.
+//! - A new state reuses the allocation of a visited or duplicate one.
 
 use super::seen::{Access, Seen};
 use super::{Explorable, Explored, Options, Progress, Report, Spare, Trace};
@@ -18,17 +18,18 @@ use std::hash::Hash;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// How many states a thread visits before it looks whether to stop, or to share its work.
+/// The number of states that a thread visits before it checks whether to stop or share work.
 const STINT: usize = 256;
 
-/// How to get to a state: the place of an initial state, then the place of each action.
+/// The path to a state: the index of an initial state, then the index of each action.
 type Way = Vec<u32>;
 
-/// States that were seen and not visited yet.
+/// The states that are discovered but not yet expanded.
 struct Stack<State> {
-    /// The last one is next. The way of each is so many places of `way`, and then one of its own.
+    /// The pending states, next one last. Each has its path: the length of a prefix of `way`, and
+    /// one more action index.
     states: Vec<(Box<State>, usize, u32)>,
-    /// The way to the state that was visited last. Depth first, all states follow from one on it.
+    /// The path to the state expanded last. Every pending state is a successor of a state on it.
     way: Way,
 }
 
@@ -41,12 +42,12 @@ impl<State> Stack<State> {
         self.states.is_empty()
     }
 
-    /// Adds a state that follows from the one that is visited, by the action at this place.
+    /// Pushes the successor that action number `place` of the current state leads to.
     fn push(&mut self, state: Box<State>, place: u32) {
         self.states.push((state, self.way.len(), place));
     }
 
-    /// The next state to visit. From now on `way` leads to it.
+    /// Pops the next state to expand, and sets `way` to its path.
     fn pop(&mut self) -> Option<Box<State>> {
         let (state, before, place) = self.states.pop()?;
         self.way.truncate(before);
@@ -54,23 +55,23 @@ impl<State> Stack<State> {
         Some(state)
     }
 
-    /// Takes the older half away.
+    /// Splits off the older half of the pending states, for another thread.
     fn split(&mut self) -> Self {
         let states = self.states.drain(..self.states.len() / 2).collect();
         Stack { states, way: self.way.clone() }
     }
 }
 
-/// What the threads of a search share.
+/// The state shared by the threads of a search.
 struct Search<'a, W: Model> {
     options: &'a Options,
     seen: Seen,
     board: Mutex<Board<W>>,
-    /// Tells that there is work to take, or that the search is over.
+    /// Signals that work is available or that the search is over.
     changed: Condvar,
 }
 
-/// What threads tell each other after each stint.
+/// The shared work queue, counters and discoveries, updated every [`STINT`] states.
 struct Board<W: Model> {
     /// Work that no thread has taken.
     offered: Stack<W::State>,
@@ -90,17 +91,17 @@ struct Searcher<'a, W: Model> {
     open: Vec<Property<W>>,
     stack: Stack<W::State>,
     actions: Vec<W::Action>,
-    /// What follows from the state that is visited, with fingerprints and places of actions.
+    /// The current state's successors, each with its fingerprint and action index.
     successors: Vec<(Box<W::State>, u64, u32)>,
     spare: Spare<W::State>,
-    /// What this thread has counted in this stint.
+    /// The counts not yet added to the shared progress.
     counted: Progress,
 }
 
 /// Visits the states of a model, until all are visited or the options say to stop.
 ///
 /// # Panics
-/// When the model does.
+/// When the model panics.
 pub(crate) fn depth_first<W>(model: &dyn Fn() -> W, options: &Options) -> Report
 where
     W: Explorable<State: Clone + Hash + PartialEq + Send> + Send,
@@ -141,7 +142,7 @@ fn run_threads(jobs: Vec<Job<'_>>, meanwhile: &dyn Fn()) {
 }
 
 impl<W: Model> Search<'_, W> {
-    /// Tells the watcher how far the search is, until the search is over or its time is.
+    /// Reports progress every second, until the search ends or times out.
     fn watch(&self, start: Instant) {
         let _end = End(self);
         let most = self.options.most.unwrap_or(Duration::MAX);
@@ -210,7 +211,8 @@ where
         }
     }
 
-    /// Hands in what was counted, and gives work away or waits for some. Says whether to go on.
+    /// Publishes this thread's counts, then shares work or waits for some. Returns whether to
+    /// continue.
     fn trade(&mut self) -> bool {
         let Search { options, board, changed, .. } = self.search;
         let (mut board, counted) = (lock(board), std::mem::take(&mut self.counted));
@@ -231,7 +233,7 @@ where
         !board.is_over
     }
 
-    /// Takes every step of a state, and asks the open properties of it.
+    /// Generates a state's successors, and evaluates the undecided properties in the state.
     fn visit(&mut self, state: &W::State) {
         let mut actions = std::mem::take(&mut self.actions);
         self.model.actions(state, &mut actions);
@@ -258,7 +260,7 @@ where
         });
     }
 
-    /// Notes a state as a successor, if it is within the model.
+    /// Adds a state to the successors, if it is within the model's boundary.
     fn meet(&mut self, state: Box<W::State>, place: u32) {
         if self.model.within_boundary(&state) {
             let fingerprint = W::fingerprint(&state);
@@ -266,7 +268,7 @@ where
         }
     }
 
-    /// Keeps the successors for a visit that were not seen before.
+    /// Pushes the unseen successors on the stack, and recycles the others.
     fn keep_new(&mut self, seen: Access<'a>) -> Access<'a> {
         let mut seen = seen.for_adding(self.successors.len());
         self.counted.states += self.successors.len();
@@ -301,7 +303,8 @@ fn trace<W: Model<Action: Clone + std::fmt::Debug>>(model: &W, way: &Way) -> Tra
     Trace { steps, path: way.iter().map(u32::to_string).collect::<Vec<_>>().join("/") }
 }
 
-/// No thread panics while it has a lock, and the search ends when one panics elsewhere.
+/// Locks a mutex and ignores poisoning: no thread panics while it holds the lock, and a panic
+/// elsewhere ends the search.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

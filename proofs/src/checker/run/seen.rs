@@ -1,12 +1,12 @@
 //! The states that a search has seen, as fingerprints of 64 bits.
 //!
-//! Most states that a search makes were seen before. A thread finds that out by reading alone, so
-//! processors do not take lines of their caches from each other.
+//! Most generated states are duplicates. Detecting one needs only reads, so cores do not contend
+//! for cache lines.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 
-/// For how many more states a thread reserves slots at a time.
+/// The number of slots that a thread reserves at a time.
 const RESERVED: usize = 1024;
 
 /// A slot without a fingerprint.
@@ -15,8 +15,8 @@ const EMPTY: u64 = 0;
 /// A set of fingerprints that threads share.
 #[derive(Default)]
 pub(super) struct Seen {
-    /// A fingerprint is in the first slot that was empty, from its [`home`] on. The lock is taken
-    /// for writing only to make more slots.
+    /// A hash table with linear probing from each fingerprint's [`home`]. The write lock is taken
+    /// only to grow it.
     slots: RwLock<Vec<AtomicU64>>,
     /// How many slots are filled or reserved. Invariant: those that threads may fill are at most
     /// two thirds of all.
@@ -32,7 +32,7 @@ pub(super) struct Access<'a> {
 }
 
 impl Seen {
-    /// Access for adding at least so many fingerprints.
+    /// Locks the set for reading, and reserves slots for at least `wanted` fingerprints.
     pub(super) fn access(&self, wanted: usize) -> Access<'_> {
         let left = wanted.max(RESERVED);
         let needed = (self.taken.fetch_add(left, Relaxed) + left) * 3 / 2;
@@ -62,7 +62,7 @@ impl Seen {
 }
 
 impl Access<'_> {
-    /// The same, or a new access if this one does not suffice to add so many fingerprints.
+    /// Renews the reservation if it has fewer than `wanted` slots left.
     pub(super) fn for_adding(self, wanted: usize) -> Self {
         if wanted <= self.left {
             return self;
@@ -72,13 +72,13 @@ impl Access<'_> {
         seen.access(wanted)
     }
 
-    /// Brings the slot of a fingerprint into the cache. A processor waits for several slots at once
-    /// if they are asked for one after the other.
+    /// Prefetches a fingerprint's slot. Consecutive calls let the processor overlap the cache
+    /// misses.
     pub(super) fn fetch(&self, fingerprint: u64) {
         std::hint::black_box(self.slots[home(fingerprint, self.slots.len())].load(Relaxed));
     }
 
-    /// Adds a fingerprint, and says whether it is new. Of all threads, one is told so.
+    /// Adds a fingerprint and returns whether it is new. Exactly one thread gets `true`.
     pub(super) fn insert(&mut self, fingerprint: u64) -> bool {
         let fingerprint = fingerprint.max(EMPTY + 1);
         let mut place = home(fingerprint, self.slots.len());
@@ -103,12 +103,12 @@ impl Drop for Access<'_> {
     }
 }
 
-/// The first of so many slots in which a fingerprint may be.
+/// Returns the slot at which probing for a fingerprint starts.
 fn home(fingerprint: u64, slots: usize) -> usize {
     ((u128::from(fingerprint) * slots as u128) >> 64) as usize // less than `slots`
 }
 
-/// The next one.
+/// Returns the next slot to probe, wrapping around.
 fn after(place: usize, slots: usize) -> usize {
     if place + 1 == slots { 0 } else { place + 1 }
 }

@@ -23,19 +23,19 @@ use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::hash::Hasher;
 
-/// The weight of a message that nothing holds up is 2 to this power. A *delay* is subtracted.
+/// Base-2 logarithm of an undelayed message's weight. A *delay* is subtracted from this exponent.
 const FULL: u64 = 48;
 
 /// The delay of the messages of an actor that has stalled.
 const STALLED: u64 = 36;
 
-/// How many messages are under way at the most. Beyond that, some are lost.
+/// Maximum number of messages in flight. Random ones are dropped beyond that.
 const NETWORK: usize = 100;
 
 /// The timers that give up on an operation or on a member.
 const GIVING_UP: [&str; 2] = ["Deadline", "Suspect"];
 
-/// The timers that only repeat a question.
+/// The timers that only resend a request.
 const REPEATING: [&str; 7] = ["Resend", "Retry", "Follow", "Fetch", "Drive", "Learn", "Silence"];
 
 /// A kind of message or timer in a run.
@@ -45,33 +45,34 @@ struct Kind {
     delay: u64,
     has_had_effect: bool,
     has_caused_save: bool,
-    /// Whether it is slow everywhere once it has caused a save.
+    /// Whether this kind of message becomes slow on all links once one has caused a save.
     trickles: bool,
-    /// Whether its sender may stall when it has caused a save.
+    /// Whether a sender may stall after a message of this kind has caused a save.
     stalls: bool,
 }
 
-/// What is drawn for a run. Chances are in a million.
+/// The random parameters of one walk. Probabilities are in parts per million.
 struct Odds {
-    /// Of a hundred links, how many are slow.
+    /// The percentage of links that are slow.
     slow: u64,
-    /// The delay of a slow link, at the most.
+    /// The maximum delay of a slow link.
     spread: u64,
-    /// That a kind trickles, and that it stalls its senders.
+    /// The probabilities of [`Kind::trickles`] and [`Kind::stalls`].
     trickle: u64,
     stall: u64,
-    /// The delay of any timer; what repeating adds; the delay of giving up.
+    /// The base delay of timers, the extra delay of [`REPEATING`] ones, and the delay of
+    /// [`GIVING_UP`] ones.
     timer: u64,
     repeating: u64,
     giving_up: u64,
-    /// What each firing adds to the delay of a timer, until a message makes its actor save.
+    /// The delay added to a timer each time it fires, until a message makes its actor save.
     tiring: u64,
-    /// Whether disks are as slow as links may be, or faster than all.
+    /// Whether syncs can be delayed like messages. Otherwise they are the likeliest moves.
     slow_disks: bool,
-    /// In each move: that other links are slow from then on, and that a process crashes.
+    /// The probabilities per move of choosing new slow links, and of a crash.
     redraw: u64,
     crash: u64,
-    /// That a message which has arrived stays under way, and that one is lost.
+    /// The probabilities that a message is duplicated, and that it is lost.
     duplicate: u64,
     loss: u64,
 }
@@ -80,15 +81,15 @@ struct Odds {
 pub(super) struct Chance {
     dice: Dice,
     odds: Odds,
-    /// Decides which links are slow.
+    /// The hash salt that decides which links are slow.
     salt: u64,
-    /// The first one is for crashes.
+    /// The kinds of message and timer seen so far. Index 0 stands for crashes.
     kinds: Vec<Kind>,
-    /// The actors that have stalled, a bit each.
+    /// A bit set of the stalled actors.
     stalled: u64,
     /// The timers that have fired, once for each time.
     fired: Vec<Link>,
-    /// Of the move that was chosen last.
+    /// The link of the move chosen last.
     chosen: Link,
 }
 
@@ -121,12 +122,12 @@ impl Chance {
         chance
     }
 
-    /// The kinds of the moves that have had an effect.
+    /// Returns the kinds of the moves that had an effect.
     pub fn kinds(self) -> BTreeSet<String> {
         self.kinds.into_iter().filter(|kind| kind.has_had_effect).map(|kind| kind.name).collect()
     }
 
-    /// Chooses a move; nothing where none is possible.
+    /// Chooses a move, or returns `None` if none is enabled.
     pub fn next<A>(&mut self, walked: &Walked<A>, live: &mut Live<A>) -> Option<MoveOf<A>>
     where
         A: Prune + Internable,
@@ -180,8 +181,9 @@ impl Chance {
         Some(Move::Fire(id, timer.clone()))
     }
 
-    /// The chosen move has had an effect, or none. Most messages arrive once. An operator's and a
-    /// failure detector's mostly stay, and so does a `Scan`, which a script sends only once.
+    /// Updates weights and network after a move. A delivered message is usually removed. Those from
+    /// an operator or failure detector usually stay, and so does a `Scan`, which a script sends
+    /// only once.
     pub fn settle<A: Internable>(
         &mut self,
         live: &mut Live<A>,
@@ -210,7 +212,7 @@ impl Chance {
         }
     }
 
-    /// Gives the new messages and timers their links, and loses some of the messages.
+    /// Assigns a [`Link`] to each new message and timer, and drops some messages at random.
     fn admit<A: Internable>(&mut self, live: &mut Live<A>) {
         live.network.retain_mut(|(envelope, link)| {
             link.is_some() || {
@@ -228,13 +230,14 @@ impl Chance {
         }
     }
 
-    /// Ids are below 64, and a protocol has fewer than 256 kinds.
+    /// Builds the [`Link`] of a message or timer. Bytes suffice: ids are below 64, and a protocol
+    /// has fewer than 256 kinds.
     fn link(&mut self, src: Id, dst: Id, value: &dyn Debug) -> Link {
         let kind = self.place_of(kind(value)) as u8;
         Link { src: usize::from(src) as u8, dst: usize::from(dst) as u8, kind }
     }
 
-    /// The place of a kind, which is added if it is new.
+    /// Returns the index of a kind, and adds the kind if it is new.
     fn place_of(&mut self, name: String) -> usize {
         self.kinds.iter().position(|known| known.name == name).unwrap_or_else(|| {
             let delay = match &name.as_str() {
@@ -257,7 +260,7 @@ impl Chance {
         })
     }
 
-    /// The weight of a link, which has this `delay` in any case.
+    /// Returns a link's weight, given its base `delay`.
     fn weight(&self, Link { src, dst, kind }: Link, delay: u64) -> u64 {
         let mut mix = Mix::default();
         mix.write_u64(self.salt ^ u64::from_le_bytes([src, dst, kind, 0, 0, 0, 0, 0]));
@@ -276,7 +279,7 @@ impl Chance {
         self.weight(link, self.kinds[usize::from(link.kind)].delay + self.odds.tiring * fired)
     }
 
-    /// A place, each as likely as its weight; nothing if all are 0.
+    /// Picks an index with probability proportional to its weight, or `None` if all weights are 0.
     fn pick(&mut self, weights: &[u64]) -> Option<usize> {
         let mut left = self.dice.below(weights.iter().sum());
         weights.iter().position(|weight| {

@@ -23,13 +23,13 @@ pub(super) struct Link {
     pub kind: u8,
 }
 
-/// What happens next.
+/// One step of a walk.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Move<Msg, Timer> {
-    /// A message arrives. It stays under way.
+    /// A message is delivered, and stays in the network.
     Deliver(Envelope<Msg>),
     Fire(Id, Timer),
-    /// A disk gets the oldest save that it lacks.
+    /// An actor's disk syncs its oldest unsynced save.
     Sync(Id),
     /// The process of this actor crashes.
     Crash(Id),
@@ -38,7 +38,7 @@ pub(super) enum Move<Msg, Timer> {
 
 pub(super) type MoveOf<A> = Move<<A as Actor>::Msg, <A as Actor>::Timer>;
 
-/// A save that no disk has yet, and the messages that wait for it.
+/// An unsynced save, and the messages that wait for it.
 type Unsynced<A> = (<A as Actor>::Storage, Vec<Envelope<<A as Actor>::Msg>>);
 
 /// A system of actors. All vectors but `network` and `local` are by id.
@@ -47,32 +47,32 @@ pub(crate) struct Live<A: Internable> {
     pub disks: Vec<Option<A::Storage>>,
     pub down: Vec<bool>,
     pub history: History,
-    /// The messages under way, each once. `chance` gives each its link.
+    /// The distinct messages in flight. The module `chance` assigns each its [`Link`].
     pub(super) network: Vec<(Envelope<A::Msg>, Option<Link>)>,
     pub(super) unsynced: Vec<VecDeque<Unsynced<A>>>,
-    /// The timers that are set, likewise.
+    /// Each actor's pending timers, with the [`Link`] that the module `chance` assigns.
     pub(super) timers: Vec<Vec<(A::Timer, Option<Link>)>>,
     pub(super) clock: Clock<A::Timer>,
     /// Whether the last move has changed a disk, the history, or a measured timer.
     pub(super) is_news: bool,
-    /// Whether it has changed a disk or the history.
+    /// Whether the last move changed a disk or the history.
     pub(super) is_progress: bool,
     /// The messages that arrive before the move ends.
     local: Vec<Envelope<A::Msg>>,
 }
 
 impl<A: Internable> Live<A> {
-    /// The messages that are under way.
+    /// Returns the messages in flight.
     pub fn messages(&self) -> impl Iterator<Item = Envelope<&A::Msg>> {
         self.network.iter().map(|(envelope, _)| borrowed(envelope))
     }
 
-    /// What each actor has saved last, whether its disk has that or not.
+    /// Returns each actor's newest save, whether synced or not.
     pub fn newest_stores(&self) -> impl Iterator<Item = Option<&A::Storage>> {
         (0..self.disks.len()).map(|index| self.newest_store(index))
     }
 
-    /// Whether an actor has saved something that its disk lacks.
+    /// Returns whether an actor has unsynced saves.
     pub fn is_ahead_of_disk(&self, id: Id) -> bool {
         !self.unsynced[usize::from(id)].is_empty()
     }
@@ -96,7 +96,7 @@ impl<A: Prune + Internable> Walked<A>
 where
     History: Recorder<A::Msg>,
 {
-    /// The first state of the model.
+    /// Builds the model's initial state.
     pub(super) fn start(&self) -> Live<A> {
         let model = &self.model;
         let ids = || (0..model.actors().len()).map(Id::from);
@@ -118,8 +118,8 @@ where
         live
     }
 
-    /// Takes a move, if it is possible and changes something. Whether a message is under way is
-    /// for the caller to know.
+    /// Executes a move, and returns whether it was enabled and had an effect. The caller must
+    /// ensure that a delivered message is in flight.
     pub(super) fn take(&self, live: &mut Live<A>, next: &MoveOf<A>) -> bool {
         (live.is_news, live.is_progress) = (false, false);
         let is_taken = match next {
@@ -137,7 +137,7 @@ where
         is_taken
     }
 
-    /// Whether the receiver is up, and need not wait for its disk to handle a barrier.
+    /// Returns whether the receiver is up and, for a barrier message, is not waiting for a sync.
     pub(super) fn may_arrive(&self, live: &Live<A>, envelope: &Envelope<A::Msg>) -> bool {
         let index = usize::from(envelope.dst);
         let is_awaited = || live.unsynced[index].iter().any(|(_, waiting)| !waiting.is_empty());
@@ -263,7 +263,7 @@ where
         }
     }
 
-    /// An actor's disk has this from now on.
+    /// Makes a save durable, and records its view changes in the history.
     fn write(&self, live: &mut Live<A>, id: Id, saved: A::Storage) {
         let disk = &mut live.disks[usize::from(id)];
         let mut decisions = live.history.decisions().clone();
@@ -306,7 +306,7 @@ where
     }
 }
 
-/// The next state, if a handler has asked to change it.
+/// Returns the next state, if the handler mutated it.
 fn changed<State: Clone>(state: Cow<'_, State>) -> Option<State> {
     match state {
         Cow::Borrowed(_) => None,

@@ -15,8 +15,8 @@ impl<A: Prune + Internable> Walked<A>
 where
     History: Recorder<A::Msg>,
 {
-    /// The moves as a run of the model, and the state in which that ends. A move that changes
-    /// nothing in the model is no step there.
+    /// Replays moves in the model, and returns the trace and the final state. Skips moves that
+    /// change nothing there.
     pub(super) fn replay(&self, moves: &[MoveOf<A>]) -> (Trace, CheckedState<A, History>) {
         let model = &self.model;
         let mut state = model.init_states().swap_remove(0);
@@ -34,7 +34,7 @@ where
         (trace, state)
     }
 
-    /// Whether the model, too, finds the property of this name violated in a state.
+    /// Returns whether the model also finds `property` violated in a state.
     pub(super) fn confirms(&self, property: &str, state: &CheckedState<A, History>) -> bool {
         let mut properties = self.model.properties.iter();
         properties.any(|it| it.name == property && !(it.condition)(&self.model, state))

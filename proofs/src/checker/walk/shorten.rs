@@ -11,7 +11,7 @@ impl<A: Prune + Internable> Walked<A>
 where
     History: Recorder<A::Msg>,
 {
-    /// Moves that violate the invariant as these do, and of which no single one can be left out.
+    /// Shrinks a failing run until no single move can be removed.
     pub(super) fn shorten(
         &self,
         mut moves: Vec<MoveOf<A>>,
@@ -36,8 +36,8 @@ where
         }
     }
 
-    /// Takes those of the moves that are possible, in a network that loses nothing, until the
-    /// invariant is violated. Nothing if it never is.
+    /// Replays the enabled moves on a lossless network, and returns those up to the invariant's
+    /// violation, or `None` if it holds.
     fn until_violated<'a>(
         &self,
         moves: impl Iterator<Item = &'a MoveOf<A>>,

@@ -1,9 +1,9 @@
-//! A run that is led: what happens next is told, and not drawn.
+//! Scripted simulation: the caller chooses each event.
 //!
-//! Actors, timers, disks and the network are those of every [run](super), and time is virtual, too:
-//! it goes on to the moment at which a message that is told of has arrived, or a timer has ended.
-//! What is not told of does not happen. So other messages are lost, and an actor whose timer ended
-//! long ago has no turn. How much an actor's disk has when it crashes is told with the crash.
+//! Actors, timers, disks and the network work as in a [random run](super). Virtual time advances to
+//! the arrival of the chosen message or the deadline of the chosen timer. Nothing else happens:
+//! other messages are lost, and overdue timers do not fire. A crash event specifies which save
+//! survives.
 
 use super::Engine;
 use crate::simulate::dice::Dice;
@@ -11,30 +11,30 @@ use crate::simulate::scene::{MsgOf, SceneOf, StorageOf, Subject};
 use crate::simulate::weather::{MS, Micros, Weather};
 use stateright::actor::{Actor, Envelope, Id};
 
-/// What happens next in a run that is led.
+/// An event of a scripted simulation.
 pub enum Lead<A: Actor> {
     /// An actor starts.
     Starts(Id),
-    /// A message arrives that was sent; for the first time, or once more.
+    /// A sent message is delivered, possibly not for the first time.
     Arrives(Envelope<A::Msg>),
     /// A timer fires that an actor has set.
     Fires(Id, A::Timer),
-    /// An actor crashes, and this is what its disk has: something that it has saved.
+    /// An actor crashes, and this earlier save survives on its disk.
     Crashes(Id, Option<A::Storage>),
 }
 
 impl<'a, S: Subject> Engine<'a, S> {
-    /// A run that is led, in which no actor has started and these messages are under way.
+    /// Creates a scripted simulation with these messages in flight and no actor started.
     pub fn led(subject: &'a S, under_way: impl IntoIterator<Item = Envelope<MsgOf<S>>>) -> Self {
         let mut engine = Engine::down(subject, Dice::new(0), Weather::fair(), false);
         under_way.into_iter().for_each(|envelope| engine.send(0, 0, envelope));
         engine
     }
 
-    /// Lets this happen next.
+    /// Executes one scripted event.
     ///
     /// # Errors
-    /// When it cannot happen: a sentence.
+    /// When the event is impossible in the current state.
     pub fn follow(&mut self, lead: &Lead<S::Actor>) -> Result<(), String> {
         self.scene.now += MS; // more than a commit takes, so that saves are apart
         match lead {
@@ -69,18 +69,18 @@ impl<'a, S: Subject> Engine<'a, S> {
         Ok(())
     }
 
-    /// Where the run is.
+    /// Returns the current state of the system.
     pub fn scene(&self) -> &SceneOf<S> {
         &self.scene
     }
 
-    /// The timers that an actor has set, in order.
+    /// Returns the timers that an actor has set, in order.
     pub fn timers(&self, id: Id) -> impl Iterator<Item = &<S::Actor as Actor>::Timer> {
         self.seats[usize::from(id)].deadlines.iter().map(|(timer, _)| timer)
     }
 
-    /// When the newest copy of a message arrives, and from which actor: another one may have sent
-    /// the same.
+    /// Returns the arrival time and sender of a message's newest copy. Falls back to an equal
+    /// message from another sender.
     fn arrival(&self, envelope: &Envelope<MsgOf<S>>) -> Option<(Micros, Id)> {
         let sent = self.scene.sent.iter().map(|((at, _), sent)| (*at, &sent.envelope));
         let same = sent.filter(|(_, it)| it.dst == envelope.dst && it.msg == envelope.msg);
@@ -88,7 +88,7 @@ impl<'a, S: Subject> Engine<'a, S> {
         newest.map(|(at, it)| (at, it.src))
     }
 
-    /// Whether the disk of an actor has this, or has yet to get it.
+    /// Returns whether `disk` is an actor's synced store or one of its unsynced saves.
     fn has_saved(&self, index: usize, disk: Option<&StorageOf<S>>) -> bool {
         let mut unsynced = self.seats[index].unsynced.iter();
         self.scene.disks[index].as_ref() == disk || unsynced.any(|(_, saved)| Some(saved) == disk)
