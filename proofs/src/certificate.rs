@@ -1,27 +1,25 @@
 //! Certificates: all states of a model, in a form that is verified without a search.
 //!
-//! A certificate lists the reachable states of a model as a tree. A state is a few bytes: from
-//! which other state it is reached, and by which of that state's actions. To verify it is to walk
-//! this tree through the handlers of the program at hand, and to confirm that
+//! A certificate lists a model's reachable states as a tree. Each state takes a few bytes: its
+//! parent, and the index of the action that leads to it. Verification replays the tree with this
+//! program's handlers, and confirms that
 //!
 //! 1. every record leads to a state, and no two to the same one;
 //! 2. every *always* property holds in every state;
-//! 3. every state in which the model may begin is in the certificate, and so is every state that a
-//!    step leads to from one that is;
+//! 3. the certificate contains every initial state, and every successor of each of its states;
 //! 4. there are as many states as the certificate says, and every *sometimes* property holds in the
 //!    state that is named as its example;
-//! 5. where messages are lost for good, each state is some steps away from one in which all is
-//!    finished, and one of its steps leads to a state that is fewer steps away (*can always
-//!    finish*).
+//! 5. on a lossy network, each state has a stated distance to a finished state, and a successor
+//!    with a smaller one (*can always finish*).
 //!
 //! By 3 no reachable state is missing, whatever program has written the certificate, and how.
 //!
 //! # Why depth first
 //!
-//! The tree is written as a depth-first walk meets it. When such a walk leaves a state for good, it
-//! has been at all states that the state's steps lead to. So the verifier confirms 3 at that
-//! moment, with the way to the culprit at hand, and keeps no more than the states on the way and a
-//! set of fingerprints. A tree in another order is refused.
+//! The tree is written in depth-first order. When the traversal leaves a state for the last time,
+//! it has visited all the state's successors. The verifier checks point 3 at that moment, with the
+//! path at hand for an error message, and keeps only the current path and a set of fingerprints. A
+//! tree in another order is rejected.
 //!
 //! # What is trusted
 //!
@@ -38,22 +36,21 @@
 //!
 //! # What it costs
 //!
-//! To verify is no faster than to search: the same steps are taken, by one thread a model. What it
-//! saves is trust. What saves time is an *audit*. It walks to some states at random, and asks of
-//! each what is asked above, but for the fifth point. It has no set of all states to look for
-//! successors in, so the certificate has *marks*: a table in which each state sets one of 64 bits
-//! for each state that there is. An audit that comes upon a missing state notices that with a
-//! probability of 63/64. But marks are the certificate's own word, and a forger could leave the
-//! marks of a few hidden states: an audit is against mistakes and against other code. (Verifying
-//! looks at the marks, too, so that a certificate of other code fails where the first state
-//! differs. It needs none of them to find a missing one.)
+//! Verification is no faster than a search: it takes the same steps, on one thread per model. It
+//! only requires less trust. An *audit* saves time by checking all points but the fifth on a random
+//! sample of states. It has no set of all states in which to look up successors, so the certificate
+//! includes *marks*: a hash filter with 64 bits per state, in which each state sets one bit. An
+//! audit that meets a missing state detects it with probability 63/64. A forger could set the marks
+//! of hidden states, so an audit protects only against mistakes and changed code. (Full
+//! verification checks the marks too, so that a certificate of different code fails at the first
+//! state that differs. It does not need them to find a missing state.)
 //!
 //! # The file
 //!
-//! A line of JSON ([`Opening`]); then for each model a line of JSON ([`Heading`]), and as many
-//! bytes as that says: of the tree, of the marks, and of the distances of the fifth point. All of
-//! these are numbers of 7 bits a byte. Whatever the bytes are, verifying them takes work and memory
-//! in proportion to their number.
+//! A file starts with a line of JSON ([`Opening`]). Each model then has a line of JSON
+//! ([`Heading`]) and three sections of the lengths given there: the tree, the marks, and the
+//! distances of point 5. All are varints with 7 bits per byte. For any input, verification takes
+//! time and memory proportional to its size.
 
 mod audit;
 mod bytes;
@@ -73,33 +70,32 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Debug, Display, Formatter};
 use std::hash::{BuildHasher, Hash, RandomState};
 
-/// The version of the file's form.
+/// The version of the file format.
 const FORMAT: u32 = 1;
 
 /// The first line of a file.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Opening {
-    /// The version of the file's form.
+    /// The version of the file format.
     pub certificates: u32,
-    /// The version of the program that has written it.
+    /// The version of the program that wrote the file.
     pub chainring: String,
 }
 
-/// What a certificate says of its model.
+/// The header of one model's certificate.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Heading {
     /// The model's name.
     pub model: String,
-    /// What it consists of.
+    /// A description of the model's actors and bounds.
     pub configuration: String,
-    /// How many states it has.
+    /// The number of states.
     pub states: usize,
-    /// Of each *sometimes* property, the number of a state in which it holds; from 0, in the order
-    /// of the tree.
+    /// For each *sometimes* property, the index in tree order of a state that satisfies it.
     pub examples: BTreeMap<String, usize>,
-    /// A record of the tree is the number `up * width + place`.
+    /// The radix of the tree's records: each is encoded as `up * width + place`.
     width: usize,
     /// How many bytes of tree, marks and distances follow.
     bytes: [usize; 3],
@@ -108,81 +104,79 @@ pub struct Heading {
 /// A model's certificate.
 #[derive(Clone, Debug)]
 pub struct Certificate {
-    /// What it says.
+    /// The model's name, state count and examples.
     pub heading: Heading,
     tree: Vec<u8>,
     marks: Vec<u8>,
     distances: Vec<u8>,
 }
 
-/// How a state is reached.
+/// A tree node: how to get from the previous state in tree order to this one.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 struct Record {
-    /// How many states the walk leaves before it takes the next step.
+    /// The number of levels to backtrack first.
     up: usize,
-    /// The step's place among the actions of the state that the walk is at then. Of a state in
-    /// which the model may begin, its place among those.
+    /// The index of the action to take then or, for an initial state, its index among those.
     place: usize,
 }
 
-/// What was confirmed of a certificate.
+/// The summary of a successful verification.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Confirmed {
-    /// In how many states.
+    /// The number of states checked.
     pub states: usize,
-    /// How many properties hold always.
+    /// The number of `always` properties confirmed.
     pub always: usize,
-    /// How many hold sometimes.
+    /// The number of `sometimes` properties confirmed.
     pub sometimes: usize,
 }
 
 /// Which part of a certificate an audit looks at.
 #[derive(Clone, Copy, Debug)]
 pub struct Sample {
-    /// How many states of a million.
+    /// The fraction of states to check, in parts per million.
     pub in_a_million: u64,
-    /// Chance begins with it: the same seed means the same states.
+    /// The random seed that selects the states.
     pub seed: u64,
 }
 
-/// Where a certificate is wrong.
+/// An error found in a certificate.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Fault {
-    /// The number of the state that the walk had come to.
+    /// The index of the state at which verification failed.
     pub state: usize,
-    /// The way to the state that is meant, as the Explorer takes it; nothing where no state is.
+    /// The Explorer path to the offending state, if the error concerns one.
     pub path: Option<String>,
-    /// What is wrong.
+    /// A description of the error.
     pub what: String,
 }
 
-/// In which states all is finished, of a model of which it is claimed that it can always finish.
+/// The test for finished states, if the model claims that it can always reach one.
 type Finished<'a, W> = Option<&'a dyn Fn(&W, &<W as Model>::State) -> bool>;
 
 impl Certificate {
-    /// Walks through all states of a model. Whether its properties hold is not asked; if they do
-    /// not, the certificate cannot be verified.
+    /// Builds a certificate by visiting all states of a model. Properties are not checked here; a
+    /// violation makes verification fail.
     ///
     /// # Errors
-    /// Where a model is asked about its runs, rather than about its states.
+    /// When the model checks liveness, which is a property of runs.
     pub fn of(entry: &Entry) -> Result<Certificate, String> {
         is_possible(entry)?;
         let model = entry.erased(None.into(), entry.reductions());
         Ok(write::write(&model, finished(entry), (entry.name, entry.configuration())))
     }
 
-    /// Confirms all that is claimed, or, in an audit, some of it; of the protocol as it is, or
-    /// without a mechanism.
+    /// Verifies the whole certificate, or audits a `sample` of it. `lacks` selects a mutant.
     ///
     /// # Errors
-    /// At the first thing that is not as the certificate says.
+    /// Returns the first mismatch between the certificate and the model.
     pub fn verify(
         &self,
         lacks: Option<Mechanism>,
         sample: Option<Sample>,
     ) -> Result<Confirmed, Fault> {
         let Heading { model, configuration, .. } = &self.heading;
-        // What one mutant lacks is not in a handler: its model takes other steps.
+        // One mutant changes the order of commands instead of a handler, so it needs its own entry.
         let mutant = lacks.map(|lacks| mutants::of(lacks).entry);
         let entry = mutant.filter(|it| it.name == *model).or_else(|| catalogue::find(model));
         let entry = entry.ok_or_else(|| Fault::new("this program has no such model"))?;
@@ -198,13 +192,13 @@ impl Certificate {
         }
     }
 
-    /// How each state is reached, in order.
+    /// Decodes the tree's records, in order.
     fn records(&self) -> impl Iterator<Item = Record> {
         let width = self.heading.width.max(1);
         Numbers(&self.tree).map(move |number| Record { up: number / width, place: number % width })
     }
 
-    /// The certificate as a file has it.
+    /// Encodes the certificate for a file.
     pub fn to_bytes(&self) -> Vec<u8> {
         let sections = [&self.tree, &self.marks, &self.distances];
         let heading = Heading { bytes: sections.map(Vec::len), ..self.heading.clone() };
@@ -214,10 +208,10 @@ impl Certificate {
     }
 }
 
-/// Whether there can be a certificate of a model.
+/// Checks that a model can have a certificate.
 ///
 /// # Errors
-/// Where a model is asked about its runs, rather than about its states.
+/// When the model checks liveness, which is a property of runs.
 pub fn is_possible(entry: &Entry) -> Result<(), String> {
     match entry.steps {
         Steps::Fair => {
@@ -227,16 +221,16 @@ pub fn is_possible(entry: &Entry) -> Result<(), String> {
     }
 }
 
-/// The first line of a file that this program writes.
+/// Returns the first line of a certificate file.
 pub fn opening() -> Vec<u8> {
     let chainring = env!("CARGO_PKG_VERSION").to_string();
     bytes::to_line(&Opening { certificates: FORMAT, chainring })
 }
 
-/// Reads a file.
+/// Parses a certificate file.
 ///
 /// # Errors
-/// A sentence, where it is no file of certificates, or not of a form that this program reads.
+/// When the file is damaged, has no certificate header, or has an unsupported format.
 pub fn read(mut file: &[u8]) -> Result<(Opening, Vec<Certificate>), String> {
     let opening: Opening = line(&mut file).ok_or("it does not begin as certificates do")?;
     if opening.certificates != FORMAT {
@@ -266,12 +260,12 @@ pub fn read(mut file: &[u8]) -> Result<(Opening, Vec<Certificate>), String> {
 }
 
 impl Fault {
-    /// Something is wrong with a certificate, and with no state of it.
+    /// Creates an error that concerns no particular state.
     pub fn new(what: impl Into<String>) -> Self {
         Fault { state: 0, path: None, what: what.into() }
     }
 
-    /// Something is wrong where these steps lead.
+    /// Creates an error for the state at the end of a path of action indices.
     fn at<W>(model: &W, state: usize, places: &[usize], what: &str) -> Self
     where
         W: Model<Action: Debug>,
@@ -305,8 +299,7 @@ fn finished(entry: &Entry) -> Finished<'static, Erased> {
     (entry.steps == Steps::Graph).then_some(&Erased::is_finished)
 }
 
-/// Where the steps of a state lead, by their places among its actions; without a state, where the
-/// model begins.
+/// Returns a state's successors by action index, or the initial states if `from` is `None`.
 fn steps<W: Model>(model: &W, from: Option<&W::State>) -> Vec<Option<W::State>> {
     let Some(from) = from else { return model.init_states().into_iter().map(Some).collect() };
     let mut actions = Vec::new();
@@ -314,7 +307,7 @@ fn steps<W: Model>(model: &W, from: Option<&W::State>) -> Vec<Option<W::State>> 
     actions.into_iter().map(|action| model.next_state(from, action)).collect()
 }
 
-/// Where one of these steps leads.
+/// Returns one successor by action index, or an initial state if `from` is `None`.
 fn step<W: Model>(model: &W, from: Option<&W::State>, place: usize) -> Option<W::State> {
     let Some(from) = from else { return model.init_states().into_iter().nth(place) };
     let mut actions = Vec::new();
@@ -322,10 +315,10 @@ fn step<W: Model>(model: &W, from: Option<&W::State>, place: usize) -> Option<W:
     model.next_state(from, actions.into_iter().nth(place)?)
 }
 
-/// What tells states apart.
+/// A 128-bit hash of a state.
 type Fingerprint = [u64; 2];
 
-/// Makes fingerprints, others in each run.
+/// Computes fingerprints, with fresh random keys in each run.
 #[derive(Default)]
 struct Fingerprints([RandomState; 2]);
 

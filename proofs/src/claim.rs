@@ -1,14 +1,13 @@
-//! What is claimed, by name.
+//! The names and descriptions of the checked properties.
 //!
-//! A claim has one name: in code it is a variant, in the output of `chainring check`, in the README
-//! and in `docs/` it is [`Claim::name`]. What a claim says of one protocol, and where that is from,
-//! stands in the file of that protocol's `invariants` which makes a property of it.
+//! A claim is a variant in code, and appears as [`Claim::name`] in `chainring check`, the README
+//! and `docs/`. Each protocol's `invariants` module defines the property and cites its source.
 
 use stateright::{Model, Property};
 use std::fmt::{self, Display, Formatter};
 
-/// The property that a message leaves only when its sender's disk has all that was saved before it,
-/// unless the proofs list it as an exception. It has no [`Claim`], because that enum is closed.
+/// The property that a message is sent only after its sender's earlier saves are synced, unless the
+/// proofs list it as an exception. It has no [`Claim`], because that enum is closed.
 pub(crate) const PERSIST_THEN_SEND: &str = "persist, then send";
 
 /// Names of the properties of chains that execute batches. They have no [`Claim`] either.
@@ -19,7 +18,7 @@ pub(crate) mod of_batches {
     pub const ONE_MOMENT: &str = "a whole learner holds one moment";
     pub const SMALL_CHANGES: &str = "a change is no larger than its entry";
 
-    /// Each of them, with what it says.
+    /// Each batch property's name and description.
     pub(super) const ALL: [(&str, &str); 5] = [
         (
             SERIALIZABLE,
@@ -38,7 +37,7 @@ pub(crate) mod of_batches {
     ];
 }
 
-/// What the property of this name says, if it is a [`Claim`] or is claimed of batches.
+/// Returns the description of a [`Claim`] or batch property, by name.
 pub fn sentence(property: &str) -> Option<&'static str> {
     let of_batches = of_batches::ALL.iter().find(|(name, _)| *name == property);
     Claim::named(property).map(Claim::sentence).or(of_batches.map(|(_, sentence)| *sentence))
@@ -46,30 +45,30 @@ pub fn sentence(property: &str) -> Option<&'static str> {
 
 macro_rules! claims {
     ($($variant:ident = $name:literal, $sentence:literal;)+) => {
-        /// Something that is claimed of every run of a protocol.
+        /// A property claimed for every run of a protocol.
         #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
         pub enum Claim {
             $(#[doc = $sentence] $variant,)+
         }
 
         impl Claim {
-            /// Every claim: first those of several protocols, then the chain's, the ring's, the
-            /// members', the disks', the front doors', and those that ask for an end.
+            /// All claims: the shared ones, then those of the chain, ring, failure detector,
+            /// rollback detector and client connections, and finally liveness.
             pub const ALL: &[Claim] = &[$(Claim::$variant,)+];
 
-            /// What it is called, wherever it is named.
+            /// Returns the claim's name in output and documentation.
             pub const fn name(self) -> &'static str {
                 match self {
                     $(Claim::$variant => $name,)+
                 }
             }
 
-            /// The one of this name.
+            /// Finds a claim by name.
             pub fn named(name: &str) -> Option<Claim> {
                 Claim::ALL.iter().copied().find(|claim| claim.name() == name)
             }
 
-            /// What it says, in a sentence.
+            /// Returns a one-sentence description of the claim.
             pub const fn sentence(self) -> &'static str {
                 match self {
                     $(Claim::$variant => $sentence,)+
@@ -189,23 +188,23 @@ claims! {
 }
 
 impl Claim {
-    /// The claim of this name.
+    /// Finds a claim by name.
     pub fn of(name: &str) -> Option<Claim> {
         Claim::ALL.iter().copied().find(|claim| claim.name() == name)
     }
 
-    /// This, as a property that holds in every state.
+    /// Builds a property with this claim's name that must hold in every state.
     pub fn always<W: Model>(self, holds: fn(&W, &W::State) -> bool) -> Property<W> {
         Property::always(self.name(), holds)
     }
 
-    /// This, as a property of which a state without further steps is asked.
+    /// Builds a property with this claim's name that must hold by the end of every finite run.
     pub fn eventually<W: Model>(self, holds: fn(&W, &W::State) -> bool) -> Property<W> {
         Property::eventually(self.name(), holds)
     }
 }
 
-/// These properties, but for what is not claimed of a model.
+/// Removes the properties for `claims` from a list.
 pub fn without<W: Model>(mut properties: Vec<Property<W>>, claims: &[Claim]) -> Vec<Property<W>> {
     properties.retain(|property| !claims.iter().any(|claim| claim.name() == property.name));
     properties

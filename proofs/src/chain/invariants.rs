@@ -1,45 +1,45 @@
-//! What is claimed of the protocols: one property, one file, one source.
+//! The chain's safety properties. Each has its own file, which cites its source.
 //!
-//! | property | says | beside it, *sometimes* |
+//! | property | meaning | related reachability check |
 //! |---|---|---|
-//! | [`linearizable`] | what clients saw, some order of the operations explains | every operation ended; a read found a value |
-//! | [`update_propagation`] | in one term, neighbours have the same history, as far as both were told | a successor lags behind |
+//! | [`linearizable`] | some order of the operations explains all replies | every operation ended; a read found a value |
+//! | [`update_propagation`] | within a term, neighbours agree on the entries that both received | a successor lags behind |
 //! | [`in_process_requests`] | what a successor has committed is in its predecessor's table or log, without gaps | an update is on its way at two links at once |
-//! | [`vouched`] | what is said to be durable is on every disk that it is said of | two links are busy |
+//! | [`vouched`] | entries reported as durable are on every disk that the report covers | two links are busy |
 //! | [`stable`] | what a predecessor has committed is in its successor's table or log | a predecessor's stable store lags behind |
-//! | [`agreement`] | two members that have committed as much hold the same | all members hold the same, and something |
-//! | [`retained`] | what a learner lacks of its tail's committed entries is in the tail's log | a tail commits while it teaches |
+//! | [`agreement`] | members with the same commit index have the same data | all members have the same non-empty data |
+//! | [`retained`] | the tail retains the committed entries that its learner lacks | a tail commits during a state transfer |
 //! | [`handover`] | a tail hands over to a learner that has every row | a tail lags its learner |
 //! | [`held`] | every acknowledged update is in table or log of every member | an update is acknowledged |
-//! | [`copies`] | every acknowledged update is on as many disks of members as copies are to be kept | a member was left out, and another one stays for want of copies |
+//! | [`copies`] | every acknowledged update is on the required number of disks | one member is removed, and another is kept to preserve the copies |
 //! | [`at_most_once`] | no operation is twice in a history | a duplicate was refused or answered |
 //! | [`incarnations_grow`] | a gateway's starts are numbered upwards | a start gave up an operation |
-//! | [`refused`] | what a client was told did not happen never does | an update was denied |
+//! | [`refused`] | a refused operation never takes effect | an update was denied |
 //! | [`bounded`] | no log outgrows its window | a window is full |
 //! | [`one_view`] | an epoch has one view | a view change, of head, middle and tail |
-//! | [`passable`] | a coordinator votes only for what a majority of them would vote for, as to copies | |
+//! | [`passable`] | a coordinator votes only for views that keep enough copies for a majority | |
 //! | [`leases_end`] | a member that has a lease is in every decided view from its own on | a vote is against a lease |
-//! | [`nothing_given_up`] | where most coordinators hear the only member, no word begins the chain anew | a vote waits |
+//! | [`nothing_given_up`] | no re-bootstrap while a majority of coordinators reach the only member | a vote waits |
 //! | [`epochs_advance`] | no actor goes back to an older view | |
-//! | [`durable`] | what a live actor believes is what it has saved | an actor has recovered and served |
+//! | [`durable`] | a running actor's memory matches its newest save | an actor has recovered and served |
 //! | strictly serializable | of batches: [`linearizable`], with both keys as one object and a run's commands in the order sent | a read sees what a batch wrote |
 //! | executed on its prefix | each entry of a log is what the machine gives for the rows before it | a batch is executed behind an uncommitted entry |
 //! | committed entries are told in order | a listener hears of committed entries only, by ascending index | a listener is told of two entries |
-//! | a whole learner holds one moment | a learner that counts as whole has the rows of its `committed` | a learner has a mix of moments; it is whole again |
+//! | a whole learner holds one moment | a complete learner's rows match its commit index | a learner's rows are inconsistent; they become consistent again |
 //! | a change is no larger than its entry | a learner gets no more values for a batch than that has written | a change leaves a row to a later entry |
 //! | persist, then send | only the messages that `persist_then_send.rs` lists leave before a sync | |
 //! | [`finish`] | a state in which nothing can happen has every script finished (no dead end) | |
 //!
-//! Where it is said of members, it is those of the newest decided view, whichever view each of them
-//! is in. Invariants look at what is *saved*, so they hold of actors that are down too; that the
-//! living believe the same is [`durable`].
+//! "Members" are those of the newest decided view, whichever view each has installed. Invariants
+//! read *saved* state, so they also cover actors that are down; [`durable`] checks that memory
+//! agrees with it.
 //!
-//! Where the network loses messages for good, there is always something left to happen: sending
-//! again. Such models are checked by [`graph`](crate::checker::graph) for *can always finish*: from
-//! every state there is a way to one in which every script is finished.
+//! On a lossy network a retransmission is always possible, so no state is a dead end. Such models
+//! are checked by [`graph`](crate::checker::graph) for *can always finish*: from every state there
+//! is a way to one in which every script is finished.
 //!
-//! Both of these find traps. That what is begun ends on every endless run is asked elsewhere: see
-//! [`liveness`](crate::checker::liveness).
+//! Both checks find traps. [`liveness`](crate::checker::liveness) checks that work finishes on
+//! every fair infinite run.
 
 mod agreement;
 mod at_most_once;
@@ -100,8 +100,8 @@ pub use vouched::vouched;
 use crate::chain::world::World;
 use stateright::Property;
 
-/// The safety properties of a chain, and no dead end. Where coordinators grant leases, models claim
-/// [`leases_end`], too; and where most of them hear what is said to be lost, [`nothing_given_up`].
+/// Returns the chain's safety properties, and *no dead end*. Models with coordinators add
+/// [`leases_end`], and those that wrongly declare a member lost add [`nothing_given_up`].
 pub fn of_chain<W: World>() -> Vec<Property<W>> {
     vec![
         linearizable(),

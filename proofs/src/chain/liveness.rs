@@ -1,16 +1,17 @@
-//! What ends in a chain, where the world is fair: see [`liveness`](crate::checker::liveness).
+//! The chain's liveness claims and fairness assumptions: see
+//! [`liveness`](crate::checker::liveness).
 //!
 //! | claim | open while |
 //! |---|---|
-//! | every operation ends | a script has not heard of all that it has to do |
-//! | every learner becomes a member | a replica that is up is in no chain, and would be |
+//! | every operation ends | a client has an unfinished operation |
+//! | every learner becomes a member | a running replica is outside the chain |
 //! | every suspicion is refuted or decided | a coordinator suspects a member of the view that it follows |
 //! | every view is known | a member of the newest view that is up, or a gateway, follows an older |
 //! | every older copy is found out | a member that started with an older disk still runs |
 //!
-//! What these models bound, beside crashes:
+//! Besides crashes, these models bound:
 //!
-//! - *suspicions* of live members, by the number of views; of members that are down, by nothing;
+//! - *false suspicions*, by the number of views. Suspicions of crashed members are not bounded;
 //! - *heartbeats of members*, which are numbered. Where announcements are certain, one heartbeat of
 //!   each start is enough. Where they [may be lost](Absent::announcements), there are a few
 //!   heartbeats, each of which may be lost with its answer, and a last one. The last one is sent
@@ -40,7 +41,7 @@ use std::sync::Arc;
 type State = CheckedState<ProofActor, History>;
 
 impl Setup {
-    /// The model in which it is asked whether all ends, and what is asked.
+    /// Builds the liveness model, with its fairness assumptions and claims.
     pub fn fair(&self, mechanisms: Without) -> (ChainModel, Fair<ProofActor, History>) {
         let mut model = self.model(mechanisms, Pruning::Senders);
         if self.coordinators > 0 {
@@ -49,7 +50,7 @@ impl Setup {
             model = model.measured(measured);
         }
         if self.absent.announcements {
-            // Other than elsewhere a heartbeat may be lost; a grant is swift still.
+            // Unlike in other models, heartbeats may be lost. Grants still arrive immediately.
             model = model.local(|envelope| {
                 let is_a_grant = matches!(envelope.msg, Msg::Views(coordinator::Msg::Lease(_)));
                 is_a_grant
@@ -93,7 +94,7 @@ impl Setup {
         (model, fair)
     }
 
-    /// Whether an action belongs to the model; see the [module](self).
+    /// Returns whether an action is within the bounds that the [module](self) lists.
     fn is_fair_step(
         &self,
         system: &System,
@@ -113,7 +114,7 @@ impl Setup {
                     let is_numbered =
                         state.view.chain.contains(id) || state.view.learner() == Some(*id);
                     let is_settled = || newest(system).is_some_and(|view| !self.is_restless(&view));
-                    // The last one is for when nothing is suspected wrongly any more.
+                    // The last heartbeat is reserved until no false suspicion can follow.
                     let (n, last) = (state.lease.n, self.heartbeats);
                     !is_numbered || n < last || n == last && is_settled()
                 }
@@ -155,7 +156,7 @@ impl Setup {
         self.crashes > 0 && are_mortal
     }
 
-    /// Whether there may still be a false suspicion, after this view.
+    /// Returns whether the bounds allow a false suspicion in this view.
     fn is_restless(&self, view: &View) -> bool {
         view.epoch < FIRST_EPOCH + self.views
     }
@@ -164,7 +165,7 @@ impl Setup {
         self.decoded().may_suspect(usize::from(id))
     }
 
-    /// Whether something happens at last if it stays possible.
+    /// Returns whether weak fairness applies to an event.
     fn is_due(&self, system: &System, deed: &DeedOf<ProofActor>) -> bool {
         use coordinator::{Msg::Heartbeat, Msg::Install, Timer::Suspect};
         match deed {
@@ -173,7 +174,7 @@ impl Setup {
             Deed::Fires(_, Timer::Views(Suspect(member))) => system.crashed[usize::from(*member)],
             Deed::Fires(..) => true,
             Deed::Recovers(id) => !self.absent.crashed || usize::from(*id) >= self.all_replicas(),
-            // The first probe and its answer stand for those before later heartbeats.
+            // The first rollback probe and its reply represent the retries before later heartbeats.
             Deed::Arrives(_) if self.decoded().faulty_disk.is_some() => true,
             // The last heartbeat stands for all that would come after it, and so arrives again and
             // again.
@@ -186,7 +187,7 @@ impl Setup {
         }
     }
 
-    /// Whether a replica that is up is in no chain.
+    /// Returns whether a running replica is outside the newest chain.
     fn is_one_out(&self, system: &System) -> bool {
         let Some(newest) = newest(system) else { return false };
         let mut replicas = (0..self.all_replicas()).map(Id::from);
@@ -194,7 +195,7 @@ impl Setup {
     }
 }
 
-/// Whether a coordinator suspects a member of the view that it follows.
+/// Returns whether a coordinator suspects a member of the view that it follows.
 fn is_suspecting(system: &System) -> bool {
     system.actor_states.iter().any(|state| match &**state {
         ChainState::Coordinator(state) => {
@@ -204,7 +205,7 @@ fn is_suspecting(system: &System) -> bool {
     })
 }
 
-/// Whether an actor that is up, and that the newest view concerns, follows an older one.
+/// Returns whether a running gateway, member or learner has not installed the newest view.
 fn is_one_behind(system: &System) -> bool {
     let Some(newest) = newest(system) else { return false };
     let concerns = |id: Id| newest.chain.contains(&id) || newest.learner() == Some(id);
@@ -223,12 +224,12 @@ fn put(value: &str) -> Op {
     Op::Put(value.into())
 }
 
-/// The models in which it is asked whether all ends.
+/// Returns the chain's liveness models.
 pub fn models() -> Vec<Entry<Setup>> {
     [of_sound_chains(), of_outages()].concat()
 }
 
-/// A member that cannot be removed is down, or one has an older disk.
+/// Returns the models in which an irremovable member is down, or a disk was rolled back.
 fn of_outages() -> Vec<Entry<Setup>> {
     let absent = Absent { announcements: false, crashed: true };
     let two = Setup { absent, ..Setup::new(2, [Client::new([Op::Increment(1)])]) };

@@ -1,4 +1,4 @@
-//! The model of a chain: what checks a configuration.
+//! Builds the model for a chain configuration.
 
 use super::invariants::{leases_end, may_leave_early, nothing_given_up, of_chain};
 use super::reductions::{Senders, equivalent_senders, is_in_order, is_unseen, measured};
@@ -17,7 +17,7 @@ use chainring_model::{Mechanism, Mechanisms, Without};
 use stateright::actor::{ActorModelAction, Id};
 
 impl Setup {
-    /// The model that checks this.
+    /// Builds the model for this configuration, with its properties.
     pub fn model(&self, mechanisms: Without, pruning: Pruning) -> ChainModel {
         let mut model =
             Checked::new(self.history()).crashes(self.crashes, self.mortal()).pruning(pruning);
@@ -91,7 +91,7 @@ impl Setup {
             model = model.property(nothing_given_up());
         }
         let reached = self.reached.iter().map(|reached| reached.property());
-        // Where disks are lost for good, a chain may be, too, and copies are.
+        // Losing disks destroys copies, and may leave the chain stuck for good.
         let resting = [Claim::NoDeadEnd, Claim::Copies];
         let not_claimed = match (self.disks_lost, self.ends_early) {
             (true, _) => &resting[..],
@@ -105,8 +105,7 @@ impl Setup {
         reached.fold(model.persisting_before_sending(may_leave_early), Checked::property)
     }
 
-    /// Whether a run may end here: every script has done what it had to do, and a chain that
-    /// is to grow has grown.
+    /// Returns whether all clients have finished and, if the chain must grow, it has grown.
     pub fn is_finished<W: World>(&self, world: &W, state: &W::State) -> bool {
         let members = members(W::system(state));
         let mut joiners = (self.replicas..self.all_replicas()).map(Id::from);
@@ -117,20 +116,20 @@ impl Setup {
         finished(world, state) && (!self.grows || joiners.any(is_known))
     }
 
-    /// Explores this, of the protocol as it is, or without a mechanism.
+    /// Checks this configuration. `lacks` selects a mutant.
     pub fn check(&self, lacks: Option<Mechanism>, pruning: Pruning, options: &Options) -> Report {
         run(|| self.model(Without(lacks), pruning), options)
     }
 }
 
-/// Whether a disk has another view than before. Without that a step does nothing to views.
+/// Whether a save changed the decided or installed view. Other steps need no recording.
 static MOVES: Remembered<Saves<ProofStore>, bool> = Remembered::new(|saves| {
     let [before, after] = saves.map(|store| store.map(Interned::get));
     before.and_then(decided) != after.and_then(decided)
         || before.and_then(installed) != after.and_then(installed)
 });
 
-/// What a step does to views.
+/// Records a step's view changes in the history.
 fn witness<Msg>(
     before: &System,
     _: Option<&ActorModelAction<Msg, Timer, ()>>,
@@ -153,7 +152,7 @@ fn witness<Msg>(
     (decisions != *after.history.decisions()).then(|| after.history.decided(decisions))
 }
 
-/// The same, and what it does to the listeners of replicas.
+/// Records a step's view changes, and resets the commit listeners of crashed replicas.
 fn witness_with_listener<Msg>(
     before: &System,
     action: Option<&ActorModelAction<Msg, Timer, ()>>,
@@ -165,7 +164,7 @@ fn witness_with_listener<Msg>(
     })
 }
 
-/// Notes what a change of one disk does to views.
+/// Records the view changes between an old and a new store.
 pub(super) fn note_views(decisions: &mut Decisions, before: &ProofStore, after: &ProofStore) {
     match (decided(before), decided(after), installed(before), installed(after)) {
         (Some(before), Some(after), ..) => {

@@ -1,13 +1,12 @@
-//! A moment of a real run, from which a model goes on: what could still go wrong?
+//! Model checking from a snapshot of a real cluster's trace.
 //!
-//! What the actors of a traced cluster believed and had saved at that moment, what was under way
-//! between them, and which timers were set, is the first state of a model. Ids are those of a
-//! [`Setup`], for clusters are numbered alike. From there on every order of messages and timers is
-//! explored, with so many more crashes and view changes, and one operation of each gateway's client
-//! on the key that was written last.
+//! The initial state has the traced actors' states, stores, timers and in-flight messages. Clusters
+//! number their actors as a [`Setup`] does. The search explores every order of messages and timers,
+//! with a bounded number of further crashes and view changes. Each gateway's client runs one
+//! operation on the key written last.
 //!
-//! The model executes none of the real clients' batches. One that is in a log goes on from there,
-//! as a write that may take effect at any time; any other is as good as lost.
+//! The model executes none of the real clients' batches. A logged batch counts as a write that may
+//! take effect at any time; any other counts as lost.
 
 use super::reductions::measured;
 use super::setup::{Client, Mortal, Setup};
@@ -32,10 +31,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Range};
 use std::time::Duration;
 
-/// A moment of a run.
+/// A snapshot of a traced cluster at one instant.
 #[derive(Clone, Debug, Default)]
 pub struct Moment {
-    /// What each actor believes, or believed when its node was killed.
+    /// Each actor's state, or its last state if its node was killed.
     states: BTreeMap<Id, ChainState<ProofStore>>,
     /// The actors whose nodes do not run.
     down: BTreeSet<Id>,
@@ -45,16 +44,16 @@ pub struct Moment {
     under_way: Vec<Envelope<Msg>>,
 }
 
-/// What may still happen.
+/// The bounds of a search from a snapshot.
 #[derive(Clone, Copy, Debug)]
 pub struct Future {
     /// How many replicas crash, and come back.
     pub crashes: u8,
-    /// How many view changes there are, because of members that are suspected.
+    /// The number of view changes that suspicions may cause.
     pub views: u64,
     /// How many copies the chain keeps.
     pub copies: usize,
-    /// For how long it is explored.
+    /// The time limit of the search.
     pub most: Duration,
 }
 
@@ -62,10 +61,10 @@ pub struct Future {
 const MOST_ROWS: usize = 10_000;
 
 impl Moment {
-    /// An actor believes this, or did when it still ran.
+    /// Adds an actor's state to the snapshot. If it no longer `runs`, this is its last state.
     ///
     /// # Errors
-    /// When it holds too much to be explored: a sentence.
+    /// When the actor's store has too many rows to explore.
     pub fn believes<S: Store<Key, Row>>(
         &mut self,
         id: Id,
@@ -79,21 +78,21 @@ impl Moment {
         Ok(())
     }
 
-    /// An actor's timer is set, after those that were named before.
+    /// Adds a pending timer. Call this in the order in which the timers were set.
     pub fn set(&mut self, id: Id, timer: Timer, lasts: Range<Duration>) {
         self.timers.push((id, timer, lasts));
     }
 
-    /// A message is under way.
+    /// Adds a message in flight.
     pub fn send(&mut self, src: Id, dst: Id, msg: Msg) {
         self.under_way.push(Envelope { src, dst, msg });
     }
 
-    /// Explores what may still happen, of the protocol as it is or without a mechanism; and shows
-    /// what falls, if anything does.
+    /// Searches from the snapshot, and draws a counterexample if there is one. `lacks` selects a
+    /// mutant.
     ///
     /// # Errors
-    /// When there is nothing to go on from: a sentence.
+    /// When the snapshot does not contain every actor of a cluster with one chain.
     pub fn explore(
         &self,
         lacks: Option<Mechanism>,
@@ -104,7 +103,7 @@ impl Moment {
         let system = self.system(&setup, Without(lacks))?;
         let model = || {
             let model = setup.model(Without(lacks), Pruning::On).begun(system.clone());
-            // A process that slept then had not counted yet that its lease was over.
+            // A paused process may not have noticed yet that its lease expired.
             model.not_claiming(Claim::LeasesEnd)
         };
         // One thread finds the shortest run.
@@ -132,7 +131,7 @@ impl Moment {
         )
     }
 
-    /// The chain, and a client at each gateway: the first one writes, the others read.
+    /// Builds the configuration, with a client at each gateway: the first writes, the others read.
     fn setup(&self, future: Future) -> Result<Setup, String> {
         let count = |wanted: fn(&ChainState<ProofStore>) -> bool| {
             self.states.values().filter(|state| wanted(state)).count()
@@ -148,7 +147,7 @@ impl Moment {
             ChainState::Gateway(GatewayState { lanes, .. }) => lanes.last_key_value(),
             _ => None,
         });
-        // Lanes that real clients have used are left alone.
+        // Skip the request slots that real clients have used.
         let used = lanes.map(|(lane, _)| *lane as usize + 1).max().unwrap_or(0);
         let clients = (0..gateways).map(|number| {
             let op = if number == 0 { Op::Put(Value::from("new")) } else { Op::Get };
@@ -166,7 +165,7 @@ impl Moment {
         Ok(setup)
     }
 
-    /// The key that was written last; `x` if none was.
+    /// Returns the key written last, or `x` if there is none.
     fn newest_key(&self) -> kv::Key {
         let rows = self.states.values().filter_map(|state| match state {
             ChainState::Replica(state) => Some(state.store.iter()),
@@ -180,7 +179,7 @@ impl Moment {
         written.max().map_or_else(|| kv::Key::from("x"), |(_, key)| key)
     }
 
-    /// The first state.
+    /// Builds the model's initial state.
     fn system(&self, setup: &Setup, mechanisms: Without) -> Result<System, String> {
         let actors = setup.actors(mechanisms);
         let mut history = History::default();
@@ -189,7 +188,7 @@ impl Moment {
             let known = self.states.get(&Id::from(id));
             let state = match (actor, known) {
                 (ProofActor::Script(script), _) => {
-                    // It waits in its last lane, and calls when it hears that its gateway is open.
+                    // The client waits in its last slot, and starts on its gateway's `Opened`.
                     let mut state = ScriptState { incarnation: 0, lanes: Vec::new() };
                     state.lanes.resize_with(script.lanes.len(), Default::default);
                     state.lanes.last_mut().into_iter().for_each(|lane| lane.waiting = true);
@@ -243,8 +242,8 @@ impl Moment {
         Ok(system)
     }
 
-    /// The same history, in which what logged batches write at the newest key has begun, and
-    /// never ends.
+    /// Adds the logged batches' writes to the newest key to a history, as operations that never
+    /// return.
     fn with_logged_batches(&self, mut history: History) -> History {
         let replicas = self.states.values().filter_map(|state| {
             let ChainState::Replica(state) = state else { return None };
@@ -263,7 +262,7 @@ impl Moment {
         history
     }
 
-    /// What the chain holds: the replica that has committed most.
+    /// Returns the keys and values of the replica with the highest commit index.
     fn values(&self) -> Vec<(kv::Key, Value)> {
         let replicas = self.states.values().filter_map(|state| match state {
             ChainState::Replica(state) => Some(state),
@@ -281,7 +280,7 @@ impl Moment {
     }
 }
 
-/// What an actor in this state has saved.
+/// Returns the store within an actor's state.
 fn store(state: &ChainState<ProofStore>) -> Option<ProofStore> {
     match state {
         ChainState::Replica(state) => Some(state.store.clone()),
@@ -291,7 +290,7 @@ fn store(state: &ChainState<ProofStore>) -> Option<ProofStore> {
     }
 }
 
-/// The same state over a store of proofs.
+/// Converts an actor's state to use the checker's in-memory store.
 fn translated<S: Store<Key, Row>>(state: &ChainState<S>) -> Result<ChainState<ProofStore>, String> {
     Ok(match state.clone() {
         ChainState::Stopped => ChainState::Stopped,
@@ -366,7 +365,7 @@ fn translated<S: Store<Key, Row>>(state: &ChainState<S>) -> Result<ChainState<Pr
     })
 }
 
-/// The rows of a store.
+/// Copies a store's rows into memory, or fails if there are too many.
 fn copied<S: Store<Key, Row>>(store: &S) -> Result<ProofStore, String> {
     let rows = store.scan(Bound::Unbounded, Bound::Unbounded, MOST_ROWS + 1);
     if rows.len() > MOST_ROWS {

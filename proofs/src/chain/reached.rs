@@ -1,4 +1,4 @@
-//! What must be reachable, so that no property holds because nothing happened.
+//! Reachability checks, which show that the invariants do not hold vacuously.
 
 use crate::chain::world::FIRST_EPOCH;
 use crate::chain::world::{
@@ -12,7 +12,7 @@ use stateright::Property;
 use stateright::actor::Id;
 use std::rc::Rc;
 
-/// Things that happen in some run of a model.
+/// A situation that some run of a model must reach.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Reached {
     /// Every script finished, and every outcome is known.
@@ -25,7 +25,7 @@ pub enum Reached {
     TwoLinksBusy,
     /// A member's stable store lags behind its successor's.
     StableLags,
-    /// All members hold the same data, and some.
+    /// All members hold the same non-empty data.
     AllAgree,
     /// An update is acknowledged.
     Acknowledged,
@@ -33,17 +33,17 @@ pub enum Reached {
     DuplicateAnswered,
     /// A replica forwarded a read of a dirty key.
     DirtyForwarded,
-    /// A replica forwarded a listing of a stretch with a dirty key.
+    /// A replica forwarded a listing of a key range with an uncommitted write.
     ListingForwarded,
     /// A listing showed a key.
     Listed,
     /// An actor crashed, everything is up again, and every script finished.
     RecoveredAndServed,
-    /// A gateway's start gave up an operation that its last one had under way.
+    /// A gateway restarted and abandoned an operation that was in flight.
     GivenUp,
     /// A gateway followed a redirect, and every script finished.
     Redirected,
-    /// A log holds as much as its replica's window may.
+    /// A replica's log has reached its window size.
     WindowFull,
     /// An operation's outcome is unknown to its client, and yet it took effect.
     UnknownTookEffect,
@@ -61,7 +61,7 @@ pub enum Reached {
     InstalledBusy,
     /// A coordinator waits for a grant to end before it votes.
     VoteWaits,
-    /// The grant that a coordinator waits for, before it votes, is one that it has forgotten.
+    /// A restarted coordinator delays its vote for a lease that it granted before the crash.
     ForgottenGrantAwaited,
     /// A coordinator has voted for a view without a replica that has a lease.
     VoteAgainstLease,
@@ -69,33 +69,33 @@ pub enum Reached {
     VotesDiffer,
     /// A learner became the tail, and every script finished.
     Appended,
-    /// A member that was removed is one again, and every script finished.
+    /// A removed member has rejoined, and every script finished.
     Returned,
     /// A learner was dropped, and every script finished.
     LearnerDropped,
-    /// A tail that has handed over has entries that its learner has committed, and it has not.
+    /// After a handover, the learner has committed further than the old tail.
     HandedOver,
-    /// A learner lacks what its tail has committed while teaching.
+    /// A learner lacks entries that its tail committed during the state transfer.
     LearnerLags,
-    /// A tail lets a learner go on where it was.
+    /// A tail lets a returning learner resume from its old data.
     GoesOn,
-    /// A tail lets a learner begin anew.
+    /// A tail makes a returning learner resync from scratch.
     BeginsAnew,
-    /// A learner knows a key to be deleted that its scan has not come to.
+    /// A learner has a tombstone for a key that its scan has not reached.
     Buried,
-    /// A tail sends its learner what several entries touched in one message.
+    /// A tail sends its learner the changes of several entries in one message.
     ChangesTogether,
     /// An update was denied, since it was never sent.
     Denied,
-    /// A member is suspected, and stays, for too few would be left without it.
+    /// A suspected member is kept, because removing it would leave too few copies.
     KeptForCopies,
-    /// The chain was begun anew, and every script finished.
+    /// The chain was re-bootstrapped, and every script finished.
     BegunAnew,
-    /// All that were given up are members again, and every script finished.
+    /// All force-removed members have rejoined, and every script finished.
     LostReturned,
 }
 
-/// The view that the model begins with.
+/// Returns the view that the model begins with.
 fn first_view<W: World>(world: &W) -> Option<View> {
     world.actors().iter().find_map(|actor| match actor {
         ChainActor::Gateway(gateway) => Some(gateway.view().clone()),
@@ -103,12 +103,12 @@ fn first_view<W: World>(world: &W) -> Option<View> {
     })
 }
 
-/// Whether an actor is in the newest decided view.
+/// Returns whether an actor is in the newest decided view.
 fn is_member(system: &impl Sight, id: Id) -> bool {
     newest(system).is_some_and(|newest| newest.chain.contains(&id))
 }
 
-/// Whether every script finished after the member at the place that `which` picks was removed.
+/// Returns whether every script finished and an initial member that matches `which` was removed.
 fn lost<W: World>(world: &W, state: &W::State, which: fn(&View, Id) -> bool) -> bool {
     finished(world, state)
         && first_view(world).is_some_and(|first| {
@@ -118,7 +118,7 @@ fn lost<W: World>(world: &W, state: &W::State, which: fn(&View, Id) -> bool) -> 
 }
 
 impl Reached {
-    /// What it is called, wherever it is named.
+    /// Returns the property's name in output and documentation.
     pub fn name(self) -> &'static str {
         match self {
             Reached::AllReturned => "every operation returned",
@@ -163,7 +163,7 @@ impl Reached {
         }
     }
 
-    /// This, as a property.
+    /// Builds the `sometimes` property for this situation.
     pub fn property<W: World>(self) -> Property<W> {
         let holds: fn(&W, &W::State) -> bool = match self {
             Reached::AllReturned => all_returned,
@@ -210,49 +210,41 @@ impl Reached {
     }
 }
 
-/// [`Reached::AllReturned`].
 fn all_returned<W: World>(world: &W, state: &W::State) -> bool {
     finished(world, state) && W::system(state).history().unknown().is_empty()
 }
 
-/// [`Reached::ReadFound`].
 fn read_found<W: World>(_: &W, state: &W::State) -> bool {
     messages(W::system(state)).any(|envelope| {
         matches!(envelope.msg, Msg::Reply(Reply { outcome: Outcome::Value(_), .. }))
     })
 }
 
-/// [`Reached::SuccessorLags`].
 fn successor_lags<W: World>(_: &W, state: &W::State) -> bool {
     chain(W::system(state)).windows(2).any(|pair| pair[1].last() < pair[0].last())
 }
 
-/// [`Reached::TwoLinksBusy`].
 fn two_links_busy<W: World>(_: &W, state: &W::State) -> bool {
     let chain = chain(W::system(state));
     let busy = chain.windows(2).filter(|pair| pair[1].last() < pair[0].last());
     busy.count() >= 2
 }
 
-/// [`Reached::StableLags`].
 fn stable_lags<W: World>(_: &W, state: &W::State) -> bool {
     let chain = chain(W::system(state));
     chain.windows(2).any(|pair| pair[0].committed < pair[1].committed)
 }
 
-/// [`Reached::AllAgree`].
 fn all_agree<W: World>(_: &W, state: &W::State) -> bool {
     let chain = chain(W::system(state));
     chain.windows(2).all(|pair| pair[0].data == pair[1].data)
         && chain.first().is_some_and(|head| !head.data.is_empty())
 }
 
-/// [`Reached::Acknowledged`].
 fn acknowledged<W: World>(_: &W, state: &W::State) -> bool {
     !W::system(state).history().acknowledged().is_empty()
 }
 
-/// [`Reached::DuplicateAnswered`].
 fn duplicate_answered<W: World>(_: &W, state: &W::State) -> bool {
     let system = W::system(state);
     let heads: Vec<_> = (members(system).iter())
@@ -268,7 +260,6 @@ fn duplicate_answered<W: World>(_: &W, state: &W::State) -> bool {
     })
 }
 
-/// [`Reached::DirtyForwarded`].
 fn dirty_forwarded<W: World>(_: &W, state: &W::State) -> bool {
     messages(W::system(state)).any(|envelope| match envelope.msg {
         Msg::Request(Request { id, .. }) => id.gateway != envelope.src,
@@ -276,13 +267,11 @@ fn dirty_forwarded<W: World>(_: &W, state: &W::State) -> bool {
     })
 }
 
-/// [`Reached::ListingForwarded`].
 fn listing_forwarded<W: World>(_: &W, state: &W::State) -> bool {
     let mut messages = messages(W::system(state));
     messages.any(|envelope| matches!(envelope.msg, Msg::ScanFor(_)))
 }
 
-/// [`Reached::Listed`].
 fn listed<W: World>(_: &W, state: &W::State) -> bool {
     messages(W::system(state)).any(|envelope| match envelope.msg {
         Msg::Scanned(Scanned { keys, total, .. }) => !keys.is_empty() || *total > 0,
@@ -290,17 +279,14 @@ fn listed<W: World>(_: &W, state: &W::State) -> bool {
     })
 }
 
-/// [`Reached::RecoveredAndServed`].
 fn recovered_and_served<W: World>(world: &W, state: &W::State) -> bool {
     W::crashes(state) > 0 && !W::system(state).is_anyone_down() && finished(world, state)
 }
 
-/// [`Reached::GivenUp`].
 fn given_up<W: World>(_: &W, state: &W::State) -> bool {
     W::crashes(state) > 0 && !W::system(state).history().unknown().is_empty()
 }
 
-/// [`Reached::Redirected`].
 fn redirected<W: World>(world: &W, state: &W::State) -> bool {
     let actors = world.actors().iter().zip(W::system(state).states());
     let mut gateways = actors.filter_map(|(actor, state)| match (actor, state) {
@@ -312,7 +298,6 @@ fn redirected<W: World>(world: &W, state: &W::State) -> bool {
     finished(world, state) && gateways.any(|(first, now)| now > first)
 }
 
-/// [`Reached::WindowFull`].
 fn window_full<W: World>(world: &W, state: &W::State) -> bool {
     members(W::system(state)).iter().any(|member| match &world.actors()[usize::from(member.id)] {
         ChainActor::Replica(replica) => member.log.len() == replica.window_bound(),
@@ -320,7 +305,6 @@ fn window_full<W: World>(world: &W, state: &W::State) -> bool {
     })
 }
 
-/// [`Reached::UnknownTookEffect`].
 fn unknown_took_effect<W: World>(_: &W, state: &W::State) -> bool {
     let system = W::system(state);
     let unknown = system.history().unknown();
@@ -328,23 +312,19 @@ fn unknown_took_effect<W: World>(_: &W, state: &W::State) -> bool {
     unknown.iter().any(|id| members.iter().any(|member| member.is_newest(id)))
 }
 
-/// [`Reached::HeadLost`].
 fn head_lost<W: World>(world: &W, state: &W::State) -> bool {
     lost(world, state, |first, member| first.head() == Some(member))
 }
 
-/// [`Reached::MiddleLost`].
 fn middle_lost<W: World>(world: &W, state: &W::State) -> bool {
     let inner = |first: &View, member| first.head() != Some(member) && first.tail() != Some(member);
     lost(world, state, inner)
 }
 
-/// [`Reached::TailLost`].
 fn tail_lost<W: World>(world: &W, state: &W::State) -> bool {
     lost(world, state, |first, member| first.tail() == Some(member))
 }
 
-/// [`Reached::RemovedUnaware`].
 fn removed_unaware<W: World>(world: &W, state: &W::State) -> bool {
     let system = W::system(state);
     let unaware = |member: &Rc<Member>| {
@@ -353,19 +333,16 @@ fn removed_unaware<W: World>(world: &W, state: &W::State) -> bool {
     finished(world, state) && members(system).iter().any(unaware)
 }
 
-/// [`Reached::LeaseLapsed`].
 fn lease_lapsed<W: World>(_: &W, state: &W::State) -> bool {
     replicas(W::system(state)).any(|(_, replica)| replica.lease.counted().next().is_none())
 }
 
-/// [`Reached::InstalledBusy`].
 fn installed_busy<W: World>(_: &W, state: &W::State) -> bool {
     let members = members(W::system(state));
     let mut busy = members.iter().filter(|member| !member.log.is_empty());
     busy.any(|member| member.view.epoch > FIRST_EPOCH)
 }
 
-/// [`Reached::Appended`].
 fn appended<W: World>(world: &W, state: &W::State) -> bool {
     let system = W::system(state);
     let tail = newest(system).and_then(|newest| newest.tail());
@@ -376,7 +353,6 @@ fn appended<W: World>(world: &W, state: &W::State) -> bool {
         && members(system).iter().any(|member| Some(member.id) == tail && knows(member))
 }
 
-/// [`Reached::Returned`].
 fn returned<W: World>(world: &W, state: &W::State) -> bool {
     let newest = newest(W::system(state));
     finished(world, state)
@@ -385,7 +361,6 @@ fn returned<W: World>(world: &W, state: &W::State) -> bool {
         })
 }
 
-/// [`Reached::LearnerDropped`].
 fn learner_dropped<W: World>(world: &W, state: &W::State) -> bool {
     let newest = newest(W::system(state));
     let learned = |member: &Rc<Member>| member.transfer.is_some() && member.learns().is_none();
@@ -394,7 +369,6 @@ fn learner_dropped<W: World>(world: &W, state: &W::State) -> bool {
         && members(W::system(state)).iter().any(learned)
 }
 
-/// [`Reached::HandedOver`].
 fn handed_over<W: World>(_: &W, state: &W::State) -> bool {
     let teachings = teachings(W::system(state));
     teachings
@@ -402,47 +376,39 @@ fn handed_over<W: World>(_: &W, state: &W::State) -> bool {
         .any(|(tail, learner)| tail.has_handed_over() && tail.committed < learner.committed)
 }
 
-/// [`Reached::LearnerLags`].
 fn learner_lags<W: World>(_: &W, state: &W::State) -> bool {
     let teachings = teachings(W::system(state));
     teachings.iter().any(|(tail, _)| !tail.retained.is_empty())
 }
 
-/// [`Reached::GoesOn`].
 fn goes_on<W: World>(_: &W, state: &W::State) -> bool {
     let mut messages = messages(W::system(state));
     messages.any(|it| matches!(it.msg, Msg::Resumed(Resumed { goes_on: true, .. })))
 }
 
-/// [`Reached::BeginsAnew`].
 fn begins_anew<W: World>(_: &W, state: &W::State) -> bool {
     let mut messages = messages(W::system(state));
     messages.any(|it| matches!(it.msg, Msg::Resumed(Resumed { goes_on: false, .. })))
 }
 
-/// [`Reached::Buried`].
 fn buried<W: World>(_: &W, state: &W::State) -> bool {
     members(W::system(state)).iter().any(|member| !member.tombstones.is_empty())
 }
 
-/// [`Reached::ChangesTogether`].
 fn changes_together<W: World>(_: &W, state: &W::State) -> bool {
     let mut messages = messages(W::system(state));
     messages.any(|it| matches!(it.msg, Msg::Changes(Changes { changes, .. }) if changes.len() > 1))
 }
 
-/// [`Reached::Denied`].
 fn denied<W: World>(_: &W, state: &W::State) -> bool {
     !W::system(state).history().denied().is_empty()
 }
 
-/// [`Reached::BegunAnew`].
 fn begun_anew<W: World>(world: &W, state: &W::State) -> bool {
     let newest = newest(W::system(state));
     finished(world, state) && newest.is_some_and(|view| view.is_begun_anew())
 }
 
-/// [`Reached::LostReturned`].
 fn lost_returned<W: World>(world: &W, state: &W::State) -> bool {
     let newest = newest(W::system(state));
     finished(world, state)
@@ -451,7 +417,6 @@ fn lost_returned<W: World>(world: &W, state: &W::State) -> bool {
         })
 }
 
-/// [`Reached::KeptForCopies`].
 fn kept_for_copies<W: World>(world: &W, state: &W::State) -> bool {
     let mut states = W::system(state).states();
     let is_smaller =
@@ -467,7 +432,6 @@ fn kept_for_copies<W: World>(world: &W, state: &W::State) -> bool {
     })
 }
 
-/// [`Reached::VoteWaits`].
 fn vote_waits<W: World>(_: &W, state: &W::State) -> bool {
     coordinators(W::system(state)).any(|(_, coordinator)| {
         let proposal = coordinator.proposal.as_ref();
@@ -476,7 +440,7 @@ fn vote_waits<W: World>(_: &W, state: &W::State) -> bool {
 }
 
 /// [`Reached::ForgottenGrantAwaited`]: the replica still counts the grant, and the coordinator has
-/// not heard the replica since its own start.
+/// received nothing from the replica since its own restart.
 fn forgotten_grant_awaited<W: World>(_: &W, state: &W::State) -> bool {
     let system = W::system(state);
     coordinators(system).any(|(id, coordinator)| {
@@ -492,7 +456,6 @@ fn forgotten_grant_awaited<W: World>(_: &W, state: &W::State) -> bool {
     })
 }
 
-/// [`Reached::VoteAgainstLease`].
 fn vote_against_lease<W: World>(_: &W, state: &W::State) -> bool {
     let system = W::system(state);
     replicas(system).filter(|(_, replica)| replica.lease.is_live()).any(|(member, _)| {
@@ -501,7 +464,6 @@ fn vote_against_lease<W: World>(_: &W, state: &W::State) -> bool {
     })
 }
 
-/// [`Reached::VotesDiffer`].
 fn votes_differ<W: World>(_: &W, state: &W::State) -> bool {
     let system = W::system(state);
     let votes = || coordinators(system).filter_map(|(_, it)| it.accepted.as_ref());

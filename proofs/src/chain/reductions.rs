@@ -1,8 +1,7 @@
-//! What a model of a chain need not tell apart, beside what each actor calls obsolete; and its
-//! scope, which bounds it.
+//! The chain's state-space reductions and bounds, in addition to dropping obsolete messages.
 //!
-//! [`reduce`](crate::checker::reduce) has the arguments and the tests, a section for each:
-//! *equivalent senders*, *local messages* and *word of the disks*.
+//! [`reduce`](crate::checker::reduce) justifies them, in the sections *Equivalent senders*, *Local
+//! messages* and *Sync notices*.
 
 use super::setup::Setup;
 use super::world::FIRST_EPOCH;
@@ -17,7 +16,7 @@ use chainring_model::chain::{ChainActor, ChainState, Msg, Report, Timer, View};
 use chainring_model::coordinator::{self, Msg::Install};
 use stateright::actor::{ActorModelAction, Envelope, Id};
 
-/// The actors of a chain whose messages may be the same to a receiver.
+/// The groups of chain actors that can be interchangeable as senders.
 #[derive(Clone, Copy)]
 pub struct Senders {
     coordinators: Interned<Vec<Id>>,
@@ -25,7 +24,7 @@ pub struct Senders {
 }
 
 impl Senders {
-    /// Those of these actors.
+    /// Computes the groups for a list of actors.
     pub fn among(actors: &[ProofActor]) -> Self {
         let ids = |wanted: fn(&ProofActor) -> bool| {
             let ids = actors.iter().enumerate().filter(|(_, actor)| wanted(actor));
@@ -38,8 +37,8 @@ impl Senders {
     }
 }
 
-/// The actors from which a message is the same to its receiver, if it might be from others than its
-/// sender: any coordinator that tells of a view; any actor with a request, an answer or a redirect.
+/// Returns the interchangeable senders of a message: all coordinators for a view announcement, and
+/// all actors for a request, reply or redirect.
 pub fn equivalent_senders(senders: Senders, msg: &Msg) -> Option<Interned<Vec<Id>>> {
     match msg {
         Msg::Views(Install { .. }) => Some(senders.coordinators),
@@ -48,16 +47,17 @@ pub fn equivalent_senders(senders: Senders, msg: &Msg) -> Option<Interned<Vec<Id
     }
 }
 
-/// Whether no actor can tell when a replica hears this. True for a `Durable` to a replica with a
-/// successor: the replica only passes it on, and the network may delay that message, too.
+/// Returns whether no actor can observe when a message is delivered. True for a `Durable` to a
+/// replica with a successor: the replica only passes it on, and the network may delay that message,
+/// too.
 pub fn is_unseen(state: &ChainState<ProofStore>, envelope: &EnvelopeOf<ProofActor>) -> bool {
     let Msg::Durable(Durable { term, .. }) = &*envelope.msg else { return false };
     let ChainState::Replica(state) = state else { return false };
     *term == state.progress.term && state.view.successor(envelope.dst).is_some()
 }
 
-/// Whether an action is taken now, and not later. A `Durable` that arrives before its `Update` does
-/// nothing until the `Update` arrives, so it is delivered afterwards.
+/// Returns `false` for an action that can be postponed. A `Durable` that arrives before its
+/// `Update` does nothing until the `Update` arrives, so it is delivered afterwards.
 pub fn is_in_order(system: &System, action: &ActionOf<ProofActor>) -> bool {
     let ActorModelAction::Deliver { src, dst, msg } = action else { return true };
     let Msg::Durable(Durable { term, index }) = &**msg else { return true };
@@ -66,8 +66,8 @@ pub fn is_in_order(system: &System, action: &ActionOf<ProofActor>) -> bool {
 }
 
 impl Setup {
-    /// Which messages arrive at once: those inside a process; and heartbeats and grants, where they
-    /// are swift, and otherwise still of those that the first coordinator does not suspect.
+    /// Returns whether a message is delivered immediately. In-process messages are, and so are
+    /// heartbeats and grants, except those of possible suspects when leases are slow.
     pub(super) fn is_local(&self, Envelope { src, dst, msg }: Envelope<&Msg>) -> bool {
         use coordinator::Msg::{Heartbeat, Lease};
         let is_slow =
@@ -80,19 +80,19 @@ impl Setup {
         }
     }
 
-    /// Which timers fire. What is left out, and why nothing is lost by that:
+    /// Returns whether an action is within the model. The following are excluded:
     ///
-    /// - suspicions beyond the number of view changes, heartbeats beyond theirs, ballots beyond
-    ///   those that a crash or impatience makes necessary, and reports beside an operator's word
-    ///   that [most coordinators contradict](Self::is_contradicted): these bound the model;
-    /// - in the last view, the handover of a tail in doubt that `min-copies` keeps: writes then
-    ///   wait for one more view, so this belongs to the bound, too;
-    /// - suspicions of all: a coordinator that hears no member waits for one to be heard;
-    /// - suspicions and ballots of a coordinator whose own proposal is under way, unless it is
-    ///   impatient: they would not change the proposal, and can come after it;
-    /// - gateways do not ask for views, for no announcement is lost for good;
-    /// - a lease lapses, and a grant ends, when an actor waits for that: earlier it would change
-    ///   nothing but what a read delayed until then would show, too.
+    /// - suspicions and heartbeats beyond their limits, ballots beyond those that a crash or an
+    ///   impatient proposer needs, and other reports while [a re-bootstrap is
+    ///   disputed](Self::is_contradicted). These are the model's bounds;
+    /// - in the last view, a handover by a tail that `min-copies` keeps and that does not know its
+    ///   commit index. Writes would then need one more view, so this is a bound too;
+    /// - suspecting every member, since the coordinator would only wait for one to respond;
+    /// - suspicions and ballots while a coordinator's own proposal is pending, unless it is
+    ///   impatient. They would not change the proposal, and can follow it;
+    /// - gateways polling for views, since no announcement is lost permanently;
+    /// - the expiry of a lease or grant that no actor waits for. It would have the same effect as
+    ///   delaying a read.
     pub(super) fn is_in_scope(
         &self,
         system: &System,
@@ -104,7 +104,8 @@ impl Setup {
         let state = |id: Id| &*system.actor_states[usize::from(id)];
         let (id, timer) = match action {
             ActorModelAction::Timeout(id, timer) => (id, timer),
-            // There is no second announcement of a view in a model whose heartbeats are counted.
+            // With bounded heartbeats a view is never announced again, so the announcement must not
+            // be lost.
             ActorModelAction::Drop(envelope) => {
                 return !matches!(
                     Interned::get(envelope.msg),
@@ -169,24 +170,24 @@ impl Setup {
         }
     }
 
-    /// Whether another view may follow this one.
+    /// Returns whether the bounds allow another view after this one.
     fn is_open(&self, view: &View) -> bool {
         view.epoch < FIRST_EPOCH + self.views + self.skipped(view)
     }
 
-    /// Whether a coordinator may suspect a member, or begin a ballot, as far as views and its own
-    /// proposal go.
+    /// Returns whether the view limit and a coordinator's pending proposal allow it another
+    /// suspicion or ballot.
     fn may_begin(&self, state: &CouncilState) -> bool {
         self.is_open(&state.decided) && (self.impatient || state.proposal.is_none())
     }
 }
 
-/// How many coordinators are named before this one.
+/// Returns a coordinator's index in its decided view.
 fn place_of(id: Id, state: &CouncilState) -> usize {
     state.decided.coordinators.iter().take_while(|other| **other != id).count()
 }
 
-/// Whether the coordinator would vote for a view without the member if its grants had ended.
+/// Returns whether only an unexpired grant keeps the coordinator from voting to remove the member.
 pub(super) fn awaits_end(system: &System, coordinator: Id, member: Id) -> bool {
     let ChainState::Coordinator(state) = &*system.actor_states[usize::from(coordinator)] else {
         return false;
@@ -199,8 +200,7 @@ pub(super) fn awaits_end(system: &System, coordinator: Id, member: Id) -> bool {
     coordinators::world::awaits_end(state, member, asked)
 }
 
-/// The timers of a member's lease: of its heartbeats, and of coordinators' grants to it. See
-/// [`clock`](crate::checker::clock).
+/// Returns the member whose lease or grant a timer measures. See [`clock`](crate::checker::clock).
 pub(super) fn measured(id: Id, timer: &Timer) -> Option<Id> {
     match timer {
         Timer::Lapse(_) => Some(id),

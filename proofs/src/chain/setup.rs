@@ -1,4 +1,4 @@
-//! Configurations of a chain, as values.
+//! The configuration of a chain model.
 
 mod actors;
 mod batches;
@@ -19,16 +19,16 @@ use chainring_model::coordinator::{self, Ballot};
 use chainring_model::kv::{Key, Op, OpId};
 use stateright::actor::{Envelope, Id};
 
-/// What one client does, and which replica its gateway reads from (the tail where none is named).
+/// A client's operations and read settings.
 #[derive(Clone, Debug)]
 pub struct Client {
-    /// The replica's place in the chain.
+    /// The index of the replica that its gateway reads from, or `None` for the tail.
     pub nearest: Option<usize>,
-    /// Which replica may answer its reads.
+    /// The replicas that may answer the client's reads.
     pub reads: Reads,
-    /// What it does in each of its gateway's lanes, in order; lanes go on side by side.
+    /// The operations of each request slot, in order. Slots run concurrently.
     pub lanes: Vec<Vec<(Key, Op)>>,
-    /// Where its reads are listings: of how many keys at the most.
+    /// If set, each read is a listing of at most this many keys.
     pub lists: Option<u32>,
 }
 
@@ -38,70 +38,68 @@ pub struct Client {
 pub struct Setup {
     /// How many replicas are in the first view's chain.
     pub replicas: usize,
-    /// How many more there are, which would like to join.
+    /// The number of additional replicas that ask to join.
     pub joiners: usize,
-    /// Whether the first view names the first of these as its learner, which has not begun.
+    /// Whether the first view already names the first joiner as its learner, with no data copied
+    /// yet.
     pub taught: bool,
-    /// What the chain's stores hold at the start, and the first joiner's from an earlier time.
+    /// The initial contents of the members' stores and of the first joiner's old store.
     pub stored: Stored,
-    /// How many rows a part of a transfer has; as many as in production if none is given.
+    /// The number of rows per state-transfer message, or `None` for the production value.
     pub parts: Option<usize>,
-    /// How many entries, of keys of one letter, replicas retain for members that return.
+    /// The number of log entries (with one-letter keys) that replicas retain for returning members.
     pub retained: usize,
     /// The clients, each behind a gateway of its own.
     pub clients: Vec<Client>,
-    /// How many crashes, each with a recovery, in all. With `u8::MAX` no bound applies to timers
-    /// either, and every disk is slow: such a system is for random walks.
+    /// The total number of crashes, each followed by a recovery. `u8::MAX` selects a random walk:
+    /// crashes and timers are unbounded, and every disk is slow.
     pub crashes: u8,
     /// Which actors may crash.
     pub mortal: Mortal,
     /// Whether an actor that crashes loses its store. Without crashes, the one [`Mortal::Replica`]
     /// starts with a faulty disk: it lacks a [`Stored::Value`], or differs in [`Stored::Values`].
     pub disks_lost: bool,
-    /// Whether an update of an earlier epoch is under way at the start; see [`Setup::late`].
+    /// Whether an update of an earlier epoch is in flight at the start; see [`Setup::late`].
     pub late: bool,
-    /// Whether messages are lost for good.
+    /// Whether the network may drop messages permanently.
     pub lossy: bool,
-    /// Whether a deadline may pass at any moment.
+    /// Whether an operation may time out at any moment.
     pub deadlines: bool,
     /// Whether gateways begin with an older view, of the reversed chain.
     pub stale_gateways: bool,
-    /// Whether gateways wait for one copy more than is to be kept: the files of their nodes differ
-    /// from those of the others.
+    /// Whether gateways require one more copy than `copies`, as if their cluster files differed.
     pub wary_gateways: bool,
-    /// How many coordinators decide views; without any, the first one stays.
+    /// The number of coordinators. With none, the view never changes.
     pub coordinators: usize,
-    /// How many of them suspect members, each any member at any time.
+    /// The number of coordinators that may suspect members, at any time.
     pub proposers: usize,
     /// The only member that the second coordinator suspects; see [`Setup::rival`].
     pub rival: Option<usize>,
-    /// How many rounds of ballots an epoch has at the most; see [`Setup::rounds`].
+    /// The maximum number of ballot rounds per epoch; see [`Setup::rounds`].
     pub rounds: Option<u32>,
-    /// How many view changes there are, at the most.
+    /// The maximum number of view changes.
     pub views: u64,
-    /// Whether a coordinator goes on suspecting, and begins another ballot, while a proposal of its
-    /// own waits: so that several members are removed at once, and members are heard again in
-    /// between.
+    /// Whether a coordinator keeps suspecting and starts new ballots while its own proposal is
+    /// pending. This lets one view remove several members, and lets suspects recover in between.
     pub impatient: bool,
-    /// Which members may be suspected; any, where none is named.
+    /// The members that may be suspected. Empty means all.
     pub suspects: Vec<usize>,
-    /// How many more heartbeats than its first each start of a replica sends, at the most.
+    /// The maximum number of heartbeats after the first, per start of a replica.
     pub heartbeats: u64,
     /// Whether heartbeats and grants arrive at once.
     pub swift_leases: bool,
-    /// Whether clients and gateways hear from each other at any later time, rather than at once.
+    /// Whether messages between a client and its gateway may be delayed.
     pub slow_clients: bool,
-    /// Whether replicas hear at any later time, rather than at once, that their disks have
-    /// something.
+    /// Whether a replica may learn of its own completed sync with a delay.
     pub hears_late: bool,
-    /// Whether the disks of coordinators take their time, as those of replicas do. Where no
-    /// coordinator crashes by itself, the disks of all actors do, for the whole run.
+    /// Whether coordinators have slow disks, as replicas do. If no coordinator can crash on its
+    /// own, this makes all disks slow for the whole run.
     pub slow_council: bool,
-    /// How many entries a window holds; as many as in production if none is given.
+    /// The maximum number of uncommitted entries, or `None` for the production value.
     pub window: Option<usize>,
-    /// How many copies are to be kept.
+    /// The `min-copies` setting.
     pub copies: usize,
-    /// Whether the first coordinator keeps one, whatever the others do.
+    /// Whether the first coordinator has `min-copies = 1`, regardless of `copies`.
     pub lax: bool,
     /// Whether the last coordinator is behind; see [`Setup::behind`].
     pub behind: bool,
@@ -109,73 +107,70 @@ pub struct Setup {
     pub voted: bool,
     /// Whether the second coordinator has granted a later heartbeat; see [`Setup::granted`].
     pub granted: bool,
-    /// Whether it has begun a ballot, too; see [`Setup::overtaken`].
+    /// Whether the second coordinator has also started a ballot; see [`Setup::overtaken`].
     pub overtaken: bool,
-    /// The members that an operator gives up at some time, in the first view. A number from 65,536
-    /// on names no member, but one of the catalogue's plans for changing the coordinators.
+    /// The members that an operator force-removes at any time in the first view. A number of 65,536
+    /// or more instead selects one of the catalogue's plans for changing the coordinators.
     pub given_up: Vec<usize>,
-    /// Whether an operator says, at any time, that the only member is lost, and that the chain
-    /// begins anew from the joiner.
+    /// Whether an operator, at any time, declares the only member lost and re-bootstraps the chain
+    /// from the joiner.
     pub anew: bool,
-    /// Whether replicas report neighbours that they hear nothing from, and tails their learners.
+    /// Whether replicas report silent neighbours, and tails silent learners.
     pub complaints: bool,
-    /// Whether no update ever arrives that the first two replicas send each other, nor any answer
-    /// to one.
+    /// Whether the link between the first two replicas drops all updates and their replies.
     pub cut: bool,
     /// Whether runs may end early, so that *no dead end* is not claimed: a crash can use up the
     /// ballots and heartbeats that the model has.
     pub ends_early: bool,
     /// Whether a run has finished only when a joiner has become a member.
     pub grows: bool,
-    /// What must be reachable.
+    /// The situations that some run must reach.
     pub reached: Vec<Reached>,
-    /// Where it is asked whether all ends: what may stay away.
+    /// The faults that may be permanent in a liveness check.
     pub absent: Absent,
 }
 
-/// What stores hold at the start of a model.
+/// The initial contents of the stores in a chain model.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub enum Stored {
-    /// Nothing.
+    /// All stores are empty.
     #[default]
     Nothing,
     /// The chain holds a value at `x`.
     Value,
-    /// Nothing but an entry in the log of the tail, which the head has passed on and lost, and
-    /// whose client is gone.
+    /// The tail's log has one entry, which the head forwarded and then lost. Its client is gone.
     Lost,
     /// The chain holds a value at `x` and one at `y`, and both clients have written.
     Values,
-    /// The chain holds no value any more, and both clients have written.
+    /// No values remain, but the operation table records earlier writes of both clients.
     Lanes,
-    /// The chain holds a value at `x` and one at `y`, and both clients have written; and a joiner
-    /// was its head in an earlier view, and has kept its store: other values there, a key that was
-    /// deleted since, and an entry that no other has.
+    /// Like `Values`, and the joiner is a former head with its old store: stale values, a key that
+    /// has been deleted since, and an entry that no other replica has.
     OldDisk,
-    /// The chain holds a value at `x` and one at `y`; and a joiner was its head in an earlier view,
-    /// and has kept its store: it had the first two of the chain's five entries, and has received
-    /// four more, which no other has. (Three, where the chain may begin anew: then both histories
-    /// have come to the same index.)
+    /// The chain holds values at `x` and `y`, and the joiner is a former head with its old store.
+    /// It committed the first two of the chain's five entries, and logged four that no other
+    /// replica has. (Three if the chain may be re-bootstrapped, so that both logs end at the same
+    /// index.)
     Away(Since),
 }
 
-/// What a chain retains of what came since a member went away.
+/// How much the chain retains of the entries that a returning member missed.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Since {
-    /// All of it.
+    /// All missed entries are retained.
     All,
-    /// Not the first of it: that a key was deleted.
+    /// The first missed entry, a delete, is not retained.
     Some,
-    /// All; but what the joiner had is of another history, and so is a key that it holds.
+    /// All are retained, but the joiner's log and one of its keys come from a different history.
     AllOfAnother,
 }
 
-/// What need not come, or come back.
+/// The faults that may be permanent in a liveness check.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct Absent {
-    /// Announcements of views: each may be lost.
+    /// Whether any view announcement may be lost.
     pub announcements: bool,
-    /// Replicas that crash. Only they are suspected then.
+    /// Whether crashed replicas may stay down. If so, only they are suspected.
     pub crashed: bool,
 }
 
@@ -188,51 +183,50 @@ pub enum Mortal {
     Members,
     /// Coordinators.
     Coordinators,
-    /// The coordinator at this place.
+    /// The coordinator with this index.
     Coordinator(usize),
     /// Replicas.
     Replicas,
-    /// The replica at this place.
+    /// The replica with this index.
     Replica(usize),
     /// Gateways.
     Gateways,
-    /// Nodes as a whole: the replica, the gateway and the coordinator of one number at once.
+    /// Whole nodes: the replica, gateway and coordinator with the same index crash together.
     Whole,
 }
 
 impl Client {
-    /// A client of the tail that works on key `x`.
+    /// Creates a client that works on key `x` and reads from the tail.
     pub fn new(ops: impl IntoIterator<Item = Op>) -> Self {
         let ops = ops.into_iter().map(|op| (Key::from("x"), op)).collect();
         Client { nearest: None, reads: Reads::Any, lanes: vec![ops], lists: None }
     }
 
-    /// The same, reading from the replica at this place.
+    /// Makes the client read from the replica with this index.
     pub fn near(mut self, replica: usize) -> Self {
         self.nearest = Some(replica);
         self
     }
 
-    /// The same, with other reads.
+    /// Sets the client's read mode.
     pub fn reading(mut self, reads: Reads) -> Self {
         self.reads = reads;
         self
     }
 
-    /// The same, where each read is a listing of up to so many keys, asked of every replica at
-    /// once.
+    /// Turns each read into a listing of up to `limit` keys, sent to every replica at once.
     pub fn listing(mut self, limit: u32) -> Self {
         self.lists = Some(limit);
         self
     }
 
-    /// The same, with operation number `index` of its first lane on another key.
+    /// Changes the key of operation `index` in the first request slot.
     pub fn on(mut self, index: usize, key: &str) -> Self {
         self.lanes[0][index].0 = key.into();
         self
     }
 
-    /// The same, with another lane beside those that it has.
+    /// Adds the operations of `other`, to run concurrently in further request slots.
     pub fn beside(mut self, other: Client) -> Self {
         self.lanes.extend(other.lanes);
         self
@@ -240,7 +234,7 @@ impl Client {
 }
 
 impl Setup {
-    /// A chain without crashes or losses.
+    /// Creates a chain without crashes or message loss.
     pub fn new(replicas: usize, clients: impl IntoIterator<Item = Client>) -> Self {
         Setup {
             replicas,
@@ -288,134 +282,134 @@ impl Setup {
         }
     }
 
-    /// With so many crashes of these actors.
+    /// Sets the number of crashes and the actors that may crash.
     pub fn crashes(mut self, crashes: u8, mortal: Mortal) -> Self {
         (self.crashes, self.mortal) = (crashes, mortal);
         self
     }
 
-    /// With so many coordinators, one of which suspects, and at most so many view changes.
+    /// Sets the number of coordinators and the maximum number of view changes. One coordinator
+    /// suspects members.
     pub fn views(mut self, coordinators: usize, views: u64) -> Self {
         (self.coordinators, self.proposers, self.views) = (coordinators, 1, views);
         self
     }
 
-    /// Where the second coordinator suspects, too: this member, and no other one. So two views may
-    /// be proposed for one epoch. The heartbeats and grants of this member arrive at once.
+    /// Lets the second coordinator suspect this one member, so that two views may be proposed for
+    /// one epoch. This member's heartbeats and grants arrive immediately.
     pub fn rival(mut self, suspect: usize) -> Self {
         (self.proposers, self.rival) = (2, Some(suspect));
         self
     }
 
-    /// Where an epoch has so many rounds of ballots at the most, begun by those that suspect.
-    /// Elsewhere every coordinator that has voted may begin a ballot, too, to finish its vote: in a
-    /// second round, where an actor may crash or coordinators do not wait.
+    /// Limits the ballot rounds per epoch, and lets only suspecting coordinators start them. By
+    /// default any coordinator that has voted may start a ballot to complete its vote, in a second
+    /// round if the model has crashes or impatient coordinators.
     pub fn rounds(mut self, rounds: u32) -> Self {
         self.rounds = Some(rounds);
         self
     }
 
-    /// Where coordinators do not wait for their own proposals.
+    /// Lets coordinators suspect members and start ballots while their own proposal is pending.
     pub fn impatient(mut self) -> Self {
         self.impatient = true;
         self
     }
 
-    /// Where only these are suspected.
+    /// Restricts suspicions to these members.
     pub fn suspects(mut self, suspects: impl IntoIterator<Item = usize>) -> Self {
         self.suspects = suspects.into_iter().collect();
         self
     }
 
-    /// Where heartbeats and grants of the suspected take their time, and so many more heartbeats
-    /// are sent.
+    /// Lets the heartbeats and grants of possible suspects be delayed, and allows `heartbeats`
+    /// extra heartbeats.
     pub fn slow_leases(mut self, heartbeats: u64) -> Self {
         (self.swift_leases, self.heartbeats) = (false, heartbeats);
         self
     }
 
-    /// With so many copies to be kept.
+    /// Sets `min-copies`.
     pub fn copies(mut self, copies: usize) -> Self {
         self.copies = copies;
         self
     }
 
-    /// Where an operator gives these members up.
+    /// Lets an operator force-remove these members.
     pub fn giving_up(mut self, lost: impl IntoIterator<Item = usize>) -> Self {
         self.given_up = lost.into_iter().collect();
         self
     }
 
-    /// Where an operator has the chain begun anew from the joiner's old disk.
+    /// Lets an operator re-bootstrap the chain from the joiner's old disk.
     pub fn anew(mut self) -> Self {
         self.anew = true;
         self.joining(1).stored(Stored::OldDisk).views(1, 1)
     }
 
-    /// With a learner, which the first view names, and parts of so many rows.
+    /// Adds a learner to the first view, with `parts` rows per state-transfer message.
     pub fn teaching(mut self, parts: usize) -> Self {
         (self.joiners, self.taught, self.parts) = (1, true, Some(parts));
         self
     }
 
-    /// With one more replica, which would like to join, and parts of so many rows.
+    /// Adds a replica that asks to join, with `parts` rows per state-transfer message.
     pub fn joining(mut self, parts: usize) -> Self {
         (self.joiners, self.parts) = (1, Some(parts));
         self
     }
 
-    /// Where replicas retain so many entries for members that return.
+    /// Sets the number of log entries that replicas retain for returning members.
     pub fn retaining(mut self, entries: usize) -> Self {
         self.retained = entries;
         self
     }
 
-    /// With an update under way that the head sent in an earlier epoch, and no other has ever seen.
-    /// It was removed then, came back emptied, and is by now the predecessor of the same replica
-    /// again: `[0, 1]`, `[1]`, `[1, 0]`, `[0]`, `[0, 1]`, with a learner in between.
+    /// Puts an update in flight that the head sent in an earlier epoch and no other replica saw.
+    /// The head has since been removed, resynced, and become the same replica's predecessor again:
+    /// `[0, 1]`, `[1]`, `[1, 0]`, `[0]`, `[0, 1]`, with learners in between.
     pub fn late(mut self) -> Self {
         self.late = true;
         self
     }
 
-    /// Where the last coordinator has heard of nothing since an earlier view of the same members.
-    /// The last of them was left out then, and has returned; that it was left out is still on its
-    /// way to that coordinator.
+    /// Starts the last coordinator two views behind. In those views the last member was removed and
+    /// rejoined; the announcement of its removal is still in flight to that coordinator.
     pub fn behind(mut self) -> Self {
         self.behind = true;
         self
     }
 
-    /// Where the first coordinator has begun a ballot for a view without the head, and the second
-    /// has voted for it. Both have granted the last member its lease. Then the first has promised a
-    /// ballot of the third and was lost, and the second has crashed and is back. It is the third
-    /// that suspects now; the second begins no ballot to finish its vote.
+    /// Starts in mid-ballot. The first coordinator proposed removing the head, the second accepted,
+    /// and both granted the last member's lease. The first then promised the third's ballot and was
+    /// lost, and the second restarted. Only the third suspects members; the second starts no ballot
+    /// to complete its vote.
     pub fn voted(mut self) -> Self {
         (self.voted, self.ends_early) = (true, true);
         self
     }
 
-    /// Where the second coordinator has granted the last member its lease, for its second heartbeat
-    /// alone, and was lost. The member has not heard that yet.
+    /// Starts with the second coordinator lost, and its grant for the last member's second
+    /// heartbeat still in flight.
     pub fn granted(mut self) -> Self {
         self.granted = true;
         self
     }
 
-    /// The same, where the second coordinator has begun a ballot, too, before it was lost. The
-    /// third has not heard that yet.
+    /// Extends [`Setup::granted`] with a `Prepare` from the lost coordinator, in flight to the
+    /// third.
     pub fn overtaken(mut self) -> Self {
         self.overtaken = true;
         self.granted()
     }
 
-    /// Whether most coordinators hear the only member, of which an operator says that it is lost.
-    /// No report but that is heard then: this bounds the model.
+    /// Returns whether a majority of coordinators still reach the member that an operator declares
+    /// lost. The model is then bounded by delivering no other report.
     pub(super) fn is_contradicted(&self) -> bool {
         self.anew && self.proposers * 2 <= self.coordinators
     }
 
-    /// The actors whose disks take their time, where they may crash.
+    /// Returns the actors that may crash and have slow disks.
     pub(super) fn slow(&self) -> impl Iterator<Item = Id> {
         let (replicas, council) = (self.all_replicas(), self.all_coordinators());
         let is_slow =
@@ -423,17 +417,17 @@ impl Setup {
         self.mortal().into_iter().filter(is_slow)
     }
 
-    /// Whether nothing bounds this system.
+    /// Returns whether this is the unbounded configuration of a random walk.
     pub(crate) fn is_unbounded(&self) -> bool {
         self.decoded().is_walk
     }
 
-    /// Whether the coordinator at this place suspects members.
+    /// Returns whether the coordinator with this index suspects members.
     pub(super) fn proposes(&self, place: usize) -> bool {
         if self.voted { place + 1 == self.coordinators } else { place < self.proposers }
     }
 
-    /// Whether the coordinator at this place may suspect a member.
+    /// Returns whether the coordinator with this index may suspect `member`.
     pub(super) fn may_suspect(&self, place: usize, member: Id) -> bool {
         let member = usize::from(member);
         self.proposes(place)
@@ -443,7 +437,7 @@ impl Setup {
             }
     }
 
-    /// Up to which round the coordinator at this place begins ballots.
+    /// Returns the last round in which the coordinator with this index may start a ballot.
     pub(super) fn rounds_of(&self, place: usize) -> u32 {
         match self.rounds {
             Some(rounds) if self.proposes(place) => rounds,
@@ -453,7 +447,7 @@ impl Setup {
         }
     }
 
-    /// What the second coordinator has voted for.
+    /// Returns the second coordinator's initial vote, for [`Setup::voted`].
     fn vote(&self) -> coordinator::Row<View> {
         let promised = Ballot { round: 1, proposer: self.view().coordinators[0] };
         let mut view = View { epoch: FIRST_EPOCH + 1, ..self.view() };
@@ -461,7 +455,7 @@ impl Setup {
         coordinator::Row::Vote { promised, accepted: Some((promised, view)) }
     }
 
-    /// The view that a coordinator knows at the start: the last one may be behind.
+    /// Returns the view that the coordinator with this index starts with.
     fn known_to(&self, place: usize) -> View {
         if let Some(plan) = self.plan() {
             return self.planned_view(plan.known_to(place));
@@ -471,7 +465,7 @@ impl Setup {
         View { epoch, ..self.view() }
     }
 
-    /// That a member was left out, on its way to the coordinator that is behind.
+    /// Returns the delayed view announcement for [`Setup::behind`].
     pub(super) fn late_view(&self) -> Envelope<Msg> {
         let mut view = View { epoch: FIRST_EPOCH - 1, ..self.view() };
         view.chain.pop();
@@ -480,8 +474,8 @@ impl Setup {
         Envelope { src, dst, msg }
     }
 
-    /// The grants of the first two coordinators, on their way to the last member, and the promise
-    /// of the first on its way to the third.
+    /// Returns the messages in flight for [`Setup::voted`]: two grants to the last member, and a
+    /// promise to the third coordinator.
     pub(super) fn late_words(&self) -> [Envelope<Msg>; 3] {
         let [first, second, third] = [0, 1, 2].map(|place| self.view().coordinators[place]);
         let grant = coordinator::Msg::Lease(coordinator::msg::Lease { boot: 1, n: 1 });
@@ -496,14 +490,14 @@ impl Setup {
         .map(|(src, dst, msg)| Envelope { src, dst, msg: Msg::Views(msg) })
     }
 
-    /// The grant of a second coordinator that is lost, on its way to the last member.
+    /// Returns the delayed grant for [`Setup::granted`].
     pub(super) fn late_grant(&self) -> Envelope<Msg> {
         let grant = coordinator::Msg::Lease(coordinator::msg::Lease { boot: 1, n: 2 });
         let (src, dst) = (self.view().coordinators[1], Id::from(self.replicas - 1));
         Envelope { src, dst, msg: Msg::Views(grant) }
     }
 
-    /// The first ballot of that coordinator, on its way to the third.
+    /// Returns the delayed `Prepare` for [`Setup::overtaken`].
     pub(super) fn late_ballot(&self) -> Envelope<Msg> {
         let decided = self.view();
         let (src, dst) = (decided.coordinators[1], decided.coordinators[2]);
@@ -512,7 +506,7 @@ impl Setup {
         Envelope { src, dst, msg: Msg::Views(coordinator::Msg::Prepare(prepare)) }
     }
 
-    /// What the operator says to the joiner, whose chain is to begin anew.
+    /// Returns the operator's re-bootstrap request to the joiner.
     pub(super) fn word(&self) -> Envelope<Msg> {
         let src = Id::from(self.all_replicas() + self.clients.len());
         let report = chain::Report::BeginAnew { epoch: FIRST_EPOCH };
@@ -520,7 +514,7 @@ impl Setup {
         Envelope { src, dst: Id::from(self.replicas), msg }
     }
 
-    /// That update, and that the head had it durably then.
+    /// Returns the delayed update for [`Setup::late`], and the head's `Durable` for it.
     pub(super) fn late_update(&self) -> [Envelope<Msg>; 2] {
         let gateway = Id::from(self.all_replicas());
         let id = OpId { gateway, incarnation: 0, lane: 0, seq: 9 };
@@ -531,7 +525,7 @@ impl Setup {
         [update, durable].map(|msg| Envelope { src: Id::from(0), dst: Id::from(1), msg })
     }
 
-    /// What the operator says, to each coordinator, through the first client's gateway's client.
+    /// Returns the operator's force-remove request to each coordinator, sent from the first client.
     pub(super) fn reform(&self) -> impl Iterator<Item = Envelope<Msg>> {
         let src = Id::from(self.all_replicas() + self.clients.len());
         let lost = self.decoded().force_removed.iter().copied().map(Id::from).collect();
@@ -541,30 +535,30 @@ impl Setup {
         coordinators.map(move |dst| Envelope { src, dst, msg: msg.clone() })
     }
 
-    /// With this in the stores at the start.
+    /// Sets the initial contents of the stores.
     pub fn stored(mut self, stored: Stored) -> Self {
         self.stored = stored;
         self
     }
 
-    /// With these reachable, too.
+    /// Adds situations that some run must reach.
     pub fn reached(mut self, reached: impl IntoIterator<Item = Reached>) -> Self {
         self.reached.extend(reached);
         self
     }
 
-    /// How many replicas there are in all.
+    /// Returns how many replicas there are in all.
     pub(super) fn all_replicas(&self) -> usize {
         self.replicas + self.joiners
     }
 
-    /// The coordinators, standbys included.
+    /// Returns the coordinators, standbys included.
     pub(super) fn all_coordinators(&self) -> Vec<Id> {
         let first = self.all_replicas() + 2 * self.clients.len();
         (first..first + self.coordinators).map(Id::from).collect()
     }
 
-    /// The chain's first view: the one that its members start with.
+    /// Returns the chain's first view: the one that its members start with.
     pub(super) fn view(&self) -> View {
         if let Some(plan) = self.plan() {
             return self.planned_view(plan.known_to_members);
@@ -575,7 +569,7 @@ impl Setup {
         view
     }
 
-    /// The actors of each node, where nodes crash as a whole.
+    /// Groups the actors by node, if nodes crash as a whole.
     pub(super) fn processes(&self) -> Vec<Vec<Id>> {
         if self.mortal != Mortal::Whole {
             return Vec::new();

@@ -21,26 +21,23 @@ use stateright::actor::{Envelope, Id};
 use stateright::{Model, Property};
 use std::time::Duration;
 
-/// How many replicas there are.
 const REPLICAS: usize = 4;
 
-/// How many gateways, and as many clients.
+/// The number of gateways, each with one client.
 const GATEWAYS: usize = 3;
 
-/// How many coordinators.
 const COORDINATORS: usize = 3;
 
-/// What is done in the lanes.
+/// The clients' mix of keys and operations.
 const HABITS: Habits =
     Habits { names: &["a", "b", "c"], same_keys: 8, below: [30, 40, 55, 75, 82, 88, 94] };
 
-/// What is done in each lane of a client, in order.
+/// A client's operations, in order, for each request slot.
 type Lanes = Vec<Vec<(Key, Op)>>;
 
-/// A state of it.
 type ChainScene = Scene<ProofActor, History>;
 
-/// A chain, and what its clients do: drawn from a seed.
+/// A randomly configured chain and its workload.
 pub struct Simulated {
     mechanisms: Without,
     actors: Vec<ProofActor>,
@@ -50,7 +47,7 @@ pub struct Simulated {
 }
 
 impl Simulated {
-    /// The chain of a seed.
+    /// Draws a random chain configuration.
     pub fn draw(mechanisms: Without, dice: &mut Dice) -> Self {
         let timeouts = timeouts(dice);
         let members = dice.pick(&[REPLICAS, REPLICAS, REPLICAS - 1]);
@@ -60,7 +57,7 @@ impl Simulated {
         let window = dice.pick(&[None, Some(3), Some(8)]);
         let parts = dice.pick(&[1, 3, 10]);
         let retained = dice.pick(&[0, 200, 1000, 100_000]);
-        // As a cluster file has it by default, or with `min-copies = 1` and no retention.
+        // Either a cluster file's defaults, or `min-copies = 1` without retention.
         let copies = if retained > 0 { 2 } else { 1 };
         let builder = ChainActors::new(timeouts, copies, retained, mechanisms);
         let gateway = |number: usize| Id::from(REPLICAS + number);
@@ -99,8 +96,8 @@ impl Simulated {
     }
 }
 
-/// Those of production; or with rarer heartbeats, or quicker suspicions, or other deadlines. A
-/// write that is never given up must end.
+/// Draws timeouts: production values, possibly with rarer heartbeats, faster suspicion or other
+/// deadlines. Without a deadline, every write must complete.
 fn timeouts(dice: &mut Dice) -> Timeouts {
     let ms = Duration::from_millis;
     let mut timeouts = Timeouts::default();
@@ -115,7 +112,7 @@ fn timeouts(dice: &mut Dice) -> Timeouts {
     timeouts
 }
 
-/// What a client does.
+/// Generates one client's operations.
 fn lanes(dice: &mut Dice, value: &mut i64) -> Lanes {
     let count = dice.within(2..5);
     (0..count).map(|_| HABITS.ops(dice, 60 / count as usize, value)).collect()
@@ -294,7 +291,8 @@ impl Subject for Simulated {
     }
 
     fn can_spare(&self, scene: &ChainScene, process: &[Id]) -> bool {
-        // Coordinators do not change, and a chain lives as long as one of its members.
+        // Only replicas may lose disks: coordinators are not replaced here, and a chain survives
+        // while one member does.
         !self.is_together
             && process.iter().all(|id| usize::from(*id) < REPLICAS)
             && newest(scene).is_some_and(|view| view.chain.len() > 2)

@@ -1,4 +1,4 @@
-//! The checker on a chain: beside stateright, whose steps it replaces, and led by schedules.
+//! Tests of the checker on a chain: comparisons with stateright, and schedules.
 
 use super::world::{ChainModel, ProofActor};
 use super::{Client, Mortal, Setup, models};
@@ -19,7 +19,7 @@ use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
-/// Small systems in which everything happens that an action can be.
+/// Returns small systems that together have every kind of action.
 fn small() -> Vec<Setup> {
     let increment = || Client::new([Op::Increment(1)]);
     let lossy = |setup| Setup { lossy: true, slow_clients: true, ..setup };
@@ -29,8 +29,8 @@ fn small() -> Vec<Setup> {
     ]
 }
 
-/// Our steps are stateright's, from every state and by every action, before what is changed on
-/// purpose. (What stateright saves is durable at once.)
+/// Our transitions equal stateright's for every state and action, apart from the deliberate
+/// differences. Disks are fast here, as in stateright.
 #[test]
 fn steps_are_those_of_stateright() {
     for setup in small() {
@@ -65,7 +65,7 @@ fn steps_are_those_of_stateright() {
     }
 }
 
-/// Our actions are stateright's, in its order, where nothing is local and crashes are left.
+/// Our actions equal stateright's, in order, if no message is local and crashes remain.
 #[test]
 fn actions_are_those_of_stateright() {
     let setup = &small()[0];
@@ -95,7 +95,7 @@ fn driven(schedule: &str, lacks: Option<Mechanism>) -> Followed {
     follow(&model, &model.names(), schedule, Some(Claim::Linearizable.name()))
 }
 
-/// Whether a replica has heard of disks that have more than it has heard of the log.
+/// Returns whether a replica has received a `Durable` ahead of its `Update`.
 fn is_ahead(system: &System<ProofActor, History>) -> bool {
     system.actor_states.iter().any(|state| {
         let ChainState::Replica(state) = &**state else { return false };
@@ -158,7 +158,7 @@ fn what_is_sent_at_once_covers_what_is_sent_later() {
     }
 }
 
-/// A read at the middle, which has not committed what another client knows to have happened.
+/// A read at the middle replica, which has not yet committed an acknowledged write.
 const STALE: &str = "
     g0 > r0: Request                           // the put
     r0 > r1 > r2: Update; r0 > r1 > r2: Durable
@@ -179,9 +179,9 @@ fn a_schedule_shows_what_a_mutant_does_and_gets_stuck_where_the_protocol_does_no
     assert!(stuck.contains("r1 > r2: Request"), "{stuck}");
 }
 
-/// Two copies are kept, and the head dies with an update that its disk lacks: it can be removed
-/// when another replica is a member. So the tail teaches that one, though only the head could tell
-/// what becomes of the update. (Too many states to be searched.)
+/// With two required copies, the head dies with an unsynced update, and can be removed only after
+/// another replica joins. So the tail must transfer its state, although only the head could settle
+/// that update. (Too many states for a search.)
 #[test]
 fn a_dead_head_is_replaced_though_the_tail_cannot_ask_it() {
     let setup = Setup::new(2, [Client::new([Op::Increment(1)])])

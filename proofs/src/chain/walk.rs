@@ -1,4 +1,4 @@
-//! A chain to walk through: drawn from a seed, with every feature of a node.
+//! Random chain configurations for walks, with every feature of a node.
 
 use super::invariants::{leases_end, of_chain};
 use super::model::note_views;
@@ -17,10 +17,10 @@ use stateright::actor::{Envelope, Id};
 use stateright::{Expectation, Model};
 use std::rc::Rc;
 
-/// How many moves a run has at the most.
+/// The possible limits on a run's moves; each run picks one.
 const LENGTHS: [usize; 2] = [500, 2_000];
 
-/// Draws a system.
+/// Draws a random configuration.
 pub fn draw(dice: &mut Dice) -> Setup {
     let mut workload = Workload::draw(dice);
     let (replicas, joiners) = dice.pick(&[(3, 0), (3, 0), (3, 1), (2, 1), (2, 0), (1, 1)]);
@@ -39,7 +39,7 @@ pub fn draw(dice: &mut Dice) -> Setup {
     let given_up = (dice.below(8) == 0).then(|| dice.below(replicas as u64) as usize);
     let setup = Setup {
         joiners,
-        // As a cluster file has it by default: a chain that begins with fewer than three keeps one.
+        // By default, a chain that starts with fewer than three members keeps one copy.
         copies: if replicas < 3 { dice.pick(&[1, 2]).min(replicas) } else { 2 },
         retained: dice.pick(&[1, 3, 100]),
         stored: dice.pick(&[Stored::Nothing, Stored::Value]),
@@ -55,7 +55,7 @@ pub fn draw(dice: &mut Dice) -> Setup {
     if changes { setup.changing(Change::Walk) } else { setup }
 }
 
-/// The same system, whose clients send as many batches as they had operations.
+/// Replaces each client operation with a random batch.
 fn with_batches(mut setup: Setup, dice: &mut Dice) -> Setup {
     for client in &mut setup.clients {
         client.lists = None;
@@ -66,7 +66,7 @@ fn with_batches(mut setup: Setup, dice: &mut Dice) -> Setup {
     setup
 }
 
-/// A batch for a random walk, or now and then an operation.
+/// Draws a random batch or, occasionally, a single operation.
 fn draw_batch(dice: &mut Dice) -> (Key, Op) {
     const READS: [&str; 4] = ["get x", "get y", "list", "get x, get y"];
     const WRITES: [&str; 12] = [
@@ -85,7 +85,7 @@ fn draw_batch(dice: &mut Dice) -> (Key, Op) {
     ];
     let is_read = dice.below(3) == 0;
     if !is_read && dice.below(12) == 0 {
-        // A put of the value that is there is no write to a watch, so each has a value of its own.
+        // A watch does not notice a put of the current value, so each put has a distinct one.
         return (
             "x".into(),
             Op::Put((100 * dice.within(1..1_000_000)).to_string().as_str().into()),
@@ -103,7 +103,7 @@ fn draw_batch(dice: &mut Dice) -> (Key, Op) {
     if is_read { reading(&runs) } else { writing(&runs) }
 }
 
-/// The model of such a system, to be walked through.
+/// Prepares a model and its invariants for a random walk.
 pub fn walked(setup: &Setup, model: ChainModel) -> Walked<ProofActor> {
     let world = Rc::new(Actors(model.actors().to_vec()));
     let properties = of_chain::<Actors>().into_iter().chain([leases_end()]);
@@ -131,7 +131,7 @@ pub fn walked(setup: &Setup, model: ChainModel) -> Walked<ProofActor> {
     Walked { model, invariants, note_views, note_state, is_finished, lengths: &LENGTHS }
 }
 
-/// What the properties of a chain need beside a state.
+/// Adapts a walk's actors to [`World`], so that the chain's properties apply.
 struct Actors(Vec<ProofActor>);
 
 impl Model for Actors {
@@ -152,7 +152,7 @@ impl World for Actors {
         &self.0
     }
 
-    /// Only properties that have to be reached ask.
+    /// Returns 0: only reachability checks read this, and walks have none.
     fn crashes(_: &Self::State) -> u8 {
         0
     }

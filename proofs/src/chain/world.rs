@@ -1,4 +1,4 @@
-//! What invariants look at: a system of chain actors, whichever model interprets it.
+//! The view of a chain system that invariants inspect, shared by searches, walks and simulations.
 
 use crate::checker::intern::{Interned, QuickMap};
 use crate::checker::model::Checked;
@@ -23,13 +23,13 @@ use std::rc::Rc;
 /// The epoch of the view that every model begins with.
 pub const FIRST_EPOCH: u64 = 2;
 
-/// The store of proofs.
+/// The in-memory store of checked actors.
 pub type ProofStore = MapStore<Key, Row>;
 
-/// A chain actor as it is checked.
+/// A chain actor with an in-memory store and switches for mutants.
 pub type ProofActor = ChainActor<ProofStore, Without>;
 
-/// What a coordinator of a chain knows.
+/// The state of a chain's coordinator.
 pub type CouncilState = StateOf<View, Nested<ProofStore>>;
 
 /// A system of chain actors.
@@ -38,49 +38,49 @@ pub type System = system::System<ProofActor, History>;
 /// A model of a chain.
 pub type ChainModel = Checked<ProofActor, History>;
 
-/// A model that has a system of chain actors for a state. Invariants are functions over this, so
-/// that one text serves every interpreter of the actors.
+/// A model whose state is a system of chain actors. Invariants are generic over it, so one
+/// definition serves searches, walks and simulations.
 pub trait World: Model {
-    /// What properties look at.
+    /// The part of the state that properties inspect.
     type System: Sight;
 
-    /// The system in a state.
+    /// Returns the system within a state.
     fn system(state: &Self::State) -> &Self::System;
 
-    /// The actors, by id.
+    /// Returns the actors, by id.
     fn actors(&self) -> &[ProofActor];
 
-    /// How many crashes there were.
+    /// Returns how many crashes there were.
     fn crashes(state: &Self::State) -> u8;
 
-    /// Whether the actor is between two of its commands, so that its store is ahead of the saved
-    /// one.
+    /// Returns whether the actor is between two of its commands, so that its store is ahead of the
+    /// saved one.
     fn is_mid_step(state: &Self::State, id: Id) -> bool;
 }
 
-/// A system of chain actors, as properties look at it.
+/// Read access to a system of chain actors, for properties.
 pub trait Sight {
-    /// What clients saw, and what happened to views.
+    /// Returns the history of client operations and view changes.
     fn history(&self) -> &History;
 
-    /// What each actor believes, by id.
+    /// Returns each actor's in-memory state, by id.
     fn states(&self) -> impl Iterator<Item = &ChainState<ProofStore>>;
 
-    /// What the disk of each actor has, by id.
+    /// Returns each actor's synced store, by id.
     fn stores(&self) -> impl Iterator<Item = Option<&ProofStore>>;
 
-    /// What each actor has saved last, by id, whether its disk has that or not.
+    /// Returns each actor's newest save, synced or not, by id.
     fn newest_stores(&self) -> impl Iterator<Item = Option<&ProofStore>>;
 
-    /// This system, if it is made of parts that are stored for good.
+    /// Returns the system if its parts are interned, which allows memoization.
     fn interned(&self) -> Option<&System> {
         None
     }
 
-    /// The messages that are under way.
+    /// Returns the messages in flight.
     fn messages(&self) -> impl Iterator<Item = Envelope<&Msg>>;
 
-    /// Whether any actor is down.
+    /// Returns whether any actor is down.
     fn is_anyone_down(&self) -> bool;
 }
 
@@ -135,38 +135,38 @@ impl World for ChainModel {
     }
 }
 
-/// What a replica holds durably, whether it is up or down.
+/// The decoded contents of a replica's store.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Member {
-    /// Which actor it is.
+    /// The replica's id.
     pub id: Id,
-    /// The newest view that it installed.
+    /// The newest installed view.
     pub view: View,
-    /// Up to where its log is applied.
+    /// The index up to which the log is committed and applied.
     pub committed: u64,
-    /// How many client keys it says it holds.
+    /// The stored count of client keys.
     pub keys: u64,
-    /// Its log, above what is committed.
+    /// The uncommitted log entries, by index.
     pub log: BTreeMap<u64, Entry>,
-    /// Of what is committed, what it retains for a learner or for a member that returns: whose
-    /// operations these are.
+    /// The operation ids of the committed entries retained for learners and returning members.
     pub retained: BTreeMap<u64, OpId>,
-    /// The newest term that it has entered.
+    /// The newest term that the replica has entered.
     pub term: Term,
-    /// Which start of it was the last.
+    /// The number of the replica's latest start.
     pub started: u32,
-    /// How far it is in an extension of its chain.
+    /// The progress of a state transfer, if any.
     pub transfer: Option<Transfer>,
-    /// The keys that it knows to be deleted, ahead of a scan.
+    /// The keys deleted ahead of a learner's scan, each with the index of the delete.
     pub tombstones: BTreeMap<kv::Key, u64>,
-    /// Its data.
+    /// Each key's value, with the index of its last write.
     pub data: BTreeMap<kv::Key, (u64, Value)>,
-    /// Its operation table.
+    /// The operation table: the newest incarnation, sequence number and outcome per gateway and
+    /// request slot.
     pub lanes: BTreeMap<(Id, u32), (u32, u64, Outcome)>,
 }
 
 impl Member {
-    /// What a replica's saved store holds; `None` for other actors' stores.
+    /// Decodes a replica's store. Returns `None` for other actors' stores.
     pub fn of(id: Id, store: &ProofStore) -> Option<Member> {
         let (Some(Row::View(view)), Some(_)) = (store.get(&Key::View), store.get(&Key::Committed))
         else {
@@ -225,29 +225,29 @@ impl Member {
         Some(member)
     }
 
-    /// The index of the newest entry that it has received.
+    /// Returns the index of the newest entry received.
     pub fn last(&self) -> u64 {
         self.log.last_key_value().map_or(self.committed, |(index, _)| *index)
     }
 
-    /// Whether the operation, or a later one of its lane, is in the operation table.
+    /// Returns whether the operation table has this operation or a later one from its request slot.
     pub fn has_applied(&self, id: &OpId) -> bool {
         let newest = self.lanes.get(&(id.gateway, id.lane));
         newest.is_some_and(|(incarnation, seq, _)| (*incarnation, *seq) >= (id.incarnation, id.seq))
     }
 
-    /// Whether the operation is the newest of its lane in the operation table.
+    /// Returns whether this is the newest applied operation of its request slot.
     pub fn is_newest(&self, id: &OpId) -> bool {
         let newest = self.lanes.get(&(id.gateway, id.lane));
         newest.is_some_and(|(incarnation, seq, _)| (*incarnation, *seq) == (id.incarnation, id.seq))
     }
 
-    /// Whether this is a tail that has handed over to its learner.
+    /// Returns whether this is a tail that has handed over to its learner.
     pub fn has_handed_over(&self) -> bool {
         self.transfer == Some(Transfer::HandedOver)
     }
 
-    /// If this is its view's learner: the epoch that named it, and how far its scan is.
+    /// Returns the epoch that made this replica a learner, and its scan position, if it is one.
     pub fn learns(&self) -> Option<(u64, &Place)> {
         match &self.transfer {
             Some(Transfer::Learning { since, place })
@@ -259,39 +259,40 @@ impl Member {
         }
     }
 
-    /// Whether the operation is in the log.
+    /// Returns whether the operation is in the log.
     pub fn has_logged(&self, id: &OpId) -> bool {
         self.log.values().any(|entry| entry.id == *id)
     }
 }
 
-/// All replicas, by id.
+/// Returns all replicas, by id.
 pub fn members(system: &impl Sight) -> Rc<[Rc<Member>]> {
     saved(system).members.clone()
 }
 
-/// The newest view that is decided, as far as any replica or coordinator knows.
+/// Returns the newest view that is decided, as far as any replica or coordinator knows.
 pub fn newest(system: &impl Sight) -> Option<Rc<View>> {
     saved(system).newest.clone()
 }
 
-/// The members of the newest decided view, from head to tail, in whatever view each of them is.
+/// Returns the members of the newest decided view from head to tail, whichever view each has
+/// installed.
 pub fn chain(system: &impl Sight) -> Rc<[Rc<Member>]> {
     saved(system).chain.clone()
 }
 
-/// The views that are installed by replicas and gateways, or decided as far as coordinators know.
+/// Returns the views saved by replicas, gateways and coordinators.
 pub fn views(system: &impl Sight) -> Rc<[View]> {
     saved(system).views.clone()
 }
 
-/// The tails that teach, each with its learner, in whatever view the two are.
+/// Returns the tail and learner of each state transfer, whichever views they have installed.
 pub fn teachings(system: &impl Sight) -> Rc<[Teaching]> {
     saved(system).teachings.clone()
 }
 
-/// Whether a claim about members holds, which looks at what they have saved and at nothing else: it
-/// is judged once for all systems that have the same stores.
+/// Evaluates a claim that depends only on the stores, and caches the result for all systems with
+/// the same stores.
 pub fn holds(system: &impl Sight, claim: Claim, judge: impl FnOnce() -> bool) -> bool {
     let saved = saved(system);
     let judged = saved.judged.borrow().get(&claim).copied();
@@ -302,24 +303,24 @@ pub fn holds(system: &impl Sight, claim: Claim, judge: impl FnOnce() -> bool) ->
     })
 }
 
-/// A tail that teaches, and its learner.
+/// The tail and the learner of a state transfer.
 pub type Teaching = (Rc<Member>, Rc<Member>);
 
-/// What can be read from the stores of a system.
+/// Facts derived from a system's stores, for caching.
 struct Saved {
     views: Rc<[View]>,
     members: Rc<[Rc<Member>]>,
     newest: Option<Rc<View>>,
     chain: Rc<[Rc<Member>]>,
     teachings: Rc<[Teaching]>,
-    /// Which claims [hold](holds), of those that were asked about.
+    /// The cached results of [`holds`].
     judged: RefCell<BTreeMap<Claim, bool>>,
 }
 
-/// What a replica's store holds; `None` for other actors' stores. Remembered by its digest, for few
-/// different ones occur in a run.
+/// Decodes a replica's store, or returns `None` for another actor's. Cached by digest, since few
+/// distinct stores occur.
 pub fn member(id: Id, store: &ProofStore) -> Option<Rc<Member>> {
-    /// How many a thread remembers at the most.
+    /// Maximum number of cache entries per thread.
     const REMEMBERED: usize = 1 << 16;
     type Known = QuickMap<(Id, u64), Option<Rc<Member>>>;
     thread_local! {
@@ -334,7 +335,8 @@ pub fn member(id: Id, store: &ProofStore) -> Option<Rc<Member>> {
     })
 }
 
-/// Remembered of the newest system that is interned, for one property asks after the other.
+/// Returns the facts derived from the stores. Keeps the last result, since all properties inspect
+/// the same state in turn.
 fn saved(system: &impl Sight) -> Rc<Saved> {
     type Newest = (Vec<Option<Interned<ProofStore>>>, Option<Rc<Saved>>);
     thread_local! {
@@ -350,15 +352,16 @@ fn saved(system: &impl Sight) -> Rc<Saved> {
     })
 }
 
-/// Remembered by the digests of all stores, for the same ones occur in many systems.
+/// Returns the facts derived from the stores, cached by their digests, since many states share
+/// them.
 fn by_digests(system: &impl Sight) -> Rc<Saved> {
-    /// How many a thread remembers at the most.
+    /// Maximum number of cache entries per thread.
     const REMEMBERED: usize = 1 << 13;
     type Digests = SmallVec<[u64; 12]>;
     thread_local! {
         static KNOWN: RefCell<QuickMap<Digests, Rc<Saved>>> = RefCell::default();
     }
-    // Of a store that is missing as much can be read as of an empty one, whose digest is 0.
+    // A missing store is treated like an empty one, whose digest is 0.
     let digests = system.stores().map(|store| store.map_or(0, MapStore::digest));
     KNOWN.with_borrow_mut(|known| {
         if known.len() > REMEMBERED {
@@ -396,7 +399,7 @@ impl Saved {
     }
 }
 
-/// The view that a replica or gateway has saved.
+/// Returns the view that a replica or gateway has saved.
 pub fn installed(store: &ProofStore) -> Option<&View> {
     match store.row(&Key::View) {
         Some(Row::View(view)) => Some(view),
@@ -404,7 +407,7 @@ pub fn installed(store: &ProofStore) -> Option<&View> {
     }
 }
 
-/// The newest view that a coordinator knows to be decided.
+/// Returns the newest view that a coordinator knows to be decided.
 pub fn decided(store: &ProofStore) -> Option<&View> {
     match store.row(&Key::Views(coordinator::Key::Decided)) {
         Some(Row::Views(coordinator::Row::Decided(view))) => Some(view),
@@ -412,7 +415,7 @@ pub fn decided(store: &ProofStore) -> Option<&View> {
     }
 }
 
-/// Whether every script has done what it had to do.
+/// Returns whether every client script has finished.
 pub fn finished<W: World>(world: &W, state: &W::State) -> bool {
     let states = W::system(state).states();
     world.actors().iter().zip(states).all(|(actor, state)| match (actor, state) {
@@ -421,7 +424,7 @@ pub fn finished<W: World>(world: &W, state: &W::State) -> bool {
     })
 }
 
-/// What a replica believes, if it is up.
+/// Returns a replica's in-memory state, if it is running.
 pub fn believed(system: &impl Sight, id: Id) -> Option<&ReplicaState<ProofStore>> {
     match system.states().nth(usize::from(id))? {
         ChainState::Replica(state) => Some(state),
@@ -429,7 +432,7 @@ pub fn believed(system: &impl Sight, id: Id) -> Option<&ReplicaState<ProofStore>
     }
 }
 
-/// What the replicas that are up believe, by id.
+/// Returns the id and state of each running replica.
 pub fn replicas(system: &impl Sight) -> impl Iterator<Item = (Id, &ReplicaState<ProofStore>)> {
     system.states().enumerate().filter_map(|(id, state)| match state {
         ChainState::Replica(state) => Some((Id::from(id), state)),
@@ -437,7 +440,7 @@ pub fn replicas(system: &impl Sight) -> impl Iterator<Item = (Id, &ReplicaState<
     })
 }
 
-/// What the coordinators that are up know, by id.
+/// Returns the id and state of each running coordinator.
 pub fn coordinators(system: &impl Sight) -> impl Iterator<Item = (Id, &CouncilState)> {
     system.states().enumerate().filter_map(|(id, state)| match state {
         ChainState::Coordinator(state) => Some((Id::from(id), state)),
@@ -445,7 +448,7 @@ pub fn coordinators(system: &impl Sight) -> impl Iterator<Item = (Id, &CouncilSt
     })
 }
 
-/// The messages that are under way.
+/// Returns the messages in flight.
 pub fn messages(system: &impl Sight) -> impl Iterator<Item = Envelope<&Msg>> {
     system.messages()
 }

@@ -3,27 +3,26 @@
 //! | property | what it says |
 //! |---|---|
 //! | linearizable | some order of the operations explains what every client saw |
-//! | one value per ballot | a ballot of a key stands for one content, wherever it is |
-//! | one lineage | what is chosen is built upon by every higher ballot |
-//! | held | every quorum of the newest stable view leads to every acknowledged write |
-//! | at most once | no operation is twice in a content |
-//! | nothing given up | where a majority of the coordinators would not, no node is given up |
-//! | gone for good | where copies are repaired, no node holds what was accepted before a tombstone that was purged |
+//! | one value per ballot | all copies of a key's ballot have the same content |
+//! | one lineage | every higher ballot builds on a chosen content |
+//! | held | reading any quorum of the newest stable view finds every acknowledged write |
+//! | at most once | no register records an operation twice |
+//! | nothing given up | no node is force-removed against a majority of the coordinators |
+//! | gone for good | with repairs on, no node holds a value older than a purged tombstone |
 //! | purged is chosen | in walks of one key, every ballot above a purged tombstone builds on the delete |
-//! | listed is chosen | in walks, every higher ballot builds on what a quorum would list alike |
+//! | listed is chosen | in walks, every higher ballot builds on a register that a quorum lists identically |
 //! | unknown when it must be | no outcome is unknown where the registers remember enough to tell |
 //! | listings are current | a listing shows what was there when it began, and not what was deleted before |
-//! | refused for good | what was told to be unavailable is in no content |
-//! | one view an epoch | no two views are decided, told of or installed for one epoch |
+//! | refused for good | no register contains a write that was refused as unavailable |
+//! | one view an epoch | each epoch has only one view that is decided, announced or installed |
 //! | epochs never go back | no actor goes back to an older view, also not by a crash |
 //! | incarnations grow | no start of a gateway has the number of an earlier one |
-//! | durable | what an actor acts on is what it has saved |
-//! | persist, then send | no message leaves before its sender's disk has what was saved |
+//! | durable | a running actor's memory matches its saved store |
+//! | persist, then send | no message leaves before its sender's saves are synced |
 //! | no dead end | where nothing can happen any more, every script has finished or used its attempts up |
 //!
-//! That what is begun ends is asked elsewhere: see [`liveness`](crate::checker::liveness).
-//! Proposers may duel for ever; attempts bound that in models, and random waits make it unlikely in
-//! clusters.
+//! [`liveness`](crate::checker::liveness) checks that work finishes. Proposers may preempt each
+//! other forever: models bound their attempts, and random backoff makes it unlikely in clusters.
 
 mod at_most_once;
 mod durable;
@@ -74,8 +73,8 @@ use std::cell::{Cell, RefCell};
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 
-/// Every property of a ring whose registers remember `recent` operations. The two that need that
-/// number come for the numbers that models use.
+/// Returns the properties of a ring whose registers remember `recent` operations. Panics unless
+/// `recent` is a value that models use: 1, 2, 3 or 8.
 pub fn of_ring(recent: usize) -> Vec<Property<RingModel>> {
     match recent {
         1 => properties::<1>(),
@@ -86,7 +85,7 @@ pub fn of_ring(recent: usize) -> Vec<Property<RingModel>> {
     }
 }
 
-/// What is claimed of a walk's ring that purges one key, and whose registers remember so much.
+/// Returns the purge property for a one-key walk whose registers remember `recent` operations.
 pub(super) fn of_purges(recent: usize) -> Property<RingModel> {
     match recent {
         1 => purged_is_chosen::<1>(),
@@ -112,7 +111,7 @@ fn properties<const RECENT: usize>() -> Vec<Property<RingModel>> {
     ]
 }
 
-/// What is known of the contents in a state.
+/// The results of the invariants on register contents, for one state.
 #[derive(Clone, Copy)]
 struct Judged {
     one_value_per_ballot: bool,
@@ -122,7 +121,8 @@ struct Judged {
     refused_for_good: bool,
 }
 
-/// Remembered of the newest system, for one property asks after the other.
+/// Evaluates the invariants on register contents. Keeps the last result, since all properties
+/// inspect the same state in turn.
 fn judged(system: &System, recent: usize) -> Judged {
     thread_local! {
         static NEWEST: Cell<Option<(u64, Judged)>> = const { Cell::new(None) };
@@ -135,10 +135,10 @@ fn judged(system: &System, recent: usize) -> Judged {
     judged
 }
 
-/// Judges the contents of a state: what nodes hold, what is being proposed, and what clients were
-/// told. Memoized by these: many states have them in common.
+/// Evaluates the invariants on register contents. Memoized by stores, proposals in flight and
+/// history, which many states share.
 fn judge(system: &System, recent: usize) -> Judged {
-    /// Verdicts that a thread remembers at the most.
+    /// Maximum number of cache entries per thread.
     const REMEMBERED: usize = 1 << 20;
     thread_local! {
         static KNOWN: RefCell<QuickMap<u64, Judged>> = RefCell::default();
@@ -171,7 +171,8 @@ fn judge(system: &System, recent: usize) -> Judged {
     judged
 }
 
-/// Every content that a ballot of a key stands for: at nodes, and in proposals under way.
+/// Returns whether `judge` holds for every content that a node has accepted or that is proposed in
+/// flight.
 fn contents(
     system: &impl Sight,
     nodes: &[Rc<Held>],
@@ -188,12 +189,12 @@ fn contents(
     })
 }
 
-/// The newest view that any node has installed.
+/// Returns the newest view that any node has installed.
 pub(crate) fn newest_view(nodes: &[Rc<Held>]) -> Option<View> {
     nodes.iter().map(|node| &node.view).max_by_key(|view| view.epoch).cloned()
 }
 
-/// The smallest majorities of a key's replicas.
+/// Returns the smallest majorities of a key's replicas.
 pub(crate) fn quorums(ring: &Ring, key: &Key) -> Vec<Vec<stateright::actor::Id>> {
     let replicas = ring.replicas(position(key));
     let size = replicas.len() / 2 + 1;

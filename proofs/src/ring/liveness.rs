@@ -1,22 +1,21 @@
-//! What ends in a ring, where the world is fair: see [`liveness`](crate::checker::liveness).
+//! The ring's liveness claims and fairness assumptions: see [`liveness`](crate::checker::liveness).
 //!
 //! | claim | open while |
 //! |---|---|
-//! | every operation ends | a script has not heard of all it has to do (of rivals, and has attempts) |
+//! | every operation ends | a client has an unfinished operation (under contention: with attempts left) |
 //! | every joint view becomes stable | the newest view is joint |
 //! | every view is known | a node or gateway that is up follows an older view than the newest |
-//! | every learner becomes a member | a node that is up is in no ring, and would be |
-//! | every wish is known | a node is up, and a coordinator takes it to wish something else |
+//! | every learner becomes a member | a running node is outside the ring |
+//! | every wish is known | a coordinator is wrong about whether a running node wants to join or leave |
 //!
-//! Nothing here that is sent again has a new number: nodes and gateways ask for views, and
-//! newcomers for registers, with the same words. So announcements may be lost, as everything may.
-//! What these models bound, beside crashes, is reports of nodes that are gone, by the number of
-//! views; and, where gateways are rivals, their attempts. An oracle need not begin a joint view,
-//! and has to end one.
+//! Retries of view queries and register fetches are identical messages, so any message may be lost,
+//! announcements included. Besides crashes, these models bound failure reports by the number of
+//! views, and the attempts of competing gateways. An oracle need not start a joint view, but must
+//! complete one.
 //!
-//! An operator may tell a node to leave, and to stay, without end. Where a ring could follow each
-//! order, there would be views without end. So wishes are asked about in a ring that is as small as
-//! it may be, where none is carried out, and of one coordinator: none hears of a wish from another.
+//! An operator may alternate `leave` and `stay` forever, and following each request would create
+//! endless views. These requests are therefore checked in a ring of minimum size, which executes
+//! none. One coordinator suffices, since coordinators do not forward them.
 
 use super::setup::{Client, Mortal, Planted, Setup};
 use super::world::{Action, EPOCH, ProofActor, RingModel, State, System, decided, installed};
@@ -33,7 +32,7 @@ use stateright::actor::{ActorModelAction, Id};
 use std::sync::Arc;
 
 impl Setup {
-    /// The model in which it is asked whether all ends, and what is asked.
+    /// Builds the liveness model, with its fairness assumptions and claims.
     pub fn fair(&self, mechanisms: Without) -> (RingModel, Fair<ProofActor, History>) {
         let this = self.clone();
         let model = self
@@ -70,7 +69,7 @@ impl Setup {
         (model, fair)
     }
 
-    /// Whether an action belongs to the model; see the [module](self).
+    /// Returns whether an action is within the bounds that the [module](self) lists.
     fn is_fair_step(&self, system: &System, action: &Action) -> bool {
         let state = |id: &Id| &*system.actor_states[usize::from(*id)];
         match action {
@@ -88,8 +87,8 @@ impl Setup {
         }
     }
 
-    /// Whether something happens at last if it stays possible. A node need not come back where a
-    /// majority is left without it.
+    /// Returns whether weak fairness applies to an event. A node need not recover if a majority
+    /// remains without it.
     fn is_due(&self, system: &System, deed: &DeedOf<ProofActor>) -> bool {
         match deed {
             Deed::Syncs(_) => true,
@@ -104,8 +103,8 @@ impl Setup {
     }
 }
 
-/// Whether a script has not heard of all that it has to do, and what it waits for has an attempt
-/// left, if it has rivals.
+/// Returns whether a client has an unfinished operation. With competing gateways, one that has run
+/// out of attempts does not count.
 fn is_waiting(actors: &[ProofActor], state: &State) -> bool {
     let states = &state.system.actor_states;
     let gateways = actors.iter().filter(|actor| matches!(actor, RingActor::Gateway(_)));
@@ -130,7 +129,7 @@ fn is_waiting(actors: &[ProofActor], state: &State) -> bool {
     })
 }
 
-/// The newest view that is decided, as far as any actor has saved.
+/// Returns the newest view that any actor has saved or the oracle has decided.
 fn newest(system: &System) -> Option<View> {
     let stores = system.actor_storages.iter().flatten();
     let saved = stores.filter_map(|store| installed(store).or_else(|| decided(store))).cloned();
@@ -141,7 +140,7 @@ fn newest(system: &System) -> Option<View> {
     saved.chain(told).max_by_key(|view| view.epoch)
 }
 
-/// Whether an actor that is up follows an older view than the newest.
+/// Returns whether a running node or gateway has not installed the newest view.
 fn is_one_behind(system: &System) -> bool {
     let Some(newest) = newest(system) else { return false };
     system.actor_states.iter().any(|state| match &**state {
@@ -151,7 +150,7 @@ fn is_one_behind(system: &System) -> bool {
     })
 }
 
-/// Whether a coordinator takes a node that is up to wish something else than it does.
+/// Returns whether a coordinator is wrong about whether a running node wants to join or leave.
 fn is_wish_unknown(system: &System) -> bool {
     let councils = system.actor_states.iter().filter_map(|state| match &**state {
         RingState::Coordinator(state) => Some(&state.reports),
@@ -175,7 +174,7 @@ fn entry(name: &'static str, about: &'static str, setup: Setup) -> Entry<Setup> 
     Entry { steps: Steps::Fair, ..Entry::new(name, about, setup) }
 }
 
-/// The models in which it is asked whether all ends.
+/// Returns the ring's liveness models.
 pub fn models() -> Vec<Entry<Setup>> {
     operations().into_iter().chain(moves()).collect()
 }
@@ -188,7 +187,7 @@ fn read(gateway: usize) -> Client {
     Client::new(gateway, [Op::Get])
 }
 
-/// The models that ask chiefly about operations.
+/// Returns the liveness models for client operations.
 fn operations() -> Vec<Entry<Setup>> {
     let twice = || Client::new(0, [Op::Increment(1), Op::Increment(1)]);
     let around_a_read = Client::new(0, [Op::Increment(1), Op::Get, Op::Increment(1)]);
@@ -243,7 +242,7 @@ fn operations() -> Vec<Entry<Setup>> {
     ]
 }
 
-/// The models that ask chiefly about views.
+/// Returns the liveness models for view changes.
 fn moves() -> Vec<Entry<Setup>> {
     let planted = Planted::value(1, "1");
     let pair = |clients: &[Client]| Setup::new(clients.to_vec()).of_two().planted([0, 1], planted);

@@ -1,4 +1,4 @@
-//! The model of a ring: what checks a configuration.
+//! Builds the model for a ring configuration.
 
 use super::invariants::{self, of_ring};
 use super::reached::Reached;
@@ -21,7 +21,7 @@ use stateright::actor::Id;
 use std::sync::Arc;
 
 impl Setup {
-    /// The model that checks this.
+    /// Builds the model for this configuration, with its properties.
     pub fn model(&self, mechanisms: Without, pruning: Pruning) -> RingModel {
         let (actors, stores): (Vec<_>, Vec<_>) = self.actors(mechanisms).into_iter().unzip();
         let all: Arc<[_]> = actors.clone().into();
@@ -87,19 +87,19 @@ impl Setup {
         reached.fold(model.persisting_before_sending(|_, _| false), Checked::property)
     }
 
-    /// Whether a floor of ballots can only be that of the planted key, and no node keeps a register
-    /// of it from an earlier view. Bounded models are made so.
+    /// Returns whether only the main key can raise a ballot floor, and no node keeps a register of
+    /// it from an earlier view. Bounded models are built that way.
     pub(super) fn purges_one_key_in_place(&self) -> bool {
         let mut ops = self.clients.iter().flat_map(|client| &client.ops);
         !self.is_unbounded()
             || self.deciders().is_empty() && ops.all(|(key, _)| **key == *self.key.as_bytes())
     }
 
-    /// What does not hold of a ring like this.
+    /// Returns the claims that do not apply to this configuration.
     fn not_claimed(&self) -> Vec<Claim> {
         let mut not_claimed = Vec::new();
-        // A ring whose reform loses a write is not linearizable, and what is said of chosen
-        // contents does not hold.
+        // A force-removal that loses a write breaks linearizability and the invariants on chosen
+        // contents.
         if self.reached.contains(&Reached::WriteLost) {
             not_claimed.extend([Claim::Linearizable, Claim::OneLineage, Claim::Held]);
         }
@@ -114,20 +114,20 @@ impl Setup {
         not_claimed
     }
 
-    /// What a model need not tell apart.
+    /// Builds the state-space reductions for this configuration.
     fn reductions(&self, actors: Arc<[ProofActor]>, mechanisms: Without) -> Reductions {
-        // What a newcomer has fetched is on its disk, answer by answer: a crash may come between, a
-        // sweep, or other parts. It says which node answered, so nodes cannot change places then.
+        // A joining replica saves each fetch reply, and a crash, sweep or further part may come in
+        // between. Its store then names the replying node, which breaks the symmetry.
         let moves = !self.plan.is_empty() || self.coordinators > 0;
         let crashes = self.crashes > 0 && self.mortal != Mortal::Gateways;
         let is_torn = moves && (crashes || self.sweeps || self.parts);
-        // Which node may crash tells nodes apart, too, where that is chosen one by one.
+        // With slow disks the crashing node is chosen in advance, which also breaks the symmetry.
         let is_even = !is_torn && !self.syncs;
         let symmetric = if is_even { self.symmetric_nodes() } else { Vec::new() };
         Reductions::of(actors, mechanisms, self.lossy, self.sweeps || is_torn, symmetric)
     }
 
-    /// The same system with its nodes in every order in which it goes on in the same way.
+    /// Returns the system under every permutation of its symmetric nodes.
     pub fn images(&self, model: &RingModel, system: &System) -> Vec<System> {
         let reductions = self.reductions(model.actors().to_vec().into(), Without(None));
         let image = |order: &Vec<usize>| {
@@ -138,8 +138,8 @@ impl Setup {
         reductions.orders().iter().map(image).collect()
     }
 
-    /// Whether registers remember enough for every outcome to be known: an operation and all that
-    /// can come after it, while no gateway crashes, no deadline passes, and nothing is purged.
+    /// Returns whether every outcome must be known: registers remember an operation and all that
+    /// can follow it, no gateway crashes, no deadline passes, and nothing is purged.
     fn tells(&self) -> bool {
         let updates = |client: &Client| client.ops.iter().filter(|(_, op)| !op.is_read()).count();
         let all: usize = self.clients.iter().map(updates).sum();
@@ -148,8 +148,8 @@ impl Setup {
         immortal && !self.deadlines && !self.sweeps && others.max() < Some(self.recent)
     }
 
-    /// Explores this, of the protocol as it is, or without a mechanism. Under [`Pruning::Audit`]
-    /// it also checks [`Checked::audit`], as the property `audit`.
+    /// Checks this configuration; `lacks` selects a mutant. Under [`Pruning::Audit`] it also checks
+    /// [`Checked::audit`], as the property `audit`.
     pub fn check(&self, lacks: Option<Mechanism>, pruning: Pruning, options: &Options) -> Report {
         let model = || {
             let model = self.model(Without(lacks), pruning);
@@ -163,14 +163,14 @@ impl Setup {
     }
 }
 
-/// Whether a disk has another view than before. Without that a step does nothing to views.
+/// Whether a save changed the decided or installed view. Other steps need no recording.
 static MOVES: Remembered<Saves<ProofStore>, bool> = Remembered::new(|saves| {
     let [before, after] = saves.map(|store| store.map(Interned::get));
     before.and_then(decided) != after.and_then(decided)
         || before.and_then(installed) != after.and_then(installed)
 });
 
-/// What a step does to views, and whether a listing ends with it.
+/// Records a step's view changes and completed listing in the history.
 fn witness(before: &System, _: Option<&Action>, after: &System) -> Option<History> {
     let listed = listed(before, after);
     if !after.saved_since(before).any(|saves| MOVES.of(saves)) {
@@ -192,14 +192,14 @@ fn witness(before: &System, _: Option<&Action>, after: &System) -> Option<Histor
     decided.or(listed)
 }
 
-/// The history after a step, where a script has found something with it.
+/// Returns the updated history if a step completed a client's listing.
 fn listed(before: &System, after: &System) -> Option<History> {
     let states = before.actor_states.iter().zip(&after.actor_states).enumerate();
     let mut changed = states.filter(|(_, (before, after))| before != after);
     changed.find_map(|(id, (before, now))| note_listing(&after.history, id.into(), before, now))
 }
 
-/// The history after a change of one actor's state, if a listing ends with it.
+/// Returns the updated history if this change of an actor's state completed a listing.
 pub(super) fn note_listing(
     history: &History,
     id: Id,
@@ -211,7 +211,7 @@ pub(super) fn note_listing(
     Some(history.found(id, *ticket, found))
 }
 
-/// Notes what a change of one disk does to views.
+/// Records the view changes between an old and a new store.
 pub(super) fn note_views(decisions: &mut Decisions, before: &ProofStore, after: &ProofStore) {
     match (decided(before), decided(after), installed(before), installed(after)) {
         (Some(before), Some(after), ..) => decisions.decide(before, after),

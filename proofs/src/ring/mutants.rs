@@ -1,11 +1,9 @@
-//! Runs of the ring that show what goes wrong without a mechanism, where searching for one would
-//! take long.
+//! Scripted counterexamples for ring mutants whose search would take too long.
 //!
-//! The other mutants of the ring are searched for, with the reductions that the ring itself is
-//! explored with. Every schedule is also followed in the intact protocol, where it gets stuck, or
-//! nothing falls.
+//! The other ring mutants are found by search, with the ring's usual reductions. Every schedule is
+//! also run on the real protocol, where it must get stuck or violate nothing.
 
-/// Duplicates of the put come when the delete was purged.
+/// Duplicates of a put arrive after a later delete has been purged.
 pub const BALLOT_FLOOR: &str = "
     g0 > n1, n2: Prepare; n1, n2 > g0: Promise; g0 > n1, n2: Accept; n1, n2 > g0: Accepted
     g1 > n1, n2: Prepare; n1, n2 > g1: Promise; g1 > n0, n1, n2: Accept; n1, n2 > g1: Accepted
@@ -14,8 +12,8 @@ pub const BALLOT_FLOOR: &str = "
     g0 > n1, n2: Accept; g1 > n1, n2: Read; n1, n2 > g1: Vote
 ";
 
-/// The old replicas have purged all that could tell of a write. Its retry asks the newcomers n3 and
-/// n4.
+/// The old replicas have purged every trace of a write, and its retry goes to the new replicas n3
+/// and n4.
 pub const FLOORS_FETCHED: &str = "
     g0 > n0, n1: Prepare; n0, n1 > g0: Promise; g0 > n0: Accept
     g1 > n0, n1: Prepare; n0, n1 > g1: Promise; g1 > n0, n1: Accept; n0, n1 > g1: Accepted
@@ -29,8 +27,7 @@ pub const FLOORS_FETCHED: &str = "
     g0 > n3, n4: Prepare; n3, n4 > g0: Promise; g0 > n3, n4: Accept; n3, n4 > g0: Accepted
 ";
 
-/// The second write of g1 is half done in the first epoch; that of g0 in the third has a lower
-/// number.
+/// g1's second write is half done in epoch 1; g0's write in epoch 3 has a lower ballot number.
 pub const BALLOT_EPOCH: &str = "
     g1 > n0, n1: Prepare; n0, n1 > g1: Promise; g1 > n0, n1: Accept; n0, n1 > g1: Accepted
     g1 > n0, n1: Prepare; n0, n1 > g1: Promise; g1 > n0: Accept
@@ -42,7 +39,7 @@ pub const BALLOT_EPOCH: &str = "
     g0 > n0, n2: Accept; n0, n2 > g0: Accepted
 ";
 
-/// g1 knows nothing of the new ring.
+/// Gateway g1 writes to the old ring after g0 has written to the new one.
 pub const EPOCH_CHECK: &str = "
     o0: Decide(0); o0 > n1, n2, n3: Install; n3 > n1, n2: Fetch; n1, n2 > n3: Rows
     n3 > o0: Report Stabilized
@@ -51,8 +48,8 @@ pub const EPOCH_CHECK: &str = "
     g1 > n0, n1: Prepare; n0, n1 > g1: Promise; g1 > n0, n1: Accept; n0, n1 > g1: Accepted
 ";
 
-/// A delete has come to n0 alone. The others copy it below their promises to g1, and n0 purges it.
-/// So g2 finds the key absent, and then finds what g1 has built on the value before the delete.
+/// A delete reaches only n0. The others copy it below their promises to g1, and n0 purges it. So g2
+/// reads the key as absent, and then reads g1's write, which builds on the deleted value.
 pub(crate) const HELD_AS_VOTE: &str = "
     g0 > n0, n1: Prepare; n0, n1 > g0: Promise; g0 > n0: Accept
     g1 > n1, n2: Prepare; n1, n2 > g1: Promise
@@ -65,8 +62,8 @@ pub(crate) const HELD_AS_VOTE: &str = "
     g2 > n1, n2: Read #2; n1, n2 > g2: Vote #2
 ";
 
-/// A write comes to n0 and n1 after the newcomer n3 has fetched. It is listed, and then n2 and n3
-/// go on without it.
+/// A write reaches n0 and n1 after the new replica n3 has fetched. A listing shows it, and then n2
+/// and n3 continue without it.
 pub(crate) const LISTED_JOINTLY: &str = "
     o0: Decide(0); o0 > n0, n1, n2, n3, g0: Install; n3 > n1, n2: Fetch; n1, n2 > n3: Rows
     g0 > n0, n1, n2: Prepare; n0, n1, n2 > g0: Promise; g0 > n0, n1: Accept

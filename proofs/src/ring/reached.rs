@@ -1,4 +1,4 @@
-//! What must be reachable, so that no property holds because nothing happened.
+//! Reachability checks, which show that the invariants do not hold vacuously.
 
 use super::invariants::newest_view;
 use super::world::{RingModel, State};
@@ -11,39 +11,39 @@ use stateright::Property;
 use stateright::actor::Id;
 use std::collections::BTreeSet;
 
-/// Things that happen in some run of a model.
+/// A situation that some run of a model must reach.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Reached {
     /// Every script finished, and every outcome is known.
     AllReturned,
     /// A read found a value.
     ReadFound,
-    /// A read found no agreement, and completes what it found.
+    /// A read found replicas that disagree, and writes back the newest content.
     ReadCompletes,
     /// A listing showed a key.
     Listed,
-    /// Replicas say different things of a key that is listed: it has to be read.
+    /// Replicas disagree about a listed key, so it has to be read.
     ListedInDoubt,
     /// An operation is in its second attempt.
     Contended,
     /// An operation is in its third attempt.
     ContendedTwice,
-    /// An attempt found its operation among the recent ones, with others built upon it.
+    /// A retry found its operation already applied, with later ones on top.
     FoundBuiltUpon,
-    /// An operation is refused, and has that accepted before it tells.
+    /// A gateway has a quorum accept the content on which it refuses an operation, before it
+    /// replies.
     RefusalProposed,
-    /// The versions do not tell whether an operation happened: its client is told that it is
-    /// unknown.
+    /// A retry cannot tell from the versions whether it was applied, so its outcome is unknown.
     UnknownByVersion,
     /// A quorum has accepted a write that began without a `Prepare`.
     OneRound,
-    /// A node has refused such a write, and its gateway has prepared and proposes again.
+    /// A node refused a one-round write, and the gateway retries with both phases.
     OneRoundRefused,
-    /// A node tells a gateway that its rider was outbid.
+    /// A node tells a gateway that its piggybacked `Prepare` was superseded.
     RiderOutbid,
     /// An actor crashed, everything is up again, and every script finished.
     RecoveredAndServed,
-    /// A gateway's start gave up an operation that its last one had under way.
+    /// A gateway restarted and abandoned an operation that was in flight.
     GivenUp,
     /// An operation's outcome is unknown to its client, and yet it took effect.
     UnknownTookEffect,
@@ -51,13 +51,13 @@ pub enum Reached {
     Purged,
     /// Every node has purged a tombstone, and every script finished.
     PurgedByAll,
-    /// A node holds a copy that is no vote.
+    /// A node holds a register that it copied and did not vote for.
     CopyHeld,
-    /// A write that had ended at two of three is at all of them, since one has copied it.
+    /// A write that reached two of three nodes has been copied to the third.
     Repaired,
-    /// Coordinators have given up nodes that are gone.
+    /// Coordinators have force-removed failed nodes.
     GivenUpByVote,
-    /// A gateway tells a node that it is behind.
+    /// A gateway tells a node that the node's register is out of date.
     BehindTold,
     /// A node has fetched everything in a joint view.
     Fetched,
@@ -65,21 +65,20 @@ pub enum Reached {
     NewRingServes,
     /// An acknowledged write is lost: what clients saw cannot be explained.
     WriteLost,
-    /// A joint view was given up for the old ring, and every script finished.
+    /// A joint view was aborted in favour of the old ring, and every script finished.
     OldRingServes,
-    /// A member has taken back in time that it wants to leave: a coordinator has heard it, and has
-    /// decided another ring with that member in it.
+    /// A member withdrew its request to leave in time, and stays in the next ring.
     WishTakenBack,
 }
 
-/// The members that the model begins with.
+/// Returns the members that the model begins with.
 fn first_members(model: &RingModel) -> BTreeSet<Id> {
     let first = model.stores().iter().flatten().find_map(installed);
     first.map(|view| view.new.members()).unwrap_or_default()
 }
 
 impl Reached {
-    /// What it is called, wherever it is named.
+    /// Returns the property's name in output and documentation.
     pub fn name(self) -> &'static str {
         match self {
             Reached::AllReturned => "every operation returned",
@@ -112,7 +111,7 @@ impl Reached {
         }
     }
 
-    /// This, as a property.
+    /// Builds the `sometimes` property for this situation.
     pub fn property(self) -> Property<RingModel> {
         let holds: fn(&RingModel, &State) -> bool = match self {
             Reached::AllReturned => all_returned,
@@ -147,45 +146,37 @@ impl Reached {
     }
 }
 
-/// [`Reached::AllReturned`].
 fn all_returned(model: &RingModel, state: &State) -> bool {
     finished(model, state) && state.system.history.unknown().is_empty()
 }
 
-/// [`Reached::ReadFound`].
 fn read_found(_: &RingModel, state: &State) -> bool {
     messages(&state.system)
         .any(|envelope| matches!(envelope.msg, Msg::Vote(Vote { value: Some(_), .. })))
 }
 
-/// [`Reached::ReadCompletes`].
 fn read_completes(_: &RingModel, state: &State) -> bool {
     pending(&state.system).any(|(_, pending)| {
         pending.op.is_read() && matches!(pending.phase, Phase::Accepting { .. })
     })
 }
 
-/// [`Reached::Listed`].
 fn listed(_: &RingModel, state: &State) -> bool {
     found(&state.system).any(|(_, is_agreed)| *is_agreed)
 }
 
-/// [`Reached::ListedInDoubt`].
 fn listed_in_doubt(_: &RingModel, state: &State) -> bool {
     found(&state.system).any(|(_, is_agreed)| !is_agreed)
 }
 
-/// [`Reached::Contended`].
 fn contended(_: &RingModel, state: &State) -> bool {
     pending(&state.system).any(|(_, pending)| pending.attempts == 2)
 }
 
-/// [`Reached::ContendedTwice`].
 fn contended_twice(_: &RingModel, state: &State) -> bool {
     pending(&state.system).any(|(_, pending)| pending.attempts == 3)
 }
 
-/// [`Reached::FoundBuiltUpon`].
 fn found_built_upon(_: &RingModel, state: &State) -> bool {
     pending(&state.system).any(|(id, pending)| match &pending.phase {
         Phase::Accepting { content, .. } => {
@@ -196,7 +187,6 @@ fn found_built_upon(_: &RingModel, state: &State) -> bool {
     })
 }
 
-/// [`Reached::RefusalProposed`].
 fn refusal_proposed(_: &RingModel, state: &State) -> bool {
     pending(&state.system).any(|(_, pending)| match &pending.phase {
         Phase::Accepting { outcome, .. } => {
@@ -206,12 +196,10 @@ fn refusal_proposed(_: &RingModel, state: &State) -> bool {
     })
 }
 
-/// [`Reached::UnknownByVersion`].
 fn unknown_by_version(_: &RingModel, state: &State) -> bool {
     state.crashes == 0 && !state.system.history.unknown().is_empty()
 }
 
-/// [`Reached::OneRound`].
 fn one_round(_: &RingModel, state: &State) -> bool {
     pending(&state.system).any(|(_, pending)| {
         let Phase::Accepting { ballot, is_prepared: false, .. } = pending.phase else {
@@ -226,8 +214,8 @@ fn one_round(_: &RingModel, state: &State) -> bool {
     })
 }
 
-/// [`Reached::OneRoundRefused`]. A gateway's second write proposes again, and a node holds what it
-/// has proposed in ballot 2: that was the rider of the first write.
+/// Returns whether a gateway retries its second write while a node holds that write at ballot 2,
+/// which the first write had prepared.
 fn one_round_refused(_: &RingModel, state: &State) -> bool {
     let nodes = nodes(&state.system);
     pending(&state.system).any(|(id, pending)| {
@@ -238,24 +226,20 @@ fn one_round_refused(_: &RingModel, state: &State) -> bool {
     })
 }
 
-/// [`Reached::RiderOutbid`].
 fn rider_outbid(_: &RingModel, state: &State) -> bool {
     messages(&state.system).any(|it| matches!(it.msg, Msg::Outbid(_)))
 }
 
-/// [`Reached::RecoveredAndServed`].
 fn recovered_and_served(model: &RingModel, state: &State) -> bool {
     state.crashes > 0
         && state.system.crashed.iter().all(|crashed| !crashed)
         && finished(model, state)
 }
 
-/// [`Reached::GivenUp`].
 fn given_up(_: &RingModel, state: &State) -> bool {
     state.crashes > 0 && !state.system.history.unknown().is_empty()
 }
 
-/// [`Reached::UnknownTookEffect`].
 fn unknown_took_effect(_: &RingModel, state: &State) -> bool {
     let nodes = nodes(&state.system);
     let registers = || nodes.iter().flat_map(|node| node.registers.values());
@@ -263,25 +247,21 @@ fn unknown_took_effect(_: &RingModel, state: &State) -> bool {
     unknown.iter().any(|id| registers().filter(|r| r.content.outcome(id).is_some()).count() > 1)
 }
 
-/// [`Reached::Purged`].
 fn purged(_: &RingModel, state: &State) -> bool {
     nodes(&state.system).iter().any(|node| node.floors.ballot > Ballot::default())
 }
 
-/// [`Reached::PurgedByAll`].
 fn purged_by_all(model: &RingModel, state: &State) -> bool {
     let nodes = nodes(&state.system);
     nodes.iter().all(|node| node.floors.ballot > Ballot::default()) && finished(model, state)
 }
 
-/// [`Reached::CopyHeld`].
 fn copy_held(_: &RingModel, state: &State) -> bool {
     let nodes = nodes(&state.system);
     let mut registers = nodes.iter().flat_map(|node| node.registers.values());
     registers.any(|register| !register.voted)
 }
 
-/// [`Reached::Repaired`].
 fn repaired(_: &RingModel, state: &State) -> bool {
     let nodes = nodes(&state.system);
     let Some(first) = nodes[0].registers.values().next() else { return false };
@@ -290,22 +270,18 @@ fn repaired(_: &RingModel, state: &State) -> bool {
         && nodes.iter().any(|node| node.registers.values().any(|r| !r.voted))
 }
 
-/// [`Reached::GivenUpByVote`].
 fn given_up_by_vote(_: &RingModel, state: &State) -> bool {
     nodes(&state.system).iter().any(|node| !node.view.lost.is_empty())
 }
 
-/// [`Reached::BehindTold`].
 fn behind_told(_: &RingModel, state: &State) -> bool {
     messages(&state.system).any(|it| matches!(it.msg, Msg::Behind(_)))
 }
 
-/// [`Reached::Fetched`].
 fn fetched(_: &RingModel, state: &State) -> bool {
     nodes(&state.system).iter().any(|node| node.is_newcomer && !node.fetching)
 }
 
-/// [`Reached::NewRingServes`].
 fn new_ring_serves(model: &RingModel, state: &State) -> bool {
     let nodes = nodes(&state.system);
     let Some(view) = newest_view(&nodes) else { return false };
@@ -318,12 +294,10 @@ fn new_ring_serves(model: &RingModel, state: &State) -> bool {
         && first_members(model) != members
 }
 
-/// [`Reached::WriteLost`].
 fn write_lost(_: &RingModel, state: &State) -> bool {
     !state.system.history.is_linearizable()
 }
 
-/// [`Reached::OldRingServes`].
 fn old_ring_serves(model: &RingModel, state: &State) -> bool {
     let nodes = nodes(&state.system);
     let Some(view) = newest_view(&nodes) else { return false };
@@ -333,7 +307,6 @@ fn old_ring_serves(model: &RingModel, state: &State) -> bool {
         && finished(model, state)
 }
 
-/// [`Reached::WishTakenBack`].
 fn wish_taken_back(model: &RingModel, state: &State) -> bool {
     let first = first_members(model);
     state.system.actor_states.iter().any(|state| match &**state {

@@ -1,15 +1,13 @@
-//! What a model of a ring need not tell apart, beside what each actor calls obsolete.
+//! The ring's state-space reductions, in addition to dropping obsolete messages.
 //!
-//! [`reduce`](crate::checker::reduce) has the arguments and the tests, a section for each:
-//! *equivalent senders*, *spent messages*, *counted quorums*, *refused operations* and *symmetric
-//! nodes*.
+//! [`reduce`](crate::checker::reduce) justifies them, in the sections *Equivalent senders*, *Spent
+//! messages*, *Counted quorums*, *Refused operations* and *Symmetric nodes*.
 //!
-//! What is said here of an actor is held against what the actor does. A spent message is asserted
-//! to lead to nothing where it is dropped
-//! ([`Checked::spent`](crate::checker::model::Checked::spent)), and a message waits for others only
-//! if its receiver does nothing but count it. So a protocol that lacks a mechanism, or has an
-//! error, is explored with the same reductions. What holds for ever because of a mechanism is not
-//! assumed of a protocol without it (`Lasts`).
+//! The assumptions here are checked against the handlers. A spent message is asserted to have no
+//! effect when it is dropped ([`Checked::spent`](crate::checker::model::Checked::spent)), and a
+//! reply is postponed only if its receiver merely counts it. So the same reductions apply to
+//! mutants and to buggy code. A fact that is permanent only because of some mechanism is not
+//! assumed without it (`Lasts`).
 
 pub(super) mod scope;
 
@@ -38,57 +36,57 @@ use std::hash::{BuildHasher, BuildHasherDefault};
 use std::mem::discriminant;
 use std::sync::Arc;
 
-/// What can be left out of the models of these actors.
+/// The settings and caches of one ring model's reductions.
 pub struct Reductions {
     actors: Arc<[ProofActor]>,
-    /// All of them.
+    /// The ids of all actors.
     ids: Interned<Vec<Id>>,
-    /// Those that can be occupied: nodes and gateways.
+    /// The actors that count replies: nodes and gateways.
     counting: Vec<Id>,
-    /// Whether what a node has promised it never forgets, and old epochs are over.
+    /// Whether promises and epoch changes are permanent in this variant of the protocol.
     lasts: Lasts,
     is_lossy: bool,
-    /// Whether what a newcomer fetches arrives answer by answer: because tombstones are purged, so
-    /// that it has floors, or because a crash may come in between.
+    /// Whether each fetch reply must be a separate step, because it raises purge floors or a crash
+    /// may follow it.
     one_by_one: bool,
-    /// Groups of nodes that can change places.
+    /// Groups of interchangeable nodes.
     symmetric: Vec<Vec<usize>>,
-    /// Whether a message is obsolete, by the state of its receiver.
+    /// Caches whether a message is obsolete in a receiver state.
     obsolete: Memo<Arrival, bool>,
-    /// Whether all that a message makes its receiver do is to count, by the receiver's state.
+    /// Caches the results of `only_counts`.
     steps: Memo<Arrival, bool>,
-    /// Whether a message comes in order, by its receiver's state and the others of its kind.
+    /// Caches the results of `counts`.
     orderly: Memo<(Arrival, Kin), Option<bool>>,
-    /// What an actor is occupied with, by its state and its timers.
+    /// Caches the results of `occupied`, by an actor's state and timers.
     occupations: Memo<(Id, usize, usize), Option<Occupation>>,
-    /// The state of a node when nodes have changed places.
+    /// Caches a node's state after a permutation of the nodes.
     renamed: Memo<(usize, Places), Interned<RingState<ProofStore>>>,
 }
 
-/// What holds for ever, once it does.
+/// The facts that stay true once they hold. A mutant may break either.
 #[derive(Clone, Copy)]
 struct Lasts {
-    /// That a node has promised a ballot.
+    /// A node never forgets a promise.
     promises: bool,
-    /// That an epoch is over.
+    /// A node never again serves a past epoch.
     epochs: bool,
 }
 
-/// The messages of one kind that are under way to an actor, with their senders.
+/// The in-flight messages of one kind to one actor, with their senders.
 type Kin = SmallVec<[(Id, Interned<Msg>); 3]>;
 
-/// An actor that counts: which messages count, and which senders have been counted.
+/// The kind of replies that an actor is counting.
 enum Count<'a> {
-    /// A gateway, for an operation in this phase.
+    /// A gateway counts the replies for an operation's current phase.
     Quorum(&'a Pending),
-    /// A newcomer: which replicas have given this span.
+    /// A joining replica counts the old replicas that have sent this token range.
     Rows(u64, Span),
-    /// A node: which replicas hold a tombstone.
+    /// A node counts the replicas that hold a tombstone.
     Held(&'a chainring_model::kv::Key, Ballot),
 }
 
 impl Reductions {
-    /// Those of a system.
+    /// Creates the reductions for a system of actors.
     pub fn of(
         actors: Arc<[ProofActor]>,
         mechanisms: Without,
@@ -127,13 +125,13 @@ impl Reductions {
         }
     }
 
-    /// The actors from which a message is the same to its receiver.
+    /// Returns the interchangeable senders of a message.
     pub fn equivalent_senders(
         &self,
         envelope: &EnvelopeOf<ProofActor>,
     ) -> Option<Interned<Vec<Id>>> {
         match &*envelope.msg {
-            // A coordinator believes other coordinators only.
+            // A coordinator accepts views only from other coordinators.
             Msg::Views(coordinator::Msg::Install(_)) if !self.is_coordinator(envelope.dst) => {
                 Some(self.ids)
             }
@@ -145,12 +143,13 @@ impl Reductions {
         matches!(self.actors.get(usize::from(id)), Some(RingActor::Coordinator(_)))
     }
 
-    /// What stands for all answers to a message, if all that it can do is to be answered.
+    /// Returns one reply that represents all replies, if the message can never change its receiver.
     pub fn answer(&self, state: &RingState<ProofStore>, msg: &Msg) -> Option<Msg> {
         is_question(msg).then(|| answer(state, msg, self.lasts))?
     }
 
-    /// Whether the actor that has asked does not care for such an answer.
+    /// Returns whether a reply is obsolete at the requester, or is a view that is already in
+    /// flight.
     pub fn is_useless(&self, system: &System, answer: &EnvelopeOf<ProofActor>) -> bool {
         let Envelope { src, dst, msg } = *answer;
         let Some(asker) = system.actor_states.get(usize::from(dst)) else { return false };
@@ -165,7 +164,7 @@ impl Reductions {
         })
     }
 
-    /// Leaves out the steps that do not belong to the runs that stand for all.
+    /// Removes the actions that the partial-order reduction postpones.
     pub fn postpone(&self, system: &System, actions: &mut Vec<ActionIn<ProofActor>>) {
         if !self.is_lossy {
             let who = self.who_is_occupied(system);
@@ -173,7 +172,8 @@ impl Reductions {
         }
     }
 
-    /// Whether an action belongs to these runs, where this actor is occupied.
+    /// Returns whether an action is in the persistent set, given the actor that must move next, if
+    /// any.
     fn is_in_order(&self, system: &System, who: Option<(Id, Occupation)>, action: &Action) -> bool {
         match (who, action) {
             (Some((id, Occupation::Waits(lane))), action) => match action {
@@ -194,15 +194,15 @@ impl Reductions {
                 self.counts(system, *src, *dst, *msg) != Some(false)
                     || !self.only_counts(system, *src, *dst, *msg)
             }
-            // Nothing is lost, and what was dropped is spent: only a read that has its quorum needs
-            // this.
+            // Only spent messages are ever dropped, so only a read that already has its quorum
+            // needs this timer.
             (None, ActorModelAction::Timeout(_, Timer::Resend(_))) => false,
             (None, _) => true,
         }
     }
 
-    /// Whether all that a message makes its receiver do is to count: it says nothing, and saves
-    /// nothing, but for what was fetched.
+    /// Returns whether the receiver only counts a message: it sends nothing, and saves only fetched
+    /// rows.
     fn only_counts(&self, system: &System, src: Id, dst: Id, msg: Interned<Msg>) -> bool {
         let index = usize::from(dst);
         let state = system.actor_states[index];
@@ -221,7 +221,7 @@ impl Reductions {
         })
     }
 
-    /// The first actor that is occupied, and with what.
+    /// Returns the first actor that must move before any other, and why.
     fn who_is_occupied(&self, system: &System) -> Option<(Id, Occupation)> {
         self.counting.iter().find_map(|id| {
             let index = usize::from(*id);
@@ -237,9 +237,9 @@ impl Reductions {
         })
     }
 
-    /// The order of the nodes that stands for all, if they are in another one: that of what there
-    /// is to be known of them. (Any order would do; this one is the same for most systems that are
-    /// the same.)
+    /// Returns the canonical permutation of the nodes, or `None` if there is nothing to permute.
+    /// Nodes are sorted by a hash of their state and messages. Any order is sound; this one merges
+    /// most symmetric states.
     pub fn representative(&self, system: &System) -> Option<Places> {
         if self.symmetric.is_empty() || self.is_lossy || self.who_is_occupied(system).is_some() {
             return None;
@@ -280,7 +280,7 @@ impl Reductions {
         (!order.is_sorted()).then_some(order)
     }
 
-    /// In which orders the nodes can be.
+    /// Returns all permutations of the symmetric nodes.
     pub fn orders(&self) -> Vec<Vec<usize>> {
         let count = self.actors.iter().filter(|it| matches!(it, RingActor::Node(_))).count();
         let mut orders = vec![(0..count).collect::<Vec<_>>()];
@@ -291,7 +291,8 @@ impl Reductions {
                 (i + 1..group.len()).map(move |j| (group[i], group[j]))
             })
         };
-        // Every order is made by exchanging the first with another, then the second, and so on.
+        // Generate each permutation by swapping the first node with another, then the second, and
+        // so on.
         for (one, other) in self.symmetric.iter().flat_map(pairs) {
             let exchanged = orders.iter().map(|order| {
                 let mut order = order.clone();
@@ -306,7 +307,7 @@ impl Reductions {
         orders
     }
 
-    /// The first node becomes what the node `order[0]` was before, and so on.
+    /// Permutes the nodes: new node `i` is old node `order[i]`.
     pub fn reorder(&self, system: &mut System, order: &[usize]) {
         let place = |id: Id| {
             let place = order.iter().position(|old| *old == usize::from(id));
@@ -338,7 +339,7 @@ impl Reductions {
         }
     }
 
-    /// What an actor has begun that is to be ended before anything else happens.
+    /// Returns the activity that an actor must finish before any other actor moves.
     fn occupied(&self, system: &System, id: Id) -> Option<Occupation> {
         let index = usize::from(id);
         match &*system.actor_states[index] {
@@ -369,7 +370,7 @@ impl Reductions {
         }
     }
 
-    /// The same of what a newcomer fetches.
+    /// Implements `counts` for the replies to a joining replica's fetch.
     fn counts_rows(
         &self,
         kin: &Kin,
@@ -402,8 +403,8 @@ impl Reductions {
         Some(last <= Some(src) && (is_enough(&later) || others.iter().any(with)))
     }
 
-    /// Whether a message that counts at its receiver comes in order, with all that is needed after
-    /// it; nothing if it does not count.
+    /// Returns whether a reply is next in sender order and the rest of its quorum is in flight.
+    /// Returns `None` if the receiver does not count it.
     fn counts(&self, system: &System, src: Id, dst: Id, msg: Interned<Msg>) -> Option<bool> {
         // No other kind of message is counted.
         if !matches!(
@@ -420,7 +421,7 @@ impl Reductions {
         *self.orderly.get(key, || self.counts_among(&kin, &state, src, dst, &msg))
     }
 
-    /// The same, where these messages of its kind are under way from other senders.
+    /// Computes `counts`, given the replies of the same kind in flight from other senders.
     fn counts_among(
         &self,
         kin: &Kin,
@@ -481,19 +482,19 @@ impl Reductions {
 
 #[derive(Clone, Copy)]
 enum Occupation {
-    /// It has begun to count.
+    /// The actor has started counting a quorum.
     Counts,
-    /// Its operation in this lane was refused.
+    /// The operation in this request slot was refused, and awaits its retry.
     Waits(u32),
 }
 
 impl Count<'_> {
-    /// The senders of those of these messages that are counted.
+    /// Returns the senders of the messages that belong to this count.
     fn senders(&self, kin: &Kin) -> BTreeSet<Id> {
         kin.iter().filter(|(_, msg)| self.is_one(msg)).map(|(src, _)| *src).collect()
     }
 
-    /// Whether a message is of those that are counted.
+    /// Returns whether a message belongs to this count.
     fn is_one(&self, msg: &Msg) -> bool {
         match self {
             Count::Rows(epoch, span) => match msg {
@@ -516,7 +517,7 @@ impl Count<'_> {
     }
 }
 
-/// The operation that an answer is for.
+/// Returns the pending operation that a reply belongs to.
 fn pending_for<'a, S>(state: &'a GatewayState<S>, msg: &Msg) -> Option<&'a Pending> {
     match msg {
         Msg::Vote(Vote { epoch, id, .. }) => {
@@ -527,7 +528,7 @@ fn pending_for<'a, S>(state: &'a GatewayState<S>, msg: &Msg) -> Option<&'a Pendi
     }
 }
 
-/// Whose answers an operation has counted.
+/// Returns the nodes whose replies an operation has counted in its current phase.
 fn counted(pending: &Pending) -> BTreeSet<Id> {
     match &pending.phase {
         Phase::Reading { votes } => votes.keys().copied().collect(),
@@ -537,7 +538,7 @@ fn counted(pending: &Pending) -> BTreeSet<Id> {
     }
 }
 
-/// Whether the gateway has a quorum of answers to a read, which do not agree.
+/// Returns whether a gateway has a quorum of conflicting replies to a read.
 fn is_read_through(this: &Reductions, system: &System, id: Id) -> bool {
     let index = usize::from(id);
     let (RingActor::Gateway(gateway), RingState::Gateway(state)) =
@@ -555,14 +556,14 @@ fn is_read_through(this: &Reductions, system: &System, id: Id) -> bool {
     })
 }
 
-/// Which replicas have to hold a tombstone before a node purges it.
+/// Returns the other replicas that must hold a tombstone before a node purges it.
 fn awaited<S>(state: &NodeState<S>, id: Id, key: &chainring_model::kv::Key) -> BTreeSet<Id> {
     let mut replicas = state.view.replicas(position(key));
     replicas.remove(&id);
     replicas
 }
 
-/// Whether a message may have an [`answer`].
+/// Returns whether [`answer`] can apply to this kind of message.
 fn is_question(msg: &Msg) -> bool {
     matches!(
         msg,
@@ -576,8 +577,8 @@ fn is_question(msg: &Msg) -> bool {
     )
 }
 
-/// If a message leaves the node that is asked as it is, now and for ever, across crashes: an answer
-/// that stands for all of its answers. When that one is obsolete where it goes, so is every other.
+/// Returns a representative reply, if the request can never change its receiver, even after a
+/// crash. If that reply is obsolete at the requester, so is every other.
 fn answer(state: &RingState<ProofStore>, msg: &Msg, lasts: Lasts) -> Option<Msg> {
     let install = |view: &chainring_model::ring::View| {
         Msg::Views(coordinator::Msg::Install(Install { view: view.clone() }))
@@ -597,8 +598,9 @@ fn answer(state: &RingState<ProofStore>, msg: &Msg, lasts: Lasts) -> Option<Msg>
     }
 }
 
-/// What an older epoch, or a ballot up to the one promised, asks for changes nothing for ever. Of
-/// the answers a refusal stands for all: a proposer to which that is obsolete has left the ballot.
+/// Implements [`answer`] for a node. A request from an older epoch, or with a ballot up to the
+/// promised one, never changes it. A refusal represents all replies, since a proposer that ignores
+/// it has abandoned the ballot.
 fn answer_of(node: &NodeState<ProofStore>, msg: &Msg, install: Msg, lasts: Lasts) -> Option<Msg> {
     let epoch = match msg {
         Msg::Views(coordinator::Msg::Ask(_)) => return Some(install),

@@ -1,4 +1,4 @@
-//! Configurations of a ring, as values: nodes, gateways, scripts, and what decides views.
+//! The configuration of a ring model: nodes, gateways, clients and view changes.
 
 mod actors;
 mod display;
@@ -16,133 +16,133 @@ use chainring_model::ring::{Ballot, Content, Copied, Floors, Msg, Register, Repo
 use stateright::actor::{Envelope, Id};
 use std::collections::BTreeMap;
 
-/// A key that lies before `x` on the circle, with nothing between them.
+/// A key that immediately precedes `x` on the hash ring.
 const KEY_BEFORE: &str = "x0";
 
-/// A key that lies before that one.
+/// A key that precedes [`KEY_BEFORE`] on the hash ring.
 const KEY_FIRST: &str = "a0";
 
-/// How many keys are more than a node reads from its store at a time.
+/// A number of keys that exceeds what a node reads from its store in one scan.
 const CROWD: usize = 40;
 
-/// What one client does, in order, and through which gateway.
+/// A client's operations and its gateway.
 #[derive(Clone, Debug)]
 pub struct Client {
-    /// The gateway's number; clients that share one have lanes of their own.
+    /// The gateway's index. Clients that share a gateway use separate request slots.
     pub gateway: usize,
-    /// What it does.
+    /// The client's operations, in order.
     pub ops: Vec<(ClientKey, Op)>,
-    /// Whether its reads are listings.
+    /// Whether each read is a listing of keys.
     pub lists: bool,
 }
 
-/// A system to check: nodes `0..n`, then the gateways, then the clients, then, where views change,
-/// what decides them: an oracle, which follows a plan, or coordinators, which are told which nodes
-/// come and go.
+/// A system to check: nodes `0..n`, then the gateways, then the clients, and last the actors that
+/// decide views, if any. These are an oracle that follows a plan, or coordinators that react to
+/// reports.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    /// How many nodes.
+    /// The number of nodes.
     pub nodes: usize,
-    /// Which of them are in the ring at the beginning.
+    /// The nodes in the initial ring.
     pub ring: Vec<usize>,
-    /// The views that may be decided, as rings, old and new.
+    /// The views that the oracle may decide, each as an old and a new ring.
     pub plan: Vec<(Vec<usize>, Vec<usize>)>,
     /// How many coordinators decide views, instead of an oracle.
     pub coordinators: usize,
-    /// How many view changes they decide, at the most.
-    /// With a plan: in which of its views clients list keys; 0 is the view before them.
+    /// The maximum number of view changes by coordinators. With a plan, this is instead the planned
+    /// view in which clients list keys, where 0 is the initial view.
     pub views: u64,
-    /// Which nodes are said to be gone, at any time: each a report that comes when it comes.
+    /// Failure reports that may arrive at any time, each a set of nodes.
     pub gone: Vec<Vec<usize>>,
     /// Which node is told to leave, at any time.
     pub leaver: Option<usize>,
-    /// Whether it is also told to stay, or to come back, at any time. Both orders may come again
-    /// and again.
+    /// Whether `leaver` is also told to stay or rejoin. Both requests may arrive at any time,
+    /// repeatedly.
     pub stays: bool,
-    /// Whether an operator gives up nodes that are gone in the first view, at any time.
+    /// Whether an operator force-removes the nodes in `gone`, at any time in the first view.
     pub reform: bool,
-    /// Which coordinators' files say that those are given up without which there is no majority:
-    /// after any time.
+    /// The coordinators configured to force-remove failed nodes that block a quorum, after any
+    /// delay.
     pub gives_up: Vec<usize>,
     /// The clients.
     pub clients: Vec<Client>,
     /// How many operations a register remembers.
     pub recent: usize,
-    /// How many attempts a gateway makes of an operation.
+    /// The maximum number of attempts per operation.
     pub attempts: u32,
-    /// The last round of ballots, where rounds are bounded. No gateway begins a ballot beyond it:
-    /// what would make a gateway do so does not reach the gateway.
+    /// The highest ballot round, if bounded. Steps that would start a higher one are excluded.
     pub rounds: Option<u64>,
-    /// How many crashes, each with a recovery, in all. With `u8::MAX` no bound applies to timers
-    /// either, and every disk is slow: such a system is for random walks.
+    /// The total number of crashes, each followed by a recovery. `u8::MAX` selects a random walk:
+    /// crashes and timers are unbounded, and every disk is slow.
     pub crashes: u8,
     /// Which actors may crash.
     pub mortal: Mortal,
-    /// Whether their disks take their time, so that a crash takes back what was saved last.
-    /// With [`Mortal::All`] or [`Mortal::Whole`] all disks do, for the whole run.
+    /// Whether actors that may crash have slow disks, so that a crash loses unsynced saves. With
+    /// [`Mortal::All`] or [`Mortal::Whole`], all disks are slow for the whole run.
     pub syncs: bool,
-    /// The key that it is all about. It decides between whose tokens that is.
+    /// The main key of the model. Its hash decides which token range is exercised.
     pub key: &'static str,
-    /// How many replicas it has, where there are so many members.
+    /// The replication factor, if the ring has enough members.
     pub replicas: u8,
-    /// How many spans a newcomer fetches at a time, where it has more than that.
+    /// The maximum number of token ranges that a joining replica fetches at a time.
     pub fetching: Option<usize>,
-    /// Whether newcomers get one register at a time; the ring's nodes hold another key then, which
-    /// comes before the one that it is all about, or [after it](Setup::first_of_parts).
+    /// Whether joining replicas fetch one register at a time. The ring then holds a second key,
+    /// before the main key or [after it](Setup::first_of_parts).
     pub parts: bool,
-    /// What they hold of that other key, if it is no value; see [`Setup::behind`].
+    /// The second key's register, if it is not a plain value; see [`Setup::behind`].
     pub before: Option<Planted>,
-    /// Whether every node holds many other keys, all before that one; see [`Setup::crowded`].
+    /// Whether every node holds many other keys before the main key; see [`Setup::crowded`].
     pub crowded: bool,
-    /// What nodes hold of the key at the beginning.
+    /// The initial registers of the main key, by node.
     pub planted: Vec<(usize, Planted)>,
-    /// The node whose floor of versions the purge of another key has raised.
+    /// The node whose version floor was raised by purging another key.
     pub floored: Option<usize>,
     /// Whether tombstones are swept, at any moment.
     pub sweeps: bool,
-    /// Where what was missed is made good: which nodes compare what they hold with others', at any
-    /// moment, besides gateways that tell of what reads have shown.
+    /// If set, enables read repair, and lists the nodes that may also compare registers with others
+    /// at any moment.
     pub repairs: Option<Vec<usize>>,
-    /// What is under way at the beginning: from one node, to another, and of which register.
+    /// A register in flight at the start, with its sender and receiver.
     pub late: Option<(usize, usize, Planted)>,
-    /// Whether gateways name riders, and forget them at any moment.
+    /// Whether gateways piggyback the next `Prepare` on an `Accept`. They may forget it at any
+    /// moment.
     pub riders: bool,
-    /// Whether a deadline may pass at any moment.
+    /// Whether an operation may time out at any moment.
     pub deadlines: bool,
-    /// Whether messages are lost for good.
+    /// Whether the network may drop messages permanently.
     pub lossy: bool,
-    /// What must be reachable.
+    /// The situations that some run must reach.
     pub reached: Vec<Reached>,
 }
 
-/// A register at the beginning: `epoch` and `n` of its ballot, and the value, or a tombstone.
+/// The initial state of a register on one node.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Planted {
-    /// The epoch of its ballot.
+    /// The epoch of the accepted ballot.
     pub epoch: u64,
-    /// The number of its ballot; also its version.
+    /// The number of the accepted ballot, which is also the version.
     pub n: u64,
-    /// What it holds.
+    /// The value, or `None` for a tombstone.
     pub value: Option<&'static str>,
-    /// Whether the node has voted for it.
+    /// Whether the node voted for the value, rather than copying it.
     pub voted: bool,
     /// The number of the highest ballot that the node has promised.
     pub promised: u64,
-    /// What came of it.
+    /// How far the write got.
     pub how: How,
 }
 
-/// How far a write has come that registers show at the beginning.
+/// The progress of the write in an initial register.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum How {
-    /// It was chosen, whichever nodes hold it.
+    /// The write was chosen, whichever nodes hold it.
     Chosen,
-    /// It counted up to its value from what was chosen, and its gateway is gone for good: whether
-    /// it will ever be chosen is open.
+    /// The write increments the chosen value, and its gateway has died. It may or may not become
+    /// chosen.
     HalfDone,
-    /// It was chosen, and its proposal is under way to a node that has missed it.
+    /// The write was chosen, and its `Accept` is in flight to a node that missed it.
     Proposed,
-    /// Its ballot is promised, and nothing is accepted.
+    /// The ballot is promised, and nothing is accepted.
     Promised,
 }
 
@@ -155,63 +155,64 @@ pub enum Mortal {
     Nodes,
     /// Gateways.
     Gateways,
-    /// Nodes as a whole: the node, the gateway and the coordinator of one number at once.
+    /// Whole nodes: the replica, gateway and coordinator with the same index crash together.
     Whole,
 }
 
 impl Client {
-    /// A client that works on key `x`.
+    /// Creates a client that works on key `x`.
     pub fn new(gateway: usize, ops: impl IntoIterator<Item = Op>) -> Self {
         let ops = ops.into_iter().map(|op| (ClientKey::from("x"), op)).collect();
         Client { gateway, ops, lists: false }
     }
 
-    /// The same, where each read is a listing of all keys, asked of every node at once, in one
-    /// view: see the field `views` of a [`Setup`].
+    /// Turns each read into a listing of all keys, sent to every node at once. The field `views` of
+    /// a [`Setup`] selects the view.
     pub fn listing(self) -> Self {
         Client { lists: true, ..self }
     }
 }
 
 impl Planted {
-    /// A value that was chosen in the first epoch.
+    /// Creates a register with a value chosen in the first epoch.
     pub fn value(n: u64, value: &'static str) -> Self {
         let (voted, how) = (true, How::Chosen);
         Planted { epoch: EPOCH, n, value: Some(value), voted, promised: n, how }
     }
 
-    /// What a gateway that is gone counted up to in the first epoch, in a ballot of this number.
+    /// Creates a register with a dead gateway's unfinished increment, at ballot `n` of the first
+    /// epoch.
     pub fn half_done(n: u64, value: &'static str) -> Self {
         Planted { how: How::HalfDone, ..Planted::value(n, value) }
     }
 
-    /// A value that was chosen in the first epoch, and is still being proposed.
+    /// Creates a register with a chosen value whose `Accept` is still in flight.
     pub fn proposed(n: u64, value: &'static str) -> Self {
         Planted { how: How::Proposed, ..Planted::value(n, value) }
     }
 
-    /// The node has it from another one, and has not voted for it.
+    /// Marks the register as copied from another node, not voted for.
     pub fn copied(self) -> Self {
         Planted { voted: false, ..self }
     }
 
-    /// The node has promised a later ballot, too.
+    /// Adds a promise of a later ballot.
     pub fn promising(self, promised: u64) -> Self {
         Planted { promised, ..self }
     }
 
-    /// No more than the promise of a ballot of this number.
+    /// Creates a register that has only promised ballot `n`.
     pub fn promise(n: u64) -> Self {
         Planted { how: How::Promised, ..Planted::tombstone(n) }
     }
 
-    /// A tombstone that was chosen in the first epoch.
+    /// Creates a register with a tombstone chosen in the first epoch.
     pub fn tombstone(n: u64) -> Self {
         Planted { value: None, ..Planted::value(n, "") }
     }
 
-    /// The gateways of its ballots are ones that no model has, and come before all others. What is
-    /// half done builds upon the version `chosen`.
+    /// Builds the register. Its ballots name a gateway id that sorts before all real ones. A
+    /// half-done write builds on version `chosen`.
     fn register(self, chosen: u64) -> Register {
         let Planted { epoch, n, value, voted, promised, how } = self;
         let ballot = Ballot { epoch, n, gateway: Id::from(0), incarnation: 1 };
@@ -229,7 +230,7 @@ impl Planted {
 }
 
 impl Setup {
-    /// Three nodes in a stable view, and nothing that goes wrong.
+    /// Creates a ring of three nodes in a stable view, without faults.
     pub fn new(clients: impl IntoIterator<Item = Client>) -> Self {
         Setup {
             nodes: 3,
@@ -267,43 +268,43 @@ impl Setup {
         }
     }
 
-    /// With so many attempts of each operation.
+    /// Sets the maximum number of attempts per operation.
     pub fn attempts(mut self, attempts: u32) -> Self {
         self.attempts = attempts;
         self
     }
 
-    /// With ballots up to this round.
+    /// Sets the highest ballot round.
     pub fn rounds(mut self, rounds: u64) -> Self {
         self.rounds = Some(rounds);
         self
     }
 
-    /// With registers that remember so many operations.
+    /// Sets the number of operations that a register remembers.
     pub fn recent(mut self, recent: usize) -> Self {
         self.recent = recent;
         self
     }
 
-    /// With so many crashes of these actors.
+    /// Sets the number of crashes and the actors that may crash.
     pub fn crashes(mut self, crashes: u8, mortal: Mortal) -> Self {
         (self.crashes, self.mortal) = (crashes, mortal);
         self
     }
 
-    /// Where the disks of those that may crash take their time.
+    /// Gives slow disks to the actors that may crash.
     pub fn syncs(mut self) -> Self {
         self.syncs = true;
         self
     }
 
-    /// With this at these nodes.
+    /// Sets the main key's initial register on these nodes.
     pub fn planted(mut self, nodes: impl IntoIterator<Item = usize>, planted: Planted) -> Self {
         self.planted.extend(nodes.into_iter().map(|node| (node, planted)));
         self
     }
 
-    /// About this key, of so many replicas, where newcomers fetch so many spans at a time.
+    /// Sets the main key, the replication factor, and the number of token ranges fetched at a time.
     pub fn spans(mut self, key: &'static str, replicas: u8, fetching: usize) -> Self {
         (self.key, self.replicas, self.fetching) = (key, replicas, Some(fetching));
         for (of, _) in self.clients.iter_mut().flat_map(|client| &mut client.ops) {
@@ -312,33 +313,33 @@ impl Setup {
         self
     }
 
-    /// With two keys, where a newcomer gets one register at a time.
+    /// Adds a second key, and makes joining replicas fetch one register at a time.
     pub fn parts(mut self) -> Self {
         self.parts = true;
         self
     }
 
-    /// The same, where the key that it is all about comes first: a node that lacks it tells so, and
-    /// still has the other one to give.
+    /// Works like [`Setup::parts`], with the main key first: a node that lacks it reveals that
+    /// while it still has the second key to send.
     pub fn first_of_parts(mut self) -> Self {
         self.key = KEY_FIRST;
         self.parts()
     }
 
-    /// With this tombstone before the key that it is all about, at each node of the ring. A node
-    /// shows one tombstone at a time.
+    /// Puts a tombstone before the main key on every ring member. A node sweeps one tombstone at a
+    /// time.
     pub fn behind(mut self, tombstone: Planted) -> Self {
         self.before = Some(tombstone);
         self.parts()
     }
 
-    /// Whether the key that it is all about comes before the other one.
+    /// Returns whether the main key precedes the second key.
     fn comes_first(&self) -> bool {
         self.key == KEY_FIRST
     }
 
-    /// With more keys beside it than a node reads from its store at a time. All nodes hold them,
-    /// the newcomers, too. The last thing that each client does is about the last of them.
+    /// Gives every node, including joining ones, more keys than it reads in one scan. Each client's
+    /// last operation targets the last of them.
     pub fn crowded(mut self) -> Self {
         self.crowded = true;
         if let Some(last) = self.crowd().pop() {
@@ -349,7 +350,7 @@ impl Setup {
         self
     }
 
-    /// These keys, in the order in which they lie on the circle.
+    /// Returns the extra keys of [`Setup::crowded`], in ring order.
     fn crowd(&self) -> Vec<ClientKey> {
         let count = if self.crowded { CROWD } else { 0 };
         let names = (0_u32..).map(|name| ClientKey::from(name.to_string().as_str()));
@@ -359,31 +360,31 @@ impl Setup {
         crowd
     }
 
-    /// With riders, so that a write can take one round.
+    /// Enables piggybacked `Prepare` messages, so that a write can take one round.
     pub fn riders(mut self) -> Self {
         self.riders = true;
         self
     }
 
-    /// With tombstones swept.
+    /// Enables sweeping and purging tombstones.
     pub fn sweeps(mut self) -> Self {
         self.sweeps = true;
         self
     }
 
-    /// With what was missed made good: by these nodes, which compare, and by gateways that read.
+    /// Enables read repair, and lets these nodes compare their registers with others.
     pub fn repairs(mut self, nodes: impl IntoIterator<Item = usize>) -> Self {
         self.repairs = Some(nodes.into_iter().collect());
         self
     }
 
-    /// With copies of this that are under way from one node to another, or with its proposal.
+    /// Puts a register's copy or `Accept` in flight between two nodes.
     pub fn late(mut self, from: usize, to: usize, planted: Planted) -> Self {
         self.late = Some((from, to, planted));
         self
     }
 
-    /// With these views to be decided at any moment, each a pair of rings, and as many nodes as
+    /// Lets an oracle decide these views at any moment, each a pair of rings. Adds the nodes that
     /// they name.
     pub fn plan(mut self, plan: &[(&[usize], &[usize])]) -> Self {
         self.plan = plan.iter().map(|(old, new)| (old.to_vec(), new.to_vec())).collect();
@@ -392,66 +393,65 @@ impl Setup {
         self
     }
 
-    /// With two nodes rather than three: both are every quorum, and there are fewer messages.
+    /// Uses two nodes instead of three: every quorum is both of them, and there are fewer messages.
     pub fn of_two(self) -> Self {
         Setup { nodes: 2, ring: vec![0, 1], ..self }
     }
 
-    /// With so many nodes, of which those beyond the ring would like to join.
+    /// Sets the number of nodes. Those outside the ring ask to join.
     pub fn nodes(mut self, nodes: usize) -> Self {
         self.nodes = nodes;
         self
     }
 
-    /// With so many coordinators, and at most so many view changes.
+    /// Sets the number of coordinators and the maximum number of view changes.
     pub fn views(mut self, coordinators: usize, views: u64) -> Self {
         (self.coordinators, self.views) = (coordinators, views);
         self
     }
 
-    /// Where these are said to be gone, rightly or wrongly, at any time; once more each time this
-    /// is called.
+    /// Adds a report, true or false, that these nodes have failed. It may arrive at any time.
     pub fn gone(mut self, gone: impl IntoIterator<Item = usize>) -> Self {
         self.gone.push(gone.into_iter().collect());
         self
     }
 
-    /// Where this one leaves, at any time.
+    /// Lets an operator tell this node to leave, at any time.
     pub fn leaves(mut self, leaver: usize) -> Self {
         self.leaver = Some(leaver);
         self
     }
 
-    /// Where it is also told to stay, or to come back, at any time.
+    /// Lets an operator also tell the leaving node to stay or rejoin, at any time.
     pub fn stays(mut self) -> Self {
         self.stays = true;
         self
     }
 
-    /// Where an operator gives up nodes that are gone, at any time.
+    /// Lets an operator force-remove the nodes reported as failed, at any time.
     pub fn reform(mut self) -> Self {
         self.reform = true;
         self
     }
 
-    /// Where these coordinators would give up nodes that are gone, at any time.
+    /// Lets these coordinators force-remove failed nodes, at any time.
     pub fn gives_up(mut self, coordinators: impl IntoIterator<Item = usize>) -> Self {
         self.gives_up = coordinators.into_iter().collect();
         self
     }
 
-    /// With these reachable, too.
+    /// Adds situations that some run must reach.
     pub fn reached(mut self, reached: impl IntoIterator<Item = Reached>) -> Self {
         self.reached.extend(reached);
         self
     }
 
-    /// Whether its clients send batches.
+    /// Returns whether any client sends a batch.
     pub(super) fn has_batches(&self) -> bool {
         self.clients.iter().flat_map(|client| &client.ops).any(|(_, op)| op.batch().is_some())
     }
 
-    /// Whether nothing bounds this system.
+    /// Returns whether this is the unbounded configuration of a random walk.
     pub(crate) fn is_unbounded(&self) -> bool {
         self.decoded().is_walk
     }
@@ -460,26 +460,27 @@ impl Setup {
         self.clients.iter().map(|client| client.gateway + 1).max().unwrap_or(0)
     }
 
-    /// One token for each member: in small rings of three replicas every member holds everything.
+    /// Builds a ring with one token per member. With up to three members and three replicas, each
+    /// member holds every key.
     pub(super) fn ring(&self, members: &[usize]) -> Ring {
         Ring::with(members.iter().copied().map(Id::from), 1, self.replicas)
     }
 
-    /// What decides views: the oracle or the coordinators.
+    /// Returns the actors that decide views: the oracle or the coordinators.
     pub(super) fn deciders(&self) -> Vec<Id> {
         let first = self.nodes + self.gateways() + self.clients.len();
         let count = if self.plan.is_empty() { self.coordinators } else { 1 };
         (first..first + count).map(Id::from).collect()
     }
 
-    /// The first view.
+    /// Returns the initial view.
     pub(super) fn view(&self) -> View {
         let mut deciders = self.deciders();
         deciders.truncate(deciders.len() - usize::from(self.decoded().has_standby));
         View::stable(EPOCH, self.ring(&self.ring)).decided_by(deciders)
     }
 
-    /// The view in which clients list keys.
+    /// Returns the view in which clients list keys.
     fn listed_view(&self) -> View {
         let number = self.decoded().listed_view;
         match self.plan.iter().take(number as usize).next_back() {
@@ -488,11 +489,10 @@ impl Setup {
         }
     }
 
-    /// What is said from outside, and comes at any time: which nodes are gone, are to leave or to
-    /// stay, are given up.
+    /// Returns the initial messages: failure reports, operator requests and a delayed register.
     pub(super) fn in_flight(&self) -> Vec<Envelope<Msg>> {
         let mut said = Vec::new();
-        // No actors of the model: a watcher of the members, and an operator.
+        // The failure detector and the operator are not actors of the model.
         let outside = |number: usize| Id::from(OUTSIDE + number);
         for dst in self.deciders() {
             let mut report = |src, report| {
@@ -529,7 +529,7 @@ impl Setup {
         said
     }
 
-    /// What tells a node of a register: copies of it, or its proposal.
+    /// Builds the `Copies` or `Accept` message that carries a delayed register.
     fn said_late(&self, planted: Planted) -> Msg {
         let Register { accepted, voted, content, .. } = self.register(planted);
         let key = self.key.into();
@@ -545,7 +545,7 @@ impl Setup {
         }
     }
 
-    /// The actors of each node, where nodes crash as a whole.
+    /// Groups the actors by node, if nodes crash as a whole.
     pub(super) fn processes(&self) -> Vec<Vec<Id>> {
         if self.mortal != Mortal::Whole {
             return Vec::new();
@@ -575,32 +575,31 @@ impl Setup {
         range.map(Id::from).collect()
     }
 
-    /// The nodes that are replicas of the key at the beginning.
+    /// Returns the nodes that are replicas of the key at the beginning.
     pub(super) fn replicas_of_key(&self) -> Vec<usize> {
         let replicas = self.ring(&self.ring).replicas(position(self.key.as_bytes()));
         replicas.into_iter().map(usize::from).collect()
     }
 
-    /// The registers that replicas of the key have at the beginning.
+    /// Returns the initial registers on the main key's replicas.
     fn held(&self) -> impl Iterator<Item = Planted> {
         let replicas = self.replicas_of_key();
         let held = self.planted.iter().filter(move |(node, _)| replicas.contains(node));
         held.map(|(_, planted)| *planted)
     }
 
-    /// The newest of them that was chosen.
+    /// Returns the newest initial register that was chosen.
     fn chosen(&self) -> Option<Planted> {
         let chosen = self.held().filter(|planted| planted.how == How::Chosen);
         chosen.max_by_key(|planted| (planted.epoch, planted.n))
     }
 
-    /// A register as its node holds it.
+    /// Converts an initial register to its stored form.
     fn register(&self, planted: Planted) -> Register {
         planted.register(self.chosen().map_or(0, |chosen| chosen.n))
     }
 
-    /// What clients would have seen of the planted registers, and what others have begun and will
-    /// never end.
+    /// Returns the initial history: the chosen values, and half-done writes that never return.
     pub(super) fn history(&self) -> History {
         let newest = self.chosen().and_then(|planted| planted.value);
         let history = History::default();
@@ -621,7 +620,7 @@ impl Setup {
     }
 }
 
-/// The operation of a write whose gateway is gone.
+/// Returns an operation id for a write whose gateway has died.
 fn of_gone(planted: Planted) -> OpId {
     OpId { gateway: Id::from(OUTSIDE + planted.n as usize), incarnation: 1, lane: 0, seq: 1 }
 }

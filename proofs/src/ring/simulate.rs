@@ -1,13 +1,13 @@
 //! A ring to simulate: three coordinators, five or six nodes of which four begin in the ring, three
 //! gateways with some clients each; and watchers of the nodes, and an operator.
 //!
-//! Failures are detected by gossip, which is not simulated: *watchers* stand in for it. Each says
-//! from time to time which nodes is gone, to every coordinator; mostly rightly, and in some runs
-//! often wrongly. An operator tells nodes to leave, and to come back. Watchers and operator are
-//! processes too, and do not say anything while they are down.
+//! Gossip is not simulated; *watchers* replace it as the failure detector. Each periodically
+//! reports failed nodes to every coordinator, usually correctly, but in some runs often falsely. An
+//! operator tells nodes to leave and rejoin. Watchers and operator are processes too, and send
+//! nothing while down.
 //!
-//! No disk of a node is lost: a node that loses one comes back as another one, which is a node that
-//! is gone and another that joins.
+//! No node loses its disk. Such a node would return under a new id, which equals one failure and
+//! one join.
 
 use crate::claim::Claim;
 use crate::history::{History, Recorder};
@@ -44,62 +44,59 @@ use std::time::Duration;
 /// How many nodes are in the ring at the beginning.
 const MEMBERS: usize = 4;
 
-/// How many gateways.
 const GATEWAYS: usize = 3;
 
-/// How many coordinators.
 const COORDINATORS: usize = 3;
 
-/// How many watchers; the first one speaks for the operator, too.
+/// The number of failure detectors. The first also sends the operator's requests.
 const WATCHERS: usize = 3;
 
 /// How many replicas a key has.
 const REPLICAS: u8 = 3;
 
-/// The mean time between what watchers say.
+/// The mean time between failure reports.
 const WATCH: Micros = 300 * MS;
 
 /// How many operations the clients of a gateway have between them.
 const OPERATIONS: usize = 60;
 
-/// What they do.
+/// The clients' mix of keys and operations.
 const HABITS: Habits =
     Habits { names: &["a", "b"], same_keys: 10, below: [25, 32, 45, 62, 70, 80, 84] };
 
-/// A state of it.
 type RingScene = Scene<ProofActor, Chronicle>;
 
-/// A ring, and what its clients do: drawn from a seed.
+/// A randomly configured ring and its workload.
 pub struct Simulated {
     actors: Vec<ProofActor>,
     stores: Vec<Option<ProofStore>>,
-    /// Which actor is what.
+    /// The id range of each role.
     nodes: Range<usize>,
     gateways: Range<usize>,
     coordinators: Range<usize>,
     watchers: Range<usize>,
     /// How many operations a register remembers.
     recent: usize,
-    /// How often a watcher is wrong, in a million.
+    /// The probability of a false failure report, in parts per million.
     slander: u64,
-    /// How often the operator wants something, rather than a watcher, in a million.
+    /// The probability that an injected message is an operator's request, in parts per million.
     orders: u64,
     /// Whether a node, a gateway and a coordinator are one process, as in production.
     is_together: bool,
 }
 
-/// What clients saw; and what they know to have happened to each key.
+/// A history that also tracks the acknowledged updates of each key.
 #[derive(Clone, Debug, Default, Hash, PartialEq)]
 pub struct Chronicle {
     history: History,
-    /// The updates that were begun, and on what.
+    /// The key of each update that was invoked and not acknowledged.
     begun: Arc<BTreeMap<OpId, Key>>,
     /// The updates that were acknowledged.
     acknowledged: Arc<BTreeMap<Key, Vec<OpId>>>,
 }
 
 impl Simulated {
-    /// The ring of a seed.
+    /// Draws a random ring configuration.
     pub fn draw(mechanisms: Without, dice: &mut Dice) -> Self {
         let timeouts = timeouts(dice);
         let recent = dice.pick(&[RECENT, RECENT, 2]);
@@ -142,7 +139,7 @@ impl Simulated {
             cast.push((RingActor::Coordinator(coordinator), Some(store.0)));
         }
         for gateway in watchers.clone().map(Id::from) {
-            // One that has nothing to do of its own.
+            // A watcher is an empty script; `say` injects its messages.
             let script = Script { gateway, lane: 0, ops: Vec::new(), lists: None };
             cast.push((RingActor::Script(script), None));
         }
@@ -165,8 +162,8 @@ impl Simulated {
     }
 }
 
-/// Those of production; or with other deadlines, quicker sweeps, and newcomers that are given
-/// another chance sooner.
+/// Draws timeouts: production values, possibly with other deadlines, faster sweeps and a shorter
+/// rejoin delay.
 fn timeouts(dice: &mut Dice) -> Timeouts {
     let ms = Duration::from_millis;
     let mut timeouts = Timeouts::default();
@@ -178,9 +175,8 @@ fn timeouts(dice: &mut Dice) -> Timeouts {
     timeouts
 }
 
-/// Every acknowledged update is in the content that any quorum of the newest stable view leads to,
-/// or was: each has made a version, and the last ones are remembered, but for those that a purge
-/// has forgotten.
+/// Returns whether every quorum of the newest stable view reflects all acknowledged updates. Each
+/// must have raised the version, and the latest must be recorded unless a purge erased them.
 fn held(scene: &RingScene, recent: usize) -> bool {
     let nodes = scene.nodes();
     let Some(view) = newest_view(&nodes).filter(View::is_stable) else { return true };
@@ -206,7 +202,7 @@ impl Model for Simulated {
 
     never_explored!();
 
-    /// Those of the models, and `held` key by key.
+    /// Returns the models' invariants, with `held` checked per key.
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
             Claim::Linearizable.always(|_, scene: &RingScene| scene.history().is_linearizable()),
@@ -241,7 +237,7 @@ impl Sight for RingScene {
         self.under_way()
     }
 
-    /// Remembers the last store of each: a step changes one of them.
+    /// Decodes the nodes' stores. Caches the last result per node, since a step changes only one.
     fn nodes(&self) -> Vec<Rc<Held>> {
         type Known = BTreeMap<usize, (ProofStore, Option<Rc<Held>>)>;
         thread_local! {
@@ -311,7 +307,7 @@ impl Subject for Simulated {
             };
             let process = match letter {
                 's' => None,
-                // A node's process is that of the gateway and the coordinator of its number.
+                // The node, gateway and coordinator with the same index share a process.
                 'g' | 'c' if self.is_together => Some(place),
                 _ => processes.next(),
             };
@@ -406,7 +402,7 @@ impl Subject for Simulated {
             (RingActor::Script(script), RingState::Script(state)) => script.is_finished(state),
             _ => true,
         });
-        // Asked for after every step; the rest of it costs something.
+        // This runs after every step, so the cheap test comes first.
         is_done && is_settled(self, scene)
     }
 
@@ -460,7 +456,7 @@ impl Subject for Simulated {
     }
 }
 
-/// Whether the newest view is stable, and its members and all gateways know it.
+/// Returns whether the newest view is stable, and its members and all gateways know it.
 fn is_settled(this: &Simulated, scene: &RingScene) -> bool {
     let view = |id: usize| scene.states[id].view();
     let newest = this.coordinators.clone().filter_map(view).max_by_key(|view| view.epoch);
@@ -471,7 +467,7 @@ fn is_settled(this: &Simulated, scene: &RingScene) -> bool {
     })
 }
 
-/// How what is missing reads on a node, where it says so.
+/// Returns a node's purge floors, which define how a missing register reads.
 fn floors(store: &ProofStore) -> Option<Row> {
     store.get(&ring::Key::Floors)
 }

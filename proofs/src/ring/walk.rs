@@ -1,4 +1,4 @@
-//! A ring to walk through: drawn from a seed, with every feature of a node.
+//! Random ring configurations for walks, with every feature of a node.
 
 use super::invariants::{
     LISTED_IS_CHOSEN, PURGED_IS_CHOSEN, is_at_most_once, is_durable, is_gone_for_good, is_held,
@@ -19,13 +19,13 @@ use stateright::actor::{Envelope, Id};
 use std::cell::RefCell;
 use std::rc::Rc;
 
-/// How many moves a run has at the most.
+/// The possible limits on a run's moves; each run picks one.
 const LENGTHS: [usize; 4] = [250, 250, 250, 1_000];
 
-/// More attempts of an operation than a run has room for.
+/// An attempt limit that no run is long enough to reach.
 const ATTEMPTS: u32 = 1_000;
 
-/// Draws a system.
+/// Draws a random configuration.
 pub fn draw(dice: &mut Dice) -> Setup {
     let mut workload = Workload::draw(dice);
     let gateways = dice.pick(&[2, 3, 4]);
@@ -33,7 +33,7 @@ pub fn draw(dice: &mut Dice) -> Setup {
         .map(|number| Client {
             gateway: number % gateways,
             ops: workload.ops(dice, 3),
-            // A script takes the first page for the whole listing.
+            // A script treats the first page as the whole listing.
             lists: dice.below(4) == 0 && workload.fits_one_page(),
         })
         .collect();
@@ -54,8 +54,8 @@ pub fn draw(dice: &mut Dice) -> Setup {
     Setup { reached: Vec::new(), ..setup.unbounded(mortal, has_standby) }
 }
 
-/// An oracle replaces one node by another, once or twice. Its views are known beforehand, so
-/// clients can list keys in any of them.
+/// Adds an oracle that replaces a node once or twice. Its views are known beforehand, so clients
+/// can list keys in any of them.
 fn planned(setup: Setup, dice: &mut Dice) -> Setup {
     let mut rings = vec![vec![0, 1, 2], vec![1, 2, 3]];
     rings.extend(dice.pick(&[None, None, Some(vec![0, 2, 3]), Some(vec![2, 3, 4])]));
@@ -64,7 +64,7 @@ fn planned(setup: Setup, dice: &mut Dice) -> Setup {
     setup.plan(&plan).views(0, dice.below(plan.len() as u64 + 1))
 }
 
-/// Three coordinators decide views, while nodes join, leave, and are reported gone.
+/// Adds three coordinators, and nodes that join, leave and are reported as failed.
 fn coordinated(setup: Setup, dice: &mut Dice) -> Setup {
     let (members, nodes) = dice.pick(&[(3, 4), (4, 4), (4, 5)]);
     let setup = Setup { ring: (0..members).collect(), ..setup.nodes(nodes).views(3, 0) };
@@ -73,7 +73,7 @@ fn coordinated(setup: Setup, dice: &mut Dice) -> Setup {
     if any() < 2 { setup.leaves(any()).stays() } else { setup }
 }
 
-/// The model of such a system, to be walked through.
+/// Prepares a model and its invariants for a random walk.
 pub fn walked(setup: &Setup, model: RingModel) -> Walked<ProofActor> {
     fn claim(claim: Claim, holds: impl Fn(&System) -> bool + 'static) -> Invariant<ProofActor> {
         (claim.name(), Box::new(holds))
@@ -128,7 +128,7 @@ impl Sight for System {
         Live::messages(self)
     }
 
-    /// Remembers what each disk held last: a move changes one of them.
+    /// Decodes the nodes' stores. Caches the last result per node, since a step changes only one.
     fn nodes(&self) -> Vec<Rc<Held>> {
         type Known = QuickMap<usize, (u64, Option<Rc<Held>>)>;
         thread_local! {

@@ -1,4 +1,4 @@
-//! What properties look at: a system of ring actors.
+//! The view of a ring system that properties inspect.
 
 use crate::checker::intern::{Interned, QuickMap};
 use crate::checker::model::Checked;
@@ -19,13 +19,14 @@ use std::rc::Rc;
 /// The epoch that models begin in.
 pub const EPOCH: u64 = 1;
 
-/// How many operations registers remember where that is not what a model is about: all of them.
+/// The default number of operations that a register remembers, enough for all operations of a
+/// model.
 pub const PLENTY: usize = 8;
 
-/// The store of proofs.
+/// The in-memory store of checked actors.
 pub type ProofStore = MapStore<Key, Row>;
 
-/// A ring actor as it is checked.
+/// A ring actor with an in-memory store and switches for mutants.
 pub type ProofActor = RingActor<ProofStore, Without>;
 
 /// A system of ring actors.
@@ -34,27 +35,27 @@ pub type System = state::System<ProofActor, History>;
 /// A model of a ring.
 pub type RingModel = Checked<ProofActor, History>;
 
-/// A state of it.
+/// A state of a ring model.
 pub type State = CheckedState<ProofActor, History>;
 
-/// An action of it.
+/// An action of a ring model.
 pub type Action = ActorModelAction<Interned<Msg>, Timer, ()>;
 
-/// A system of ring actors, as properties look at it, whichever model interprets them.
+/// Read access to a system of ring actors, for the properties of searches, walks and simulations.
 pub trait Sight {
-    /// What clients saw, and what happened to views.
+    /// Returns the history of client operations and view changes.
     fn history(&self) -> &History;
 
-    /// What each actor believes, by id.
+    /// Returns each actor's in-memory state, by id.
     fn states(&self) -> impl Iterator<Item = &RingState<ProofStore>>;
 
-    /// What each actor has saved, by id.
+    /// Returns each actor's saved store, by id.
     fn stores(&self) -> impl Iterator<Item = Option<&ProofStore>>;
 
-    /// The messages that are under way.
+    /// Returns the messages in flight.
     fn messages(&self) -> impl Iterator<Item = Envelope<&Msg>>;
 
-    /// What all nodes hold, by id.
+    /// Returns each node's decoded store, by id.
     fn nodes(&self) -> Vec<Rc<Held>>;
 }
 
@@ -80,25 +81,25 @@ impl Sight for System {
     }
 }
 
-/// What a node holds durably, whether it is up or down.
+/// The decoded contents of a node's store.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Held {
-    /// Which actor it is.
+    /// The node's id.
     pub id: Id,
-    /// The newest view that it installed.
+    /// The newest installed view.
     pub view: View,
-    /// How what is missing reads there.
+    /// The ballot and version floors, which define how a missing register reads.
     pub floors: Floors,
-    /// What it holds.
+    /// The stored registers, by key.
     pub registers: BTreeMap<ClientKey, Register>,
-    /// Whether its view gives it something to fetch.
+    /// Whether the node's view assigns it new token ranges.
     pub is_newcomer: bool,
-    /// Whether it has still to fetch.
+    /// Whether the node still has token ranges to fetch.
     pub fetching: bool,
 }
 
 impl Held {
-    /// What a node's saved store holds; `None` for other actors' stores.
+    /// Decodes a node's store. Returns `None` for other actors' stores.
     pub fn of(id: Id, store: &ProofStore) -> Option<Held> {
         let (Some(Row::View(view)), Some(Row::Floors(floors))) =
             (store.get(&Key::View), store.get(&Key::Floors))
@@ -120,16 +121,16 @@ impl Held {
         Some(held)
     }
 
-    /// What it holds of a key.
+    /// Returns a key's register, or the one that the floors imply if it is missing.
     pub fn register(&self, key: &ClientKey) -> Register {
         let register = self.registers.get(key).cloned();
         register.unwrap_or_else(|| Register::missing(&self.floors))
     }
 }
 
-/// All nodes, by id. Remembered by store: few different ones occur in a run.
+/// Returns each node's decoded store, by id. Cached, since few distinct stores occur.
 pub fn nodes(system: &System) -> Vec<Rc<Held>> {
-    /// Nodes that a thread remembers at the most.
+    /// Maximum number of cache entries per thread.
     const REMEMBERED: usize = 1 << 16;
     type Known = QuickMap<(Id, Interned<ProofStore>), Option<Rc<Held>>>;
     thread_local! {
@@ -149,7 +150,7 @@ pub fn nodes(system: &System) -> Vec<Rc<Held>> {
     })
 }
 
-/// The view that a node or a gateway has saved.
+/// Returns the view that a node or a gateway has saved.
 pub fn installed(store: &ProofStore) -> Option<&View> {
     match store.row(&Key::View) {
         Some(Row::View(view)) => Some(view),
@@ -157,7 +158,7 @@ pub fn installed(store: &ProofStore) -> Option<&View> {
     }
 }
 
-/// The newest view that a coordinator knows to be decided.
+/// Returns the newest view that a coordinator knows to be decided.
 pub fn decided(store: &ProofStore) -> Option<&View> {
     match store.row(&Key::Views(coordinator::Key::Decided)) {
         Some(Row::Views(coordinator::Row::Decided(view))) => Some(view),
@@ -165,7 +166,7 @@ pub fn decided(store: &ProofStore) -> Option<&View> {
     }
 }
 
-/// Whether every script has done what it had to do.
+/// Returns whether every client script has finished.
 pub fn finished(model: &RingModel, state: &State) -> bool {
     let states = &state.system.actor_states;
     model.actors().iter().zip(states).all(|(actor, state)| match (actor, &**state) {
@@ -174,13 +175,13 @@ pub fn finished(model: &RingModel, state: &State) -> bool {
     })
 }
 
-/// The messages that are under way.
+/// Returns the messages in flight.
 pub fn messages(system: &System) -> impl Iterator<Item = Envelope<&Msg>> {
     system.network.iter_deliverable()
 }
 
-/// What clients that list keys have found last: each key, and whether its replicas agree that it is
-/// there.
+/// Returns the keys of each client's last listing, each with whether its replicas agreed that it
+/// exists.
 pub fn found(system: &System) -> impl Iterator<Item = &(ClientKey, bool)> {
     let found = system.actor_states.iter().filter_map(|state| match &**state {
         RingState::Script(script) => script.found.as_ref(),
@@ -189,7 +190,7 @@ pub fn found(system: &System) -> impl Iterator<Item = &(ClientKey, bool)> {
     found.flat_map(|(_, found)| found)
 }
 
-/// Every operation that is under way, with its identity.
+/// Returns every pending operation with its id.
 pub fn pending(system: &System) -> impl Iterator<Item = (OpId, &Pending)> {
     let gateways =
         system.actor_states.iter().enumerate().filter_map(|(id, state)| match &**state {

@@ -7,8 +7,8 @@ use chainring_model::chain::Place;
 use chainring_model::kv::Table;
 use stateright::Property;
 
-/// Two members that have committed as much as each other hold equal data and equal operation
-/// tables; and so do a tail and its learner, when that has finished its scan.
+/// Checks that members with the same commit index have equal data and operation tables. Also
+/// compares a tail with its learner, once the learner's scan is done.
 pub fn agreement<W: World>() -> Property<W> {
     Claim::Agreement.always(|_, state| {
         let system = W::system(state);

@@ -7,7 +7,7 @@ use stateright::Property;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-/// No operation is twice in any history: not twice in a log, nor in the log and already applied.
+/// Checks that no operation is in a log twice, or both logged and already applied.
 pub fn at_most_once<W: World>() -> Property<W> {
     Claim::AtMostOnce.always(|_, state| {
         let system = W::system(state);

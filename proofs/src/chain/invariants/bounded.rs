@@ -5,7 +5,7 @@ use crate::claim::Claim;
 use chainring_model::chain::ChainActor;
 use stateright::Property;
 
-/// No log holds more entries than the window of its replica may.
+/// Checks that no log exceeds its replica's window size.
 pub fn bounded<W: World>() -> Property<W> {
     Claim::Bounded.always(|world, state| {
         members(W::system(state)).iter().all(|member| {

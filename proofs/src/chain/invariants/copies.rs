@@ -1,19 +1,18 @@
-//! Acknowledged means on as many disks as copies are to be kept.
+//! An acknowledged update is on the configured number of disks.
 //!
-//! It is about disks: those of members that are down count, and those of nodes that were left out
-//! do not, for they begin anew, or stay away. [`held`](super::held()) says that every member has an
-//! update, however few there are; this says how many that is. (Where disks are lost for good it is
-//! not asked: those copies are gone.)
+//! Disks of members that are down count. Those of removed nodes do not, since such nodes resync or
+//! never return. [`held`](super::held()) checks that every member has an update; this checks that
+//! there are enough members. Models that lose disks permanently omit it.
 
 use crate::chain::world::{Sight, World, chain, newest};
 use crate::claim::Claim;
 use chainring_model::chain::ChainActor;
 use stateright::Property;
 
-/// Every acknowledged update is in the operation table or the log of at least as many members of
-/// the newest chain as copies are to be kept, or as an operator said suffice. What suffices is read
-/// from the view. That an operator's word ends when the chain has grown is not left to the view:
-/// see [`Decisions::regrow`](crate::history::Decisions::regrow).
+/// Checks that enough members of the newest chain have each acknowledged update in their operation
+/// table or log: the configured number of copies, or fewer if an operator allowed that in the view.
+/// That this allowance ends when the chain regrows is tracked independently, by
+/// [`Decisions::regrow`](crate::history::Decisions::regrow).
 pub fn copies<W: World>() -> Property<W> {
     Claim::Copies.always(|world, state| {
         let system = W::system(state);

@@ -1,4 +1,4 @@
-//! Persist, then speak: what an actor acts on is what it has saved.
+//! Persist, then send: an actor acts only on state that it has saved.
 
 use crate::chain::world::{ProofActor, ProofStore, Sight, World, member};
 use crate::checker::memo::Remembered;
@@ -10,8 +10,8 @@ use chainring_model::store::Store;
 use stateright::Property;
 use stateright::actor::Id;
 
-/// A live actor's store equals what it has saved last, whether its disk has that or not; and what
-/// it mirrors in memory equals its store.
+/// Checks that a running actor's store equals its newest save, synced or not, and that its
+/// in-memory copies match the store.
 pub fn durable<W: World>() -> Property<W> {
     Claim::Durable.always(|_, state| {
         let system = W::system(state);

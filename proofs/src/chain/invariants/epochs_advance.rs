@@ -5,8 +5,7 @@ use crate::chain::world::{Sight, World};
 use crate::claim::Claim;
 use stateright::Property;
 
-/// No replica or coordinator ever shows to know an older view than it has shown before, also not
-/// after it crashed and recovered.
+/// Checks that no replica or coordinator returns to an older view, even after a crash.
 pub fn epochs_advance<W: World>() -> Property<W> {
     Claim::EpochsAdvance.always(|_, state| W::system(state).history().decisions().advance())
 }

@@ -1,5 +1,5 @@
 //! van Renesse & Schneider, OSDI '04, section 3: the head computes an update once, and passes on
-//! the result. That is right only behind the entries from which it was computed.
+//! the result. The result is valid only after the entries from which it was computed.
 
 use crate::chain::world::{Member, World, members};
 use crate::claim::of_batches::ON_PREFIX;
@@ -7,9 +7,9 @@ use crate::machine::{self, Snapshot};
 use chainring_model::chain::{ChainActor, Entry};
 use stateright::Property;
 
-/// Each batch in the log of a member has the effects that the machine gives for the member's rows
-/// and the entries before it. Every committed entry was in the saved log of a member first, so this
-/// holds of it, too. (A learner's rows are of no one moment.)
+/// Checks that each batch in a member's log has the effects of executing it on the member's rows
+/// and the preceding entries. This covers committed entries, since each was first in a saved log.
+/// Learners are exempt, because their rows need not be a consistent snapshot.
 pub fn executed_on_prefix<W: World>() -> Property<W> {
     Property::always(ON_PREFIX, |world, state| {
         let members = members(W::system(state));
@@ -27,8 +27,8 @@ fn is_valid(world: &impl World, member: &Member) -> bool {
     })
 }
 
-/// Whether an entry has the effects of a batch of its lane. A restart of the gateway renumbers
-/// them, so only in its first start does the identity say which batch it is.
+/// Returns whether an entry has the effects of a batch from its request slot. A gateway restart
+/// renumbers the batches, so the id identifies the exact batch only in the first incarnation.
 fn is_executed(world: &impl World, index: u64, entry: &Entry, rows: &Snapshot) -> bool {
     let id = entry.id;
     world.actors().iter().any(|actor| {

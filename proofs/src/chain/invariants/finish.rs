@@ -4,7 +4,7 @@ use crate::chain::world::{World, finished};
 use crate::claim::Claim;
 use stateright::Property;
 
-/// A state in which nothing can happen any more has every script finished.
+/// Checks that every client has finished in each state without successors.
 ///
 /// stateright judges `eventually` only at states without steps, so it is unsound on cycles as a
 /// claim of liveness. Here it is exact: once every script has finished, that stays true, and no

@@ -1,14 +1,13 @@
-//! Chain extension: the learner that is handed over to decides what is committed, and must be able
-//! to.
+//! Chain extension: after the handover the learner decides what is committed, so it needs all data.
 
 use crate::chain::world::{World, teachings};
 use crate::claim::Claim;
 use chainring_model::chain::Place;
 use stateright::Property;
 
-/// A tail hands over to a learner that has every row, and to no other; and until it has, the
-/// learner has committed nothing that its tail has not. One that was the tail itself, and asks
-/// whether it may go on, may know of more: then that is in the log of the tail.
+/// Checks that a tail hands over only to a learner with every row, and that until then the learner
+/// commits nothing ahead of the tail. A former tail that asks to resume may be ahead, but only by
+/// entries in the tail's log.
 pub fn handover<W: World>() -> Property<W> {
     Claim::Handover.always(|_, state| {
         teachings(W::system(state)).iter().all(|(tail, learner)| {

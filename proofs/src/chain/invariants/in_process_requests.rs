@@ -4,9 +4,8 @@ use crate::chain::world::{World, chain};
 use crate::claim::Claim;
 use stateright::Property;
 
-/// The history of a predecessor is that of its successor and then what it has sent and not seen
-/// acknowledged: all that the successor has committed, and the predecessor has not, is in the
-/// predecessor's log; and no log has gaps.
+/// Checks that no log has gaps, and that a predecessor has committed or logged everything that its
+/// successor has committed.
 pub fn in_process_requests<W: World>() -> Property<W> {
     Claim::InProcessRequests.always(|_, state| {
         let chain = chain(W::system(state));

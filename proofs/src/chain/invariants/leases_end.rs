@@ -4,11 +4,11 @@ use crate::chain::world::{World, replicas, views};
 use crate::claim::Claim;
 use stateright::Property;
 
-/// A replica that has a lease is in every decided view that any actor has saved, from the one on
-/// that the replica has installed. This is all that reads need of leases.
+/// Checks that a lease holder is in every decided view that any actor has saved, from its own
+/// installed view onwards. This is all that reads need of leases.
 ///
-/// It is asked of models that begin with the start of their actors. Elsewhere a process may sleep.
-/// Its lease has ended by then, but it counts that only when it wakes.
+/// Applies only to models that begin by starting their actors. In a state taken from a real run, a
+/// paused process may not have noticed yet that its lease expired.
 pub fn leases_end<W: World>() -> Property<W> {
     Claim::LeasesEnd.always(|_, state| {
         let system = W::system(state);

@@ -1,11 +1,11 @@
-//! Views are decided by a majority (Lamport, "Paxos Made Simple"), and so is what they give up.
+//! A majority decides each view (Lamport, "Paxos Made Simple"), including one that abandons data.
 
 use crate::chain::world::{World, views};
 use crate::claim::Claim;
 use stateright::Property;
 
-/// An operator's word alone begins no chain anew: no actor has saved a view that does. It is asked
-/// where most coordinators hear the only member, which is said to be lost.
+/// Checks that no actor saves a view that re-bootstraps the chain. Applies to models in which an
+/// operator declares the only member lost while a majority of coordinators still reach it.
 pub fn nothing_given_up<W: World>() -> Property<W> {
     Claim::NothingGivenUp.always(|_, state| {
         let views = views(W::system(state));

@@ -1,5 +1,5 @@
-//! A chain may begin anew from a learner that is whole, and its store may be exported. It must not
-//! hold half of a batch then.
+//! A complete learner may be used to re-bootstrap a chain, and its store may be exported. So it
+//! must not hold half of a batch.
 
 use crate::chain::world::{ProofStore, Sight, World, replicas};
 use crate::claim::of_batches::ONE_MOMENT;
@@ -8,8 +8,8 @@ use chainring_model::chain::encoding::consistent_at;
 use chainring_model::chain::{Key, Place, ReplicaState, Row, Transfer};
 use stateright::Property;
 
-/// A learner that counts as whole has the rows that the entries up to its `committed` have left.
-/// It is asked wherever a replica retains all of these entries, from the first one on.
+/// Checks that a complete learner has exactly the rows produced by the entries up to its commit
+/// index. Applies whenever some replica retains all of those entries.
 pub fn one_moment<W: World>() -> Property<W> {
     Property::always(ONE_MOMENT, |_, state| {
         scanned_learners(W::system(state)).all(|it| !it.is_whole || it.is_of_one_moment)
@@ -18,15 +18,15 @@ pub fn one_moment<W: World>() -> Property<W> {
 
 /// A learner whose scan is done.
 pub struct Scanned {
-    /// Whether it counts as whole, or would if a view named it anew at this moment.
+    /// Whether the learner counts as complete, or would if a new view named it now.
     pub is_whole: bool,
-    /// Whether it has the rows of its `committed`.
+    /// Whether the learner's rows match its commit index.
     pub is_of_one_moment: bool,
-    /// Whether it has had to wait to be whole.
+    /// Whether the learner had to wait for later entries to become consistent.
     pub has_waited: bool,
 }
 
-/// The learners whose scan is done, and for whose `committed` the rows are known.
+/// Returns the learners whose scan is done and whose expected rows can be computed.
 pub fn scanned_learners(system: &impl Sight) -> impl Iterator<Item = Scanned> {
     replicas(system).filter_map(|(_, learner)| {
         let Some(Transfer::Learning { since, place: Place::Done | Place::Resuming }) =
@@ -48,7 +48,7 @@ pub fn scanned_learners(system: &impl Sight) -> impl Iterator<Item = Scanned> {
     })
 }
 
-/// The rows after so many entries, if this replica has committed them and retains them whole.
+/// Replays entries 1 to `upto`, if this replica has committed them and retains them in full.
 fn replayed(replica: &ReplicaState<ProofStore>, upto: u64) -> Option<Snapshot> {
     let mut rows = Snapshot::default();
     for index in 1..=upto {

@@ -1,4 +1,5 @@
-//! Lamport, "Paxos Made Simple", 2001: only a single value is chosen. Here, an epoch's view.
+//! Lamport, "Paxos Made Simple", 2001: only a single value is chosen. Here the value is an epoch's
+//! view.
 
 use crate::chain::world::{Sight, World, messages, views};
 use crate::claim::Claim;
@@ -9,7 +10,7 @@ use chainring_model::coordinator;
 use chainring_model::coordinator::msg::{Install, Prepare};
 use stateright::Property;
 
-/// No two views are ever decided for one epoch, and no other ones are told of or installed.
+/// Checks that each epoch has only one view that is decided, announced or installed.
 pub fn one_view<W: World>() -> Property<W> {
     Claim::OneView.always(|_, state| {
         let system = W::system(state);

@@ -1,4 +1,4 @@
-//! A vote is for a view that may pass.
+//! A coordinator votes only for a view that can win a majority.
 
 use crate::chain::world::{Sight, World};
 use crate::claim::Claim;
@@ -6,10 +6,10 @@ use chainring_model::chain::{ChainActor, ChainState};
 use chainring_model::coordinator::View as _;
 use stateright::Property;
 
-/// A coordinator has voted only for what a majority of them would vote for, as to how many copies
-/// it leaves. A vote cannot be taken back within its epoch: where all others refuse what one has
-/// voted for, nothing is decided for as long as that one is needed for a majority. (It is asked
-/// where at most one of them keeps fewer copies than the others.)
+/// Checks that each accepted view keeps enough copies to satisfy a majority of coordinators. A vote
+/// cannot be withdrawn within its epoch, so one that all others refuse blocks decisions whenever
+/// its voter is needed for a majority. Assumes that at most one coordinator is configured with
+/// fewer copies.
 pub fn passable<W: World>() -> Property<W> {
     Claim::Passable.always(|world, state| {
         let copies = || {

@@ -8,8 +8,8 @@ use chainring_model::chain::Msg;
 use chainring_model::chain::encoding::is_synced;
 use stateright::actor::Envelope;
 
-/// Whether a message may leave before its sender's disk has what was saved. Only a replica's may:
-/// the models in which a replica's disk is slow check that these do no harm.
+/// Returns whether a message may be sent before its sender's sync. Only a replica's may: the models
+/// in which a replica's disk is slow check that these do no harm.
 pub fn may_leave_early(actor: &ProofActor, Envelope { src, dst, msg }: Envelope<&Msg>) -> bool {
     let is_of_an_update =
         matches!(msg, Msg::Update(_) | Msg::Missing(_) | Msg::Unsure(_) | Msg::Ack(_))

@@ -5,7 +5,7 @@ use crate::chain::world::{Sight, World, members};
 use crate::claim::Claim;
 use stateright::Property;
 
-/// What a client was told did not happen is in no log and no operation table, and never will be.
+/// Checks that an operation refused to its client never appears in a log or operation table.
 pub fn refused<W: World>() -> Property<W> {
     Claim::RefusedIsRefused.always(|_, state| {
         let system = W::system(state);

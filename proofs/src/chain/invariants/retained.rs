@@ -1,12 +1,11 @@
-//! A learner works as the tail before a view says so: what it lacks, its tail has.
+//! A learner acts as the tail before a view makes it one, so the old tail must keep what it lacks.
 
 use crate::chain::world::{World, teachings};
 use crate::claim::Claim;
 use chainring_model::chain::Place;
 use stateright::Property;
 
-/// What a learner lacks of what its tail has committed, in table and log, is retained in the tail's
-/// log.
+/// Checks that the tail retains every committed entry that its learner lacks.
 pub fn retained<W: World>() -> Property<W> {
     Claim::Retained.always(|_, state| {
         teachings(W::system(state)).iter().all(|(tail, learner)| match learner.learns() {

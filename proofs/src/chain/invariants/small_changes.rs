@@ -1,4 +1,5 @@
-//! Changes have no cursor within an entry, so each has to fit into one message, as its entry did.
+//! State transfer cannot split the changes of one entry, so they must fit into one message, as the
+//! entry did.
 
 use crate::chain::world::{Sight, World, believed, messages};
 use crate::claim::of_batches::SMALL_CHANGES;
@@ -6,7 +7,7 @@ use chainring_model::chain::{Key, Msg, Row};
 use chainring_model::kv::Effects;
 use stateright::Property;
 
-/// The change of a batch has no more bytes of values than the batch has written.
+/// Checks that a learner is sent no more value bytes for a batch than the batch wrote.
 pub fn small_changes<W: World>() -> Property<W> {
     Property::always(SMALL_CHANGES, |_, state| {
         changes_of_batches(W::system(state)).all(|(effects, change)| {
@@ -17,7 +18,7 @@ pub fn small_changes<W: World>() -> Property<W> {
     })
 }
 
-/// The changes under way whose senders still retain the effects that they are of.
+/// Returns each in-flight change with the effects of its batch, if the sender still retains them.
 pub fn changes_of_batches(system: &impl Sight) -> impl Iterator<Item = (&Effects, &[(Key, Row)])> {
     let sent = messages(system).filter_map(|envelope| {
         let Msg::Changes(changes) = envelope.msg else { return None };

@@ -5,8 +5,8 @@ use crate::chain::world::{World, chain};
 use crate::claim::Claim;
 use stateright::Property;
 
-/// What a predecessor has committed its successor has committed, or has in its log: committed it
-/// was there first, and a crash may have taken back that it knows.
+/// Checks that a successor has committed or logged everything that its predecessor has committed.
+/// The successor commits first, but a crash may roll back its commit index.
 pub fn stable<W: World>() -> Property<W> {
     Claim::Stable.always(|_, state| {
         let chain = chain(W::system(state));

@@ -1,11 +1,11 @@
-//! A message that was delivered cannot be taken back.
+//! A commit notice cannot be retracted, so it must be true.
 
 use crate::chain::world::{Sight, World, chain};
 use crate::claim::of_batches::TOLD_COMMITTED;
 use stateright::Property;
 
-/// Each entry that a listener was told of is in the table or the log of every member, on its disk.
-/// All listeners are told the same entry for an index, and each by ascending indexes.
+/// Checks that each entry announced to a commit listener is on every member's disk, in its table or
+/// log. All listeners must get the same entry for an index, in ascending order.
 pub fn told_committed<W: World>() -> Property<W> {
     Property::always(TOLD_COMMITTED, |_, state| {
         let system = W::system(state);

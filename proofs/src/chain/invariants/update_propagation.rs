@@ -4,9 +4,9 @@ use crate::chain::world::{World, believed, chain};
 use crate::claim::Claim;
 use stateright::Property;
 
-/// In one term, a successor's history is its predecessor's: as far as both know the head to have
-/// said it. (A history is what is committed, then the log. That equal prefixes were applied to
-/// equal effect is `agreement`. What was said in a term before may differ, until it is said again.)
+/// Checks that neighbours in the same term have equal uncommitted entries, as far as both logs are
+/// known to match the head's. Entries from an earlier term may differ until the head resends them.
+/// `agreement` covers committed entries.
 pub fn update_propagation<W: World>() -> Property<W> {
     Claim::UpdatePropagation.always(|_, state| {
         let system = W::system(state);

@@ -1,4 +1,4 @@
-//! A replica that says that something is durable speaks for all disks up to its own.
+//! A replica's `Durable` message covers its own disk and those of all its predecessors.
 
 use crate::chain::world::{Member, Sight, World, members, messages};
 use crate::claim::Claim;
@@ -9,11 +9,11 @@ use stateright::Property;
 use stateright::actor::Id;
 use std::rc::Rc;
 
-/// Of whatever a replica is told to be durable, every member of that view up to its teller has as
-/// much on its disk, in that term or a later one; or it has installed a later view. An entry that a
-/// replica takes to be committed counts in whatever term the disk has it: that committed entries
-/// are the same everywhere, *agreement* and *held* claim. What a replica tells itself it has
-/// itself, and so it has what it tells a head. (Disks that are lost for good are not asked.)
+/// Checks each `Durable` in flight: the sender and its predecessors must have synced the log up to
+/// that index, in that term or a later one, or have installed a later view. An entry that some
+/// replica has committed counts in any term, since *agreement* and *held* check that such entries
+/// are equal. A message to oneself or to the head covers only the sender's disk. Lost disks are
+/// exempt.
 pub fn vouched<W: World>() -> Property<W> {
     Claim::Vouched.always(|_, state| {
         let system = W::system(state);

@@ -12,12 +12,13 @@ use stateright::actor::{Id, model_timeout};
 use std::time::Duration;
 
 impl Setup {
-    /// With every feature of a node, and so many coordinators and view changes.
+    /// Enables every feature of a node, and sets the numbers of coordinators and view changes.
     pub(crate) fn shipped(self, coordinators: usize, views: u64) -> Self {
         Setup { complaints: true, deadlines: true, ..self.like_a_node().views(coordinators, views) }
     }
 
-    /// Whether this switches a feature off. `min-copies` and retention are plain settings.
+    /// Returns whether this configuration disables a feature. `min-copies` and retention are plain
+    /// settings.
     fn switches_off(&self, feature: Feature) -> bool {
         let off = [
             (Feature::Deadlines, !self.deadlines),
@@ -30,7 +31,7 @@ impl Setup {
         !self.decoded().all_features && off.contains(&(feature, true))
     }
 
-    /// What builds the actors that keep so many copies. `spared` is on in them in any case.
+    /// Returns an actor builder for `min-copies = copies`. The feature `spared` is never disabled.
     fn builder(
         &self,
         mechanisms: Without,
@@ -54,12 +55,12 @@ impl Setup {
         off.fold(actors, ChainActors::without)
     }
 
-    /// The features of a node that are off here.
+    /// Returns the features of a node that are off here.
     pub(crate) fn switched_off(&self) -> Vec<Feature> {
         self.builder(Without(None), self.copies, None).switched_off()
     }
 
-    /// The actors and their initialised stores.
+    /// Builds the actors and their initial stores.
     pub fn actors(&self, mechanisms: Without) -> Vec<(ProofActor, Option<ProofStore>)> {
         let clients = self.clients.len();
         let gateway = |client: usize| Id::from(self.all_replicas() + client);

@@ -1,7 +1,7 @@
-//! Systems whose clients send batches: what is claimed of them, and what must be reachable.
+//! The invariants and reachability checks of models whose clients send batches.
 //!
-//! Replicas execute the [small machine](crate::machine) where any client sends a batch, and tell a
-//! listener where any batch publishes.
+//! Replicas run the [small machine](crate::machine) if any client sends a batch, and notify a
+//! commit listener if any batch publishes.
 
 use super::{Client, Setup, Stored};
 use crate::chain::invariants::{
@@ -16,11 +16,11 @@ use chainring_model::chain::{ChainState, Key as RowKey, Msg};
 use chainring_model::kv::{Batch, Key, Op, Value};
 use stateright::Property;
 
-/// Whether something that must be reachable is so in a state.
+/// The condition of a reachability check.
 type Condition<W> = fn(&W, &<W as stateright::Model>::State) -> bool;
 
 impl Client {
-    /// A client of the tail that sends these batches.
+    /// Creates a client that sends these batches and reads from the tail.
     pub(in crate::chain) fn sending(batches: impl IntoIterator<Item = (Key, Op)>) -> Self {
         Client { lanes: vec![batches.into_iter().collect()], ..Client::new([]) }
     }
@@ -40,18 +40,18 @@ impl Setup {
         runs.any(|run| parse(run).1.iter().any(|words| words[0] == name))
     }
 
-    /// Whether any client sends a batch.
+    /// Returns whether any client sends a batch.
     pub(crate) fn has_batches(&self) -> bool {
         self.batches().next().is_some()
     }
 
-    /// Whether replicas tell a listener what they commit.
+    /// Returns whether replicas send commit notices to a listener.
     pub(in crate::chain) fn has_listener(&self) -> bool {
         self.has_command("publish")
     }
 
-    /// These claims, and those of batches if there are any. *Strictly serializable* then takes the
-    /// place of *linearizable*.
+    /// Adds the batch properties to `claims`, if any client sends a batch. *Strictly serializable*
+    /// then takes the place of *linearizable*.
     pub(in crate::chain) fn with_claims_of_batches<W: World>(
         &self,
         mut claims: Vec<Property<W>>,
@@ -71,12 +71,13 @@ impl Setup {
         claims
     }
 
-    /// Whether there may be a learner, and a log from which its rows can be computed.
+    /// Returns whether the model can have a learner, and retains a log from which to compute its
+    /// expected rows.
     fn replays_for_learners(&self) -> bool {
         (self.joiners > 0 || self.views > 1) && self.retained > 0 && self.stored == Stored::Nothing
     }
 
-    /// What must be reachable with these clients.
+    /// Returns the reachability checks that apply to the clients' commands.
     fn reachable<W: World>(&self) -> impl Iterator<Item = Property<W>> {
         let writes = |op: &Op| op.batch().is_some_and(|batch| !batch.is_read);
         let writers = self.lanes().filter(|lane| lane.iter().any(|(_, op)| writes(op))).count();
@@ -125,14 +126,15 @@ impl Setup {
     }
 }
 
-/// Whether a window has so many batches.
+/// Returns whether some replica has at least this many uncommitted batches.
 fn has_executed(system: &impl Sight, batches: usize) -> bool {
     replicas(system).any(|(_, replica)| {
         replica.window.iter().filter(|(_, entry)| !entry.op.is_plain()).count() >= batches
     })
 }
 
-/// Whether a batch is on its way to a head that has an operation, and nothing else, in its window.
+/// Returns whether a write batch is in flight to a head whose uncommitted entries are all single
+/// operations.
 fn waits(system: &impl Sight) -> bool {
     replicas(system).any(|(id, head)| {
         let mut to_it = messages(system).filter(|envelope| envelope.dst == id);
@@ -145,7 +147,7 @@ fn waits(system: &impl Sight) -> bool {
     })
 }
 
-/// The replies to runs that are under way.
+/// Returns the per-connection replies within all batch replies in flight.
 fn replies(system: &impl Sight) -> impl Iterator<Item = &Option<Value>> {
     let replies = messages(system).filter_map(|envelope| {
         let Msg::Reply(reply) = envelope.msg else { return None };
@@ -158,7 +160,7 @@ fn has_reply(system: &impl Sight, word: &str) -> bool {
     replies(system).flatten().any(|reply| reply.ends_with(word.as_bytes()))
 }
 
-/// Whether the reply to a read is under way that has a value or a key.
+/// Returns whether a read reply in flight contains a value or a key.
 fn sees_write(system: &impl Sight) -> bool {
     messages(system).any(|envelope| {
         let Msg::Reply(Reply { id, outcome }) = envelope.msg else { return false };
@@ -172,7 +174,7 @@ fn sees_write(system: &impl Sight) -> bool {
     })
 }
 
-/// Whether an entry deletes a key together with the row that says that it is due.
+/// Returns whether an entry deletes a key together with its expiry row.
 fn has_swept(system: &impl Sight) -> bool {
     let entries = replicas(system).flat_map(|(_, replica)| replica.window.iter());
     let mut effects = entries.filter_map(|(_, entry)| entry.op.effects());

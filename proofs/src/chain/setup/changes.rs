@@ -14,10 +14,10 @@ use std::collections::BTreeSet;
 
 type State = CheckedState<ProofActor, History>;
 
-/// Some coordinators, by their places.
+/// A set of coordinators, by index.
 type Places = &'static [usize];
 
-/// The plans, in the order of [`PLANS`].
+/// Identifies a plan for changing the coordinators, by its index in [`PLANS`].
 #[derive(Clone, Copy)]
 pub(in crate::chain) enum Change {
     Only,
@@ -36,9 +36,10 @@ pub(in crate::chain) struct Plan {
     sets: &'static [Places],
     /// Which coordinators propose the successor of each view.
     proposers: &'static [Places],
-    /// What the last proposer of the first change asks for instead.
+    /// A competing set of coordinators, which the last proposer of the first change proposes
+    /// instead.
     rival: Option<Places>,
-    /// The view that each coordinator starts with; the first, where this is too short.
+    /// Each coordinator's initial view number. Unlisted coordinators start with view 0.
     known: &'static [usize],
     /// The view that the members start with.
     pub known_to_members: usize,
@@ -46,11 +47,11 @@ pub(in crate::chain) struct Plan {
     cut_off: Places,
     /// The coordinators that receive no heartbeat of the tail.
     deaf: Places,
-    /// The members that hear of views.
+    /// The members that receive view announcements.
     informed: Places,
     /// The coordinators whose disks are lost. An operator then imposes the second set.
     lost: Places,
-    /// All this in words.
+    /// The plan's description in reports.
     pub words: &'static str,
 }
 
@@ -142,19 +143,19 @@ const PLANS: [Plan; 8] = [
 ];
 
 impl Plan {
-    /// The view that the coordinator at this place starts with.
+    /// Returns the initial view number of the coordinator with this index.
     pub fn known_to(&self, place: usize) -> usize {
         self.known.get(place).copied().unwrap_or(0)
     }
 
-    /// Which coordinators propose the successor of this view.
+    /// Returns the coordinators that propose the successor of this view.
     fn proposers_of(&self, view: usize) -> Places {
         self.proposers[view.min(self.proposers.len() - 1)]
     }
 }
 
 impl Setup {
-    /// With coordinators that change by this plan.
+    /// Makes the coordinators change according to a plan.
     pub(in crate::chain) fn changing(mut self, change: Change) -> Self {
         let plan = &PLANS[change as usize];
         let places = plan.sets.iter().flat_map(|set| set.iter());
@@ -167,23 +168,23 @@ impl Setup {
         Setup { views: plan.sets.len() as u64, ends_early: true, ..self.rounds(1) }
     }
 
-    /// How its coordinators change, if they do.
+    /// Returns the plan for changing the coordinators, if any.
     pub(in crate::chain) fn plan(&self) -> Option<&'static Plan> {
         PLANS.get(self.decoded().coordinator_plan?)
     }
 
-    /// Whether this is a member that hears of views with other coordinators. It believes some
-    /// senders of such a view, and not others.
+    /// Returns whether a member receives views that change the coordinators. It then trusts only
+    /// some senders, so they are not interchangeable.
     pub(in crate::chain) fn is_informed(&self, id: Id) -> bool {
         self.plan().is_some_and(|plan| plan.informed.contains(&usize::from(id)))
     }
 
-    /// How many epochs before this view were skipped by a recovery.
+    /// Returns how many epochs before this view were skipped by a recovery.
     pub(in crate::chain) fn skipped(&self, view: &View) -> u64 {
         if self.plan().is_some() && view.epoch > RECOVERY_GAP { RECOVERY_GAP - 1 } else { 0 }
     }
 
-    /// Whether the plan has the coordinator at this place lose its disk.
+    /// Returns whether the coordinator with this index has lost its disk in the plan.
     pub(super) fn is_lost(&self, place: usize) -> bool {
         self.plan().is_some_and(|plan| plan.lost.contains(&place))
     }
@@ -196,7 +197,7 @@ impl Setup {
         places.iter().map(|place| self.coordinator_at(*place)).collect()
     }
 
-    /// The view of this number in the plan.
+    /// Returns the plan's view with this number.
     pub(super) fn planned_view(&self, number: usize) -> View {
         let set = self.plan().map_or(&[][..], |plan| plan.sets[number]);
         let chain = (0..self.replicas).map(Id::from).collect();
@@ -204,7 +205,7 @@ impl Setup {
             .decided_by(self.coordinators_at(set).into_iter().collect())
     }
 
-    /// What the operator says, each from an `Id` of its own that is no actor's.
+    /// Returns the operator's requests. Each change has its own sender id, outside the model.
     fn requests(&self, plan: &Plan) -> Vec<Envelope<Msg>> {
         let mut said = Vec::new();
         for (number, set) in plan.sets[1..].iter().enumerate() {
@@ -227,7 +228,7 @@ impl Setup {
         said
     }
 
-    /// Adds the operator's requests to a model, and what must be reachable in it.
+    /// Adds the plan's operator requests and reachability checks to a model.
     pub(in crate::chain) fn with_plan(&self, model: ChainModel) -> ChainModel {
         let Some(plan) = self.plan() else { return model };
         let model = model.in_flight(self.requests(plan));
@@ -245,7 +246,7 @@ impl Setup {
             .property(Property::sometimes("the tail has a lease", is_leased))
     }
 
-    /// Whether the plan, if there is one, lets this happen.
+    /// Returns whether the plan, if any, allows an action.
     pub(in crate::chain) fn is_planned(
         &self,
         system: &System,

@@ -1,4 +1,4 @@
-//! Configurations of a chain in words, as `chainring check -v` and reports print them.
+//! Descriptions of chain configurations, as `chainring check -v` and reports print them.
 
 use super::{Fault, Mortal, Setup, Since, Stored};
 use crate::history::spell;
@@ -108,7 +108,7 @@ fn plural(count: usize) -> &'static str {
 }
 
 impl Setup {
-    /// What the clients do.
+    /// Describes the clients' operations.
     fn fmt_clients(&self, f: &mut Formatter<'_>) -> fmt::Result {
         for client in &self.clients {
             let lanes = client.lanes.iter().map(|ops| {
@@ -133,7 +133,7 @@ impl Setup {
         Ok(())
     }
 
-    /// What may crash, and what is left of it.
+    /// Describes the crashes and disk faults.
     fn fmt_crashes(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self.decoded().faulty_disk {
             Some((place, Fault::WentBack)) => write!(f, ", an older disk at replica {place}")?,
@@ -167,7 +167,7 @@ impl Setup {
         Ok(())
     }
 
-    /// How views may change.
+    /// Describes the coordinators and view changes.
     fn fmt_views(&self, f: &mut Formatter<'_>) -> fmt::Result {
         if self.coordinators == 0 {
             return Ok(());

@@ -11,7 +11,7 @@ const UNBOUNDED: u8 = u8::MAX;
 /// The number in `given_up` that names the first plan for changing the coordinators.
 const FIRST_PLAN: usize = 1 << 16;
 
-/// The only one of `suspects` where no member is suspected. An empty list means any member.
+/// The sole entry of `suspects` if no member may be suspected. An empty list means any member.
 const NO_MEMBER: usize = 9;
 
 /// The options that a [`Setup`] encodes.
@@ -35,7 +35,8 @@ pub(in crate::chain) struct Decoded<'a> {
 }
 
 impl Setup {
-    /// Returns the encoded options. A search asks at each step: inlining drops the unused ones.
+    /// Returns the encoded options. Inlined, because a search calls it at each step and needs only
+    /// some.
     #[inline(always)]
     pub(in crate::chain) fn decoded(&self) -> Decoded<'_> {
         let is_walk = self.crashes == UNBOUNDED;
@@ -86,9 +87,9 @@ impl Setup {
         Setup { disks_lost: true, ..self.stored(stored).crashes(0, Mortal::Replica(member)) }
     }
 
-    /// Uses a node's settings: two copies, and entries retained for members that return. Replicas
-    /// that have both need a lease when they are alone, and probe each other unless one joins.
-    /// Only joiners complain: no member can be removed for it.
+    /// Applies a node's settings: two copies, and entries retained for returning members. With
+    /// both, a lone replica needs a lease, and replicas probe each other for rollbacks unless there
+    /// is a joiner. Only joiners report silent peers, since no member could be removed.
     pub(in crate::chain) fn like_a_node(self) -> Self {
         self.copies(2).retaining(8)
     }

@@ -1,4 +1,4 @@
-//! Models that begin with a faulty disk at one member, and what is claimed of them.
+//! Models in which one member starts with a faulty disk, and their properties.
 
 use super::Setup;
 use crate::chain::invariants::{agreement, linearizable};
@@ -16,17 +16,17 @@ use stateright::actor::{Envelope, Id};
 
 type State = CheckedState<ProofActor, History>;
 
-/// What is wrong with the disk of a member at the start.
+/// The initial fault of a member's disk.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(in crate::chain) enum Fault {
-    /// It lacks the one write that the others have committed.
+    /// The disk was rolled back, and lacks the one write that the others have committed.
     WentBack,
-    /// It has another value of `y`, and its auditor says so at any time.
+    /// The disk has a wrong value for `y`, which the member's auditor reports at any time.
     Differs,
 }
 
 impl Setup {
-    /// Makes the store of the replica at this place faulty, if it is that one.
+    /// Applies the configured fault to a replica's store, if this replica is the faulty one.
     pub(super) fn damage(&self, place: usize, store: &mut ProofStore) {
         if self.decoded().faulty_disk == Some((place, Fault::WentBack)) {
             store.delete(&Key::Data("x".into()));
@@ -36,7 +36,7 @@ impl Setup {
         }
     }
 
-    /// What the auditor of a member that differs tells it.
+    /// Returns the auditor's message that tells a member that its data has diverged.
     pub(in crate::chain) fn finding(&self) -> Option<Envelope<Msg>> {
         let (place, _) =
             self.decoded().faulty_disk.filter(|(_, fault)| *fault == Fault::Differs)?;
@@ -44,7 +44,8 @@ impl Setup {
         Some(Envelope { src: id, dst: id, msg: audit::resync(FIRST_EPOCH) })
     }
 
-    /// What is left of the claims of a sound chain, and what is claimed beside them.
+    /// Removes the properties that a faulty disk violates, and adds those about detecting the
+    /// fault.
     pub(in crate::chain) fn despite_faults(
         &self,
         mut claims: Vec<Property<ChainModel>>,
@@ -70,7 +71,7 @@ impl Setup {
         claims
     }
 
-    /// Whether a member that went back still runs.
+    /// Returns whether the member with the faulty disk is still running.
     pub(in crate::chain) fn is_undetected(&self, system: &System) -> bool {
         self.decoded()
             .faulty_disk
@@ -78,25 +79,25 @@ impl Setup {
     }
 }
 
-/// Whether an actor has stopped by itself.
+/// Returns whether an actor has stopped by itself.
 fn has_stopped(system: &System) -> bool {
     let mut states = system.actor_states.iter().zip(system.crashed.iter());
     states.any(|(state, crashed)| !crashed && matches!(**state, ChainState::Stopped))
 }
 
-/// No replica takes a sound disk for one that went back.
+/// Checks that no replica mistakes a sound disk for a rolled-back one.
 fn only_older_copies_are_refused() -> Property<ChainModel> {
     Claim::OnlyOlderCopiesAreRefused
         .always(|_: &ChainModel, state: &State| !has_stopped(&state.system))
 }
 
-/// Whether a member was told that it differs, and is past waiting for its removal. Nothing crashes
-/// in these models, so only the finding counts as a second start.
+/// Returns whether a diverged member has been notified and no longer waits for its removal. Nothing
+/// crashes in these models, so only the notification increments `started`.
 fn has_moved_on(system: &System) -> bool {
     members(system).iter().any(|member| member.started > 1 && member.transfer != Some(DIVERGED))
 }
 
-/// A member that was told that it differs never takes part with its old rows again.
+/// Checks that a diverged member never rejoins with its old rows.
 fn agreement_after_finding() -> Property<ChainModel> {
     Claim::Agreement.always(|model: &ChainModel, state: &State| {
         !has_moved_on(&state.system) || (agreement::<ChainModel>().condition)(model, state)

@@ -1,4 +1,4 @@
-//! What stores hold at the start of a model of a chain.
+//! The initial contents of the stores in a chain model.
 
 use super::{Setup, Since, Stored};
 use crate::chain::world::FIRST_EPOCH;
@@ -10,11 +10,11 @@ use chainring_model::store::Store;
 use stateright::actor::Id;
 
 impl Setup {
-    /// What clients have seen when nothing has happened yet.
+    /// Returns the initial history, which knows the stored values.
     pub(in crate::chain) fn history(&self) -> History {
         let mut history = History::default();
         if self.anew {
-            // What the joiner has, and has received.
+            // The joiner's committed and logged values, which a re-bootstrap may expose.
             history = history.or_anew("x", "9").or_anew("y", "7").or_anew("z", "8");
         }
         let history = match self.stored {
@@ -27,12 +27,12 @@ impl Setup {
         if self.has_batches() { history.of_one_object() } else { history }
     }
 
-    /// Whether the joiner has the store of an earlier time.
+    /// Returns whether the joiner starts with a store from an earlier view.
     fn has_old_disk(&self) -> bool {
         matches!(self.stored, Stored::OldDisk | Stored::Away(_))
     }
 
-    /// Fills the store of a replica that has been away, or of one that has not.
+    /// Fills a store for [`Stored::Away`]: the returning replica's if `joins`, or else a member's.
     fn fill_away(&self, since: Since, joins: bool, store: &mut ProofStore) {
         let gateway = Id::from(self.all_replicas());
         let operation = |seq| OpId { gateway, incarnation: 0, lane: 0, seq };
@@ -73,7 +73,7 @@ impl Setup {
         store.put(RowKey::Committed, Row::Committed { index: committed, keys: 2 });
     }
 
-    /// Fills the store of the replica at this place.
+    /// Fills the initial store of the replica with this index.
     pub(super) fn fill(&self, place: usize, store: &mut ProofStore) {
         let mut view = self.view();
         let joins = place >= self.replicas;

@@ -7,12 +7,12 @@ use crate::ring::world::{RingModel, State};
 use stateright::Property;
 use std::collections::BTreeSet;
 
-/// No operation is twice in a content.
+/// Checks that no register records an operation twice.
 pub fn at_most_once<const RECENT: usize>() -> Property<RingModel> {
     Claim::AtMostOnce.always(|_, state: &State| judged(&state.system, RECENT).at_most_once)
 }
 
-/// Whether no content remembers an operation twice.
+/// Returns whether each register's recent operations are distinct.
 pub fn is_at_most_once(system: &impl Sight) -> bool {
     contents(system, &system.nodes(), |_, _, content| {
         let mut seen = BTreeSet::new();

@@ -1,5 +1,5 @@
-//! Persist, then speak (etcd-io/raft, `doc.go`; Lamport, "Paxos Made Simple", section 2.5:
-//! acceptors answer from stable storage).
+//! Persist, then send (etcd-io/raft, `doc.go`; Lamport, "Paxos Made Simple", section 2.5: acceptors
+//! answer from stable storage).
 
 use crate::checker::memo::Remembered;
 use crate::checker::state::Mind;
@@ -11,7 +11,7 @@ use stateright::Property;
 use stateright::actor::Id;
 use std::rc::Rc;
 
-/// What an actor acts on is what it has saved, where its disk has that.
+/// Checks that the memory of each fully synced actor matches its disk.
 pub fn durable() -> Property<RingModel> {
     Claim::Durable.always(|_, state: &State| {
         let is_unsaved = |id| state.system.disks.newest(id).is_some();
@@ -25,8 +25,8 @@ static IS_SAVED: Remembered<Mind<ProofActor>, bool> = Remembered::new(|(id, acto
     is_saved(&actor, saved.as_deref(), held.as_ref())
 });
 
-/// Whether a live actor's store equals its saved one, and what it mirrors in memory equals
-/// its store. An actor that is between two of its commands is not asked.
+/// Returns whether each running actor's store equals its saved one, and its in-memory copies match
+/// the store. Skips actors in mid-step.
 pub fn is_durable(system: &impl Sight, is_mid_step: impl Fn(Id) -> bool) -> bool {
     let nodes = system.nodes();
     let actors = system.states().zip(system.stores()).enumerate();
@@ -37,7 +37,7 @@ pub fn is_durable(system: &impl Sight, is_mid_step: impl Fn(Id) -> bool) -> bool
     })
 }
 
-/// The same of one actor. `held` is what its saved store holds, if it is a node's.
+/// Returns whether one actor's memory matches `saved`. For a node, `held` is that store decoded.
 fn is_saved(
     actor: &RingState<ProofStore>,
     saved: Option<&ProofStore>,

@@ -5,8 +5,7 @@ use crate::claim::Claim;
 use crate::ring::world::{RingModel, State};
 use stateright::Property;
 
-/// No node or coordinator ever shows to know an older view than it has shown before, also not after
-/// a crash.
+/// Checks that no node or coordinator returns to an older view, even after a crash.
 pub fn epochs_advance() -> Property<RingModel> {
     Claim::EpochsAdvance.always(|_, state: &State| state.system.history.decisions().advance())
 }

@@ -6,18 +6,17 @@ use crate::ring::world::{RingModel, State};
 use crate::ring::world::{finished, pending};
 use stateright::Property;
 
-/// Where nothing can happen any more, every script has finished, or an operation has used its
-/// attempts up.
+/// Checks that in each state without successors every client has finished, or an operation has run
+/// out of attempts.
 ///
-/// stateright's `eventually` is judged at states without steps alone, and that is all that is
-/// claimed.
+/// stateright evaluates `eventually` only in such states, so this is not a liveness claim.
 pub fn finish() -> Property<RingModel> {
     Claim::NoDeadEnd.eventually(|model: &RingModel, state: &State| {
         finished(model, state) || gave_up(model, &state.system)
     })
 }
 
-/// Whether an operation has used all its attempts up.
+/// Returns whether an operation has used all its attempts up.
 fn gave_up(model: &RingModel, system: &System) -> bool {
     let mut pending = pending(system);
     pending.any(|(id, pending)| match &model.actors()[usize::from(id.gateway)] {

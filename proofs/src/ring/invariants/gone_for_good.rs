@@ -5,13 +5,13 @@ use crate::ring::world::{RingModel, Sight, State};
 use chainring_model::ring::Ballot;
 use stateright::Property;
 
-/// Purge never resurrects: of the one key that a model is about, nothing is left, nor comes back,
-/// below the ballot of a tombstone that a node has purged.
+/// Checks that a purge never resurrects a value: no node holds the model's one key at a ballot
+/// below that of a purged tombstone.
 pub fn gone_for_good() -> Property<RingModel> {
     Claim::GoneForGood.always(|_, state: &State| is_gone_for_good(&state.system))
 }
 
-/// Whether no register is below the highest floor.
+/// Returns whether every accepted ballot is at least the highest purged one.
 pub fn is_gone_for_good(system: &impl Sight) -> bool {
     let nodes = system.nodes();
     let floor = nodes.iter().map(|node| node.floors.ballot).max().unwrap_or_default();

@@ -1,5 +1,5 @@
-//! Durability, as of the chain (van Renesse & Schneider, OSDI '04, section 3.2): replies are only
-//! sent for what every quorum leads to.
+//! Durability, as for the chain (van Renesse & Schneider, OSDI '04, section 3.2): a write is
+//! acknowledged only once every quorum would find it.
 
 use super::{judged, newest_view, quorums};
 use crate::claim::Claim;
@@ -8,13 +8,13 @@ use crate::ring::world::{RingModel, State};
 use stateright::Property;
 use std::collections::BTreeSet;
 
-/// Every quorum of the newest stable view leads to every acknowledged write.
+/// Checks that reading any quorum of the newest stable view finds every acknowledged write.
 pub fn held<const RECENT: usize>() -> Property<RingModel> {
     Claim::Held.always(|_, state: &State| judged(&state.system, RECENT).held)
 }
 
-/// Every acknowledged write is in the content that any quorum of the newest stable view leads to,
-/// or was, as far as that content can tell.
+/// Returns whether, for every quorum of the newest stable view, the highest register records each
+/// acknowledged write or may have forgotten it.
 pub fn is_held(system: &impl Sight, recent: usize) -> bool {
     let nodes = system.nodes();
     let Some(view) = newest_view(&nodes) else { return true };

@@ -4,7 +4,7 @@ use crate::claim::Claim;
 use crate::ring::world::{RingModel, State};
 use stateright::Property;
 
-/// No start of a gateway has the number of an earlier one.
+/// Checks that a gateway never reuses an incarnation number.
 pub fn incarnations_grow() -> Property<RingModel> {
     Claim::IncarnationsGrow.always(|_, state: &State| state.system.history.starts_grow())
 }

@@ -1,12 +1,12 @@
-//! RIFL (Lee et al., SOSP '15): what is remembered of an operation answers its retry; here as far
-//! as a register remembers.
+//! RIFL (Lee et al., SOSP '15): a retry is answered from the recorded outcome, for as long as the
+//! register keeps it.
 
 use crate::claim::Claim;
 use crate::ring::world::{RingModel, State};
 use stateright::Property;
 
-/// Unknown exactly when it must be: where registers remember enough, no client is told that an
-/// outcome is.
+/// Checks that no client gets an unknown outcome. Applies to models whose registers remember enough
+/// operations.
 pub fn known() -> Property<RingModel> {
     Claim::UnknownWhenItMustBe.always(|_, state: &State| state.system.history.unknown().is_empty())
 }

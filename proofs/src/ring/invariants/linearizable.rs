@@ -4,7 +4,7 @@ use crate::claim::Claim;
 use crate::ring::world::{RingModel, State};
 use stateright::Property;
 
-/// Some order of the operations explains what every client saw.
+/// Checks that some order of the operations explains what every client saw.
 pub fn linearizable() -> Property<RingModel> {
     Claim::Linearizable.always(|_, state: &State| state.system.history.is_linearizable())
 }

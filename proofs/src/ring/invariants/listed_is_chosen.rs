@@ -1,4 +1,4 @@
-//! A listing believes a register on which a quorum of answers agree, so that must be chosen.
+//! A listing trusts a register on which a quorum agrees, so that register must be chosen.
 
 use super::{contents, newest_view};
 use crate::ring::world::{ProofActor, RingModel, Sight, State};
@@ -12,8 +12,8 @@ use std::borrow::Cow;
 /// The property's name.
 pub const LISTED_IS_CHOSEN: &str = "listed is chosen";
 
-/// Every higher ballot builds on what a quorum of nodes would list alike. This asks the nodes in
-/// every state, so it does not wait for a client that lists keys at the right moment.
+/// Checks that every higher ballot builds on a register that a quorum would list identically. It
+/// queries the nodes in every state, so it needs no client that lists at the right moment.
 pub fn listed_is_chosen() -> Property<RingModel> {
     Property::always(LISTED_IS_CHOSEN, |model: &RingModel, state: &State| {
         let system = &state.system;
@@ -21,7 +21,8 @@ pub fn listed_is_chosen() -> Property<RingModel> {
     })
 }
 
-/// The same of any system. A node that `is_ahead` of its disk would not answer yet.
+/// Evaluates [`listed_is_chosen`] on any system. Skips nodes with unsynced saves (`is_ahead`),
+/// which would not reply yet.
 pub fn is_listed_chosen(
     actors: &[ProofActor],
     system: &impl Sight,

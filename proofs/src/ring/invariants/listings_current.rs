@@ -1,12 +1,11 @@
-//! What `SCAN`, `KEYS` and `DBSIZE` promise: see `docs/guarantees.md`, "What an answer means".
+//! The guarantee of `SCAN`, `KEYS` and `DBSIZE`: see `docs/guarantees.md`, "What an answer means".
 
 use crate::claim::Claim;
 use crate::ring::world::{RingModel, State};
 use stateright::Property;
 
-/// Each listing is a read of each key by itself, which tells whether the key is there: what was
-/// acknowledged before the listing began counts. What clients see later has to fit as well: that
-/// is a matter of *linearizable*.
+/// Checks that a listing acts as a separate existence check of each key, and reflects all writes
+/// acknowledged before it began. *Linearizable* checks that later replies are consistent with it.
 pub fn listings_current() -> Property<RingModel> {
     Claim::ListingsCurrent.always(|_, state: &State| state.system.history.are_listings_current())
 }

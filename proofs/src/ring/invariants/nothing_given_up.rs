@@ -1,12 +1,13 @@
-//! Views are decided by a majority (Lamport, "Paxos Made Simple"), and so is what they give up.
+//! A majority decides each view (Lamport, "Paxos Made Simple"), including one that force-removes
+//! nodes.
 
 use crate::claim::Claim;
 use crate::ring::world::{RingModel, State};
 use crate::ring::world::{decided, nodes};
 use stateright::Property;
 
-/// One coordinator does not speak for all: no actor has heard of a view in which a node is given
-/// up.
+/// Checks that no saved view force-removes a node, in models where only a minority of coordinators
+/// would.
 pub fn nothing_given_up() -> Property<RingModel> {
     Claim::NothingGivenUp.always(|_, state: &State| {
         let mut stores = state.system.actor_storages.iter().flatten();

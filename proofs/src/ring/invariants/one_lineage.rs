@@ -10,13 +10,13 @@ use chainring_model::ring::place::position;
 use stateright::Property;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What is chosen is built upon by every higher ballot.
+/// Checks that every higher ballot builds on a chosen content.
 pub fn one_lineage<const RECENT: usize>() -> Property<RingModel> {
     Claim::OneLineage.always(|_, state: &State| judged(&state.system, RECENT).one_lineage)
 }
 
-/// What a quorum holds here and now is chosen; whatever has a higher ballot must be made from it,
-/// or be it.
+/// Returns whether each content that a quorum has voted for is equal to, or an ancestor of, every
+/// content with a higher ballot.
 pub fn is_one_lineage(system: &impl Sight, recent: usize) -> bool {
     let nodes = system.nodes();
     let Some(view) = newest_view(&nodes) else { return true };

@@ -1,5 +1,5 @@
-//! Rystsov, "CASPaxos", arXiv 1802.07000, section 2.2: a ballot is of one proposer, which proposes
-//! one value with it.
+//! Rystsov, "CASPaxos", arXiv 1802.07000, section 2.2: a ballot belongs to one proposer, which
+//! proposes one value with it.
 
 use super::{contents, judged};
 use crate::claim::Claim;
@@ -8,13 +8,13 @@ use crate::ring::world::{RingModel, State};
 use stateright::Property;
 use std::collections::BTreeMap;
 
-/// A ballot of a key stands for one content, wherever it is.
+/// Checks that all copies of a key's ballot, stored or in flight, have the same content.
 pub fn one_value_per_ballot<const RECENT: usize>() -> Property<RingModel> {
     Claim::OneValuePerBallot
         .always(|_, state: &State| judged(&state.system, RECENT).one_value_per_ballot)
 }
 
-/// Whether no ballot of a key stands for two contents.
+/// Returns whether each ballot of a key has only one content.
 pub fn is_one_value_per_ballot(system: &impl Sight) -> bool {
     let mut known = BTreeMap::new();
     contents(system, &system.nodes(), |key, ballot, content| {

@@ -1,5 +1,5 @@
-//! Lamport, "Paxos Made Simple" (2001): of one instance, one value is chosen; an epoch is an
-//! instance.
+//! Lamport, "Paxos Made Simple" (2001): each instance chooses one value. Here an instance is an
+//! epoch.
 
 use crate::claim::Claim;
 use crate::history::is_one_an_epoch;
@@ -9,12 +9,12 @@ use chainring_model::coordinator;
 use chainring_model::ring::{Msg, RingState};
 use stateright::Property;
 
-/// No two views are decided, told of or installed for one epoch.
+/// Checks that each epoch has only one view that is decided, announced or installed.
 pub fn one_view() -> Property<RingModel> {
     Claim::OneView.always(|_, state: &State| is_one_view(&state.system))
 }
 
-/// Whether there is one view an epoch, and no actor is ahead of those that decide.
+/// Returns whether all decided, installed and in-flight views of each epoch are equal.
 pub fn is_one_view(system: &impl Sight) -> bool {
     let views = system.states().filter_map(RingState::view);
     let told = system.messages().filter_map(|envelope| match envelope.msg {

@@ -7,13 +7,13 @@ use stateright::Property;
 /// The property's name.
 pub const PURGED_IS_CHOSEN: &str = "purged is chosen";
 
-/// Every ballot above a purged tombstone builds on the delete. This is for systems of one key: only
-/// there do the floors tell which tombstone a node has purged.
+/// Checks that every ballot above a purged tombstone builds on the delete. Applies to one-key
+/// systems, since only there do a node's floors identify the purged tombstone.
 pub fn purged_is_chosen<const RECENT: usize>() -> Property<RingModel> {
     Property::always(PURGED_IS_CHOSEN, |_, state: &State| is_purged_chosen(&state.system, RECENT))
 }
 
-/// Whether every content above a node's floor of ballots is the tombstone, or has a later version.
+/// Returns whether every content above a node's ballot floor is the tombstone or a later version.
 pub fn is_purged_chosen(system: &impl Sight, recent: usize) -> bool {
     let nodes = system.nodes();
     nodes.iter().all(|node| {

@@ -7,12 +7,12 @@ use crate::ring::world::Sight;
 use crate::ring::world::{RingModel, State};
 use stateright::Property;
 
-/// What was told to be unavailable is in no content.
+/// Checks that no register contains a write that was refused as unavailable.
 pub fn refused_for_good<const RECENT: usize>() -> Property<RingModel> {
     Claim::RefusedForGood.always(|_, state: &State| judged(&state.system, RECENT).refused_for_good)
 }
 
-/// Whether no update that its client was told to be unavailable is in a content.
+/// Returns whether every write refused as unavailable is absent from all registers and proposals.
 pub fn is_refused_for_good(system: &impl Sight) -> bool {
     let unavailable = system.history().denied();
     unavailable.is_empty()

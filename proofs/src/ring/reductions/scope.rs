@@ -1,5 +1,4 @@
-//! Which actions belong to a model of a ring, which messages arrive at once, and which nodes can
-//! change places.
+//! A ring model's bounds, local messages and symmetric nodes.
 
 use crate::checker::intern::Interned;
 use crate::ring::setup::{Mortal, Setup};
@@ -10,8 +9,8 @@ use stateright::actor::{ActorModelAction, Id};
 use std::collections::BTreeMap;
 
 impl Setup {
-    /// Groups of nodes that nothing tells apart: in the same rings, of which each holds the key at
-    /// all of its members, and never newcomers.
+    /// Returns the groups of interchangeable nodes: those that are in the same rings and never join
+    /// one, if every ring stores the key on all its members.
     pub(in crate::ring) fn symmetric_nodes(&self) -> Vec<Vec<usize>> {
         let rings: Vec<&Vec<usize>> = [&self.ring]
             .into_iter()
@@ -19,8 +18,7 @@ impl Setup {
             .collect();
         let is_everywhere = self.ring.len() <= usize::from(self.replicas);
         let is_even = rings.iter().all(|ring| ring.len() == self.ring.len());
-        // Which nodes compare, which have said what (also to a client that lists keys), and what is
-        // in one process with a node, tells nodes apart.
+        // Repairs, initial messages, listings and shared processes all distinguish nodes.
         let is_repaired = self.repairs.is_some() || self.late.is_some();
         let is_told = is_repaired || self.clients.iter().any(|client| client.lists);
         let is_whole = self.mortal == Mortal::Whole;
@@ -29,7 +27,7 @@ impl Setup {
         }
         let mut groups: BTreeMap<Vec<bool>, Vec<usize>> = BTreeMap::new();
         for node in self.ring.iter().filter(|_| self.ring.len() <= 3) {
-            // A node of the first ring is a newcomer only if it was left out in between.
+            // A node of the first ring joins a ring only if it was removed in between.
             let signature = rings.iter().map(|ring| ring.contains(node)).collect::<Vec<_>>();
             let returns = signature.windows(2).any(|pair| pair == [false, true]);
             if !returns || self.plan.is_empty() {
@@ -39,14 +37,12 @@ impl Setup {
         groups.into_values().filter(|group| group.len() > 1).collect()
     }
 
-    /// Which timers fire, and which reports are heard. What is left out, and why nothing is lost by
-    /// that:
+    /// Returns whether an action is within the model. The following are excluded:
     ///
-    /// - nodes and gateways do not ask for views of themselves, for no announcement is lost for
-    ///   good;
-    /// - a gateway that keeps nothing does not forget, for that would change nothing;
-    /// - coordinators decide no more views than the model is to have, and begin no second ballot,
-    ///   which only a crash or a lost message would make necessary.
+    /// - nodes and gateways polling for views, since no announcement is lost permanently;
+    /// - `Forget` at a gateway with no prepared ballot, which would change nothing;
+    /// - views beyond the model's limit, and second ballots of coordinators, which only a crash or
+    ///   a lost message would need.
     pub(in crate::ring) fn is_in_scope(&self, system: &System, action: &Action) -> bool {
         let open = |id: &Id| match &*system.actor_states[usize::from(*id)] {
             RingState::Coordinator(state) => state.decided.epoch < EPOCH + self.views,
@@ -73,12 +69,12 @@ impl Setup {
     }
 }
 
-/// What a client and its gateway say to each other, inside one process.
+/// Returns whether a message passes between a client and its gateway, inside one process.
 pub(in crate::ring) fn is_local(msg: &Msg) -> bool {
     matches!(msg, Msg::Opened(_) | Msg::Invoke(_) | Msg::Return(_))
 }
 
-/// Whether no gateway has begun a ballot beyond this round.
+/// Returns whether no gateway has begun a ballot beyond this round.
 pub(in crate::ring) fn is_within(system: &System, rounds: u64) -> bool {
     let mut pending = world::pending(system);
     pending.all(|(_, pending)| match &pending.phase {

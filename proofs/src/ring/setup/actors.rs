@@ -14,12 +14,13 @@ use stateright::actor::{Id, model_timeout};
 use std::time::Duration;
 
 impl Setup {
-    /// With every feature of a node. These nodes compare their registers with the others'.
+    /// Enables every feature of a node. The nodes in `repairing` compare their registers with
+    /// others.
     pub(crate) fn shipped(self, repairing: impl IntoIterator<Item = usize>) -> Self {
         Setup { deadlines: true, ..self.riders().sweeps().repairs(repairing) }
     }
 
-    /// What builds the actors. A feature that has no field is on where all others are.
+    /// Returns the actor builder. Features without a field are enabled only if all others are.
     fn builder(&self, mechanisms: Without) -> RingActors<Without> {
         let timeouts = Timeouts {
             deadline: Some(Duration::ZERO),
@@ -43,12 +44,12 @@ impl Setup {
         off.fold(all, |builder, (feature, _)| builder.without(feature))
     }
 
-    /// The features of a node that are off here.
+    /// Returns the features of a node that are off here.
     pub(crate) fn switched_off(&self) -> Vec<Feature> {
         self.builder(Without(None)).switched_off()
     }
 
-    /// The actors and their initialised stores.
+    /// Builds the actors and their initial stores.
     pub fn actors(&self, mechanisms: Without) -> Vec<(ProofActor, Option<ProofStore>)> {
         let builder = self.builder(mechanisms);
         let view = self.view();
@@ -75,8 +76,8 @@ impl Setup {
             let repairs = self.repairs.as_ref().is_some_and(|nodes| nodes.contains(&number));
             let own = builder.clone();
             let own = if repairs { own } else { own.without(Feature::Repairs) };
-            // A script ignores the request. What a node's client does about it is an ordinary
-            // compare-and-swap, which the scripts of a walk do at random.
+            // A script ignores the node's rewrite request. A real client responds with an ordinary
+            // compare-and-swap, which the scripts of a walk issue at random.
             let mut node = own.node(self.clients.first().map(|_| script(0)));
             if let Some(spans) = self.fetching {
                 node = node.fetching(spans);

@@ -1,4 +1,4 @@
-//! Configurations of a ring in words, as `chainring check -v` and reports print them.
+//! Descriptions of ring configurations, as `chainring check -v` and reports print them.
 
 use super::{How, Mortal, Planted, Setup};
 use crate::history::spell;
@@ -108,7 +108,7 @@ impl Display for Setup {
 }
 
 impl Setup {
-    /// What nodes hold at the beginning.
+    /// Describes the nodes' initial registers.
     fn fmt_planted(&self, f: &mut Formatter<'_>) -> fmt::Result {
         for (node, Planted { n, value, voted, promised, how, .. }) in &self.planted {
             let kind = match how {
