@@ -1,21 +1,22 @@
-//! An actor of one's own in Chainring's checker: all runs of a small system are explored, the run
-//! in which a wrong one fails is drawn, and a larger system is simulated.
+//! Checks a custom actor with Chainring's tools: explores a small system, draws the counterexample
+//! of a buggy variant, and simulates a larger system.
 //!
 //! ```sh
 //! cargo run --release -p chainring-proofs --example cache -- failed.svg
 //! ```
 //!
-//! A server has a number, and caches tell it in its place, as long as they have a *lease*:
-//! meanwhile the number stays as it is. (Gray & Cheriton, "Leases: An Efficient Fault-Tolerant
-//! Mechanism for Distributed File Cache Consistency", SOSP '89.)
+//! A server stores a number. Caches may answer reads for it while they hold a *lease*, during which
+//! the number cannot change. (Gray & Cheriton, "Leases: An Efficient Fault-Tolerant Mechanism for
+//! Distributed File Cache Consistency", SOSP '89.)
 //!
-//! 1. A cache counts its lease from the moment when it *asked*. Then it forgets the number.
+//! 1. A cache counts its lease from the moment when it *asked*, and drops the number when it
+//!    expires.
 //! 2. The server counts it from the moment when it *answered*, and for longer, as clocks differ. It
 //!    takes no new number before the leases of all caches are over.
 //! 3. A server that starts again does not know which caches have leases. So it waits as if all had.
 //!
-//! What is claimed: **no cache tells an older number than the user knows to be written.** That
-//! rests on how long timers take. In a stateright model, where they fire in any order, it falls.
+//! The property: **no cache returns a number older than an acknowledged write.** It depends on
+//! timer durations, so it fails in a plain stateright model, whose timers fire in any order.
 
 use chainring_proofs::checker::model::Checked;
 use chainring_proofs::checker::run::{Options, run};
@@ -37,64 +38,62 @@ use std::time::Duration;
 /// How long a cache keeps a number, by its clock.
 const KEEP: Duration = Duration::from_millis(100);
 
-/// How long the server waits for that, by its own: six fifths, as clocks may differ by nearly so
-/// much.
+/// How long the server waits for a lease to expire: 6/5 of [`KEEP`], to allow for clock drift.
 const WAIT: Duration = Duration::from_millis(120);
 
-/// How long the user waits for an answer, before all is said again.
+/// How long the user waits for a reply before resending.
 const PATIENCE: Duration = Duration::from_millis(15);
 
 // The actors.
 
 #[derive(Clone)]
 enum Node {
-    /// Tells what this server has answered.
+    /// Answers reads with the number leased from this server.
     Cache { server: Id },
-    /// Has the number. When it starts, these caches may have leases.
+    /// Stores the number. After a start it assumes that these caches hold leases.
     Server { caches: Vec<Id> },
-    /// Writes the numbers from 1 to the last one, and asks all caches meanwhile.
+    /// Writes the numbers from 1 to `last`, and reads from all caches meanwhile.
     User { server: Id, caches: Vec<Id>, last: u32 },
 }
 
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 enum State {
-    /// The number of its newest question, and the answer.
+    /// The sequence number of the newest lease request, and the cached number.
     Cache { question: u32, copy: Option<u32> },
-    /// The number, the caches that may have leases, and whether a write waits for the end of these:
-    /// then no lease begins.
+    /// The number, the possible lease holders, and whether a waiting write blocks new leases.
     Server { number: u32, leases: BTreeSet<Id>, is_awaited: bool },
-    /// What it writes.
+    /// The number being written.
     User(u32),
 }
 
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 enum Msg {
-    /// When a cache wants a lease: its question.
+    /// A cache requests a lease, with a sequence number.
     Ask(u32),
-    /// When the server gives it one.
+    /// The server grants a lease on the current number.
     Lease { question: u32, number: u32 },
-    /// When the user has a new number.
+    /// The user writes a new number.
     Write(u32),
-    /// When the server has taken it.
+    /// The server acknowledges a write.
     Written(u32),
-    /// When the user asks a cache for the number.
+    /// The user reads from a cache.
     Read,
-    /// When the cache knows it.
+    /// A cache answers a read.
     Tell(u32),
 }
 
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 enum Timer {
-    /// When the lease of a cache is over, at the cache.
+    /// Fires at a cache when its lease expires.
     Lapse,
-    /// When it is over at the server.
+    /// Fires at the server when this cache's lease has certainly expired.
     Expire(Id),
-    /// When the user has waited for an answer.
+    /// Fires when the user has had no reply.
     Resend,
 }
 
 impl Node {
-    /// A cache asks. Its lease begins now, if it gets one.
+    /// Requests a lease, whose time starts now.
     fn ask(server: Id, question: u32, out: &mut Out<Self>) -> State {
         out.save(question); // answers to older questions come too late, also after a crash
         out.set_timer(Timer::Lapse, KEEP..KEEP);
@@ -102,7 +101,7 @@ impl Node {
         State::Cache { question, copy: None }
     }
 
-    /// The user writes a number, and reads.
+    /// Sends the user's write, and a read to each cache.
     fn call(&self, number: u32, out: &mut Out<Self>) {
         let Node::User { server, caches, last } = self else { return };
         if number <= *last {
@@ -205,12 +204,13 @@ impl Actor for Node {
     }
 }
 
-// What the checker wants to know of them.
+// The traits that the checker needs.
 
 impl Release for Node {} // no message leaves before the disk has what its actor has saved
 
 impl Prune for Node {
-    /// The answer to an older question is, as a cache never asks that again.
+    /// Classes the reply to an older request as obsolete, since a cache never reuses a sequence
+    /// number.
     fn is_obsolete(&self, _: Id, state: &State, _: Id, msg: &Msg) -> bool {
         let (State::Cache { question: newest, .. }, Msg::Lease { question, .. }) = (state, msg)
         else {
@@ -230,12 +230,12 @@ impl Depict for Node {
     }
 }
 
-/// What is recorded of a run.
+/// The history of a run.
 #[derive(Clone, Debug, Default, Hash, PartialEq)]
 struct Seen {
     /// The newest number that the user knows to be written.
     written: u32,
-    /// Whether a cache has told an older one since.
+    /// Whether a cache has returned a number older than `written`.
     is_stale: bool,
 }
 
@@ -251,11 +251,11 @@ impl Recorder<Msg> for Seen {
     }
 }
 
-/// What is claimed, wherever these actors are.
+/// The property's name, in both the search and the simulation.
 const CURRENT: &str = "answers are current";
 
-/// So many caches, then the server, then the user. The control is a server that starts without
-/// waiting.
+/// Builds the caches, the server and the user. Without `waits`, the server has the bug of ignoring
+/// old leases after a restart.
 fn nodes(caches: usize, last: u32, waits: bool) -> Vec<Node> {
     let (server, caches) = (Id::from(caches), Id::vec_from(0..caches));
     let mut nodes = vec![Node::Cache { server }; caches.len()];
@@ -270,13 +270,14 @@ fn model(waits: bool) -> Checked<Node, Seen> {
     type Now = CheckedState<Node, Seen>;
     let model = Checked::<Node, Seen>::new(Seen::default())
         .crashes(1, Id::vec_from(0..2))
-        // Of two timers of one cache's time, the one that is set earlier, for less, ends first.
+        // Among the timers for one cache's lease, one that is set earlier for a shorter time fires
+        // first.
         .measured(|id, timer| match timer {
             Timer::Lapse => Some(id),
             Timer::Expire(cache) => Some(*cache),
             Timer::Resend => None,
         })
-        // A bound: a cache asks three times. It would go on for ever.
+        // Bound each cache to three lease requests, to keep the state space finite.
         .assume(|system| {
             let mut states = system.actor_states.iter();
             !states.any(|state| matches!(**state, State::Cache { question: 4.., .. }))
@@ -346,7 +347,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     for seed in 0..seeds {
         let run = Engine::new(&Simulated, Dice::new(seed), false).run();
         if let Some((property, _)) = run.fell {
-            // The same run again, told in words.
+            // Repeat the run with tracing on.
             let told = Engine::new(&Simulated, Dice::new(seed), true).run().trace.join("\n");
             return Err(format!("{told}\nseed {seed}: `{property}` falls").into());
         }

@@ -56,7 +56,7 @@ fn main() {
                 }
             }
             "--in" => {
-                // A mutant in a model: which property falls first?
+                // Shows which property a mutant violates first in a model.
                 let entry = catalogue::find(&arguments.next().unwrap_or_default());
                 let entry = entry.expect("a model of the catalogue");
                 let name = arguments.next().unwrap_or_default();
@@ -75,7 +75,7 @@ fn main() {
                 }
             }
             "--until" => {
-                // Does this property fall in a model without a mechanism, whatever falls before it?
+                // Searches for a mutant's violation of one property, ignoring all others.
                 let mut next = || arguments.next().unwrap_or_default();
                 let entry = catalogue::find(&next()).expect("a model of the catalogue");
                 let (name, property) = (next(), next());
@@ -122,8 +122,7 @@ fn main() {
     }
 }
 
-/// Whether all ends, in a model and perhaps without a mechanism; or the graph in which that is
-/// asked, for another checker: see `fair.py`.
+/// Checks the liveness of a model or mutant, or exports its state graph for `fair.py`.
 fn ends(what: &str, arguments: &mut impl Iterator<Item = String>, options: &Options) {
     let mut next = || arguments.next().unwrap_or_default();
     let entry = catalogue::find(&next()).expect("a model of the catalogue");
@@ -137,7 +136,7 @@ fn ends(what: &str, arguments: &mut impl Iterator<Item = String>, options: &Opti
     }
 }
 
-/// Hunts the mutants that break a rule and have this in their names, and shows their runs.
+/// Prints the counterexample of each rule mutant whose name contains `name`.
 fn rule(name: &str) {
     for breach in rules::all().iter().filter(|breach| breach.rule.mutant().contains(name)) {
         let catch = breach.hunt(None);

@@ -1,16 +1,14 @@
-//! What clients saw, and whether it is linearizable.
+//! The history of client operations, and its linearizability.
 //!
-//! A history is recorded at the clients, and clients *think*: an operation begins when the first
-//! message of it that leaves its gateway is *received* (a chain's `Request`; a ring's `Read`,
-//! `Prepare` or `Accept`), and ends when the client receives `Return`.
+//! An operation begins when the first message for it from its gateway is *received* (a chain's
+//! `Request`; a ring's `Read`, `Prepare` or `Accept`), and ends when the client receives `Return`.
 //!
-//! Why not when the client calls? A script calls in the step in which it hears of its last
-//! operation. So every operation would begin too early: `A.put(a) < B.put(b) < A.get` would look
-//! like operations that overlap, and the histories would be weaker than real ones. A client that
-//! thinks until the message is received is a possible client. The operation cannot take effect
-//! earlier, because only its gateway and the network know of it; so this start excludes no valid
-//! linearization. (If an operation ends although no message of it was received, it begins where it
-//! ends.)
+//! It does not begin at the client's call, because a script calls in the same step in which its
+//! previous operation returns. The sequence `A.put(a) < B.put(b) < A.get` would then look
+//! concurrent, and histories would be weaker than real ones. A real client could have waited until
+//! the message is received. The operation cannot take effect earlier, because only its gateway and
+//! the network know of it, so no valid linearization is excluded. (An operation that ends before
+//! any of its messages is received begins when it ends.)
 //!
 //! Retries happen behind the gateway, so they belong to one invocation. A write whose outcome is
 //! unknown stays open for ever: it may have taken effect at any time since, or may do so later,
@@ -19,9 +17,9 @@
 //! Linearizability is local (Herlihy & Wing, TOPLAS 1990), so every key has a history of its own.
 //! Where clients send batches, all keys are one object with one history.
 //!
-//! A history is part of a state, so what it remembers multiplies states. It remembers what bears on
-//! what may be said later, and no more: of a key, how it may stand ([`Linearizations`]), not how
-//! that came about; of views, those that a coordinator could still decide again.
+//! A history is part of a state, so everything that it stores multiplies the states. It keeps only
+//! what can affect later verdicts: each key's possible values ([`Linearizations`]) without the
+//! operations that produced them, and the views that a coordinator could still decide again.
 
 pub(crate) mod batches;
 pub mod linearizable;
@@ -42,12 +40,12 @@ use std::fmt::{self, Debug, Formatter};
 use std::hash::{BuildHasher, BuildHasherDefault, Hash, Hasher};
 use std::sync::Arc;
 
-/// Auxiliary state of a system: what was recorded of a run, for properties to look at. `()` records
-/// nothing. By default nothing is taken from messages: then a model's `witness` says what is taken
-/// from steps.
+/// A history variable: facts recorded during a run for properties to inspect. `()` records nothing.
+/// The default methods ignore all messages, which suits a history that a model's `witness` callback
+/// updates.
 ///
-/// A tester of stateright can be a history. Here each operation is a thread of its own, so that a
-/// message that is sent or heard again is recorded once:
+/// One of stateright's consistency testers can be a history. Here each operation is its own thread,
+/// so that a resent or redelivered message is recorded once:
 ///
 /// ```
 /// use chainring_proofs::history::Recorder;
@@ -107,23 +105,23 @@ use std::sync::Arc;
 /// assert!(fresh.is_consistent() && !stale.is_consistent());
 /// ```
 pub trait Recorder<Msg>: Clone + Debug + Hash + PartialEq {
-    /// The history after a message was sent, where that is another one.
+    /// Returns the history after a message is sent, or `None` if it is unchanged.
     fn sent(&self, _envelope: Envelope<&Msg>) -> Option<Self> {
         None
     }
 
-    /// The history after a message was received, where that is another one.
+    /// Returns the history after a message is received, or `None` if it is unchanged.
     fn received(&self, _envelope: Envelope<&Msg>) -> Option<Self> {
         None
     }
 
-    /// Whether a message can make another history of any: a check asks no more of one that cannot.
+    /// Returns whether a message can ever change a history. The checker skips those that cannot.
     fn heeds(_msg: &Msg) -> bool {
         true
     }
 
-    /// Of the history that a model starts with: operations that would have led to it, each with its
-    /// outcome unless it is still open. Pictures show them above the run.
+    /// Returns operations that would produce this initial history, each with its outcome unless it
+    /// is pending. Diagrams show them above the run.
     fn earlier(&self) -> Vec<(Key, Op, Option<Outcome>)> {
         Vec::new()
     }
@@ -135,72 +133,70 @@ impl<Msg> Recorder<Msg> for () {
     }
 }
 
-/// What all clients saw. Cloning it copies a pointer.
+/// The history of all clients' operations and of view changes. Cloning it copies a pointer.
 #[derive(Default)]
 pub struct History {
     seen: Arc<Seen>,
-    /// Of `seen`; what the history is hashed and memoized by.
+    /// The digest of `seen`, used for hashing, equality and memoization.
     digest: u64,
 }
 
-/// A lane of a client has one operation open at a time.
+/// A client and one of its request slots, which holds one operation at a time.
 type Lane = (Id, u32);
 
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 struct Seen {
     keys: BTreeMap<Key, Linearizations>,
-    /// What each client waits for.
+    /// The pending operation in each request slot.
     open: BTreeMap<Lane, (OpId, Key, Op)>,
-    /// What was called and has not begun, and whether its client waits for it.
+    /// The operations that no replica has received yet, each with whether its client still waits.
     called: BTreeMap<OpId, (Key, Op, bool)>,
-    /// The listings that are under way, by client and ticket: of which keys something is known.
+    /// The keys that each pending listing reads, by client and ticket.
     listings: BTreeMap<(Id, u64), Vec<Key>>,
     /// Whether a listing showed a key that was never written.
     listed_nothing: bool,
-    /// Whether a listing of a ring told what no read of that time could have told.
+    /// Whether a ring's listing returned a result that no concurrent read could have returned.
     listed_wrongly: bool,
     acknowledged: BTreeSet<OpId>,
     unknown: BTreeSet<OpId>,
-    /// Updates that their clients were told did not happen, by an actor that did not apply them.
+    /// The updates that were refused without being executed, and must never take effect.
     denied: BTreeSet<OpId>,
-    /// The newest start that each gateway has announced.
+    /// The newest incarnation that each gateway has announced.
     starts: BTreeMap<Id, u32>,
-    /// Whether a gateway has announced a start with a number that it had announced before.
+    /// Whether a gateway has announced an incarnation that did not exceed its previous one.
     restarted_backwards: bool,
     decisions: Decisions,
-    /// What the replica holds from whose data the chain may be begun anew.
+    /// The data of the replica from which the chain may be re-bootstrapped.
     older: BTreeMap<Key, Value>,
-    /// Whether an operator has asked for that: without it nothing is forgiven.
+    /// Whether an operator has requested a re-bootstrap. Without that, no data loss is excused.
     asked_anew: bool,
-    /// Whether it was.
+    /// Whether the chain has been re-bootstrapped.
     begun_anew: bool,
     deliveries: Deliveries,
 }
 
-/// What happened to views.
+/// The history of view changes.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Decisions {
-    /// The views that a coordinator has moved on to and that another one has not, by epoch: digests
-    /// of them.
+    /// The digests, by epoch, of the views that some but not all coordinators have reached.
     views: BTreeMap<u64, u64>,
-    /// Whether two were decided for one epoch.
+    /// Whether two different views were decided for one epoch.
     torn: bool,
-    /// Whether an actor has gone back to an older one.
+    /// Whether an actor has returned to an older view.
     went_back: bool,
-    /// How many members a chain had when it last grew after an operator's word that fewer copies
-    /// suffice; 0 where it has not.
+    /// The chain's length when it last grew after an operator allowed fewer copies, or 0.
     regrown: usize,
 }
 
 impl History {
-    /// The same, where a key holds a value at the start.
+    /// Returns a history in which `key` initially holds `value`.
     pub fn holding(&self, key: impl Into<Key>, value: impl Into<Value>) -> History {
         self.with(|seen| {
             seen.keys.insert(key.into(), Linearizations::holding(value.into()));
         })
     }
 
-    /// The same, where all keys are one object from here on.
+    /// Returns a history that treats all keys as one object.
     pub(crate) fn of_one_object(&self) -> History {
         self.with(|seen| {
             let x = seen.keys.get(&Key::from("x")).and_then(Linearizations::settled);
@@ -209,27 +205,27 @@ impl History {
         })
     }
 
-    /// The same, where the chain may be begun anew from data in which a key holds a value.
+    /// Returns a history in which a re-bootstrap would reset `key` to `value`.
     pub fn or_anew(&self, key: &str, value: &str) -> History {
         self.with(|seen| {
             seen.older.insert(key.into(), value.into());
         })
     }
 
-    /// The chain is begun anew, by an operator's word: what was acknowledged before may be gone, so
-    /// clients know nothing of it any more, and what has begun may take effect in this history,
-    /// whatever is said of it. From here on what they see has to be one history again.
+    /// Records a requested re-bootstrap. Earlier acknowledgements are forgotten, since their writes
+    /// may be lost, and pending writes may take effect whatever their replies say. From then on the
+    /// history must be linearizable again.
     fn begin_anew(&self) -> Option<History> {
         let Seen { asked_anew, begun_anew, .. } = *self.seen;
         (asked_anew && !begun_anew).then(|| self.with(Seen::begin_anew))
     }
 
-    /// An operator's word reaches the replica whose data it is about.
+    /// Records that an operator's re-bootstrap request has reached the surviving replica.
     fn ask_anew(&self) -> Option<History> {
         (!self.seen.asked_anew).then(|| self.with(|seen| seen.asked_anew = true))
     }
 
-    /// A client calls: the operation begins as soon as a message of it is received.
+    /// Records a client's call. The operation begins when its first message is received.
     pub fn call(&self, client: Id, id: OpId, key: &Key, op: &Op) -> History {
         self.with(|seen| {
             let is_one_object = seen.keys.contains_key(&batches::object());
@@ -244,12 +240,12 @@ impl History {
         })
     }
 
-    /// A message of an operation is received: the operation begins, if it has not.
+    /// Records that a message of an operation was received. Returns `None` if it had already begun.
     pub fn begin(&self, id: OpId) -> Option<History> {
         self.seen.called.contains_key(&id).then(|| self.with(|seen| seen.begin(id)))
     }
 
-    /// An operation ends.
+    /// Records that an operation returned to its client.
     pub fn end(&self, client: Id, id: OpId, outcome: &Outcome) -> History {
         self.with(|seen| {
             let lane = (client, id.lane);
@@ -282,8 +278,8 @@ impl History {
         })
     }
 
-    /// A listing begins: a read of every key that is known, and all that it will tell is which are
-    /// there. (It asks several replicas; it begins when the first of them hears it.)
+    /// Records the start of a listing, as an existence check of every known key. It starts when the
+    /// first replica receives it.
     fn list(&self, client: Id, ticket: u64) -> Option<History> {
         let is_new = !self.seen.listings.contains_key(&(client, ticket));
         is_new.then(|| {
@@ -296,8 +292,8 @@ impl History {
         })
     }
 
-    /// A listing ends. Where it has no keys, it tells how many there are, which is as much where
-    /// one is known.
+    /// Records the result of a chain's listing. If only one key is known, a count without keys
+    /// shows whether it exists.
     fn listed(&self, client: Id, ticket: u64, listed: &[Key], total: u64) -> Option<History> {
         let keys = self.seen.listings.get(&(client, ticket)).filter(|keys| !keys.is_empty())?;
         let keys = keys.clone();
@@ -312,17 +308,16 @@ impl History {
                     });
                 }
             }
-            // What is told again later is not heard; that it was asked is remembered.
+            // Keep an empty entry, so that duplicate requests and replies are ignored.
             seen.listings.insert((client, ticket), Vec::new());
         }))
     }
 
-    /// A listing of a ring ends, which is claimed to be a read of each key by itself. Each key
-    /// comes with whether its replicas agree that it is there. Of a key on which they do not agree
-    /// nothing is told.
+    /// Records the result of a ring's listing, as a separate read of each key. Each key comes with
+    /// whether its replicas agreed that it exists; if they did not, nothing is concluded.
     pub fn found(&self, client: Id, ticket: u64, found: &[(Key, bool)]) -> History {
         self.with(|seen| {
-            // What is told again later is not heard; that it was asked is remembered.
+            // Keep an empty entry, so that duplicate requests and replies are ignored.
             let keys = seen.listings.insert((client, ticket), Vec::new()).unwrap_or_default();
             let mut shown = found.iter().filter(|(_, is_agreed)| *is_agreed);
             seen.listed_wrongly |= shown.any(|(key, _)| !seen.keys.contains_key(key));
@@ -341,7 +336,7 @@ impl History {
         })
     }
 
-    /// A gateway announces a start.
+    /// Records that a gateway announced a new incarnation.
     pub fn start(&self, gateway: Id, incarnation: u32) -> History {
         self.with(|seen| {
             let before = seen.starts.insert(gateway, incarnation);
@@ -349,71 +344,71 @@ impl History {
         })
     }
 
-    /// An operation is known to have changed nothing, and so is no update.
+    /// Removes an operation that changed nothing from the acknowledged updates.
     fn refused(&self, id: OpId) -> History {
         self.with(|seen| {
             seen.acknowledged.remove(&id);
         })
     }
 
-    /// Whether every start of every gateway had a greater number than the one before.
+    /// Returns whether every start of every gateway had a greater number than the one before.
     pub fn starts_grow(&self) -> bool {
         !self.seen.restarted_backwards
     }
 
-    /// The updates that clients know to have happened (or to have been refused).
+    /// Returns the updates that clients know to have happened (or to have been refused).
     pub fn acknowledged(&self) -> &BTreeSet<OpId> {
         &self.seen.acknowledged
     }
 
-    /// The updates that clients know not to have happened, and never to happen.
+    /// Returns the updates that clients know not to have happened, and never to happen.
     pub fn denied(&self) -> &BTreeSet<OpId> {
         &self.seen.denied
     }
 
-    /// The operations that clients gave up on.
+    /// Returns the operations that clients gave up on.
     pub fn unknown(&self) -> &BTreeSet<OpId> {
         &self.seen.unknown
     }
 
-    /// How many operations on a key have begun and not ended, those that were given up among them.
+    /// Counts the operations on a key that have begun and not ended, including abandoned ones.
     pub fn open(&self, key: &Key) -> usize {
         self.seen.keys.get(key).map_or(0, Linearizations::open)
     }
 
-    /// A digest of it: equal for equal histories.
+    /// Returns a digest that is equal for equal histories.
     pub fn digest(&self) -> u64 {
         self.digest
     }
 
-    /// Whether every key's history is linearizable.
+    /// Returns whether every key's history is linearizable.
     pub fn is_linearizable(&self) -> bool {
         !self.seen.listed_nothing && self.seen.keys.values().all(Linearizations::is_possible)
     }
 
-    /// Whether every listing of a ring showed what was there, and nothing else.
+    /// Returns whether every listing of a ring showed exactly the keys that existed.
     pub fn are_listings_current(&self) -> bool {
         !self.seen.listed_wrongly
     }
 
-    /// What replicas have told their listener.
+    /// Returns the commit notices that replicas have sent to their listeners.
     pub(crate) fn deliveries(&self) -> &Deliveries {
         &self.seen.deliveries
     }
 
-    /// The history after a replica has crashed, where that is another one: a node's listener ends
-    /// with its replica.
+    /// Resets a crashed replica's commit listener, which dies with it. Returns `None` if nothing
+    /// changes.
     pub(crate) fn without_listener_of(&self, replica: Id) -> Option<History> {
         let has_told = self.seen.deliveries.has_told(replica);
         has_told.then(|| self.with(|seen| seen.deliveries.forget(replica)))
     }
 
-    /// What happened to views.
+    /// Returns the history of view changes.
     pub fn decisions(&self) -> &Decisions {
         &self.seen.decisions
     }
 
-    /// The same, where something else happened to views.
+    /// Returns a copy with a new history of view changes.
     pub fn decided(&self, decisions: Decisions) -> History {
         self.with(|seen| seen.decisions = decisions)
     }
@@ -456,7 +451,7 @@ impl Seen {
         self.open.retain(|_, (id, ..)| self.called.contains_key(id));
     }
 
-    /// An operation begins, if it has not.
+    /// Begins a called operation, unless it has already begun.
     fn begin(&mut self, id: OpId) {
         let Some((key, op, is_awaited)) = self.called.remove(&id) else { return };
         let possible = self.keys.entry(key).or_default();
@@ -466,11 +461,11 @@ impl Seen {
         }
     }
 
-    /// A client does not wait for an operation any more, which may have begun, or may yet.
+    /// Marks an operation as abandoned by its client, whether or not it has begun.
     fn give_up(&mut self, id: OpId, key: Key) {
         match self.called.get_mut(&id) {
             None => self.keys.entry(key).or_default().give_up(id),
-            // No client will hear of what it reads.
+            // An abandoned read constrains nothing.
             Some((_, op, _)) if op.is_read() => drop(self.called.remove(&id)),
             Some((.., is_awaited)) => *is_awaited = false,
         }
@@ -478,12 +473,12 @@ impl Seen {
 }
 
 impl Decisions {
-    /// An actor moves from one view to another.
+    /// Records that an actor installed another view.
     pub fn move_on<V: coordinator::View>(&mut self, from: &V, to: &V) {
         self.went_back |= to.epoch() < from.epoch();
     }
 
-    /// A coordinator moves from one view to another.
+    /// Records that a coordinator learned a decided view.
     pub fn decide<V: coordinator::View>(&mut self, from: &V, to: &V) {
         self.move_on(from, to);
         if to != from {
@@ -492,8 +487,8 @@ impl Decisions {
         }
     }
 
-    /// A coordinator of a chain moves from one view to another. That fewer copies suffice, an
-    /// operator says of a chain that has lost some: when it has grown, it has more to lose again.
+    /// Tracks a chain's growth across a decided view change. An operator may allow fewer copies
+    /// after a loss, but the required number rises again as the chain regrows.
     pub fn regrow(&mut self, from: &View, to: &View) {
         let (before, now) = (from.chain.len(), to.chain.len());
         if !self.is_news(to) {
@@ -506,13 +501,12 @@ impl Decisions {
         }
     }
 
-    /// How many members a chain had when it last grew after an operator's word that fewer copies
-    /// suffice.
+    /// Returns the chain's length when it last grew after an operator allowed fewer copies, or 0.
     pub fn regrown(&self) -> usize {
         self.regrown
     }
 
-    /// Whether no coordinator has moved on to this view before, as far as that is remembered.
+    /// Returns whether no decision is recorded for this view's epoch.
     pub fn is_news<V: coordinator::View>(&self, view: &V) -> bool {
         !self.views.contains_key(&view.epoch())
     }
@@ -526,18 +520,18 @@ impl Decisions {
         }
     }
 
-    /// Whether at most one view was decided for each epoch.
+    /// Returns whether at most one view was decided for each epoch.
     pub fn are_unique(&self) -> bool {
         !self.torn
     }
 
-    /// Whether no actor ever went back to an older view.
+    /// Returns whether no actor ever went back to an older view.
     pub fn advance(&self) -> bool {
         !self.went_back
     }
 }
 
-/// Whether views of the same epoch are the same.
+/// Returns whether views of the same epoch are the same.
 pub(crate) fn is_one_an_epoch<'a, V: coordinator::View + 'a>(
     mut views: impl Iterator<Item = &'a V>,
 ) -> bool {
@@ -551,7 +545,7 @@ pub(crate) fn is_one_an_epoch<'a, V: coordinator::View + 'a>(
     })
 }
 
-/// What a listing counts as, in the history of each key.
+/// Returns the operation id that represents a listing in each key's history.
 fn of_listing(client: Id, ticket: u64) -> OpId {
     OpId { gateway: client, incarnation: 0, lane: 0, seq: ticket }
 }
@@ -608,17 +602,17 @@ impl Recorder<Msg> for History {
     }
 }
 
-/// Whether it tells of a view that begins a chain anew.
+/// Returns whether a message announces a view that re-bootstraps the chain.
 fn begins_anew(msg: &coordinator::MsgOf<View>) -> bool {
     matches!(msg, coordinator::Msg::Install(install) if install.view.is_begun_anew())
 }
 
-/// Whether it is an operator's word that asks for one.
+/// Returns whether a message is an operator's re-bootstrap request.
 fn asks_anew(msg: &coordinator::MsgOf<View>) -> bool {
     matches!(msg, coordinator::Msg::Report(Report::BeginAnew { .. }))
 }
 
-/// On a ring, an operation that is refused leaves no trace: its client knows of no update.
+/// A ring does not store refused operations, so they do not count as acknowledged updates.
 impl Recorder<ring::Msg> for History {
     fn earlier(&self) -> Vec<(Key, Op, Option<Outcome>)> {
         self.seen.earlier()
@@ -629,7 +623,7 @@ impl Recorder<ring::Msg> for History {
             ring::Msg::Invoke(ring::msg::Invoke { id, key, op }) => {
                 Some(self.call(src, *id, key, op))
             }
-            // A gateway tells each of its clients.
+            // A gateway announces its start to each client, so starts are tracked per receiver.
             ring::Msg::Opened(ring::msg::Opened { incarnation }) => {
                 Some(self.start(dst, *incarnation))
             }
@@ -671,7 +665,7 @@ impl Clone for History {
         History { seen: Arc::clone(&self.seen), digest: self.digest }
     }
 
-    /// Most steps leave a history as it is: then not even a count of references changes.
+    /// Skips the reference-count update if the history is unchanged, as it is after most steps.
     fn clone_from(&mut self, source: &Self) {
         if !Arc::ptr_eq(&self.seen, &source.seen) {
             *self = source.clone();
@@ -697,7 +691,7 @@ impl Debug for History {
     }
 }
 
-/// An operation, as short as it can be read.
+/// Formats an operation compactly, as in `put x=1`.
 pub fn spell(key: &Key, op: &Op) -> String {
     if let Some(batch) = batches::spell(op) {
         return batch;
@@ -761,8 +755,8 @@ mod tests {
         assert!(!steps("a").is_linearizable());
     }
 
-    /// The control: a history that is only legal because an operation whose outcome is
-    /// unknown did happen, long after its client went on.
+    /// This history is linearizable only because an operation with an unknown outcome took effect
+    /// long after its client moved on.
     #[test]
     fn an_unknown_operation_stays_open() {
         let late = |unknown: Option<Outcome>| {
@@ -777,7 +771,7 @@ mod tests {
         assert!(!late(Some(Outcome::Done)).is_linearizable(), "it had ended before them");
     }
 
-    /// What was acknowledged before it began is in it, or not if that was a delete.
+    /// A listing reflects every put and delete acknowledged before it began.
     #[test]
     fn a_listing_of_a_ring_is_a_read_of_its_time() {
         let (client, key) = (Id::from(3), Key::from("k"));

@@ -1,22 +1,20 @@
-//! What Chainring claims about its protocols, and what checks it.
+//! The properties of Chainring's protocols, and the tools that check them.
 //!
-//! The actors in here are the values of `chainring-model` that run in production, interpreted by
-//! a model checker instead of by a network and a disk:
+//! The checked actors are those of `chainring-model` that run in production. Here a model checker
+//! drives them instead of a network and a disk:
 //!
-//! - [`checker`] explores a system of actors, whichever they are: [`checker::model::Checked`] is
-//!   the model around it, [`checker::crash_points`] one that tears an actor's step apart and
-//!   crashes it in between;
-//! - [`history`] records what clients saw, and [`history::linearizable`] judges whether it is
-//!   linearizable;
-//! - [`chain`], [`ring`], [`coordinators`], [`membership`], [`witness`] and [`front`] have a folder
-//!   each, of one shape: `setup` makes models of configurations, `world` is what properties look
-//!   at, `invariants` are those that must hold, `reached` what must be possible, `reductions` what
-//!   need not be told apart, `model` the model of a configuration, `models` the configurations by
-//!   name, `mutants` (the ring's alone) the schedules of controls whose runs are too long to be
-//!   searched for, `simulate` the protocol as it is simulated;
-//! - [`picture`] shows a run, whichever interpreter took it;
-//! - [`claim`] names what is claimed, [`catalogue`] lists all models by name, and [`mutants`] those
-//!   that must fail: one for each mechanism; [`runs`] shows what was found, step by step;
+//! - [`checker`] explores any system of actors: [`checker::model::Checked`] is the model, and
+//!   [`checker::crash_points`] adds crashes in the middle of a step;
+//! - [`history`] records client operations, and [`history::linearizable`] checks their
+//!   linearizability;
+//! - [`chain`], [`ring`], [`coordinators`], [`membership`], [`witness`] and [`front`] share one
+//!   layout: `setup` (configurations), `model` (builds a model from one), `models` (named
+//!   configurations), `world` (accessors for properties), `invariants`, `reached` (reachability
+//!   checks), `reductions`, `simulate`, and for the ring `mutants` (counterexamples too long for a
+//!   search);
+//! - [`picture`] draws a run as a sequence diagram;
+//! - [`claim`] names the properties, [`catalogue`] lists the models, and [`mutants`] has one
+//!   variant per mechanism that must fail; [`runs`] replays counterexamples step by step;
 //! - [`record`] has the number of states that each model was last found to have;
 //! - [`certificate`] writes all states of a model down, so that they are verified without a search;
 //! - [`simulate`] takes a random walk through systems that are too large to be explored, in virtual
@@ -49,7 +47,7 @@ pub use compat::{
     checked, council, drive, graph, invariants, possible, run, shared, system, torn, world,
 };
 
-/// What explores a system of actors, whichever they are.
+/// The model checker, for any system of actors.
 pub mod checker {
     pub mod checked;
     pub mod clock;
@@ -81,7 +79,7 @@ pub mod checker {
     pub(crate) use stateright::to_stateright;
 }
 
-/// Chains.
+/// Models of chain replication.
 pub mod chain {
     pub mod invariants;
     pub mod liveness;
@@ -102,7 +100,7 @@ pub mod chain {
     pub use world::FIRST_EPOCH;
 }
 
-/// Rings.
+/// Models of the quorum ring.
 pub mod ring {
     pub(crate) mod invariants;
     pub mod liveness;
@@ -124,7 +122,7 @@ pub mod ring {
     pub use world::{Action, ProofActor, ProofStore, RingModel, State, System, finished};
 }
 
-/// Coordinators by themselves.
+/// Models of the coordinators' consensus on views.
 pub mod coordinators {
     pub mod invariants;
     pub mod liveness;
@@ -137,7 +135,7 @@ pub mod coordinators {
     pub use setup::Setup;
 }
 
-/// Disks that go back in time, and the witnesses that find them out.
+/// Models of the detection of rolled-back disks.
 pub mod witness {
     pub mod invariants;
     pub mod liveness;
@@ -151,7 +149,7 @@ pub mod witness {
     pub use world::are_judged;
 }
 
-/// Front doors, before a cluster that is a map.
+/// Models of client connections in front of an abstract store.
 pub mod front {
     pub mod invariants;
     pub mod liveness;
@@ -165,7 +163,7 @@ pub mod front {
     pub use world::finished;
 }
 
-/// Members by themselves.
+/// Models of the ring's failure detector.
 pub mod membership {
     pub mod invariants;
     pub mod liveness;

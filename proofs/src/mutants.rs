@@ -1,4 +1,4 @@
-//! The controls: protocols that lack one mechanism, and the property that falls.
+//! Mutants: protocols that lack one mechanism, each with the property that it must violate.
 
 use crate::catalogue::{self, Entry, Lack, Steps};
 use crate::checker::crash_points::Order;
@@ -10,38 +10,38 @@ use chainring_model::Mechanism;
 use serde::Serialize;
 use std::time::Instant;
 
-/// A protocol that lacks one mechanism, where that shows, and how.
+/// A protocol that lacks one mechanism, with the model and property that catch it.
 #[derive(Clone, Debug)]
 pub struct Mutant {
-    /// What it lacks.
+    /// The missing mechanism.
     pub lacks: Mechanism,
-    /// The configuration that shows it.
+    /// The model that catches the mutant.
     pub entry: Entry,
-    /// The claim that must fall.
+    /// The claim that the mutant must violate.
     pub falls: Claim,
-    /// The run that shows it, where it is known rather than searched for: see
+    /// A scripted counterexample that replaces the search: see
     /// [`schedule`](mod@crate::checker::schedule).
     pub schedule: Option<&'static str>,
 }
 
-/// How a mutant was caught.
+/// The result of an attempt to catch a mutant.
 #[derive(Clone, Debug, Serialize)]
 pub struct Catch {
     /// The mutant's name.
     pub mutant: &'static str,
-    /// The model that shows it.
+    /// The model that catches the mutant.
     pub model: &'static str,
-    /// The property that had to fall.
+    /// The property that the mutant must violate.
     pub property: &'static str,
-    /// Whether it fell.
+    /// Whether the property was violated.
     pub caught: bool,
-    /// The step of its schedule that was not possible.
+    /// An error message if a step of the mutant's schedule was not enabled.
     pub stuck: Option<String>,
     /// How many steps the counterexample has: the shortest one, or that of the schedule.
     pub length: usize,
-    /// How many unique states had been found by then.
+    /// The number of distinct states found before the search stopped.
     pub states: usize,
-    /// The counterexample.
+    /// The full report, with the counterexample.
     pub report: Report,
 }
 
@@ -51,7 +51,7 @@ impl Mutant {
         self.hunt_watched(None)
     }
 
-    /// The same, and tells how far the search is.
+    /// Runs [`Self::hunt`] with a progress callback.
     pub fn hunt_watched(&self, progress: Option<Watcher>) -> Catch {
         let Mutant { lacks, ref entry, falls, schedule } = *self;
         let falls = falls.name();
@@ -60,7 +60,7 @@ impl Mutant {
     }
 }
 
-/// The search for a counterexample of a mutant, whatever it lacks.
+/// The search for a counterexample, for either kind of mutant.
 pub(crate) struct Hunt<'a> {
     pub name: &'static str,
     pub lacks: Lack,
@@ -117,19 +117,18 @@ impl Hunt<'_> {
     }
 }
 
-/// Where the lack of a mechanism shows.
+/// The model and claim that catch a mechanism's mutant.
 struct Control {
-    /// The model in which it shows.
+    /// The model that catches the mutant.
     model: &'static str,
-    /// The claim that falls.
+    /// The claim that the mutant must violate.
     falls: Claim,
-    /// The run that shows it, where a search would take long.
+    /// A scripted counterexample, if a search would take too long.
     schedule: Option<&'static str>,
 }
 
-/// For each mechanism of [`Mechanism`]: a model, the claim that falls in it, and perhaps a
-/// schedule. The table becomes one `match` without a wildcard, so a mechanism without a control
-/// does not compile.
+/// Maps each [`Mechanism`] to a model, the claim violated in it, and optionally a schedule. Expands
+/// to a `match` without a wildcard, so a missing mechanism is a compile error.
 macro_rules! controls {
     ($($lacks:ident => $model:literal, $falls:ident $(, schedule $schedule:path)?;)+) => {
         fn control(lacks: Mechanism) -> Control {
@@ -244,7 +243,7 @@ controls! {
     LearnerSilent => "grow-stale", Linearizable;
     StoreRequired => "grow-disk", Held;
 
-    // Coordinators by themselves.
+    // Coordinators.
     PromiseSaved => "coordinators", OneView;
     NewestVote => "coordinators-votes", OneView;
     VotesInOrder => "coordinators-late", OneView;
@@ -252,7 +251,7 @@ controls! {
     ViewsByMajority => "coordinators", OneView;
     MissedWait => "coordinators-return", MissedWait;
 
-    // Members by themselves.
+    // The failure detector.
     NewerRowsOnly => "members-stale", DeadStayDead;
     TombstonesOfMembers => "members-stale", DeadStayDead;
     Refutation => "members-two", SaidIsRefuted;
@@ -260,7 +259,7 @@ controls! {
     LivesCounted => "members-crash", RestartIsNewLife;
     DeadSought => "members-lossy", CanFinish;
 
-    // Witnesses.
+    // The rollback detector.
     WitnessesAsked => "disks-two", OlderCopiesDoNotServe;
     MarksKept => "disks-two", OlderCopiesDoNotServe;
     MarksSaved => "disks-two", Durable;
@@ -269,7 +268,7 @@ controls! {
     StartsKept => "disks-again", SeenStaysSeen;
     AnswersOfStart => "disks-two", OlderCopiesDoNotServe;
 
-    // Front doors.
+    // Client connections.
     KeysInTurn => "front-order", InOrderSent;
     ExchangeRepeats => "front-exchange", Linearizable;
     UnknownEndsExchange => "front-exchange", Linearizable;
@@ -315,7 +314,7 @@ controls! {
     GiveUpByMajority => "ring-give-up-one", NothingGivenUp;
     ReportsAwaited => "ring-move", Linearizable;
 
-    // What is needed for an end alone.
+    // Mechanisms needed only for liveness.
     GatewaysFollow => "ends-chain-told", ViewsKnown;
     RetryInEachLane => "ends-chain-lanes", OperationsEnd;
     OldHeartbeatsAnswered => "ends-chain-told", ViewsKnown;
@@ -335,19 +334,19 @@ controls! {
     JoinedTold => "ends-disks-joined", DisksTold;
 }
 
-/// Every mutant, in the order of the protocol's text.
+/// Returns every mutant, in the order of [`Mechanism::ALL`].
 pub fn all() -> Vec<Mutant> {
     Mechanism::ALL.iter().map(|lacks| of(*lacks)).collect()
 }
 
-/// What a picture or page of a mutant says first.
+/// Returns the sentence that introduces a mutant in a diagram or page.
 pub fn introduced(lacks: Mechanism) -> String {
     let sentence = lacks.sentence();
     let sentence = sentence.strip_prefix("Ring: ").unwrap_or(sentence);
     format!("Here the protocol lacks this: {sentence}")
 }
 
-/// The mutant that lacks this mechanism.
+/// Returns the mutant that lacks this mechanism.
 pub fn of(lacks: Mechanism) -> Mutant {
     let Control { model, falls, schedule } = control(lacks);
     let mut entry = catalogue::find(model).expect("a test holds that controls name models");

@@ -1,11 +1,10 @@
-//! Pictures of runs, whichever interpreter took them: a counterexample, a seed of a simulation, or
-//! what the nodes of a cluster have traced.
+//! Sequence diagrams of counterexamples, simulations and cluster traces.
 //!
-//! A run is told as [`Event`]s: what each actor did, why, and what it said then. A [`Picture`] is
-//! what there is to be seen of that. Time goes down, an actor is a column, and a message is an
-//! arrow from the event that sent it to the one that heard it. Views, leases and crashes are marks.
-//! Operations are bars beside the client that called them. A bar begins where the checker begins
-//! the operation, so the bars of a counterexample are the history that was judged.
+//! A run is a list of [`Event`]s, each with an actor, a cause and the messages sent. A [`Picture`]
+//! is its layout. Time runs downwards, each actor has a column, and each message is an arrow.
+//! Views, leases and crashes are annotations, and operations are bars beside their clients. A bar
+//! begins where the checker begins the operation, so the bars of a counterexample are exactly the
+//! checked history.
 
 mod bars;
 mod depict;
@@ -28,7 +27,7 @@ use stateright::actor::Id;
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
-/// Stands in a path where the steps begin that are taken again and again, for ever.
+/// The path element that separates a liveness counterexample's stem from its cycle.
 pub const AGAIN: &str = "again";
 
 /// The name of the column that has the operations from before a run.
@@ -37,40 +36,40 @@ pub const EARLIER: &str = "earlier";
 /// Which calls a picture shows.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Calls {
-    /// All, also those of which nothing has come yet.
+    /// All calls, including those without any effect so far.
     All,
-    /// Those that something in the picture depends on.
+    /// Only the calls that a shown event depends on.
     Needed,
 }
 
-/// What there is to be seen of a run.
+/// The sequence diagram of a run.
 #[derive(Clone, Debug, Default)]
 pub struct Picture {
-    /// Of what it is.
+    /// The heading, such as the model's name.
     pub title: String,
-    /// What there is to know about that, a paragraph each.
+    /// Explanatory paragraphs below the heading.
     pub about: Vec<String>,
     /// The names of the actors that take part, from left to right.
     pub actors: Vec<String>,
-    /// What they did, in order.
+    /// The shown events, in order.
     pub rows: Vec<Row>,
-    /// What clients wanted.
+    /// The clients' operations, drawn as bars.
     pub operations: Vec<Operation>,
-    /// What it shows in the end.
+    /// The property that the run violates or reaches.
     pub ending: Option<Ending>,
 }
 
-/// What a run shows in the end.
+/// The conclusion shown below a diagram.
 #[derive(Clone, Debug)]
 pub enum Ending {
-    /// When something is not so any more: its name, and what it says.
+    /// A violated property: its name and description.
     Falls(String, String),
-    /// When something was to be reached: its name.
+    /// The name of a reachability property that the run satisfies.
     Reached(String),
 }
 
 impl Ending {
-    /// Of a run that shows this property: a claim falls, and anything else is reached.
+    /// Creates the conclusion for a property: violated if it is a claim, and otherwise reached.
     pub fn of(property: &str) -> Self {
         match claim::sentence(property) {
             Some(sentence) => Ending::Falls(property.to_string(), sentence.to_string()),
@@ -78,80 +77,80 @@ impl Ending {
         }
     }
 
-    /// Of a run that violates these properties.
+    /// Creates the conclusion for a run that violates these properties.
     pub(crate) fn violated(properties: &[&str]) -> Self {
         let sentences: Vec<_> = properties.iter().copied().filter_map(claim::sentence).collect();
         Ending::Falls(properties.join("; "), sentences.join(" "))
     }
 }
 
-/// Something that an actor did, as it is shown.
+/// One event in a diagram.
 #[derive(Clone, Debug)]
 pub struct Row {
-    /// When, where there is a clock.
+    /// The time of the event, if the run has a clock.
     pub at: Option<Duration>,
-    /// The actor, by its place in the picture.
+    /// The actor's column.
     pub actor: usize,
-    /// What happened to it.
+    /// The kind of event.
     pub kind: Kind,
-    /// The same in a few words.
+    /// A short description, for the drawing.
     pub label: String,
-    /// The same, whole: where it is a step, as [schedules](crate::checker::schedule) have it.
+    /// The full description. For a step it is a [schedule](crate::checker::schedule) line.
     pub line: String,
-    /// Whether it is a step of its own.
+    /// Whether the event is a separate step, rather than part of the previous one.
     pub is_step: bool,
-    /// Whether it happens again and again, for ever.
+    /// Whether the event is in the repeating cycle of a liveness counterexample.
     pub is_again: bool,
-    /// What has changed about the actor.
+    /// Annotations that describe the changes to the actor's state.
     pub marks: Vec<String>,
 }
 
-/// What happened to an actor.
+/// The kind of event in a row.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Kind {
     /// A message has arrived.
     Heard {
-        /// Its sender, by its place in the picture.
+        /// The sender's column.
         from: usize,
-        /// In which row it was sent, if the picture has that.
+        /// The row in which the message was sent, if it is shown.
         sent: Option<usize>,
     },
     /// A message is lost for good.
     Lost {
-        /// Its sender.
+        /// The sender's column.
         from: usize,
-        /// In which row it was sent.
+        /// The row in which the message was sent, if it is shown.
         sent: Option<usize>,
     },
-    /// It has crashed.
+    /// The actor crashed.
     Crashed,
-    /// It has started.
+    /// The actor started.
     Started,
-    /// Anything else: a timer, or its disk.
+    /// Any other event, such as a timeout or a sync.
     Own,
 }
 
 /// An operation of a client.
 #[derive(Clone, Debug)]
 pub struct Operation {
-    /// The client, by its place in the picture.
+    /// The client's column.
     pub client: usize,
-    /// Its lane: a client has one operation under way in each.
+    /// The client's request slot, which holds one operation at a time.
     pub lane: u32,
-    /// The key that it works on.
+    /// The operation's key.
     pub key: Key,
-    /// What it is to do there.
+    /// The operation on the key.
     pub op: Op,
-    /// The same in words.
+    /// The operation's description.
     pub what: String,
-    /// In which row its bar begins.
+    /// The row in which the bar begins.
     pub from: usize,
-    /// In which row it ends, and its outcome.
+    /// The row in which the bar ends, and the outcome, if the operation returned.
     pub ended: Option<(usize, String)>,
 }
 
 impl Picture {
-    /// The same without its last rows, so that no more than so many are left.
+    /// Keeps only the first `rows` rows.
     pub fn first(mut self, rows: usize) -> Self {
         self.rows.truncate(rows);
         self.operations.retain(|operation| operation.from < rows);
@@ -182,7 +181,7 @@ impl Picture {
         self
     }
 
-    /// The same without its first rows, so that so many are left.
+    /// Keeps only the last `rows` rows.
     pub fn last(mut self, rows: usize) -> Self {
         let gone = self.rows.len().saturating_sub(rows);
         let left = |row: usize| row.checked_sub(gone);
@@ -199,7 +198,7 @@ impl Picture {
             let is_newest = newest.get(&lane) == Some(&operation.from);
             let began = left(operation.from);
             operation.from = began.unwrap_or(0);
-            // What a crash cut short is no news, once its client wants something else.
+            // Drop an old operation that a crash cut short, once its client has started another.
             let Some((ended, _)) = &mut operation.ended else {
                 return began.is_some() || is_newest;
             };
@@ -210,18 +209,19 @@ impl Picture {
         self.without_idle_actors()
     }
 
-    /// What there is to be seen of this, by actors that have these names by their ids.
+    /// Lays out a run's events. `names` has the actors' names, by id.
     pub fn of(names: &[String], events: Vec<Event>) -> Self {
         Self::staged(names, events, &[], Calls::All)
     }
 
-    /// The same of a simulated chain or ring, whose operations begin as those of a model do.
+    /// Lays out a simulated run of a chain or ring, with operations beginning as they do in a
+    /// model.
     pub(crate) fn of_simulation(names: &[String], events: Vec<Event>) -> Self {
         let stages = bars::of_simulation(&events);
         Self::staged(names, events, &stages, Calls::All)
     }
 
-    /// The same, where these stages, each with the index of its event, say where operations begin.
+    /// Lays out a run. `stages` says at which event index each operation begins or ends.
     pub(crate) fn staged(
         names: &[String],
         mut events: Vec<Event>,
@@ -284,7 +284,7 @@ impl Picture {
         }
     }
 
-    /// The same after these operations from before the run, in a first column [`EARLIER`].
+    /// Prepends operations from before the run, in a first column named [`EARLIER`].
     pub(crate) fn after(mut self, earlier: &[(Key, Op, Option<Outcome>)]) -> Self {
         if earlier.is_empty() {
             return self;
@@ -321,25 +321,25 @@ impl Picture {
         self
     }
 
-    /// The steps of the run, as a [schedule](crate::checker::schedule) has them.
+    /// Returns the run's steps as [schedule](crate::checker::schedule) lines.
     pub fn steps(&self) -> impl Iterator<Item = &str> {
         self.rows.iter().filter(|row| row.is_step).map(|row| row.line.as_str())
     }
 }
 
-/// What an actor is called.
+/// Returns an actor's name, or `x` and the id if it has none.
 fn name(names: &[String], id: Id) -> String {
     names.get(usize::from(id)).cloned().unwrap_or_else(|| format!("x{}", usize::from(id)))
 }
 
-/// The indices of the events that a picture shows, in order.
+/// Returns the indices of the events that a picture shows, in order.
 fn shown(events: &[Event], sources: &[Vec<usize>], spans: &[Span], calls: Calls) -> Vec<usize> {
     let mut down = BTreeSet::new();
     let mut is_shown: Vec<_> = events.iter().map(|event| event.is_shown).collect();
     for (event, is_shown) in events.iter().zip(&mut is_shown) {
         match event.cause {
             Cause::Crashes(_) => drop(down.insert(event.id)),
-            // One that comes back is seen to.
+            // Always show a restart after a crash.
             Cause::Starts => *is_shown |= down.remove(&event.id),
             Cause::Hears(_)
             | Cause::Fires(_)
@@ -366,8 +366,8 @@ fn shown(events: &[Event], sources: &[Vec<usize>], spans: &[Span], calls: Calls)
     (0..events.len()).filter(|index| is_shown[*index]).collect()
 }
 
-/// The events that each event needs: the one that sent the message that is heard, first. A message
-/// that several actors could have sent gets its true sender.
+/// Returns the events that each event depends on, starting with the send of its message. Also
+/// restores the true sender of a message whose senders were merged.
 fn sources(events: &mut [Event]) -> Vec<Vec<usize>> {
     let mut sent: HashMap<(Id, u64), Vec<(Id, usize)>> = HashMap::new();
     let mut waiting: HashMap<(Id, Id, u64), usize> = HashMap::new();
@@ -403,7 +403,7 @@ fn sources(events: &mut [Event]) -> Vec<Vec<usize>> {
 struct Columns(Vec<Id>);
 
 impl Columns {
-    /// Those that take part in these events: first clients, each beside its gateway.
+    /// Orders the actors of these events: clients first, each beside its gateway.
     fn of<'a>(events: impl Iterator<Item = &'a Event>) -> Self {
         let (mut ids, mut clients) = (Vec::new(), Vec::new());
         for Event { id, cause, .. } in events {

@@ -7,13 +7,13 @@
 /// The file: a heading, and a row for each model.
 const MODELS: &str = include_str!("../data/models.tsv");
 
-/// What an exhaustive search of one model found.
+/// The size of one model, from an exhaustive search.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct Record {
     /// The model's name.
     pub name: &'static str,
-    /// How many different states it has.
+    /// The number of distinct states.
     pub unique_states: usize,
     /// How many states were generated, repeated ones included. For a liveness model, the number of
     /// steps between its states.
@@ -24,12 +24,12 @@ pub struct Record {
     pub seconds: f64,
 }
 
-/// Every model that has been searched to its end.
+/// Returns every model that has been searched to its end.
 pub fn all() -> impl Iterator<Item = Record> {
     MODELS.lines().skip(1).filter_map(parse)
 }
 
-/// The record of a model, if it has been searched to its end.
+/// Returns the record of a model, if it has been searched to its end.
 pub fn of(name: &str) -> Option<Record> {
     all().find(|record| record.name == name)
 }

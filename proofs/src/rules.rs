@@ -1,4 +1,4 @@
-//! The controls of [`Rule`]s: protocols that break one rule, and the property that is violated.
+//! Mutants that break one [`Rule`], each with the property that it must violate.
 //!
 //! This is to rules what [`mutants`](crate::mutants) is to mechanisms.
 
@@ -12,23 +12,23 @@ use crate::mutants::{Catch, Hunt};
 use crate::ring::mutants as schedules;
 use chainring_model::Rule;
 
-/// A protocol that breaks one rule, where that shows, and how.
+/// A protocol that breaks one rule, with the model and property that catch it.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Breach {
-    /// What it breaks.
+    /// The broken rule.
     pub rule: Rule,
-    /// The configuration that shows it.
+    /// The model that catches the mutant.
     pub entry: Entry,
     /// The claim that must be violated. For a property of batches, which is no [`Claim`], it is
     /// the nearest one: see [`violates`](Self::violates).
     pub falls: Claim,
-    /// The run that shows it, where a search would take long.
+    /// A scripted counterexample, if a search would take too long.
     pub schedule: Option<&'static str>,
 }
 
-/// For each rule: a model, the claim that is violated in it, and perhaps a schedule. A test holds
-/// that no rule is missing.
+/// For each rule: a model, the claim violated in it, and optionally a schedule. A test checks that
+/// no rule is missing.
 const CONTROLS: &[(Rule, &str, Claim, Option<&str>)] = &[
     (Rule::TeachesInDoubt, "ends-copies-head", Claim::LearnersJoin, None),
     (Rule::ReadyWithLog, "copies-head", Claim::Held, None),
@@ -76,7 +76,7 @@ const OF_BATCHES: &[(Rule, &str, &str, Claim)] = &[
     (Rule::WatchEndsEntry, "batch-watch", SERIALIZABLE, Claim::Linearizable),
 ];
 
-/// Every mutant that breaks a rule.
+/// Returns every mutant that breaks a rule.
 pub fn all() -> Vec<Breach> {
     let breach = |(rule, model, falls, schedule): (Rule, &str, Claim, _)| {
         let entry = catalogue::find(model).expect("a test holds that controls name models");
@@ -87,7 +87,7 @@ pub fn all() -> Vec<Breach> {
 }
 
 impl Breach {
-    /// The name of the property that must be violated.
+    /// Returns the name of the property that must be violated.
     pub fn violates(&self) -> &'static str {
         let of_batches = OF_BATCHES.iter().find(|(rule, ..)| *rule == self.rule);
         of_batches.map_or(self.falls.name(), |(_, _, property, _)| property)

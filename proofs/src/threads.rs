@@ -1,11 +1,11 @@
-//! Work on all processors.
+//! A parallel map.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Does something with each of these, on all processors. What comes of it is in any order.
+/// Applies `each` to all items on all processors, and returns the results in any order.
 ///
 /// # Panics
-/// When that does.
+/// When `each` panics.
 pub fn side_by_side<'a, T: Sync, R: Send>(
     all: &'a [T],
     each: impl Fn(&'a T) -> R + Sync,

@@ -47,17 +47,17 @@ pub struct Walk {
     threads: usize,
 }
 
-/// What came of it.
+/// The result of a series of walks.
 #[derive(Clone, Debug, Default, Serialize)]
 #[non_exhaustive]
 pub struct Report {
     /// The seeds that were taken, one run each.
     pub seeds: Range<u64>,
-    /// In how many runs all clients got to their end.
+    /// The number of runs in which all clients finished.
     pub finished: u64,
-    /// The steps of all runs.
+    /// The total number of steps.
     pub steps: u64,
-    /// How long it took.
+    /// The elapsed time.
     pub seconds: f64,
     /// The failure with the lowest seed.
     pub failure: Option<Failure>,
@@ -67,11 +67,11 @@ pub struct Report {
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Failure {
-    /// Its seed.
+    /// The seed that reproduces the run.
     pub seed: u64,
-    /// The name of its model.
+    /// The name of the seed's model.
     pub model: String,
-    /// The property, or `no panic`.
+    /// The violated property, or `no panic`.
     pub property: &'static str,
     /// The run, shortened. It has no steps if an actor has panicked.
     pub trace: Trace,
@@ -81,7 +81,7 @@ pub struct Failure {
 }
 
 impl Protocol {
-    /// What the command line calls it.
+    /// Returns the protocol's name on the command line.
     pub fn name(self) -> &'static str {
         match self {
             Protocol::Chain => "chain",
@@ -89,19 +89,19 @@ impl Protocol {
         }
     }
 
-    /// The one of this name.
+    /// Finds a protocol by name.
     pub fn named(name: &str) -> Option<Self> {
         [Protocol::Chain, Protocol::Ring].into_iter().find(|protocol| protocol.name() == name)
     }
 
-    /// The system of a seed.
+    /// Generates the configuration for a seed.
     pub(crate) fn subject(self, seed: u64) -> Subject {
         drawn(self.name(), seed).expect("both protocols have walks")
     }
 
-    /// The run of a seed.
+    /// Runs the walk for a seed.
     pub(crate) fn run(self, seed: u64, lacks: Lack) -> Run {
-        // Other numbers than those that drew the system.
+        // Use a different random stream than the one that generated the configuration.
         let dice = Dice::new(!seed);
         match self.subject(seed) {
             Subject::Chain(setup) => {
@@ -119,22 +119,22 @@ impl Protocol {
 }
 
 impl Walk {
-    /// Through these seeds, on two threads, however long that takes.
+    /// Prepares walks for these seeds, on two threads and without a time limit.
     pub fn new(protocol: Protocol, seeds: Range<u64>) -> Self {
         Walk { protocol, seeds, lacks: None.into(), limit: Duration::MAX, threads: 2 }
     }
 
-    /// The same, beginning no run after so long.
+    /// Sets the time after which no new run starts.
     pub fn within(self, limit: Duration) -> Self {
         Walk { limit, ..self }
     }
 
-    /// The same, on so many threads.
+    /// Sets the number of threads.
     pub fn threads(self, threads: usize) -> Self {
         Walk { threads: threads.max(1), ..self }
     }
 
-    /// The same, of a mutant.
+    /// Uses a mutant instead of the real protocol.
     pub fn of_mutant(self, mutant: &AnyMutant) -> Self {
         Walk { lacks: mutant.lack(), ..self }
     }
@@ -172,7 +172,7 @@ impl Walk {
         lock().clone()
     }
 
-    /// Takes the run of a seed. A panic is a failure, too.
+    /// Runs the walk for a seed. A panic counts as a failure.
     fn attempt(&self, seed: u64) -> (Run, Option<Failure>) {
         let model = format!("walk-{}-{seed}", self.protocol.name());
         match catch_unwind(AssertUnwindSafe(|| self.protocol.run(seed, self.lacks))) {

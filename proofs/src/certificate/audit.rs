@@ -1,4 +1,4 @@
-//! Looks at a part of a certificate.
+//! Audits a random sample of a certificate's states.
 
 use super::verify::Claims;
 use super::{Certificate, Confirmed, Fault, Sample, step, steps};
@@ -7,14 +7,13 @@ use stateright::Model;
 use std::fmt::Debug;
 use std::hash::Hash;
 
-/// The way from the beginning to a state: the places of its steps, and where they lead, as far as
-/// that was asked.
+/// The current path: its action indices, and the prefix of its states computed so far.
 struct Way<S> {
     places: Vec<usize>,
     states: Vec<S>,
 }
 
-/// Walks to some states at random, and to every example, and confirms what is claimed there.
+/// Checks a random sample of states, and the example of every `sometimes` property.
 pub(super) fn audit<W: Model<State: Hash, Action: Debug>>(
     model: &W,
     sample: Sample,
@@ -41,7 +40,7 @@ pub(super) fn audit<W: Model<State: Hash, Action: Debug>>(
 }
 
 impl<S: Hash> Way<S> {
-    /// Goes to the end of the way, and confirms what is claimed there.
+    /// Computes the last state of the path, and checks its properties and successors.
     fn confirm<W>(&mut self, model: &W, claims: &Claims<'_, W>, number: usize) -> Result<(), String>
     where
         W: Model<State = S>,
@@ -56,7 +55,8 @@ impl<S: Hash> Way<S> {
         Ok(self.confirm_steps(claims, &steps)?)
     }
 
-    /// Confirms that the certificate has what these steps lead to. If not, the way goes there.
+    /// Checks that the certificate has each successor. On failure, extends the path to the missing
+    /// one.
     fn confirm_steps<W>(
         &mut self,
         claims: &Claims<'_, W>,

@@ -1,16 +1,16 @@
-//! What a certificate is made of: lines of JSON, numbers, and marks.
+//! The encodings within a certificate: JSON lines, varints and a hash filter.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// A value as a line.
+/// Encodes a value as a line of JSON.
 pub(super) fn to_line(value: &impl Serialize) -> Vec<u8> {
     let mut line = serde_json::to_vec(value).expect("texts and numbers have a JSON form");
     line.push(b'\n');
     line
 }
 
-/// Takes a line from the front, and reads it.
+/// Consumes and parses one line of JSON.
 pub(super) fn line<T: DeserializeOwned>(bytes: &mut &[u8]) -> Option<T> {
     let end = bytes.iter().position(|byte| *byte == b'\n')?;
     let value = serde_json::from_slice(&bytes[..end]).ok()?;
@@ -18,15 +18,14 @@ pub(super) fn line<T: DeserializeOwned>(bytes: &mut &[u8]) -> Option<T> {
     Some(value)
 }
 
-/// Takes so many bytes from the front.
+/// Consumes `length` bytes.
 pub(super) fn take(bytes: &mut &[u8], length: usize) -> Option<Vec<u8>> {
     let (taken, rest) = bytes.split_at_checked(length)?;
     *bytes = rest;
     Some(taken.to_vec())
 }
 
-/// Numbers, one behind the other: each has 7 bits a byte, the lowest ones first, and its last byte
-/// is less than 128. They end where the bytes end, or are no such number.
+/// An iterator over LEB128 varints. It stops at the end of the input or at a malformed number.
 pub(super) struct Numbers<'a>(pub(super) &'a [u8]);
 
 impl Iterator for Numbers<'_> {
@@ -41,7 +40,7 @@ impl Iterator for Numbers<'_> {
     }
 }
 
-/// Writes numbers so.
+/// Encodes numbers as LEB128 varints.
 pub(super) fn to_bytes(numbers: impl IntoIterator<Item = usize>) -> Vec<u8> {
     let mut bytes = Vec::new();
     for mut number in numbers {
@@ -54,12 +53,12 @@ pub(super) fn to_bytes(numbers: impl IntoIterator<Item = usize>) -> Vec<u8> {
     bytes
 }
 
-/// A table of 64 bits for each state. Each state sets one of them, which its digest says.
+/// A hash filter with 64 bits per state, in which each state's digest sets one bit.
 #[derive(Debug, PartialEq)]
 pub(super) struct Marks(Vec<u64>);
 
 impl Marks {
-    /// The marks of these states.
+    /// Builds the filter from the states' digests.
     pub(super) fn of(digests: &[u64]) -> Self {
         let mut marks = Marks(vec![0; digests.len()]);
         for digest in digests {
@@ -69,7 +68,7 @@ impl Marks {
         marks
     }
 
-    /// Reads the marks of so many states; there may be fewer marks, and never more.
+    /// Decodes the filter for this many states. Fails if it sets more bits than that.
     pub(super) fn read(states: usize, bytes: &[u8]) -> Option<Self> {
         let mut marks = Marks(vec![0; states]);
         let mut at: usize = 0;
@@ -80,7 +79,7 @@ impl Marks {
         Some(marks)
     }
 
-    /// The marks as numbers: of each, how far it is from the one before.
+    /// Encodes the filter as the gaps between its set bits.
     pub(super) fn to_bytes(&self) -> Vec<u8> {
         let is_set = |at: &usize| self.0[at / 64] >> (at % 64) & 1 == 1;
         let mut before = 0;
@@ -88,8 +87,7 @@ impl Marks {
         to_bytes(set.map(|at| at - std::mem::replace(&mut before, at)))
     }
 
-    /// Whether there may be a state with this digest: always if there is, and else in one of 64
-    /// cases.
+    /// Returns whether a state may be present, with a false-positive rate of 1 in 64.
     pub(super) fn has(&self, digest: u64) -> bool {
         let (word, bit) = self.place(digest);
         self.0.get(word).is_some_and(|marks| marks & bit != 0)
@@ -112,7 +110,7 @@ mod tests {
         let bytes = to_bytes(numbers);
         assert_eq!(Numbers(&bytes).collect::<Vec<_>>(), numbers);
         assert_eq!(bytes.len(), 1 + 1 + 1 + 2 + 2 + 6 + 9);
-        // What does not end is no number.
+        // An unterminated varint is ignored.
         assert_eq!(Numbers(&[5, 0x80]).collect::<Vec<_>>(), [5]);
         assert_eq!(Numbers(&[0xff; 30]).next(), None);
     }

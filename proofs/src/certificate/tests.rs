@@ -1,13 +1,13 @@
-//! Certificates of a model whose states can be counted. `proofs/tests/proofs/` has those of
-//! the protocols: here they would all be compiled once more.
+//! Certificate tests on a toy model. Those on the protocols are in `proofs/tests/proofs/`, to avoid
+//! compiling every model again.
 
 use super::*;
 use stateright::Property;
 
-/// All states, in the way of an audit.
+/// An audit sample that includes every state.
 const ALL: Sample = Sample { in_a_million: 1_000_000, seed: 0 };
 
-/// Steps to the right and upwards, on a board of so many columns.
+/// A model that moves right or up on a board with this many columns.
 struct Board(u8);
 
 impl Model for Board {

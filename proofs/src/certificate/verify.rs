@@ -1,4 +1,4 @@
-//! Confirms a certificate: the walk is the certificate's, and nothing is searched for.
+//! Verifies a certificate by replaying its tree, without a search.
 
 use super::bytes::{Marks, Numbers};
 use super::{Certificate, Confirmed, Fault, Fingerprint, Fingerprints, Finished, steps};
@@ -8,19 +8,19 @@ use std::collections::HashMap;
 use std::fmt::Debug;
 use std::hash::{BuildHasherDefault, Hash};
 
-/// What has to hold of each state by itself.
+/// The checks that apply to each single state.
 pub(super) struct Claims<'a, W: Model> {
     model: &'a W,
     always: Vec<Property<W>>,
-    /// What holds where no step is possible.
+    /// The properties that must hold in states without successors.
     at_last: Vec<Property<W>>,
-    /// With the number of the state in which each of them holds.
+    /// The reachability properties, each with the index of its example state.
     sometimes: Vec<(usize, Property<W>)>,
     marks: Marks,
 }
 
 impl<'a, W: Model<State: Hash>> Claims<'a, W> {
-    /// What this program claims of the model, with the examples and marks of a certificate.
+    /// Combines the model's properties with a certificate's examples and hash filter.
     pub(super) fn new(model: &'a W, certificate: &Certificate) -> Result<Self, Fault> {
         let heading = &certificate.heading;
         let count = certificate.records().count();
@@ -28,7 +28,8 @@ impl<'a, W: Model<State: Hash>> Claims<'a, W> {
             let said = heading.states;
             return Err(Fault::new(format!("it has {count} states, and says that it has {said}")));
         }
-        // A state has a byte of the tree at least, so this reserves no more than 8 times the file.
+        // Each state takes at least one byte of the tree, so this allocates at most 8 times the
+        // file's size.
         let marks = Marks::read(count, &certificate.marks);
         let marks = marks.ok_or_else(|| Fault::new("its marks are damaged"))?;
         let (mut always, mut at_last, mut sometimes) = (Vec::new(), Vec::new(), Vec::new());
@@ -47,17 +48,17 @@ impl<'a, W: Model<State: Hash>> Claims<'a, W> {
         Ok(Claims { model, always, at_last, sometimes, marks })
     }
 
-    /// Whether a state is the example of a property.
+    /// Returns whether a state is the example of a property.
     pub(super) fn is_example(&self, number: usize) -> bool {
         self.sometimes.iter().any(|(example, _)| *example == number)
     }
 
-    /// Whether a state may be one of the certificate's.
+    /// Returns whether a state passes the certificate's hash filter.
     pub(super) fn has_mark(&self, state: &W::State) -> bool {
         self.marks.has(digest(state))
     }
 
-    /// Confirms what is claimed of the state of this number, from which these steps are possible.
+    /// Checks the properties of state `number`, whose successors are `steps`.
     pub(super) fn confirm(
         &self,
         number: usize,
@@ -81,20 +82,20 @@ impl<'a, W: Model<State: Hash>> Claims<'a, W> {
         }
     }
 
-    /// What was confirmed in so many states.
+    /// Summarizes a successful check of this many states.
     pub(super) fn confirmed(&self, states: usize) -> Confirmed {
         let always = self.always.len() + self.at_last.len();
         Confirmed { states, always, sometimes: self.sometimes.len() }
     }
 }
 
-/// A state that the walk has not left yet.
+/// A state on the traversal's current path.
 struct Level<S> {
-    /// Where its steps lead, by their places.
+    /// The state's successors, by action index.
     steps: Vec<Option<(Fingerprint, S)>>,
-    /// The step that the walk has taken.
+    /// The index of the action being followed.
     taken: usize,
-    /// How many steps it is away from a state in which all is finished, where that is asked.
+    /// The claimed distance to a finished state, or 0 if that is not checked.
     distance: usize,
 }
 
@@ -107,7 +108,7 @@ struct Walk<'a, W: Model> {
     levels: Vec<Level<W::State>>,
 }
 
-/// Confirms everything that a certificate says of a model.
+/// Verifies a whole certificate against a model.
 pub(super) fn verify<W: Model<State: Clone + Hash, Action: Debug>>(
     model: &W,
     finished: Finished<'_, W>,
@@ -157,14 +158,14 @@ impl<W: Model<State: Clone + Hash, Action: Debug>> Walk<'_, W> {
         Ok(state.clone())
     }
 
-    /// The walk is at a state from which these steps are possible.
+    /// Pushes a state with these successors on the path.
     fn enter(&mut self, steps: Vec<Option<W::State>>, distance: usize) {
         let steps = steps.into_iter();
         let steps = steps.map(|step| step.map(|state| (self.fingerprints.of(&state), state)));
         self.levels.push(Level { steps: steps.collect(), taken: 0, distance });
     }
 
-    /// The walk leaves a state for good: all that its steps lead to has to have been reached.
+    /// Pops a state off the path, and checks that all its successors were reached.
     fn leave(&mut self) -> Result<(), String> {
         let level = self.levels.last_mut().ok_or("the tree is damaged")?;
         let mut is_nearer = level.distance == 0;
@@ -183,7 +184,7 @@ impl<W: Model<State: Clone + Hash, Action: Debug>> Walk<'_, W> {
         Ok(())
     }
 
-    /// What is wrong where the step leads that was taken last.
+    /// Builds an error for the end of the current path.
     fn fault(&self, number: usize, what: String) -> Fault {
         let places: Vec<_> = self.levels.iter().map(|level| level.taken).collect();
         Fault::at(self.model, number, &places, &what)

@@ -1,4 +1,4 @@
-//! Walks through a model, and writes down how.
+//! Builds a certificate from a model.
 
 use super::bytes::{Marks, to_bytes};
 use super::{Certificate, Fingerprints, Finished, Heading, Record, steps};
@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::Debug;
 use std::hash::{BuildHasherDefault, Hash};
 
-/// The certificate of a model, depth first.
+/// Traverses a model depth first, and records the tree as a certificate.
 pub(super) fn write<W>(
     model: &W,
     finished: Finished<'_, W>,
@@ -52,7 +52,7 @@ where
         levels.push(steps(model, Some(&state)).into_iter().enumerate());
     }
 
-    // What can never finish is said to be finished, and refused when that is verified.
+    // A state that can never finish gets distance 0, which verification then rejects.
     let distance = |digest| distances.get(digest).copied().flatten().unwrap_or(0);
     let distances = match finished {
         Some(_) => to_bytes(digests.iter().map(distance)),
@@ -71,7 +71,7 @@ where
     Certificate { heading, tree, marks, distances }
 }
 
-/// Records as numbers, and their width.
+/// Encodes the tree's records. Returns their radix and the bytes.
 pub(super) fn tree(records: &[Record]) -> (usize, Vec<u8>) {
     let width = records.iter().map(|record| record.place + 1).max().unwrap_or(1);
     (width, to_bytes(records.iter().map(|record| record.up * width + record.place)))

@@ -1,4 +1,4 @@
-//! What must hold of coordinators by themselves: of one instance of consensus, one view is decided.
+//! The safety properties of the coordinators' consensus on views.
 //!
 //! | property | source |
 //! |---|---|
@@ -12,23 +12,23 @@ use crate::checker::state::Mind;
 use crate::claim::Claim;
 use stateright::Property;
 
-/// Every property of coordinators by themselves.
+/// Returns the safety properties of the coordinators.
 pub fn of_coordinators() -> Vec<Property<CoordinatorsModel>> {
     vec![one_view(), epochs_advance(), durable()]
 }
 
-/// Lamport, "Paxos Made Simple" (2001): of one instance, one value is chosen; an epoch is an
-/// instance.
+/// Checks that one view is decided per epoch, which is one instance of Paxos (Lamport, "Paxos Made
+/// Simple", 2001).
 pub fn one_view() -> Property<CoordinatorsModel> {
     Claim::OneView.always(|_, state: &State| state.system.history.are_unique())
 }
 
-/// No coordinator goes back to an older view, also not by a crash.
+/// Checks that no coordinator returns to an older view, even after a crash.
 pub fn epochs_advance() -> Property<CoordinatorsModel> {
     Claim::EpochsAdvance.always(|_, state: &State| state.system.history.advance())
 }
 
-/// What a coordinator promised, and what it voted for, is what it has saved.
+/// Checks that each coordinator's promise and vote match its saved store.
 pub fn durable() -> Property<CoordinatorsModel> {
     Claim::Durable.always(|_, state: &State| {
         state.system.minds().all(|mind| state.is_mid_step(mind.0) || IS_DURABLE.of(mind))

@@ -1,17 +1,16 @@
-//! What ends among coordinators by themselves, where the world is fair: see
+//! The coordinators' liveness claims and fairness assumptions: see
 //! [`liveness`](crate::checker::liveness).
 //!
-//! *Every suspicion is decided*: it is open while a coordinator that is up suspects a member of the
-//! view that it follows. No heartbeat comes here, so none is refuted. *Every vote is decided*: it
-//! is open while a coordinator that is up has voted, and follows the view before. A suspicion need
-//! not come, nor come again after a crash.
+//! *Every suspicion is decided* is open while a running coordinator suspects a member of its view.
+//! These models have no heartbeats, so no suspicion is refuted. *Every vote is decided* is open
+//! while a running coordinator has voted in an epoch that it has not seen decided. Fairness does
+//! not require a suspicion to arise, or to recur after a crash.
 //!
-//! A ballot is never sent again: a new ballot does what sending again would. So a model has a
-//! number of rounds. Messages of the last round are certain to arrive, and no crash comes after it
-//! has begun; messages of the others may be lost. Two coordinators may overtake each other's
-//! ballots for ever, and no fairness forbids it. In a cluster the random time that each waits lets
-//! one of them through in the end; the last round stands for that. Several coordinators may begin
-//! ballots in it, too, and the highest of these cannot be overtaken.
+//! A ballot is retried by starting a new one, so a model bounds the rounds. Messages of the last
+//! round always arrive, and no crash follows its start; other messages may be lost. Two
+//! coordinators could preempt each other forever under any fairness. In a cluster random backoff
+//! lets one win, and the last round represents that. Several coordinators may start ballots in it,
+//! but the highest cannot be preempted.
 
 use super::setup::Setup;
 use super::world::{CoordinatorsModel, ProofActor, State, states};
@@ -26,7 +25,7 @@ use chainring_model::coordinator::{Msg, Timer};
 use stateright::actor::ActorModelAction;
 
 impl Setup {
-    /// The model in which it is asked whether all ends, and what is asked.
+    /// Builds the liveness model, with its fairness assumptions and claims.
     pub fn fair(&self, mechanisms: Without) -> (CoordinatorsModel, Fair<ProofActor, Decisions>) {
         if self.returns {
             return self.fair_return(mechanisms);
@@ -64,14 +63,14 @@ impl Setup {
         (model, fair)
     }
 
-    /// Whether a ballot of the last round has begun, in the newest epoch.
+    /// Returns whether a ballot of the last round has begun, in the newest epoch.
     fn is_last_round(&self, system: &System<ProofActor, Decisions>) -> bool {
         system
             .up()
             .any(|(_, state)| state.promised.is_some_and(|promised| promised.round >= self.rounds))
     }
 
-    /// Whether something happens at last if it stays possible.
+    /// Returns whether weak fairness applies to an event.
     fn is_due(&self, deed: &DeedOf<ProofActor>) -> bool {
         match deed {
             Deed::Syncs(_) => true,
@@ -89,7 +88,7 @@ impl Setup {
     }
 }
 
-/// The models in which it is asked whether all ends.
+/// Returns the coordinators' liveness models.
 pub fn models() -> Vec<Entry<Setup>> {
     let setup = |rounds, crashes| Setup { rounds, crashes, ..Setup::of(3, 1) };
     let entry = |name, about, setup| Entry { steps: Steps::Fair, ..Entry::new(name, about, setup) };

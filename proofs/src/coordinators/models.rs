@@ -1,9 +1,9 @@
-//! The models of coordinators by themselves, by name.
+//! The named models of the coordinators.
 
 use super::Setup;
 use crate::checker::entry::Entry;
 
-/// Every model of coordinators by themselves.
+/// Returns the coordinators' safety models.
 pub fn all() -> Vec<Entry<Setup>> {
     let setup = |epochs, rounds, crashes| Setup { epochs, rounds, crashes, ..Setup::of(3, 2) };
     vec![

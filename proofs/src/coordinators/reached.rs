@@ -1,5 +1,4 @@
-//! What coordinators by themselves must be able to reach, so that no property holds because nothing
-//! happened.
+//! Reachability checks, which show that the invariants do not hold vacuously.
 
 use super::setup::Setup;
 use super::world::{CoordinatorsModel, FIRST_EPOCH, State, states};
@@ -11,7 +10,7 @@ use stateright::Property;
 use stateright::actor::Envelope;
 
 impl Setup {
-    /// All of it that a model of this size reaches, as properties.
+    /// Returns the reachability checks that apply to a model of this size.
     pub(super) fn reached(&self) -> Vec<Property<CoordinatorsModel>> {
         let decided = match self.epochs {
             1 => Property::sometimes("an epoch is decided, and known to all", all_know::<1>),
@@ -36,12 +35,12 @@ impl Setup {
     }
 }
 
-/// Whether every coordinator that is up knows so many epochs to be decided.
+/// Returns whether every running coordinator knows that `EPOCHS` epochs are decided.
 fn all_know<const EPOCHS: u64>(_: &CoordinatorsModel, state: &State) -> bool {
     states(state).all(|coordinator| coordinator.decided.epoch >= FIRST_EPOCH + EPOCHS)
 }
 
-/// Whether a coordinator proposes a view that is not of its own wishes.
+/// Returns whether a coordinator proposes a view that it adopted from another's vote.
 fn takes_up(_: &CoordinatorsModel, state: &State) -> bool {
     states(state).any(|coordinator| {
         let proposed = coordinator.proposal.as_ref().and_then(|this| this.view.as_ref());
@@ -51,7 +50,7 @@ fn takes_up(_: &CoordinatorsModel, state: &State) -> bool {
     })
 }
 
-/// Whether a coordinator that proposes has promised a higher ballot.
+/// Returns whether a coordinator that proposes has promised a higher ballot.
 fn is_overtaken(_: &CoordinatorsModel, state: &State) -> bool {
     states(state).any(|coordinator| {
         let ballot = coordinator.proposal.as_ref().map(|proposal| proposal.ballot);
@@ -59,8 +58,8 @@ fn is_overtaken(_: &CoordinatorsModel, state: &State) -> bool {
     })
 }
 
-/// Whether a proposer has a promise with a vote, and the one that makes a majority is under way to
-/// it with a vote for another view.
+/// Returns whether a proposer holds a promise with one vote, while the promise that completes its
+/// majority is in flight with a different vote.
 fn shows_two_votes(model: &CoordinatorsModel, state: &State) -> bool {
     let majority = model.actors().len() / 2 + 1;
     let actors = state.system.actor_states.iter();
@@ -86,7 +85,8 @@ fn shows_two_votes(model: &CoordinatorsModel, state: &State) -> bool {
     })
 }
 
-/// Whether after a crash everyone is up, and knows so many epochs to be decided.
+/// Returns whether, after a crash, all coordinators are up and know that `EPOCHS` epochs are
+/// decided.
 fn has_recovered<const EPOCHS: u64>(model: &CoordinatorsModel, state: &State) -> bool {
     state.crashes > 0
         && state.system.crashed.iter().all(|crashed| !crashed)

@@ -1,10 +1,10 @@
-//! A member was left out and would return, and one coordinator does not hear it: does the node
-//! [wait](chainring_model::coordinator#coming-back), and not for ever?
+//! Checks that a removed member [waits to rejoin](chainring_model::coordinator#coming-back) while
+//! one coordinator cannot reach it, but not forever.
 //!
-//! Two of three coordinators hear the node, which asks to join again and again. The last one has
-//! yet to learn that the member was left out. It says twice at most that it misses the member, and
-//! crashes for good at any moment. The first one may suspect the member beside the last one, and is
-//! told through the second one that the node lives.
+//! The node's repeated join requests reach two of three coordinators. The third has not yet learned
+//! of the removal. It reports the member as silent at most twice, and may crash permanently at any
+//! moment. The first may suspect the member on the third's node, and learns through the second that
+//! this node is alive.
 
 use super::invariants::of_coordinators;
 use super::setup::Setup;
@@ -23,11 +23,11 @@ use chainring_model::coordinator::{Msg, Timer};
 use stateright::Property;
 use stateright::actor::{ActorModelAction, Envelope, Id};
 
-/// The place of the coordinator that does not hear the node.
+/// The index of the coordinator that receives nothing from the returning node.
 const LAST: usize = 2;
 
 impl Setup {
-    /// What a coordinator knows to be decided at first.
+    /// Returns the initial decided view of the coordinator with this index.
     pub(super) fn known_to(&self, place: usize) -> View {
         let mut view = self.first_view();
         if self.returns && place != LAST {
@@ -37,7 +37,7 @@ impl Setup {
         view
     }
 
-    /// Lets the node return in a model of these coordinators.
+    /// Adds the returning node's messages, bounds and properties to a model.
     pub(super) fn returning(&self, model: CoordinatorsModel) -> CoordinatorsModel {
         let (this, [first, second, last]) = (self.clone(), [0, 1, LAST].map(Id::from));
         let join = |dst| Envelope { src: self.suspect(0), dst, msg: Msg::Report(Report::Join) };
@@ -57,7 +57,8 @@ impl Setup {
         of_coordinators().into_iter().chain(properties).fold(model, Checked::property)
     }
 
-    /// What may happen. The last coordinator takes part in no ballot.
+    /// Returns whether an action is within this model's bounds. The last coordinator takes part in
+    /// no ballot.
     fn is_of_return(
         &self,
         system: &System<ProofActor, Decisions>,
@@ -82,8 +83,8 @@ impl Setup {
         }
     }
 
-    /// The model in which it is asked whether the node is heeded at last. What comes of that is
-    /// asked elsewhere, so no ballot gets anywhere.
+    /// Builds the liveness model in which the join request must eventually be accepted. Ballots are
+    /// blocked, since other models check what follows.
     pub(super) fn fair_return(
         &self,
         mechanisms: Without,
@@ -106,7 +107,8 @@ impl Setup {
     }
 }
 
-/// A coordinator does not heed a node that has to wait because another one does not hear it.
+/// Checks that a coordinator ignores a node's reports while another coordinator cannot reach that
+/// node.
 fn missed_wait() -> Property<CoordinatorsModel> {
     Claim::MissedWait.always(|_, state: &State| {
         state.system.up().all(|(id, state)| {

@@ -1,7 +1,7 @@
-//! Coordinators by themselves, as values: is one view decided an epoch?
+//! The configuration of a model with only coordinators.
 //!
-//! The members of the views are no actors: no heartbeat comes, so any of them may be suspected at
-//! any time, each by one proposer, and the proposers duel over every epoch.
+//! The views' members are not actors and send no heartbeats. Each proposer may suspect its own
+//! member at any time, so the proposers compete for every epoch.
 
 use super::invariants::of_coordinators;
 use super::world::{
@@ -17,40 +17,40 @@ use chainring_model::coordinator::{Ballot, Coordinator, Msg, Timeouts, Timer};
 use stateright::actor::{ActorModelAction, Envelope, Id};
 use std::fmt::{self, Display, Formatter};
 
-/// A system to check.
+/// The configuration of a model of the coordinators.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    /// How many coordinators.
+    /// The number of coordinators.
     pub coordinators: usize,
-    /// How many of them propose. Each wants to remove a member of its own.
+    /// The number of coordinators that propose. Each tries to remove a different member.
     pub proposers: usize,
-    /// Whether only the first of them proposes in the first epoch, and only the others do later.
+    /// Whether only the first proposer acts in the first epoch, and only the others later.
     pub in_turn: bool,
-    /// How many epochs they decide, at the most: as many as propose, or fewer.
+    /// The maximum number of epochs to decide. At most `proposers`.
     pub epochs: u64,
-    /// How many rounds of ballots there are in an epoch, at the most.
+    /// The maximum number of ballot rounds per epoch.
     pub rounds: u32,
-    /// How many crashes, each with a recovery, in all.
+    /// The total number of crashes, each followed by a recovery.
     pub crashes: u8,
-    /// Whether a member that was left out would return, and the last one of three coordinators does
-    /// not hear it: see `returns.rs`.
+    /// Whether a removed member tries to rejoin while the third coordinator cannot reach it: see
+    /// `returns.rs`.
     pub returns: bool,
 }
 
 impl Setup {
-    /// So many coordinators, some of which propose once, in one epoch.
+    /// Creates a configuration with one epoch, one ballot round and no crashes.
     pub fn of(coordinators: usize, proposers: usize) -> Setup {
         let (in_turn, returns) = (false, false);
         Setup { coordinators, proposers, in_turn, epochs: 1, rounds: 1, crashes: 0, returns }
     }
 
-    /// Whether the coordinator at this place proposes in an epoch, and so suspects its member.
+    /// Returns whether the coordinator with this index suspects its member and proposes in `epoch`.
     fn proposes(&self, place: usize, epoch: u64) -> bool {
         let is_its_turn = !self.in_turn || (place == 0) == (epoch == FIRST_EPOCH);
         place < self.proposers && is_its_turn
     }
 
-    /// The member that the proposer at this place suspects.
+    /// Returns the member that a proposer suspects.
     pub(super) fn suspect(&self, proposer: usize) -> Id {
         Id::from(self.coordinators + proposer)
     }
@@ -61,7 +61,7 @@ impl Setup {
         View::new(FIRST_EPOCH, members).decided_by((0..self.coordinators).map(Id::from).collect())
     }
 
-    /// The model that checks this.
+    /// Builds the model for this configuration, with its properties.
     pub fn model(&self, mechanisms: Without, pruning: Pruning) -> CoordinatorsModel {
         let ids = (0..self.coordinators).map(Id::from);
         let mut model =
@@ -106,7 +106,7 @@ impl Setup {
         of_coordinators().into_iter().chain(self.reached()).fold(model, Checked::property)
     }
 
-    /// Whether a run may end here: all are up, and know every epoch to be decided.
+    /// Returns whether all coordinators are up and know that every epoch is decided.
     pub fn is_finished(&self, state: &State) -> bool {
         let last = FIRST_EPOCH + self.epochs;
         states(state).filter(|state| state.decided.epoch >= last).count() == self.coordinators

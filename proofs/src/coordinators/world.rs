@@ -1,4 +1,4 @@
-//! What properties of coordinators by themselves look at.
+//! Types and accessors for the coordinators' properties.
 
 use crate::checker::intern::Interned;
 use crate::checker::memo::Remembered;
@@ -14,27 +14,26 @@ use stateright::actor::{ActorModelAction, Id};
 /// The epoch of the view that models begin with.
 pub(super) const FIRST_EPOCH: u64 = 1;
 
-/// A coordinator's store in proofs.
+/// A coordinator's in-memory store.
 pub type ProofStore = MapStore<Key, Row<View>>;
 
-/// A coordinator as it is checked.
+/// A coordinator with an in-memory store and switches for mutants.
 pub type ProofActor = Coordinator<View, ProofStore, Without>;
 
-/// A model of coordinators by themselves.
+/// A model with only coordinators.
 pub type CoordinatorsModel = Checked<ProofActor, Decisions>;
 
-/// A state of it.
+/// A state of a [`CoordinatorsModel`].
 pub type State = CheckedState<ProofActor, Decisions>;
 
-/// The coordinators that are up.
+/// Returns the states of the running coordinators.
 pub fn states(state: &State) -> impl Iterator<Item = &StateOf<View, ProofStore>> {
     state.system.up().map(|(_, state)| state)
 }
 
-/// Whether a coordinator's grants to a member are waited for: by a vote for what it proposes, or
-/// for one of the views that it is asked to vote for. A grant that ends matters to votes only, so
-/// in a model it may as well end then. A vote for an epoch after the next counts, too: that it is
-/// not given is to be shown.
+/// Returns whether a vote waits for the coordinator's grants to `member` to expire: for its own
+/// proposal or a view that it is `asked` to accept. Expiry affects only votes, so a model can
+/// postpone it until then. Views beyond the next epoch count too, to check that they get no vote.
 pub fn awaits_end<'a, S>(
     state: &StateOf<View, S>,
     member: Id,
@@ -45,7 +44,7 @@ pub fn awaits_end<'a, S>(
     proposed.is_some_and(waits) || asked.any(waits)
 }
 
-/// The newest view that a coordinator has saved to be decided.
+/// Returns the newest view that a coordinator has saved to be decided.
 fn decided(saved: &Option<Interned<ProofStore>>) -> Option<&View> {
     match saved.as_ref()?.row(&Key::Decided) {
         Some(Row::Decided(view)) => Some(view),
@@ -53,11 +52,11 @@ fn decided(saved: &Option<Interned<ProofStore>>) -> Option<&View> {
     }
 }
 
-/// Whether a disk has another view than before. Without that a step does nothing to views.
+/// Whether a save changed the decided view. Other steps need no recording.
 static MOVES: Remembered<Saves<ProofStore>, bool> =
     Remembered::new(|[before, after]| decided(&before) != decided(&after));
 
-/// What a step does to views.
+/// Records a step's view decisions in the history.
 pub fn witness<Msg>(
     before: &System<ProofActor, Decisions>,
     _: Option<&ActorModelAction<Msg, Timer, ()>>,
@@ -79,9 +78,9 @@ pub fn witness<Msg>(
     (decisions != after.history).then_some(decisions)
 }
 
-/// Reading a vote from a store.
+/// Access to the Paxos vote in a coordinator's store.
 pub trait Votes {
-    /// The ballot that is promised, and the vote that is given, if one is.
+    /// Returns the promised ballot, and the accepted ballot and view if there are any.
     fn get_vote(&self) -> Option<(coordinator::Ballot, Option<(coordinator::Ballot, View)>)>;
 }
 

@@ -1,4 +1,5 @@
-//! What batches of the [small machine](crate::machine) mean to clients, and how they are spelled.
+//! The sequential specification of the [small machine](crate::machine)'s batches, and their text
+//! form.
 //!
 //! Both keys are one object, and a batch takes effect at one instant, command after command. A
 //! history that is linearizable in that sense is strictly serializable (Herlihy & Wing, TOPLAS
@@ -13,7 +14,7 @@ use std::collections::BTreeMap;
 /// How many bytes of a run, a reply or a row are shown.
 const SHOWN: usize = 40;
 
-/// The state of the object.
+/// The abstract state of the keys `x` and `y`.
 #[derive(Clone, Copy, Default)]
 struct Object {
     x: Option<u32>,
@@ -24,45 +25,45 @@ struct Object {
     is_watched: bool,
 }
 
-/// One way in which a batch may have gone so far.
+/// One possible partial execution of a batch.
 #[derive(Clone)]
 struct Course {
     object: Object,
-    /// For each run, the reply to each command.
+    /// The replies so far, grouped by run (the commands of one connection).
     replies: Vec<Vec<String>>,
-    /// Whether the run has ended early. In a batch that may write, no later run begins then.
+    /// Whether the current run stopped early. In a write batch, later runs are then skipped.
     has_ended: bool,
 }
 
-/// What replicas have told their listeners.
+/// The commit notices that replicas have sent to their listeners.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Deliveries {
-    /// The entry that was told for each index.
+    /// The entry announced for each index.
     pub entries: BTreeMap<u64, Entry>,
-    /// The newest index that each replica has told since its start.
+    /// The newest index that each replica has announced since it started.
     newest: BTreeMap<Id, u64>,
-    /// Whether an index was told out of order, or with two different entries.
+    /// Whether an index was announced out of order, or with two different entries.
     pub is_disordered: bool,
 }
 
-/// The key under which a history has the object. No client can name it.
+/// Returns the reserved key under which a history stores all keys as one object.
 pub fn object() -> Key {
     Key::of(Table::Parts, b"all keys".as_slice().into())
 }
 
-/// The object in which `x` has this value, and there is nothing else.
+/// Encodes the state in which only `x` may have a value.
 pub fn holding(x: Option<&Value>) -> Value {
     let x = x.and_then(|x| str::from_utf8(x).ok()?.parse().ok());
     Object { x, ..Object::default() }.encode()
 }
 
-/// A put as the batch that does the same. Beside batches, models have no other operations.
+/// Converts a put to the equivalent batch. Models mix batches with no other single operation.
 pub fn as_batch(key: &Key, op: &Op) -> Op {
     let (Op::Put(value), None) = (op, op.batch()) else { return op.clone() };
     writing(&format!("set {} {}", key.escape_ascii(), value.escape_ascii())).1
 }
 
-/// Each state that a batch may leave, with its outcome.
+/// Returns each possible state and outcome after a batch.
 pub fn apply(batch: &Batch, current: Option<&Value>) -> Vec<(Option<Value>, Outcome)> {
     let object = current.map_or_else(Object::default, Object::decode);
     let mut courses = vec![Course { object, replies: Vec::new(), has_ended: false }];
@@ -84,23 +85,23 @@ pub fn apply(batch: &Batch, current: Option<&Value>) -> Vec<(Option<Value>, Outc
     courses.into_iter().map(end).collect()
 }
 
-/// Whether a client that was `told` this may have had that outcome. A run that is left to the tail
-/// tells nothing.
+/// Returns whether the reply `told` is consistent with `outcome`. A run deferred to the tail
+/// matches anything.
 pub fn fits(outcome: &Outcome, told: &Outcome) -> bool {
     match (outcome.replies(), told.replies()) {
         (Some(replies), Some(told)) => {
             replies.len() == told.len()
                 && replies.iter().zip(told).all(|(reply, told)| told.is_none() || reply == told)
         }
-        // A put that is judged as a batch.
+        // The client sent a put, which the history treats as a batch.
         (Some(_), None) => *told == Outcome::Done,
         (None, _) => outcome == told,
     }
 }
 
 impl Course {
-    /// The ways in which it may go on with a command. An entry may end behind a watch, and a read
-    /// may ask for a write where a key is due.
+    /// Returns the possible executions after one more command. A log entry may end after a watch,
+    /// and a read of an expired key may ask to be retried as a write.
     fn next(self, words: &[&str], is_late: bool, is_read: bool) -> Vec<Course> {
         if self.has_ended {
             return vec![self];
@@ -201,7 +202,7 @@ impl Deliveries {
     }
 }
 
-/// A batch or its effects in words. Nothing for an operation on a key.
+/// Formats a batch or its effects. Returns `None` for a single-key operation.
 pub fn spell(op: &Op) -> Option<String> {
     if let Some(batch) = op.batch() {
         let runs: Vec<_> = batch.runs.iter().map(|run| text(run)).collect();
@@ -219,7 +220,7 @@ pub fn spell(op: &Op) -> Option<String> {
     Some(if writes.is_empty() { "no writes".to_string() } else { writes })
 }
 
-/// The replies to a batch in words. Nothing for another outcome.
+/// Formats the replies to a batch. Returns `None` for other outcomes.
 pub fn spell_replies(outcome: &Outcome) -> Option<String> {
     let reply = |reply: &Option<Value>| reply.as_deref().map_or("ask the tail".to_string(), text);
     Some(format!("[{}]", outcome.replies()?.iter().map(reply).collect::<Vec<_>>().join(" | ")))
@@ -236,7 +237,8 @@ mod tests {
     use crate::machine::{reading, writing};
     use chainring_model::kv::{Key, Op, OpId, Outcome};
 
-    /// Whether batches that follow each other may have these replies. `?` is a run left open.
+    /// Returns whether consecutive batches may have these replies. `?` is a run deferred to the
+    /// tail.
     fn is_possible(steps: &[((Key, Op), &str)]) -> bool {
         let mut object = Linearizations::default();
         for (seq, ((_, op), replies)) in (1..).zip(steps) {

@@ -1,4 +1,4 @@
-//! How a key may stand, as far as its clients can tell: linearizability as a state.
+//! An incremental linearizability check, small enough to be part of a model's state.
 //!
 //! A history is linearizable if some order of its operations explains it, in which each takes
 //! effect between its invocation and its return. Instead of searching for an order at the end,
@@ -8,39 +8,38 @@
 //! returns, only those remain in which it has taken effect with the outcome that the client saw. A
 //! history is linearizable as long as one remains.
 //!
-//! What remains says all about what may follow: two histories with the same remainder go on to be
-//! linearizable or not in the same ways. So this, and not the history, is what a state of a model
-//! needs to hold.
+//! The remaining pairs determine which continuations are linearizable. So a model's state needs
+//! only them, and not the full history.
 
 use super::batches;
 use chainring_model::front::Exchange;
 use chainring_model::kv::{Op, OpId, Outcome, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a client asks of a key, and what takes effect at one instant.
+/// An atomic client command on one key.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub enum Command {
-    /// An operation.
+    /// A single operation or batch.
     Operation(Op),
-    /// Several, which count as one.
+    /// A get-and-set, which consists of several operations but must appear atomic.
     Exchange(Exchange),
 }
 
-/// How a key may stand.
+/// All states of a key that are consistent with its history so far.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Linearizations {
     /// The operations that have begun and not ended, and whether a client waits for them.
     open: BTreeMap<OpId, (Command, bool)>,
-    /// Closed under one more open operation taking effect.
+    /// The possible states. Invariant: closed under applying any further pending operation.
     worlds: BTreeSet<World>,
 }
 
-/// One way in which it may stand.
+/// One possible state of a key, with the pending operations applied so far.
 #[derive(Clone, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 struct World {
     value: Option<Value>,
-    /// The open operations that have taken effect, and how; nothing where no client will hear of
-    /// it.
+    /// The pending operations that have taken effect, with their outcomes; `None` for abandoned
+    /// ones.
     done: BTreeMap<OpId, Option<Outcome>>,
 }
 
@@ -51,7 +50,8 @@ impl From<Op> for Command {
 }
 
 impl Command {
-    /// What it may do. Only a batch has a choice: where a run ends early.
+    /// Returns the possible new values and outcomes. Only a batch has several, since it may stop
+    /// early.
     fn apply(&self, current: Option<&Value>) -> Vec<(Option<Value>, Outcome)> {
         match self {
             Command::Operation(op) => match op.batch() {
@@ -68,20 +68,20 @@ impl Command {
 }
 
 impl Default for Linearizations {
-    /// A key that is absent.
+    /// Starts with an absent key.
     fn default() -> Self {
         Linearizations { open: BTreeMap::new(), worlds: BTreeSet::from([World::default()]) }
     }
 }
 
 impl Linearizations {
-    /// A key that holds a value.
+    /// Starts with a key that holds `value`.
     pub fn holding(value: Value) -> Self {
         let world = World { value: Some(value), ..World::default() };
         Linearizations { worlds: BTreeSet::from([world]), ..Linearizations::default() }
     }
 
-    /// An operation begins: it may take effect from now on.
+    /// Records an invocation. The operation may take effect from now on.
     pub fn invoke(&mut self, id: OpId, command: impl Into<Command>) {
         self.open.insert(id, (command.into(), true));
         let mut fresh: Vec<_> = self.worlds.iter().cloned().collect();
@@ -99,13 +99,13 @@ impl Linearizations {
         }
     }
 
-    /// An operation ends with this outcome: it has taken effect, so.
+    /// Records a return, keeping the states in which the operation took effect with this outcome.
     pub fn end(&mut self, id: OpId, outcome: &Outcome) {
         self.end_as(id, |done| batches::fits(done, outcome));
     }
 
-    /// An operation ends with an outcome of which no more is known than this: it has taken effect,
-    /// so.
+    /// Records a return, keeping the states in which the operation took effect with an outcome that
+    /// `fits`.
     pub fn end_as(&mut self, id: OpId, fits: impl Fn(&Outcome) -> bool) {
         self.open.remove(&id);
         let worlds = std::mem::take(&mut self.worlds).into_iter();
@@ -117,7 +117,7 @@ impl Linearizations {
             .collect();
     }
 
-    /// No client waits for an operation any more: it may take effect at any later time, or never.
+    /// Records that a client abandoned an operation, which may take effect later or never.
     pub fn give_up(&mut self, id: OpId) {
         let Some((op, is_awaited)) = self.open.get_mut(&id) else { return };
         *is_awaited = false;
@@ -137,18 +137,17 @@ impl Linearizations {
         self.worlds = worlds.map(forget).collect();
     }
 
-    /// How many operations have begun and not ended. The ways in which the key may stand can be as
-    /// many as the orders of these.
+    /// Counts the pending operations. There can be one possible state for each of their orders.
     pub fn open(&self) -> usize {
         self.open.len()
     }
 
-    /// The value that the key may have if no open operation has taken effect.
+    /// Returns the value that the key may have if no open operation has taken effect.
     pub(super) fn settled(&self) -> Option<&Value> {
         self.worlds.iter().find(|world| world.done.is_empty())?.value.as_ref()
     }
 
-    /// The single operations that have begun and not ended.
+    /// Returns the single operations that have begun and not ended.
     pub(super) fn open_operations(&self) -> impl Iterator<Item = &Op> {
         self.open.values().filter_map(|(command, _)| match command {
             Command::Operation(op) => Some(op),
@@ -156,7 +155,7 @@ impl Linearizations {
         })
     }
 
-    /// Whether what clients saw is linearizable.
+    /// Returns whether the history is linearizable.
     pub fn is_possible(&self) -> bool {
         !self.worlds.is_empty()
     }
@@ -206,8 +205,8 @@ mod tests {
         }
     }
 
-    /// Histories of three clients, with outcomes that are true, or of another state, or unknown: we
-    /// and stateright's tester say the same of each beginning of each.
+    /// Our verdict equals that of stateright's tester on every prefix of random three-client
+    /// histories with correct, wrong and unknown outcomes.
     #[test]
     fn we_judge_as_stateright_does() {
         let (mut legal, mut illegal) = (0, 0);

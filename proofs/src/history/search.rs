@@ -1,29 +1,27 @@
-//! Whether a long history of one key is linearizable: a search for one order that explains it.
+//! A linearizability check for long histories of one key, which searches for one valid order.
 //!
-//! [`Linearizations`](super::linearizable::Linearizations) follows *every* order, because a state
-//! of a model has to say all that may follow; so it grows with the orders of what is open, and is
-//! for histories of a few operations. A recorded run has a hundred thousand operations on a key,
-//! and one order is enough. This is the search of Wing & Gong ("Testing and Verifying Concurrent
-//! Objects", JPDC 1993) as Lowe made it fit for long histories ("Testing for Linearizability",
-//! 2017): depth first, an operation takes effect no sooner than some return asks for it, and no
-//! place is searched twice. A place is the next return, the value, and those of the *open*
-//! operations that have taken effect: a few words, however long the history is.
-//! (`todc-utils` and the ports of `porcupine` keep a bit for every operation at every place, which
-//! is more than a gigabyte here.)
+//! [`Linearizations`](super::linearizable::Linearizations) tracks *every* order, as a model's state
+//! must, so it suits only a few operations. A recorded run has 100,000 operations on a key, and one
+//! order is enough. This is the search of Wing & Gong ("Testing and Verifying Concurrent Objects",
+//! JPDC 1993) with Lowe's improvements ("Testing for Linearizability", 2017): it is depth first,
+//! applies an operation only when a return requires it, and visits no configuration twice. A
+//! configuration is the next return, the value, and the *pending* operations already applied, so
+//! its size does not grow with the history. (`todc-utils` and the ports of `porcupine` keep a bit
+//! per operation in every configuration, which takes over a gigabyte here.)
 //!
-//! What keeps it from trying all orders of concurrent writes:
+//! Two rules avoid trying all orders of concurrent writes:
 //!
-//! - An operation that was told something by which it changed nothing takes effect as soon as that
-//!   is true: if it can do so later, it can do so now.
-//! - A value that was written once, and that an operation saw which has not begun yet, cannot be
-//!   replaced now. Of concurrent writes those go first that make true what the next return tells,
-//!   and of these the one whose value is needed no longer.
+//! - An operation whose reply shows that it changed nothing is applied as soon as the value
+//!   matches, since waiting gains nothing.
+//! - A value that was written once cannot be overwritten before its last reader has begun. Among
+//!   concurrent writes, those that explain the next return are tried first, starting with the one
+//!   whose value is needed for the shortest time.
 //!
-//! An operation whose outcome is unknown stays open for ever: it may take effect at any time since,
-//! or never. If another operation saw what it alone wrote, it had taken effect by then. The others
-//! are of few kinds, since one value that was never seen is as good as another. How many of each
-//! kind have taken effect is a part of a place, too, and would make places many: so it is looked at
-//! as little as possible, see `Counting`.
+//! An operation with an unknown outcome may take effect at any time after it began, or never. If
+//! another operation read a value that only it writes, it had taken effect by then. The rest fall
+//! into a few classes, since values that nobody read are interchangeable. The number applied from
+//! each class is part of a configuration and would multiply their count, so it is tracked only when
+//! necessary: see `Counting`.
 
 mod reading;
 #[cfg(test)]
@@ -38,67 +36,67 @@ use std::rc::Rc;
 /// An operation as its client saw it.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Call {
-    /// What was asked.
+    /// The requested operation.
     pub op: Op,
-    /// When, on a clock that all clients share.
+    /// The time of the invocation, on a clock that all clients share.
     pub began: u64,
     /// When the client was answered; `None` if the outcome is unknown.
     pub ended: Option<u64>,
-    /// What the answer was.
+    /// The information in the reply.
     pub told: Told,
 }
 
-/// What an answer tells.
+/// The information that a reply gives about its operation.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Told {
-    /// The outcome.
+    /// The exact outcome.
     Outcome(Outcome),
-    /// That the operation changed nothing, and not why.
+    /// The operation changed nothing, for an unknown reason.
     Refused,
-    /// What the key held before, and not whether the operation changed it.
+    /// The key's previous value, but not whether the operation changed it.
     Before(Option<Value>),
-    /// That the operation has taken effect, or nothing at all if it has not ended.
+    /// Only that the operation took effect; or no information, if it never returned.
     Nothing,
 }
 
-/// What is said of a history.
+/// The result of a linearizability check.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Verdict {
-    /// Some order explains it.
+    /// Some order of the operations explains all replies.
     Linearizable,
-    /// No order does. The number is that of the first answer that none explains: the call's place
-    /// in the history.
+    /// No order explains all replies. Holds the index of the first call whose reply is
+    /// inexplicable.
     Wrong(usize),
-    /// The search was given up: after ten million places, or because more than [`OPEN`] operations
-    /// were open at once.
+    /// The search gave up: after ten million configurations, or because more than [`OPEN`]
+    /// operations were pending at once.
     GivenUp,
 }
 
-/// How many places are searched.
+/// Maximum number of configurations to search.
 const MOST: usize = 10_000_000;
 
 /// How many operations may be open at once.
 pub const OPEN: usize = u128::BITS as usize;
 
-/// Judges a history of one key, which is absent at first. The order of the calls does not matter.
+/// Checks whether the history of one initially absent key is linearizable. The calls may be in any
+/// order.
 pub fn judge(calls: &[Call]) -> Verdict {
     match explains(calls) {
         Some(true) => return Verdict::Linearizable,
         None => return Verdict::GivenUp,
         Some(false) => {}
     }
-    // The beginning of a linearizable history is linearizable, so there is a first answer with
-    // which it is not.
+    // Every prefix of a linearizable history is linearizable, so bisect for the first wrong reply.
     let answers = (0..calls.len()).filter_map(|place| Some((calls[place].ended?, place)));
     let mut answers: Vec<_> = answers.collect();
     answers.sort_unstable();
     let is_right = |(time, _): &(u64, usize)| explains(&until(calls, *time)) != Some(false);
     let first = answers.partition_point(is_right);
-    // Where the search of a beginning was given up, it is the first that is known to be wrong.
+    // If the search of a prefix gave up, this is only the first reply known to be wrong.
     answers.get(first).map_or(Verdict::GivenUp, |(_, place)| Verdict::Wrong(*place))
 }
 
-/// The history as it was at a time: what had not ended then may have taken effect, or may yet.
+/// Returns the history up to `time`. Calls that had not returned by then get an unknown outcome.
 fn until(calls: &[Call], time: u64) -> Vec<Call> {
     let begun = calls.iter().filter(|call| call.began <= time);
     let at_that_time = |call: &Call| match call.ended {
@@ -108,7 +106,7 @@ fn until(calls: &[Call], time: u64) -> Vec<Call> {
     begun.map(at_that_time).collect()
 }
 
-/// Whether some order explains a history; `None` if that was not found out.
+/// Returns whether some order explains a history, or `None` if the search gave up.
 fn explains(calls: &[Call]) -> Option<bool> {
     let history = History::of(calls)?;
     if history.has_two_values_at_once() {
@@ -125,7 +123,7 @@ fn explains(calls: &[Call]) -> Option<bool> {
 }
 
 impl Call {
-    /// Whether its client knows that it changed nothing.
+    /// Returns whether the client knows that the call changed nothing.
     fn is_still(&self) -> bool {
         match &self.told {
             Told::Refused | Told::Outcome(Outcome::Refused(_)) => true,
@@ -134,7 +132,7 @@ impl Call {
         }
     }
 
-    /// What becomes of a value, if the client would have been told what it was.
+    /// Returns the value after the call, or `None` if its reply is inconsistent with `before`.
     fn apply(&self, before: Option<&Value>) -> Option<Option<Value>> {
         let (after, outcome) = self.op.apply(before);
         let fits = match &self.told {
@@ -147,48 +145,48 @@ impl Call {
     }
 }
 
-/// How unknown operations are counted.
+/// How the search tracks the operations with unknown outcomes that it has applied.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Counting {
-    /// When no more of them take effect than there are, but a place that was searched with more of
-    /// them left is taken for the same. An order that is found is one; there may be others.
+    /// Applies each at most once, but merges configurations that differ only in these counts. An
+    /// order that it finds is valid, but it may miss one.
     Roughly,
-    /// When as many take effect as help. Where no order is found even so, there is none.
+    /// Applies each any number of times. If even this finds no order, there is none.
     Not,
-    /// When both are right.
+    /// Tracks the counts exactly, so both verdicts are reliable.
     Exactly,
 }
 
-/// A value of the key, by its number: 0 if it is absent.
+/// The index of a key's value in the search's table, or 0 if the key is absent.
 type State = u32;
 
-/// How many of each kind of unknown operations have taken effect.
+/// The number of applied operations from each class with unknown outcomes.
 type Used = Rc<[u32]>;
 
-/// Where the search is.
+/// A configuration of the search.
 #[derive(Clone)]
 struct Place {
-    /// The next return.
+    /// The index of the next return to explain.
     next: usize,
-    /// The open operations that have taken effect.
+    /// A bit set of the pending operations already applied.
     done: u128,
     state: State,
     used: Used,
 }
 
-/// A place where some operation has to take effect, and what has not been tried: the best one last.
+/// A choice point, with its untried steps, the most promising last.
 struct Branch {
     place: Place,
     untried: Vec<(Step, State)>,
 }
 
-/// What takes effect.
+/// The operation to apply next.
 #[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
 enum Step {
     Known(usize),
-    /// The next unknown operation of a kind.
+    /// The next operation from this class with unknown outcomes.
     Unknown(usize),
-    /// An unknown compare-and-swap that can do so here alone.
+    /// A compare-and-swap with an unknown outcome, which can succeed only on the current value.
     Swap,
 }
 
@@ -197,9 +195,9 @@ struct Search<'a> {
     counting: Counting,
     values: Vec<Option<Value>>,
     numbers: HashMap<Value, State>,
-    /// Of each state: until when it is needed.
+    /// For each value, the time until which a reader still needs it.
     needed: Vec<u64>,
-    /// The places that were searched, and how many unknown operations had taken effect there.
+    /// The visited configurations, each with its counts of applied unknown operations.
     seen: HashMap<(usize, u128, State), Vec<Used>>,
     places: usize,
 }
@@ -217,7 +215,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Whether an order is found; nothing if the search is given up.
+    /// Returns whether a valid order exists, or `None` if the search gives up.
     fn run(&mut self) -> Option<bool> {
         let used = self.history.unknown.iter().map(|_| 0).collect();
         let mut place = Place { next: 0, done: 0, state: 0, used };
@@ -251,7 +249,7 @@ impl<'a> Search<'a> {
         Some(false)
     }
 
-    /// Goes on until a return asks for an operation that has not taken effect.
+    /// Skips ahead to the next return whose operation has not been applied.
     fn advance(&mut self, place: &mut Place) {
         while let Some(next) = self.history.returns.get(place.next) {
             let value = self.values[place.state as usize].as_ref();
@@ -270,7 +268,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Whether this place was not searched, nor one that left as many unknown operations.
+    /// Marks a configuration as visited, and returns whether it is new. One visited with at least
+    /// as many unknown operations left subsumes it.
     fn is_news(&mut self, place: &Place) -> bool {
         let seen = self.seen.entry((place.next, place.done, place.state)).or_default();
         let is_as_good = |used: &Used| used.iter().zip(&*place.used).all(|(one, it)| one <= it);
@@ -282,7 +281,7 @@ impl<'a> Search<'a> {
         is_news
     }
 
-    /// The unknown operations that may take effect here, and make another value of this one.
+    /// Returns the operations with unknown outcomes that could change the value now.
     fn unknown(&self, place: &Place, value: Option<&Value>) -> Vec<(Step, Option<Value>)> {
         let (history, time) = (self.history, self.history.returns[place.next].time);
         let mut steps = Vec::new();
@@ -304,7 +303,7 @@ impl<'a> Search<'a> {
         steps
     }
 
-    /// What may take effect here.
+    /// Ranks the operations that may be applied next.
     fn branch(&mut self, place: Place) -> Branch {
         let history = self.history;
         let Some(next) = history.returns.get(place.next) else {
@@ -337,10 +336,10 @@ impl<'a> Search<'a> {
         Branch { place, untried }
     }
 
-    /// Whether it can help that an unknown increment makes this number of another. They could count
-    /// for ever. They help where they lead to a number that an open operation found, or away from
-    /// one that it looked for in vain; and for that they need go no further from it than all of
-    /// them together can.
+    /// Returns whether an unknown increment to `sum` can help, which keeps the search from counting
+    /// forever. It helps only on the way to a number that a pending operation found, or away from
+    /// one that it failed to find. So `sum` must be within the total of all unknown increments of
+    /// such a number.
     fn leads_on(&self, place: &Place, sum: i64) -> bool {
         let history = self.history;
         let open = history.returns[place.next].open.iter().map(|of| &history.known[*of]);

@@ -1,21 +1,21 @@
-//! What must hold of members by themselves.
+//! The safety properties of the failure detector.
 //!
-//! SWIM (Das, Gupta & Motivala, DSN '02) is the source, and Lifeguard (Dadgar, Phillips & Currey,
-//! arXiv 1707.00788) of what suspicions do.
+//! The protocol follows SWIM (Das, Gupta & Motivala, DSN '02), with the suspicion mechanism of
+//! Lifeguard (Dadgar, Phillips & Currey, arXiv 1707.00788).
 //!
-//! | property | says | beside it, *sometimes* |
+//! | property | meaning | related reachability check |
 //! |---|---|---|
-//! | incarnations never go back | on no table, saved or not, does a row go back to an older incarnation | a member is known in a later one |
-//! | the dead stay dead | a member never holds another one alive in a life in which it has held it dead or gone, or an older one | a member that died, or left, is held dead; a stale row meets a tombstone |
-//! | a restart is a new life | a member starts in an incarnation in which no other has known it | all know a restarted one |
+//! | incarnations never go back | no row, saved or in memory, returns to an older incarnation | a later incarnation is known |
+//! | the dead stay dead | a member seen as dead or departed is alive again only in a later incarnation | a crashed or departed member is seen as dead; a stale row meets a tombstone |
+//! | a restart is a new life | a member restarts with an unused incarnation | all know of a restart |
 //! | nobody is ahead | no row is of a later incarnation than its member has saved | |
-//! | what is said is refuted | a member that hears worse of itself than it knows is in a later incarnation after that | a suspicion, and a death, is refuted everywhere |
-//! | durable | what a live member believes, suspicions left out, is what it has saved | |
-//! | bounded | every message is as short as it should be | |
+//! | what is said is refuted | a member that learns that it is suspected or dead raises its incarnation | a suspicion, and a death, is refuted everywhere |
+//! | durable | a running member's table matches its store, apart from suspicions | |
+//! | bounded | every message is within its size limit | |
 //! | *can always finish* (where messages are lost for good) | from every state some way leads to one in which all are up and agree | |
 //!
-//! The last one is not liveness, as elsewhere: a way need not be taken. But it is asked of every
-//! state, also those in which all questions have been asked, and all news was told and lost.
+//! The last property is weaker than liveness, since the path need not be taken. But it is checked
+//! in every state, including those in which all probes are used up and all gossip was lost.
 
 use super::world::{MembershipModel, State, own, rows, saved};
 use crate::claim::Claim;
@@ -25,7 +25,7 @@ use stateright::Property;
 use stateright::actor::Envelope;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Every property of members by themselves.
+/// Returns the safety properties of the failure detector.
 pub fn of_members() -> Vec<Property<MembershipModel>> {
     vec![
         incarnations_never_go_back(),
@@ -38,22 +38,22 @@ pub fn of_members() -> Vec<Property<MembershipModel>> {
     ]
 }
 
-/// On no table, saved or not, does a row go back to an older incarnation.
+/// Checks that no row of a member table, saved or in memory, returns to an older incarnation.
 pub fn incarnations_never_go_back() -> Property<MembershipModel> {
     Claim::IncarnationsNeverGoBack.always(|_, state: &State| !state.system.history.went_back)
 }
 
-/// A member that was once held dead or gone in a life is never held alive in it again.
+/// Checks that a member seen as dead or departed is never seen as alive in the same incarnation.
 pub fn dead_stay_dead() -> Property<MembershipModel> {
     Claim::DeadStayDead.always(|_, state: &State| !state.system.history.has_revived)
 }
 
-/// A member starts in an incarnation in which no other member has known it.
+/// Checks that a member restarts with an incarnation that no other member has seen.
 pub fn restart_is_new_life() -> Property<MembershipModel> {
     Claim::RestartIsNewLife.always(|_, state: &State| !state.system.history.has_reused)
 }
 
-/// No row is of a later incarnation than its member has saved.
+/// Checks that no row has a later incarnation than its member has saved.
 pub fn nobody_is_ahead() -> Property<MembershipModel> {
     Claim::NobodyIsAhead.always(|_, state: &State| {
         rows(&state.system).into_iter().all(|(_, member, entry)| {
@@ -63,12 +63,13 @@ pub fn nobody_is_ahead() -> Property<MembershipModel> {
     })
 }
 
-/// A member that hears worse of itself than it knows takes a later incarnation.
+/// Checks that a member raises its incarnation when it learns that it is suspected or declared
+/// dead.
 pub fn said_is_refuted() -> Property<MembershipModel> {
     Claim::SaidIsRefuted.always(|_, state: &State| !state.system.history.was_silent)
 }
 
-/// What a live member believes, suspicions left out, is what it has saved.
+/// Checks that a running member's table matches its saved store, apart from suspicions.
 pub fn durable() -> Property<MembershipModel> {
     Claim::Durable.always(|_, state: &State| {
         let mut whole = state.system.up().filter(|(id, _)| !state.is_mid_step(*id));
@@ -87,7 +88,7 @@ pub fn durable() -> Property<MembershipModel> {
     })
 }
 
-/// Every message is as short as it should be.
+/// Checks that every gossip message is within its size limits.
 pub fn bounded() -> Property<MembershipModel> {
     Claim::Bounded.always(|_, state: &State| {
         state.system.network.iter_deliverable().all(|Envelope { msg, .. }| match msg {

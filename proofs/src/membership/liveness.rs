@@ -1,10 +1,10 @@
-//! What ends among members by themselves, where the world is fair: see
+//! The failure detector's liveness claims and fairness assumptions: see
 //! [`liveness`](crate::checker::liveness).
 //!
-//! *Every suspicion is refuted or decided*: it is open while a live member suspects another one.
-//! *All tables agree*: it is open while two live members hold each other, or themselves,
-//! differently. Periods are numbered, so a member begins so many of them, and suspects no more
-//! after that; tables are compared on and on, with the same words.
+//! *Every suspicion is refuted or decided* is open while a running member suspects another. *All
+//! tables agree* is open while two running members have different rows for either of them. Probe
+//! periods are numbered and therefore bounded, and no new suspicion arises after the last. Table
+//! exchanges repeat identical messages, so they are unbounded.
 
 use super::setup::Setup;
 use super::world::{Lives, MembershipModel, ProofActor, State, agree};
@@ -15,7 +15,7 @@ use crate::claim::Claim;
 use chainring_model::Without;
 
 impl Setup {
-    /// The model in which it is asked whether all ends, and what is asked.
+    /// Builds the liveness model, with its fairness assumptions and claims.
     pub fn fair(&self, mechanisms: Without) -> (MembershipModel, Fair<ProofActor, Lives>) {
         let model = self.model(mechanisms, Pruning::Senders);
         let fair = Fair::new(|_: &State, deed: &DeedOf<ProofActor>| {
@@ -28,7 +28,7 @@ impl Setup {
     }
 }
 
-/// The models in which it is asked whether all ends.
+/// Returns the failure detector's liveness models.
 pub fn models() -> Vec<Entry<Setup>> {
     let entry = |name, about, setup| Entry { steps: Steps::Fair, ..Entry::new(name, about, setup) };
     vec![

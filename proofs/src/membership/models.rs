@@ -1,15 +1,15 @@
-//! The models of members by themselves, by name.
+//! The named models of the failure detector.
 
 use super::{Reached, Setup};
 use crate::checker::entry::{Entry, Steps};
 
-/// Every model of members by themselves.
+/// Returns the failure detector's safety models.
 pub fn all() -> Vec<Entry<Setup>> {
     let families = [sure(), lossy(), three()];
     families.into_iter().flatten().collect()
 }
 
-/// What is sent may arrive at any time.
+/// Returns the models whose network only delays and duplicates messages.
 fn sure() -> Vec<Entry<Setup>> {
     vec![
         Entry::new(
@@ -61,7 +61,7 @@ fn sure() -> Vec<Entry<Setup>> {
     ]
 }
 
-/// What is sent may be lost for good: tables converge all the same.
+/// Returns the models in which tables must converge despite message loss.
 fn lossy() -> Vec<Entry<Setup>> {
     vec![
         Entry {
@@ -99,7 +99,7 @@ fn lossy() -> Vec<Entry<Setup>> {
     ]
 }
 
-/// Three members.
+/// Returns the model with three members and a crash.
 fn three() -> Vec<Entry<Setup>> {
     vec![Entry::new(
         "members-three",

@@ -1,5 +1,4 @@
-//! What members by themselves must be able to reach, so that no property holds because nothing
-//! happened.
+//! Reachability checks, which show that the invariants do not hold vacuously.
 
 use super::world::{MembershipModel, State, agree};
 use crate::checker::intern::Interned;
@@ -9,27 +8,26 @@ use chainring_model::membership::{MemberState, Msg, Say, Status};
 use stateright::Property;
 use stateright::actor::Envelope;
 
-/// Something that must be reachable, so that what is claimed is claimed of something.
+/// A situation that some run of a model must reach.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Reached {
-    /// A member that is alive is suspect to another one.
+    /// A running member is suspected by another.
     WronglySuspected,
-    /// A member that is alive is dead to another one.
+    /// A running member is declared dead by another.
     WronglyDead,
-    /// Two that are alive hold each other dead.
+    /// Two running members have declared each other dead.
     DeadToEachOther,
-    /// All know each other in the newest life, which is not that of the start, and none
-    /// suspects another.
+    /// All tables agree after a member has raised its incarnation to refute a suspicion.
     Refuted,
-    /// A member that is down is dead to another one.
+    /// A crashed member is declared dead by another.
     Found,
-    /// A row that says that a member lives is on its way to one that knows better.
+    /// A stale "alive" row is in flight to a member that has a tombstone for it.
     StaleUnderWay,
-    /// All know a member that has restarted.
+    /// All tables agree after a member has restarted.
     Restarted,
     /// All know that a member has left.
     Left,
-    /// All know the newcomer, and it all of them.
+    /// All members know the new member, and it knows them all.
     Joined,
     /// An answer comes back through another member.
     Relayed,
@@ -38,7 +36,7 @@ pub enum Reached {
 }
 
 impl Reached {
-    /// What it is called, wherever it is named.
+    /// Returns the property's name in output and documentation.
     pub fn name(self) -> &'static str {
         match self {
             Reached::WronglySuspected => "a live member is suspected",
@@ -55,7 +53,7 @@ impl Reached {
         }
     }
 
-    /// This, as a property.
+    /// Builds the `sometimes` property for this situation.
     pub fn property(self) -> Property<MembershipModel> {
         let holds: fn(&MembershipModel, &State) -> bool = match self {
             Reached::WronglySuspected => wrongly_suspected,
@@ -74,17 +72,14 @@ impl Reached {
     }
 }
 
-/// [`Reached::WronglySuspected`].
 fn wrongly_suspected(_: &MembershipModel, state: &State) -> bool {
     is_held(state, |status| matches!(status, Status::Suspect { .. }), true)
 }
 
-/// [`Reached::WronglyDead`].
 fn wrongly_dead(_: &MembershipModel, state: &State) -> bool {
     is_held(state, |status| status == Status::Dead, true)
 }
 
-/// [`Reached::DeadToEachOther`].
 fn dead_to_each_other(_: &MembershipModel, state: &State) -> bool {
     let holds = |one: &MemberState<_>, other| {
         one.table.get(other).is_some_and(|it| it.status == Status::Dead)
@@ -94,7 +89,6 @@ fn dead_to_each_other(_: &MembershipModel, state: &State) -> bool {
     })
 }
 
-/// [`Reached::Refuted`].
 fn refuted(_: &MembershipModel, state: &State) -> bool {
     agree(state)
         && state.system.up().any(|(id, member)| {
@@ -103,12 +97,10 @@ fn refuted(_: &MembershipModel, state: &State) -> bool {
         })
 }
 
-/// [`Reached::Found`].
 fn found(_: &MembershipModel, state: &State) -> bool {
     is_held(state, |status| status == Status::Dead, false)
 }
 
-/// [`Reached::StaleUnderWay`].
 fn stale_under_way(_: &MembershipModel, state: &State) -> bool {
     state.system.network.iter_deliverable().any(|Envelope { dst, msg, .. }| {
         let (Msg::Gossip(Gossip { say, news }), Some(member)) =
@@ -128,12 +120,10 @@ fn stale_under_way(_: &MembershipModel, state: &State) -> bool {
     })
 }
 
-/// [`Reached::Restarted`].
 fn restarted(_: &MembershipModel, state: &State) -> bool {
     state.crashes > 0 && agree(state) && state.system.up().any(|(_, member)| member.start > 1)
 }
 
-/// [`Reached::Left`].
 fn left(_: &MembershipModel, state: &State) -> bool {
     let left = |id, member: &MemberState<_>| {
         member.table.get(id).is_some_and(|own| own.status == Status::Left)
@@ -141,13 +131,11 @@ fn left(_: &MembershipModel, state: &State) -> bool {
     agree(state) && state.system.up().any(|(id, member)| left(id, member))
 }
 
-/// [`Reached::Joined`].
 fn joined(_: &MembershipModel, state: &State) -> bool {
     let count = state.system.actor_states.len();
     agree(state) && state.system.up().all(|(_, member)| member.table.len() == count)
 }
 
-/// [`Reached::Relayed`].
 fn relayed(_: &MembershipModel, state: &State) -> bool {
     state.system.network.iter_deliverable().any(|Envelope { src, dst, msg }| {
         let Msg::Gossip(Gossip { say: Say::Ack(Ack { origin, target, .. }), .. }) = msg else {
@@ -157,13 +145,13 @@ fn relayed(_: &MembershipModel, state: &State) -> bool {
     })
 }
 
-/// [`Reached::Confirmed`].
 fn confirmed(_: &MembershipModel, state: &State) -> bool {
     let mut suspicions = state.system.up().flat_map(|(_, member)| member.suspicions.values());
     suspicions.any(|suspicion| suspicion.by.len() > 1)
 }
 
-/// Whether a member holds another one, which is up or not, so.
+/// Returns whether some member assigns a matching `status` to another that is running (`is_up`) or
+/// crashed.
 fn is_held(state: &State, status: fn(Status) -> bool, is_up: bool) -> bool {
     state.system.up().any(|(id, member)| {
         member.table.iter().any(|(other, entry)| {

@@ -1,4 +1,4 @@
-//! Members by themselves, as values: do the dead stay dead, and do tables converge?
+//! The configuration of a model of the failure detector.
 
 use super::invariants::of_members;
 use super::reached::Reached;
@@ -11,34 +11,33 @@ use stateright::actor::{ActorModelAction, Envelope, Id};
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
-/// A system to check.
+/// The configuration of a model of the failure detector.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    /// Of each member, how many periods it begins in a life, at the most.
+    /// Each member's maximum number of probe periods per start.
     pub periods: Vec<u64>,
-    /// Which members compare tables, as often as they like.
+    /// The members that start table exchanges, any number of times.
     pub comparing: Vec<usize>,
-    /// Whether questions are asked again, and others help.
+    /// The number of times that a probe is retried with the help of other members.
     pub tries: u32,
-    /// How many crashes, each with a recovery, in all.
+    /// The total number of crashes, each followed by a recovery.
     pub crashes: u8,
     /// Which actors may crash.
     pub mortal: Vec<usize>,
-    /// Which members are cut off, so that nothing reaches them.
+    /// The member that receives no messages, if any.
     pub cut_off: Option<usize>,
-    /// Which members may leave.
+    /// The member that may leave, if any.
     pub leaver: Option<usize>,
-    /// Whether no other has heard of the last member at the start, and it has heard of the first
-    /// one only.
+    /// Whether the last member is new: no other knows it, and it knows only the first.
     pub newcomer: bool,
-    /// Whether messages are lost for good.
+    /// Whether the network may drop messages permanently.
     pub lossy: bool,
-    /// What must be reachable.
+    /// The situations that some run must reach.
     pub reached: Vec<Reached>,
 }
 
 impl Setup {
-    /// Members that only answer, by default.
+    /// Creates one member per entry, with that many probe periods and no faults.
     pub fn new(periods: impl IntoIterator<Item = u64>) -> Self {
         Setup {
             periods: periods.into_iter().collect(),
@@ -54,35 +53,34 @@ impl Setup {
         }
     }
 
-    /// With these members comparing tables.
+    /// Sets the members that start table exchanges.
     pub fn comparing(mut self, members: impl IntoIterator<Item = usize>) -> Self {
         self.comparing = members.into_iter().collect();
         self
     }
 
-    /// With so many crashes, of these members.
+    /// Sets the number of crashes and the members that may crash.
     pub fn crashes(mut self, crashes: u8, mortal: impl IntoIterator<Item = usize>) -> Self {
         (self.crashes, self.mortal) = (crashes, mortal.into_iter().collect());
         self
     }
 
-    /// With this to be reached.
+    /// Sets the situations that some run must reach.
     pub fn reached(mut self, reached: impl IntoIterator<Item = Reached>) -> Self {
         self.reached = reached.into_iter().collect();
         self
     }
 
-    /// Members by number.
     fn ids(&self) -> impl Iterator<Item = Id> {
         (0..self.periods.len()).map(Id::from)
     }
 
-    /// The node that a member speaks for.
+    /// Returns the id of the storage node that a member represents.
     fn node(member: Id) -> Id {
         Id::from(10 + usize::from(member))
     }
 
-    /// Which members a member has heard of at the start.
+    /// Returns the members that `of` knows at the start.
     fn seeds(&self, of: Id) -> BTreeMap<Id, Id> {
         let last = Id::from(self.periods.len() - 1);
         let knows = |other: &Id| match self.newcomer {
@@ -93,13 +91,13 @@ impl Setup {
         self.ids().filter(knows).map(|other| (other, Self::node(other))).collect()
     }
 
-    /// Short suspicions, news that is told once.
+    /// Returns settings with minimal suspicion time and no repeated gossip.
     fn timeouts(&self) -> Timeouts {
         let (tries, relays) = (self.tries, 1);
         Timeouts { tries, relays, suspicion: 0..0, retell: 0, ..Timeouts::default() }
     }
 
-    /// The model that checks this.
+    /// Builds the model for this configuration, with its properties.
     pub fn model(&self, mechanisms: Without, pruning: Pruning) -> MembershipModel {
         let mortal: Vec<_> = self.mortal.iter().copied().map(Id::from).collect();
         let mut model =

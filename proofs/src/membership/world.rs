@@ -1,4 +1,4 @@
-//! What properties of members by themselves look at.
+//! Types, accessors and history for the failure detector's properties.
 
 use crate::checker::intern::Interned;
 use crate::checker::model::Checked;
@@ -11,31 +11,31 @@ use chainring_model::store::{MapStore, Store};
 use stateright::actor::{ActorModelAction, Id};
 use std::collections::BTreeMap;
 
-/// A member's store in proofs.
+/// A member's in-memory store.
 pub type ProofStore = MapStore<Key, Row>;
 
-/// A member as it is checked.
+/// A failure detector with an in-memory store and switches for mutants.
 pub type ProofActor = Member<ProofStore, Without>;
 
-/// A model of members by themselves.
+/// A model with only failure detectors.
 pub type MembershipModel = Checked<ProofActor, Lives>;
 
-/// A state of it.
+/// A state of a [`MembershipModel`].
 pub type State = CheckedState<ProofActor, Lives>;
 
-/// What happened to rows, as far as it can still matter.
+/// The history of the member tables, as far as the invariants need it.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Lives {
-    /// In which life a member, to another one, has died or left; the newest, until it is known in a
-    /// later one.
+    /// For each observer and member, the newest incarnation seen as dead or departed, until a later
+    /// one is seen alive.
     pub buried: BTreeMap<(Id, Id), u64>,
-    /// Whether one was held alive again in that life.
+    /// Whether a member was seen alive again in an incarnation in which it had died.
     pub has_revived: bool,
-    /// Whether a row went back.
+    /// Whether a row returned to an older incarnation.
     pub went_back: bool,
-    /// Whether a member started in a life in which it was known.
+    /// Whether a member restarted with an incarnation that was already in use.
     pub has_reused: bool,
-    /// Whether a member let something pass that was said of it.
+    /// Whether a member failed to refute a rumour about itself.
     pub was_silent: bool,
 }
 
@@ -46,13 +46,13 @@ impl Recorder<Msg> for Lives {
 }
 
 impl Lives {
-    /// What becomes of this when a member's rows change.
+    /// Records a change of an observer's table.
     fn see(&mut self, observer: Id, before: &[(Id, Entry)], after: &[(Id, Entry)]) {
         let after: BTreeMap<_, _> = after.iter().copied().collect();
         self.went_back |= before.iter().any(|(member, before)| {
             after.get(member).is_some_and(|after| after.incarnation < before.incarnation)
         });
-        // A member that is dropped from a table has died as far as that table goes.
+        // Removal from a table counts as a death for that observer.
         for (member, before) in before.iter().filter(|(member, _)| !after.contains_key(member)) {
             let buried = self.buried.entry((observer, *member)).or_default();
             *buried = before.incarnation.max(*buried);
@@ -71,7 +71,7 @@ impl Lives {
     }
 }
 
-/// The rows that a member has saved of others.
+/// Returns a member's saved rows about other members.
 pub fn saved(store: &ProofStore) -> impl Iterator<Item = (Id, Entry)> {
     store.iter().filter_map(|(key, row)| match (key, row) {
         (Key::Member(member), Row::Member(entry)) => Some((*member, *entry)),
@@ -79,7 +79,7 @@ pub fn saved(store: &ProofStore) -> impl Iterator<Item = (Id, Entry)> {
     })
 }
 
-/// The newest incarnation that a member has saved of itself.
+/// Returns a member's own saved incarnation.
 pub fn own(store: &ProofStore) -> u64 {
     match store.get(&Key::Own) {
         Some(Row::Own { incarnation }) => incarnation,
@@ -87,7 +87,7 @@ pub fn own(store: &ProofStore) -> u64 {
     }
 }
 
-/// Every row of one member about another one, saved or not: of which member, and what.
+/// Returns every row about another member, saved or in memory, as observer, subject and entry.
 pub fn rows(system: &System<ProofActor, Lives>) -> Vec<(Id, Id, Entry)> {
     let stores = system
         .actor_storages
@@ -103,7 +103,7 @@ pub fn rows(system: &System<ProofActor, Lives>) -> Vec<(Id, Id, Entry)> {
     stored.chain(believed).filter(|(id, member, _)| id != member).collect()
 }
 
-/// Whether all are up, and each knows each as that one knows itself.
+/// Returns whether all members are up and every table agrees with each member's own row.
 pub fn agree(state: &State) -> bool {
     let members: Vec<_> = state.system.up().collect();
     members.len() == state.system.actor_states.len()
@@ -112,7 +112,7 @@ pub fn agree(state: &State) -> bool {
         })
 }
 
-/// What a step does to rows.
+/// Records a step's table changes in the history.
 pub fn witness(
     before: &System<ProofActor, Lives>,
     action: Option<&ActorModelAction<Interned<Msg>, Timer, ()>>,
@@ -129,7 +129,7 @@ pub fn witness(
             lives.see(id, &rows(before), &rows(after));
             lives.went_back |= own(&before) > own(&after);
         }
-        // A table that is lost in a crash is looked at again when it is back.
+        // A table lost in a crash is checked again after the recovery.
         if before.actor_states[index] != after.actor_states[index] && !after.crashed[index] {
             let rows = |state: Interned<Option<MemberState<ProofStore>>>| -> Vec<_> {
                 let state = Interned::get(state).iter();

@@ -13,15 +13,15 @@ use std::collections::HashMap;
 /// An operation, by the indices of its events.
 pub(super) struct Span {
     pub call: Call,
-    /// Where its gateway hears the call.
+    /// The event in which the gateway receives the call.
     pub called: Option<usize>,
     pub began: Option<usize>,
     pub ended: Option<(usize, String)>,
-    /// Whether its client has an answer, perhaps from before it began.
+    /// Whether the client has a reply, which may precede the operation's begin.
     is_answered: bool,
 }
 
-/// The operations of a run. `stages` are sorted by the indices of their events.
+/// Collects the operations of a run. `stages` are sorted by the indices of their events.
 pub(super) fn spans(events: &mut [Event], stages: &[(usize, Stage)]) -> Vec<Span> {
     let mut all = Spans::default();
     let mut stages = stages.iter().peekable();
@@ -47,7 +47,7 @@ pub(super) fn spans(events: &mut [Event], stages: &[(usize, Stage)]) -> Vec<Span
 #[derive(Default)]
 struct Spans {
     spans: Vec<Span>,
-    /// Where the newest span of each operation is.
+    /// The index of each operation's newest span.
     places: HashMap<OpId, usize>,
 }
 
@@ -85,7 +85,7 @@ impl Spans {
                     span.began.get_or_insert(index);
                     span.ended = Some((index, outcome.clone()));
                 } else {
-                    // It may still begin, and then its bar has no end.
+                    // An abandoned operation may still begin later, and then its bar has no end.
                     event.mark(vec![format!("{outcome}: {}", span.call.what)]);
                 }
             }
@@ -120,8 +120,8 @@ pub(super) fn delay_calls(
     }
 }
 
-/// The stages of a simulated run of a chain or a ring. Its events keep messages as text only, so
-/// the first message of an operation is the first that names it, at another actor than its gateway.
+/// Finds where operations begin in a simulated chain or ring. Events keep messages only as text, so
+/// this looks for the first message from the gateway that contains the operation's id.
 pub(super) fn of_simulation(events: &[Event]) -> Vec<(usize, Stage)> {
     let mut waiting: Vec<(OpId, String)> = Vec::new();
     let mut stages = Vec::new();

@@ -1,4 +1,4 @@
-//! What pictures show of each kind of actor, beside what it hears.
+//! The names, labels and annotations of each kind of actor in diagrams.
 
 use crate::history::batches;
 use chainring_model::chain::encoding::{self, Message};
@@ -15,28 +15,28 @@ use chainring_model::ring::{self, RingActor, RingState};
 use chainring_model::store::Store;
 use stateright::actor::{Actor, Envelope, Id};
 
-/// An actor of which a picture can show more than what it hears.
+/// Describes an actor and its messages for sequence diagrams.
 pub trait Depict: Actor {
-    /// By which letter actors of this kind are called, before a number. Pictures explain the small
-    /// letters of Chainring's actors; so take a capital for another one.
+    /// Returns the letter that starts this kind of actor's name. Lowercase letters are captioned as
+    /// Chainring's roles, so use a capital for your own actors.
     fn letter(&self) -> char;
 
-    /// What there is to be seen of a change of its state. Actors are called by their ids.
+    /// Returns annotations for a state change. Printed ids are replaced by actor names later.
     fn marks(_before: &Self::State, _after: &Self::State) -> Vec<String> {
         Vec::new()
     }
 
-    /// Whether an operation of a client begins with a message, or ends, and what that says.
+    /// Returns the client operation that a message invokes or completes, if any.
     fn operation(_msg: &Self::Msg) -> Option<Said> {
         None
     }
 
-    /// What a message says, in a few words, where the usual ones do not do.
+    /// Returns a short label for a message, or `None` to abbreviate its `Debug` output.
     fn label(_msg: &Self::Msg) -> Option<String> {
         None
     }
 
-    /// Whether it stands for a client, and does nothing but call.
+    /// Returns whether the actor is a client that only issues operations.
     fn is_client(&self) -> bool {
         false
     }
@@ -59,60 +59,61 @@ pub trait Depict: Actor {
         Route::ToPeer
     }
 
-    /// What the arrival of a message does to operations, where they do not begin with their calls.
+    /// Returns how a delivery advances client operations, for those that begin later than their
+    /// call.
     #[doc(hidden)]
     fn stages_of_message(_envelope: Envelope<&Self::Msg>) -> Vec<Stage> {
         Vec::new()
     }
 
-    /// What a change of its state does to operations.
+    /// Returns how a state change advances client operations.
     #[doc(hidden)]
     fn stages_of_change(&self, _: Id, _before: &Self::State, _after: &Self::State) -> Vec<Stage> {
         Vec::new()
     }
 }
 
-/// What a message says of an operation.
+/// The invocation or completion of a client operation.
 pub enum Said {
-    /// It begins, and this is to be done to a key.
+    /// An operation on a key is invoked.
     Begins(OpId, Key, Op),
-    /// It ends, with this outcome.
+    /// An operation returns with this outcome.
     Ends(OpId, String),
 }
 
-/// What an event does to an operation, beyond what [`Said`] tells.
+/// A step in an operation's progress that [`Depict::operation`] cannot express.
 #[derive(Clone, Debug)]
 pub enum Stage {
-    /// When an operation that has just been called does not begin yet.
+    /// The operation was just called, but has not begun.
     Waits(OpId),
-    /// When a client calls an operation without a message to a gateway. It does not begin yet.
+    /// A client calls an operation without a gateway. It has not begun.
     Called(Call),
-    /// When an operation begins, if it has not.
+    /// The operation begins, unless it already has.
     Begins(OpId),
-    /// When an operation ends with this outcome, if it has not.
+    /// The operation ends with this outcome, unless it already has.
     Ends(OpId, String),
 }
 
-/// What a client asks for.
+/// A client's request.
 #[derive(Clone, Debug)]
 pub struct Call {
     pub id: OpId,
     pub client: Id,
     pub key: Key,
     pub op: Op,
-    /// The operation in words.
+    /// The operation's description.
     pub what: String,
 }
 
 impl Call {
-    /// A listing, which reads every key.
+    /// Creates the call for a listing, which reads every key.
     fn listing(client: Id, ticket: u64) -> Self {
         let id = OpId { gateway: client, incarnation: 0, lane: (ticket >> 32) as u32, seq: ticket };
         Call { id, client, key: "*".into(), op: Op::Get, what: "list keys".to_string() }
     }
 }
 
-/// An operation in words.
+/// Describes an operation for a diagram.
 pub(crate) fn spelled(key: &Key, op: &Op) -> String {
     if let Some(batch) = batches::spell(op) {
         return batch;
@@ -131,7 +132,7 @@ pub(crate) fn spelled(key: &Key, op: &Op) -> String {
     }
 }
 
-/// An outcome in words.
+/// Describes an outcome for a diagram.
 pub(crate) fn told(outcome: &Outcome) -> String {
     if let Some(replies) = batches::spell_replies(outcome) {
         return replies;
@@ -145,20 +146,21 @@ pub(crate) fn told(outcome: &Outcome) -> String {
     }
 }
 
-/// Whether an outcome, in words, is the result of the operation. Otherwise its client gave up.
+/// Returns whether an outcome's text is a result of executing the operation, rather than of giving
+/// up.
 pub(super) fn is_definite(outcome: &str) -> bool {
     let refusals = [Refusal::Unavailable, Refusal::TooLarge].map(Outcome::Refused);
     refusals.iter().chain([&Outcome::Unknown]).all(|other| told(other) != outcome)
 }
 
-/// A listing begins when the first replica hears of it.
+/// Returns the stages for a listing, which begins when the first replica receives it.
 fn listing_begins(client: Id, ticket: u64) -> Vec<Stage> {
     let call = Call::listing(client, ticket);
     let begins = Stage::Begins(call.id);
     vec![Stage::Called(call), begins]
 }
 
-/// A listing ends with these keys, or with their number alone.
+/// Returns the stage that ends a listing with these keys, or only with their count.
 fn listing_ends(client: Id, ticket: u64, keys: &[String], total: u64) -> Vec<Stage> {
     let outcome = match (keys, total) {
         ([], 0) => "no keys".to_string(),
@@ -175,7 +177,7 @@ impl Said {
     }
 }
 
-/// A mark, where something is another one than before.
+/// Returns an annotation if a value has changed.
 fn changed<T: PartialEq>(before: Option<T>, after: T, mark: impl Fn(&T) -> String) -> Vec<String> {
     if before.as_ref() == Some(&after) { Vec::new() } else { vec![mark(&after)] }
 }
@@ -191,7 +193,7 @@ fn of_coordinator<V: coordinator::View, R, S>(
     decided.into_iter().chain(suspects.map(|id| format!("suspects {id:?}"))).collect()
 }
 
-/// A view of a chain, from head to tail.
+/// Formats a chain's view, from head to tail.
 fn chain_view(view: &chain::View) -> String {
     let learner = view.learner.map(|(id, _)| format!(", {id:?} learns"));
     format!("view {}: {}{}", view.epoch, ids(&view.chain), learner.unwrap_or_default())
@@ -331,7 +333,7 @@ where
     }
 }
 
-/// Which rings serve: one, or two while keys move.
+/// Formats a ring's view: one ring, or two while keys move.
 fn ring_view(view: &ring::View) -> String {
     let of = |ring: &ring::Ring| ids(&ring.members());
     match view.old == view.new {
@@ -440,7 +442,7 @@ where
         listing_begins(src, scan.ticket)
     }
 
-    /// A client merges the pages of a listing. A key on which they disagree gets a question mark.
+    /// Ends a listing once the client has merged its pages. A disputed key gets a question mark.
     fn stages_of_change(&self, id: Id, _: &RingState<S>, after: &RingState<S>) -> Vec<Stage> {
         let RingState::Script(after) = after else { return Vec::new() };
         let Some((ticket, found)) = &after.found else { return Vec::new() };

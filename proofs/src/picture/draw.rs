@@ -5,28 +5,28 @@ use super::{EARLIER, Ending, Kind, Operation, Picture, Row};
 use svg::Document;
 use svg::node::element::{Circle, Group, Line, Rectangle, Style, Text, Title};
 
-/// How far it is from row to row.
+/// The vertical distance between rows, in pixels.
 const ROW: f64 = 29.0;
 
-/// How high a line of text below the run is.
+/// The line height of the text below the diagram.
 const LINE: f64 = 17.0;
 
-/// How high the names of actors are.
+/// The height of the header above the first row.
 const HEAD: f64 = 34.0;
 
-/// How high the names stand: the actors' lines begin behind them.
+/// The height of the actors' names, below which their lifelines start.
 const NAMES: f64 = 28.0;
 
-/// How wide the column of times is, where there are any.
+/// The width of the column of timestamps.
 const TIMES: f64 = 70.0;
 
-/// How wide the column of the steps' numbers is, where there are no times.
+/// The width of the column of step numbers, used if there are no timestamps.
 const NUMBERS: f64 = 30.0;
 
-/// How wide a column is, at least and at most.
+/// The minimum and maximum width of an actor's column.
 const COLUMN: std::ops::Range<f64> = 115.0..230.0;
 
-/// How much room there is behind the last column, whose texts have no other column to go on into.
+/// The right margin, into which the last column's labels may extend.
 const EDGE: f64 = 24.0;
 
 /// How wide a bar is, with the gap to the next one of the same client.
@@ -35,7 +35,7 @@ const BAR: f64 = 12.0;
 /// How many bars of one client stand side by side. Further ones are drawn over these.
 const ABREAST: usize = 4;
 
-/// How wide a picture is that has a page of its own, if its actors have room.
+/// The width of a full-page diagram, unless its actors need more.
 pub const WIDTH: f64 = 1360.0;
 
 const STYLE: &str = "
@@ -54,7 +54,7 @@ svg.run { font: 12px system-ui, sans-serif; background: #fff }
 .run .crash { fill: #c2410c; font-weight: 600 } .run .fell { fill: #b91c1c; font-weight: 700 }
 ";
 
-/// Where things are.
+/// The horizontal layout of a diagram.
 struct Place {
     left: f64,
     column: f64,
@@ -63,7 +63,7 @@ struct Place {
 }
 
 impl Place {
-    /// In a drawing of about this width.
+    /// Computes the layout for approximately this total width.
     fn of(picture: &Picture, width: f64) -> Self {
         let has_times = picture.rows.iter().any(|row| row.at.is_some());
         let left = if has_times { TIMES } else { NUMBERS };
@@ -82,7 +82,7 @@ impl Place {
 }
 
 impl Picture {
-    /// This picture, as one drawing that needs nothing else, of about this width in pixels.
+    /// Renders a self-contained SVG of approximately this width in pixels.
     pub fn to_svg(&self, width: f64) -> String {
         let place = Place::of(self, width);
         let (width, bottom) = (place.right + EDGE, Place::y(self.rows.len()));
@@ -109,7 +109,7 @@ impl Picture {
             .add(svg::node::element::Definitions::new().add(head))
             .add(self.lives(&place, bottom))
             .add(self.bars(&place, bottom));
-        // All arrows first: so what is written stands before those that cross it.
+        // Draw the arrows first, so that labels cover them.
         let rows = || self.rows.iter().enumerate();
         drawn = rows().fold(drawn, |drawn, (number, row)| drawn.add(arrow(&place, number, row)));
         let mut steps = 0;
@@ -139,7 +139,7 @@ impl Picture {
         drawn.to_string()
     }
 
-    /// The class of what is said below the run, and its lines within this width.
+    /// Returns the CSS class of the conclusion, and its text wrapped to `width`.
     fn ending_lines(&self, width: f64) -> (&'static str, Vec<String>) {
         let (class, text) = match &self.ending {
             None => return ("", Vec::new()),
@@ -159,8 +159,8 @@ impl Picture {
         (class, lines)
     }
 
-    /// The names of the actors alone, as they stand in a drawing of this width, whose style they
-    /// take: a page keeps them in sight where the drawing is higher than a screen.
+    /// Renders only the actors' names, aligned with a diagram of this width and using its style
+    /// sheet. A page shows this as a sticky header.
     pub fn names_to_svg(&self, width: f64) -> String {
         let place = Place::of(self, width);
         let width = place.right + EDGE;
@@ -177,7 +177,7 @@ impl Picture {
         drawn.to_string()
     }
 
-    /// The names of the actors, and a line for each, broken where it is down.
+    /// Draws each actor's name and lifeline, which is dashed while the actor is down.
     fn lives(&self, place: &Place, bottom: f64) -> Group {
         let mut drawn = Group::new();
         for (actor, name) in self.actors.iter().enumerate() {
@@ -199,10 +199,10 @@ impl Picture {
         drawn
     }
 
-    /// The operations of clients.
+    /// Draws the clients' operations as bars.
     fn bars(&self, place: &Place, bottom: f64) -> Group {
         let last = |it: &Operation| it.ended.as_ref().map_or(usize::MAX, |(row, _)| *row);
-        // Each takes the first place beside its client's line that is free.
+        // Each bar takes the first free slot beside its client's lifeline.
         let mut placed: Vec<(&Operation, usize)> = Vec::new();
         for operation in &self.operations {
             let is_taken = |slot: &usize| {
@@ -214,7 +214,7 @@ impl Picture {
         }
         let mut drawn = Group::new();
         for (operation, slot) in &placed {
-            // A text stands to the right of all bars in its row.
+            // A label goes to the right of all bars in its row.
             let beside = |row: usize| {
                 let there = placed.iter().filter(|(it, _)| {
                     it.client == operation.client && (it.from..=last(it)).contains(&row)
@@ -243,7 +243,7 @@ impl Picture {
                 .set("class", "operation")
                 .add(Title::new(whole))
                 .add(bar.set("height", (until - top).max(16.0)));
-            // Where the client itself takes the step, the row's label stands in the first line.
+            // If the row is the client's own step, its label already occupies the first line.
             let first = self.rows.get(operation.from);
             let is_taken =
                 first.is_some_and(|it| it.actor == operation.client && !it.label.is_empty());
@@ -253,7 +253,7 @@ impl Picture {
                 Some((row, _)) if is_taken && *row == operation.from => {
                     what += &format!(" → {outcome}")
                 }
-                // Below what its gateway hears in that row, which may reach as far as this.
+                // Put the outcome below the gateway's label, which may extend this far.
                 Some((row, _)) => answer = Some((*row, (Place::y(*row) + 11.0).max(y + 14.0))),
                 None => {}
             }
@@ -267,7 +267,7 @@ impl Picture {
     }
 }
 
-/// What an actor is called, and what it is, above its line.
+/// Draws an actor's name and role above its lifeline.
 fn named(place: &Place, actor: usize, name: &str) -> [Text; 2] {
     let text = |class: &str, text: &str, y: i32| {
         Text::new(text).set("class", class).set("x", place.x(actor) - 4.0).set("y", y)
@@ -275,7 +275,7 @@ fn named(place: &Place, actor: usize, name: &str) -> [Text; 2] {
     [text("name", name, 12), text("time", kind(name), 25)]
 }
 
-/// What an actor of Chainring is, by its name.
+/// Returns the role of a Chainring actor, given its name.
 pub(crate) fn kind(name: &str) -> &'static str {
     if name == EARLIER {
         return "before this run";
@@ -296,7 +296,7 @@ pub(crate) fn kind(name: &str) -> &'static str {
     }
 }
 
-/// A text that fits into a column.
+/// Truncates a text to the width of a column.
 fn fitted(text: &str, place: &Place) -> String {
     let most = (place.column / 6.6) as usize;
     match text.char_indices().nth(most) {
@@ -310,7 +310,7 @@ fn line(class: &str, from: (f64, f64), to: (f64, f64)) -> Line {
     line.set("x2", to.0).set("y2", to.1)
 }
 
-/// The message that is heard in a row.
+/// Draws the arrow for a row's message.
 fn arrow(place: &Place, number: usize, row: &Row) -> Group {
     let (Kind::Heard { from, sent } | Kind::Lost { from, sent }) = row.kind else {
         return Group::new();
@@ -320,13 +320,13 @@ fn arrow(place: &Place, number: usize, row: &Row) -> Group {
     }
     let class = if matches!(row.kind, Kind::Lost { .. }) { "arrow lost" } else { "arrow" };
     let (y, to) = (Place::y(number), place.x(row.actor));
-    // What was sent before the picture begins comes from a little above.
+    // A message sent before the first shown row starts slightly above its arrival.
     let start = sent.map_or(y - ROW * 0.4, Place::y);
     let beside = if place.x(from) > to { 5.0 } else { -5.0 };
     Group::new().add(line(class, (place.x(from), start), (to + beside, y)))
 }
 
-/// What is written in a row: on the side of the actor's line that the message does not come from.
+/// Draws a row's label and annotations, on the side of the lifeline opposite the arrow.
 fn said(place: &Place, number: usize, row: &Row) -> Group {
     let (x, y) = (place.x(row.actor), Place::y(number));
     let is_left = match row.kind {

@@ -1,4 +1,4 @@
-//! What actors did in a run, and why.
+//! The events of a run, from which diagrams are built.
 
 use super::depict::{Depict, Said};
 use super::label;
@@ -9,82 +9,82 @@ use std::collections::hash_map::DefaultHasher;
 use std::hash::{BuildHasher, BuildHasherDefault, Hash};
 use std::time::Duration;
 
-/// Something that an actor did.
+/// One event at an actor, with its cause and effects.
 #[derive(Clone, Debug)]
 pub struct Event {
-    /// When, where there is a clock.
+    /// The time of the event, if the run has a clock.
     pub at: Option<Duration>,
-    /// Which actor.
+    /// The actor's id.
     pub id: Id,
-    /// Why.
+    /// The trigger of an event.
     pub cause: Cause,
-    /// What has changed about it.
+    /// Annotations that describe the changes to the actor's state.
     pub marks: Vec<String>,
-    /// What it said.
+    /// The messages that the actor sent.
     pub sends: Vec<Sent>,
-    /// Whether it belongs into a picture even if nothing that does comes of it.
+    /// Whether to show the event even if no shown event depends on it.
     pub is_shown: bool,
-    /// Whether it is a step of its own, rather than part of the one before.
+    /// Whether the event is a separate step, rather than part of the previous one.
     pub is_step: bool,
-    /// Whether it happens again and again, for ever.
+    /// Whether the event is in the repeating cycle of a liveness counterexample.
     pub is_again: bool,
 }
 
 impl Event {
-    /// An event of a long run. It is shown if it has changed something that there is to be seen,
-    /// if an operation ends with it, or if something that is shown comes of it.
+    /// Creates an event of a long run. It is shown only if it is a fault, has an annotation, ends
+    /// an operation, or causes a shown event.
     pub fn of_run(at: Duration, id: Id, cause: Cause) -> Self {
         let is_shown = matches!(cause, Cause::Crashes(_) | Cause::Suffers(_));
         let (marks, sends) = (Vec::new(), Vec::new());
         Event { at: Some(at), id, cause, marks, sends, is_shown, is_step: true, is_again: false }
     }
 
-    /// It has changed this.
+    /// Adds annotations, which make the event visible.
     pub fn mark(&mut self, marks: Vec<String>) {
         self.is_shown |= !marks.is_empty();
         self.marks.extend(marks);
     }
 
-    /// With it this was sent.
+    /// Adds a sent message.
     pub fn send(&mut self, sent: Sent) {
         self.is_shown |= sent.ends.is_some();
         self.sends.push(sent);
     }
 }
 
-/// Why an actor did something.
+/// The trigger of an event.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Cause {
-    /// It has started.
+    /// The actor started.
     Starts,
-    /// It has heard a message.
+    /// The actor received a message.
     Hears(Heard),
-    /// Its timer has fired: this one.
+    /// The timer with this description fired.
     Fires(String),
-    /// It has crashed, when its disk had so many more saves.
+    /// The actor crashed after syncing this many more saves.
     Crashes(usize),
-    /// A message to it is lost for good.
+    /// A message to the actor was dropped.
     Loses(Heard),
-    /// Its disk has what it has saved.
+    /// The actor's disk synced.
     Syncs,
-    /// It has carried out one more command of the step that it is in.
+    /// The actor executed one more command of its current step.
     Performs,
-    /// Something is done to it, or to the machine that it is on.
+    /// A fault with this description, such as a pause, hit the actor or its machine.
     Suffers(String),
 }
 
 /// A message that has arrived.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Heard {
-    /// Its sender, or one whose message would be the same.
+    /// The sender, or an equivalent one.
     pub from: Id,
-    /// A digest of it.
+    /// The message's digest, which matches a delivery to its send.
     pub message: u64,
-    /// What it says.
+    /// The full text of the message.
     pub text: String,
-    /// The same in a few words, where its kind of actor has some for it.
+    /// The short label from [`Depict::label`], if any.
     pub label: Option<String>,
-    /// The operation that begins with it: its key, and what is to be done there.
+    /// The client operation that the message invokes, if any.
     pub begins: Option<(OpId, Key, Op)>,
 }
 
@@ -96,7 +96,7 @@ impl Heard {
         }
     }
 
-    /// An actor of this kind has heard this.
+    /// Describes a message that an actor of type `A` received.
     pub fn of<A: Depict>(from: Id, msg: &A::Msg) -> Self {
         Self::on::<A>(from, msg, Route::ToPeer)
     }
@@ -116,18 +116,18 @@ impl Heard {
 /// A message that was sent.
 #[derive(Clone, Debug)]
 pub struct Sent {
-    /// Its receiver.
+    /// The receiver.
     pub to: Id,
-    /// A digest of it.
+    /// The message's digest, which matches a delivery to its send.
     pub message: u64,
-    /// Whether it waits for its sender's disk, and leaves when that has synced.
+    /// Whether the message is held back until its sender's disk syncs.
     pub waits: bool,
-    /// The operation that ends with it, and its outcome.
+    /// The client operation that the message completes, with its outcome.
     pub ends: Option<(OpId, String)>,
 }
 
 impl Sent {
-    /// An actor of this kind has sent this, at once.
+    /// Describes a message that an actor of type `A` sent without waiting for a sync.
     pub fn of<A: Depict>(to: Id, msg: &A::Msg) -> Self {
         let ends = match A::operation(msg) {
             Some(Said::Ends(id, outcome)) => Some((id, outcome)),

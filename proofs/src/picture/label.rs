@@ -1,13 +1,13 @@
-//! What messages and timers say, in few words.
+//! Short labels for messages and timers.
 
-/// Of so many characters a label may be.
+/// Maximum number of characters in a label.
 const LONGEST: usize = 32;
 
-/// Numbers that tell starts, terms and heartbeats apart.
+/// The fields that labels omit: they only number operations, starts, terms and heartbeats.
 const UNTOLD: [&str; 4] = ["id", "boot", "last", "n"];
 
-/// A message or timer as schedules speak of it: without the wrapper of a coordinator's, and with
-/// the names of actors.
+/// Rewrites a printed message or timer for a schedule: strips the `Views` wrapper, and replaces ids
+/// with actor names.
 pub fn named(text: &str, names: &[String]) -> String {
     let inner = text.strip_prefix("Views(").and_then(|rest| rest.strip_suffix(')'));
     let mut text = inner.unwrap_or(text).to_string();
@@ -17,8 +17,8 @@ pub fn named(text: &str, names: &[String]) -> String {
     text
 }
 
-/// The same, short: what it is called, and what fits of what it says. Numbers keep their names;
-/// what is empty is left out.
+/// Abbreviates a printed message to its name and as many fields as fit. Numbers keep their field
+/// names, and empty fields are dropped.
 pub(crate) fn short(text: &str, names: &[String]) -> String {
     let mut label = String::new();
     for word in words(&named(text, names)) {
@@ -33,7 +33,7 @@ pub(crate) fn short(text: &str, names: &[String]) -> String {
     label
 }
 
-/// A timer: what its actor does, or notices.
+/// Describes a timer by what its actor does when it fires.
 pub(crate) fn timer(text: &str, names: &[String]) -> String {
     const WORDS: [(&str, &str); 11] = [
         ("Heartbeat", "sends a heartbeat"),
@@ -51,14 +51,14 @@ pub(crate) fn timer(text: &str, names: &[String]) -> String {
     let short = short(text, names);
     let (first, rest) = short.split_once(' ').unwrap_or((&short, ""));
     match WORDS.iter().find(|(name, _)| *name == first) {
-        // Which slot or lane it is of is of no interest.
+        // Keep an actor's name, but drop a slot number.
         Some((_, words)) if rest.starts_with(char::is_alphabetic) => format!("{words} {rest}"),
         Some((_, words)) => (*words).to_string(),
         None => short,
     }
 }
 
-/// What is worth telling of a value that is printed as Rust prints it.
+/// Extracts the informative words from `Debug` output.
 fn words(text: &str) -> Vec<&str> {
     let mut words = Vec::new();
     let (mut rest, mut is_told) = (text, true);
@@ -88,7 +88,7 @@ fn is_part(letter: char) -> bool {
     letter.is_alphanumeric() || "_/#.-…*@".contains(letter)
 }
 
-/// How long the word is with which this begins.
+/// Returns the length of the first word or quoted string.
 fn length(text: &str) -> usize {
     if let Some(said) = text.strip_prefix('"') {
         return said.find('"').map_or(text.len(), |end| end + 2);

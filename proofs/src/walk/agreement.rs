@@ -1,4 +1,4 @@
-//! A walk has an interpreter of its own. It has to do what the model does.
+//! Checks that the walk's own interpreter agrees with the model.
 
 use super::Protocol;
 use crate::catalogue::{Lack, Subject};

@@ -1,4 +1,4 @@
-//! Which pairs of features and situations meet in a default model, or in a walk.
+//! Checks that each pair of features and situations occurs together in a default model or a walk.
 //!
 //! `cargo test --release --workspace --lib pairs -- --nocapture` prints the tables. A cell has the
 //! number of default models with both. Where there is none it has `w` if both came about in one run
@@ -11,10 +11,11 @@ use chainring_model::kv::{Key, Op};
 use chainring_model::shipped::Feature;
 use std::collections::BTreeSet;
 
-/// The seeds whose runs count.
+/// The number of walks searched for pairs that no model covers.
 const SEEDS: u64 = 100_000;
 
-/// Something that a system has, and the kind of move that shows it at work, if there is one.
+/// A feature or situation: its name, whether a system has it, and the kind of move that shows its
+/// use.
 type Topic = (&'static str, bool, Option<&'static str>);
 
 fn longest<'a>(ops: impl Iterator<Item = &'a (Key, Op)>) -> usize {
@@ -25,7 +26,7 @@ fn keys<'a>(ops: impl Iterator<Item = &'a (Key, Op)>) -> usize {
     ops.map(|(key, _)| key).collect::<BTreeSet<_>>().len()
 }
 
-/// All features of a protocol, so that a new one gets its row by itself.
+/// Lists all features of a protocol, so that a new one gets a row automatically.
 fn features(all: &[Feature], off: &[Feature], signs: &[(Feature, &'static str)]) -> Vec<Topic> {
     let sign = |feature: &Feature| signs.iter().find(|(of, _)| of == feature).map(|(_, it)| *it);
     all.iter().map(|feature| (feature.name(), !off.contains(feature), sign(feature))).collect()
@@ -85,7 +86,7 @@ fn topics(protocol: Protocol, subject: &Subject) -> Option<Vec<Topic>> {
     }
 }
 
-/// The table, and the pairs whose cells are empty.
+/// Returns the coverage table, and the pairs that nothing covers.
 fn table(protocol: Protocol, seeds: u64) -> (String, Vec<[&'static str; 2]>) {
     let models = catalogue::all().into_iter().filter(|entry| entry.effort == Effort::Default);
     let models: Vec<_> = models.filter_map(|entry| topics(protocol, &entry.subject)).collect();

@@ -1,4 +1,4 @@
-//! Mutates the release rule of every kind of message of every actor: it leaves before the sync.
+//! Checks, for each actor and kind of message, that a model catches sending it before the sync.
 
 use super::Protocol;
 use crate::catalogue::{self, Effort, Lack, Steps, Subject};
@@ -20,7 +20,8 @@ type Kind = (char, String);
 
 type Kinds = Arc<Mutex<BTreeSet<Kind>>>;
 
-/// The model, noting the kinds of the messages that wait for a disk. Scripts and oracles have none.
+/// Makes a model record the kinds of message that wait for a sync. Scripts and oracles have no
+/// disk.
 fn noting<A: Prune + Internable>(model: Checked<A, History>, kinds: &Kinds) -> Checked<A, History>
 where
     History: Recorder<A::Msg>,
@@ -34,7 +35,7 @@ where
     })
 }
 
-/// Whether the property is violated in the first 1,500 states of a model.
+/// Returns whether "persist, then send" is violated in the first 1,500 states of a model.
 fn is_caught<A: Prune + Internable>(model: &Checked<A, History>) -> bool
 where
     History: Recorder<A::Msg>,
@@ -70,7 +71,7 @@ where
     });
 }
 
-/// The kinds of all messages that wait for a disk in some walks.
+/// Collects the kinds of message that wait for a sync in 100 walks.
 fn waiting<A: Prune + Internable>(walked: impl Fn(u64, &Kinds) -> Walked<A>) -> BTreeSet<Kind>
 where
     History: Recorder<A::Msg>,
@@ -94,7 +95,8 @@ fn every_message_that_leaves_too_early_is_caught_by_a_default_model() {
         ring::walk::walked(&setup, noting(intact.ring(&setup, Pruning::Off), kinds))
     });
     assert!(of_chain.len() >= 20 && of_ring.len() >= 28, "{of_chain:?} {of_ring:?}");
-    // These ask or hint, and say nothing about their sender's disk. Most models never send them.
+    // These queries and hints promise nothing about their sender's disk. Most models never send
+    // them.
     for kinds in [&mut of_chain, &mut of_ring] {
         kinds.retain(|(_, kind)| !["Ask", "Behind", "Unheard"].contains(&kind.as_str()));
     }

@@ -1,26 +1,26 @@
-//! What must hold of witnesses.
+//! The safety properties of the rollback detector.
 //!
 //! | property | says |
 //! |---|---|
-//! | older copies do not serve | a node does not serve together with another one that had saved more of its disk than there is |
-//! | what was seen stays seen | a witness gives up no mark for one that lacks something of it |
-//! | only older copies are refused | a node is refused only if its disk went back |
-//! | durable | what a witness goes by is what it has saved |
+//! | older copies do not serve | a node does not serve with a peer that has seen more of its disk than it now has |
+//! | what was seen stays seen | a peer's record of a disk's progress never goes backwards |
+//! | only older copies are refused | a node is refused only if its disk was rolled back |
+//! | durable | a detector's memory matches its saved state |
 
 use super::world::{State, WitnessModel, first, serves};
 use crate::claim::Claim;
 use chainring_model::witness::Verdict;
 use stateright::Property;
 
-/// Every property of witnesses. Those that do not wait for silent ones may let an older copy serve,
-/// but not listen to a node that knows better.
+/// Returns the rollback detector's safety properties. If it does not wait for silent peers
+/// (`impatient`), a rolled-back node may serve, but must ignore the peers that have seen more.
 pub fn of_witnesses(impatient: bool) -> Vec<Property<WitnessModel>> {
     let first = if impatient { older_copies_hear_nobody() } else { older_copies_do_not_serve() };
     vec![first, seen_stays_seen(), only_older_copies_are_refused(), durable()]
 }
 
-/// A node that lacks what another one had saved of its disk ignores some node. (Of two nodes, that
-/// is the one.)
+/// Checks that a node which lacks records that a peer has seen ignores some peer. With two nodes,
+/// it is that peer.
 fn older_copies_hear_nobody() -> Property<WitnessModel> {
     Claim::OlderCopiesDoNotServe.always(|model: &WitnessModel, state: &State| {
         let (seen, witness) = (&state.system.history.at_start, &model.actors()[0].witness);
@@ -29,8 +29,7 @@ fn older_copies_hear_nobody() -> Property<WitnessModel> {
     })
 }
 
-/// What another node had saved of a disk when its node started is there, or the node does not
-/// serve.
+/// Checks that a node serves only if its disk has every record that peers had seen when it started.
 pub fn older_copies_do_not_serve() -> Property<WitnessModel> {
     Claim::OlderCopiesDoNotServe.always(|_, state: &State| {
         let seen = &state.system.history.at_start;
@@ -38,12 +37,12 @@ pub fn older_copies_do_not_serve() -> Property<WitnessModel> {
     })
 }
 
-/// A disk talks no witness out of what it has seen.
+/// Checks that a rolled-back node cannot make a peer forget records that it has seen.
 pub fn seen_stays_seen() -> Property<WitnessModel> {
     Claim::SeenStaysSeen.always(|_, state: &State| !state.system.history.is_forgotten)
 }
 
-/// A node whose disk kept what was synced is never refused.
+/// Checks that a node is refused only if its disk was rolled back.
 pub fn only_older_copies_are_refused() -> Property<WitnessModel> {
     Claim::OnlyOlderCopiesAreRefused.always(|_, state: &State| {
         state.system.up().all(|(_, node)| {
@@ -52,7 +51,7 @@ pub fn only_older_copies_are_refused() -> Property<WitnessModel> {
     })
 }
 
-/// What a witness answers is what it has saved.
+/// Checks that each detector's memory matches its saved state.
 pub fn durable() -> Property<WitnessModel> {
     Claim::Durable.always(|_, state: &State| {
         let mut whole = state.system.up().filter(|(id, _)| !state.is_mid_step(*id));

@@ -1,14 +1,15 @@
-//! What ends with witnesses, where the world is fair: see
+//! The rollback detector's liveness claims and fairness assumptions: see
 //! [`liveness`](crate::checker::liveness).
 //!
-//! *Every older copy is found out*: it is open while a node is up, and has not found out that
-//! another one has saved more of its disk than there is.
+//! *Every older copy is found out* is open while a running node has not learned that a peer has
+//! seen more of its disk than it now has.
 //!
-//! *Every witness knows every disk*: it is open while the first node is up, and another one has not
-//! saved how far its disk is. Of a disk that went back, and was found out, no more is told.
+//! *Every witness knows every disk* is open while the first node runs and a peer has not saved its
+//! disk's current position. A node that has detected its rollback stops reporting.
 //!
-//! A question from before a start of its sender does not arrive after one from that start: links
-//! drop such datagrams. Otherwise a witness could hear of the lost records when all is said.
+//! A query from a node's earlier start never arrives after one from a later start, because the
+//! transport drops such datagrams. Otherwise a peer could learn of the lost records after the last
+//! exchange.
 
 use super::setup::Setup;
 use super::world::{Node, Seen, State, Timer, WitnessModel, first, seen_by_others};
@@ -20,7 +21,7 @@ use chainring_model::Without;
 use chainring_model::witness::Verdict;
 
 impl Setup {
-    /// The model in which it is asked whether all ends, and what is asked.
+    /// Builds the liveness model, with its fairness assumptions and claims.
     pub fn fair(&self, mechanisms: Without) -> (WitnessModel, Fair<Node, Seen>) {
         let model = self.model(mechanisms, Pruning::Senders);
         let fair = Fair::new(|_: &State, deed: &DeedOf<Node>| match deed {
@@ -45,7 +46,7 @@ impl Setup {
     }
 }
 
-/// The models in which it is asked whether all ends.
+/// Returns the rollback detector's liveness models.
 pub fn models() -> Vec<Entry<Setup>> {
     let setup = Setup { impatient: true, linked: true, ..Setup::new(2, []) };
     let about =

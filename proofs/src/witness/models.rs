@@ -1,9 +1,9 @@
-//! The models of witnesses, by name.
+//! The named models of the rollback detector.
 
 use super::{Reached, Setup};
 use crate::checker::entry::Entry;
 
-/// Every model of witnesses.
+/// Returns the rollback detector's safety models.
 pub fn all() -> Vec<Entry<Setup>> {
     vec![
         Entry::new(

@@ -1,22 +1,23 @@
-//! What witnesses must be able to reach, so that no property holds because nothing happened.
+//! Reachability checks, which show that the invariants do not hold vacuously.
 
 use super::world::{NodeState, State, WitnessModel, first, seen_by_others, serves};
 use chainring_model::witness::Verdict;
 use stateright::Property;
 
-/// Something that must be reachable, so that what is claimed is claimed of something.
+/// A situation that some run of a model must reach.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Reached {
-    /// A copy is refused.
+    /// A node with a rolled-back disk is refused.
     Refused,
-    /// A copy serves that lacks nothing that another node had seen.
+    /// A restored disk serves, because it has every record that peers had seen.
     Harmless,
-    /// An older copy serves, because the node that knows better is silent: the guarantees name it.
+    /// A rolled-back disk serves, because the peer that has seen more is silent. The guarantees
+    /// document this limit.
     Unseen,
 }
 
 impl Reached {
-    /// What it is called, wherever it is named.
+    /// Returns the property's name in output and documentation.
     pub fn name(self) -> &'static str {
         match self {
             Reached::Refused => "an older copy is refused",
@@ -25,7 +26,7 @@ impl Reached {
         }
     }
 
-    /// This, as a property.
+    /// Builds the `sometimes` property for this situation.
     pub fn property(self) -> Property<WitnessModel> {
         let holds: fn(&WitnessModel, &State) -> bool = match self {
             Reached::Refused => |_, state| {

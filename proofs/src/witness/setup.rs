@@ -1,4 +1,4 @@
-//! Witnesses and disks, as values: is a disk that went back in time found out?
+//! The configuration of a model of the rollback detector.
 
 use super::invariants::of_witnesses;
 use super::reached::Reached;
@@ -11,31 +11,32 @@ use stateright::actor::{ActorModelAction, Id};
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
-/// A system to check. The disk of its first node may go back, once.
+/// A system in which the first node's disk may be rolled back once.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    /// How many nodes.
+    /// The number of nodes.
     pub nodes: usize,
-    /// How many records the disk of the first node gets, at the most.
+    /// The maximum number of records that the first node writes.
     pub records: u64,
-    /// Whether a new store may be put in the place of the disk, and not a copy.
+    /// Whether the disk is replaced by a new store instead of an older copy.
     pub renewed: bool,
-    /// Whether a node starts without those that are silent.
+    /// Whether a node may start without waiting for silent peers.
     pub impatient: bool,
-    /// Whether a question arrives only before the next start of its sender.
+    /// Whether a query is dropped once its sender has restarted.
     pub linked: bool,
     /// Whether the first node crashes once, and starts with the disk that it has.
     pub again: bool,
     /// Whether the other nodes join after the first start of the first one.
     pub joined: bool,
-    /// How many crashes, each with a recovery, of any node but the first, in all.
+    /// The total number of crashes of nodes other than the first, each followed by a recovery.
     pub crashes: u8,
-    /// What must be reachable.
+    /// The situations that some run must reach.
     pub reached: Vec<Reached>,
 }
 
 impl Setup {
-    /// Nodes of which the first one gets two records, and may start with a copy of its disk.
+    /// Creates a system whose first node writes two records, and may restart from an older copy of
+    /// its disk.
     pub fn new(nodes: usize, reached: impl IntoIterator<Item = Reached>) -> Self {
         let reached = reached.into_iter().collect();
         let [renewed, impatient, linked, again, joined] = [false; 5];
@@ -43,14 +44,14 @@ impl Setup {
         Setup { nodes, records, renewed, impatient, linked, again, joined, crashes, reached }
     }
 
-    /// The model that checks this.
+    /// Builds the model for this configuration, with its properties.
     pub fn model(&self, mechanisms: Without, pruning: Pruning) -> WitnessModel {
         let ids = || (0..self.nodes).map(Id::from);
         let crashes = self.crashes + u8::from(self.again);
         let crashing = ids().filter(|id| self.again == (usize::from(*id) == 0));
         let mut model = Checked::new(Seen::default()).crashes(crashes, crashing).pruning(pruning);
         for id in ids() {
-            // The others speak with the first one alone: only its disk is asked about.
+            // The other nodes talk only to the first, since only its disk is checked.
             let others = ids().filter(|it| *it != id && usize::from(id.min(*it)) == 0);
             let witness = Witness::with(others, Timeouts::default(), mechanisms);
             let store = 10 * (1 + usize::from(id) as u128);

@@ -1,11 +1,11 @@
-//! What properties of witnesses look at: witnesses beside disks of which copies are made.
+//! An actor that combines a rollback detector with a disk that can be copied and restored.
 //!
-//! A [`Node`] is a witness and the disk beside it. The disk gets records. At any moment a copy of
-//! it may be made, and at any later one the node may crash and start with the copy. A new store may
-//! also be put in its place, which has had as many records.
+//! A [`Node`] appends records to its disk. The disk may be copied at any moment, and the node may
+//! later crash and restart from the copy. The disk may also be replaced by a new store with as many
+//! records.
 //!
-//! What a witness makes of a disk's [`Past`] is not what properties compare. They know what nobody
-//! can see: which [`Records`] were on the disk at each start.
+//! Properties do not rely on the detector's own summary of a disk's history. They use ghost state:
+//! the [`Records`] that were on the disk at each start.
 
 use crate::checker::intern::Interned;
 use crate::checker::model::Checked;
@@ -20,90 +20,90 @@ use stateright::actor::{Actor, ActorModelAction, Command, Id, Out, model_timeout
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// A node: a witness, and the disk beside it.
+/// A rollback detector together with its node's disk.
 #[derive(Clone, Debug)]
 pub struct Node {
-    /// The witness.
+    /// The rollback detector.
     pub witness: Witness<Without>,
-    /// Whether copies of the disk are made and put in its place.
+    /// Whether the disk may be copied and restored.
     pub goes_back: bool,
-    /// Its witness at its first start, if the other nodes joined later.
+    /// The peerless detector used for the first start, if the other nodes join later.
     pub alone: Option<Witness<Without>>,
 }
 
-/// What happens to a node.
+/// A timeout or disk event at a node.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum Timer {
-    /// A timer of its witness.
+    /// A timer of the rollback detector.
     Witness(witness::Timer),
-    /// Its disk has another record.
+    /// The node appends a record.
     Write,
-    /// A copy is made of its disk.
+    /// The disk is copied.
     Copy,
-    /// It crashes, and starts with the copy.
+    /// The node crashes and restarts from the copy.
     Restore,
-    /// It crashes, and starts with a new store.
+    /// The node crashes and restarts with a new store.
     Renew,
 }
 
-/// The records of a disk: of each, the number of the start after which it was written.
+/// A disk's records, each represented by the number of the start that wrote it.
 pub type Records = Vec<u64>;
 
-/// What a node has: what counts, and what nobody can see.
+/// A node's durable state, plus ghost state for the properties.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Disk {
-    /// What its witness has saved.
+    /// The rollback detector's saved state.
     pub memory: Memory,
-    /// What the node has written.
+    /// The records that the node has written.
     pub records: Records,
-    /// A copy of both.
+    /// A backup of `memory` and `records`.
     pub copy: Option<(Memory, Records)>,
-    /// Whether a copy, or a new store, was put in its place.
+    /// Whether the disk was replaced by a copy or a new store.
     pub went_back: bool,
-    /// What was on the disk at each start of the node, of which the first one has the number 1.
+    /// The records on the disk at each start. Starts are numbered from 1.
     pub starts: Vec<Records>,
 }
 
 impl Disk {
-    /// The records that a mark of this disk stands for.
+    /// Returns the records that the disk held at a reported position.
     fn records(&self, mark: &Mark) -> Records {
         let mut records = self.starts[mark.start as usize - 1].clone();
         records.resize(mark.records as usize, mark.start);
         records
     }
 
-    /// Whether it lacks something of what one of these marks stands for.
+    /// Returns whether the disk lacks a record that it held at any of these positions.
     pub fn lacks(&self, marks: &[Mark]) -> bool {
         !marks.iter().all(|mark| self.records.starts_with(&self.records(mark)))
     }
 
-    /// The number of the newest start.
+    /// Returns the number of the newest start.
     pub fn start(&self) -> u64 {
         self.starts.len() as u64
     }
 }
 
-/// A node that is up.
+/// The state of a running node.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct NodeState {
-    /// Its witness.
+    /// The rollback detector's state.
     pub witness: WitnessState,
-    /// Its disk.
+    /// The node's disk.
     pub disk: Disk,
 }
 
-/// A model of witnesses.
+/// A model of rollback detectors.
 pub type WitnessModel = Checked<Node, Seen>;
 
-/// A state of it.
+/// A state of a [`WitnessModel`].
 pub type State = CheckedState<Node, Seen>;
 
-/// What witnesses have seen.
+/// The history of what peers have recorded about the first node's disk.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Seen {
-    /// What others had saved of the disk of the first node when it started last.
+    /// The disk positions that peers had saved when the first node last started.
     pub at_start: Vec<Mark>,
-    /// Whether a witness has given up a mark for one that lacks something of it.
+    /// Whether a peer has replaced a saved position with one that lacks some of its records.
     pub is_forgotten: bool,
 }
 
@@ -114,7 +114,7 @@ impl Recorder<Msg> for Seen {
 }
 
 impl Node {
-    /// Starts the witness with what is on the disk, under a number that no start has had.
+    /// Starts the detector from the disk, with a fresh start number.
     fn start(&self, id: Id, mut disk: Disk, out: &mut Out<Self>) -> NodeState {
         disk.starts.push(disk.records.clone());
         disk.memory.own.start(disk.start());
@@ -132,7 +132,7 @@ impl Node {
         NodeState { witness, disk }
     }
 
-    /// What the witness puts out.
+    /// Forwards the detector's commands as the node's own.
     fn carry_out(&self, inner: Out<Witness<Without>>, disk: &mut Disk, out: &mut Out<Self>) {
         for command in inner {
             match command {
@@ -148,7 +148,7 @@ impl Node {
         }
     }
 
-    /// Lets the witness handle something.
+    /// Runs a handler of the detector, and applies its effects to the node.
     fn handle(
         &self,
         state: &mut Cow<'_, NodeState>,
@@ -259,30 +259,31 @@ impl Prune for Node {
     }
 }
 
-/// How far other nodes have seen the disk of the first node, by what they have saved.
+/// Returns the positions of the first node's disk that the other nodes have saved.
 pub fn seen_by_others(system: &System<Node, Seen>) -> Vec<Mark> {
     let disks =
         system.actor_storages.iter().skip(1).filter_map(|disk| Some(Interned::get((*disk)?)));
     disks.filter_map(|disk| disk.memory.seen.get(&Id::from(0)).copied()).collect()
 }
 
-/// The first node, whose disk may go back, if it is up.
+/// Returns the state of the first node, whose disk may be rolled back, if it is running.
 pub fn first(state: &State) -> Option<&NodeState> {
     state.system.up().find(|(id, _)| usize::from(*id) == 0).map(|(_, node)| node)
 }
 
-/// Whether a node serves.
+/// Returns whether a node's detector allows it to serve.
 pub fn serves(node: &NodeState) -> bool {
     node.witness.verdict == Verdict::Sound
 }
 
-/// Whether all nodes are up, and each knows whether it may serve.
+/// Returns whether all nodes are up, and each knows whether it may serve.
 pub fn are_judged(state: &State) -> bool {
     let judged = state.system.up().filter(|(_, node)| node.witness.verdict != Verdict::Open);
     judged.count() == state.system.actor_states.len()
 }
 
-/// Notes what others know of a disk when its node starts, and what they forget.
+/// Records what peers know of the first node's disk when it starts, and whether they forget any of
+/// it.
 pub fn witness(
     before: &System<Node, Seen>,
     action: Option<&ActorModelAction<Interned<Msg>, Timer, ()>>,

@@ -1,4 +1,4 @@
-//! The checker checked: pinned counts, and ways of exploring that must agree.
+//! Tests of the checker itself: pinned state counts, and searches that must agree.
 
 use chainring_model::Without;
 use chainring_model::kv::Op;
@@ -30,7 +30,7 @@ fn every_model_holds_with_its_pinned_number_of_states() {
     assert!(others.is_empty(), "other numbers of states (`cargo xtask regen models`):\n{others}");
 }
 
-/// Of each kind of system, and of each way to take steps.
+/// Covers one model of each family and of each kind of step.
 #[test]
 fn the_checker_of_stateright_finds_the_pinned_numbers_too() {
     for name in [
@@ -53,7 +53,7 @@ fn the_checker_of_stateright_finds_the_pinned_numbers_too() {
     }
 }
 
-/// Small systems with crashes, in which nothing has to be left out to visit all states.
+/// Returns systems with crashes that are small enough to search without reductions.
 fn small() -> Vec<Setup> {
     let put = |value: &str| Op::Put(value.into());
     vec![
@@ -97,13 +97,13 @@ fn pruned_and_unpruned_agree_on_verdicts_and_on_the_set_of_histories() {
         pruned_states += pruned.unique_states;
         unpruned_states += unpruned.unique_states;
     }
-    // Not of each system: what was dropped can be sent again, to a receiver that is down.
+    // This holds only for the total: a dropped message can be resent to a receiver that is down.
     assert!(pruned_states < unpruned_states, "{pruned_states} and {unpruned_states}");
 }
 
 #[test]
 fn what_was_called_obsolete_stays_obsolete() {
-    // A middle replica forgets what its predecessor has said of its disk.
+    // A crash makes a middle replica forget its predecessor's `Durable`.
     let middle = Setup::new(3, [Client::new([Op::Increment(1)])]).crashes(1, Mortal::Replica(1));
     for setup in small().into_iter().chain([middle]) {
         let model = setup.model(Without(None), Pruning::Audit);
@@ -113,7 +113,7 @@ fn what_was_called_obsolete_stays_obsolete() {
     }
 }
 
-/// Local messages that arrive at once make no history that slow ones do not, and the same verdicts.
+/// Delivering local messages immediately adds no history and changes no verdict.
 #[test]
 fn clients_that_hear_at_once_stand_for_those_that_hear_later() {
     for setup in small() {

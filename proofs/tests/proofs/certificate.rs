@@ -1,15 +1,15 @@
-//! Certificates that hold, and many that do not.
+//! Tests of valid and invalid certificates.
 
 use chainring_model::Mechanism;
 use chainring_proofs::certificate::{Certificate, Sample, opening, read};
 use chainring_proofs::simulate::dice::Dice;
 use chainring_proofs::{catalogue, mutants};
 
-/// All states, in the way of an audit.
+/// An audit sample that includes every state.
 const ALL: Sample = Sample { in_a_million: 1_000_000, seed: 0 };
 
-/// Of every kind: a chain, a ring, members, disks; with several beginnings, where messages are lost
-/// for good, and with torn steps.
+/// Small models of several families, covering multiple initial states, message loss and crash
+/// points.
 const SMALL: [&str; 7] = [
     "chain-one",
     "chain-lossy",
@@ -44,7 +44,7 @@ fn what_was_written_is_verified() {
     }
 }
 
-/// Whatever a search finds in a mutant, the certificate of the whole protocol does not cover.
+/// The real protocol's certificate fails for each mutant that the same model catches.
 #[test]
 fn a_certificate_fails_for_every_mutant_that_its_model_shows() {
     const MODELS: [&str; 16] = [
@@ -87,7 +87,7 @@ fn a_certificate_of_saves_first_is_none_of_sends_first() {
     assert!(fault.what.ends_with("torn steps, sends first"), "{fault}");
 }
 
-/// What is wrong is said of a state, in words, and with the way to it.
+/// An error describes the offending step and gives the path to it.
 #[test]
 fn a_fault_names_the_step_and_the_way() {
     let fault = certificate("chain-full").verify(Some(Mechanism::WindowBound), None);
@@ -98,12 +98,12 @@ fn a_fault_names_the_step_and_the_way() {
     assert!(path.starts_with("0/") && path.split('/').all(|it| it.parse::<u8>().is_ok()), "{path}");
 }
 
-/// A byte of the tree may say another step that leads to the same state, and a distance may be
-/// greater than it has to be. Everything else is refused.
+/// Any changed byte is rejected, unless it selects another action to the same state or only
+/// overstates a distance.
 #[test]
 fn a_changed_byte_fails() {
     for name in ["chain-one", "chain-lossy", "members-join", "chain-reads"] {
-        // Of its own, so that the length of one model does not decide about another.
+        // A generator per model, so that one model's size does not affect another's test.
         let mut dice = Dice::new(1);
         let file = [opening(), certificate(name).to_bytes()].concat();
         let mut lines = file.split_inclusive(|byte| *byte == b'\n');

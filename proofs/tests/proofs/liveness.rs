@@ -1,4 +1,4 @@
-//! Whether all ends, where the world is fair; and the controls, which only stall.
+//! Liveness checks, and the mutants that only stall.
 
 use chainring_model::Mechanism;
 use chainring_proofs::catalogue::{self, Effort, Entry, Steps};
@@ -8,8 +8,7 @@ use chainring_proofs::mutants;
 use std::io::Write;
 use std::process::{Command, Stdio};
 
-/// Every model in which it is asked, but for those that take a minute: its name, its states, and
-/// the steps between them.
+/// The name, state count and transition count of each default liveness model.
 const MODELS: &str = "\
 ends-council 51656 303700
 ends-council-crash 225896 1363036
@@ -52,8 +51,8 @@ ends-ring-leave 1078 11468
 ends-ring-stay 199 1056
 ";
 
-/// What only stalls without them, where, and what falls there. Those that need no model of their
-/// own also fall in models of states.
+/// Mechanisms whose absence causes a stall, with the liveness model and claim that catch it. Safety
+/// models catch these too.
 const CONTROLS: &[(Mechanism, &str, Claim)] = &[
     (Mechanism::Retry, "ends-chain", Claim::OperationsEnd),
     (Mechanism::Retransmission, "ends-chain", Claim::OperationsEnd),
@@ -65,8 +64,8 @@ const CONTROLS: &[(Mechanism, &str, Claim)] = &[
     (Mechanism::DeadSought, "ends-members", Claim::TablesAgree),
 ];
 
-/// How long the way to the cycle, and the cycle, are without these: first the controls above, then
-/// the mutants of the models in which it is asked whether all ends.
+/// The pinned stem and cycle lengths of the counterexamples: first for [`CONTROLS`], then for the
+/// mutants of liveness models.
 const LASSOS: &str = "\
 no retry: 2 + 0 in ends-chain, 66257 states
 no retransmission: 2 + 2 in ends-chain, 21957 states
@@ -100,7 +99,7 @@ fn find(name: &str) -> Entry {
     catalogue::find(name).expect("a model of the catalogue")
 }
 
-/// Every claim holds, and none of them because nothing is ever open, or nothing ever closed.
+/// Every liveness claim holds, and its obligation is open in some but not all states.
 #[test]
 #[ignore = "takes minutes; .ci/run runs it"]
 fn all_that_is_claimed_ends() {
@@ -116,8 +115,7 @@ fn all_that_is_claimed_ends() {
     assert!(table == MODELS, "what is pinned should be\n{table}");
 }
 
-/// Without one mechanism something stalls, and the run that shows it is as long as it was.
-/// Simulated actors go the same way, and then round and round.
+/// Each mutant stalls with a counterexample of the pinned length, which a simulation confirms.
 #[test]
 #[ignore = "takes minutes; .ci/run runs it"]
 fn what_only_stalls_is_caught() {
@@ -130,7 +128,7 @@ fn what_only_stalls_is_caught() {
         let name = lacks.mutant();
         let Some(lasso) = &verdict.lasso else { panic!("{name} escapes `{claim}`: {report}") };
         let (stem, cycle) = (lasso.stem.len(), lasso.cycle.len());
-        // A timer that only sets itself again is no step there, and each message is one.
+        // A path omits timers that only re-arm themselves, but has a step for each message.
         let messages = lasso.stem.iter().filter(|step| step.contains(" > ")).count();
         assert!(lasso.path.split('/').count() > messages, "{name}: {}", lasso.path);
         assert_eq!(lasso.astray, None, "{name}: in simulation it does not loop");
@@ -139,8 +137,7 @@ fn what_only_stalls_is_caught() {
     assert!(table == LASSOS, "what is pinned should be\n{table}");
 }
 
-/// What is needed for an end alone is needed for nothing else: without it all that is claimed of
-/// states holds.
+/// A mutant that lacks a liveness mechanism still satisfies every safety property.
 #[test]
 fn what_only_stalls_breaks_nothing_else() {
     let stalling = [Claim::NoDeadEnd.name(), Claim::CanFinish.name()];
@@ -172,15 +169,15 @@ fn what_only_stalls_breaks_nothing_else() {
     }
 }
 
-/// Another program, with another algorithm, says the same of the same graphs: of protocols that are
-/// whole, and of some that are not.
+/// An independent program with another algorithm reaches the same verdicts, on real protocols and
+/// on mutants.
 #[test]
 fn another_checker_says_the_same() {
     let python = Command::new("python3").arg("--version").stdout(Stdio::null()).status();
     if !python.is_ok_and(|status| status.success()) {
         let needed = std::env::var_os("CHAINRING_ALL_TOOLS").is_some();
         assert!(!needed, "python3 is not installed");
-        // Past the capture of outputs.
+        // Write directly, to bypass the test harness's output capture.
         let _ = writeln!(std::io::stderr(), "NOT TESTED: python3 is not installed");
         return;
     }
@@ -207,7 +204,7 @@ fn another_checker_says_the_same() {
     }
 }
 
-/// What the other checker says of each claim: whether it holds.
+/// Returns whether each claim holds according to `fair.py`.
 fn judged_by_another(entry: &Entry, lacks: Option<Mechanism>) -> Vec<(String, bool)> {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let file = directory.path().join("graph.json");

@@ -1,4 +1,4 @@
-//! Members in small: what is pruned makes no difference. Members and witnesses, torn.
+//! Reductions in the failure detector's models, and crash points in it and the rollback detector.
 
 use chainring_model::Without;
 use chainring_proofs::checker::crash_points::Order;
@@ -16,7 +16,7 @@ fn small() -> Vec<Setup> {
     ]
 }
 
-/// What was ever called obsolete stays a no-op, also across a crash.
+/// A message classed as obsolete stays a no-op, even across a crash.
 #[test]
 fn obsolete_messages_stay_obsolete() {
     for setup in small() {
@@ -48,7 +48,7 @@ fn pruned_and_unpruned_breadth_first_and_depth_first_agree() {
     }
 }
 
-/// A crash between any two commands of a member breaks nothing that is claimed. Pinned.
+/// A crash between any two commands of a failure detector violates no property.
 #[test]
 fn members_keep_their_word_across_crash_points() {
     let setup = Setup::new([1, 1]).crashes(1, [1]);
@@ -58,7 +58,7 @@ fn members_keep_their_word_across_crash_points() {
     assert_eq!(report.unique_states, 415);
 }
 
-/// Nor does a crash between any two commands of a witness. Pinned.
+/// A crash between any two commands of a rollback detector violates no property.
 #[test]
 fn witnesses_keep_their_word_across_crash_points() {
     let setup = witness::Setup { records: 1, crashes: 1, ..witness::Setup::new(2, []) };

@@ -1,4 +1,4 @@
-//! The controls: every mutant is caught by the property that names it.
+//! Checks that every mutant violates its expected property.
 
 mod bars;
 
@@ -13,14 +13,14 @@ use chainring_proofs::rules::{self, Breach};
 use chainring_proofs::runs::{AnyMutant, Variant};
 use chainring_proofs::threads::side_by_side;
 
-/// What is wrong with the hunt for a mutant, or with the picture of what it has found.
+/// Returns an error message if a mutant is not caught or its diagram is wrong.
 fn wrong(mutant: &AnyMutant) -> Option<String> {
     let Catch { mutant: name, property, caught, stuck, report, .. } = mutant.hunt(None);
     let trace = report.verdict(property).and_then(|verdict| verdict.trace.as_ref());
     let Some(trace) = trace.filter(|_| caught) else {
         return Some(format!("{name} escaped `{property}`: {report}{}", stuck.unwrap_or_default()));
     };
-    // A run that never ends may begin at once.
+    // A liveness counterexample may have no steps.
     if trace.steps.is_empty() && mutant.entry().steps != Steps::Fair {
         return Some(format!("{name} violates `{property}` before its first step"));
     }
@@ -28,8 +28,8 @@ fn wrong(mutant: &AnyMutant) -> Option<String> {
     Some(format!("the picture of {name} ({}) is wrong: {why}", report.name))
 }
 
-/// The bars of a picture have to show the violation. Its steps have to be possible one by one,
-/// where no steps are taken together, and the same property has to be violated then.
+/// Returns an error message unless the diagram's bars show the violation, and replaying its steps
+/// singly violates the same property.
 fn wrong_picture(mutant: &AnyMutant, path: &str) -> Option<String> {
     let (variant, claim) = (Variant::from(mutant.clone()), mutant.violates());
     let picture = match variant.picture(&variant.shortened(path, claim), None) {
@@ -45,7 +45,8 @@ fn wrong_picture(mutant: &AnyMutant, path: &str) -> Option<String> {
         return Some(why);
     }
     let steps = picture.steps().collect::<Vec<_>>().join("\n");
-    // What ends, or can, is asked of whole graphs: there it is enough that the steps are possible.
+    // Liveness and "can always finish" concern whole graphs, so here the steps only need to be
+    // enabled.
     let is_of_state = matches!(mutant.entry().steps, Steps::Whole | Steps::CrashPoints(_));
     let until = Some(claim).filter(|_| is_of_state);
     let followed = variant.retrace(&steps, until);
@@ -56,8 +57,7 @@ fn wrong_picture(mutant: &AnyMutant, path: &str) -> Option<String> {
     followed.fell.is_none().then(|| format!("{why}\n{steps}"))
 }
 
-/// Each search has one thread, so that its length is the same every time; so there are two of them
-/// at a time.
+/// Each search uses one thread for a repeatable counterexample, so the searches run in parallel.
 #[test]
 #[ignore = "takes minutes; .ci/run runs it"]
 fn every_mutant_is_caught_by_the_property_that_names_it() {
@@ -66,10 +66,9 @@ fn every_mutant_is_caught_by_the_property_that_names_it() {
     assert!(wrong.is_empty(), "{} of {}:\n\n{}", wrong.len(), all.len(), wrong.join("\n\n"));
 }
 
-/// The same configuration and property, of the protocol that lacks nothing, holds: what falls in a
-/// mutant falls because of what it lacks. `agreement.rs` and `liveness.rs` explore every model of
-/// the default set, so here it is enough that the mutants' models are of that set. The run that a
-/// schedule describes is not possible in the protocol that lacks nothing, or breaks nothing.
+/// The real protocol passes each mutant's model, so the missing mechanism causes the violation.
+/// `agreement.rs` and `liveness.rs` search every default model, so it suffices that the model is a
+/// default one. A schedule must get stuck or violate nothing.
 #[test]
 fn the_intact_protocol_passes_where_its_mutants_fail() {
     for mutant in mutants::all() {
@@ -87,8 +86,7 @@ fn the_intact_protocol_passes_where_its_mutants_fail() {
     }
 }
 
-/// Each rule has one control, which is hunted above. The protocol that keeps the rule passes there,
-/// as above.
+/// Each rule has exactly one mutant, and the real protocol passes that mutant's model.
 #[test]
 fn every_broken_rule_is_caught_where_the_intact_protocol_passes() {
     let all = rules::all();
@@ -106,7 +104,7 @@ fn every_broken_rule_is_caught_where_the_intact_protocol_passes() {
     }
 }
 
-/// Their models are small, so this need not wait for the hunt of all mutants.
+/// The batch models are small, so their mutants are tested by default.
 #[test]
 fn every_mutant_of_batches_is_caught_and_its_picture_shows_why() {
     let mut all = AnyMutant::all();
@@ -115,7 +113,7 @@ fn every_mutant_of_batches_is_caught_and_its_picture_shows_why() {
     assert!(wrong.is_empty() && !all.is_empty(), "{}", wrong.join("\n\n"));
 }
 
-/// Batches need what operations need. Each of these has another model, of operations.
+/// The batch models also catch these mutants, whose own models use single operations.
 #[test]
 fn batches_need_what_operations_need() {
     for (lacks, model, property) in [
@@ -129,8 +127,8 @@ fn batches_need_what_operations_need() {
     }
 }
 
-/// Persist, then speak: models with crash points, of the chain and of the ring, fail if actors send
-/// first. That they pass if actors save first, `agreement.rs` shows.
+/// Chain and ring models with crash points fail if actors send before they save. `agreement.rs`
+/// shows that they pass in the right order.
 #[test]
 fn torn_steps_pass_save_first_and_fail_send_first() {
     let all = catalogue::all().into_iter();
@@ -147,8 +145,7 @@ fn torn_steps_pass_save_first_and_fail_send_first() {
     assert_eq!(names, ["chain-torn", "batch-torn", "ring-torn"]);
 }
 
-/// A listing is a read, and needs what reads need; each of them has another model, in which a
-/// listing shows it.
+/// The listing models also catch the mutants that break reads.
 #[test]
 fn a_listing_needs_what_a_read_needs() {
     for (lacks, model) in [
@@ -162,8 +159,7 @@ fn a_listing_needs_what_a_read_needs() {
     }
 }
 
-/// Leases of three coordinators need what those of one need, also where one of the three crashes or
-/// is lost. Each of these has another model, of one coordinator or without a crash.
+/// Models with three coordinators, one of which may fail, also catch the lease mutants.
 #[test]
 fn leases_of_three_coordinators_need_what_those_of_one_need() {
     for (lacks, model) in [
@@ -178,15 +174,15 @@ fn leases_of_three_coordinators_need_what_those_of_one_need() {
     }
 }
 
-/// Models in which a whole node crashes, or two write while a ring moves, are the model of no
-/// mutant. They can fail all the same.
+/// The models of whole-node crashes and of two writers on a moving ring have no mutant of their
+/// own. This shows that they can fail.
 #[test]
 fn crashes_of_nodes_and_writers_of_a_moving_ring_have_controls() {
     assert_falls(Mechanism::InstallSynced, "chain-views-node", Claim::Held.name());
     assert_falls(Mechanism::PromiseKept, "ring-pair-writers", Claim::Linearizable.name());
 }
 
-/// A property is violated in a model of the protocol that lacks a mechanism.
+/// Asserts that a mutant violates a property in a model.
 fn assert_falls(lacks: Mechanism, model: &str, property: &'static str) {
     let entry = catalogue::find(model).expect("a model of the catalogue");
     let report = entry.run(Some(lacks), &hunt(Some(property)));
@@ -194,8 +190,8 @@ fn assert_falls(lacks: Mechanism, model: &str, property: &'static str) {
     assert!(!verdict.stands, "{model} stands although it has {}", lacks.mutant());
 }
 
-/// How to search a broken protocol, whose states may have no end. Breadth first reaches any
-/// counterexample, and one thread takes the same steps every time.
+/// Returns search options for a mutant, whose state space may be infinite. Breadth first reaches
+/// any counterexample, and one thread takes the same steps every time.
 fn hunt(until: Option<&'static str>) -> Options {
     Options { search: Search::Breadth, threads: 1, until, ..Options::default() }
 }

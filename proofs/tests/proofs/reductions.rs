@@ -11,13 +11,13 @@ use chainring_proofs::threads::side_by_side;
 use chainring_proofs::{chain, mutants, ring};
 use std::collections::BTreeSet;
 
-/// Whether a search has found no invariant violated.
+/// Returns whether a search has found no invariant violated.
 fn is_safe(report: &Report) -> bool {
     report.properties.iter().all(|it| it.expectation != Expectation::Always || it.stands)
 }
 
-/// Searches the protocol and each of these mutants with all reductions, and with no message
-/// dropped. Says how many of them are unsafe.
+/// Compares reduced and unreduced searches of the protocol and each mutant. Returns how many are
+/// unsafe.
 fn compare(
     mutants: &[Mechanism],
     check: impl Fn(Option<Mechanism>, Pruning, &Options) -> Report + Sync,
@@ -68,7 +68,7 @@ fn reductions_hide_no_mutant_of_a_chain() {
     assert!(found >= 5, "{found}");
 }
 
-/// With slow disks everywhere, clients see nothing new, and the actors save nothing new.
+/// Making all disks slow produces no new history and no new store.
 #[test]
 fn disks_that_sync_at_any_moment_show_nothing_more() {
     macro_rules! seen {
@@ -101,7 +101,7 @@ fn disks_that_sync_at_any_moment_show_nothing_more() {
     compare(seen!(setup), seen!(setup.clone().syncs()), setup.to_string());
 }
 
-/// A grant that waits for a coordinator's disk is not asked for again and again within one step.
+/// A grant that waits for a coordinator's sync does not cause endless heartbeats within one step.
 #[test]
 fn slow_coordinators_grant_leases_at_once_without_hanging() {
     let setup = chain::Setup::new(2, []).views(3, 1).suspects([1]).rounds(1);

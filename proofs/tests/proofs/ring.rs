@@ -1,5 +1,4 @@
-//! The ring in small: what its models leave out, and what it gives up when an operator asks for
-//! that.
+//! Tests of the ring's reductions, and of the data loss that a force-removal may cause.
 
 use chainring_model::Without;
 use chainring_model::kv::Op;
@@ -18,7 +17,7 @@ fn put(value: &str) -> Op {
     Op::Put(value.into())
 }
 
-/// Systems that can be explored with nothing left out.
+/// Returns systems small enough to search without reductions.
 fn smallest() -> Vec<Setup> {
     vec![
         Setup::new([Client::new(0, [put("a")]), Client::new(1, [Op::Get])]).attempts(1).of_two(),
@@ -55,19 +54,20 @@ fn smallest() -> Vec<Setup> {
     ]
 }
 
-/// A gateway whose second write takes one round, and its rival.
+/// Returns a system in which a one-round write competes with another gateway's write.
 fn twice_and_once() -> Setup {
     Setup::new([Client::new(0, [put("a"), put("b")]), Client::new(1, [put("c")])]).riders()
 }
 
-/// The same on one node, where the rival has counted further for another key: it outbids a rider.
+/// Returns a one-node system in which a competitor's higher ballot supersedes a piggybacked
+/// `Prepare`.
 fn outbid() -> Setup {
     let mut setup = Setup { nodes: 1, ring: vec![0], ..twice_and_once() }.attempts(1);
     setup.clients[1].ops.insert(0, ("y".into(), put("z")));
     setup
 }
 
-/// Two nodes, of which the one is replaced: and a reader.
+/// Returns a system with a reader and two nodes, one of which is replaced.
 fn moving(planted: [usize; 2]) -> Setup {
     Setup::new([Client::new(0, [Op::Get])])
         .attempts(1)
@@ -76,7 +76,7 @@ fn moving(planted: [usize; 2]) -> Setup {
         .plan(&[(&[0, 1], &[1, 2]), (&[1, 2], &[1, 2])])
 }
 
-/// Systems that can be explored with every step one.
+/// Returns systems small enough to search under [`Pruning::Steps`].
 fn small() -> Vec<Setup> {
     let mut small = smallest();
     small.push(Setup::new([Client::new(0, [Op::Increment(1)])]).attempts(1));
@@ -88,8 +88,8 @@ fn small() -> Vec<Setup> {
     small
 }
 
-/// Whether an actor has begun to count answers, or was refused and has not begun again: states of
-/// which runs that stand for others have fewer.
+/// Returns whether an actor is counting replies or awaiting a retry. The reductions skip some such
+/// states.
 fn is_in_between(state: &State) -> bool {
     state.system.actor_states.iter().any(|state| match &**state {
         RingState::Gateway(gateway) => gateway.lanes.values().any(|lane| {
@@ -108,8 +108,7 @@ fn is_in_between(state: &State) -> bool {
     })
 }
 
-/// A digest of all that a state says with this history, but for what is under way, and for the
-/// names of nodes where these make no difference.
+/// Hashes a state with this history, ignoring in-flight messages and the order of symmetric nodes.
 fn digest(setup: &Setup, model: &RingModel, state: &State, history: &History) -> Option<u64> {
     let images = setup.images(model, &state.system).into_iter().map(|system| {
         let mut hasher = DefaultHasher::new();
@@ -120,8 +119,8 @@ fn digest(setup: &Setup, model: &RingModel, state: &State, history: &History) ->
     images.min()
 }
 
-/// The digests of a model's states, but for states in between. Each state is taken with the
-/// histories that are made of its own.
+/// Returns the digests of a model's states, except intermediate ones, each with every variant of
+/// its history from `histories`.
 fn reachable_with(
     setup: &Setup,
     pruning: Pruning,
@@ -137,13 +136,12 @@ fn reachable_with(
     digests
 }
 
-/// The same, of states as they are.
+/// Returns the digests of a model's states, except intermediate ones.
 fn reachable(setup: &Setup, pruning: Pruning) -> BTreeSet<u64> {
     reachable_with(setup, pruning, |history| vec![history.clone()])
 }
 
-/// Leaving out loses nothing and adds nothing: the same states of actors, disks and histories are
-/// reached.
+/// The reductions preserve the reachable states of actors, disks and histories.
 #[test]
 fn whatever_is_left_out_the_same_is_reached() {
     for setup in small() {
@@ -153,9 +151,9 @@ fn whatever_is_left_out_the_same_is_reached() {
     }
 }
 
-/// The exception. A gateway crashes or a deadline passes, the client writes again, and only then a
-/// node hears of the first write. With all reductions that message is spent, so the first write
-/// never begins. Nothing else differs.
+/// The one difference that the reductions make: after a gateway crash or timeout the client writes
+/// again, and only then a node receives the first write. That message is dropped as spent, so the
+/// first write never begins.
 #[test]
 fn a_write_whose_messages_are_all_spent_never_begins() {
     let twice = || Setup::new([Client::new(0, [put("a"), put("b")])]).attempts(1).of_two();
@@ -171,7 +169,7 @@ fn a_write_whose_messages_are_all_spent_never_begins() {
     }
 }
 
-/// What was ever called obsolete or spent stays so, with crashes and views.
+/// A message classed as obsolete or spent stays so across crashes and view changes.
 #[test]
 fn what_was_dropped_would_lead_to_nothing() {
     for setup in smallest() {
@@ -183,7 +181,7 @@ fn what_was_dropped_would_lead_to_nothing() {
     }
 }
 
-/// What is called spent, and would lead to something, is found out where it is dropped.
+/// The checker panics if it drops a message as spent that would have an effect.
 #[test]
 #[should_panic(expected = "is not spent")]
 fn a_message_that_leads_to_something_is_not_spent() {
@@ -206,7 +204,7 @@ fn breadth_first_and_depth_first_and_our_own_graph_agree() {
     }
 }
 
-/// The run of a schedule shows what it is there to show, and only where the mechanism is missing.
+/// Each schedule violates its property in the mutant, and not in the real protocol.
 #[test]
 fn schedules_catch_mutants_and_nothing_else() {
     let all = mutants::all().into_iter();
@@ -226,7 +224,7 @@ fn schedules_catch_mutants_and_nothing_else() {
     }
 }
 
-/// Two nodes are given up that live, and have what the survivor lacks.
+/// An operator force-removes two running nodes that hold a write which the survivor lacks.
 const REFORM: &str = "
     g0 > n1, n2: Prepare; n1, n2 > g0: Promise
     g0 > n1, n2: Accept; n1, n2 > g0: Accepted     // the client knows that it has written
@@ -235,7 +233,7 @@ const REFORM: &str = "
     g0 > n0: Read; n0 > g0: Vote                   // and the client reads what was there before
 ";
 
-/// Reforming gives up linearizability: here is how. Documentation prints this run.
+/// A force-removal can break linearizability. The documentation shows this run.
 #[test]
 fn a_reform_can_lose_an_acknowledged_write() {
     let entry = find("ring-reform").expect("a model of the catalogue");

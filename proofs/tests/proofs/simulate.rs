@@ -1,11 +1,11 @@
-//! Random walks: that they pass, that they are worth something, and that a seed is a run.
+//! Checks that simulations pass, catch mutants, and are reproducible.
 
 use chainring_model::Mechanism;
 use chainring_proofs::claim::Claim;
 use chainring_proofs::simulations::{Options, Simulation};
 use std::collections::BTreeSet;
 
-/// Twenty seeds stand, and in them happens what a simulation is for.
+/// Asserts that twenty seeds pass, and that each counter in `matters` is nonzero.
 fn passes_and_sees(simulation: Simulation, matters: &[&str]) {
     let report = simulation.run(0..20, None, &Options::default());
     assert!(report.stands(), "{report}");
@@ -15,7 +15,7 @@ fn passes_and_sees(simulation: Simulation, matters: &[&str]) {
     assert!(report.figures.of("operations returned") > 2000, "{report}");
 }
 
-/// One of two hundred seeds finds each mutant by this property, before any other one falls in it.
+/// Asserts that for each mutant one of 200 seeds violates the given property first.
 fn finds(simulation: Simulation, mutants: &[(Mechanism, Claim)]) {
     let options = Options { threads: 1, until_failure: true, ..Options::default() };
     for (lacks, property) in mutants {
@@ -51,8 +51,8 @@ fn seeds_pass_and_see_what_matters() {
     );
 }
 
-/// The controls: a simulation that cannot fail is worthless. `chainring check --simulate chain
-/// --mutants` has all.
+/// The chain's simulation catches a sample of mutants. `chainring check --simulate chain --mutants`
+/// tries all.
 #[test]
 fn mutants_are_found_by_a_few_seeds() {
     use Mechanism::*;
@@ -74,7 +74,6 @@ fn mutants_are_found_by_a_few_seeds() {
     );
 }
 
-/// The same of rings.
 #[test]
 fn seeds_of_rings_pass_and_see_what_matters() {
     passes_and_sees(
@@ -101,7 +100,8 @@ fn seeds_of_rings_pass_and_see_what_matters() {
     );
 }
 
-/// Their controls. `chainring check --simulate ring --mutants` has all.
+/// The ring's simulation catches a sample of mutants. `chainring check --simulate ring --mutants`
+/// tries all.
 #[test]
 fn mutants_of_rings_are_found_by_a_few_seeds() {
     use Mechanism::*;
@@ -121,7 +121,7 @@ fn mutants_of_rings_are_found_by_a_few_seeds() {
     );
 }
 
-/// The same seed is the same run, to the last word.
+/// The same seed produces an identical trace.
 #[test]
 fn a_seed_is_a_run() {
     for simulation in Simulation::ALL {

@@ -1,4 +1,4 @@
-//! View changes in small: what is pruned, and what the consensus of three decides.
+//! Tests of the chain's reductions under view changes, and of consensus among three coordinators.
 
 use chainring_model::Without;
 use chainring_model::chain::{ChainState, Reads};
@@ -30,8 +30,8 @@ fn verdicts(report: &Report) -> Vec<(&'static str, bool)> {
     report.properties.iter().map(|verdict| (verdict.property, verdict.stands)).collect()
 }
 
-/// What an actor believes, but for what no other actor can tell: how early a replica has heard of
-/// the disks before it, as long as it lacks the entry or may not commit it.
+/// Returns an actor's state without its unobservable part: a `Durable` received before the replica
+/// can use it.
 fn visible((id, state): (usize, &ChainState<ProofStore>)) -> ChainState<ProofStore> {
     let mut state = state.clone();
     if let ChainState::Replica(replica) = &mut state {
@@ -42,7 +42,7 @@ fn visible((id, state): (usize, &ChainState<ProofStore>)) -> ChainState<ProofSto
     state
 }
 
-/// All that a model's states say, but for what is under way.
+/// Returns the digests of a model's states, ignoring in-flight messages.
 fn reachable(setup: &Setup, pruning: Pruning) -> BTreeSet<u64> {
     let graph = Graph::of(&setup.model(Without(None), pruning));
     let digest = |state: &CheckedState<ProofActor, History>| {
@@ -58,8 +58,8 @@ fn reachable(setup: &Setup, pruning: Pruning) -> BTreeSet<u64> {
     graph.states().map(digest).collect()
 }
 
-/// Pruning loses nothing and adds nothing: the same states of actors, disks, timers and histories
-/// are reached, and the same dead ends found, without crash and view change and with them.
+/// The reductions preserve the reachable actor states, disks, timers, histories and dead ends, with
+/// and without crashes and view changes.
 #[test]
 fn whatever_is_pruned_the_same_is_reached() {
     let put = |value: &str| Op::Put(value.into());
@@ -85,8 +85,7 @@ fn whatever_is_pruned_the_same_is_reached() {
     }
 }
 
-/// Where a chain grows, and where a head may be removed: what was ever called obsolete stays a
-/// no-op.
+/// A message classed as obsolete stays a no-op when a chain grows or loses its head.
 #[test]
 fn obsolete_messages_stay_obsolete_where_chains_grow() {
     let increments = || Client::new([Op::Increment(1), Op::Increment(1)]);
@@ -107,8 +106,8 @@ fn obsolete_messages_stay_obsolete_where_chains_grow() {
     }
 }
 
-/// With a crash and a view change: what was ever called obsolete stays a no-op, and dropping it
-/// changes no verdict.
+/// Across a crash and a view change, an obsolete message stays a no-op, and dropping it changes no
+/// verdict.
 #[test]
 fn obsolete_messages_stay_obsolete_across_views_and_crashes() {
     let options = Options { threads: 1, ..Options::default() };
@@ -128,7 +127,7 @@ fn obsolete_messages_stay_obsolete_across_views_and_crashes() {
     assert!(verdicts(&audited).starts_with(&verdicts(&pruned)));
 }
 
-/// Pinned: a changed number means that the protocol changed.
+/// The state count is pinned: a different one means that the protocol changed.
 #[test]
 fn three_coordinators_decide_one_view() {
     let council = coordinators::Setup { epochs: 2, ..coordinators::Setup::of(3, 2) };
@@ -138,8 +137,8 @@ fn three_coordinators_decide_one_view() {
     assert_eq!(report.unique_states, 79_902);
 }
 
-/// What a coordinator promises and votes for, it has saved before it says so: a crash between any
-/// two of its commands breaks nothing. Pinned.
+/// A coordinator saves promises and votes before it sends them, so a crash between any two commands
+/// is safe.
 #[test]
 fn coordinators_keep_their_word_across_crash_points() {
     let setup = coordinators::Setup { crashes: 1, ..coordinators::Setup::of(3, 1) };
@@ -152,8 +151,7 @@ fn coordinators_keep_their_word_across_crash_points() {
     assert_eq!(report.unique_states, 93_852);
 }
 
-/// What replicas, gateways and clients believe and have saved, and what was decided: all of a state
-/// but the coordinators' own business.
+/// Returns the digests of a model's states, ignoring the coordinators' internal state.
 fn beside_coordinators(setup: &Setup) -> BTreeSet<u64> {
     let graph = Graph::of(&setup.model(Without(None), Pruning::On));
     let digest = |state: &CheckedState<ProofActor, History>| {
@@ -166,8 +164,8 @@ fn beside_coordinators(setup: &Setup) -> BTreeSet<u64> {
     graph.states().map(digest).collect()
 }
 
-/// Suspicions and ballots of a coordinator whose own proposal is under way can as well come after
-/// it: with them, no replica, gateway or client comes to be in another state than without them.
+/// Letting a coordinator suspect and start ballots during its own proposal gives replicas, gateways
+/// and clients no new state.
 #[test]
 fn coordinators_that_wait_for_their_proposals_stand_for_those_that_do_not() {
     let put = |value: &str| Op::Put(value.into());
@@ -186,8 +184,7 @@ fn coordinators_that_wait_for_their_proposals_stand_for_those_that_do_not() {
     }
 }
 
-/// The control of reads: the weak ones are weak, and are called so. Another client's read finds the
-/// update that the first one knows to have happened missing.
+/// An eventual read can miss an acknowledged write, and the checker detects that.
 #[test]
 fn eventual_reads_are_not_linearizable() {
     let reads = |reads| {

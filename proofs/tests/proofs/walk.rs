@@ -53,7 +53,8 @@ fn further_seeds_pass() {
     passes(Protocol::Ring, 100..5_000);
 }
 
-/// No search of a model is small enough for the first, and the model of the second is made for it.
+/// No model is small enough to find the first mutant by search, and the second needs a
+/// purpose-built one.
 #[test]
 #[ignore = "takes a minute; .ci/run runs it"]
 fn the_rarest_bugs_of_a_ring_are_found_with_random_clients() {

@@ -1,4 +1,4 @@
-//! A history as the search reads it: what must have taken effect, and by when.
+//! Preprocesses a history for the search: which operations must take effect, and by when.
 
 use super::{Call, Told};
 use chainring_model::kv::{Op, Outcome, Value};
@@ -6,38 +6,38 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// A history in the order of its returns.
 pub struct History {
-    /// The operations that have to take effect, each by a time.
+    /// The operations that must take effect, each by a deadline.
     pub known: Vec<Known>,
-    /// The returns of these, in order.
+    /// The returns of the `known` operations, in time order.
     pub returns: Vec<Return>,
-    /// Those that may take effect, equal ones together.
+    /// The operations with unknown outcomes, grouped into classes of equal ones.
     pub unknown: Vec<Unknown>,
-    /// Those that may replace a value that was written once: when each of them began, and what it
-    /// would write. However many they are, one of them at most takes effect.
+    /// The unknown compare-and-swaps on each value that was written once, with their start times
+    /// and new values. At most one per value can succeed.
     pub swaps: HashMap<Value, Vec<(u64, Value)>>,
     /// By how much all unknown increments together can change a number.
     pub steps: u64,
-    /// Of a value that one operation wrote: when the last one began that saw it.
+    /// For each value with a single writer, the start time of its last reader.
     pub needed: HashMap<Value, u64>,
-    /// Of a value that one operation wrote: from when to when it was there at least.
+    /// For each value with a single writer, the interval in which the key must have held it.
     there: Vec<(u64, u64)>,
 }
 
 /// An operation that has to take effect.
 pub struct Known {
     pub call: Call,
-    /// Whether it changes nothing, whenever it takes effect.
+    /// Whether the operation is known to have changed nothing.
     pub is_still: bool,
-    /// The number that it found, or looked for, if it was one.
+    /// The numeric value that the operation found or expected, if any.
     pub number: Option<i64>,
-    /// Its bit among the open ones.
+    /// The operation's bit in a set of pending operations.
     pub bit: u128,
 }
 
-/// Equal operations that may take effect.
+/// A class of equal operations with unknown outcomes.
 pub struct Unknown {
     pub op: Op,
-    /// When each of them began, in order; there is one at least.
+    /// The operations' start times, ascending. Never empty.
     pub began: Vec<u64>,
 }
 
@@ -46,12 +46,12 @@ pub struct Return {
     pub time: u64,
     /// Which operation returns.
     pub of: usize,
-    /// The operations that are open up to here, this one among them.
+    /// The operations pending just before this return, including the returning one.
     pub open: Vec<usize>,
 }
 
 impl History {
-    /// Reads what clients saw. Nothing where too many operations are open at once.
+    /// Preprocesses the calls. Returns `None` if too many are pending at once.
     pub fn of(calls: &[Call]) -> Option<History> {
         let seen = Seen::of(calls);
         let (mut known, mut unknown) = (Vec::new(), BTreeMap::<Op, Vec<u64>>::new());
@@ -63,7 +63,8 @@ impl History {
                 continue;
             }
             if let Some(by) = alone.and_then(|value| value.first) {
-                // It had taken effect by then. (An answer from the future is wrong, and stays so.)
+                // The write took effect before its first reader returned. (A read from the future
+                // is still caught.)
                 known.push(Call { ended: Some(by.max(call.began)), ..call.clone() });
                 continue;
             }
@@ -94,8 +95,8 @@ impl History {
         Some(History { known, returns, unknown, swaps, steps, needed, there })
     }
 
-    /// Whether a key had to hold two values at the same time, which needs no search to be wrong.
-    /// (Gibbons & Korach, "Testing Shared Memories", SIAM J. Comput. 1997.)
+    /// Returns whether the key must have held two values at once, which refutes the history without
+    /// a search (Gibbons & Korach, "Testing Shared Memories", SIAM J. Comput. 1997).
     pub fn has_two_values_at_once(&self) -> bool {
         self.there.windows(2).any(|pair| pair[1].0 < pair[0].1)
     }
@@ -134,21 +135,21 @@ fn in_order(calls: Vec<Call>) -> Option<(Vec<Known>, Vec<Return>)> {
     Some((known.collect(), returns))
 }
 
-/// Which values were written and seen.
+/// The writers and readers of each value.
 struct Seen {
     values: HashMap<Value, SeenValue>,
 }
 
-/// A value, as far as clients know.
+/// A summary of one value's writers and readers.
 #[derive(Default)]
 struct SeenValue {
-    /// How many operations would write it.
+    /// The number of operations that could write the value.
     writers: usize,
-    /// When the first one ended that saw it.
+    /// The earliest return of an operation that read the value.
     first: Option<u64>,
-    /// When the last one began that saw it.
+    /// The latest start of an operation that read the value.
     last: Option<u64>,
-    /// Whether an operation was to find it.
+    /// Whether a compare-and-swap expects the value.
     is_asked_for: bool,
 }
 
@@ -173,19 +174,19 @@ impl Seen {
         Seen { values }
     }
 
-    /// How many operations would write a value.
+    /// Counts the operations that could write a value.
     fn writers(&self, value: &Value) -> usize {
         self.values.get(value).map_or(0, |value| value.writers)
     }
 
-    /// What became of the value that this operation alone would write.
+    /// Returns the summary of the value that `call` writes, if it is the only writer.
     fn alone(&self, call: &Call) -> Option<&SeenValue> {
         let [new, _] = call.op.values();
         self.values.get(new?).filter(|value| value.writers == 1)
     }
 
-    /// From when to when each value was there that one operation wrote: since it was written, or
-    /// seen, and until it was seen last. In the order of time.
+    /// Returns, in time order, the interval in which each single-writer value must have been
+    /// present: from its write or first read to its last read.
     fn there(&self, known: &[Call]) -> Vec<(u64, u64)> {
         let there = known.iter().filter(|call| !call.is_still()).filter_map(|call| {
             let SeenValue { first, last, .. } = self.alone(call)?;
@@ -197,7 +198,7 @@ impl Seen {
     }
 }
 
-/// The value that the key held when a call took effect, as far as its client knows.
+/// Returns the value that the key held when a call took effect, as far as its client knows.
 fn saw(call: &Call) -> Option<&Value> {
     match (&call.told, &call.op) {
         (Told::Outcome(Outcome::Value(value)) | Told::Before(Some(value)), _) => Some(value),
@@ -206,8 +207,8 @@ fn saw(call: &Call) -> Option<&Value> {
     }
 }
 
-/// The operation, where it writes a value that was never seen nor asked for: one such value is as
-/// good as another.
+/// Replaces an operation's new value with a placeholder, since values that nobody read or expected
+/// are interchangeable.
 fn unseen(op: &Op) -> Op {
     let unseen = || Value::from("(never seen)");
     match op {

@@ -1,4 +1,4 @@
-//! Controls: histories that are right, wrong, right by an unknown operation, and huge.
+//! Tests on valid, invalid and huge histories, and on unknown outcomes.
 
 use super::*;
 use crate::history::linearizable::Linearizations;
@@ -10,7 +10,7 @@ fn put(value: &str) -> Op {
     Op::Put(value.into())
 }
 
-/// Calls one after the other; `None` is an outcome that stays unknown.
+/// Builds a history of sequential calls. `None` is an unknown outcome.
 fn in_turn(steps: &[(Op, Option<Told>)]) -> Vec<Call> {
     let call = |(place, (op, told)): (usize, &(Op, Option<Told>))| {
         let began = 2 * place as u64;
@@ -42,8 +42,8 @@ fn a_wrong_history_is_wrong_from_its_first_wrong_answer_on() {
     assert_eq!(judge(&history("a")), Verdict::Wrong(2));
 }
 
-/// The control: right only because an operation whose outcome is unknown did happen, long
-/// after its client went on.
+/// This history is linearizable only because an operation with an unknown outcome took effect long
+/// after its client moved on.
 #[test]
 fn an_unknown_operation_may_explain_what_others_see_and_does_so_once() {
     let history = |unknown, last: &str| {
@@ -96,8 +96,8 @@ fn less_may_be_told_than_the_outcome() {
     assert_eq!(judge(&history("b")), Verdict::Wrong(8));
 }
 
-/// A key that is what it should be: operations take effect between their beginning and their
-/// end, in an order of chance.
+/// A correct register, on which each operation takes effect at a random time between its call and
+/// its return.
 struct Key {
     dice: Dice,
     time: u64,
@@ -111,9 +111,9 @@ impl Key {
         Key { dice: Dice::new(seed), time: 0, value: None, written: 0, calls: Vec::new() }
     }
 
-    /// Lets clients call; of a million outcomes, so many stay unknown at each step.
+    /// Generates calls. `unknown` is the chance per step of abandoning one, in parts per million.
     fn run(&mut self, clients: u64, calls: usize, unknown: u64, op: fn(&mut Self) -> Op) {
-        /// What a client does: the place of its call, and whether that took effect.
+        /// A client's pending call: its index, and whether it has taken effect.
         type Busy = Option<(usize, bool)>;
         let mut busy: Vec<Busy> = vec![None; clients as usize];
         while self.calls.len() < calls {
@@ -143,7 +143,7 @@ impl Key {
         }
     }
 
-    /// What clients of a test that wants to see much do: every value is another one.
+    /// Draws an operation that writes a unique value, if any.
     fn any_op(&mut self) -> Op {
         self.written += 1;
         let new = Value::from(format!("v{}", self.written).as_str());
@@ -161,7 +161,7 @@ impl Key {
         }
     }
 
-    /// What leads to the same values again and again.
+    /// Draws an operation over only three values, so that they repeat.
     fn narrow_op(&mut self) -> Op {
         let value = |dice: &mut Dice| Value::from(dice.pick(&["1", "2", "x"]));
         match self.dice.below(10) {
@@ -179,7 +179,7 @@ impl Key {
     }
 }
 
-/// Follows every order.
+/// Checks linearizability with the checker that tracks every order.
 fn follow(calls: &[Call]) -> bool {
     let id =
         |place: usize| OpId { gateway: Id::from(0), incarnation: 1, lane: 0, seq: place as u64 };
@@ -202,8 +202,7 @@ fn follow(calls: &[Call]) -> bool {
     possible.is_possible()
 }
 
-/// Short histories, right and wrong, of three clients: a search says what following every order
-/// does.
+/// Both checkers agree on short valid and invalid histories of three clients.
 #[test]
 fn a_search_says_what_following_every_order_does() {
     let (mut right, mut wrong) = (0, 0);
@@ -212,7 +211,7 @@ fn a_search_says_what_following_every_order_does() {
         let op = if seed % 2 == 0 { Key::any_op } else { Key::narrow_op };
         key.run(3, 9, 100_000, op);
         if seed % 4 < 3 {
-            // One answer is another one's.
+            // Corrupt the history by giving one call another's reply.
             let (one, other) = (key.dice.below(9) as usize, key.dice.below(9) as usize);
             if key.calls[one].ended.is_some() && key.calls[other].ended.is_some() {
                 key.calls[one].told = key.calls[other].told.clone();

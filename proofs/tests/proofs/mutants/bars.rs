@@ -1,4 +1,4 @@
-//! Judging the history that a picture shows, from the bars of its SVG alone.
+//! Checks the linearizability of a diagram's history, using only the bars in its SVG.
 //!
 //! This shares no code with the checker's histories: it tries every order of the bars. Only for
 //! bars of batches does it ask the checker what their commands mean.
@@ -25,9 +25,8 @@ struct Bar {
     is_dashed: bool,
 }
 
-/// Why the bars of a picture do not show that this property is violated, if they do not. Of a claim
-/// about the insides of actors, bars show nothing. `is_linearizable` is the checker's verdict on
-/// the same run, which the bars have to share.
+/// Returns an error message if the bars do not show the violation of `property`, or disagree with
+/// the checker's verdict `is_linearizable`. Properties of actors' internal state need not show.
 pub fn mistake(picture: &Picture, property: &str, is_linearizable: bool) -> Option<String> {
     let svg = picture.to_svg(WIDTH);
     let (bars, claim) = (bars(&svg), Claim::named(property));
@@ -65,8 +64,8 @@ fn bars(svg: &str) -> Vec<Bar> {
     svg.split("<g class=\"operation\">").skip(1).map(bar).collect()
 }
 
-/// Whether the bars of each key have an order that explains their answers. A listing is a read of
-/// each key.
+/// Returns whether the bars of each key have an order that explains their answers. A listing is a
+/// read of each key.
 fn has_order(bars: &[Bar]) -> bool {
     if bars.iter().any(|bar| bar.what.ends_with(']')) {
         return has_order_of_batches(bars);
@@ -81,7 +80,7 @@ fn has_order(bars: &[Bar]) -> bool {
     })
 }
 
-/// The same where all keys are one object, and a put counts as a batch.
+/// Returns whether the bars have a valid order, with all keys as one object and puts as batches.
 fn has_order_of_batches(bars: &[Bar]) -> bool {
     let runs = |text: &str| -> Option<Vec<Value>> {
         Some(text.split_once('[')?.1.strip_suffix(']')?.split(" | ").map(Value::from).collect())
@@ -109,7 +108,7 @@ fn has_order_of_batches(bars: &[Bar]) -> bool {
     object.is_possible()
 }
 
-/// Whether these bars have an order from this value on.
+/// Returns whether the remaining bars have a valid order, starting from `value`.
 fn goes_on(key: &str, value: Option<&Value>, left: &[&Bar]) -> bool {
     let solid = || left.iter().filter(|bar| !bar.is_dashed);
     let can_be_next = |(place, bar): (usize, &&Bar)| {
@@ -123,7 +122,7 @@ fn goes_on(key: &str, value: Option<&Value>, left: &[&Bar]) -> bool {
     solid().next().is_none() || left.iter().enumerate().any(can_be_next)
 }
 
-/// The value after a bar, and whether its answer is the right one.
+/// Returns the value after a bar, and whether the bar's outcome is correct.
 fn apply(bar: &Bar, key: &str, value: Option<&Value>) -> (Option<Value>, bool) {
     let Some((_, op, is_exchange)) = command(&bar.what) else {
         let fits = match bar.outcome.strip_prefix("keys: ") {
@@ -143,7 +142,7 @@ fn apply(bar: &Bar, key: &str, value: Option<&Value>) -> (Option<Value>, bool) {
     (after, answer == bar.outcome)
 }
 
-/// The key of a bar, its operation, and whether it also reads. Nothing for a listing.
+/// Parses a bar's key, its operation, and whether it also reads. Returns `None` for a listing.
 fn command(what: &str) -> Option<(String, Op, bool)> {
     let plain = what.strip_suffix(" and get");
     let (key, op) = match plain.unwrap_or(what).split(' ').collect::<Vec<_>>()[..] {
