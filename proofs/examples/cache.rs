@@ -184,7 +184,7 @@ impl Actor for Node {
                     out.send(src, Msg::Tell(*number));
                 }
             }
-            Msg::Tell(_) => {} // it is recorded
+            Msg::Tell(_) => {} // only the history reads this
         }
     }
 

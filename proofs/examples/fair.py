@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Another checker of what ends: by fixpoints, where chainring-proofs takes components apart.
+"""An independent liveness checker that uses fixpoints instead of strongly connected components.
 
     cargo run --release -p chainring-proofs --example check -- --ends-graph MODEL "MUTANT" > graph.json
     python3 proofs/examples/fair.py graph.json
@@ -10,7 +10,7 @@ Temporal Logic Specifications", ICALP '98), which shrinks a set of states until 
 Fairness is of steps here, so its states are the steps of the graph, and one more at each state in which
 nothing happens.
 
-Justice (J): for each deed, again and again it is not due, or is done, or is over.
+Justice (J): each event is infinitely often not due, performed, or cancelled.
 Compassion (P, Q): for each message, if it is sent again and again, then again and again it arrives, or
 would change nothing.
 """
@@ -21,7 +21,7 @@ from collections import defaultdict
 
 
 class Steps:
-    """The steps between open states, and what leads to what."""
+    """The transitions between states with an open obligation, and their adjacency."""
 
     def __init__(self, graph, is_open):
         self.marks = graph["marks"]

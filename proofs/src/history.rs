@@ -71,7 +71,7 @@ use std::sync::Arc;
 ///             Msg::Written(_) | Msg::Value(..) => return None,
 ///         };
 ///         let mut next = self.clone();
-///         next.on_invoke((src, n), op).ok()?; // not if it is under way
+///         next.on_invoke((src, n), op).ok()?; // fails for a resent call
 ///         Some(next)
 ///     }
 ///
@@ -82,7 +82,7 @@ use std::sync::Arc;
 ///             Msg::Write(..) | Msg::Read(_) => return None,
 ///         };
 ///         let mut next = self.clone();
-///         next.on_return((dst, n), ret).ok()?; // not if it is over
+///         next.on_return((dst, n), ret).ok()?; // fails for a duplicate reply
 ///         Some(next)
 ///     }
 /// }
@@ -492,12 +492,12 @@ impl Decisions {
     pub fn regrow(&mut self, from: &View, to: &View) {
         let (before, now) = (from.chain.len(), to.chain.len());
         if !self.is_news(to) {
-            return; // another one was first
+            return; // already recorded for another coordinator
         }
         if now > before && to.allowed.is_some() {
             self.regrown = now;
         } else if now < before && to.allowed != from.allowed {
-            self.regrown = 0; // an operator has spoken again
+            self.regrown = 0; // an operator has allowed fewer copies again
         }
     }
 

@@ -427,7 +427,7 @@ impl Columns {
     }
 
     fn place(&self, id: Id) -> usize {
-        self.0.iter().position(|known| *known == id).unwrap_or(0) // all of them are here
+        self.0.iter().position(|known| *known == id).unwrap_or(0) // every shown actor has a column
     }
 }
 

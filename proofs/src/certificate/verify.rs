@@ -116,7 +116,7 @@ pub(super) fn verify<W: Model<State: Clone + Hash, Action: Debug>>(
 ) -> Result<Confirmed, Fault> {
     let mut claims = Claims::new(model, certificate)?;
     if finished.is_some() {
-        claims.at_last.clear(); // that it can always finish is more
+        claims.at_last.clear(); // "can always finish" implies these
     }
     let (reached, fingerprints) = (HashMap::default(), Fingerprints::default());
     let mut walk = Walk { model, finished, fingerprints, reached, levels: Vec::new() };

@@ -132,7 +132,7 @@ impl Setup {
                             && (is_down || !self.absent.crashed && self.is_restless(&state.decided))
                     }
                     coordinator::Timer::Expire(member) => awaits_end(system, *id, *member),
-                    coordinator::Timer::GiveUp => false, // a ring's
+                    coordinator::Timer::GiveUp => false, // only rings set this timer
                     coordinator::Timer::Drive => state.proposal.is_none(),
                 },
                 _ => true,

@@ -70,7 +70,7 @@ impl Setup {
             model = model.witness(witness_with_listener);
         }
         if self.is_unbounded() {
-            model = model.unbounded().pruning(Pruning::Off); // as a walk takes it
+            model = model.unbounded().pruning(Pruning::Off); // walks use no reductions
         }
         if !self.lossy {
             model = model.unseen(is_unseen).persistent_set(|system, actions| {
@@ -172,6 +172,6 @@ pub(super) fn note_views(decisions: &mut Decisions, before: &ProofStore, after: 
             decisions.decide(before, after);
         }
         (_, _, Some(before), Some(after)) => decisions.move_on(before, after),
-        _ => {} // a gateway's first other view than the one that it is configured with
+        _ => {} // a gateway saves a view for the first time
     }
 }

@@ -225,7 +225,7 @@ impl Moment {
         for (id, state) in &self.states {
             let ChainState::Gateway(gateway) = state else { continue };
             if self.down.contains(id) {
-                continue; // its client calls when it is back
+                continue; // the client starts when the gateway recovers
             }
             let client = Id::from(usize::from(*id) + setup.clients.len());
             for (lane, it) in &gateway.lanes {

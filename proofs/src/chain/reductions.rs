@@ -159,7 +159,7 @@ impl Setup {
                         && (self.anew || chain.any(remains))
                 }
                 coordinator::Timer::Expire(member) => awaits_end(system, *id, *member),
-                coordinator::Timer::GiveUp => false, // a ring's
+                coordinator::Timer::GiveUp => false, // only rings set this timer
                 coordinator::Timer::Drive => {
                     let rounds = self.rounds_of(place_of(*id, state));
                     self.may_begin(state)

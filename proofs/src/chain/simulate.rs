@@ -104,7 +104,7 @@ fn timeouts(dice: &mut Dice) -> Timeouts {
     timeouts.deadline = dice.pick(&[None, None, timeouts.deadline, Some(ms(400))]);
     match dice.below(4) {
         0 => timeouts.views.heartbeat = ms(100)..ms(200),
-        1 => timeouts.views.suspect = ms(100)..ms(160), // while leases live
+        1 => timeouts.views.suspect = ms(100)..ms(160), // shorter than a lease
         _ => {}
     }
     timeouts.views.pause = dice.pick(&[timeouts.views.pause, 2]);
@@ -242,7 +242,7 @@ impl Subject for Simulated {
                 decisions.decide(before, after);
             }
             (_, _, Some(before), Some(after)) => decisions.move_on(before, after),
-            _ => {} // a gateway's first other view than the one that it is configured with
+            _ => {} // a gateway saves a view for the first time
         }
         (decisions != *scene.history.decisions()).then(|| scene.history.decided(decisions))
     }

@@ -286,7 +286,7 @@ impl<'a> Search<'a> {
         let (history, time) = (self.history, self.history.returns[place.next].time);
         let mut steps = Vec::new();
         for (kind, Unknown { op, began }) in history.unknown.iter().enumerate() {
-            let began = began.get(place.used[kind] as usize); // none is used where none is counted
+            let began = began.get(place.used[kind] as usize); // index 0 under `Counting::Not`
             let (after, outcome) = op.apply(value);
             let helps = if let Outcome::Number(sum) = outcome {
                 value.is_none() || self.leads_on(place, sum)
@@ -352,7 +352,7 @@ impl<'a> Search<'a> {
         if let Some(number) = self.numbers.get(&value) {
             return *number;
         }
-        let number = self.values.len() as State; // no more than there are places
+        let number = self.values.len() as State; // bounded by the search's limit
         self.needed.push(self.history.needed.get(&value).copied().unwrap_or(0));
         self.values.push(Some(value.clone()));
         self.numbers.insert(value, number);

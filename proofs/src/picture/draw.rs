@@ -148,7 +148,7 @@ impl Picture {
             }
             Some(Ending::Reached(name)) => ("reached", format!("✓ {name}")),
         };
-        let most = (width / 7.4) as usize; // bold letters are at most so wide, on average
+        let most = (width / 7.4) as usize; // pixels per bold letter, rounded up
         let mut lines: Vec<String> = Vec::new();
         for word in text.split_whitespace() {
             match lines.last_mut().filter(|line| line.len() + word.len() < most) {
@@ -290,7 +290,7 @@ pub(crate) fn kind(name: &str) -> &'static str {
             "m" => "failure detector",
             "o" => "oracle",
             "x" => "operator",
-            _ => "", // of another system
+            _ => "", // a user's own actor
         },
         _ => "",
     }
@@ -316,7 +316,7 @@ fn arrow(place: &Place, number: usize, row: &Row) -> Group {
         return Group::new();
     };
     if from == row.actor || row.label.is_empty() {
-        return Group::new(); // it talks to itself, or a client's bar begins here
+        return Group::new(); // a message to itself, or a call shown as a bar
     }
     let class = if matches!(row.kind, Kind::Lost { .. }) { "arrow lost" } else { "arrow" };
     let (y, to) = (Place::y(number), place.x(row.actor));

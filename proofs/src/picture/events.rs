@@ -145,7 +145,7 @@ impl Cause {
     pub(super) fn label(&self, names: &[String]) -> String {
         match self {
             Cause::Starts => "starts".to_string(),
-            Cause::Hears(Heard { begins: Some(_), .. }) => String::new(), // its bar says it
+            Cause::Hears(Heard { begins: Some(_), .. }) => String::new(), // shown as a bar
             Cause::Hears(heard) => heard.label(names),
             Cause::Loses(heard) => format!("lost: {}", heard.label(names)),
             Cause::Fires(timer) => label::timer(timer, names),

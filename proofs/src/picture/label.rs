@@ -79,7 +79,7 @@ fn words(text: &str) -> Vec<&str> {
         if is_told && !(value.is_some() && !is_number || is_type || is_large || is_nothing) {
             words.push(word.trim_matches('"'));
         }
-        is_told |= value.is_none(); // what is untold is one number
+        is_told |= value.is_none(); // an omitted field ends after one word
     }
     words
 }

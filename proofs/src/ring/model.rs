@@ -53,7 +53,7 @@ impl Setup {
         let reorder = move |system: &mut System, order: &[usize]| same.reorder(system, order);
         model = model.representative(move |system| this.representative(system), reorder);
         if self.is_unbounded() {
-            model = model.pruning(Pruning::Off); // as a walk takes it
+            model = model.pruning(Pruning::Off); // walks use no reductions
         } else {
             let this = self.clone();
             model = model.scope(move |system, action| this.is_in_scope(system, action));

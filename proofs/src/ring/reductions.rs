@@ -230,7 +230,7 @@ impl Reductions {
                 && node.sweeping.is_empty()
                 && node.transfers.is_empty()
             {
-                return None; // as most nodes are
+                return None; // fast path for an idle node
             }
             let key = (*id, Interned::address(state), Interned::address(timers));
             Some((*id, (*self.occupations.get(key, || self.occupied(system, *id)))?))
@@ -444,7 +444,7 @@ impl Reductions {
                 let mut all = known.clone();
                 all.insert(src);
                 if is_enough(&all) {
-                    return Some(true); // the last one, whichever it is
+                    return Some(true); // any sender may complete the quorum
                 }
                 if known.last() > Some(&src) {
                     return Some(false);

@@ -146,7 +146,7 @@ fn no_bytes_make_a_verifier_panic_or_work_for_long() {
             let place = dice.below(changed.len() as u64) as usize;
             changed[place] = dice.below(256) as u8;
         }
-        let _ = verify(&changed); // whatever it says
+        let _ = verify(&changed); // must not panic or hang
     }
     let text = String::from_utf8_lossy(&file).into_owned();
     for (said, instead) in [

@@ -11,7 +11,7 @@ pub fn retained<W: World>() -> Property<W> {
         teachings(W::system(state)).iter().all(|(tail, learner)| match learner.learns() {
             Some((_, Place::After(Some(_)) | Place::Done)) => (learner.last() + 1..=tail.committed)
                 .all(|index| tail.retained.contains_key(&index)),
-            _ => true, // its first part will say where it begins
+            _ => true, // the first rows set the learner's starting index
         })
     })
 }

@@ -53,7 +53,7 @@ impl Setup {
             }
             (false, _) => {
                 write(4, "x", "1");
-                write(5, "y", "2"); // and z was deleted, by the third
+                write(5, "y", "2"); // entry 3 deleted z
                 (if since == Since::Some { 4..=5 } else { 2..=5 }, 5)
             }
         };
