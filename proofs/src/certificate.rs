@@ -183,7 +183,7 @@ impl Certificate {
         is_possible(&entry).map_err(Fault::new)?;
         let ours = entry.configuration();
         if *configuration != ours {
-            return Err(Fault::new(format!("it is of {configuration}; here the model is {ours}")));
+            return Err(Fault::new(format!("it covers {configuration}; this model is {ours}")));
         }
         let model = entry.erased(lacks.into(), entry.reductions());
         match sample {
@@ -215,7 +215,7 @@ impl Certificate {
 pub fn is_possible(entry: &Entry) -> Result<(), String> {
     match entry.steps {
         Steps::Fair => {
-            Err(format!("`{}` is about runs, and a certificate is about states", entry.name))
+            Err(format!("`{}` checks liveness, which a certificate cannot cover", entry.name))
         }
         Steps::Whole | Steps::Graph | Steps::CrashPoints(_) => Ok(()),
     }
@@ -232,11 +232,11 @@ pub fn opening() -> Vec<u8> {
 /// # Errors
 /// When the file is damaged, has no certificate header, or has an unsupported format.
 pub fn read(mut file: &[u8]) -> Result<(Opening, Vec<Certificate>), String> {
-    let opening: Opening = line(&mut file).ok_or("it does not begin as certificates do")?;
+    let opening: Opening = line(&mut file).ok_or("it has no certificate header")?;
     if opening.certificates != FORMAT {
         let (theirs, by) = (opening.certificates, opening.chainring);
         return Err(format!(
-            "it has form {theirs}, of Chainring {by:?}; this program reads form {FORMAT}"
+            "it has format {theirs}, from Chainring {by:?}; this program reads format {FORMAT}"
         ));
     }
     let mut certificates = Vec::new();
@@ -252,7 +252,7 @@ pub fn read(mut file: &[u8]) -> Result<(Opening, Vec<Certificate>), String> {
             let (tree, marks, distances) = (tree?, marks?, distances?);
             Some(Certificate { heading, tree, marks, distances })
         })();
-        let damaged = || format!("it is damaged behind its first {} models", certificates.len());
+        let damaged = || format!("it is damaged after its first {} models", certificates.len());
         let certificate = certificate.ok_or_else(damaged)?;
         certificates.push(certificate);
     }

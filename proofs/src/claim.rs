@@ -24,16 +24,10 @@ pub(crate) mod of_batches {
             SERIALIZABLE,
             "Some order of the batches, each with its commands as sent, explains all replies.",
         ),
-        (ON_PREFIX, "Each entry of a log is what the machine gives for the rows before it."),
-        (TOLD_COMMITTED, "A listener is told of committed entries only, in the order of the log."),
-        (
-            ONE_MOMENT,
-            "A learner that counts as whole has the rows of the index that it has committed.",
-        ),
-        (
-            SMALL_CHANGES,
-            "A learner gets no more bytes of values for a batch than that has written.",
-        ),
+        (ON_PREFIX, "Each log entry is the result of executing its batch after the earlier ones."),
+        (TOLD_COMMITTED, "A commit listener receives only committed entries, in log order."),
+        (ONE_MOMENT, "A complete learner's rows match its commit index."),
+        (SMALL_CHANGES, "A learner is sent no more value bytes for a batch than the batch wrote."),
     ];
 }
 
@@ -82,107 +76,107 @@ claims! {
     Linearizable = "linearizable",
         "Some order of the operations explains what every client saw.";
     Held = "held",
-        "Every acknowledged update is where the next view will find it.";
+        "Every acknowledged update is on all members of a chain, or in every quorum of a ring.";
     AtMostOnce = "at most once",
         "No operation takes effect twice.";
     IncarnationsGrow = "incarnations grow",
-        "No start of a gateway has the number of an earlier one.";
+        "A restarted gateway never reuses an incarnation number.";
     OneView = "one view an epoch",
-        "No two views are decided, told of or installed for one epoch.";
+        "Each epoch has only one view that is decided, announced or installed.";
     EpochsAdvance = "epochs never go back",
-        "No actor shows to know an older view than it has shown before, also not after a crash.";
+        "No actor returns to an older view, even after a crash.";
     Durable = "durable",
-        "What a live actor acts on is what it has saved.";
+        "A running actor's memory matches the state that it has saved.";
     Bounded = "bounded",
-        "No log outgrows its window, and no message its bounds.";
+        "Logs and messages stay within their size limits.";
 
     UpdatePropagation = "update propagation",
-        "In one term, neighbours have the same history, as far as both were told.";
+        "Within a term, neighbours agree on the log entries that both have received.";
     InProcessRequests = "in-process requests",
-        "What a successor has committed is in its predecessor's table or log, without gaps.";
+        "Logs have no gaps, and a replica has every entry that its successor has committed.";
     Vouched = "vouched",
-        "What is said to be durable is on every disk that it is said of.";
+        "Entries reported as durable are on every disk that the report covers.";
     Stable = "stable",
-        "What a predecessor has committed is in its successor's table or log.";
+        "A replica has every entry that its predecessor has committed.";
     Agreement = "agreement",
-        "Two members that have committed as much hold the same.";
+        "Members with the same commit index have the same data.";
     Retained = "retained",
-        "What a learner lacks of its tail's committed entries is in the tail's log.";
+        "The tail retains every committed entry that its learner lacks.";
     Handover = "handover",
-        "A tail hands over to a learner that has every row.";
+        "A tail hands over only to a learner that has every row.";
     Copies = "copies",
-        "Every acknowledged update is on as many disks of members as copies are to be kept.";
+        "Every acknowledged update is on the required number of members' disks.";
     Passable = "passable",
-        "A coordinator votes only for what a majority of them would vote for, as to copies.";
+        "A coordinator votes only for views that keep enough copies to win a majority.";
     LeasesEnd = "leases end first",
-        "A member that has a lease is in every decided view, from its own one on.";
+        "No view removes a member while its lease is valid.";
     MissedWait = "a missed node waits",
-        "No coordinator heeds a node's wish to join while another one does not hear the node.";
+        "No coordinator accepts a node's join request while another cannot reach the node.";
     RefusedIsRefused = "refused is refused",
-        "What a client was told did not happen never does.";
+        "An operation that was refused to its client never takes effect.";
 
     OneValuePerBallot = "one value per ballot",
-        "A ballot of a key stands for one content, wherever it is.";
+        "All copies of a key's ballot, stored or in flight, have the same value.";
     OneLineage = "one lineage",
-        "What is chosen is built upon by every higher ballot.";
+        "Once a value is chosen, every higher ballot builds on it.";
     RefusedForGood = "refused for good",
-        "What was told to be unavailable is in no content.";
+        "No register contains a write that was refused as unavailable.";
     NothingGivenUp = "nothing given up",
-        "Where a majority of the coordinators would not give nodes up, no node is given up.";
+        "No node is force-removed unless a majority of the coordinators agree.";
     GoneForGood = "gone for good",
-        "Where copies are repaired, no node holds what was accepted before a purged tombstone.";
+        "Repair never brings back a value that is older than a purged tombstone.";
     UnknownWhenItMustBe = "unknown when it must be",
-        "No outcome is unknown where the registers remember enough to tell.";
+        "No outcome is unknown if the registers remember enough operations to decide it.";
     ListingsCurrent = "listings are current",
-        "A listing shows what was there when it began, and not what was deleted before.";
+        "A listing reflects every write and delete that was acknowledged before it began.";
 
     IncarnationsNeverGoBack = "incarnations never go back",
-        "On no table, saved or not, does a row go back to an older incarnation.";
+        "No row of a member table, saved or in memory, returns to an older incarnation.";
     DeadStayDead = "the dead stay dead",
-        "A member that was once held dead or gone in a life is never held alive in it again.";
+        "A member seen as dead or departed is never seen as alive in the same incarnation.";
     RestartIsNewLife = "a restart is a new life",
-        "A member starts in an incarnation in which no other member has known it.";
+        "A member restarts with an incarnation that no other member has seen.";
     NobodyIsAhead = "nobody is ahead",
-        "No row is of a later incarnation than its member has saved.";
+        "No table lists a member with a later incarnation than that member has saved.";
     SaidIsRefuted = "what is said is refuted",
-        "A member that hears worse of itself than it knows takes a later incarnation.";
+        "A member raises its incarnation when it learns that it is suspected or declared dead.";
 
     OlderCopiesDoNotServe = "older copies do not serve",
-        "A node does not serve with less on its disk than another one had seen when it started.";
+        "A node does not serve if its disk lacks records that a peer had seen before its start.";
     SeenStaysSeen = "what was seen stays seen",
-        "A witness gives up no mark of a disk for one that lacks something of it.";
+        "A node never forgets records that it has seen on a peer's disk.";
     OnlyOlderCopiesAreRefused = "only older copies are refused",
-        "A node whose disk kept what was synced is never refused.";
+        "A node is refused only if its disk was rolled back.";
 
     InOrderSent = "in the order sent",
-        "A connection's commands on one key, but for unknown ones, take effect in the order sent.";
+        "A connection's commands on one key take effect in order, unless an outcome is unknown.";
 
     NoDeadEnd = "no dead end",
-        "Where nothing can happen any more, every script has finished.";
+        "If no step is possible, every client has finished.";
     CanFinish = "can always finish",
-        "From every state some way leads to one in which everything is finished.";
+        "Every state can reach one in which all work is finished.";
     OperationsEnd = "every operation ends",
-        "On every fair run, each client hears of each of its operations.";
+        "On every fair run, each operation returns to its client.";
     LearnersJoin = "every learner becomes a member",
-        "On every fair run, a node that is up, and would serve, is a member at last.";
+        "On every fair run, a running node that asks to join eventually becomes a member.";
     SuspicionsEnd = "every suspicion is refuted or decided",
-        "On every fair run, a suspected member is heard again, or removed.";
+        "On every fair run, a suspected member eventually responds or is removed.";
     VotesDecided = "every vote is decided",
-        "On every fair run, what an acceptor has voted for, or another view, is decided.";
+        "On every fair run, an epoch in which a coordinator has voted is eventually decided.";
     ViewsKnown = "every view is known",
-        "On every fair run, all that a decided view concerns hear of it, or of a later one.";
+        "On every fair run, each actor affected by a view learns of it or of a later one.";
     WishesKnown = "every wish is known",
-        "On every fair run, a coordinator learns at last whether a node would come, go, or stay.";
+        "On every fair run, a coordinator learns whether a node wants to join, leave or stay.";
     JointViewsEnd = "every joint view becomes stable",
-        "On every fair run, what a joint view moves is moved at last.";
+        "On every fair run, a joint view eventually finishes moving its keys.";
     OlderCopiesFound = "every older copy is found out",
-        "On every fair run, a node learns at last that another one has seen more of its disk.";
+        "On every fair run, a node eventually detects a rollback of records that a peer has seen.";
     DisksTold = "every witness knows every disk",
-        "On every fair run, each other node saves at last how far a disk is.";
+        "On every fair run, each peer eventually saves the current position of a node's disk.";
     TablesAgree = "all tables agree",
-        "On every fair run, live members hold each other the same at last.";
+        "On every fair run, running members eventually agree on each other's status.";
     DidNotFinish = "did not finish",
-        "In a simulation, everything is finished within a generous time after it has calmed down.";
+        "In a simulation, all work finishes within a generous time after faults stop.";
     NoPanic = "no panic",
         "In a simulation, no handler panics.";
 }

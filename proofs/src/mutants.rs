@@ -343,7 +343,7 @@ pub fn all() -> Vec<Mutant> {
 pub fn introduced(lacks: Mechanism) -> String {
     let sentence = lacks.sentence();
     let sentence = sentence.strip_prefix("Ring: ").unwrap_or(sentence);
-    format!("Here the protocol lacks this: {sentence}")
+    format!("This mutant lacks the following rule: {sentence}")
 }
 
 /// Returns the mutant that lacks this mechanism.

@@ -135,12 +135,9 @@ impl Simulation {
         let title = format!("{}, seed {seed}{without}", self.name());
         let picture = Picture::of_simulation(&names, events);
         let about = match picture.rows.len().checked_sub(rows) {
-            None | Some(0) => {
-                "What has changed something, and the messages that it came of.".to_string()
-            }
+            None | Some(0) => "State changes and the messages that caused them.".to_string(),
             Some(gone) => format!(
-                "What has changed something, and the messages that it came of. {gone} rows come before \
-                 these."
+                "State changes and the messages that caused them. {gone} earlier rows are omitted."
             ),
         };
         Picture { title, about: vec![about], ending, ..picture.last(rows) }

@@ -47,7 +47,7 @@ impl<S: Hash> Way<S> {
     {
         for place in &self.places[self.states.len()..] {
             let next = step(model, self.states.last(), *place);
-            self.states.push(next.ok_or("on the way there is no such step")?);
+            self.states.push(next.ok_or("the model has no such step")?);
         }
         let state = self.states.last().ok_or("the tree is damaged")?;
         let steps = steps(model, Some(state));

@@ -49,5 +49,5 @@ fn a_certificate_that_lacks_states_or_has_others_fails() {
     let lacks = verify(Board(8), &less).expect_err("it lacks the last column");
     assert!(lacks.ends_with("the certificate lacks this state"), "{lacks}");
     let others = verify(Board(7), &whole).expect_err("it has a column that is not there");
-    assert!(others.ends_with("there is no such step"), "{others}");
+    assert!(others.ends_with("the model has no such step"), "{others}");
 }

@@ -26,12 +26,12 @@ impl<'a, W: Model<State: Hash>> Claims<'a, W> {
         let count = certificate.records().count();
         if count != heading.states {
             let said = heading.states;
-            return Err(Fault::new(format!("it has {count} states, and says that it has {said}")));
+            return Err(Fault::new(format!("it has {count} states, but its header says {said}")));
         }
         // Each state takes at least one byte of the tree, so this allocates at most 8 times the
         // file's size.
         let marks = Marks::read(count, &certificate.marks);
-        let marks = marks.ok_or_else(|| Fault::new("its marks are damaged"))?;
+        let marks = marks.ok_or_else(|| Fault::new("its hash filter is damaged"))?;
         let (mut always, mut at_last, mut sometimes) = (Vec::new(), Vec::new(), Vec::new());
         for property in model.properties() {
             let name = property.name;
@@ -66,7 +66,7 @@ impl<'a, W: Model<State: Hash>> Claims<'a, W> {
         steps: &[Option<W::State>],
     ) -> Result<(), String> {
         if !self.has_mark(state) {
-            return Err("here this is another state than where the certificate was written".into());
+            return Err("this state differs from the one that the certificate recorded".into());
         }
         let holds = |property: &&Property<W>| (property.condition)(self.model, state);
         let is_last = steps.iter().all(Option::is_none);
@@ -148,12 +148,12 @@ impl<W: Model<State: Clone + Hash, Action: Debug>> Walk<'_, W> {
         let level = self.levels.last_mut().ok_or("the tree is damaged")?;
         level.taken = place;
         let step = level.steps.get(place).and_then(Option::as_ref);
-        let (fingerprint, state) = step.ok_or("here there is no such step")?;
+        let (fingerprint, state) = step.ok_or("the model has no such step")?;
         if self.reached.insert(*fingerprint, distance).is_some() {
-            return Err("this state was there before".into());
+            return Err("the certificate lists this state twice".into());
         }
         if distance == 0 && self.finished.is_some_and(|finished| !finished(self.model, state)) {
-            return Err("not all is finished here, as the certificate says".into());
+            return Err("the certificate wrongly marks this state as finished".into());
         }
         Ok(state.clone())
     }
@@ -176,9 +176,7 @@ impl<W: Model<State: Clone + Hash, Action: Debug>> Walk<'_, W> {
             is_nearer |= *distance.ok_or("the certificate lacks this state")? < level.distance;
         }
         if !is_nearer {
-            return Err(
-                "the state before it has no step towards one in which all is finished".into()
-            );
+            return Err("the previous state has no step towards a finished state".into());
         }
         self.levels.pop();
         Ok(())

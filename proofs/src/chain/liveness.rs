@@ -238,19 +238,19 @@ fn of_outages() -> Vec<Entry<Setup>> {
     vec![
         entry(
             "ends-copies-head",
-            "two copies are kept of two: the head crashes for good, and the tail starts in doubt",
+            "both copies are required: the head dies, and the tail has an unsettled entry",
             two.clone().stored(Stored::Lost).suspects([0]).crashes(1, Mortal::Replica(0)),
         ),
         entry(
             "ends-copies-tail",
-            "the tail crashes for good, and the head teaches in its place",
+            "the tail dies, and the head transfers the state to the learner instead",
             Setup { complaints: true, clients: Vec::new(), ..two }
                 .stored(Stored::Value)
                 .suspects([1])
                 .crashes(1, Mortal::Replica(1)),
         ),
         entry("ends-older-head", "the head of an idle chain starts with an older disk", older(0)),
-        entry("ends-older-tail", "the same of its tail", older(2)),
+        entry("ends-older-tail", "the tail of an idle chain starts with an older disk", older(2)),
     ]
 }
 
@@ -267,23 +267,23 @@ fn of_sound_chains() -> Vec<Entry<Setup>> {
         ),
         entry(
             "ends-chain-three",
-            "the same with three replicas, whose middle one neither logs first nor commits",
+            "message loss and a crash in a chain with a middle replica",
             Setup::new(3, [Client::new([Op::Increment(1), Op::Get]).near(1)])
                 .crashes(1, Mortal::All),
         ),
         entry(
             "ends-chain-full",
-            "windows of one entry: what does not fit is asked for again, and fits",
+            "windows of one entry: a write that does not fit is retried until it does",
             Setup { window: Some(1), ..Setup::new(2, [one(), one()]) },
         ),
         entry(
             "ends-chain-full-crash",
-            "the same where a crash fills a window again with what was committed",
+            "windows of one entry, which a crash refills with a committed entry",
             Setup { window: Some(1), ..Setup::new(2, [one(), one()]) }.crashes(1, Mortal::Replicas),
         ),
         entry(
             "ends-chain-lanes",
-            "two lanes of one gateway: each sends its own operation again",
+            "two request slots of one gateway: each retries its own operation",
             Setup::new(1, [one().beside(one())]),
         ),
         entry(
@@ -300,14 +300,14 @@ fn of_sound_chains() -> Vec<Entry<Setup>> {
         ),
         entry(
             "ends-chain-alone",
-            "the same in a chain of two: the only member that is left commits what it has",
+            "one of two members dies, and the survivor commits its log",
             Setup { absent: crashed, ..Setup::new(2, [one()]) }
                 .views(1, 1)
                 .crashes(1, Mortal::Replicas),
         ),
         entry(
             "ends-chain-told",
-            "announcements of views are lost: heartbeats and questions of gateways bring them",
+            "view announcements are lost: heartbeats and gateways' queries recover them",
             Setup { absent: announcements, ..Setup::new(2, [one()]) }
                 .views(1, 1)
                 .suspects([1])
@@ -315,7 +315,7 @@ fn of_sound_chains() -> Vec<Entry<Setup>> {
         ),
         entry(
             "ends-chain-back",
-            "the same with a crash of the gateway, whose next start has to ask, too",
+            "view announcements are lost, and a restarted gateway must query the view",
             Setup { absent: announcements, ..Setup::new(2, [one()]) }
                 .views(1, 1)
                 .suspects([1])
@@ -333,12 +333,12 @@ fn of_sound_chains() -> Vec<Entry<Setup>> {
         ),
         entry(
             "ends-grow-join",
-            "a replica in no view asks to join, learns, and becomes a member",
+            "a new replica asks to join, copies the data, and becomes a member",
             Setup::new(1, [one()]).joining(1).views(1, 0).crashes(1, Mortal::Coordinators),
         ),
         entry(
             "ends-return",
-            "a member that was away goes on where it was, and becomes a member",
+            "a removed member resumes from its old data, and rejoins",
             Setup::new(1, [one()])
                 .stored(Stored::Away(Since::All))
                 .teaching(2)

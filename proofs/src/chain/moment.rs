@@ -125,7 +125,8 @@ impl Moment {
         let (replicas, coordinators) = (setup.replicas, setup.coordinators);
         let key = self.newest_key();
         format!(
-            "{replicas} replicas and {coordinators} coordinators as they were; one client writes `{}`, the \
+            "{replicas} replicas and {coordinators} coordinators as they were; one client writes \
+             `{}`, the \
              others read it; {crashes} crashes, {views} view changes",
             key.escape_ascii()
         )

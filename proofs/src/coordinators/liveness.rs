@@ -100,12 +100,12 @@ pub fn models() -> Vec<Entry<Setup>> {
         ),
         entry(
             "ends-council-crash",
-            "the same with a crash of any coordinator that is over before the last round",
+            "one of three coordinators suspects, and any may crash before the last round",
             setup(2, 1),
         ),
         entry(
             "ends-council-return",
-            "a node would return, and is heeded once the coordinator is gone that does not hear it",
+            "a removed node may rejoin once the coordinator that cannot reach it has died",
             Setup { returns: true, ..Setup::of(3, 1) },
         ),
     ]

@@ -14,12 +14,12 @@ pub fn all() -> Vec<Entry<Setup>> {
         ),
         Entry::new(
             "coordinators-votes",
-            "two proposers duel over one epoch with second ballots, and are shown different votes",
+            "two proposers duel over one epoch with second ballots, and find different votes",
             setup(1, 2, 0),
         ),
         Entry::new(
             "coordinators-late",
-            "two proposers duel over an epoch while coordinators have not heard of the one before",
+            "two proposers duel over an epoch while some coordinators have missed the previous one",
             Setup { epochs: 2, in_turn: true, ..Setup::of(3, 3) },
         ),
         Entry::new(
@@ -29,7 +29,7 @@ pub fn all() -> Vec<Entry<Setup>> {
         ),
         Entry::new(
             "coordinators-return",
-            "a member that was left out would return, and one coordinator does not hear it",
+            "a removed member asks to rejoin, and one coordinator cannot reach it",
             Setup { returns: true, ..Setup::of(3, 1) },
         ),
         Entry::new(

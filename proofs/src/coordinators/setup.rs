@@ -118,20 +118,21 @@ impl Display for Setup {
         let Setup { coordinators, proposers, in_turn, epochs, rounds, crashes, returns } = self;
         if *returns {
             return f.write_str(
-                "3 coordinators, one does not hear a member that was left out, says so twice at \
-                 most, and crashes for good; duplicating network",
+                "3 coordinators, one cannot reach a removed member, reports that at most twice, \
+                 and crashes permanently; duplicating network",
             );
         }
         let s = if *epochs == 1 { "" } else { "s" };
         write!(
             f,
-            "{coordinators} coordinators, {proposers} of them propose{}, {epochs} epoch{s}, at most \
+            "{coordinators} coordinators, {proposers} of them propose{}, {epochs} epoch{s}, at \
+             most \
              {rounds} rounds each, duplicating network",
             if *in_turn { " (one in the first epoch, the others later)" } else { "" }
         )?;
         if *crashes > 0 {
             let s = if *crashes == 1 { "" } else { "es" };
-            write!(f, ", {crashes} crash{s} of any with recovery")?;
+            write!(f, ", {crashes} crash{s} of a coordinator with recovery")?;
         }
         Ok(())
     }

@@ -34,12 +34,12 @@ pub fn models() -> Vec<Entry<Setup>> {
     vec![
         entry(
             "ends-members",
-            "one suspects another one, or holds it dead; what is lost is told again",
+            "a member suspects another or declares it dead; lost gossip is repeated",
             Setup::new([3, 0]).comparing([0]),
         ),
         entry(
             "ends-members-crash",
-            "the same with a crash of the other one",
+            "a member suspects another, which may crash; lost gossip is repeated",
             Setup::new([2, 0]).comparing([0, 1]).crashes(1, [1]),
         ),
     ]

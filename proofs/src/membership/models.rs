@@ -14,7 +14,7 @@ fn sure() -> Vec<Entry<Setup>> {
     vec![
         Entry::new(
             "members-two",
-            "two who ask each other, suspect, declare dead and refute, each at any moment",
+            "two members probe, suspect, declare dead and refute, each at any moment",
             Setup::new([3, 3]).reached([
                 Reached::WronglySuspected,
                 Reached::WronglyDead,
@@ -24,7 +24,7 @@ fn sure() -> Vec<Entry<Setup>> {
         ),
         Entry::new(
             "members-crash",
-            "two who ask each other, and a crash of either: a new life overrules a tombstone",
+            "either of two members crashes: its new incarnation overrides a tombstone",
             Setup::new([3, 1]).crashes(1, [0, 1]).reached([
                 Reached::Found,
                 Reached::StaleUnderWay,
@@ -34,25 +34,25 @@ fn sure() -> Vec<Entry<Setup>> {
         ),
         Entry::new(
             "members-stale",
-            "one is found dead, and a third one's table says that it lives",
+            "a member is declared dead, while a stale table lists it as alive",
             Setup { cut_off: Some(2), ..Setup::new([3, 0, 0]) }
                 .comparing([0])
                 .reached([Reached::StaleUnderWay]),
         ),
         Entry::new(
             "members-confirm",
-            "two find the same, and say so to each other",
+            "two members suspect a third, and confirm each other's suspicion",
             Setup { cut_off: Some(2), ..Setup::new([2, 2, 0]) }
                 .reached([Reached::Confirmed, Reached::StaleUnderWay]),
         ),
         Entry::new(
             "members-relay",
-            "questions are asked again, with the help of others",
+            "probes are retried through other members",
             Setup { tries: 1, ..Setup::new([2, 0, 0]) }.reached([Reached::Relayed]),
         ),
         Entry::new(
             "members-leave",
-            "one leaves, while both ask each other and compare tables",
+            "one of two members leaves, while they probe each other and exchange tables",
             Setup { leaver: Some(1), ..Setup::new([2, 1]) }
                 .comparing([0])
                 .crashes(1, [1])
@@ -68,7 +68,7 @@ fn lossy() -> Vec<Entry<Setup>> {
             steps: Steps::Graph,
             ..Entry::new(
                 "members-join",
-                "a newcomer who knows one; any message may be lost for good",
+                "a new member knows one seed; any message may be lost for good",
                 Setup { newcomer: true, lossy: true, ..Setup::new([0, 0, 0]) }
                     .comparing([2])
                     .reached([Reached::Joined]),
@@ -78,8 +78,7 @@ fn lossy() -> Vec<Entry<Setup>> {
             steps: Steps::Graph,
             ..Entry::new(
                 "members-lossy",
-                "any message may be lost for good: one who is held dead learns it, and tables \
-                 converge",
+                "any message may be lost: a member refutes its death, and tables converge",
                 Setup { lossy: true, ..Setup::new([3, 0]) }
                     .comparing([0])
                     .reached([Reached::WronglyDead, Reached::Refuted]),
@@ -89,7 +88,7 @@ fn lossy() -> Vec<Entry<Setup>> {
             steps: Steps::Graph,
             ..Entry::new(
                 "members-resume",
-                "any message may be lost for good, and one crashes",
+                "any message may be lost for good, and a member crashes",
                 Setup { lossy: true, ..Setup::new([1, 1]) }
                     .comparing([0])
                     .crashes(1, [1])
@@ -103,7 +102,7 @@ fn lossy() -> Vec<Entry<Setup>> {
 fn three() -> Vec<Entry<Setup>> {
     vec![Entry::new(
         "members-three",
-        "one asks two others, and one of them may crash",
+        "a member probes two others, and one of them may crash",
         Setup::new([3, 0, 0]).crashes(1, [2]).reached([
             Reached::Found,
             Reached::StaleUnderWay,

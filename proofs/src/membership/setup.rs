@@ -148,15 +148,15 @@ impl Display for Setup {
         let periods: Vec<_> = self.periods.iter().map(u64::to_string).collect();
         let network = if self.lossy { "lossy, duplicating" } else { "duplicating" };
         let (count, periods) = (self.periods.len(), periods.join(", "));
-        write!(f, "{count} members with at most {periods} periods a life")?;
+        write!(f, "{count} members with at most {periods} probe periods per start")?;
         if self.newcomer {
-            write!(f, ", the last one a newcomer")?;
+            write!(f, ", the last one new")?;
         }
         if self.tries > 0 {
-            write!(f, ", who ask again")?;
+            write!(f, ", probes retried")?;
         }
         if !self.comparing.is_empty() {
-            write!(f, ", tables compared by {}", list(&self.comparing))?;
+            write!(f, ", table exchanges started by {}", list(&self.comparing))?;
         }
         if let Some(cut_off) = self.cut_off {
             write!(f, ", m{cut_off} cut off")?;

@@ -151,7 +151,7 @@ impl Cause {
             Cause::Fires(timer) => label::timer(timer, names),
             Cause::Crashes(_) => "crashes".to_string(),
             Cause::Syncs => "disk syncs".to_string(),
-            Cause::Performs => "goes on".to_string(),
+            Cause::Performs => "next command".to_string(),
             Cause::Suffers(what) => what.clone(),
         }
     }

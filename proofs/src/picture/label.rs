@@ -38,7 +38,7 @@ pub(crate) fn timer(text: &str, names: &[String]) -> String {
     const WORDS: [(&str, &str); 11] = [
         ("Heartbeat", "sends a heartbeat"),
         ("Lapse", "a lease ends"),
-        ("Expire", "a grant ends, to"),
+        ("Expire", "grant expires for"),
         ("Suspect", "times out on"),
         ("Drive", "proposes"),
         ("Resend", "sends again"),
@@ -46,7 +46,7 @@ pub(crate) fn timer(text: &str, names: &[String]) -> String {
         ("Backoff", "tries again"),
         ("Deadline", "gives up"),
         ("Follow", "asks for views"),
-        ("Silence", "hears nothing"),
+        ("Silence", "notices silence"),
     ];
     let short = short(text, names);
     let (first, rest) = short.split_once(' ').unwrap_or((&short, ""));

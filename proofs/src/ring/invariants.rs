@@ -81,7 +81,7 @@ pub fn of_ring(recent: usize) -> Vec<Property<RingModel>> {
         2 => properties::<2>(),
         3 => properties::<3>(),
         PLENTY => properties::<PLENTY>(),
-        other => panic!("no model has a recent of {other}"),
+        other => panic!("`recent` must be 1, 2, 3 or {PLENTY}, not {other}"),
     }
 }
 

@@ -201,7 +201,7 @@ fn operations() -> Vec<Entry<Setup>> {
         ),
         entry(
             "ends-ring-three",
-            "the same with three nodes, one of which may crash and need not come back",
+            "any message may be lost, and one of three nodes may crash and stay down",
             Setup::new([write()]).attempts(2).crashes(1, Mortal::Nodes),
         ),
         entry(
@@ -214,12 +214,12 @@ fn operations() -> Vec<Entry<Setup>> {
         ),
         entry(
             "ends-ring-lanes",
-            "two lanes of one gateway, on a key each: each asks again, whatever it waits for",
+            "two request slots of one gateway, on different keys: each retries in every phase",
             Setup::new([beside, Client::new(0, [Op::Get, Op::Increment(1)])]).of_two(),
         ),
         entry(
             "ends-ring-rivals",
-            "two gateways write one key: each has its way, or has used up its attempts",
+            "two gateways write one key: each succeeds or runs out of attempts",
             Setup::new([put(0, "a"), put(1, "b")]).attempts(2).of_two(),
         ),
         entry(
@@ -229,12 +229,12 @@ fn operations() -> Vec<Entry<Setup>> {
         ),
         entry(
             "ends-ring-rider-rival",
-            "a write in one round has a rival: each has its way, or has used up its attempts",
+            "a one-round write competes with another: each succeeds or runs out of attempts",
             Setup { nodes: 1, ring: vec![0], ..Setup::new([twice(), put(1, "5")]).riders() },
         ),
         entry(
             "ends-ring-rider-move",
-            "a ring moves, while a gateway keeps a rider from one write, over a read, to the next",
+            "the ring changes while a gateway keeps a prepared ballot between two writes",
             Setup { nodes: 1, ring: vec![0], ..Setup::new([around_a_read]).riders() }
                 .plan(&[(&[0], &[1]), (&[1], &[1])])
                 .attempts(3),
@@ -249,18 +249,18 @@ fn moves() -> Vec<Entry<Setup>> {
     vec![
         entry(
             "ends-ring-joint",
-            "a ring moves under a read; announcements and all else may be lost",
+            "the ring changes during a read; any message may be lost",
             pair(&[read(0)]).plan(&[(&[0, 1], &[1, 2]), (&[1, 2], &[1, 2])]),
         ),
         entry(
             "ends-ring-joint-write",
-            "the same under a write",
+            "the ring changes during a write; any message may be lost",
             pair(&[write()]).plan(&[(&[0, 1], &[1, 2]), (&[1, 2], &[1, 2])]).attempts(3),
         )
         .deep(),
         entry(
             "ends-ring-joint-crash",
-            "a ring moves, and a node crashes and comes back",
+            "the ring changes, and a node crashes and comes back",
             pair(&[]).plan(&[(&[0, 1], &[1, 2]), (&[1, 2], &[1, 2])]).crashes(1, Mortal::Nodes),
         ),
         entry(
@@ -275,8 +275,8 @@ fn moves() -> Vec<Entry<Setup>> {
         ),
         entry(
             "ends-ring-stay",
-            "a member is told to leave, which has to wait, and to stay, and a node crashes: the \
-             coordinator does not go on with a wish that was taken back",
+            "a pending request to leave is withdrawn, and a node crashes: the coordinator drops \
+             the request",
             Setup::new([]).views(1, 0).leaves(0).stays().crashes(1, Mortal::Nodes),
         ),
     ]

@@ -58,7 +58,8 @@ impl AnyMutant {
     /// Returns the caption that introduces the mutant in a diagram or page.
     pub fn caption(&self) -> String {
         format!(
-            "The mutant “{}” is the protocol with one deliberate bug. It does not keep this rule: {}",
+            "The mutant “{}” is the protocol with one deliberate bug. It does not keep this rule: \
+             {}",
             self.name(),
             self.rule()
         )

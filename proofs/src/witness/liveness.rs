@@ -49,19 +49,18 @@ impl Setup {
 /// Returns the rollback detector's liveness models.
 pub fn models() -> Vec<Entry<Setup>> {
     let setup = Setup { impatient: true, linked: true, ..Setup::new(2, []) };
-    let about =
-        "a node starts with an older copy of its disk while the one that knows better is silent";
+    let about = "a node starts with a rolled-back disk while the peer that has seen more is silent";
     let again = Setup { again: true, ..setup.clone() };
     let joined = Setup { joined: true, ..setup.clone() };
     vec![
         Entry { steps: Steps::Fair, ..Entry::new("ends-disks", about, setup) },
         Entry {
             steps: Steps::Fair,
-            ..Entry::new("ends-disks-again", "the same, and the node starts once more", again)
+            ..Entry::new("ends-disks-again", "a rolled-back node restarts once more", again)
         },
         Entry {
             steps: Steps::Fair,
-            ..Entry::new("ends-disks-joined", "the same, and the other one joined later", joined)
+            ..Entry::new("ends-disks-joined", "a rolled-back node's peer joined later", joined)
         },
     ]
 }

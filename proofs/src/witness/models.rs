@@ -13,7 +13,7 @@ pub fn all() -> Vec<Entry<Setup>> {
         ),
         Entry::new(
             "disks-new",
-            "a new store, with as many records, is put in the place of a node's disk",
+            "a new store, with as many records, replaces a node's disk",
             Setup { renewed: true, ..Setup::new(2, [Reached::Refused, Reached::Harmless]) },
         ),
         Entry::new(
@@ -28,12 +28,12 @@ pub fn all() -> Vec<Entry<Setup>> {
         ),
         Entry::new(
             "disks-silent",
-            "silent nodes are not waited for: what may serve then, and what is refused",
+            "a rolled-back node starts without waiting for silent peers",
             Setup { impatient: true, ..Setup::new(2, [Reached::Refused, Reached::Unseen]) },
         ),
         Entry::new(
             "disks-again",
-            "an older copy serves unseen, and its node starts once more",
+            "an older copy serves undetected, and its node starts once more",
             Setup {
                 impatient: true,
                 again: true,

@@ -100,18 +100,18 @@ impl Display for Setup {
         let Setup { nodes, records, renewed, impatient, linked, again, joined, crashes, .. } = self;
         let other = if *renewed { "a new store" } else { "an older copy" };
         let s = if *records == 1 { "" } else { "s" };
-        write!(f, "{nodes} nodes, {records} record{s}, {other} in the place of a disk")?;
+        write!(f, "{nodes} nodes, {records} record{s}, {other} replaces a disk")?;
         if *impatient {
             write!(f, ", silent nodes are not waited for")?;
         }
         if *again {
-            write!(f, ", one start more of its node")?;
+            write!(f, ", one more restart of that node")?;
         }
         if *joined {
-            write!(f, ", whose node started before the others joined")?;
+            write!(f, ", that node started before the others joined")?;
         }
         if *linked {
-            write!(f, ", no question from before a start of its sender")?;
+            write!(f, ", no query arrives after its sender restarts")?;
         }
         if *crashes > 0 {
             let s = if *crashes == 1 { "" } else { "es" };

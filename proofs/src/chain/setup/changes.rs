@@ -81,9 +81,9 @@ const PLANS: [Plan; 8] = [
         cut_off: &[2],
         deaf: &[0],
         informed: &[],
-        words: "coordinator 2 of three hears only heartbeats and is replaced, then 0, which \
-                does not hear the tail, removes it; one ballot each, members hear of no view, only \
-                the tail's second heartbeat arrives",
+        words: "coordinator 2 of three receives only heartbeats and is replaced, then 0, which \
+                misses the tail's heartbeats, removes the tail; one ballot each, members receive \
+                no view, only the tail's second heartbeat arrives",
         ..PLAIN
     },
     Plan {
@@ -92,7 +92,7 @@ const PLANS: [Plan; 8] = [
         rival: Some(&[1, 2, 3]),
         informed: &[],
         words: "two of three coordinators each propose to replace the other, then the new one \
-                removes the tail; one round of ballots, members hear of no view",
+                removes the tail; one round of ballots, members receive no view",
         ..PLAIN
     },
     Plan {
@@ -100,7 +100,7 @@ const PLANS: [Plan; 8] = [
         proposers: &[&[0, 1], &[0, 1]],
         informed: &[],
         words: "one of two coordinators is removed, then both suspect any member; one round of \
-                ballots, members hear of no view",
+                ballots, members receive no view",
         ..PLAIN
     },
     Plan {
@@ -110,8 +110,8 @@ const PLANS: [Plan; 8] = [
         cut_off: &[2, 3, 4],
         deaf: &[2],
         informed: &[1],
-        words: "five coordinators have become 0, 1 and 4, while 3 and 4 hear only heartbeats; 0 \
-                removes the tail in one ballot, the head hears of no view",
+        words: "five coordinators have become 0, 1 and 4, while 3 and 4 get only heartbeats; 0 \
+                removes the tail in one ballot, the head receives no view",
         ..PLAIN
     },
     Plan {
@@ -121,7 +121,7 @@ const PLANS: [Plan; 8] = [
         known_to_members: 1,
         informed: &[],
         words: "a change that two of three coordinators have missed is undone, then one of these \
-                removes the tail; one ballot each, members hear of no later view",
+                removes the tail; one ballot each, members receive no later view",
         ..PLAIN
     },
     Plan {

@@ -12,12 +12,12 @@ impl Display for Setup {
         match (self.joiners, self.taught) {
             (0, _) => {}
             (_, true) => f.write_str(", a learner")?,
-            (1, false) => f.write_str(", one that joins")?,
-            (joiners, false) => write!(f, ", {joiners} that join")?,
+            (1, false) => f.write_str(", 1 joining replica")?,
+            (joiners, false) => write!(f, ", {joiners} joining replicas")?,
         }
         match self.stored {
             Stored::Nothing => {}
-            Stored::Lost => f.write_str(", an entry that the head has lost in the tail's log")?,
+            Stored::Lost => f.write_str(", the tail has an entry that the head lost")?,
             Stored::Value => f.write_str(", a value stored")?,
             Stored::Lanes => f.write_str(", values written and deleted")?,
             Stored::Values => f.write_str(", two values stored")?,
@@ -25,21 +25,21 @@ impl Display for Setup {
             Stored::Away(since) => {
                 f.write_str(", two values stored, the learner has been away, ")?;
                 f.write_str(match since {
-                    Since::All => "all that came since retained",
-                    Since::Some => "the first that came since not retained",
-                    Since::AllOfAnother => "its store of another history",
+                    Since::All => "all missed entries retained",
+                    Since::Some => "the first missed entry not retained",
+                    Since::AllOfAnother => "its log has diverged",
                 })?;
             }
         }
         if let Some(parts) = self.parts {
-            write!(f, ", parts of {parts} row{}", plural(parts))?;
+            write!(f, ", state transfer in parts of {parts} row{}", plural(parts))?;
         }
         if self.retained > 0 {
             write!(f, ", {} entries retained", self.retained)?;
         }
         f.write_str(", duplicating network")?;
         if self.lossy {
-            f.write_str(" that loses")?;
+            f.write_str(" with loss")?;
         }
         self.fmt_crashes(f)?;
         if self.deadlines {
@@ -49,43 +49,43 @@ impl Display for Setup {
             write!(f, ", windows of {window}")?;
         }
         if self.hears_late {
-            f.write_str(", hearing late of their own disks")?;
+            f.write_str(", delayed sync notices")?;
         }
         if self.slow_clients {
             f.write_str(", slow clients")?;
         }
         self.fmt_views(f)?;
         if self.anew {
-            f.write_str(", begun anew by an operator's word at any time")?;
+            f.write_str(", re-bootstrapped by an operator at any time")?;
         }
         if self.is_contradicted() {
-            f.write_str(" if most coordinators believe it, no other report heard")?;
+            f.write_str(" if a majority of coordinators agree, no other report delivered")?;
         }
         if self.copies > 1 {
             write!(f, ", {} copies", self.copies)?;
         }
         if self.lax {
-            f.write_str(" but for the first coordinator, which keeps one")?;
+            f.write_str(" (the first coordinator requires only one)")?;
         }
         if self.behind {
-            f.write_str(", of which the last is two views behind")?;
+            f.write_str(", the last coordinator two views behind")?;
         }
         if self.voted {
             f.write_str(
-                ", the first coordinator lost, the second back with a vote against the head",
+                ", the first coordinator lost, the second restarted after voting out the head",
             )?;
         }
         if self.granted {
-            f.write_str(", the second coordinator lost, its grant of the second heartbeat late")?;
+            f.write_str(", the second coordinator lost, its grant of heartbeat 2 delayed")?;
         }
         if self.overtaken {
-            f.write_str(", and its ballot, too")?;
+            f.write_str(", its Prepare delayed")?;
         }
         if let removed @ [_, ..] = self.decoded().force_removed {
-            write!(f, ", {removed:?} given up by an operator at any time")?;
+            write!(f, ", {removed:?} force-removed by an operator at any time")?;
         }
         if self.complaints {
-            f.write_str(", whoever is not heard is reported")?;
+            f.write_str(", silent neighbours are reported")?;
         }
         if self.cut {
             f.write_str(", no update arrives between the first two replicas")?;
@@ -136,8 +136,8 @@ impl Setup {
     /// Describes the crashes and disk faults.
     fn fmt_crashes(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self.decoded().faulty_disk {
-            Some((place, Fault::WentBack)) => write!(f, ", an older disk at replica {place}")?,
-            Some((place, Fault::Differs)) => write!(f, ", another value at replica {place}")?,
+            Some((place, Fault::WentBack)) => write!(f, ", a rolled-back disk at replica {place}")?,
+            Some((place, Fault::Differs)) => write!(f, ", diverged data at replica {place}")?,
             None => {}
         }
         if self.crashes == 0 {
@@ -195,7 +195,7 @@ impl Setup {
         write!(f, ", {views} view change{}", plural(views as usize))?;
         if let Some(rounds) = self.rounds {
             let s = plural(rounds as usize);
-            write!(f, ", {rounds} round{s} of ballots by those that suspect")?;
+            write!(f, ", {rounds} round{s} of ballots by suspecting coordinators")?;
         }
         match self.swift_leases {
             true => f.write_str(", leases granted at once")?,

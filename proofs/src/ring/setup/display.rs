@@ -12,13 +12,13 @@ impl Display for Setup {
             write!(f, ", ring {:?}", self.ring)?;
         }
         if let Some(spans) = self.fetching {
-            write!(f, ", {} replicas, spans fetched {spans} at a time", self.replicas)?;
+            write!(f, ", {} replicas, token ranges fetched {spans} at a time", self.replicas)?;
         }
         if let Some(Planted { n, promised, .. }) = self.before {
             let promise = if promised > n { " below a promise" } else { "" };
             write!(f, ", two keys, swept one at a time, the first with tombstone#{n}{promise}")?;
         } else if self.parts {
-            let which = if self.comes_first() { ", the planted one first" } else { "" };
+            let which = if self.comes_first() { ", the main key first" } else { "" };
             write!(f, ", two keys, fetched one at a time{which}")?;
         }
         for (number, (old, new)) in self.plan.iter().enumerate() {
@@ -36,20 +36,20 @@ impl Display for Setup {
             write!(f, ", {count} coordinators, {views} view changes")?;
         }
         for gone in &self.gone {
-            write!(f, ", {gone:?} said to be gone at any time")?;
+            write!(f, ", {gone:?} reported as failed at any time")?;
         }
         if let Some(leaver) = self.leaver {
-            let stays = if self.stays { " and is to stay at any time" } else { "" };
+            let stays = if self.stays { " and may be told to stay" } else { "" };
             write!(f, ", {leaver} leaves at any time{stays}")?;
         }
         if !self.gives_up.is_empty() {
-            write!(f, ", coordinators {:?} give up at any time", self.gives_up)?;
+            write!(f, ", coordinators {:?} may force-remove nodes", self.gives_up)?;
         }
         if self.decoded().has_standby {
             f.write_str(", coordinators replaced by a standby")?;
         }
         if self.reform {
-            f.write_str(", reformed at any time")?;
+            f.write_str(", an operator force-removes them at any time")?;
         }
         for client in &self.clients {
             let ops: Vec<_> = client.ops.iter().map(|(key, op)| spell(key, op)).collect();
@@ -60,17 +60,17 @@ impl Display for Setup {
         }
         self.fmt_planted(f)?;
         let s = if self.attempts == 1 { "" } else { "s" };
-        write!(f, ", {} attempt{s} an operation", self.attempts)?;
+        write!(f, ", {} attempt{s} per operation", self.attempts)?;
         if let Some(rounds) = self.rounds {
             write!(f, ", {rounds} rounds of ballots")?;
         }
         if self.recent != PLENTY {
-            write!(f, ", recent of {}", self.recent)?;
+            write!(f, ", registers remember the last {}", self.recent)?;
         }
         if self.riders {
-            f.write_str(", riders")?;
+            f.write_str(", piggybacked prepares")?;
         }
-        write!(f, ", duplicating network{}", if self.lossy { " that loses" } else { "" })?;
+        write!(f, ", duplicating network{}", if self.lossy { " with loss" } else { "" })?;
         if self.crashes > 0 {
             let who = match self.mortal {
                 Mortal::All => "any actor",
@@ -90,15 +90,15 @@ impl Display for Setup {
             }
         }
         if self.sweeps {
-            f.write_str(", sweeps at any moment")?;
+            f.write_str(", tombstones swept at any moment")?;
         }
         if let Some(nodes) = &self.repairs {
-            write!(f, ", nodes {nodes:?} compare at any moment")?;
+            write!(f, ", nodes {nodes:?} repair at any moment")?;
         }
         if let Some((src, dst, Planted { n, value, how, .. })) = &self.late {
             let value = value.unwrap_or("tombstone");
             let what = if *how == How::Proposed { "the proposal" } else { "copies" };
-            write!(f, ", {what} of {value}#{n} under way from {src} to {dst}")?;
+            write!(f, ", {what} of {value}#{n} in flight from {src} to {dst}")?;
         }
         if self.deadlines {
             f.write_str(", deadlines at any moment")?;
