@@ -221,8 +221,8 @@ impl Entry {
     pub fn configuration(&self) -> String {
         let torn = match self.steps {
             Steps::Whole | Steps::Graph | Steps::Fair => "",
-            Steps::CrashPoints(Order::SaveFirst) => ", torn steps, saves first",
-            Steps::CrashPoints(Order::SendFirst) => ", torn steps, sends first",
+            Steps::CrashPoints(Order::SaveFirst) => ", crashes within steps, saves first",
+            Steps::CrashPoints(Order::SendFirst) => ", crashes within steps, sends first",
         };
         match &self.subject {
             Subject::Chain(setup) => format!("{setup}{torn}"),
@@ -283,7 +283,7 @@ fn select_of(all: Vec<Entry>, patterns: &[String], effort: Effort) -> Result<Vec
     let chosen: Vec<_> = all.iter().filter(|entry| wanted(entry)).cloned().collect();
     if chosen.is_empty() {
         return Err(format!(
-            "`{}` names models that take minutes each only: add --deep, or write a name whole",
+            "`{}` matches only models that take minutes each: add --deep, or give a full name",
             patterns.join(" ")
         ));
     }
@@ -295,7 +295,7 @@ pub fn unknown(name: &str) -> String {
     let rules = Rule::ALL.iter().map(|rule| rule.mutant());
     if Mechanism::ALL.iter().map(|lacks| lacks.mutant()).chain(rules).any(|it| it == name) {
         return format!(
-            "`{name}` is a mutant and no model: `chainring check --mutant \"{name}\"` shows how it fails"
+            "`{name}` is a mutant, not a model: `chainring check --mutant \"{name}\"` shows how it fails"
         );
     }
     let all = all();
@@ -303,7 +303,7 @@ pub fn unknown(name: &str) -> String {
     // A set, because a family may have the same name as one of its models.
     let names: BTreeSet<_> = families.chain(all.iter().map(|entry| entry.name)).collect();
     format!(
-        "there is no model `{name}`. Near to it are {}; `chainring check --list` shows all {}",
+        "there is no model `{name}`. Similar names are {}; `chainring check --list` shows all {}",
         nearest(name, names),
         all.len()
     )

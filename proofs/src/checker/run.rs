@@ -408,7 +408,7 @@ impl Display for Verdict {
             Finding::Never => write!(f, "FAIL  sometimes {property}: never"),
             Finding::NotReached => write!(f, "-     sometimes {property}: not reached (stopped)"),
             Finding::Holds => write!(f, "ok    always {property}"),
-            Finding::Falls => write!(f, "FAIL  always {property}: not after {steps} steps"),
+            Finding::Falls => write!(f, "FAIL  always {property}: violated after {steps} steps"),
             Finding::NotJudged => write!(f, "-     always {property}: not judged (stopped)"),
         }
     }

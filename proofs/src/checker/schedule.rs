@@ -137,7 +137,7 @@ where
         let Some((place, next, action)) = find(&released).or_else(|| find(&decoded)) else {
             let can = steps.iter().map(|(.., action)| format!("\n    {}", decoded(action)));
             let (number, can) = (trace.steps.len() + 1, can.collect::<String>());
-            let stuck = format!("step {number}, `{line}`, is not possible; what is:{can}");
+            let stuck = format!("step {number}, `{line}`, is not possible; possible steps:{can}");
             return Followed { fell: None, stuck: Some(stuck), trace };
         };
         trace.steps.push(decoded(action));
@@ -229,7 +229,8 @@ fn parse<'a>(schedule: &'a str, names: &[String]) -> Result<Vec<(&'a str, Patter
     let lines = lines.flat_map(|line| line.split(';')).map(str::trim);
     let mut steps = Vec::new();
     for line in lines.filter(|line| !line.is_empty()) {
-        let no_step = || format!("`{line}` is no step: write `r0: crash`, or `g0 > r0: Request`");
+        let no_step =
+            || format!("`{line}` is not a step: write `r0: crash`, or `g0 > r0: Request`");
         let (who, what) = line.split_once(": ").ok_or_else(no_step)?;
         let stations: Result<Vec<_>, _> = who.split('>').map(|list| ids(list, names)).collect();
         let stations = stations.map_err(|why| format!("`{line}`: {why}"))?;

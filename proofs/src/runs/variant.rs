@@ -87,7 +87,7 @@ impl Variant {
         let known = |shows: &str| {
             claims.iter().find(|claim| **claim == shows).copied().ok_or_else(|| {
                 let near = catalogue::nearest(shows, claims.iter().copied());
-                format!("`{}` has no property `{shows}`. Near to it are {near}", entry.name)
+                format!("`{}` has no property `{shows}`. Similar names are {near}", entry.name)
             })
         };
         let until = shows.map(known).transpose()?;

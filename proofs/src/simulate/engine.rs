@@ -229,7 +229,7 @@ impl<'a, S: Subject> Engine<'a, S> {
             }
         }
         if let Some(property) = self.fell {
-            self.tell(|_| format!("`{property}` falls; what is saved:"));
+            self.tell(|_| format!("`{property}` is violated; the stores:"));
             for index in 0..self.names.len() {
                 if self.scene.stores[index].is_some() {
                     self.tell(|this| {
@@ -298,7 +298,7 @@ impl<'a, S: Subject> Engine<'a, S> {
                     process.paused = 0;
                     process.back = process.back.map(|back| back.min(self.scene.now + 50 * MS));
                 }
-                self.tell(|_| "it calms down".to_string());
+                self.tell(|_| "faults stop".to_string());
             }
             Next::Fault(kind) => self.strike(kind),
             Next::Unprompted => {
@@ -610,7 +610,7 @@ impl<'a, S: Subject> Engine<'a, S> {
                 let cut: Vec<_> = (0..side.len()).filter(|it| side[*it]).collect();
                 self.tell(|this| {
                     let names: Vec<_> = cut.iter().map(|home| this.names_of(*home)).collect();
-                    let how = if one_way { "do not hear the others" } else { "are cut off" };
+                    let how = if one_way { "receive no messages" } else { "are cut off" };
                     format!("{} {how} for {} ms", names.join(" "), spell / MS)
                 });
                 self.faults.cut = Some((side, now + spell, one_way));

@@ -84,7 +84,7 @@ fn a_certificate_of_saves_first_is_none_of_sends_first() {
     let mut torn = certificate("ring-torn");
     torn.heading.model = "chain-torn".to_string();
     let fault = torn.verify(Some(Mechanism::SaveThenSend), None).expect_err("of another model");
-    assert!(fault.what.ends_with("torn steps, sends first"), "{fault}");
+    assert!(fault.what.ends_with("crashes within steps, sends first"), "{fault}");
 }
 
 /// An error describes the offending step and gives the path to it.

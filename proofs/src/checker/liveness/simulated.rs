@@ -50,9 +50,9 @@ where
     let names = model.names();
     let told = |why: String| named(&why, &names);
     let (begun, beginning) =
-        model.beginnings().into_iter().nth(first).ok_or("no such beginning")?;
+        model.beginnings().into_iter().nth(first).ok_or("no such first state")?;
     let beginning: Vec<_> = beginning.into_iter().filter_map(|it| lead(it, &begun)).collect();
-    let (start, stem) = way(model, instant, begun, stem).ok_or("the model has no such way")?;
+    let (start, stem) = way(model, instant, begun, stem).ok_or("the model has no such run")?;
     let (_, cycle) = way(model, instant, start.clone(), cycle).ok_or("the model has no cycle")?;
     let subject = Simulated(model);
     let mut run = Engine::led(&subject, model.in_flight.iter().cloned());
@@ -68,7 +68,11 @@ where
         compare(&run, &start.system, &names)?;
         said.get_or_insert_with(|| different(&run));
     }
-    if said == Some(different(&run)) { Ok(()) } else { Err("each round says more".to_string()) }
+    if said == Some(different(&run)) {
+        Ok(())
+    } else {
+        Err("later rounds send new messages".to_string())
+    }
 }
 
 /// Executes `actions` from `state`, and collects the matching simulator events.
