@@ -337,8 +337,8 @@ fn mistakes_on_the_command_line_get_a_sentence() {
     let nowhere = nowhere.to_str().unwrap();
     for (args, what) in [
         (vec!["check", "nonsense"], "there is no model `nonsense`"),
-        (vec!["check", "copie"], "Near to it are `copies`, `copies-lax`, "),
-        (vec!["check", "--mutants", "no lease wait"], "`no lease wait` is a mutant and no model"),
+        (vec!["check", "copie"], "Similar names are `copies`, `copies-lax`, "),
+        (vec!["check", "--mutants", "no lease wait"], "`no lease wait` is a mutant, not a model"),
         (vec!["explore", "nonsense"], "there is no model `nonsense`"),
         (vec!["explore", "chain-one", "--mutant", "x"], "there is no mutant `x`"),
         (
@@ -357,7 +357,7 @@ fn mistakes_on_the_command_line_get_a_sentence() {
             "give more nodes",
         ),
         (vec!["cluster", "chain", "--coordinators", "5", "--dir", nowhere], "fewer coordinators"),
-        (vec!["check", "ends-disks", "--certificate", nowhere], "`ends-disks` is about runs"),
+        (vec!["check", "ends-disks", "--certificate", nowhere], "`ends-disks` checks liveness"),
         (vec!["check", "chain-one", "--certificate", "/no/such"], "there is no directory /no"),
         (
             vec!["bench", "--preset", "generator", "--html", nowhere],

@@ -102,11 +102,11 @@ mod tests {
         let shorter = script.lines().take(4).collect::<Vec<_>>().join("\n");
         for (wrong, said) in [
             (String::new(), "a script begins with `// mutant: NAME`"),
-            (script.replace("locally", "localy"), "Near to it are `dirty key answered locally`"),
+            (script.replace("locally", "localy"), "Similar names are `dirty key answered locally`"),
             (shorter.clone(), "`linearizable` is not violated"),
             (format!("{shorter}\nr0: crash"), "`r0: crash`, is not possible"),
             (format!("{shorter}\nr9: crash"), "no actor `r9`"),
-            (format!("{shorter}\ncrash"), "`crash` is no step"),
+            (format!("{shorter}\ncrash"), "`crash` is not a step"),
         ] {
             let why = follow(&wrong).map(|(lacks, _)| lacks).expect_err(said);
             assert!(why.contains(said), "{why}");

@@ -8,7 +8,8 @@ use chainring_proofs::runs::{AnyMutant, Variant};
 pub fn mutant(name: &str) -> Result<AnyMutant, String> {
     AnyMutant::named(name).ok_or_else(|| {
         format!(
-            "there is no mutant `{name}`. Near to it are {}; `{} check --mutants --list` shows all {}",
+            "there is no mutant `{name}`. Similar names are {}; `{} check --mutants --list` shows \
+             all {}",
             catalogue::nearest(name, AnyMutant::names()),
             me(),
             AnyMutant::names().count()
