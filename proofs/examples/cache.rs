@@ -25,9 +25,9 @@ use chainring_proofs::checker::{Prune, Release};
 use chainring_proofs::history::Recorder;
 use chainring_proofs::never_explored;
 use chainring_proofs::picture::{Depict, Ending, Picture, WIDTH};
-use chainring_proofs::simulate::dice::Dice;
+use chainring_proofs::simulate::dice::SeededRng;
 use chainring_proofs::simulate::engine::Engine;
-use chainring_proofs::simulate::scene::{Role, Scene, Subject};
+use chainring_proofs::simulate::scene::{Role, SimState, Subject};
 use stateright::actor::{Actor, Envelope, Id, Out};
 use stateright::{Model, Property};
 use std::borrow::Cow;
@@ -294,13 +294,13 @@ fn model(waits: bool) -> Checked<Node, Seen> {
 struct Simulated;
 
 impl Model for Simulated {
-    type State = Scene<Node, Seen>;
+    type State = SimState<Node, Seen>;
     type Action = ();
 
     never_explored!();
 
     fn properties(&self) -> Vec<Property<Self>> {
-        vec![Property::always(CURRENT, |_, now: &Scene<Node, Seen>| !now.history.is_stale)]
+        vec![Property::always(CURRENT, |_, now: &SimState<Node, Seen>| !now.history.is_stale)]
     }
 }
 
@@ -321,7 +321,7 @@ impl Subject for Simulated {
         Seen::default()
     }
 
-    fn is_finished(&self, now: &Scene<Node, Seen>) -> bool {
+    fn is_finished(&self, now: &SimState<Node, Seen>) -> bool {
         now.states.contains(&State::User(31))
     }
 }
@@ -345,10 +345,10 @@ fn main() -> Result<(), Box<dyn Error>> {
 
     let (seeds, mut steps, mut crashes) = (100, 0, 0);
     for seed in 0..seeds {
-        let run = Engine::new(&Simulated, Dice::new(seed), false).run();
+        let run = Engine::new(&Simulated, SeededRng::new(seed), false).run();
         if let Some((property, _)) = run.fell {
             // Repeat the run with tracing on.
-            let told = Engine::new(&Simulated, Dice::new(seed), true).run().trace.join("\n");
+            let told = Engine::new(&Simulated, SeededRng::new(seed), true).run().trace.join("\n");
             return Err(format!("{told}\nseed {seed}: `{property}` falls").into());
         }
         steps += run.steps;

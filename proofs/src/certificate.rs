@@ -47,8 +47,8 @@
 //!
 //! # The file
 //!
-//! A file starts with a line of JSON ([`Opening`]). Each model then has a line of JSON
-//! ([`Heading`]) and three sections of the lengths given there: the tree, the marks, and the
+//! A file starts with a line of JSON ([`FileHeader`]). Each model then has a line of JSON
+//! ([`ModelHeader`]) and three sections of the lengths given there: the tree, the marks, and the
 //! distances of point 5. All are varints with 7 bits per byte. For any input, verification takes
 //! time and memory proportional to its size.
 
@@ -70,13 +70,16 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Debug, Display, Formatter};
 use std::hash::{BuildHasher, Hash, RandomState};
 
+// Names of earlier releases.
+pub use self::{FileHeader as Opening, ModelHeader as Heading};
+
 /// The version of the file format.
 const FORMAT: u32 = 1;
 
 /// The first line of a file.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-pub struct Opening {
+pub struct FileHeader {
     /// The version of the file format.
     pub certificates: u32,
     /// The version of the program that wrote the file.
@@ -86,7 +89,7 @@ pub struct Opening {
 /// The header of one model's certificate.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-pub struct Heading {
+pub struct ModelHeader {
     /// The model's name.
     pub model: String,
     /// A description of the model's actors and bounds.
@@ -105,7 +108,7 @@ pub struct Heading {
 #[derive(Clone, Debug)]
 pub struct Certificate {
     /// The model's name, state count and examples.
-    pub heading: Heading,
+    pub heading: ModelHeader,
     tree: Vec<u8>,
     marks: Vec<u8>,
     distances: Vec<u8>,
@@ -175,7 +178,7 @@ impl Certificate {
         lacks: Option<Mechanism>,
         sample: Option<Sample>,
     ) -> Result<Confirmed, Fault> {
-        let Heading { model, configuration, .. } = &self.heading;
+        let ModelHeader { model, configuration, .. } = &self.heading;
         // One mutant changes the order of commands instead of a handler, so it needs its own entry.
         let mutant = lacks.map(|lacks| mutants::of(lacks).entry);
         let entry = mutant.filter(|it| it.name == *model).or_else(|| catalogue::find(model));
@@ -201,7 +204,7 @@ impl Certificate {
     /// Encodes the certificate for a file.
     pub fn to_bytes(&self) -> Vec<u8> {
         let sections = [&self.tree, &self.marks, &self.distances];
-        let heading = Heading { bytes: sections.map(Vec::len), ..self.heading.clone() };
+        let heading = ModelHeader { bytes: sections.map(Vec::len), ..self.heading.clone() };
         let mut bytes = bytes::to_line(&heading);
         sections.into_iter().for_each(|section| bytes.extend(section));
         bytes
@@ -224,15 +227,15 @@ pub fn is_possible(entry: &Entry) -> Result<(), String> {
 /// Returns the first line of a certificate file.
 pub fn opening() -> Vec<u8> {
     let chainring = env!("CARGO_PKG_VERSION").to_string();
-    bytes::to_line(&Opening { certificates: FORMAT, chainring })
+    bytes::to_line(&FileHeader { certificates: FORMAT, chainring })
 }
 
 /// Parses a certificate file.
 ///
 /// # Errors
 /// When the file is damaged, has no certificate header, or has an unsupported format.
-pub fn read(mut file: &[u8]) -> Result<(Opening, Vec<Certificate>), String> {
-    let opening: Opening = line(&mut file).ok_or("it has no certificate header")?;
+pub fn read(mut file: &[u8]) -> Result<(FileHeader, Vec<Certificate>), String> {
+    let opening: FileHeader = line(&mut file).ok_or("it has no certificate header")?;
     if opening.certificates != FORMAT {
         let (theirs, by) = (opening.certificates, opening.chainring);
         return Err(format!(
@@ -242,7 +245,7 @@ pub fn read(mut file: &[u8]) -> Result<(Opening, Vec<Certificate>), String> {
     let mut certificates = Vec::new();
     while !file.is_empty() {
         let certificate = (|| {
-            let heading: Heading = line(&mut file)?;
+            let heading: ModelHeader = line(&mut file)?;
             // Names are printed, and a terminal obeys control characters.
             let names = [&heading.model, &heading.configuration];
             if names.iter().any(|name| name.contains(char::is_control)) {

@@ -96,8 +96,11 @@ pub mod chain {
     pub mod world;
 
     pub use reached::Reached;
-    pub use setup::{Absent, Client, Mortal, Setup, Since, Stored};
+    pub use setup::{Client, CrashTargets, PermanentFaults, Retention, Setup, Stored};
     pub use world::FIRST_EPOCH;
+
+    // Names of earlier releases.
+    pub use setup::{CrashTargets as Mortal, PermanentFaults as Absent, Retention as Since};
 }
 
 /// Models of the quorum ring.
@@ -118,8 +121,11 @@ pub mod ring {
     pub use crate::compat::ring::*;
     pub use invariants::of_ring;
     pub use reached::Reached;
-    pub use setup::{Client, How, Mortal, Planted, Setup};
+    pub use setup::{Client, CrashTargets, InitialRegister, Setup, WriteProgress};
     pub use world::{Action, ProofActor, ProofStore, RingModel, State, System, finished};
+
+    // Names of earlier releases.
+    pub use setup::{CrashTargets as Mortal, InitialRegister as Planted, WriteProgress as How};
 }
 
 /// Models of the coordinators' consensus on views.

@@ -10,6 +10,9 @@ use chainring_model::Mechanism;
 use serde::Serialize;
 use std::time::Instant;
 
+// Names of earlier releases.
+pub use self::MutantResult as Catch;
+
 /// A protocol that lacks one mechanism, with the model and property that catch it.
 #[derive(Clone, Debug)]
 pub struct Mutant {
@@ -26,7 +29,7 @@ pub struct Mutant {
 
 /// The result of an attempt to catch a mutant.
 #[derive(Clone, Debug, Serialize)]
-pub struct Catch {
+pub struct MutantResult {
     /// The mutant's name.
     pub mutant: &'static str,
     /// The model that catches the mutant.
@@ -47,12 +50,12 @@ pub struct Catch {
 
 impl Mutant {
     /// Looks for the property's shortest counterexample, or follows the schedule.
-    pub fn hunt(&self) -> Catch {
+    pub fn hunt(&self) -> MutantResult {
         self.hunt_watched(None)
     }
 
     /// Runs [`Self::hunt`] with a progress callback.
-    pub fn hunt_watched(&self, progress: Option<Watcher>) -> Catch {
+    pub fn hunt_watched(&self, progress: Option<Watcher>) -> MutantResult {
         let Mutant { lacks, ref entry, falls, schedule } = *self;
         let falls = falls.name();
         Hunt { name: lacks.mutant(), lacks: Some(lacks).into(), entry, falls, schedule }
@@ -70,7 +73,7 @@ pub(crate) struct Hunt<'a> {
 }
 
 impl Hunt<'_> {
-    pub fn run(&self, progress: Option<Watcher>) -> Catch {
+    pub fn run(&self, progress: Option<Watcher>) -> MutantResult {
         if let Some(schedule) = self.schedule {
             return self.follow(schedule);
         }
@@ -84,7 +87,7 @@ impl Hunt<'_> {
         let report = self.entry.run_lacking(self.lacks, &options);
         let verdict = report.verdict(self.falls);
         let trace = verdict.and_then(|verdict| verdict.trace.as_ref());
-        Catch {
+        MutantResult {
             mutant: self.name,
             model: self.entry.name,
             property: self.falls,
@@ -96,7 +99,7 @@ impl Hunt<'_> {
         }
     }
 
-    fn follow(&self, schedule: &str) -> Catch {
+    fn follow(&self, schedule: &str) -> MutantResult {
         let start = Instant::now();
         let Followed { fell, stuck, trace } =
             self.entry.follow_lacking(self.lacks, schedule, Some(self.falls));
@@ -113,7 +116,7 @@ impl Hunt<'_> {
             properties: fell.into_iter().collect(),
         };
         let (mutant, model, property) = (self.name, self.entry.name, self.falls);
-        Catch { mutant, model, property, caught, stuck, length, states: length, report }
+        MutantResult { mutant, model, property, caught, stuck, length, states: length, report }
     }
 }
 

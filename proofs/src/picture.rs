@@ -13,10 +13,10 @@ mod events;
 mod label;
 
 pub(crate) use depict::{Call, Stage, spelled, told};
-pub use depict::{Depict, Said};
+pub use depict::{Depict, OperationEvent};
 pub use draw::WIDTH;
 pub(crate) use draw::kind;
-pub use events::{Cause, Event, Heard, Sent};
+pub use events::{Cause, Event, Received, Sent};
 pub use label::named;
 pub(crate) use label::short;
 
@@ -26,6 +26,9 @@ use chainring_model::kv::{Key, Op, Outcome};
 use stateright::actor::Id;
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
+
+// Names of earlier releases.
+pub use self::{OperationEvent as Said, Received as Heard};
 
 /// The path element that separates a liveness counterexample's stem from its cycle.
 pub const AGAIN: &str = "again";

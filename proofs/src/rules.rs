@@ -8,14 +8,17 @@ use crate::claim::Claim;
 use crate::claim::of_batches::{
     ON_PREFIX, ONE_MOMENT, SERIALIZABLE, SMALL_CHANGES, TOLD_COMMITTED,
 };
-use crate::mutants::{Catch, Hunt};
+use crate::mutants::{Hunt, MutantResult};
 use crate::ring::mutants as schedules;
 use chainring_model::Rule;
+
+// Names of earlier releases.
+pub use self::RuleMutant as Breach;
 
 /// A protocol that breaks one rule, with the model and property that catch it.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-pub struct Breach {
+pub struct RuleMutant {
     /// The broken rule.
     pub rule: Rule,
     /// The model that catches the mutant.
@@ -77,16 +80,16 @@ const OF_BATCHES: &[(Rule, &str, &str, Claim)] = &[
 ];
 
 /// Returns every mutant that breaks a rule.
-pub fn all() -> Vec<Breach> {
+pub fn all() -> Vec<RuleMutant> {
     let breach = |(rule, model, falls, schedule): (Rule, &str, Claim, _)| {
         let entry = catalogue::find(model).expect("a test holds that controls name models");
-        Breach { rule, entry, falls, schedule }
+        RuleMutant { rule, entry, falls, schedule }
     };
     let of_batches = OF_BATCHES.iter().map(|&(rule, model, _, falls)| (rule, model, falls, None));
     CONTROLS.iter().copied().chain(of_batches).map(breach).collect()
 }
 
-impl Breach {
+impl RuleMutant {
     /// Returns the name of the property that must be violated.
     pub fn violates(&self) -> &'static str {
         let of_batches = OF_BATCHES.iter().find(|(rule, ..)| *rule == self.rule);
@@ -94,8 +97,8 @@ impl Breach {
     }
 
     /// Looks for the property's shortest counterexample, or follows the schedule.
-    pub fn hunt(&self, progress: Option<Watcher>) -> Catch {
-        let Breach { rule, ref entry, schedule, .. } = *self;
+    pub fn hunt(&self, progress: Option<Watcher>) -> MutantResult {
+        let RuleMutant { rule, ref entry, schedule, .. } = *self;
         let falls = self.violates();
         Hunt { name: rule.mutant(), lacks: rule.into(), entry, falls, schedule }.run(progress)
     }

@@ -3,9 +3,9 @@
 use crate::checker::run::grouped;
 use crate::claim::Claim;
 use crate::picture::{Ending, Picture};
-use crate::simulate::dice::Dice;
+use crate::simulate::dice::SeededRng;
 use crate::simulate::engine::{Engine, Run};
-use crate::simulate::scene::{Figures, Subject};
+use crate::simulate::scene::{Counters, Subject};
 use crate::simulate::weather;
 use crate::{chain, mutants, ring};
 use chainring_model::{Mechanism, Without};
@@ -62,7 +62,7 @@ pub struct Report {
     /// How many handlers ran.
     pub steps: u64,
     /// Event counts, summed over all seeds.
-    pub figures: Figures,
+    pub figures: Counters,
     /// The seeds that failed, in order.
     pub failures: Vec<Failure>,
     /// The elapsed real time.
@@ -145,7 +145,7 @@ impl Simulation {
 
     fn once(self, seed: u64, lacks: Option<Mechanism>, is_told: bool) -> Run {
         let mechanisms = Without(lacks);
-        let mut dice = Dice::new(seed);
+        let mut dice = SeededRng::new(seed);
         match self {
             Simulation::Chain => {
                 walk(&chain::simulate::Simulated::draw(mechanisms, &mut dice), dice, is_told)
@@ -167,7 +167,7 @@ fn simulate(
     let all = seeds.end.saturating_sub(seeds.start);
     let (next, is_over) = (AtomicU64::new(seeds.start), AtomicBool::new(false));
     let (subject, mutant) = (simulation.name(), lacks.map(Mechanism::mutant));
-    let (figures, failures) = (Figures::default(), Vec::new());
+    let (figures, failures) = (Counters::default(), Vec::new());
     let report =
         Mutex::new(Report { subject, mutant, seeds: 0, steps: 0, figures, failures, seconds: 0.0 });
     // Poisoning is harmless: a thread can panic only between updates of the report.
@@ -217,7 +217,7 @@ fn attempt(simulation: Simulation, seed: u64, lacks: Option<Mechanism>) -> (Run,
     let run = run.unwrap_or_else(|_| Run {
         fell: Some((Claim::NoPanic.name(), 0)),
         steps: 0,
-        figures: Figures::default(),
+        figures: Counters::default(),
         trace: Vec::new(),
         events: Vec::new(),
         names: Vec::new(),
@@ -231,7 +231,7 @@ fn attempt(simulation: Simulation, seed: u64, lacks: Option<Mechanism>) -> (Run,
     (run, failure)
 }
 
-fn walk<S: Subject>(subject: &S, dice: Dice, is_told: bool) -> Run {
+fn walk<S: Subject>(subject: &S, dice: SeededRng, is_told: bool) -> Run {
     let mut run = Engine::new(subject, dice, is_told).run();
     for what in subject.shown() {
         run.figures.add(what, 0);

@@ -19,7 +19,7 @@ use crate::checker::reduce::Pruning;
 use crate::checker::run::Trace;
 use crate::checker::walk::Run;
 use crate::runs::AnyMutant;
-use crate::simulate::dice::Dice;
+use crate::simulate::dice::SeededRng;
 use crate::{chain, ring};
 use serde::Serialize;
 use std::ops::Range;
@@ -102,7 +102,7 @@ impl Protocol {
     /// Runs the walk for a seed.
     pub(crate) fn run(self, seed: u64, lacks: Lack) -> Run {
         // Use a different random stream than the one that generated the configuration.
-        let dice = Dice::new(!seed);
+        let dice = SeededRng::new(!seed);
         match self.subject(seed) {
             Subject::Chain(setup) => {
                 chain::walk::walked(&setup, lacks.chain(&setup, Pruning::Off)).run(dice)

@@ -2,7 +2,7 @@
 
 use super::verify::Claims;
 use super::{Certificate, Confirmed, Fault, Sample, step, steps};
-use crate::simulate::dice::Dice;
+use crate::simulate::dice::SeededRng;
 use stateright::Model;
 use std::fmt::Debug;
 use std::hash::Hash;
@@ -20,7 +20,7 @@ pub(super) fn audit<W: Model<State: Hash, Action: Debug>>(
     certificate: &Certificate,
 ) -> Result<Confirmed, Fault> {
     let claims = Claims::new(model, certificate)?;
-    let mut dice = Dice::new(sample.seed);
+    let mut dice = SeededRng::new(sample.seed);
     let mut way = Way { places: Vec::new(), states: Vec::new() };
     let mut looked_at = 0;
     let beginnings = way.confirm_steps(&claims, &steps(model, None));

@@ -1,7 +1,7 @@
 //! Builds a certificate from a model.
 
 use super::bytes::{Marks, to_bytes};
-use super::{Certificate, Fingerprints, Finished, Heading, Record, steps};
+use super::{Certificate, Fingerprints, Finished, ModelHeader, Record, steps};
 use crate::checker::graph::Graph;
 use crate::checker::intern::{Mix, digest};
 use stateright::{Expectation, Model};
@@ -60,7 +60,7 @@ where
     };
     let (width, tree) = tree(&records);
     let marks = Marks::of(&digests).to_bytes();
-    let heading = Heading {
+    let heading = ModelHeader {
         model: name.to_string(),
         configuration,
         states: records.len(),

@@ -13,7 +13,7 @@
 //!
 //! - *false suspicions*, by the number of views. Suspicions of crashed members are not bounded;
 //! - *heartbeats of members*, which are numbered. Where announcements are certain, one heartbeat of
-//!   each start is enough. Where they [may be lost](Absent::announcements), there are a few
+//!   each start is enough. Where they [may be lost](PermanentFaults::announcements), there are a few
 //!   heartbeats, each of which may be lost with its answer, and a last one. The last one is sent
 //!   when no false suspicion can come any more. It stands for all later ones, and arrives again and
 //!   again;
@@ -22,7 +22,7 @@
 //!   themselves.)
 
 use super::reductions::{awaits_end, measured};
-use super::setup::{Absent, Client, Fault, Mortal, Setup, Since, Stored};
+use super::setup::{Client, CrashTargets, Fault, PermanentFaults, Retention, Setup, Stored};
 use super::world::{ChainModel, FIRST_EPOCH, ProofActor, System, newest};
 use crate::checker::entry::{Entry, Steps};
 use crate::checker::intern::Interned;
@@ -148,10 +148,14 @@ impl Setup {
 
     fn may_members_crash(&self) -> bool {
         let are_mortal = match self.mortal {
-            Mortal::All | Mortal::Members | Mortal::Replicas | Mortal::Replica(_) => true,
-            Mortal::Coordinators | Mortal::Coordinator(_) | Mortal::Gateways | Mortal::Whole => {
-                false
-            }
+            CrashTargets::All
+            | CrashTargets::Members
+            | CrashTargets::Replicas
+            | CrashTargets::Replica(_) => true,
+            CrashTargets::Coordinators
+            | CrashTargets::Coordinator(_)
+            | CrashTargets::Gateways
+            | CrashTargets::Whole => false,
         };
         self.crashes > 0 && are_mortal
     }
@@ -231,7 +235,7 @@ pub fn models() -> Vec<Entry<Setup>> {
 
 /// Returns the models in which an irremovable member is down, or a disk was rolled back.
 fn of_outages() -> Vec<Entry<Setup>> {
-    let absent = Absent { announcements: false, crashed: true };
+    let absent = PermanentFaults { announcements: false, crashed: true };
     let two = Setup { absent, ..Setup::new(2, [Client::new([Op::Increment(1)])]) };
     let two = two.like_a_node().teaching(8).views(1, 0);
     let older = |place| Setup::new(3, []).like_a_node().faulty(place, Fault::WentBack);
@@ -239,7 +243,7 @@ fn of_outages() -> Vec<Entry<Setup>> {
         entry(
             "ends-copies-head",
             "both copies are required: the head dies, and the tail has an unsettled entry",
-            two.clone().stored(Stored::Lost).suspects([0]).crashes(1, Mortal::Replica(0)),
+            two.clone().stored(Stored::Lost).suspects([0]).crashes(1, CrashTargets::Replica(0)),
         ),
         entry(
             "ends-copies-tail",
@@ -247,7 +251,7 @@ fn of_outages() -> Vec<Entry<Setup>> {
             Setup { complaints: true, clients: Vec::new(), ..two }
                 .stored(Stored::Value)
                 .suspects([1])
-                .crashes(1, Mortal::Replica(1)),
+                .crashes(1, CrashTargets::Replica(1)),
         ),
         entry("ends-older-head", "the head of an idle chain starts with an older disk", older(0)),
         entry("ends-older-tail", "the tail of an idle chain starts with an older disk", older(2)),
@@ -256,20 +260,20 @@ fn of_outages() -> Vec<Entry<Setup>> {
 
 fn of_sound_chains() -> Vec<Entry<Setup>> {
     let one = || Client::new([Op::Increment(1)]);
-    let announcements = Absent { announcements: true, crashed: false };
-    let crashed = Absent { announcements: false, crashed: true };
+    let announcements = PermanentFaults { announcements: true, crashed: false };
+    let crashed = PermanentFaults { announcements: false, crashed: true };
     vec![
         entry(
             "ends-chain",
             "any message may be lost, and any actor may crash and come back: every operation ends",
             Setup::new(2, [Client::new([Op::Increment(1), Op::Get]), Client::new([put("a")])])
-                .crashes(1, Mortal::All),
+                .crashes(1, CrashTargets::All),
         ),
         entry(
             "ends-chain-three",
             "message loss and a crash in a chain with a middle replica",
             Setup::new(3, [Client::new([Op::Increment(1), Op::Get]).near(1)])
-                .crashes(1, Mortal::All),
+                .crashes(1, CrashTargets::All),
         ),
         entry(
             "ends-chain-full",
@@ -279,7 +283,8 @@ fn of_sound_chains() -> Vec<Entry<Setup>> {
         entry(
             "ends-chain-full-crash",
             "windows of one entry, which a crash refills with a committed entry",
-            Setup { window: Some(1), ..Setup::new(2, [one(), one()]) }.crashes(1, Mortal::Replicas),
+            Setup { window: Some(1), ..Setup::new(2, [one(), one()]) }
+                .crashes(1, CrashTargets::Replicas),
         ),
         entry(
             "ends-chain-lanes",
@@ -296,14 +301,14 @@ fn of_sound_chains() -> Vec<Entry<Setup>> {
             "a member crashes and need not come back: it is suspected, and removed",
             Setup { absent: crashed, ..Setup::new(3, [one()]) }
                 .views(1, 1)
-                .crashes(1, Mortal::Replicas),
+                .crashes(1, CrashTargets::Replicas),
         ),
         entry(
             "ends-chain-alone",
             "one of two members dies, and the survivor commits its log",
             Setup { absent: crashed, ..Setup::new(2, [one()]) }
                 .views(1, 1)
-                .crashes(1, Mortal::Replicas),
+                .crashes(1, CrashTargets::Replicas),
         ),
         entry(
             "ends-chain-told",
@@ -320,7 +325,7 @@ fn of_sound_chains() -> Vec<Entry<Setup>> {
                 .views(1, 1)
                 .suspects([1])
                 .retaining(8)
-                .crashes(1, Mortal::Gateways),
+                .crashes(1, CrashTargets::Gateways),
         ),
         entry(
             "ends-grow",
@@ -329,22 +334,22 @@ fn of_sound_chains() -> Vec<Entry<Setup>> {
                 .stored(Stored::Value)
                 .teaching(1)
                 .views(1, 0)
-                .crashes(1, Mortal::Members),
+                .crashes(1, CrashTargets::Members),
         ),
         entry(
             "ends-grow-join",
             "a new replica asks to join, copies the data, and becomes a member",
-            Setup::new(1, [one()]).joining(1).views(1, 0).crashes(1, Mortal::Coordinators),
+            Setup::new(1, [one()]).joining(1).views(1, 0).crashes(1, CrashTargets::Coordinators),
         ),
         entry(
             "ends-return",
             "a removed member resumes from its old data, and rejoins",
             Setup::new(1, [one()])
-                .stored(Stored::Away(Since::All))
+                .stored(Stored::Away(Retention::All))
                 .teaching(2)
                 .retaining(8)
                 .views(1, 0)
-                .crashes(1, Mortal::Members),
+                .crashes(1, CrashTargets::Members),
         ),
     ]
 }

@@ -9,7 +9,7 @@
 //! take effect at any time; any other counts as lost.
 
 use super::reductions::measured;
-use super::setup::{Client, Mortal, Setup};
+use super::setup::{Client, CrashTargets, Setup};
 use super::world::{FIRST_EPOCH, ProofActor, ProofStore, System};
 use crate::checker::intern::Interned;
 use crate::checker::reduce::Pruning;
@@ -31,9 +31,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Range};
 use std::time::Duration;
 
+// Names of earlier releases.
+pub use self::{ClusterSnapshot as Moment, SearchBounds as Future};
+
 /// A snapshot of a traced cluster at one instant.
 #[derive(Clone, Debug, Default)]
-pub struct Moment {
+pub struct ClusterSnapshot {
     /// Each actor's state, or its last state if its node was killed.
     states: BTreeMap<Id, ChainState<ProofStore>>,
     /// The actors whose nodes do not run.
@@ -46,7 +49,7 @@ pub struct Moment {
 
 /// The bounds of a search from a snapshot.
 #[derive(Clone, Copy, Debug)]
-pub struct Future {
+pub struct SearchBounds {
     /// How many replicas crash, and come back.
     pub crashes: u8,
     /// The number of view changes that suspicions may cause.
@@ -60,7 +63,7 @@ pub struct Future {
 /// The most rows that an actor's store may have.
 const MOST_ROWS: usize = 10_000;
 
-impl Moment {
+impl ClusterSnapshot {
     /// Adds an actor's state to the snapshot. If it no longer `runs`, this is its last state.
     ///
     /// # Errors
@@ -96,7 +99,7 @@ impl Moment {
     pub fn explore(
         &self,
         lacks: Option<Mechanism>,
-        future: Future,
+        future: SearchBounds,
         options: &Options,
     ) -> Result<(Report, Option<Picture>), String> {
         let setup = self.setup(future)?;
@@ -121,7 +124,11 @@ impl Moment {
         Ok((report, picture))
     }
 
-    fn configuration(&self, setup: &Setup, Future { crashes, views, .. }: Future) -> String {
+    fn configuration(
+        &self,
+        setup: &Setup,
+        SearchBounds { crashes, views, .. }: SearchBounds,
+    ) -> String {
         let (replicas, coordinators) = (setup.replicas, setup.coordinators);
         let key = self.newest_key();
         format!(
@@ -133,7 +140,7 @@ impl Moment {
     }
 
     /// Builds the configuration, with a client at each gateway: the first writes, the others read.
-    fn setup(&self, future: Future) -> Result<Setup, String> {
+    fn setup(&self, future: SearchBounds) -> Result<Setup, String> {
         let count = |wanted: fn(&ChainState<ProofStore>) -> bool| {
             self.states.values().filter(|state| wanted(state)).count()
         };
@@ -161,7 +168,7 @@ impl Moment {
         let setup = Setup::new(replicas, clients.collect::<Vec<_>>());
         let mut setup = setup
             .views(coordinators, epoch.saturating_add(future.views).saturating_sub(FIRST_EPOCH));
-        setup = setup.crashes(future.crashes, Mortal::Replicas).copies(future.copies);
+        setup = setup.crashes(future.crashes, CrashTargets::Replicas).copies(future.copies);
         (setup.ends_early, setup.reached) = (true, Vec::new());
         Ok(setup)
     }

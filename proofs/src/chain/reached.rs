@@ -2,8 +2,8 @@
 
 use crate::chain::world::FIRST_EPOCH;
 use crate::chain::world::{
-    Member, Sight, World, chain, coordinators, finished, members, messages, newest, replicas,
-    teachings,
+    Member, SystemAccess, World, chain, coordinators, finished, members, messages, newest,
+    replicas, teachings,
 };
 use chainring_model::chain::msg::{Changes, Reply, Request, Resumed, Scanned};
 use chainring_model::chain::{ChainActor, ChainState, Msg, View};
@@ -104,7 +104,7 @@ fn first_view<W: World>(world: &W) -> Option<View> {
 }
 
 /// Returns whether an actor is in the newest decided view.
-fn is_member(system: &impl Sight, id: Id) -> bool {
+fn is_member(system: &impl SystemAccess, id: Id) -> bool {
     newest(system).is_some_and(|newest| newest.chain.contains(&id))
 }
 

@@ -5,7 +5,7 @@
 
 use super::setup::Setup;
 use super::world::FIRST_EPOCH;
-use super::world::{CouncilState, ProofActor, ProofStore, System, messages};
+use super::world::{ChainCoordinatorState, ProofActor, ProofStore, System, messages};
 use crate::checker::checked::ActionOf;
 use crate::checker::intern::Interned;
 use crate::checker::state::EnvelopeOf;
@@ -177,13 +177,13 @@ impl Setup {
 
     /// Returns whether the view limit and a coordinator's pending proposal allow it another
     /// suspicion or ballot.
-    fn may_begin(&self, state: &CouncilState) -> bool {
+    fn may_begin(&self, state: &ChainCoordinatorState) -> bool {
         self.is_open(&state.decided) && (self.impatient || state.proposal.is_none())
     }
 }
 
 /// Returns a coordinator's index in its decided view.
-fn place_of(id: Id, state: &CouncilState) -> usize {
+fn place_of(id: Id, state: &ChainCoordinatorState) -> usize {
     state.decided.coordinators.iter().take_while(|other| **other != id).count()
 }
 

@@ -55,8 +55,8 @@ pub struct Setup {
     /// crashes and timers are unbounded, and every disk is slow.
     pub crashes: u8,
     /// Which actors may crash.
-    pub mortal: Mortal,
-    /// Whether an actor that crashes loses its store. Without crashes, the one [`Mortal::Replica`]
+    pub mortal: CrashTargets,
+    /// Whether an actor that crashes loses its store. Without crashes, the one [`CrashTargets::Replica`]
     /// starts with a faulty disk: it lacks a [`Stored::Value`], or differs in [`Stored::Values`].
     pub disks_lost: bool,
     /// Whether an update of an earlier epoch is in flight at the start; see [`Setup::late`].
@@ -127,7 +127,7 @@ pub struct Setup {
     /// The situations that some run must reach.
     pub reached: Vec<Reached>,
     /// The faults that may be permanent in a liveness check.
-    pub absent: Absent,
+    pub absent: PermanentFaults,
 }
 
 /// The initial contents of the stores in a chain model.
@@ -151,12 +151,12 @@ pub enum Stored {
     /// It committed the first two of the chain's five entries, and logged four that no other
     /// replica has. (Three if the chain may be re-bootstrapped, so that both logs end at the same
     /// index.)
-    Away(Since),
+    Away(Retention),
 }
 
 /// How much the chain retains of the entries that a returning member missed.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum Since {
+pub enum Retention {
     /// All missed entries are retained.
     All,
     /// The first missed entry, a delete, is not retained.
@@ -167,7 +167,7 @@ pub enum Since {
 
 /// The faults that may be permanent in a liveness check.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-pub struct Absent {
+pub struct PermanentFaults {
     /// Whether any view announcement may be lost.
     pub announcements: bool,
     /// Whether crashed replicas may stay down. If so, only they are suspected.
@@ -176,7 +176,7 @@ pub struct Absent {
 
 /// Which actors may crash.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum Mortal {
+pub enum CrashTargets {
     /// Replicas, gateways and coordinators.
     All,
     /// Replicas and coordinators.
@@ -245,7 +245,7 @@ impl Setup {
             retained: 0,
             clients: clients.into_iter().collect(),
             crashes: 0,
-            mortal: Mortal::All,
+            mortal: CrashTargets::All,
             disks_lost: false,
             late: false,
             lossy: false,
@@ -278,12 +278,12 @@ impl Setup {
             ends_early: false,
             grows: false,
             reached: vec![Reached::AllReturned],
-            absent: Absent::default(),
+            absent: PermanentFaults::default(),
         }
     }
 
     /// Sets the number of crashes and the actors that may crash.
-    pub fn crashes(mut self, crashes: u8, mortal: Mortal) -> Self {
+    pub fn crashes(mut self, crashes: u8, mortal: CrashTargets) -> Self {
         (self.crashes, self.mortal) = (crashes, mortal);
         self
     }
@@ -571,7 +571,7 @@ impl Setup {
 
     /// Groups the actors by node, if nodes crash as a whole.
     pub(super) fn processes(&self) -> Vec<Vec<Id>> {
-        if self.mortal != Mortal::Whole {
+        if self.mortal != CrashTargets::Whole {
             return Vec::new();
         }
         let (replicas, clients) = (self.all_replicas(), self.clients.len());
@@ -588,19 +588,24 @@ impl Setup {
     pub(super) fn mortal(&self) -> Vec<Id> {
         let gateways = self.all_replicas() + self.clients.len();
         let others = match self.mortal {
-            Mortal::All => 0..gateways,
-            Mortal::Replicas | Mortal::Members => 0..self.all_replicas(),
-            Mortal::Replica(place) => place..place + 1,
-            Mortal::Gateways => self.all_replicas()..gateways,
-            Mortal::Coordinators | Mortal::Coordinator(_) => 0..0,
-            Mortal::Whole => {
+            CrashTargets::All => 0..gateways,
+            CrashTargets::Replicas | CrashTargets::Members => 0..self.all_replicas(),
+            CrashTargets::Replica(place) => place..place + 1,
+            CrashTargets::Gateways => self.all_replicas()..gateways,
+            CrashTargets::Coordinators | CrashTargets::Coordinator(_) => 0..0,
+            CrashTargets::Whole => {
                 return self.processes().iter().filter_map(|node| node.first().copied()).collect();
             }
         };
         let coordinators = match self.mortal {
-            Mortal::All | Mortal::Members | Mortal::Coordinators => 0..self.coordinators,
-            Mortal::Coordinator(place) => place..place + 1,
-            Mortal::Replicas | Mortal::Replica(_) | Mortal::Gateways | Mortal::Whole => 0..0,
+            CrashTargets::All | CrashTargets::Members | CrashTargets::Coordinators => {
+                0..self.coordinators
+            }
+            CrashTargets::Coordinator(place) => place..place + 1,
+            CrashTargets::Replicas
+            | CrashTargets::Replica(_)
+            | CrashTargets::Gateways
+            | CrashTargets::Whole => 0..0,
         };
         let first = gateways + self.clients.len();
         others.chain(coordinators.map(|place| first + place)).map(Id::from).collect()

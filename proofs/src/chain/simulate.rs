@@ -2,13 +2,15 @@
 
 use crate::chain::invariants::{copies, of_chain};
 use crate::chain::world::FIRST_EPOCH;
-use crate::chain::world::{ProofActor, ProofStore, Sight, World, decided, installed, newest};
+use crate::chain::world::{
+    ProofActor, ProofStore, SystemAccess, World, decided, installed, newest,
+};
 use crate::claim::{Claim, without};
 use crate::history::History;
 use crate::never_explored;
 use crate::simulate::clients::{Habits, reconsidered};
-use crate::simulate::dice::Dice;
-use crate::simulate::scene::{Figures, Link, Role, Scene, Subject};
+use crate::simulate::dice::SeededRng;
+use crate::simulate::scene::{Counters, Link, Role, SimState, Subject};
 use chainring_model::chain::msg::{Invoke, Opened, Reply, Resumed, Return};
 use chainring_model::chain::{
     ChainState, Gateway, Msg, Nested, Reads, Replica, Script, Timeouts, View,
@@ -35,7 +37,7 @@ const HABITS: Habits =
 /// A client's operations, in order, for each request slot.
 type Lanes = Vec<Vec<(Key, Op)>>;
 
-type ChainScene = Scene<ProofActor, History>;
+type ChainScene = SimState<ProofActor, History>;
 
 /// A randomly configured chain and its workload.
 pub struct Simulated {
@@ -48,7 +50,7 @@ pub struct Simulated {
 
 impl Simulated {
     /// Draws a random chain configuration.
-    pub fn draw(mechanisms: Without, dice: &mut Dice) -> Self {
+    pub fn draw(mechanisms: Without, dice: &mut SeededRng) -> Self {
         let timeouts = timeouts(dice);
         let members = dice.pick(&[REPLICAS, REPLICAS, REPLICAS - 1]);
         let coordinators = REPLICAS + 2 * GATEWAYS..REPLICAS + 2 * GATEWAYS + COORDINATORS;
@@ -98,7 +100,7 @@ impl Simulated {
 
 /// Draws timeouts: production values, possibly with rarer heartbeats, faster suspicion or other
 /// deadlines. Without a deadline, every write must complete.
-fn timeouts(dice: &mut Dice) -> Timeouts {
+fn timeouts(dice: &mut SeededRng) -> Timeouts {
     let ms = Duration::from_millis;
     let mut timeouts = Timeouts::default();
     timeouts.deadline = dice.pick(&[None, None, timeouts.deadline, Some(ms(400))]);
@@ -113,7 +115,7 @@ fn timeouts(dice: &mut Dice) -> Timeouts {
 }
 
 /// Generates one client's operations.
-fn lanes(dice: &mut Dice, value: &mut i64) -> Lanes {
+fn lanes(dice: &mut SeededRng, value: &mut i64) -> Lanes {
     let count = dice.within(2..5);
     (0..count).map(|_| HABITS.ops(dice, 60 / count as usize, value)).collect()
 }
@@ -133,7 +135,7 @@ impl Model for Simulated {
     }
 }
 
-impl Sight for ChainScene {
+impl SystemAccess for ChainScene {
     fn history(&self) -> &History {
         &self.history
     }
@@ -228,7 +230,7 @@ impl Subject for Simulated {
         scene: &ChainScene,
         id: Id,
         before: &ProofStore,
-        figures: &mut Figures,
+        figures: &mut Counters,
     ) -> Option<History> {
         let after = scene.stores[usize::from(id)].as_ref()?;
         let mut decisions = scene.history.decisions().clone();
@@ -247,7 +249,7 @@ impl Subject for Simulated {
         (decisions != *scene.history.decisions()).then(|| scene.history.decided(decisions))
     }
 
-    fn count(&self, scene: &ChainScene, envelope: Envelope<&Msg>, figures: &mut Figures) {
+    fn count(&self, scene: &ChainScene, envelope: Envelope<&Msg>, figures: &mut Counters) {
         let is_replica = |id: Id| usize::from(id) < REPLICAS;
         match envelope.msg {
             Msg::Return(Return { outcome, .. }) => figures.add(

@@ -1,7 +1,7 @@
 //! Tests of the checker on a chain: comparisons with stateright, and schedules.
 
 use super::world::{ChainModel, ProofActor};
-use super::{Client, Mortal, Setup, models};
+use super::{Client, CrashTargets, Setup, models};
 use crate::checker::graph::Graph;
 use crate::checker::model::Action;
 use crate::checker::reduce::Pruning;
@@ -24,8 +24,8 @@ fn small() -> Vec<Setup> {
     let increment = || Client::new([Op::Increment(1)]);
     let lossy = |setup| Setup { lossy: true, slow_clients: true, ..setup };
     vec![
-        lossy(Setup::new(2, [increment()]).crashes(1, Mortal::All)),
-        Setup::new(2, [increment()]).views(1, 1).suspects([1]).crashes(1, Mortal::All),
+        lossy(Setup::new(2, [increment()]).crashes(1, CrashTargets::All)),
+        Setup::new(2, [increment()]).views(1, 1).suspects([1]).crashes(1, CrashTargets::All),
     ]
 }
 
@@ -114,8 +114,8 @@ fn what_is_sent_at_once_covers_what_is_sent_later() {
     let reader = || Client::new([put("a"), Op::Get]).near(0);
     for setup in [
         Setup::new(2, [reader(), Client::new([Op::Increment(1)])]),
-        Setup::new(2, [reader()]).crashes(1, Mortal::All),
-        Setup::new(2, [Client::new([Op::Increment(1)])]).views(1, 1).crashes(1, Mortal::All),
+        Setup::new(2, [reader()]).crashes(1, CrashTargets::All),
+        Setup::new(2, [Client::new([Op::Increment(1)])]).views(1, 1).crashes(1, CrashTargets::All),
         Setup::new(2, [Client::new([put("a"), Op::Get]).near(1)])
             .views(1, 1)
             .suspects([1])
@@ -189,7 +189,7 @@ fn a_dead_head_is_replaced_though_the_tail_cannot_ask_it() {
         .joining(1)
         .views(1, 3)
         .suspects([0])
-        .crashes(1, Mortal::Replica(0));
+        .crashes(1, CrashTargets::Replica(0));
     let model = setup.model(Without(None), Pruning::Steps);
     let schedule = "
         g0 > r0: Request; r0 > r1: Update; r0: crash

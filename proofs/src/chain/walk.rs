@@ -2,14 +2,14 @@
 
 use super::invariants::{leases_end, of_chain};
 use super::model::note_views;
-use super::setup::{Change, Client, Mortal, Setup, Stored};
-use super::world::{ChainModel, ProofActor, ProofStore, Sight, World};
+use super::setup::{Change, Client, CrashTargets, Setup, Stored};
+use super::world::{ChainModel, ProofActor, ProofStore, SystemAccess, World};
 use crate::checker::walk::{Invariant, Live, Walked};
 use crate::claim::Claim;
 use crate::history::History;
 use crate::machine::{reading, writing};
 use crate::never_explored;
-use crate::simulate::dice::Dice;
+use crate::simulate::dice::SeededRng;
 use crate::simulate::workload::Workload;
 use chainring_model::chain::{ChainState, Msg, Reads};
 use chainring_model::kv::{Key, Op};
@@ -21,7 +21,7 @@ use std::rc::Rc;
 const LENGTHS: [usize; 2] = [500, 2_000];
 
 /// Draws a random configuration.
-pub fn draw(dice: &mut Dice) -> Setup {
+pub fn draw(dice: &mut SeededRng) -> Setup {
     let mut workload = Workload::draw(dice);
     let (replicas, joiners) = dice.pick(&[(3, 0), (3, 0), (3, 1), (2, 1), (2, 0), (1, 1)]);
     let clients: Vec<_> = (0..dice.within(2..4))
@@ -48,7 +48,7 @@ pub fn draw(dice: &mut Dice) -> Setup {
         proposers: coordinators,
         given_up: given_up.into_iter().collect(),
         reached: Vec::new(),
-        ..setup.slow_leases(0).unbounded(dice.pick(&[Mortal::Whole, Mortal::All]))
+        ..setup.slow_leases(0).unbounded(dice.pick(&[CrashTargets::Whole, CrashTargets::All]))
     };
     let setup = if dice.below(3) == 0 { with_batches(setup, dice) } else { setup };
     let changes = coordinators == 3 && given_up.is_none() && dice.below(2) == 0;
@@ -56,7 +56,7 @@ pub fn draw(dice: &mut Dice) -> Setup {
 }
 
 /// Replaces each client operation with a random batch.
-fn with_batches(mut setup: Setup, dice: &mut Dice) -> Setup {
+fn with_batches(mut setup: Setup, dice: &mut SeededRng) -> Setup {
     for client in &mut setup.clients {
         client.lists = None;
         for (key, op) in client.lanes.iter_mut().flatten() {
@@ -67,7 +67,7 @@ fn with_batches(mut setup: Setup, dice: &mut Dice) -> Setup {
 }
 
 /// Draws a random batch or, occasionally, a single operation.
-fn draw_batch(dice: &mut Dice) -> (Key, Op) {
+fn draw_batch(dice: &mut SeededRng) -> (Key, Op) {
     const READS: [&str; 4] = ["get x", "get y", "list", "get x, get y"];
     const WRITES: [&str; 12] = [
         "incr x",
@@ -91,11 +91,11 @@ fn draw_batch(dice: &mut Dice) -> (Key, Op) {
             Op::Put((100 * dice.within(1..1_000_000)).to_string().as_str().into()),
         );
     }
-    let command = |dice: &mut Dice| match is_read || dice.below(4) == 0 {
+    let command = |dice: &mut SeededRng| match is_read || dice.below(4) == 0 {
         true => dice.pick(&READS),
         false => dice.pick(&WRITES),
     };
-    let run = |dice: &mut Dice| {
+    let run = |dice: &mut SeededRng| {
         let commands: Vec<_> = (0..dice.within(1..3)).map(|_| command(dice)).collect();
         dice.pick(&["", "", "late "]).to_string() + &commands.join(", ")
     };
@@ -162,7 +162,7 @@ impl World for Actors {
     }
 }
 
-impl Sight for Live<ProofActor> {
+impl SystemAccess for Live<ProofActor> {
     fn history(&self) -> &History {
         &self.history
     }

@@ -20,6 +20,11 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+// Names of earlier releases.
+pub use self::{
+    ChainCoordinatorState as CouncilState, SystemAccess as Sight, TransferPair as Teaching,
+};
+
 /// The epoch of the view that every model begins with.
 pub const FIRST_EPOCH: u64 = 2;
 
@@ -30,7 +35,7 @@ pub type ProofStore = MapStore<Key, Row>;
 pub type ProofActor = ChainActor<ProofStore, Without>;
 
 /// The state of a chain's coordinator.
-pub type CouncilState = StateOf<View, Nested<ProofStore>>;
+pub type ChainCoordinatorState = StateOf<View, Nested<ProofStore>>;
 
 /// A system of chain actors.
 pub type System = system::System<ProofActor, History>;
@@ -42,7 +47,7 @@ pub type ChainModel = Checked<ProofActor, History>;
 /// definition serves searches, walks and simulations.
 pub trait World: Model {
     /// The part of the state that properties inspect.
-    type System: Sight;
+    type System: SystemAccess;
 
     /// Returns the system within a state.
     fn system(state: &Self::State) -> &Self::System;
@@ -59,7 +64,7 @@ pub trait World: Model {
 }
 
 /// Read access to a system of chain actors, for properties.
-pub trait Sight {
+pub trait SystemAccess {
     /// Returns the history of client operations and view changes.
     fn history(&self) -> &History;
 
@@ -84,7 +89,7 @@ pub trait Sight {
     fn is_anyone_down(&self) -> bool;
 }
 
-impl Sight for System {
+impl SystemAccess for System {
     fn history(&self) -> &History {
         &self.history
     }
@@ -266,34 +271,34 @@ impl Member {
 }
 
 /// Returns all replicas, by id.
-pub fn members(system: &impl Sight) -> Rc<[Rc<Member>]> {
+pub fn members(system: &impl SystemAccess) -> Rc<[Rc<Member>]> {
     saved(system).members.clone()
 }
 
 /// Returns the newest view that is decided, as far as any replica or coordinator knows.
-pub fn newest(system: &impl Sight) -> Option<Rc<View>> {
+pub fn newest(system: &impl SystemAccess) -> Option<Rc<View>> {
     saved(system).newest.clone()
 }
 
 /// Returns the members of the newest decided view from head to tail, whichever view each has
 /// installed.
-pub fn chain(system: &impl Sight) -> Rc<[Rc<Member>]> {
+pub fn chain(system: &impl SystemAccess) -> Rc<[Rc<Member>]> {
     saved(system).chain.clone()
 }
 
 /// Returns the views saved by replicas, gateways and coordinators.
-pub fn views(system: &impl Sight) -> Rc<[View]> {
+pub fn views(system: &impl SystemAccess) -> Rc<[View]> {
     saved(system).views.clone()
 }
 
 /// Returns the tail and learner of each state transfer, whichever views they have installed.
-pub fn teachings(system: &impl Sight) -> Rc<[Teaching]> {
+pub fn teachings(system: &impl SystemAccess) -> Rc<[TransferPair]> {
     saved(system).teachings.clone()
 }
 
 /// Evaluates a claim that depends only on the stores, and caches the result for all systems with
 /// the same stores.
-pub fn holds(system: &impl Sight, claim: Claim, judge: impl FnOnce() -> bool) -> bool {
+pub fn holds(system: &impl SystemAccess, claim: Claim, judge: impl FnOnce() -> bool) -> bool {
     let saved = saved(system);
     let judged = saved.judged.borrow().get(&claim).copied();
     judged.unwrap_or_else(|| {
@@ -304,7 +309,7 @@ pub fn holds(system: &impl Sight, claim: Claim, judge: impl FnOnce() -> bool) ->
 }
 
 /// The tail and the learner of a state transfer.
-pub type Teaching = (Rc<Member>, Rc<Member>);
+pub type TransferPair = (Rc<Member>, Rc<Member>);
 
 /// Facts derived from a system's stores, for caching.
 struct Saved {
@@ -312,7 +317,7 @@ struct Saved {
     members: Rc<[Rc<Member>]>,
     newest: Option<Rc<View>>,
     chain: Rc<[Rc<Member>]>,
-    teachings: Rc<[Teaching]>,
+    teachings: Rc<[TransferPair]>,
     /// The cached results of [`holds`].
     judged: RefCell<BTreeMap<Claim, bool>>,
 }
@@ -337,7 +342,7 @@ pub fn member(id: Id, store: &ProofStore) -> Option<Rc<Member>> {
 
 /// Returns the facts derived from the stores. Keeps the last result, since all properties inspect
 /// the same state in turn.
-fn saved(system: &impl Sight) -> Rc<Saved> {
+fn saved(system: &impl SystemAccess) -> Rc<Saved> {
     type Newest = (Vec<Option<Interned<ProofStore>>>, Option<Rc<Saved>>);
     thread_local! {
         static NEWEST: RefCell<Newest> = const { RefCell::new((Vec::new(), None)) };
@@ -354,7 +359,7 @@ fn saved(system: &impl Sight) -> Rc<Saved> {
 
 /// Returns the facts derived from the stores, cached by their digests, since many states share
 /// them.
-fn by_digests(system: &impl Sight) -> Rc<Saved> {
+fn by_digests(system: &impl SystemAccess) -> Rc<Saved> {
     /// Maximum number of cache entries per thread.
     const REMEMBERED: usize = 1 << 13;
     type Digests = SmallVec<[u64; 12]>;
@@ -425,7 +430,7 @@ pub fn finished<W: World>(world: &W, state: &W::State) -> bool {
 }
 
 /// Returns a replica's in-memory state, if it is running.
-pub fn believed(system: &impl Sight, id: Id) -> Option<&ReplicaState<ProofStore>> {
+pub fn believed(system: &impl SystemAccess, id: Id) -> Option<&ReplicaState<ProofStore>> {
     match system.states().nth(usize::from(id))? {
         ChainState::Replica(state) => Some(state),
         _ => None,
@@ -433,7 +438,9 @@ pub fn believed(system: &impl Sight, id: Id) -> Option<&ReplicaState<ProofStore>
 }
 
 /// Returns the id and state of each running replica.
-pub fn replicas(system: &impl Sight) -> impl Iterator<Item = (Id, &ReplicaState<ProofStore>)> {
+pub fn replicas(
+    system: &impl SystemAccess,
+) -> impl Iterator<Item = (Id, &ReplicaState<ProofStore>)> {
     system.states().enumerate().filter_map(|(id, state)| match state {
         ChainState::Replica(state) => Some((Id::from(id), state)),
         _ => None,
@@ -441,7 +448,9 @@ pub fn replicas(system: &impl Sight) -> impl Iterator<Item = (Id, &ReplicaState<
 }
 
 /// Returns the id and state of each running coordinator.
-pub fn coordinators(system: &impl Sight) -> impl Iterator<Item = (Id, &CouncilState)> {
+pub fn coordinators(
+    system: &impl SystemAccess,
+) -> impl Iterator<Item = (Id, &ChainCoordinatorState)> {
     system.states().enumerate().filter_map(|(id, state)| match state {
         ChainState::Coordinator(state) => Some((Id::from(id), state)),
         _ => None,
@@ -449,6 +458,6 @@ pub fn coordinators(system: &impl Sight) -> impl Iterator<Item = (Id, &CouncilSt
 }
 
 /// Returns the messages in flight.
-pub fn messages(system: &impl Sight) -> impl Iterator<Item = Envelope<&Msg>> {
+pub fn messages(system: &impl SystemAccess) -> impl Iterator<Item = Envelope<&Msg>> {
     system.messages()
 }

@@ -183,17 +183,17 @@ mod tests {
     }
 
     /// A generator of numbers that looks random enough.
-    struct Dice(u64);
+    struct SeededRng(u64);
 
-    impl Dice {
+    impl SeededRng {
         fn below(&mut self, bound: usize) -> usize {
             self.0 = self.0.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(0x1405_7b7e_f767_814f);
             (self.0 >> 33) as usize % bound
         }
     }
 
-    fn any_op(dice: &mut Dice) -> Op {
-        let value = |dice: &mut Dice| Value::from(["1", "2"][dice.below(2)]);
+    fn any_op(dice: &mut SeededRng) -> Op {
+        let value = |dice: &mut SeededRng| Value::from(["1", "2"][dice.below(2)]);
         match dice.below(9) {
             0..3 => Op::Get,
             3 => Op::Put(value(dice)),
@@ -211,7 +211,7 @@ mod tests {
     fn we_judge_as_stateright_does() {
         let (mut legal, mut illegal) = (0, 0);
         for seed in 0..3000 {
-            let mut dice = Dice(seed);
+            let mut dice = SeededRng(seed);
             let mut ours = Linearizations::default();
             let mut theirs = LinearizabilityTester::new(Register(None));
             let mut truth = Register(None);

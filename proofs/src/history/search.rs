@@ -33,6 +33,9 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::rc::Rc;
 
+// Names of earlier releases.
+pub use self::Response as Told;
+
 /// An operation as its client saw it.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Call {
@@ -43,12 +46,12 @@ pub struct Call {
     /// When the client was answered; `None` if the outcome is unknown.
     pub ended: Option<u64>,
     /// The information in the reply.
-    pub told: Told,
+    pub told: Response,
 }
 
 /// The information that a reply gives about its operation.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub enum Told {
+pub enum Response {
     /// The exact outcome.
     Outcome(Outcome),
     /// The operation changed nothing, for an unknown reason.
@@ -101,7 +104,7 @@ fn until(calls: &[Call], time: u64) -> Vec<Call> {
     let begun = calls.iter().filter(|call| call.began <= time);
     let at_that_time = |call: &Call| match call.ended {
         Some(ended) if ended <= time => call.clone(),
-        _ => Call { ended: None, told: Told::Nothing, ..call.clone() },
+        _ => Call { ended: None, told: Response::Nothing, ..call.clone() },
     };
     begun.map(at_that_time).collect()
 }
@@ -126,9 +129,9 @@ impl Call {
     /// Returns whether the client knows that the call changed nothing.
     fn is_still(&self) -> bool {
         match &self.told {
-            Told::Refused | Told::Outcome(Outcome::Refused(_)) => true,
-            Told::Before(before) => self.op.apply(before.as_ref()).0 == *before,
-            Told::Outcome(_) | Told::Nothing => self.op.is_read(),
+            Response::Refused | Response::Outcome(Outcome::Refused(_)) => true,
+            Response::Before(before) => self.op.apply(before.as_ref()).0 == *before,
+            Response::Outcome(_) | Response::Nothing => self.op.is_read(),
         }
     }
 
@@ -136,10 +139,10 @@ impl Call {
     fn apply(&self, before: Option<&Value>) -> Option<Option<Value>> {
         let (after, outcome) = self.op.apply(before);
         let fits = match &self.told {
-            Told::Outcome(told) => outcome == *told,
-            Told::Refused => matches!(outcome, Outcome::Refused(_)),
-            Told::Before(told) => told.as_ref() == before,
-            Told::Nothing => true,
+            Response::Outcome(told) => outcome == *told,
+            Response::Refused => matches!(outcome, Outcome::Refused(_)),
+            Response::Before(told) => told.as_ref() == before,
+            Response::Nothing => true,
         };
         fits.then_some(after)
     }

@@ -7,7 +7,7 @@
 //! exchanges repeat identical messages, so they are unbounded.
 
 use super::setup::Setup;
-use super::world::{Lives, MembershipModel, ProofActor, State, agree};
+use super::world::{MembershipModel, ProofActor, State, TableHistory, agree};
 use crate::checker::entry::{Entry, Steps};
 use crate::checker::liveness::{Deed, DeedOf, Fair};
 use crate::checker::reduce::Pruning;
@@ -16,7 +16,7 @@ use chainring_model::Without;
 
 impl Setup {
     /// Builds the liveness model, with its fairness assumptions and claims.
-    pub fn fair(&self, mechanisms: Without) -> (MembershipModel, Fair<ProofActor, Lives>) {
+    pub fn fair(&self, mechanisms: Without) -> (MembershipModel, Fair<ProofActor, TableHistory>) {
         let model = self.model(mechanisms, Pruning::Senders);
         let fair = Fair::new(|_: &State, deed: &DeedOf<ProofActor>| {
             matches!(deed, Deed::Fires(..) | Deed::Recovers(_))

@@ -2,7 +2,7 @@
 
 use super::invariants::of_members;
 use super::reached::Reached;
-use super::world::{Lives, MembershipModel, ProofStore, witness};
+use super::world::{MembershipModel, ProofStore, TableHistory, witness};
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
 use chainring_model::Without;
@@ -101,7 +101,7 @@ impl Setup {
     pub fn model(&self, mechanisms: Without, pruning: Pruning) -> MembershipModel {
         let mortal: Vec<_> = self.mortal.iter().copied().map(Id::from).collect();
         let mut model =
-            Checked::new(Lives::default()).crashes(self.crashes, mortal).pruning(pruning);
+            Checked::new(TableHistory::default()).crashes(self.crashes, mortal).pruning(pruning);
         if self.lossy {
             model = model.lossy();
         }

@@ -11,6 +11,9 @@ use chainring_model::store::{MapStore, Store};
 use stateright::actor::{ActorModelAction, Id};
 use std::collections::BTreeMap;
 
+// Names of earlier releases.
+pub use self::TableHistory as Lives;
+
 /// A member's in-memory store.
 pub type ProofStore = MapStore<Key, Row>;
 
@@ -18,14 +21,14 @@ pub type ProofStore = MapStore<Key, Row>;
 pub type ProofActor = Member<ProofStore, Without>;
 
 /// A model with only failure detectors.
-pub type MembershipModel = Checked<ProofActor, Lives>;
+pub type MembershipModel = Checked<ProofActor, TableHistory>;
 
 /// A state of a [`MembershipModel`].
-pub type State = CheckedState<ProofActor, Lives>;
+pub type State = CheckedState<ProofActor, TableHistory>;
 
 /// The history of the member tables, as far as the invariants need it.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
-pub struct Lives {
+pub struct TableHistory {
     /// For each observer and member, the newest incarnation seen as dead or departed, until a later
     /// one is seen alive.
     pub buried: BTreeMap<(Id, Id), u64>,
@@ -39,13 +42,13 @@ pub struct Lives {
     pub was_silent: bool,
 }
 
-impl Recorder<Msg> for Lives {
+impl Recorder<Msg> for TableHistory {
     fn heeds(_: &Msg) -> bool {
         false
     }
 }
 
-impl Lives {
+impl TableHistory {
     /// Records a change of an observer's table.
     fn see(&mut self, observer: Id, before: &[(Id, Entry)], after: &[(Id, Entry)]) {
         let after: BTreeMap<_, _> = after.iter().copied().collect();
@@ -88,7 +91,7 @@ pub fn own(store: &ProofStore) -> u64 {
 }
 
 /// Returns every row about another member, saved or in memory, as observer, subject and entry.
-pub fn rows(system: &System<ProofActor, Lives>) -> Vec<(Id, Id, Entry)> {
+pub fn rows(system: &System<ProofActor, TableHistory>) -> Vec<(Id, Id, Entry)> {
     let stores = system
         .actor_storages
         .iter()
@@ -114,10 +117,10 @@ pub fn agree(state: &State) -> bool {
 
 /// Records a step's table changes in the history.
 pub fn witness(
-    before: &System<ProofActor, Lives>,
+    before: &System<ProofActor, TableHistory>,
     action: Option<&ActorModelAction<Interned<Msg>, Timer, ()>>,
-    after: &System<ProofActor, Lives>,
-) -> Option<Lives> {
+    after: &System<ProofActor, TableHistory>,
+) -> Option<TableHistory> {
     let mut lives = after.history.clone();
     for index in 0..after.actor_states.len() {
         let id = Id::from(index);
@@ -138,7 +141,7 @@ pub fn witness(
             lives.see(id, &rows(before.actor_states[index]), &rows(after.actor_states[index]));
         }
     }
-    let entry_of = |system: &System<ProofActor, Lives>, id: Id| {
+    let entry_of = |system: &System<ProofActor, TableHistory>, id: Id| {
         let state = Interned::get(system.actor_states[usize::from(id)]).as_ref()?;
         state.table.get(id).copied()
     };

@@ -6,7 +6,7 @@
 //! run allows, which is usually in the row before.
 
 use super::depict::{Call, Stage, is_definite, spelled};
-use super::events::{Cause, Event, Heard};
+use super::events::{Cause, Event, Received};
 use chainring_model::kv::OpId;
 use std::collections::HashMap;
 
@@ -26,7 +26,7 @@ pub(super) fn spans(events: &mut [Event], stages: &[(usize, Stage)]) -> Vec<Span
     let mut all = Spans::default();
     let mut stages = stages.iter().peekable();
     for (index, event) in events.iter_mut().enumerate() {
-        if let Cause::Hears(Heard { from, begins: Some((id, key, op)), .. }) = &event.cause
+        if let Cause::Hears(Received { from, begins: Some((id, key, op)), .. }) = &event.cause
             && all.of(id).is_none_or(|span| span.is_answered)
         {
             let (key, op, what) = (key.clone(), op.clone(), spelled(key, op));

@@ -27,7 +27,7 @@ pub trait Depict: Actor {
     }
 
     /// Returns the client operation that a message invokes or completes, if any.
-    fn operation(_msg: &Self::Msg) -> Option<Said> {
+    fn operation(_msg: &Self::Msg) -> Option<OperationEvent> {
         None
     }
 
@@ -74,7 +74,7 @@ pub trait Depict: Actor {
 }
 
 /// The invocation or completion of a client operation.
-pub enum Said {
+pub enum OperationEvent {
     /// An operation on a key is invoked.
     Begins(OpId, Key, Op),
     /// An operation returns with this outcome.
@@ -171,9 +171,9 @@ fn listing_ends(client: Id, ticket: u64, keys: &[String], total: u64) -> Vec<Sta
     vec![Stage::Ends(Call::listing(client, ticket).id, outcome)]
 }
 
-impl Said {
+impl OperationEvent {
     fn ends(Return { id, outcome }: &Return) -> Self {
-        Said::Ends(*id, told(outcome))
+        OperationEvent::Ends(*id, told(outcome))
     }
 }
 
@@ -241,11 +241,15 @@ where
         }
     }
 
-    fn operation(msg: &chain::Msg) -> Option<Said> {
+    fn operation(msg: &chain::Msg) -> Option<OperationEvent> {
         if let chain::Msg::Invoke(Invoke { id, key, op, .. }) = msg {
-            return Some(Said::Begins(*id, key.clone(), op.clone()));
+            return Some(OperationEvent::Begins(*id, key.clone(), op.clone()));
         }
-        if let chain::Msg::Return(returned) = msg { Some(Said::ends(returned)) } else { None }
+        if let chain::Msg::Return(returned) = msg {
+            Some(OperationEvent::ends(returned))
+        } else {
+            None
+        }
     }
 
     fn label(msg: &chain::Msg) -> Option<String> {
@@ -366,11 +370,15 @@ where
         }
     }
 
-    fn operation(msg: &ring::Msg) -> Option<Said> {
+    fn operation(msg: &ring::Msg) -> Option<OperationEvent> {
         if let ring::Msg::Invoke(ring::msg::Invoke { id, key, op }) = msg {
-            return Some(Said::Begins(*id, key.clone(), op.clone()));
+            return Some(OperationEvent::Begins(*id, key.clone(), op.clone()));
         }
-        if let ring::Msg::Return(returned) = msg { Some(Said::ends(returned)) } else { None }
+        if let ring::Msg::Return(returned) = msg {
+            Some(OperationEvent::ends(returned))
+        } else {
+            None
+        }
     }
 
     fn print(msg: &ring::Msg, route: Route) -> String {

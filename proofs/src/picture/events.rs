@@ -1,6 +1,6 @@
 //! The events of a run, from which diagrams are built.
 
-use super::depict::{Depict, Said};
+use super::depict::{Depict, OperationEvent};
 use super::label;
 use chainring_model::encoding::Route;
 use chainring_model::kv::{Key, Op, OpId};
@@ -58,13 +58,13 @@ pub enum Cause {
     /// The actor started.
     Starts,
     /// The actor received a message.
-    Hears(Heard),
+    Hears(Received),
     /// The timer with this description fired.
     Fires(String),
     /// The actor crashed after syncing this many more saves.
     Crashes(usize),
     /// A message to the actor was dropped.
-    Loses(Heard),
+    Loses(Received),
     /// The actor's disk synced.
     Syncs,
     /// The actor executed one more command of its current step.
@@ -75,7 +75,7 @@ pub enum Cause {
 
 /// A message that has arrived.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Heard {
+pub struct Received {
     /// The sender, or an equivalent one.
     pub from: Id,
     /// The message's digest, which matches a delivery to its send.
@@ -88,7 +88,7 @@ pub struct Heard {
     pub begins: Option<(OpId, Key, Op)>,
 }
 
-impl Heard {
+impl Received {
     fn label(&self, names: &[String]) -> String {
         match &self.label {
             Some(label) => label::named(label, names),
@@ -105,11 +105,11 @@ impl Heard {
     #[doc(hidden)]
     pub fn on<A: Depict>(from: Id, msg: &A::Msg, route: Route) -> Self {
         let begins = match A::operation(msg) {
-            Some(Said::Begins(id, key, op)) => Some((id, key, op)),
-            Some(Said::Ends(..)) | None => None,
+            Some(OperationEvent::Begins(id, key, op)) => Some((id, key, op)),
+            Some(OperationEvent::Ends(..)) | None => None,
         };
         let (message, text) = (digest(msg), A::print(msg, route));
-        Heard { from, message, text, label: A::label_on(msg, route), begins }
+        Received { from, message, text, label: A::label_on(msg, route), begins }
     }
 }
 
@@ -130,8 +130,8 @@ impl Sent {
     /// Describes a message that an actor of type `A` sent without waiting for a sync.
     pub fn of<A: Depict>(to: Id, msg: &A::Msg) -> Self {
         let ends = match A::operation(msg) {
-            Some(Said::Ends(id, outcome)) => Some((id, outcome)),
-            Some(Said::Begins(..)) | None => None,
+            Some(OperationEvent::Ends(id, outcome)) => Some((id, outcome)),
+            Some(OperationEvent::Begins(..)) | None => None,
         };
         Sent { to, message: digest(msg), waits: false, ends }
     }
@@ -145,7 +145,7 @@ impl Cause {
     pub(super) fn label(&self, names: &[String]) -> String {
         match self {
             Cause::Starts => "starts".to_string(),
-            Cause::Hears(Heard { begins: Some(_), .. }) => String::new(), // shown as a bar
+            Cause::Hears(Received { begins: Some(_), .. }) => String::new(), // shown as a bar
             Cause::Hears(heard) => heard.label(names),
             Cause::Loses(heard) => format!("lost: {}", heard.label(names)),
             Cause::Fires(timer) => label::timer(timer, names),

@@ -60,7 +60,7 @@ pub use one_view::{is_one_view, one_view};
 pub use purged_is_chosen::{PURGED_IS_CHOSEN, is_purged_chosen};
 pub use refused_for_good::{is_refused_for_good, refused_for_good};
 
-use super::world::{Held, PLENTY, Sight};
+use super::world::{DEFAULT_RECENT, StoredNode, SystemAccess};
 use super::world::{RingModel, System};
 use crate::checker::intern::{Interned, Mix, QuickMap, fingerprint};
 use chainring_model::kv::Key;
@@ -80,8 +80,8 @@ pub fn of_ring(recent: usize) -> Vec<Property<RingModel>> {
         1 => properties::<1>(),
         2 => properties::<2>(),
         3 => properties::<3>(),
-        PLENTY => properties::<PLENTY>(),
-        other => panic!("`recent` must be 1, 2, 3 or {PLENTY}, not {other}"),
+        DEFAULT_RECENT => properties::<DEFAULT_RECENT>(),
+        other => panic!("`recent` must be 1, 2, 3 or {DEFAULT_RECENT}, not {other}"),
     }
 }
 
@@ -91,7 +91,7 @@ pub(super) fn of_purges(recent: usize) -> Property<RingModel> {
         1 => purged_is_chosen::<1>(),
         2 => purged_is_chosen::<2>(),
         3 => purged_is_chosen::<3>(),
-        _ => purged_is_chosen::<PLENTY>(),
+        _ => purged_is_chosen::<DEFAULT_RECENT>(),
     }
 }
 
@@ -174,8 +174,8 @@ fn judge(system: &System, recent: usize) -> Judged {
 /// Returns whether `judge` holds for every content that a node has accepted or that is proposed in
 /// flight.
 fn contents(
-    system: &impl Sight,
-    nodes: &[Rc<Held>],
+    system: &impl SystemAccess,
+    nodes: &[Rc<StoredNode>],
     mut judge: impl FnMut(&Key, Ballot, &Content) -> bool,
 ) -> bool {
     nodes.iter().all(|node| {
@@ -190,7 +190,7 @@ fn contents(
 }
 
 /// Returns the newest view that any node has installed.
-pub(crate) fn newest_view(nodes: &[Rc<Held>]) -> Option<View> {
+pub(crate) fn newest_view(nodes: &[Rc<StoredNode>]) -> Option<View> {
     nodes.iter().map(|node| &node.view).max_by_key(|view| view.epoch).cloned()
 }
 

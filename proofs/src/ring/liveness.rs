@@ -17,7 +17,7 @@
 //! endless views. These requests are therefore checked in a ring of minimum size, which executes
 //! none. One coordinator suffices, since coordinators do not forward them.
 
-use super::setup::{Client, Mortal, Planted, Setup};
+use super::setup::{Client, CrashTargets, InitialRegister, Setup};
 use super::world::{Action, EPOCH, ProofActor, RingModel, State, System, decided, installed};
 use crate::checker::entry::{Entry, Steps};
 use crate::checker::liveness::{Deed, DeedOf, Fair};
@@ -197,20 +197,20 @@ fn operations() -> Vec<Entry<Setup>> {
         entry(
             "ends-ring",
             "any message may be lost, and any node or gateway may crash: every operation ends",
-            Setup::new([write()]).attempts(4).crashes(1, Mortal::All).of_two(),
+            Setup::new([write()]).attempts(4).crashes(1, CrashTargets::All).of_two(),
         ),
         entry(
             "ends-ring-three",
             "any message may be lost, and one of three nodes may crash and stay down",
-            Setup::new([write()]).attempts(2).crashes(1, Mortal::Nodes),
+            Setup::new([write()]).attempts(2).crashes(1, CrashTargets::Nodes),
         ),
         entry(
             "ends-ring-read",
             "a read that finds a write half done completes it, though a node may be down",
             Setup::new([read(0)])
-                .planted([0], Planted::value(1, "a"))
+                .planted([0], InitialRegister::value(1, "a"))
                 .attempts(2)
-                .crashes(1, Mortal::Nodes),
+                .crashes(1, CrashTargets::Nodes),
         ),
         entry(
             "ends-ring-lanes",
@@ -225,7 +225,7 @@ fn operations() -> Vec<Entry<Setup>> {
         entry(
             "ends-ring-rider",
             "a second write may take one round; any message may be lost, and any actor may crash",
-            Setup::new([twice()]).riders().attempts(4).crashes(1, Mortal::All).of_two(),
+            Setup::new([twice()]).riders().attempts(4).crashes(1, CrashTargets::All).of_two(),
         ),
         entry(
             "ends-ring-rider-rival",
@@ -244,7 +244,7 @@ fn operations() -> Vec<Entry<Setup>> {
 
 /// Returns the liveness models for view changes.
 fn moves() -> Vec<Entry<Setup>> {
-    let planted = Planted::value(1, "1");
+    let planted = InitialRegister::value(1, "1");
     let pair = |clients: &[Client]| Setup::new(clients.to_vec()).of_two().planted([0, 1], planted);
     vec![
         entry(
@@ -261,7 +261,9 @@ fn moves() -> Vec<Entry<Setup>> {
         entry(
             "ends-ring-joint-crash",
             "the ring changes, and a node crashes and comes back",
-            pair(&[]).plan(&[(&[0, 1], &[1, 2]), (&[1, 2], &[1, 2])]).crashes(1, Mortal::Nodes),
+            pair(&[])
+                .plan(&[(&[0, 1], &[1, 2]), (&[1, 2], &[1, 2])])
+                .crashes(1, CrashTargets::Nodes),
         ),
         entry(
             "ends-ring-join",
@@ -277,7 +279,7 @@ fn moves() -> Vec<Entry<Setup>> {
             "ends-ring-stay",
             "a pending request to leave is withdrawn, and a node crashes: the coordinator drops \
              the request",
-            Setup::new([]).views(1, 0).leaves(0).stays().crashes(1, Mortal::Nodes),
+            Setup::new([]).views(1, 0).leaves(0).stays().crashes(1, CrashTargets::Nodes),
         ),
     ]
 }

@@ -4,7 +4,7 @@ use super::invariants::{self, of_ring};
 use super::reached::Reached;
 use super::reductions::Reductions;
 use super::reductions::scope::{is_local, is_within};
-use super::setup::{Client, Mortal, Setup};
+use super::setup::{Client, CrashTargets, Setup};
 use super::world::{Action, ProofActor, ProofStore, RingModel, System, decided, installed};
 use crate::checker::intern::Interned;
 use crate::checker::memo::Remembered;
@@ -119,7 +119,7 @@ impl Setup {
         // A joining replica saves each fetch reply, and a crash, sweep or further part may come in
         // between. Its store then names the replying node, which breaks the symmetry.
         let moves = !self.plan.is_empty() || self.coordinators > 0;
-        let crashes = self.crashes > 0 && self.mortal != Mortal::Gateways;
+        let crashes = self.crashes > 0 && self.mortal != CrashTargets::Gateways;
         let is_torn = moves && (crashes || self.sweeps || self.parts);
         // With slow disks the crashing node is chosen in advance, which also breaks the symmetry.
         let is_even = !is_torn && !self.syncs;
@@ -144,7 +144,7 @@ impl Setup {
         let updates = |client: &Client| client.ops.iter().filter(|(_, op)| !op.is_read()).count();
         let all: usize = self.clients.iter().map(updates).sum();
         let others = self.clients.iter().map(|client| all - updates(client));
-        let immortal = self.crashes == 0 || self.mortal == Mortal::Nodes;
+        let immortal = self.crashes == 0 || self.mortal == CrashTargets::Nodes;
         immortal && !self.deadlines && !self.sweeps && others.max() < Some(self.recent)
     }
 

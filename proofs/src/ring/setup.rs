@@ -5,7 +5,7 @@ mod display;
 mod encoding;
 
 use super::reached::Reached;
-use super::world::{EPOCH, PLENTY};
+use super::world::{DEFAULT_RECENT, EPOCH};
 use crate::checker::schedule::OUTSIDE;
 use crate::history::History;
 use chainring_model::coordinator::{self, View as _};
@@ -76,9 +76,9 @@ pub struct Setup {
     /// crashes and timers are unbounded, and every disk is slow.
     pub crashes: u8,
     /// Which actors may crash.
-    pub mortal: Mortal,
+    pub mortal: CrashTargets,
     /// Whether actors that may crash have slow disks, so that a crash loses unsynced saves. With
-    /// [`Mortal::All`] or [`Mortal::Whole`], all disks are slow for the whole run.
+    /// [`CrashTargets::All`] or [`CrashTargets::Whole`], all disks are slow for the whole run.
     pub syncs: bool,
     /// The main key of the model. Its hash decides which token range is exercised.
     pub key: &'static str,
@@ -90,11 +90,11 @@ pub struct Setup {
     /// before the main key or [after it](Setup::first_of_parts).
     pub parts: bool,
     /// The second key's register, if it is not a plain value; see [`Setup::behind`].
-    pub before: Option<Planted>,
+    pub before: Option<InitialRegister>,
     /// Whether every node holds many other keys before the main key; see [`Setup::crowded`].
     pub crowded: bool,
     /// The initial registers of the main key, by node.
-    pub planted: Vec<(usize, Planted)>,
+    pub planted: Vec<(usize, InitialRegister)>,
     /// The node whose version floor was raised by purging another key.
     pub floored: Option<usize>,
     /// Whether tombstones are swept, at any moment.
@@ -103,7 +103,7 @@ pub struct Setup {
     /// at any moment.
     pub repairs: Option<Vec<usize>>,
     /// A register in flight at the start, with its sender and receiver.
-    pub late: Option<(usize, usize, Planted)>,
+    pub late: Option<(usize, usize, InitialRegister)>,
     /// Whether gateways piggyback the next `Prepare` on an `Accept`. They may forget it at any
     /// moment.
     pub riders: bool,
@@ -117,7 +117,7 @@ pub struct Setup {
 
 /// The initial state of a register on one node.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub struct Planted {
+pub struct InitialRegister {
     /// The epoch of the accepted ballot.
     pub epoch: u64,
     /// The number of the accepted ballot, which is also the version.
@@ -129,12 +129,12 @@ pub struct Planted {
     /// The number of the highest ballot that the node has promised.
     pub promised: u64,
     /// How far the write got.
-    pub how: How,
+    pub how: WriteProgress,
 }
 
 /// The progress of the write in an initial register.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum How {
+pub enum WriteProgress {
     /// The write was chosen, whichever nodes hold it.
     Chosen,
     /// The write increments the chosen value, and its gateway has died. It may or may not become
@@ -148,7 +148,7 @@ pub enum How {
 
 /// Which actors may crash.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum Mortal {
+pub enum CrashTargets {
     /// Nodes and gateways.
     All,
     /// Nodes.
@@ -173,56 +173,58 @@ impl Client {
     }
 }
 
-impl Planted {
+impl InitialRegister {
     /// Creates a register with a value chosen in the first epoch.
     pub fn value(n: u64, value: &'static str) -> Self {
-        let (voted, how) = (true, How::Chosen);
-        Planted { epoch: EPOCH, n, value: Some(value), voted, promised: n, how }
+        let (voted, how) = (true, WriteProgress::Chosen);
+        InitialRegister { epoch: EPOCH, n, value: Some(value), voted, promised: n, how }
     }
 
     /// Creates a register with a dead gateway's unfinished increment, at ballot `n` of the first
     /// epoch.
     pub fn half_done(n: u64, value: &'static str) -> Self {
-        Planted { how: How::HalfDone, ..Planted::value(n, value) }
+        InitialRegister { how: WriteProgress::HalfDone, ..InitialRegister::value(n, value) }
     }
 
     /// Creates a register with a chosen value whose `Accept` is still in flight.
     pub fn proposed(n: u64, value: &'static str) -> Self {
-        Planted { how: How::Proposed, ..Planted::value(n, value) }
+        InitialRegister { how: WriteProgress::Proposed, ..InitialRegister::value(n, value) }
     }
 
     /// Marks the register as copied from another node, not voted for.
     pub fn copied(self) -> Self {
-        Planted { voted: false, ..self }
+        InitialRegister { voted: false, ..self }
     }
 
     /// Adds a promise of a later ballot.
     pub fn promising(self, promised: u64) -> Self {
-        Planted { promised, ..self }
+        InitialRegister { promised, ..self }
     }
 
     /// Creates a register that has only promised ballot `n`.
     pub fn promise(n: u64) -> Self {
-        Planted { how: How::Promised, ..Planted::tombstone(n) }
+        InitialRegister { how: WriteProgress::Promised, ..InitialRegister::tombstone(n) }
     }
 
     /// Creates a register with a tombstone chosen in the first epoch.
     pub fn tombstone(n: u64) -> Self {
-        Planted { value: None, ..Planted::value(n, "") }
+        InitialRegister { value: None, ..InitialRegister::value(n, "") }
     }
 
     /// Builds the register. Its ballots name a gateway id that sorts before all real ones. A
     /// half-done write builds on version `chosen`.
     fn register(self, chosen: u64) -> Register {
-        let Planted { epoch, n, value, voted, promised, how } = self;
+        let InitialRegister { epoch, n, value, voted, promised, how } = self;
         let ballot = Ballot { epoch, n, gateway: Id::from(0), incarnation: 1 };
         let promised = Ballot { n: promised, ..ballot };
         let value = value.map(Value::from);
-        let version = if how == How::HalfDone { chosen + 1 } else { n };
+        let version = if how == WriteProgress::HalfDone { chosen + 1 } else { n };
         let content = Content { version, value, recent: Vec::new() };
         match how {
-            How::Promised => Register { promised, ..Register::missing(&Floors::default()) },
-            How::Chosen | How::HalfDone | How::Proposed => {
+            WriteProgress::Promised => {
+                Register { promised, ..Register::missing(&Floors::default()) }
+            }
+            WriteProgress::Chosen | WriteProgress::HalfDone | WriteProgress::Proposed => {
                 Register { promised, accepted: ballot, voted, content }
             }
         }
@@ -244,11 +246,11 @@ impl Setup {
             reform: false,
             gives_up: Vec::new(),
             clients: clients.into_iter().collect(),
-            recent: PLENTY,
+            recent: DEFAULT_RECENT,
             attempts: 2,
             rounds: None,
             crashes: 0,
-            mortal: Mortal::All,
+            mortal: CrashTargets::All,
             syncs: false,
             key: "x",
             replicas: 3,
@@ -287,7 +289,7 @@ impl Setup {
     }
 
     /// Sets the number of crashes and the actors that may crash.
-    pub fn crashes(mut self, crashes: u8, mortal: Mortal) -> Self {
+    pub fn crashes(mut self, crashes: u8, mortal: CrashTargets) -> Self {
         (self.crashes, self.mortal) = (crashes, mortal);
         self
     }
@@ -299,7 +301,11 @@ impl Setup {
     }
 
     /// Sets the main key's initial register on these nodes.
-    pub fn planted(mut self, nodes: impl IntoIterator<Item = usize>, planted: Planted) -> Self {
+    pub fn planted(
+        mut self,
+        nodes: impl IntoIterator<Item = usize>,
+        planted: InitialRegister,
+    ) -> Self {
         self.planted.extend(nodes.into_iter().map(|node| (node, planted)));
         self
     }
@@ -328,7 +334,7 @@ impl Setup {
 
     /// Puts a tombstone before the main key on every ring member. A node sweeps one tombstone at a
     /// time.
-    pub fn behind(mut self, tombstone: Planted) -> Self {
+    pub fn behind(mut self, tombstone: InitialRegister) -> Self {
         self.before = Some(tombstone);
         self.parts()
     }
@@ -379,7 +385,7 @@ impl Setup {
     }
 
     /// Puts a register's copy or `Accept` in flight between two nodes.
-    pub fn late(mut self, from: usize, to: usize, planted: Planted) -> Self {
+    pub fn late(mut self, from: usize, to: usize, planted: InitialRegister) -> Self {
         self.late = Some((from, to, planted));
         self
     }
@@ -530,15 +536,15 @@ impl Setup {
     }
 
     /// Builds the `Copies` or `Accept` message that carries a delayed register.
-    fn said_late(&self, planted: Planted) -> Msg {
+    fn said_late(&self, planted: InitialRegister) -> Msg {
         let Register { accepted, voted, content, .. } = self.register(planted);
         let key = self.key.into();
         match planted.how {
-            How::Proposed => {
+            WriteProgress::Proposed => {
                 let id = of_gone(planted);
                 Msg::Accept(Accept { id, key, ballot: accepted, content, rider: None })
             }
-            How::Chosen | How::HalfDone | How::Promised => {
+            WriteProgress::Chosen | WriteProgress::HalfDone | WriteProgress::Promised => {
                 let rows = vec![Copied { key, accepted, voted, content }];
                 Msg::Copies(Copies { epoch: EPOCH, rows, rest: Vec::new(), then: None })
             }
@@ -547,7 +553,7 @@ impl Setup {
 
     /// Groups the actors by node, if nodes crash as a whole.
     pub(super) fn processes(&self) -> Vec<Vec<Id>> {
-        if self.mortal != Mortal::Whole {
+        if self.mortal != CrashTargets::Whole {
             return Vec::new();
         }
         let gateways = self.gateways();
@@ -565,10 +571,10 @@ impl Setup {
     pub(super) fn mortal(&self) -> Vec<Id> {
         let gateways = self.nodes + self.gateways();
         let range = match self.mortal {
-            Mortal::All => 0..gateways,
-            Mortal::Nodes => 0..self.nodes,
-            Mortal::Gateways => self.nodes..gateways,
-            Mortal::Whole => {
+            CrashTargets::All => 0..gateways,
+            CrashTargets::Nodes => 0..self.nodes,
+            CrashTargets::Gateways => self.nodes..gateways,
+            CrashTargets::Whole => {
                 return self.processes().iter().filter_map(|node| node.first().copied()).collect();
             }
         };
@@ -582,20 +588,20 @@ impl Setup {
     }
 
     /// Returns the initial registers on the main key's replicas.
-    fn held(&self) -> impl Iterator<Item = Planted> {
+    fn held(&self) -> impl Iterator<Item = InitialRegister> {
         let replicas = self.replicas_of_key();
         let held = self.planted.iter().filter(move |(node, _)| replicas.contains(node));
         held.map(|(_, planted)| *planted)
     }
 
     /// Returns the newest initial register that was chosen.
-    fn chosen(&self) -> Option<Planted> {
-        let chosen = self.held().filter(|planted| planted.how == How::Chosen);
+    fn chosen(&self) -> Option<InitialRegister> {
+        let chosen = self.held().filter(|planted| planted.how == WriteProgress::Chosen);
         chosen.max_by_key(|planted| (planted.epoch, planted.n))
     }
 
     /// Converts an initial register to its stored form.
-    fn register(&self, planted: Planted) -> Register {
+    fn register(&self, planted: InitialRegister) -> Register {
         planted.register(self.chosen().map_or(0, |chosen| chosen.n))
     }
 
@@ -609,7 +615,7 @@ impl Setup {
         let history = last.map_or(history.clone(), |last| history.holding(last, "0"));
         let number =
             |value: Option<&str>| value.map_or(0, |value| value.parse().expect("a number"));
-        let half_done = self.held().filter(|planted| planted.how == How::HalfDone);
+        let half_done = self.held().filter(|planted| planted.how == WriteProgress::HalfDone);
         let half_done: BTreeMap<_, _> = half_done.map(|planted| (planted.n, planted)).collect();
         half_done.into_values().fold(history, |history, planted| {
             let id = of_gone(planted);
@@ -621,6 +627,6 @@ impl Setup {
 }
 
 /// Returns an operation id for a write whose gateway has died.
-fn of_gone(planted: Planted) -> OpId {
+fn of_gone(planted: InitialRegister) -> OpId {
     OpId { gateway: Id::from(OUTSIDE + planted.n as usize), incarnation: 1, lane: 0, seq: 1 }
 }

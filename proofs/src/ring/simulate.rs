@@ -16,11 +16,11 @@ use crate::ring::invariants::{
     is_at_most_once, is_durable, is_one_lineage, is_one_value_per_ballot, is_one_view,
     is_refused_for_good, newest_view, quorums,
 };
-use crate::ring::world::{Held, Sight, decided, installed};
 use crate::ring::world::{ProofActor, ProofStore};
+use crate::ring::world::{StoredNode, SystemAccess, decided, installed};
 use crate::simulate::clients::{Habits, reconsidered};
-use crate::simulate::dice::Dice;
-use crate::simulate::scene::{Figures, Link, Role, Scene, Subject};
+use crate::simulate::dice::SeededRng;
+use crate::simulate::scene::{Counters, Link, Role, SimState, Subject};
 use crate::simulate::weather::{MS, Micros};
 use chainring_model::Without;
 use chainring_model::coordinator::{self, Coordinator};
@@ -64,7 +64,7 @@ const OPERATIONS: usize = 60;
 const HABITS: Habits =
     Habits { names: &["a", "b"], same_keys: 10, below: [25, 32, 45, 62, 70, 80, 84] };
 
-type RingScene = Scene<ProofActor, Chronicle>;
+type RingScene = SimState<ProofActor, Chronicle>;
 
 /// A randomly configured ring and its workload.
 pub struct Simulated {
@@ -97,7 +97,7 @@ pub struct Chronicle {
 
 impl Simulated {
     /// Draws a random ring configuration.
-    pub fn draw(mechanisms: Without, dice: &mut Dice) -> Self {
+    pub fn draw(mechanisms: Without, dice: &mut SeededRng) -> Self {
         let timeouts = timeouts(dice);
         let recent = dice.pick(&[RECENT, RECENT, 2]);
         let lanes: Vec<usize> = (0..GATEWAYS).map(|_| dice.within(2..5) as usize).collect();
@@ -164,7 +164,7 @@ impl Simulated {
 
 /// Draws timeouts: production values, possibly with other deadlines, faster sweeps and a shorter
 /// rejoin delay.
-fn timeouts(dice: &mut Dice) -> Timeouts {
+fn timeouts(dice: &mut SeededRng) -> Timeouts {
     let ms = Duration::from_millis;
     let mut timeouts = Timeouts::default();
     timeouts.deadline = dice.pick(&[None, timeouts.deadline, Some(ms(400))]);
@@ -220,7 +220,7 @@ impl Model for Simulated {
     }
 }
 
-impl Sight for RingScene {
+impl SystemAccess for RingScene {
     fn history(&self) -> &History {
         &self.history.history
     }
@@ -238,8 +238,8 @@ impl Sight for RingScene {
     }
 
     /// Decodes the nodes' stores. Caches the last result per node, since a step changes only one.
-    fn nodes(&self) -> Vec<Rc<Held>> {
-        type Known = BTreeMap<usize, (ProofStore, Option<Rc<Held>>)>;
+    fn nodes(&self) -> Vec<Rc<StoredNode>> {
+        type Known = BTreeMap<usize, (ProofStore, Option<Rc<StoredNode>>)>;
         thread_local! {
             static KNOWN: RefCell<Known> = RefCell::default();
         }
@@ -250,7 +250,7 @@ impl Sight for RingScene {
                 match known.get(&id) {
                     Some((seen, held)) if seen == store => held.clone(),
                     _ => {
-                        let held = Held::of(Id::from(id), store).map(Rc::new);
+                        let held = StoredNode::of(Id::from(id), store).map(Rc::new);
                         known.insert(id, (store.clone(), held.clone()));
                         held
                     }
@@ -341,7 +341,7 @@ impl Subject for Simulated {
         scene: &RingScene,
         id: Id,
         before: &ProofStore,
-        figures: &mut Figures,
+        figures: &mut Counters,
     ) -> Option<Chronicle> {
         let after = scene.stores[usize::from(id)].as_ref()?;
         let mut decisions = scene.history().decisions().clone();
@@ -368,7 +368,7 @@ impl Subject for Simulated {
         })
     }
 
-    fn count(&self, _: &RingScene, envelope: Envelope<&Msg>, figures: &mut Figures) {
+    fn count(&self, _: &RingScene, envelope: Envelope<&Msg>, figures: &mut Counters) {
         let what = match envelope.msg {
             Msg::Return(Return { outcome: Outcome::Unknown, .. }) => "operations unknown",
             Msg::Return(Return { outcome: Outcome::Refused(Refusal::Unavailable), .. }) => {
@@ -428,9 +428,10 @@ impl Subject for Simulated {
         Some(WATCH)
     }
 
-    fn say(&self, scene: &RingScene, is_calm: bool, dice: &mut Dice) -> Vec<Envelope<Msg>> {
-        let any =
-            |dice: &mut Dice, of: &Range<usize>| of.start + dice.below(of.len() as u64) as usize;
+    fn say(&self, scene: &RingScene, is_calm: bool, dice: &mut SeededRng) -> Vec<Envelope<Msg>> {
+        let any = |dice: &mut SeededRng, of: &Range<usize>| {
+            of.start + dice.below(of.len() as u64) as usize
+        };
         if !is_calm && dice.chance(self.orders) {
             let (src, dst) = (Id::from(self.watchers.start), Id::from(any(dice, &self.nodes)));
             let wanted = dice.below(3) > 0;
@@ -472,7 +473,7 @@ fn floors(store: &ProofStore) -> Option<Row> {
     store.get(&ring::Key::Floors)
 }
 
-fn note_view(before: &View, after: &View, figures: &mut Figures) {
+fn note_view(before: &View, after: &View, figures: &mut Counters) {
     figures.add("views decided", 1);
     let (old, new) = (before.new.members(), after.new.members());
     figures.add("members joined", new.difference(&old).count() as u64);

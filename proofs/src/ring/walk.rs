@@ -6,13 +6,13 @@ use super::invariants::{
     is_refused_for_good,
 };
 use super::model::{note_listing, note_views};
-use super::setup::{Client, Mortal, Planted, Setup};
-use super::world::{Held, PLENTY, ProofActor, ProofStore, RingModel, Sight};
+use super::setup::{Client, CrashTargets, InitialRegister, Setup};
+use super::world::{DEFAULT_RECENT, ProofActor, ProofStore, RingModel, StoredNode, SystemAccess};
 use crate::checker::intern::QuickMap;
 use crate::checker::walk::{Invariant, Live, Walked};
 use crate::claim::Claim;
 use crate::history::History;
-use crate::simulate::dice::Dice;
+use crate::simulate::dice::SeededRng;
 use crate::simulate::workload::Workload;
 use chainring_model::ring::{Msg, RingState};
 use stateright::actor::{Envelope, Id};
@@ -26,7 +26,7 @@ const LENGTHS: [usize; 4] = [250, 250, 250, 1_000];
 const ATTEMPTS: u32 = 1_000;
 
 /// Draws a random configuration.
-pub fn draw(dice: &mut Dice) -> Setup {
+pub fn draw(dice: &mut SeededRng) -> Setup {
     let mut workload = Workload::draw(dice);
     let gateways = dice.pick(&[2, 3, 4]);
     let clients: Vec<_> = (0..dice.pick(&[3, 3, 4]))
@@ -37,7 +37,8 @@ pub fn draw(dice: &mut Dice) -> Setup {
             lists: dice.below(4) == 0 && workload.fits_one_page(),
         })
         .collect();
-    let setup = Setup::new(clients).attempts(ATTEMPTS).recent(dice.pick(&[1, 2, 3, PLENTY]));
+    let setup =
+        Setup::new(clients).attempts(ATTEMPTS).recent(dice.pick(&[1, 2, 3, DEFAULT_RECENT]));
     let setup = match dice.below(5) {
         0 | 1 => setup,
         2 | 3 => planned(setup, dice),
@@ -48,15 +49,15 @@ pub fn draw(dice: &mut Dice) -> Setup {
     let skipped = dice.below(3) as usize;
     let holders = replicas.into_iter().cycle().skip(skipped).take(holders);
     let nodes = 0..setup.nodes;
-    let setup = setup.planted(holders, Planted::value(0, "1")).shipped(nodes);
-    let mortal = dice.pick(&[Mortal::Whole, Mortal::All]);
+    let setup = setup.planted(holders, InitialRegister::value(0, "1")).shipped(nodes);
+    let mortal = dice.pick(&[CrashTargets::Whole, CrashTargets::All]);
     let has_standby = setup.plan.is_empty() && setup.coordinators == 3 && dice.below(2) == 0;
     Setup { reached: Vec::new(), ..setup.unbounded(mortal, has_standby) }
 }
 
 /// Adds an oracle that replaces a node once or twice. Its views are known beforehand, so clients
 /// can list keys in any of them.
-fn planned(setup: Setup, dice: &mut Dice) -> Setup {
+fn planned(setup: Setup, dice: &mut SeededRng) -> Setup {
     let mut rings = vec![vec![0, 1, 2], vec![1, 2, 3]];
     rings.extend(dice.pick(&[None, None, Some(vec![0, 2, 3]), Some(vec![2, 3, 4])]));
     let steps = rings.windows(2).flat_map(|pair| [(&*pair[0], &*pair[1]), (&*pair[1], &*pair[1])]);
@@ -65,7 +66,7 @@ fn planned(setup: Setup, dice: &mut Dice) -> Setup {
 }
 
 /// Adds three coordinators, and nodes that join, leave and are reported as failed.
-fn coordinated(setup: Setup, dice: &mut Dice) -> Setup {
+fn coordinated(setup: Setup, dice: &mut SeededRng) -> Setup {
     let (members, nodes) = dice.pick(&[(3, 4), (4, 4), (4, 5)]);
     let setup = Setup { ring: (0..members).collect(), ..setup.nodes(nodes).views(3, 0) };
     let mut any = || dice.below(nodes as u64) as usize;
@@ -111,7 +112,7 @@ pub fn walked(setup: &Setup, model: RingModel) -> Walked<ProofActor> {
 
 type System = Live<ProofActor>;
 
-impl Sight for System {
+impl SystemAccess for System {
     fn history(&self) -> &History {
         &self.history
     }
@@ -129,8 +130,8 @@ impl Sight for System {
     }
 
     /// Decodes the nodes' stores. Caches the last result per node, since a step changes only one.
-    fn nodes(&self) -> Vec<Rc<Held>> {
-        type Known = QuickMap<usize, (u64, Option<Rc<Held>>)>;
+    fn nodes(&self) -> Vec<Rc<StoredNode>> {
+        type Known = QuickMap<usize, (u64, Option<Rc<StoredNode>>)>;
         thread_local! {
             static KNOWN: RefCell<Known> = RefCell::default();
         }
@@ -138,7 +139,8 @@ impl Sight for System {
             let nodes = self.disks.iter().enumerate().filter_map(|(id, disk)| {
                 let (disk, (digest, held)) = (disk.as_ref()?, known.entry(id).or_default());
                 if *digest != disk.digest() {
-                    (*digest, *held) = (disk.digest(), Held::of(Id::from(id), disk).map(Rc::new));
+                    (*digest, *held) =
+                        (disk.digest(), StoredNode::of(Id::from(id), disk).map(Rc::new));
                 }
                 held.clone()
             });

@@ -16,12 +16,15 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+// Names of earlier releases.
+pub use self::{DEFAULT_RECENT as PLENTY, StoredNode as Held, SystemAccess as Sight};
+
 /// The epoch that models begin in.
 pub const EPOCH: u64 = 1;
 
 /// The default number of operations that a register remembers, enough for all operations of a
 /// model.
-pub const PLENTY: usize = 8;
+pub const DEFAULT_RECENT: usize = 8;
 
 /// The in-memory store of checked actors.
 pub type ProofStore = MapStore<Key, Row>;
@@ -42,7 +45,7 @@ pub type State = CheckedState<ProofActor, History>;
 pub type Action = ActorModelAction<Interned<Msg>, Timer, ()>;
 
 /// Read access to a system of ring actors, for the properties of searches, walks and simulations.
-pub trait Sight {
+pub trait SystemAccess {
     /// Returns the history of client operations and view changes.
     fn history(&self) -> &History;
 
@@ -56,10 +59,10 @@ pub trait Sight {
     fn messages(&self) -> impl Iterator<Item = Envelope<&Msg>>;
 
     /// Returns each node's decoded store, by id.
-    fn nodes(&self) -> Vec<Rc<Held>>;
+    fn nodes(&self) -> Vec<Rc<StoredNode>>;
 }
 
-impl Sight for System {
+impl SystemAccess for System {
     fn history(&self) -> &History {
         &self.history
     }
@@ -76,14 +79,14 @@ impl Sight for System {
         self.network.iter_deliverable()
     }
 
-    fn nodes(&self) -> Vec<Rc<Held>> {
+    fn nodes(&self) -> Vec<Rc<StoredNode>> {
         nodes(self)
     }
 }
 
 /// The decoded contents of a node's store.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Held {
+pub struct StoredNode {
     /// The node's id.
     pub id: Id,
     /// The newest installed view.
@@ -98,9 +101,9 @@ pub struct Held {
     pub fetching: bool,
 }
 
-impl Held {
+impl StoredNode {
     /// Decodes a node's store. Returns `None` for other actors' stores.
-    pub fn of(id: Id, store: &ProofStore) -> Option<Held> {
+    pub fn of(id: Id, store: &ProofStore) -> Option<StoredNode> {
         let (Some(Row::View(view)), Some(Row::Floors(floors))) =
             (store.get(&Key::View), store.get(&Key::Floors))
         else {
@@ -108,7 +111,7 @@ impl Held {
         };
         let is_newcomer = view.newcomers().contains(&id);
         let registers = BTreeMap::new();
-        let mut held = Held { id, view, floors, registers, is_newcomer, fetching: false };
+        let mut held = StoredNode { id, view, floors, registers, is_newcomer, fetching: false };
         for (key, row) in store.iter() {
             match (key, row) {
                 (Key::Register(_, key), Row::Register(register)) => {
@@ -129,10 +132,10 @@ impl Held {
 }
 
 /// Returns each node's decoded store, by id. Cached, since few distinct stores occur.
-pub fn nodes(system: &System) -> Vec<Rc<Held>> {
+pub fn nodes(system: &System) -> Vec<Rc<StoredNode>> {
     /// Maximum number of cache entries per thread.
     const REMEMBERED: usize = 1 << 16;
-    type Known = QuickMap<(Id, Interned<ProofStore>), Option<Rc<Held>>>;
+    type Known = QuickMap<(Id, Interned<ProofStore>), Option<Rc<StoredNode>>>;
     thread_local! {
         static KNOWN: RefCell<Known> = RefCell::default();
     }
@@ -144,7 +147,7 @@ pub fn nodes(system: &System) -> Vec<Rc<Held>> {
         let nodes = stores.filter_map(|(id, store)| {
             let (id, store) = (Id::from(id), (*store)?);
             let node = known.entry((id, store));
-            node.or_insert_with(|| Held::of(id, &store).map(Rc::new)).clone()
+            node.or_insert_with(|| StoredNode::of(id, &store).map(Rc::new)).clone()
         });
         nodes.collect()
     })

@@ -1,6 +1,6 @@
 //! The workload of simulated clients.
 
-use super::dice::Dice;
+use super::dice::SeededRng;
 use crate::history::History;
 use chainring_model::kv::{Key, Op, Value};
 
@@ -21,7 +21,7 @@ pub(crate) struct Habits {
 
 impl Habits {
     /// Generates a client's operations. Written values are distinct multiples of 1,000.
-    pub fn ops(&self, dice: &mut Dice, count: usize, value: &mut i64) -> Vec<(Key, Op)> {
+    pub fn ops(&self, dice: &mut SeededRng, count: usize, value: &mut i64) -> Vec<(Key, Op)> {
         let mut fresh = || {
             *value += 1000;
             Value::from(*value)

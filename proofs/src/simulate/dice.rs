@@ -5,17 +5,20 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 use std::ops::Range;
 
+// Names of earlier releases.
+pub use self::SeededRng as Dice;
+
 /// The denominator of probabilities.
 const MILLION: u64 = 1_000_000;
 
 /// A seeded random number generator.
 #[derive(Clone, Debug)]
-pub struct Dice(ChaCha8Rng);
+pub struct SeededRng(ChaCha8Rng);
 
-impl Dice {
+impl SeededRng {
     /// Creates a generator from a seed.
     pub fn new(seed: u64) -> Self {
-        Dice(ChaCha8Rng::seed_from_u64(seed))
+        SeededRng(ChaCha8Rng::seed_from_u64(seed))
     }
 
     /// Returns a random number below `bound`, or 0 if `bound` is 0.
@@ -51,7 +54,7 @@ mod tests {
 
     #[test]
     fn a_seed_means_the_same_numbers_for_ever() {
-        let mut dice = Dice::new(7);
+        let mut dice = SeededRng::new(7);
         let drawn: Vec<_> = (0..6).map(|_| dice.below(1000)).collect();
         assert_eq!(drawn, PINNED);
         assert_eq!((dice.below(0), dice.within(5..5), dice.chance(0)), (0, 5, false));

@@ -1,6 +1,6 @@
 //! The interface of a simulated system, and the state that its properties inspect.
 
-use super::dice::Dice;
+use super::dice::SeededRng;
 use super::weather::Micros;
 use crate::history::Recorder;
 use crate::picture::Depict;
@@ -10,6 +10,9 @@ use stateright::Model;
 use stateright::actor::{Actor, Envelope, Id};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
+
+// Names of earlier releases.
+pub use self::{Counters as Figures, SimState as Scene, SimStateOf as SceneOf};
 
 /// Implements the transition methods of [`Model`](stateright::Model) as empty, for a
 /// [`Subject`](crate::simulate::scene::Subject), which needs only properties.
@@ -34,7 +37,7 @@ macro_rules! never_explored {
 ///
 /// An implementation must provide the [actors](Self::cast), the initial [history](Self::history),
 /// and the condition for being [finished](Self::is_finished). The other methods are optional.
-pub trait Subject: Model<State = Scene<Self::Actor, Self::History>> + Sized {
+pub trait Subject: Model<State = SimState<Self::Actor, Self::History>> + Sized {
     /// The actor type, which must make no random choices.
     type Actor: Release<Msg: Clone + Debug, Timer: Ord, Storage: Debug, Random = ()> + Depict;
 
@@ -48,7 +51,7 @@ pub trait Subject: Model<State = Scene<Self::Actor, Self::History>> + Sized {
     fn history(&self) -> Self::History;
 
     /// Returns whether all work is finished.
-    fn is_finished(&self, scene: &SceneOf<Self>) -> bool;
+    fn is_finished(&self, scene: &SimStateOf<Self>) -> bool;
 
     /// Chooses how a message travels; by default over the network.
     fn link(&self, _: Envelope<&MsgOf<Self>>) -> Link {
@@ -56,7 +59,7 @@ pub trait Subject: Model<State = Scene<Self::Actor, Self::History>> + Sized {
     }
 
     /// Lets the system replace a client's message at the end of its think time.
-    fn reconsider(&self, _: &SceneOf<Self>, msg: MsgOf<Self>) -> MsgOf<Self> {
+    fn reconsider(&self, _: &SimStateOf<Self>, msg: MsgOf<Self>) -> MsgOf<Self> {
         msg
     }
 
@@ -64,20 +67,20 @@ pub trait Subject: Model<State = Scene<Self::Actor, Self::History>> + Sized {
     /// history if it changes.
     fn saved(
         &self,
-        _scene: &SceneOf<Self>,
+        _scene: &SimStateOf<Self>,
         _id: Id,
         _before: &StorageOf<Self>,
-        _figures: &mut Figures,
+        _figures: &mut Counters,
     ) -> Option<Self::History> {
         None
     }
 
     /// Updates the counters for a sent message.
-    fn count(&self, _: &SceneOf<Self>, _: Envelope<&MsgOf<Self>>, _: &mut Figures) {}
+    fn count(&self, _: &SimStateOf<Self>, _: Envelope<&MsgOf<Self>>, _: &mut Counters) {}
 
     /// Returns whether the system tolerates the permanent loss of this process's disks. By default
     /// no disk is lost.
-    fn can_spare(&self, _: &SceneOf<Self>, _process: &[Id]) -> bool {
+    fn can_spare(&self, _: &SimStateOf<Self>, _process: &[Id]) -> bool {
         false
     }
 
@@ -98,7 +101,12 @@ pub trait Subject: Model<State = Scene<Self::Actor, Self::History>> + Sized {
 
     /// Returns messages to inject, such as a failure detector's reports. They must be accurate once
     /// faults have stopped (`is_calm`).
-    fn say(&self, _: &SceneOf<Self>, _is_calm: bool, _: &mut Dice) -> Vec<Envelope<MsgOf<Self>>> {
+    fn say(
+        &self,
+        _: &SimStateOf<Self>,
+        _is_calm: bool,
+        _: &mut SeededRng,
+    ) -> Vec<Envelope<MsgOf<Self>>> {
         Vec::new()
     }
 }
@@ -110,7 +118,7 @@ pub type MsgOf<S> = <<S as Subject>::Actor as Actor>::Msg;
 pub type StorageOf<S> = <<S as Subject>::Actor as Actor>::Storage;
 
 /// The state of a system.
-pub type SceneOf<S> = Scene<<S as Subject>::Actor, <S as Subject>::History>;
+pub type SimStateOf<S> = SimState<<S as Subject>::Actor, <S as Subject>::History>;
 
 /// An actor of a simulation, with its name, initial store and process.
 pub struct Role<A: Actor> {
@@ -146,7 +154,7 @@ pub struct Sent<Msg> {
 }
 
 /// The state of a simulated system.
-pub struct Scene<A: Actor, H> {
+pub struct SimState<A: Actor, H> {
     /// The current virtual time.
     pub now: Micros,
     /// Each actor's in-memory state.
@@ -167,7 +175,7 @@ pub struct Scene<A: Actor, H> {
     pub crashes: u64,
 }
 
-impl<A: Actor, H> Scene<A, H> {
+impl<A: Actor, H> SimState<A, H> {
     /// Returns the messages that have left their senders and are in flight.
     pub fn under_way(&self) -> impl Iterator<Item = Envelope<&A::Msg>> {
         let left = self.sent.values().filter(|sent| sent.leaves <= self.now);
@@ -181,9 +189,9 @@ impl<A: Actor, H> Scene<A, H> {
 
 /// Named event counters.
 #[derive(Clone, Debug, Default, Eq, PartialEq, Serialize)]
-pub struct Figures(BTreeMap<&'static str, u64>);
+pub struct Counters(BTreeMap<&'static str, u64>);
 
-impl Figures {
+impl Counters {
     /// Adds to a counter.
     pub fn add(&mut self, what: &'static str, times: u64) {
         *self.0.entry(what).or_default() += times;
@@ -200,7 +208,7 @@ impl Figures {
     }
 
     /// Adds the counters of another run.
-    pub fn merge(&mut self, other: &Figures) {
+    pub fn merge(&mut self, other: &Counters) {
         for (what, times) in other.iter() {
             self.add(what, times);
         }

@@ -2,8 +2,11 @@
 //! faults, so that faults which mask each other are also tested separately. (Groce et al., "Swarm
 //! Testing", ISSTA '12.)
 
-use super::dice::Dice;
+use super::dice::SeededRng;
 use std::ops::Range;
+
+// Names of earlier releases.
+pub use self::FaultProfile as Weather;
 
 /// Virtual time, in microseconds.
 pub type Micros = u64;
@@ -16,7 +19,7 @@ pub const SECOND: Micros = 1000 * MS;
 
 /// The latencies and fault rates of one run. Probabilities are in parts per million.
 #[derive(Clone, Debug)]
-pub struct Weather {
+pub struct FaultProfile {
     /// The time at which faults stop: from then on messages arrive promptly, and all processes are
     /// up.
     pub calm: Micros,
@@ -50,12 +53,13 @@ pub struct Weather {
     pub drag: Option<Micros>,
 }
 
-impl Weather {
+impl FaultProfile {
     /// Draws a random profile.
-    pub fn draw(dice: &mut Dice) -> Self {
-        let often =
-            |dice: &mut Dice| dice.pick(&[None, Some(4 * SECOND), Some(SECOND), Some(400 * MS)]);
-        Weather {
+    pub fn draw(dice: &mut SeededRng) -> Self {
+        let often = |dice: &mut SeededRng| {
+            dice.pick(&[None, Some(4 * SECOND), Some(SECOND), Some(400 * MS)])
+        };
+        FaultProfile {
             calm: dice.within(6 * SECOND..14 * SECOND),
             turn: dice.pick(&[0..20, 10..300, 10..300, 100..3 * MS]),
             commit: dice.pick(&[0..10, 50..500, 200..4 * MS]),
@@ -76,7 +80,7 @@ impl Weather {
 
     /// Returns a profile without faults.
     pub fn fair() -> Self {
-        Weather {
+        FaultProfile {
             calm: 0,
             turn: 10..100,
             commit: 50..500,
@@ -96,7 +100,7 @@ impl Weather {
     }
 
     /// Draws a message's latency. `is_calm` means that faults have stopped.
-    pub fn journey(&self, dice: &mut Dice, is_calm: bool) -> Micros {
+    pub fn journey(&self, dice: &mut SeededRng, is_calm: bool) -> Micros {
         if is_calm {
             return dice.within(50..MS);
         }
@@ -110,7 +114,7 @@ impl Weather {
     }
 
     /// Draws a fault's duration, from too short to notice to long enough to cause a suspicion.
-    pub fn spell(&self, dice: &mut Dice) -> Micros {
+    pub fn spell(&self, dice: &mut SeededRng) -> Micros {
         match dice.below(3) {
             0 => dice.within(MS..100 * MS),
             1 => dice.within(100 * MS..600 * MS),

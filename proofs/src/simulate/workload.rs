@@ -1,6 +1,6 @@
 //! The workload of a random walk: a few operations on a few keys.
 
-use super::dice::Dice;
+use super::dice::SeededRng;
 use chainring_model::kv::{Key, Op, Value};
 
 /// The keys, of which a run uses the first one, two or three.
@@ -36,7 +36,7 @@ enum Kind {
 }
 
 impl Workload {
-    pub fn draw(dice: &mut Dice) -> Self {
+    pub fn draw(dice: &mut SeededRng) -> Self {
         use Kind::*;
         let keys = &KEYS[..dice.pick(&[1, 1, 1, 2, 3])];
         let mut kinds = vec![Get, Get, Get, Delete, Delete, dice.pick(&[Put, Increment])];
@@ -57,12 +57,12 @@ impl Workload {
     }
 
     /// Generates between 1 and `most` operations for one client.
-    pub fn ops(&mut self, dice: &mut Dice, most: u64) -> Vec<(Key, Op)> {
+    pub fn ops(&mut self, dice: &mut SeededRng, most: u64) -> Vec<(Key, Op)> {
         let count = dice.within(1..most + 1);
         (0..count).map(|_| (dice.pick(self.keys).into(), self.op(dice))).collect()
     }
 
-    fn op(&mut self, dice: &mut Dice) -> Op {
+    fn op(&mut self, dice: &mut SeededRng) -> Op {
         let expected = dice.pick(&self.values);
         match dice.pick(&self.kinds) {
             Kind::Get => Op::Get,
@@ -77,7 +77,7 @@ impl Workload {
     }
 
     /// Generates a value that no other operation writes.
-    fn value(&mut self, dice: &mut Dice) -> Value {
+    fn value(&mut self, dice: &mut SeededRng) -> Value {
         let mut bytes = (100 * self.values.len()).to_string().into_bytes();
         if let Some(long) = self.long.filter(|_| dice.below(2) == 0) {
             bytes.resize(long, b'.');

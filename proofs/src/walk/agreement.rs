@@ -3,7 +3,7 @@
 use super::Protocol;
 use crate::catalogue::{Lack, Subject};
 use crate::checker::reduce::Pruning;
-use crate::simulate::dice::Dice;
+use crate::simulate::dice::SeededRng;
 use crate::{chain, ring};
 
 #[test]
@@ -12,9 +12,9 @@ fn the_moves_of_a_walk_lead_to_the_same_state_in_its_model() {
     for seed in 0..40 {
         let Subject::Chain(setup) = Protocol::Chain.subject(seed) else { panic!("a chain") };
         let walked = chain::walk::walked(&setup, intact.chain(&setup, Pruning::Off));
-        assert!(walked.agrees_with_model(Dice::new(seed)), "{seed}: {setup}");
+        assert!(walked.agrees_with_model(SeededRng::new(seed)), "{seed}: {setup}");
         let Subject::Ring(setup) = Protocol::Ring.subject(seed) else { panic!("a ring") };
         let walked = ring::walk::walked(&setup, intact.ring(&setup, Pruning::Off));
-        assert!(walked.agrees_with_model(Dice::new(seed)), "{seed}: {setup}");
+        assert!(walked.agrees_with_model(SeededRng::new(seed)), "{seed}: {setup}");
     }
 }

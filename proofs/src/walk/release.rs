@@ -8,7 +8,7 @@ use crate::checker::state::Internable;
 use crate::checker::walk::{Walked, kind};
 use crate::claim::PERSIST_THEN_SEND;
 use crate::history::{History, Recorder};
-use crate::simulate::dice::Dice;
+use crate::simulate::dice::SeededRng;
 use crate::{chain, ring};
 use chainring_model::prune::Prune;
 use stateright::Model;
@@ -78,7 +78,7 @@ where
 {
     let kinds = Kinds::default();
     for seed in 0..100 {
-        walked(seed, &kinds).run(Dice::new(seed));
+        walked(seed, &kinds).run(SeededRng::new(seed));
     }
     kinds.lock().unwrap().clone()
 }

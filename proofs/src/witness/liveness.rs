@@ -12,7 +12,7 @@
 //! exchange.
 
 use super::setup::Setup;
-use super::world::{Node, Seen, State, Timer, WitnessModel, first, seen_by_others};
+use super::world::{Node, PeerHistory, State, Timer, WitnessModel, first, seen_by_others};
 use crate::checker::entry::{Entry, Steps};
 use crate::checker::liveness::{Deed, DeedOf, Fair};
 use crate::checker::reduce::Pruning;
@@ -22,7 +22,7 @@ use chainring_model::witness::Verdict;
 
 impl Setup {
     /// Builds the liveness model, with its fairness assumptions and claims.
-    pub fn fair(&self, mechanisms: Without) -> (WitnessModel, Fair<Node, Seen>) {
+    pub fn fair(&self, mechanisms: Without) -> (WitnessModel, Fair<Node, PeerHistory>) {
         let model = self.model(mechanisms, Pruning::Senders);
         let fair = Fair::new(|_: &State, deed: &DeedOf<Node>| match deed {
             Deed::Fires(_, Timer::Witness(_)) | Deed::Recovers(_) | Deed::Syncs(_) => true,

@@ -2,7 +2,7 @@
 
 use super::invariants::of_witnesses;
 use super::reached::Reached;
-use super::world::{Disk, Node, Seen, Timer, WitnessModel, witness};
+use super::world::{Disk, Node, PeerHistory, Timer, WitnessModel, witness};
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
 use chainring_model::Without;
@@ -49,7 +49,8 @@ impl Setup {
         let ids = || (0..self.nodes).map(Id::from);
         let crashes = self.crashes + u8::from(self.again);
         let crashing = ids().filter(|id| self.again == (usize::from(*id) == 0));
-        let mut model = Checked::new(Seen::default()).crashes(crashes, crashing).pruning(pruning);
+        let mut model =
+            Checked::new(PeerHistory::default()).crashes(crashes, crashing).pruning(pruning);
         for id in ids() {
             // The other nodes talk only to the first, since only its disk is checked.
             let others = ids().filter(|it| *it != id && usize::from(id.min(*it)) == 0);

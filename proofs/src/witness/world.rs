@@ -20,6 +20,9 @@ use stateright::actor::{Actor, ActorModelAction, Command, Id, Out, model_timeout
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+// Names of earlier releases.
+pub use self::PeerHistory as Seen;
+
 /// A rollback detector together with its node's disk.
 #[derive(Clone, Debug)]
 pub struct Node {
@@ -93,21 +96,21 @@ pub struct NodeState {
 }
 
 /// A model of rollback detectors.
-pub type WitnessModel = Checked<Node, Seen>;
+pub type WitnessModel = Checked<Node, PeerHistory>;
 
 /// A state of a [`WitnessModel`].
-pub type State = CheckedState<Node, Seen>;
+pub type State = CheckedState<Node, PeerHistory>;
 
 /// The history of what peers have recorded about the first node's disk.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
-pub struct Seen {
+pub struct PeerHistory {
     /// The disk positions that peers had saved when the first node last started.
     pub at_start: Vec<Mark>,
     /// Whether a peer has replaced a saved position with one that lacks some of its records.
     pub is_forgotten: bool,
 }
 
-impl Recorder<Msg> for Seen {
+impl Recorder<Msg> for PeerHistory {
     fn heeds(_: &Msg) -> bool {
         false
     }
@@ -260,7 +263,7 @@ impl Prune for Node {
 }
 
 /// Returns the positions of the first node's disk that the other nodes have saved.
-pub fn seen_by_others(system: &System<Node, Seen>) -> Vec<Mark> {
+pub fn seen_by_others(system: &System<Node, PeerHistory>) -> Vec<Mark> {
     let disks =
         system.actor_storages.iter().skip(1).filter_map(|disk| Some(Interned::get((*disk)?)));
     disks.filter_map(|disk| disk.memory.seen.get(&Id::from(0)).copied()).collect()
@@ -285,12 +288,12 @@ pub fn are_judged(state: &State) -> bool {
 /// Records what peers know of the first node's disk when it starts, and whether they forget any of
 /// it.
 pub fn witness(
-    before: &System<Node, Seen>,
+    before: &System<Node, PeerHistory>,
     action: Option<&ActorModelAction<Interned<Msg>, Timer, ()>>,
-    after: &System<Node, Seen>,
-) -> Option<Seen> {
+    after: &System<Node, PeerHistory>,
+) -> Option<PeerHistory> {
     let mut seen = after.history.clone();
-    let disk = |system: &System<Node, Seen>, id: Id| {
+    let disk = |system: &System<Node, PeerHistory>, id: Id| {
         Some(Interned::get(system.actor_storages[usize::from(id)]?))
     };
     let first = Id::from(0);

@@ -3,7 +3,7 @@
 use chainring_model::Without;
 use chainring_model::kv::Op;
 use chainring_proofs::catalogue::{self, Effort};
-use chainring_proofs::chain::{Client, Mortal, Setup};
+use chainring_proofs::chain::{Client, CrashTargets, Setup};
 use chainring_proofs::checker::graph::Graph;
 use chainring_proofs::checker::reduce::Pruning;
 use chainring_proofs::checker::run::{Options, Search};
@@ -57,11 +57,11 @@ fn the_checker_of_stateright_finds_the_pinned_numbers_too() {
 fn small() -> Vec<Setup> {
     let put = |value: &str| Op::Put(value.into());
     vec![
-        Setup::new(2, [Client::new([put("a"), Op::Get]).near(0)]).crashes(1, Mortal::All),
+        Setup::new(2, [Client::new([put("a"), Op::Get]).near(0)]).crashes(1, CrashTargets::All),
         Setup::new(2, [Client::new([Op::Increment(1)]), Client::new([Op::Get]).near(0)])
-            .crashes(1, Mortal::Replicas),
+            .crashes(1, CrashTargets::Replicas),
         Setup::new(1, [Client::new([put("a"), Op::Get]), Client::new([Op::Delete])])
-            .crashes(1, Mortal::Gateways),
+            .crashes(1, CrashTargets::Gateways),
     ]
 }
 
@@ -104,7 +104,8 @@ fn pruned_and_unpruned_agree_on_verdicts_and_on_the_set_of_histories() {
 #[test]
 fn what_was_called_obsolete_stays_obsolete() {
     // A crash makes a middle replica forget its predecessor's `Durable`.
-    let middle = Setup::new(3, [Client::new([Op::Increment(1)])]).crashes(1, Mortal::Replica(1));
+    let middle =
+        Setup::new(3, [Client::new([Op::Increment(1)])]).crashes(1, CrashTargets::Replica(1));
     for setup in small().into_iter().chain([middle]) {
         let model = setup.model(Without(None), Pruning::Audit);
         let graph = Graph::of(&model);

@@ -2,7 +2,7 @@
 
 use chainring_model::Mechanism;
 use chainring_proofs::certificate::{Certificate, Sample, opening, read};
-use chainring_proofs::simulate::dice::Dice;
+use chainring_proofs::simulate::dice::SeededRng;
 use chainring_proofs::{catalogue, mutants};
 
 /// An audit sample that includes every state.
@@ -104,7 +104,7 @@ fn a_fault_names_the_step_and_the_way() {
 fn a_changed_byte_fails() {
     for name in ["chain-one", "chain-lossy", "members-join", "chain-reads"] {
         // A generator per model, so that one model's size does not affect another's test.
-        let mut dice = Dice::new(1);
+        let mut dice = SeededRng::new(1);
         let file = [opening(), certificate(name).to_bytes()].concat();
         let mut lines = file.split_inclusive(|byte| *byte == b'\n');
         let (first, heading) = (lines.next().expect("a line"), lines.next().expect("a line"));
@@ -139,7 +139,7 @@ fn no_bytes_make_a_verifier_panic_or_work_for_long() {
         let whole_lines = verify(&file[..end]).is_ok_and(|count| count > 0);
         assert!(!whole_lines, "the first {end} bytes pass");
     }
-    let mut dice = Dice::new(2);
+    let mut dice = SeededRng::new(2);
     for _ in 0..2_000 {
         let mut changed = file.clone();
         for _ in 0..1 + dice.below(4) {

@@ -7,15 +7,15 @@ use chainring_proofs::catalogue::{self, Effort, Entry, Steps};
 use chainring_proofs::checker::crash_points::Order;
 use chainring_proofs::checker::run::{Options, Search};
 use chainring_proofs::claim::Claim;
-use chainring_proofs::mutants::{self, Catch};
+use chainring_proofs::mutants::{self, MutantResult};
 use chainring_proofs::picture::Ending;
-use chainring_proofs::rules::{self, Breach};
+use chainring_proofs::rules::{self, RuleMutant};
 use chainring_proofs::runs::{AnyMutant, Variant};
 use chainring_proofs::threads::side_by_side;
 
 /// Returns an error message if a mutant is not caught or its diagram is wrong.
 fn wrong(mutant: &AnyMutant) -> Option<String> {
-    let Catch { mutant: name, property, caught, stuck, report, .. } = mutant.hunt(None);
+    let MutantResult { mutant: name, property, caught, stuck, report, .. } = mutant.hunt(None);
     let trace = report.verdict(property).and_then(|verdict| verdict.trace.as_ref());
     let Some(trace) = trace.filter(|_| caught) else {
         return Some(format!("{name} escaped `{property}`: {report}{}", stuck.unwrap_or_default()));
@@ -93,7 +93,7 @@ fn every_broken_rule_is_caught_where_the_intact_protocol_passes() {
     let mut controlled: Vec<_> = all.iter().map(|breach| breach.rule).collect();
     controlled.sort();
     assert_eq!(controlled, Rule::ALL);
-    for Breach { rule, entry, falls, schedule, .. } in all {
+    for RuleMutant { rule, entry, falls, schedule, .. } in all {
         match schedule {
             None => assert_eq!(entry.effort, Effort::Default, "no test explores {}", entry.name),
             Some(schedule) => {

@@ -40,12 +40,12 @@ fn mutants_of(is_of: fn(&Subject) -> bool) -> Vec<Mechanism> {
 
 #[test]
 fn reductions_hide_no_mutant_of_a_ring() {
-    use ring::{Client, Planted, Setup};
+    use ring::{Client, InitialRegister, Setup};
     let mutants = mutants_of(|subject| matches!(subject, Subject::Ring(_)));
     let together = |clients: Vec<Client>| {
         Setup::new(clients).of_two().attempts(1).riders().sweeps().repairs([1])
     };
-    let (deleted, value) = (Planted::tombstone(2), Planted::value(1, "1"));
+    let (deleted, value) = (InitialRegister::tombstone(2), InitialRegister::value(1, "1"));
     let found = [
         (
             together(vec![]).planted([0], deleted).planted([1], value).late(0, 1, value),
@@ -60,10 +60,10 @@ fn reductions_hide_no_mutant_of_a_ring() {
 
 #[test]
 fn reductions_hide_no_mutant_of_a_chain() {
-    use chain::{Client, Mortal, Setup};
+    use chain::{Client, CrashTargets, Setup};
     let mutants = mutants_of(|subject| matches!(subject, Subject::Chain(_)));
     let together = Setup::new(2, [Client::new([Op::Increment(1)])]).copies(2).retaining(8);
-    let setup = together.crashes(1, Mortal::Replicas);
+    let setup = together.crashes(1, CrashTargets::Replicas);
     let found = compare(&mutants, |lacks, pruning, options| setup.check(lacks, pruning, options));
     assert!(found >= 5, "{found}");
 }
@@ -89,15 +89,15 @@ fn disks_that_sync_at_any_moment_show_nothing_more() {
     let (count, get) = (|| Op::Increment(1), Op::Get);
     let client = || chain::Client::new([count(), get.clone()]);
     for setup in [
-        chain::Setup::new(2, [client()]).crashes(1, chain::Mortal::Replicas),
-        chain::Setup::new(3, [client()]).crashes(1, chain::Mortal::Replica(1)),
-        chain::Setup::new(2, [client()]).crashes(2, chain::Mortal::Replicas),
+        chain::Setup::new(2, [client()]).crashes(1, chain::CrashTargets::Replicas),
+        chain::Setup::new(3, [client()]).crashes(1, chain::CrashTargets::Replica(1)),
+        chain::Setup::new(2, [client()]).crashes(2, chain::CrashTargets::Replicas),
     ] {
         let slow = chain::Setup { slow_council: true, ..setup.clone() };
         compare(seen!(setup), seen!(slow), setup.to_string());
     }
     let setup = ring::Setup::new([ring::Client::new(0, [count(), Op::Get])]).attempts(1).of_two();
-    let setup = setup.crashes(1, ring::Mortal::All);
+    let setup = setup.crashes(1, ring::CrashTargets::All);
     compare(seen!(setup), seen!(setup.clone().syncs()), setup.to_string());
 }
 
@@ -105,7 +105,7 @@ fn disks_that_sync_at_any_moment_show_nothing_more() {
 #[test]
 fn slow_coordinators_grant_leases_at_once_without_hanging() {
     let setup = chain::Setup::new(2, []).views(3, 1).suspects([1]).rounds(1);
-    let setup = setup.crashes(1, chain::Mortal::Coordinators);
+    let setup = setup.crashes(1, chain::CrashTargets::Coordinators);
     let setup = chain::Setup { slow_council: true, ends_early: true, ..setup };
     let report = setup.check(None, Pruning::On, &Options::default());
     assert!(report.stands(), "{report}");

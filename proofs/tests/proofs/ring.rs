@@ -9,7 +9,7 @@ use chainring_proofs::checker::reduce::Pruning;
 use chainring_proofs::checker::run::{Options, Search};
 use chainring_proofs::history::History;
 use chainring_proofs::mutants;
-use chainring_proofs::ring::{Client, Mortal, Planted, RingModel, Setup, State};
+use chainring_proofs::ring::{Client, CrashTargets, InitialRegister, RingModel, Setup, State};
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -24,32 +24,32 @@ fn smallest() -> Vec<Setup> {
         Setup::new([Client::new(0, [Op::Increment(1)])])
             .attempts(1)
             .of_two()
-            .crashes(1, Mortal::All),
+            .crashes(1, CrashTargets::All),
         Setup::new([Client::new(0, [Op::Increment(1)])])
             .attempts(1)
             .of_two()
-            .crashes(1, Mortal::Nodes)
+            .crashes(1, CrashTargets::Nodes)
             .syncs(),
         Setup::new([Client::new(0, [Op::Get, put("a"), Op::Get])])
             .attempts(1)
             .of_two()
-            .crashes(1, Mortal::Gateways),
+            .crashes(1, CrashTargets::Gateways),
         Setup::new([Client::new(0, [Op::Delete])])
             .attempts(1)
             .sweeps()
             .of_two()
-            .planted([0, 1], Planted::value(1, "1")),
+            .planted([0, 1], InitialRegister::value(1, "1")),
         Setup::new([Client::new(0, [Op::Get])])
             .attempts(1)
             .of_two()
-            .planted([0], Planted::value(1, "1"))
+            .planted([0], InitialRegister::value(1, "1"))
             .repairs([1]),
         outbid(),
         Setup::new([]).of_two().plan(&[(&[0, 1], &[1, 2]), (&[1, 2], &[1, 2])]),
         Setup::new([])
             .sweeps()
             .of_two()
-            .planted([0, 1], Planted::tombstone(1))
+            .planted([0, 1], InitialRegister::tombstone(1))
             .plan(&[(&[0, 1], &[1, 2]), (&[1, 2], &[1, 2])]),
     ]
 }
@@ -72,7 +72,7 @@ fn moving(planted: [usize; 2]) -> Setup {
     Setup::new([Client::new(0, [Op::Get])])
         .attempts(1)
         .of_two()
-        .planted(planted, Planted::value(1, "1"))
+        .planted(planted, InitialRegister::value(1, "1"))
         .plan(&[(&[0, 1], &[1, 2]), (&[1, 2], &[1, 2])])
 }
 
@@ -80,7 +80,8 @@ fn moving(planted: [usize; 2]) -> Setup {
 fn small() -> Vec<Setup> {
     let mut small = smallest();
     small.push(Setup::new([Client::new(0, [Op::Increment(1)])]).attempts(1));
-    small.push(Setup::new([Client::new(0, [Op::Get])]).planted([0], Planted::value(1, "1")));
+    small
+        .push(Setup::new([Client::new(0, [Op::Get])]).planted([0], InitialRegister::value(1, "1")));
     small.push(moving([0, 1]));
     small.push(twice_and_once().attempts(1).of_two());
     small.push(Setup { nodes: 1, ring: vec![0], ..twice_and_once() });
@@ -157,7 +158,7 @@ fn whatever_is_left_out_the_same_is_reached() {
 #[test]
 fn a_write_whose_messages_are_all_spent_never_begins() {
     let twice = || Setup::new([Client::new(0, [put("a"), put("b")])]).attempts(1).of_two();
-    let crashing = |setup: Setup| setup.crashes(1, Mortal::Gateways);
+    let crashing = |setup: Setup| setup.crashes(1, CrashTargets::Gateways);
     let giving_up = Setup { deadlines: true, ..twice() };
     for setup in [crashing(twice()), crashing(twice().riders()), giving_up] {
         let (all, steps) = (reachable(&setup, Pruning::On), reachable(&setup, Pruning::Steps));

@@ -4,7 +4,7 @@ use chainring_model::Without;
 use chainring_model::chain::{ChainState, Reads};
 use chainring_model::kv::Op;
 use chainring_proofs::chain::world::{ProofActor, ProofStore};
-use chainring_proofs::chain::{Client, Mortal, Setup};
+use chainring_proofs::chain::{Client, CrashTargets, Setup};
 use chainring_proofs::checker::crash_points::Order;
 use chainring_proofs::checker::graph::Graph;
 use chainring_proofs::checker::reduce::Pruning;
@@ -23,7 +23,7 @@ fn small() -> Setup {
     Setup::new(2, [Client::new([Op::Increment(1)])])
         .views(1, 1)
         .suspects([1])
-        .crashes(1, Mortal::Members)
+        .crashes(1, CrashTargets::Members)
 }
 
 fn verdicts(report: &Report) -> Vec<(&'static str, bool)> {
@@ -66,7 +66,7 @@ fn whatever_is_pruned_the_same_is_reached() {
     let reader = || Client::new([put("a"), Op::Get]).near(0);
     for setup in [
         Setup::new(2, [reader(), Client::new([Op::Increment(1)])]),
-        Setup::new(2, [reader()]).crashes(1, Mortal::All),
+        Setup::new(2, [reader()]).crashes(1, CrashTargets::All),
         Setup::new(2, [reader()]).views(1, 1),
         small(),
         Setup::new(3, [reader()]).views(1, 1),
@@ -76,8 +76,8 @@ fn whatever_is_pruned_the_same_is_reached() {
             .views(1, 1)
             .suspects([1])
             .slow_leases(0)
-            .crashes(1, Mortal::Members),
-        Setup::new(2, [reader()]).views(1, 2).crashes(1, Mortal::All),
+            .crashes(1, CrashTargets::Members),
+        Setup::new(2, [reader()]).views(1, 2).crashes(1, CrashTargets::All),
     ] {
         let (all, steps) = (reachable(&setup, Pruning::On), reachable(&setup, Pruning::Steps));
         assert_eq!(all, steps, "{setup}");

@@ -1,7 +1,7 @@
 //! State machine replication (Schneider, "Implementing Fault-Tolerant Services Using the State
 //! Machine Approach", Computing Surveys 1990): equal prefixes of one history have equal effects.
 
-use crate::chain::world::{Member, Sight, World, chain, holds, teachings};
+use crate::chain::world::{Member, SystemAccess, World, chain, holds, teachings};
 use crate::claim::Claim;
 use chainring_model::chain::Place;
 use chainring_model::kv::Table;
@@ -16,7 +16,7 @@ pub fn agreement<W: World>() -> Property<W> {
     })
 }
 
-fn agree(system: &impl Sight) -> bool {
+fn agree(system: &impl SystemAccess) -> bool {
     let (chain, teachings) = (chain(system), teachings(system));
     let pairs = chain.iter().flat_map(|one| chain.iter().map(move |other| (one, other)));
     let mut pairs = pairs.filter(|(one, other)| one.committed == other.committed);

@@ -4,7 +4,7 @@
 //! never return. [`held`](super::held()) checks that every member has an update; this checks that
 //! there are enough members. Models that lose disks permanently omit it.
 
-use crate::chain::world::{Sight, World, chain, newest};
+use crate::chain::world::{SystemAccess, World, chain, newest};
 use crate::claim::Claim;
 use chainring_model::chain::ChainActor;
 use stateright::Property;

@@ -1,6 +1,6 @@
 //! Persist, then send: an actor acts only on state that it has saved.
 
-use crate::chain::world::{ProofActor, ProofStore, Sight, World, member};
+use crate::chain::world::{ProofActor, ProofStore, SystemAccess, World, member};
 use crate::checker::memo::Remembered;
 use crate::checker::state::Mind;
 use crate::claim::Claim;

@@ -1,7 +1,7 @@
 //! van Renesse & Guerraoui, "Replication Techniques for Availability" (2010), section 5:
 //! configurations are wedged for good.
 
-use crate::chain::world::{Sight, World};
+use crate::chain::world::{SystemAccess, World};
 use crate::claim::Claim;
 use stateright::Property;
 

@@ -1,7 +1,7 @@
 //! A complete learner may be used to re-bootstrap a chain, and its store may be exported. So it
 //! must not hold half of a batch.
 
-use crate::chain::world::{ProofStore, Sight, World, replicas};
+use crate::chain::world::{ProofStore, SystemAccess, World, replicas};
 use crate::claim::of_batches::ONE_MOMENT;
 use crate::machine::Snapshot;
 use chainring_model::chain::encoding::consistent_at;
@@ -27,7 +27,7 @@ pub struct Scanned {
 }
 
 /// Returns the learners whose scan is done and whose expected rows can be computed.
-pub fn scanned_learners(system: &impl Sight) -> impl Iterator<Item = Scanned> {
+pub fn scanned_learners(system: &impl SystemAccess) -> impl Iterator<Item = Scanned> {
     replicas(system).filter_map(|(_, learner)| {
         let Some(Transfer::Learning { since, place: Place::Done | Place::Resuming }) =
             learner.transfer

@@ -1,7 +1,7 @@
 //! Lamport, "Paxos Made Simple", 2001: only a single value is chosen. Here the value is an epoch's
 //! view.
 
-use crate::chain::world::{Sight, World, messages, views};
+use crate::chain::world::{SystemAccess, World, messages, views};
 use crate::claim::Claim;
 use crate::history::is_one_an_epoch;
 use chainring_model::chain::Msg;

@@ -1,6 +1,6 @@
 //! A coordinator votes only for a view that can win a majority.
 
-use crate::chain::world::{Sight, World};
+use crate::chain::world::{SystemAccess, World};
 use crate::claim::Claim;
 use chainring_model::chain::{ChainActor, ChainState};
 use chainring_model::coordinator::View as _;

@@ -1,7 +1,7 @@
 //! A definite answer is definite (jepsen-io/maelstrom, `doc/protocol.md`: definite and indefinite
 //! errors).
 
-use crate::chain::world::{Sight, World, members};
+use crate::chain::world::{SystemAccess, World, members};
 use crate::claim::Claim;
 use stateright::Property;
 

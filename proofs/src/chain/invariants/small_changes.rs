@@ -1,7 +1,7 @@
 //! State transfer cannot split the changes of one entry, so they must fit into one message, as the
 //! entry did.
 
-use crate::chain::world::{Sight, World, believed, messages};
+use crate::chain::world::{SystemAccess, World, believed, messages};
 use crate::claim::of_batches::SMALL_CHANGES;
 use chainring_model::chain::{Key, Msg, Row};
 use chainring_model::kv::Effects;
@@ -19,7 +19,9 @@ pub fn small_changes<W: World>() -> Property<W> {
 }
 
 /// Returns each in-flight change with the effects of its batch, if the sender still retains them.
-pub fn changes_of_batches(system: &impl Sight) -> impl Iterator<Item = (&Effects, &[(Key, Row)])> {
+pub fn changes_of_batches(
+    system: &impl SystemAccess,
+) -> impl Iterator<Item = (&Effects, &[(Key, Row)])> {
     let sent = messages(system).filter_map(|envelope| {
         let Msg::Changes(changes) = envelope.msg else { return None };
         Some((believed(system, envelope.src)?, changes))

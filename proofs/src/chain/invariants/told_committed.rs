@@ -1,6 +1,6 @@
 //! A commit notice cannot be retracted, so it must be true.
 
-use crate::chain::world::{Sight, World, chain};
+use crate::chain::world::{SystemAccess, World, chain};
 use crate::claim::of_batches::TOLD_COMMITTED;
 use stateright::Property;
 

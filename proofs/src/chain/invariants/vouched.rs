@@ -1,6 +1,6 @@
 //! A replica's `Durable` message covers its own disk and those of all its predecessors.
 
-use crate::chain::world::{Member, Sight, World, members, messages};
+use crate::chain::world::{Member, SystemAccess, World, members, messages};
 use crate::claim::Claim;
 use chainring_model::chain::encoding::{self, Message};
 use chainring_model::chain::msg::Durable;

@@ -8,7 +8,7 @@ use crate::chain::invariants::{
     changes_of_batches, executed_on_prefix, one_moment, scanned_learners, serializable,
     small_changes, told_committed,
 };
-use crate::chain::world::{Sight, World, messages, replicas};
+use crate::chain::world::{SystemAccess, World, messages, replicas};
 use crate::claim::Claim;
 use crate::machine::parse;
 use chainring_model::chain::msg::{Reply, Request};
@@ -127,7 +127,7 @@ impl Setup {
 }
 
 /// Returns whether some replica has at least this many uncommitted batches.
-fn has_executed(system: &impl Sight, batches: usize) -> bool {
+fn has_executed(system: &impl SystemAccess, batches: usize) -> bool {
     replicas(system).any(|(_, replica)| {
         replica.window.iter().filter(|(_, entry)| !entry.op.is_plain()).count() >= batches
     })
@@ -135,7 +135,7 @@ fn has_executed(system: &impl Sight, batches: usize) -> bool {
 
 /// Returns whether a write batch is in flight to a head whose uncommitted entries are all single
 /// operations.
-fn waits(system: &impl Sight) -> bool {
+fn waits(system: &impl SystemAccess) -> bool {
     replicas(system).any(|(id, head)| {
         let mut to_it = messages(system).filter(|envelope| envelope.dst == id);
         !head.window.is_empty()
@@ -148,7 +148,7 @@ fn waits(system: &impl Sight) -> bool {
 }
 
 /// Returns the per-connection replies within all batch replies in flight.
-fn replies(system: &impl Sight) -> impl Iterator<Item = &Option<Value>> {
+fn replies(system: &impl SystemAccess) -> impl Iterator<Item = &Option<Value>> {
     let replies = messages(system).filter_map(|envelope| {
         let Msg::Reply(reply) = envelope.msg else { return None };
         reply.outcome.replies()
@@ -156,12 +156,12 @@ fn replies(system: &impl Sight) -> impl Iterator<Item = &Option<Value>> {
     replies.flatten()
 }
 
-fn has_reply(system: &impl Sight, word: &str) -> bool {
+fn has_reply(system: &impl SystemAccess, word: &str) -> bool {
     replies(system).flatten().any(|reply| reply.ends_with(word.as_bytes()))
 }
 
 /// Returns whether a read reply in flight contains a value or a key.
-fn sees_write(system: &impl Sight) -> bool {
+fn sees_write(system: &impl SystemAccess) -> bool {
     messages(system).any(|envelope| {
         let Msg::Reply(Reply { id, outcome }) = envelope.msg else { return false };
         let Some(ChainState::Gateway(gateway)) = system.states().nth(id.gateway.into()) else {
@@ -175,13 +175,13 @@ fn sees_write(system: &impl Sight) -> bool {
 }
 
 /// Returns whether an entry deletes a key together with its expiry row.
-fn has_swept(system: &impl Sight) -> bool {
+fn has_swept(system: &impl SystemAccess) -> bool {
     let entries = replicas(system).flat_map(|(_, replica)| replica.window.iter());
     let mut effects = entries.filter_map(|(_, entry)| entry.op.effects());
     effects.any(|it| it.writes.len() == 2 && it.writes.iter().all(|(_, value)| value.is_none()))
 }
 
-fn leaves_row(system: &impl Sight) -> bool {
+fn leaves_row(system: &impl SystemAccess) -> bool {
     changes_of_batches(system).any(|(effects, change)| {
         let rows =
             change.iter().filter(|row| matches!(row.0, RowKey::Data(_) | RowKey::Tombstone(_)));

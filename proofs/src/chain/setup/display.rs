@@ -1,6 +1,6 @@
 //! Descriptions of chain configurations, as `chainring check -v` and reports print them.
 
-use super::{Fault, Mortal, Setup, Since, Stored};
+use super::{CrashTargets, Fault, Retention, Setup, Stored};
 use crate::history::spell;
 use chainring_model::chain::Reads;
 use std::fmt::{self, Display, Formatter};
@@ -25,9 +25,9 @@ impl Display for Setup {
             Stored::Away(since) => {
                 f.write_str(", two values stored, the learner has been away, ")?;
                 f.write_str(match since {
-                    Since::All => "all missed entries retained",
-                    Since::Some => "the first missed entry not retained",
-                    Since::AllOfAnother => "its log has diverged",
+                    Retention::All => "all missed entries retained",
+                    Retention::Some => "the first missed entry not retained",
+                    Retention::AllOfAnother => "its log has diverged",
                 })?;
             }
         }
@@ -144,14 +144,14 @@ impl Setup {
             return Ok(());
         }
         let who = match self.mortal {
-            Mortal::Replica(place) => &format!("replica {place}"),
-            Mortal::All => "any actor",
-            Mortal::Members => "a replica or coordinator",
-            Mortal::Coordinators => "a coordinator",
-            Mortal::Coordinator(place) => &format!("coordinator {place}"),
-            Mortal::Replicas => "a replica",
-            Mortal::Gateways => "a gateway",
-            Mortal::Whole => "a whole node",
+            CrashTargets::Replica(place) => &format!("replica {place}"),
+            CrashTargets::All => "any actor",
+            CrashTargets::Members => "a replica or coordinator",
+            CrashTargets::Coordinators => "a coordinator",
+            CrashTargets::Coordinator(place) => &format!("coordinator {place}"),
+            CrashTargets::Replicas => "a replica",
+            CrashTargets::Gateways => "a gateway",
+            CrashTargets::Whole => "a whole node",
         };
         let (crashes, s) = (self.crashes, if self.crashes == 1 { "" } else { "es" });
         if self.is_unbounded() {

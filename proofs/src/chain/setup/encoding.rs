@@ -3,7 +3,7 @@
 //! `Setup` cannot take a new field, so some values of its fields stand for later options. The
 //! builders here write those values, and [`Setup::decoded`] alone reads them.
 
-use super::{Fault, Mortal, Setup, Stored};
+use super::{CrashTargets, Fault, Setup, Stored};
 
 /// The number of `crashes` of a random walk.
 const UNBOUNDED: u8 = u8::MAX;
@@ -44,7 +44,10 @@ impl Setup {
         let fault = if self.stored == Stored::Value { Fault::WentBack } else { Fault::Differs };
         let coordinators_crash_alone = matches!(
             self.mortal,
-            Mortal::All | Mortal::Members | Mortal::Coordinators | Mortal::Coordinator(_)
+            CrashTargets::All
+                | CrashTargets::Members
+                | CrashTargets::Coordinators
+                | CrashTargets::Coordinator(_)
         );
         let like_a_node = self.copies > 1 && self.retained > 0;
         Decoded {
@@ -52,7 +55,7 @@ impl Setup {
             coordinator_plan,
             force_removed: if coordinator_plan.is_some() { &[] } else { &self.given_up },
             faulty_disk: match (self.mortal, self.disks_lost, self.crashes) {
-                (Mortal::Replica(member), true, 0) => Some((member, fault)),
+                (CrashTargets::Replica(member), true, 0) => Some((member, fault)),
                 _ => None,
             },
             suspects: match self.suspects[..] {
@@ -67,7 +70,7 @@ impl Setup {
     }
 
     /// Makes this a system for random walks, in which these actors crash any number of times.
-    pub(in crate::chain) fn unbounded(self, targets: Mortal) -> Self {
+    pub(in crate::chain) fn unbounded(self, targets: CrashTargets) -> Self {
         self.crashes(UNBOUNDED, targets)
     }
 
@@ -84,7 +87,7 @@ impl Setup {
     /// Starts a member with a faulty disk.
     pub(in crate::chain) fn faulty(self, member: usize, fault: Fault) -> Self {
         let stored = if fault == Fault::WentBack { Stored::Value } else { Stored::Values };
-        Setup { disks_lost: true, ..self.stored(stored).crashes(0, Mortal::Replica(member)) }
+        Setup { disks_lost: true, ..self.stored(stored).crashes(0, CrashTargets::Replica(member)) }
     }
 
     /// Applies a node's settings: two copies, and entries retained for returning members. With

@@ -1,6 +1,6 @@
 //! The initial contents of the stores in a chain model.
 
-use super::{Setup, Since, Stored};
+use super::{Retention, Setup, Stored};
 use crate::chain::world::FIRST_EPOCH;
 use crate::chain::world::ProofStore;
 use crate::history::History;
@@ -33,7 +33,7 @@ impl Setup {
     }
 
     /// Fills a store for [`Stored::Away`]: the returning replica's if `joins`, or else a member's.
-    fn fill_away(&self, since: Since, joins: bool, store: &mut ProofStore) {
+    fn fill_away(&self, since: Retention, joins: bool, store: &mut ProofStore) {
         let gateway = Id::from(self.all_replicas());
         let operation = |seq| OpId { gateway, incarnation: 0, lane: 0, seq };
         let mut write = |index, key: &str, value: &str| {
@@ -41,7 +41,7 @@ impl Setup {
             store.put(key, Row::Data { index, value });
         };
         let (entries, committed) = match (joins, since) {
-            (true, Since::AllOfAnother) => {
+            (true, Retention::AllOfAnother) => {
                 write(1, "y", "7");
                 write(2, "w", "8");
                 (2..=2, 2)
@@ -54,11 +54,11 @@ impl Setup {
             (false, _) => {
                 write(4, "x", "1");
                 write(5, "y", "2"); // entry 3 deleted z
-                (if since == Since::Some { 4..=5 } else { 2..=5 }, 5)
+                (if since == Retention::Some { 4..=5 } else { 2..=5 }, 5)
             }
         };
         for index in entries {
-            let other = joins && since == Since::AllOfAnother;
+            let other = joins && since == Retention::AllOfAnother;
             let id = operation(if other { 1 } else { index });
             let key = Key::from(["z", "z", "x", "y"][index as usize - 2]);
             store.put(RowKey::Log(index), Row::Touched { id, key });

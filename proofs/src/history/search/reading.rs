@@ -1,6 +1,6 @@
 //! Preprocesses a history for the search: which operations must take effect, and by when.
 
-use super::{Call, Told};
+use super::{Call, Response};
 use chainring_model::kv::{Op, Outcome, Value};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -126,7 +126,7 @@ fn in_order(calls: Vec<Call>) -> Option<(Vec<Known>, Vec<Return>)> {
     }
     let known = calls.into_iter().zip(bits).map(|(call, bit)| {
         let number = match (&call.op, &call.told) {
-            (Op::Increment(by), Told::Outcome(Outcome::Number(sum))) => sum.checked_sub(*by),
+            (Op::Increment(by), Response::Outcome(Outcome::Number(sum))) => sum.checked_sub(*by),
             (Op::CompareAndSwap { expected, .. }, _) => expected.as_number(),
             _ => saw(&call).and_then(Value::as_number),
         };
@@ -201,8 +201,10 @@ impl Seen {
 /// Returns the value that the key held when a call took effect, as far as its client knows.
 fn saw(call: &Call) -> Option<&Value> {
     match (&call.told, &call.op) {
-        (Told::Outcome(Outcome::Value(value)) | Told::Before(Some(value)), _) => Some(value),
-        (Told::Outcome(Outcome::Done), Op::CompareAndSwap { expected, .. }) => Some(expected),
+        (Response::Outcome(Outcome::Value(value)) | Response::Before(Some(value)), _) => {
+            Some(value)
+        }
+        (Response::Outcome(Outcome::Done), Op::CompareAndSwap { expected, .. }) => Some(expected),
         _ => None,
     }
 }

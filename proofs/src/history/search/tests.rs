@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::history::linearizable::Linearizations;
-use crate::simulate::dice::Dice;
+use crate::simulate::dice::SeededRng;
 use chainring_model::kv::{OpId, Refusal};
 use stateright::actor::Id;
 
@@ -11,21 +11,21 @@ fn put(value: &str) -> Op {
 }
 
 /// Builds a history of sequential calls. `None` is an unknown outcome.
-fn in_turn(steps: &[(Op, Option<Told>)]) -> Vec<Call> {
-    let call = |(place, (op, told)): (usize, &(Op, Option<Told>))| {
+fn in_turn(steps: &[(Op, Option<Response>)]) -> Vec<Call> {
+    let call = |(place, (op, told)): (usize, &(Op, Option<Response>))| {
         let began = 2 * place as u64;
         let ended = told.as_ref().map(|_| began + 1);
-        Call { op: op.clone(), began, ended, told: told.clone().unwrap_or(Told::Nothing) }
+        Call { op: op.clone(), began, ended, told: told.clone().unwrap_or(Response::Nothing) }
     };
     steps.iter().enumerate().map(call).collect()
 }
 
-fn done() -> Option<Told> {
-    Some(Told::Outcome(Outcome::Done))
+fn done() -> Option<Response> {
+    Some(Response::Outcome(Outcome::Done))
 }
 
-fn saw(value: &str) -> Option<Told> {
-    Some(Told::Outcome(Outcome::Value(value.into())))
+fn saw(value: &str) -> Option<Response> {
+    Some(Response::Outcome(Outcome::Value(value.into())))
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn an_unknown_operation_may_explain_what_others_see_and_does_so_once() {
     assert_eq!(judge(&history(done(), "c")), Verdict::Wrong(3));
     assert_eq!(judge(&history(None, "a")), Verdict::Wrong(5));
 
-    let absent = Some(Told::Outcome(Outcome::Refused(Refusal::Absent)));
+    let absent = Some(Response::Outcome(Outcome::Refused(Refusal::Absent)));
     let deleted = |unknown| {
         in_turn(&[
             (put("a"), done()),
@@ -77,16 +77,16 @@ fn an_unknown_operation_may_explain_what_others_see_and_does_so_once() {
 
 #[test]
 fn less_may_be_told_than_the_outcome() {
-    let before = |value: Option<&str>| Some(Told::Before(value.map(Value::from)));
+    let before = |value: Option<&str>| Some(Response::Before(value.map(Value::from)));
     let swap = Op::CompareAndSwap { expected: "b".into(), new: "c".into() };
     let history = |last| {
         in_turn(&[
             (put("a"), before(None)),
             (Op::Create("x".into()), before(Some("a"))),
             (put("b"), before(Some("a"))),
-            (Op::Create("y".into()), Some(Told::Refused)),
-            (Op::Delete, Some(Told::Nothing)),
-            (swap.clone(), Some(Told::Refused)),
+            (Op::Create("y".into()), Some(Response::Refused)),
+            (Op::Delete, Some(Response::Nothing)),
+            (swap.clone(), Some(Response::Refused)),
             (put("b"), before(None)),
             (swap.clone(), before(Some("b"))),
             (Op::Get, saw(last)),
@@ -99,7 +99,7 @@ fn less_may_be_told_than_the_outcome() {
 /// A correct register, on which each operation takes effect at a random time between its call and
 /// its return.
 struct Key {
-    dice: Dice,
+    dice: SeededRng,
     time: u64,
     value: Option<Value>,
     written: u64,
@@ -108,7 +108,7 @@ struct Key {
 
 impl Key {
     fn new(seed: u64) -> Self {
-        Key { dice: Dice::new(seed), time: 0, value: None, written: 0, calls: Vec::new() }
+        Key { dice: SeededRng::new(seed), time: 0, value: None, written: 0, calls: Vec::new() }
     }
 
     /// Generates calls. `unknown` is the chance per step of abandoning one, in parts per million.
@@ -122,14 +122,14 @@ impl Key {
             busy[client] = match busy[client] {
                 None => {
                     let (op, began) = (op(self), self.time);
-                    self.calls.push(Call { op, began, ended: None, told: Told::Nothing });
+                    self.calls.push(Call { op, began, ended: None, told: Response::Nothing });
                     Some((self.calls.len() - 1, false))
                 }
                 Some(_) if self.dice.chance(unknown) => None,
                 Some((place, false)) => {
                     let call = &mut self.calls[place];
                     let (value, outcome) = call.op.apply(self.value.as_ref());
-                    (self.value, call.told) = (value, Told::Outcome(outcome));
+                    (self.value, call.told) = (value, Response::Outcome(outcome));
                     Some((place, true))
                 }
                 Some((place, true)) => {
@@ -139,7 +139,7 @@ impl Key {
             };
         }
         for call in self.calls.iter_mut().filter(|call| call.ended.is_none()) {
-            call.told = Told::Nothing;
+            call.told = Response::Nothing;
         }
     }
 
@@ -163,7 +163,7 @@ impl Key {
 
     /// Draws an operation over only three values, so that they repeat.
     fn narrow_op(&mut self) -> Op {
-        let value = |dice: &mut Dice| Value::from(dice.pick(&["1", "2", "x"]));
+        let value = |dice: &mut SeededRng| Value::from(dice.pick(&["1", "2", "x"]));
         match self.dice.below(10) {
             0..3 => Op::Get,
             3 => Op::Put(value(&mut self.dice)),
@@ -192,7 +192,7 @@ fn follow(calls: &[Call]) -> bool {
     for (_, is_end, place) in events {
         let Call { op, ended, told, .. } = &calls[place];
         match told {
-            Told::Outcome(outcome) if is_end => possible.end(id(place), outcome),
+            Response::Outcome(outcome) if is_end => possible.end(id(place), outcome),
             _ => possible.invoke(id(place), op.clone()),
         }
         if !is_end && ended.is_none() {
@@ -239,7 +239,7 @@ fn a_huge_history_is_judged_within_seconds() {
     assert_eq!(judge(&key.calls), Verdict::Linearizable);
 
     // One read in the middle returns what was there a hundred operations before.
-    let is_read = |call: &&Call| matches!(call.told, Told::Outcome(Outcome::Value(_)));
+    let is_read = |call: &&Call| matches!(call.told, Response::Outcome(Outcome::Value(_)));
     let reads = (0..key.calls.len()).filter(|place| is_read(&&key.calls[*place]));
     let reads: Vec<_> = reads.collect();
     let (old, new) = (reads[reads.len() / 2 - 30], reads[reads.len() / 2]);

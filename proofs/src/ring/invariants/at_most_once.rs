@@ -2,7 +2,7 @@
 
 use super::{contents, judged};
 use crate::claim::Claim;
-use crate::ring::world::Sight;
+use crate::ring::world::SystemAccess;
 use crate::ring::world::{RingModel, State};
 use stateright::Property;
 use std::collections::BTreeSet;
@@ -13,7 +13,7 @@ pub fn at_most_once<const RECENT: usize>() -> Property<RingModel> {
 }
 
 /// Returns whether each register's recent operations are distinct.
-pub fn is_at_most_once(system: &impl Sight) -> bool {
+pub fn is_at_most_once(system: &impl SystemAccess) -> bool {
     contents(system, &system.nodes(), |_, _, content| {
         let mut seen = BTreeSet::new();
         content.recent.iter().all(|(id, _)| seen.insert(id))

@@ -4,8 +4,8 @@
 use crate::checker::memo::Remembered;
 use crate::checker::state::Mind;
 use crate::claim::Claim;
-use crate::ring::world::{Held, ProofActor, ProofStore, RingModel, State};
-use crate::ring::world::{Sight, decided};
+use crate::ring::world::{ProofActor, ProofStore, RingModel, State, StoredNode};
+use crate::ring::world::{SystemAccess, decided};
 use chainring_model::ring::RingState;
 use stateright::Property;
 use stateright::actor::Id;
@@ -21,13 +21,13 @@ pub fn durable() -> Property<RingModel> {
 }
 
 static IS_SAVED: Remembered<Mind<ProofActor>, bool> = Remembered::new(|(id, actor, saved)| {
-    let held = saved.and_then(|saved| Held::of(id, &saved));
+    let held = saved.and_then(|saved| StoredNode::of(id, &saved));
     is_saved(&actor, saved.as_deref(), held.as_ref())
 });
 
 /// Returns whether each running actor's store equals its saved one, and its in-memory copies match
 /// the store. Skips actors in mid-step.
-pub fn is_durable(system: &impl Sight, is_mid_step: impl Fn(Id) -> bool) -> bool {
+pub fn is_durable(system: &impl SystemAccess, is_mid_step: impl Fn(Id) -> bool) -> bool {
     let nodes = system.nodes();
     let actors = system.states().zip(system.stores()).enumerate();
     let mut whole = actors.filter(|(id, _)| !is_mid_step(Id::from(*id)));
@@ -41,7 +41,7 @@ pub fn is_durable(system: &impl Sight, is_mid_step: impl Fn(Id) -> bool) -> bool
 fn is_saved(
     actor: &RingState<ProofStore>,
     saved: Option<&ProofStore>,
-    held: Option<&Held>,
+    held: Option<&StoredNode>,
 ) -> bool {
     match actor {
         RingState::Stopped | RingState::Script(_) | RingState::Oracle(_) => true,

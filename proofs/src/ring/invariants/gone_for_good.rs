@@ -1,7 +1,7 @@
 //! Rystsov, "CASPaxos", arXiv 1802.07000, on how records are deleted.
 
 use crate::claim::Claim;
-use crate::ring::world::{RingModel, Sight, State};
+use crate::ring::world::{RingModel, State, SystemAccess};
 use chainring_model::ring::Ballot;
 use stateright::Property;
 
@@ -12,7 +12,7 @@ pub fn gone_for_good() -> Property<RingModel> {
 }
 
 /// Returns whether every accepted ballot is at least the highest purged one.
-pub fn is_gone_for_good(system: &impl Sight) -> bool {
+pub fn is_gone_for_good(system: &impl SystemAccess) -> bool {
     let nodes = system.nodes();
     let floor = nodes.iter().map(|node| node.floors.ballot).max().unwrap_or_default();
     let mut registers = nodes.iter().flat_map(|node| node.registers.values());

@@ -3,7 +3,7 @@
 
 use super::{judged, newest_view, quorums};
 use crate::claim::Claim;
-use crate::ring::world::Sight;
+use crate::ring::world::SystemAccess;
 use crate::ring::world::{RingModel, State};
 use stateright::Property;
 use std::collections::BTreeSet;
@@ -15,7 +15,7 @@ pub fn held<const RECENT: usize>() -> Property<RingModel> {
 
 /// Returns whether, for every quorum of the newest stable view, the highest register records each
 /// acknowledged write or may have forgotten it.
-pub fn is_held(system: &impl Sight, recent: usize) -> bool {
+pub fn is_held(system: &impl SystemAccess, recent: usize) -> bool {
     let nodes = system.nodes();
     let Some(view) = newest_view(&nodes) else { return true };
     if !view.is_stable() || system.history().acknowledged().is_empty() {

@@ -1,7 +1,7 @@
 //! A listing trusts a register on which a quorum agrees, so that register must be chosen.
 
 use super::{contents, newest_view};
-use crate::ring::world::{ProofActor, RingModel, Sight, State};
+use crate::ring::world::{ProofActor, RingModel, State, SystemAccess};
 use chainring_model::ring::msg::Scan;
 use chainring_model::ring::place::position;
 use chainring_model::ring::{Listed, Msg, RingState};
@@ -25,7 +25,7 @@ pub fn listed_is_chosen() -> Property<RingModel> {
 /// which would not reply yet.
 pub fn is_listed_chosen(
     actors: &[ProofActor],
-    system: &impl Sight,
+    system: &impl SystemAccess,
     is_ahead: impl Fn(Id) -> bool,
 ) -> bool {
     let nodes = system.nodes();

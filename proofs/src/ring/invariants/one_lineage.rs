@@ -3,7 +3,7 @@
 
 use super::{contents, judged, newest_view};
 use crate::claim::Claim;
-use crate::ring::world::Sight;
+use crate::ring::world::SystemAccess;
 use crate::ring::world::{RingModel, State};
 use chainring_model::ring::Ballot;
 use chainring_model::ring::place::position;
@@ -17,7 +17,7 @@ pub fn one_lineage<const RECENT: usize>() -> Property<RingModel> {
 
 /// Returns whether each content that a quorum has voted for is equal to, or an ancestor of, every
 /// content with a higher ballot.
-pub fn is_one_lineage(system: &impl Sight, recent: usize) -> bool {
+pub fn is_one_lineage(system: &impl SystemAccess, recent: usize) -> bool {
     let nodes = system.nodes();
     let Some(view) = newest_view(&nodes) else { return true };
     let keys: BTreeSet<_> = nodes.iter().flat_map(|node| node.registers.keys()).collect();

@@ -3,7 +3,7 @@
 
 use super::{contents, judged};
 use crate::claim::Claim;
-use crate::ring::world::Sight;
+use crate::ring::world::SystemAccess;
 use crate::ring::world::{RingModel, State};
 use stateright::Property;
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ pub fn one_value_per_ballot<const RECENT: usize>() -> Property<RingModel> {
 }
 
 /// Returns whether each ballot of a key has only one content.
-pub fn is_one_value_per_ballot(system: &impl Sight) -> bool {
+pub fn is_one_value_per_ballot(system: &impl SystemAccess) -> bool {
     let mut known = BTreeMap::new();
     contents(system, &system.nodes(), |key, ballot, content| {
         let first = known.entry((key.clone(), ballot)).or_insert_with(|| content.clone());

@@ -3,7 +3,7 @@
 
 use crate::claim::Claim;
 use crate::history::is_one_an_epoch;
-use crate::ring::world::Sight;
+use crate::ring::world::SystemAccess;
 use crate::ring::world::{RingModel, State};
 use chainring_model::coordinator;
 use chainring_model::ring::{Msg, RingState};
@@ -15,7 +15,7 @@ pub fn one_view() -> Property<RingModel> {
 }
 
 /// Returns whether all decided, installed and in-flight views of each epoch are equal.
-pub fn is_one_view(system: &impl Sight) -> bool {
+pub fn is_one_view(system: &impl SystemAccess) -> bool {
     let views = system.states().filter_map(RingState::view);
     let told = system.messages().filter_map(|envelope| match envelope.msg {
         Msg::Views(coordinator::Msg::Install(coordinator::msg::Install { view })) => Some(view),

@@ -1,7 +1,7 @@
 //! A purge turns a tombstone into a vote that the key is absent, so the delete must be chosen.
 
 use super::contents;
-use crate::ring::world::{RingModel, Sight, State};
+use crate::ring::world::{RingModel, State, SystemAccess};
 use stateright::Property;
 
 /// The property's name.
@@ -14,7 +14,7 @@ pub fn purged_is_chosen<const RECENT: usize>() -> Property<RingModel> {
 }
 
 /// Returns whether every content above a node's ballot floor is the tombstone or a later version.
-pub fn is_purged_chosen(system: &impl Sight, recent: usize) -> bool {
+pub fn is_purged_chosen(system: &impl SystemAccess, recent: usize) -> bool {
     let nodes = system.nodes();
     nodes.iter().all(|node| {
         let Some(deleted) = node.floors.version.checked_sub(recent as u64) else { return true };

@@ -3,7 +3,7 @@
 
 use super::{contents, judged};
 use crate::claim::Claim;
-use crate::ring::world::Sight;
+use crate::ring::world::SystemAccess;
 use crate::ring::world::{RingModel, State};
 use stateright::Property;
 
@@ -13,7 +13,7 @@ pub fn refused_for_good<const RECENT: usize>() -> Property<RingModel> {
 }
 
 /// Returns whether every write refused as unavailable is absent from all registers and proposals.
-pub fn is_refused_for_good(system: &impl Sight) -> bool {
+pub fn is_refused_for_good(system: &impl SystemAccess) -> bool {
     let unavailable = system.history().denied();
     unavailable.is_empty()
         || contents(system, &system.nodes(), |_, _, content| {

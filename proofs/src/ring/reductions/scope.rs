@@ -1,7 +1,7 @@
 //! A ring model's bounds, local messages and symmetric nodes.
 
 use crate::checker::intern::Interned;
-use crate::ring::setup::{Mortal, Setup};
+use crate::ring::setup::{CrashTargets, Setup};
 use crate::ring::world::{self, Action, EPOCH, System};
 use chainring_model::coordinator;
 use chainring_model::ring::{Msg, Phase, RingState, Timer};
@@ -21,7 +21,7 @@ impl Setup {
         // Repairs, initial messages, listings and shared processes all distinguish nodes.
         let is_repaired = self.repairs.is_some() || self.late.is_some();
         let is_told = is_repaired || self.clients.iter().any(|client| client.lists);
-        let is_whole = self.mortal == Mortal::Whole;
+        let is_whole = self.mortal == CrashTargets::Whole;
         if self.coordinators > 0 || !is_everywhere || !is_even || is_told || is_whole {
             return Vec::new();
         }

@@ -1,6 +1,6 @@
 //! The actors of a configuration: those of a node, with smaller sizes and some features off.
 
-use super::{KEY_BEFORE, Planted, Setup};
+use super::{InitialRegister, KEY_BEFORE, Setup};
 use crate::ring::machine::OfRegister;
 use crate::ring::world::{ProofActor, ProofStore};
 use chainring_model::Without;
@@ -63,7 +63,7 @@ impl Setup {
                 Node::plant(&mut store, &self.key.into(), self.register(*planted));
             }
             if self.parts && self.ring.contains(&number) {
-                let before = self.before.unwrap_or(Planted::value(1, "0")).register(1);
+                let before = self.before.unwrap_or(InitialRegister::value(1, "0")).register(1);
                 Node::plant(&mut store, &KEY_BEFORE.into(), before);
             }
             if self.floored == Some(number) {
@@ -71,7 +71,7 @@ impl Setup {
                 store.put(Key::Floors, Row::Floors(floors));
             }
             for other in self.crowd() {
-                Node::plant(&mut store, &other, Planted::value(1, "0").register(1));
+                Node::plant(&mut store, &other, InitialRegister::value(1, "0").register(1));
             }
             let repairs = self.repairs.as_ref().is_some_and(|nodes| nodes.contains(&number));
             let own = builder.clone();

@@ -1,8 +1,8 @@
 //! Descriptions of ring configurations, as `chainring check -v` and reports print them.
 
-use super::{How, Mortal, Planted, Setup};
+use super::{CrashTargets, InitialRegister, Setup, WriteProgress};
 use crate::history::spell;
-use crate::ring::world::PLENTY;
+use crate::ring::world::DEFAULT_RECENT;
 use std::fmt::{self, Display, Formatter};
 
 impl Display for Setup {
@@ -14,7 +14,7 @@ impl Display for Setup {
         if let Some(spans) = self.fetching {
             write!(f, ", {} replicas, token ranges fetched {spans} at a time", self.replicas)?;
         }
-        if let Some(Planted { n, promised, .. }) = self.before {
+        if let Some(InitialRegister { n, promised, .. }) = self.before {
             let promise = if promised > n { " below a promise" } else { "" };
             write!(f, ", two keys, swept one at a time, the first with tombstone#{n}{promise}")?;
         } else if self.parts {
@@ -64,7 +64,7 @@ impl Display for Setup {
         if let Some(rounds) = self.rounds {
             write!(f, ", {rounds} rounds of ballots")?;
         }
-        if self.recent != PLENTY {
+        if self.recent != DEFAULT_RECENT {
             write!(f, ", registers remember the last {}", self.recent)?;
         }
         if self.riders {
@@ -73,10 +73,10 @@ impl Display for Setup {
         write!(f, ", duplicating network{}", if self.lossy { " with loss" } else { "" })?;
         if self.crashes > 0 {
             let who = match self.mortal {
-                Mortal::All => "any actor",
-                Mortal::Nodes => "a node",
-                Mortal::Gateways => "a gateway",
-                Mortal::Whole => "a whole node",
+                CrashTargets::All => "any actor",
+                CrashTargets::Nodes => "a node",
+                CrashTargets::Gateways => "a gateway",
+                CrashTargets::Whole => "a whole node",
             };
             let (crashes, s) = (self.crashes, if self.crashes == 1 { "" } else { "es" });
             match self.is_unbounded() {
@@ -95,9 +95,9 @@ impl Display for Setup {
         if let Some(nodes) = &self.repairs {
             write!(f, ", nodes {nodes:?} repair at any moment")?;
         }
-        if let Some((src, dst, Planted { n, value, how, .. })) = &self.late {
+        if let Some((src, dst, InitialRegister { n, value, how, .. })) = &self.late {
             let value = value.unwrap_or("tombstone");
-            let what = if *how == How::Proposed { "the proposal" } else { "copies" };
+            let what = if *how == WriteProgress::Proposed { "the proposal" } else { "copies" };
             write!(f, ", {what} of {value}#{n} in flight from {src} to {dst}")?;
         }
         if self.deadlines {
@@ -110,16 +110,16 @@ impl Display for Setup {
 impl Setup {
     /// Describes the nodes' initial registers.
     fn fmt_planted(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        for (node, Planted { n, value, voted, promised, how, .. }) in &self.planted {
+        for (node, InitialRegister { n, value, voted, promised, how, .. }) in &self.planted {
             let kind = match how {
-                How::Promised => {
+                WriteProgress::Promised => {
                     write!(f, ", node {node} has promised #{n}")?;
                     continue;
                 }
-                How::HalfDone if *voted => "half-done",
-                How::HalfDone => "copied half-done",
-                How::Chosen | How::Proposed if *voted => "voted",
-                How::Chosen | How::Proposed => "copied",
+                WriteProgress::HalfDone if *voted => "half-done",
+                WriteProgress::HalfDone => "copied half-done",
+                WriteProgress::Chosen | WriteProgress::Proposed if *voted => "voted",
+                WriteProgress::Chosen | WriteProgress::Proposed => "copied",
             };
             write!(f, ", node {node} has {kind} {}#{n}", value.unwrap_or("tombstone"))?;
             if promised > n {
