@@ -62,7 +62,7 @@ mod write;
 use crate::catalogue::{self, Entry, Steps};
 use crate::checker::explore::Erased;
 use crate::mutants;
-use bytes::{Numbers, line, take};
+use bytes::{Varints, line, take};
 use chainring_model::Mechanism;
 use serde::{Deserialize, Serialize};
 use stateright::Model;
@@ -198,7 +198,7 @@ impl Certificate {
     /// Decodes the tree's records, in order.
     fn records(&self) -> impl Iterator<Item = Record> {
         let width = self.heading.width.max(1);
-        Numbers(&self.tree).map(move |number| Record { up: number / width, place: number % width })
+        Varints(&self.tree).map(move |number| Record { up: number / width, place: number % width })
     }
 
     /// Encodes the certificate for a file.

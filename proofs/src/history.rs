@@ -136,7 +136,7 @@ impl<Msg> Recorder<Msg> for () {
 /// The history of all clients' operations and of view changes. Cloning it copies a pointer.
 #[derive(Default)]
 pub struct History {
-    seen: Arc<Seen>,
+    seen: Arc<Recorded>,
     /// The digest of `seen`, used for hashing, equality and memoization.
     digest: u64,
 }
@@ -145,7 +145,7 @@ pub struct History {
 type Lane = (Id, u32);
 
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
-struct Seen {
+struct Recorded {
     keys: BTreeMap<Key, Linearizations>,
     /// The pending operation in each request slot.
     open: BTreeMap<Lane, (OpId, Key, Op)>,
@@ -154,7 +154,7 @@ struct Seen {
     /// The keys that each pending listing reads, by client and ticket.
     listings: BTreeMap<(Id, u64), Vec<Key>>,
     /// Whether a listing showed a key that was never written.
-    listed_nothing: bool,
+    listed_unwritten_key: bool,
     /// Whether a ring's listing returned a result that no concurrent read could have returned.
     listed_wrongly: bool,
     acknowledged: BTreeSet<OpId>,
@@ -169,9 +169,9 @@ struct Seen {
     /// The data of the replica from which the chain may be re-bootstrapped.
     older: BTreeMap<Key, Value>,
     /// Whether an operator has requested a re-bootstrap. Without that, no data loss is excused.
-    asked_anew: bool,
+    rebootstrap_requested: bool,
     /// Whether the chain has been re-bootstrapped.
-    begun_anew: bool,
+    rebootstrapped: bool,
     deliveries: Deliveries,
 }
 
@@ -181,7 +181,7 @@ pub struct Decisions {
     /// The digests, by epoch, of the views that some but not all coordinators have reached.
     views: BTreeMap<u64, u64>,
     /// Whether two different views were decided for one epoch.
-    torn: bool,
+    has_conflict: bool,
     /// Whether an actor has returned to an older view.
     went_back: bool,
     /// The chain's length when it last grew after an operator allowed fewer copies, or 0.
@@ -215,14 +215,15 @@ impl History {
     /// Records a requested re-bootstrap. Earlier acknowledgements are forgotten, since their writes
     /// may be lost, and pending writes may take effect whatever their replies say. From then on the
     /// history must be linearizable again.
-    fn begin_anew(&self) -> Option<History> {
-        let Seen { asked_anew, begun_anew, .. } = *self.seen;
-        (asked_anew && !begun_anew).then(|| self.with(Seen::begin_anew))
+    fn rebootstrap(&self) -> Option<History> {
+        let Recorded { rebootstrap_requested, rebootstrapped, .. } = *self.seen;
+        (rebootstrap_requested && !rebootstrapped).then(|| self.with(Recorded::rebootstrap))
     }
 
     /// Records that an operator's re-bootstrap request has reached the surviving replica.
-    fn ask_anew(&self) -> Option<History> {
-        (!self.seen.asked_anew).then(|| self.with(|seen| seen.asked_anew = true))
+    fn request_rebootstrap(&self) -> Option<History> {
+        (!self.seen.rebootstrap_requested)
+            .then(|| self.with(|seen| seen.rebootstrap_requested = true))
     }
 
     /// Records a client's call. The operation begins when its first message is received.
@@ -285,7 +286,7 @@ impl History {
         is_new.then(|| {
             self.with(|seen| {
                 for possible in seen.keys.values_mut() {
-                    possible.invoke(of_listing(client, ticket), Op::Get);
+                    possible.invoke(listing_id(client, ticket), Op::Get);
                 }
                 seen.listings.insert((client, ticket), seen.keys.keys().cloned().collect());
             })
@@ -299,11 +300,11 @@ impl History {
         let keys = keys.clone();
         Some(self.with(|seen| {
             let is_count = keys.len() == 1 && listed.is_empty();
-            seen.listed_nothing |= listed.iter().any(|key| !seen.keys.contains_key(key));
+            seen.listed_unwritten_key |= listed.iter().any(|key| !seen.keys.contains_key(key));
             for key in &keys {
                 let is_there = listed.contains(key) || is_count && total > 0;
                 if let Some(possible) = seen.keys.get_mut(key) {
-                    possible.end_as(of_listing(client, ticket), |outcome| {
+                    possible.end_as(listing_id(client, ticket), |outcome| {
                         is_there == matches!(outcome, Outcome::Value(_))
                     });
                 }
@@ -325,12 +326,12 @@ impl History {
                 let Some(possible) = seen.keys.get_mut(&key) else { continue };
                 let told = found.iter().find(|(found, _)| *found == key);
                 if told.is_none_or(|(_, is_agreed)| *is_agreed) {
-                    possible.end_as(of_listing(client, ticket), |outcome| {
+                    possible.end_as(listing_id(client, ticket), |outcome| {
                         told.is_some() == matches!(outcome, Outcome::Value(_))
                     });
                     seen.listed_wrongly |= !possible.is_possible();
                 } else {
-                    possible.give_up(of_listing(client, ticket));
+                    possible.give_up(listing_id(client, ticket));
                 }
             }
         })
@@ -383,7 +384,7 @@ impl History {
 
     /// Returns whether every key's history is linearizable.
     pub fn is_linearizable(&self) -> bool {
-        !self.seen.listed_nothing && self.seen.keys.values().all(Linearizations::is_possible)
+        !self.seen.listed_unwritten_key && self.seen.keys.values().all(Linearizations::is_possible)
     }
 
     /// Returns whether every listing of a ring showed exactly the keys that existed.
@@ -413,8 +414,8 @@ impl History {
         self.with(|seen| seen.decisions = decisions)
     }
 
-    fn with(&self, change: impl FnOnce(&mut Seen)) -> History {
-        let mut seen = Seen::clone(&self.seen);
+    fn with(&self, change: impl FnOnce(&mut Recorded)) -> History {
+        let mut seen = Recorded::clone(&self.seen);
         change(&mut seen);
         let mut hasher = DefaultHasher::new();
         seen.hash(&mut hasher);
@@ -422,7 +423,7 @@ impl History {
     }
 }
 
-impl Seen {
+impl Recorded {
     fn earlier(&self) -> Vec<(Key, Op, Option<Outcome>)> {
         let (mut done, mut open) = (Vec::new(), Vec::new());
         for (key, possible) in self.keys.iter().filter(|(key, _)| **key != batches::object()) {
@@ -433,8 +434,8 @@ impl Seen {
         [done, open].concat()
     }
 
-    fn begin_anew(&mut self) {
-        self.begun_anew = true;
+    fn rebootstrap(&mut self) {
+        self.rebootstrapped = true;
         self.acknowledged.clear();
         self.keys.clear();
         for (key, value) in &self.older {
@@ -483,7 +484,7 @@ impl Decisions {
         self.move_on(from, to);
         if to != from {
             let digest = BuildHasherDefault::<DefaultHasher>::default().hash_one(to);
-            self.torn |= *self.views.entry(to.epoch()).or_insert(digest) != digest;
+            self.has_conflict |= *self.views.entry(to.epoch()).or_insert(digest) != digest;
         }
     }
 
@@ -522,7 +523,7 @@ impl Decisions {
 
     /// Returns whether at most one view was decided for each epoch.
     pub fn are_unique(&self) -> bool {
-        !self.torn
+        !self.has_conflict
     }
 
     /// Returns whether no actor ever went back to an older view.
@@ -546,7 +547,7 @@ pub(crate) fn is_one_an_epoch<'a, V: coordinator::View + 'a>(
 }
 
 /// Returns the operation id that represents a listing in each key's history.
-fn of_listing(client: Id, ticket: u64) -> OpId {
+fn listing_id(client: Id, ticket: u64) -> OpId {
     OpId { gateway: client, incarnation: 0, lane: 0, seq: ticket }
 }
 
@@ -569,7 +570,7 @@ impl Recorder<Msg> for History {
                 Some(self.with(|seen| seen.deliveries.note(src, *index, entry)))
             }
             Msg::Opened(Opened { incarnation }) => Some(self.start(src, *incarnation)),
-            Msg::Views(msg) if begins_anew(msg) => self.begin_anew(),
+            Msg::Views(msg) if announces_rebootstrap(msg) => self.rebootstrap(),
             _ => None,
         }
     }
@@ -582,7 +583,7 @@ impl Recorder<Msg> for History {
             Msg::Scanned(Scanned { ticket, keys, total }) => {
                 self.listed(dst, *ticket, keys, *total)
             }
-            Msg::Views(msg) if asks_anew(msg) => self.ask_anew(),
+            Msg::Views(msg) if requests_rebootstrap(msg) => self.request_rebootstrap(),
             _ => None,
         }
     }
@@ -595,7 +596,7 @@ impl Recorder<Msg> for History {
             | Msg::Opened(_)
             | Msg::Scan(_)
             | Msg::Scanned(_) => true,
-            Msg::Views(msg) => begins_anew(msg) || asks_anew(msg),
+            Msg::Views(msg) => announces_rebootstrap(msg) || requests_rebootstrap(msg),
             Msg::Update(Update { entry, .. }) => !entry.op.is_plain(),
             _ => false,
         }
@@ -603,12 +604,12 @@ impl Recorder<Msg> for History {
 }
 
 /// Returns whether a message announces a view that re-bootstraps the chain.
-fn begins_anew(msg: &coordinator::MsgOf<View>) -> bool {
+fn announces_rebootstrap(msg: &coordinator::MsgOf<View>) -> bool {
     matches!(msg, coordinator::Msg::Install(install) if install.view.is_begun_anew())
 }
 
 /// Returns whether a message is an operator's re-bootstrap request.
-fn asks_anew(msg: &coordinator::MsgOf<View>) -> bool {
+fn requests_rebootstrap(msg: &coordinator::MsgOf<View>) -> bool {
     matches!(msg, coordinator::Msg::Report(Report::BeginAnew { .. }))
 }
 

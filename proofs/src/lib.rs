@@ -100,7 +100,7 @@ pub mod chain {
     pub use world::FIRST_EPOCH;
 
     // Names of earlier releases.
-    pub use setup::{CrashTargets as Mortal, PermanentFaults as Absent, Retention as Since};
+    pub use setup::{Absent, Mortal, Since};
 }
 
 /// Models of the quorum ring.
@@ -125,7 +125,7 @@ pub mod ring {
     pub use world::{Action, ProofActor, ProofStore, RingModel, State, System, finished};
 
     // Names of earlier releases.
-    pub use setup::{CrashTargets as Mortal, InitialRegister as Planted, WriteProgress as How};
+    pub use setup::{How, Mortal, Planted};
 }
 
 /// Models of the coordinators' consensus on views.

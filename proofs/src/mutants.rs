@@ -58,13 +58,13 @@ impl Mutant {
     pub fn hunt_watched(&self, progress: Option<Watcher>) -> MutantResult {
         let Mutant { lacks, ref entry, falls, schedule } = *self;
         let falls = falls.name();
-        Hunt { name: lacks.mutant(), lacks: Some(lacks).into(), entry, falls, schedule }
+        MutantSearch { name: lacks.mutant(), lacks: Some(lacks).into(), entry, falls, schedule }
             .run(progress)
     }
 }
 
 /// The search for a counterexample, for either kind of mutant.
-pub(crate) struct Hunt<'a> {
+pub(crate) struct MutantSearch<'a> {
     pub name: &'static str,
     pub lacks: Lack,
     pub entry: &'a Entry,
@@ -72,7 +72,7 @@ pub(crate) struct Hunt<'a> {
     pub schedule: Option<&'static str>,
 }
 
-impl Hunt<'_> {
+impl MutantSearch<'_> {
     pub fn run(&self, progress: Option<Watcher>) -> MutantResult {
         if let Some(schedule) = self.schedule {
             return self.follow(schedule);

@@ -8,7 +8,7 @@ use crate::claim::Claim;
 use crate::claim::of_batches::{
     ON_PREFIX, ONE_MOMENT, SERIALIZABLE, SMALL_CHANGES, TOLD_COMMITTED,
 };
-use crate::mutants::{Hunt, MutantResult};
+use crate::mutants::{MutantResult, MutantSearch};
 use crate::ring::mutants as schedules;
 use chainring_model::Rule;
 
@@ -100,6 +100,7 @@ impl RuleMutant {
     pub fn hunt(&self, progress: Option<Watcher>) -> MutantResult {
         let RuleMutant { rule, ref entry, schedule, .. } = *self;
         let falls = self.violates();
-        Hunt { name: rule.mutant(), lacks: rule.into(), entry, falls, schedule }.run(progress)
+        MutantSearch { name: rule.mutant(), lacks: rule.into(), entry, falls, schedule }
+            .run(progress)
     }
 }

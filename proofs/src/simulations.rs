@@ -143,15 +143,15 @@ impl Simulation {
         Picture { title, about: vec![about], ending, ..picture.last(rows) }
     }
 
-    fn once(self, seed: u64, lacks: Option<Mechanism>, is_told: bool) -> Run {
+    fn once(self, seed: u64, lacks: Option<Mechanism>, is_traced: bool) -> Run {
         let mechanisms = Without(lacks);
-        let mut dice = SeededRng::new(seed);
+        let mut rng = SeededRng::new(seed);
         match self {
             Simulation::Chain => {
-                walk(&chain::simulate::Simulated::draw(mechanisms, &mut dice), dice, is_told)
+                walk(&chain::simulate::Simulated::draw(mechanisms, &mut rng), rng, is_traced)
             }
             Simulation::Ring => {
-                walk(&ring::simulate::Simulated::draw(mechanisms, &mut dice), dice, is_told)
+                walk(&ring::simulate::Simulated::draw(mechanisms, &mut rng), rng, is_traced)
             }
         }
     }
@@ -231,8 +231,8 @@ fn attempt(simulation: Simulation, seed: u64, lacks: Option<Mechanism>) -> (Run,
     (run, failure)
 }
 
-fn walk<S: Subject>(subject: &S, dice: SeededRng, is_told: bool) -> Run {
-    let mut run = Engine::new(subject, dice, is_told).run();
+fn walk<S: Subject>(subject: &S, rng: SeededRng, is_traced: bool) -> Run {
+    let mut run = Engine::new(subject, rng, is_traced).run();
     for what in subject.shown() {
         run.figures.add(what, 0);
     }

@@ -102,13 +102,13 @@ impl Protocol {
     /// Runs the walk for a seed.
     pub(crate) fn run(self, seed: u64, lacks: Lack) -> Run {
         // Use a different random stream than the one that generated the configuration.
-        let dice = SeededRng::new(!seed);
+        let rng = SeededRng::new(!seed);
         match self.subject(seed) {
             Subject::Chain(setup) => {
-                chain::walk::walked(&setup, lacks.chain(&setup, Pruning::Off)).run(dice)
+                chain::walk::walked(&setup, lacks.chain(&setup, Pruning::Off)).run(rng)
             }
             Subject::Ring(setup) => {
-                ring::walk::walked(&setup, lacks.ring(&setup, Pruning::Off)).run(dice)
+                ring::walk::walked(&setup, lacks.ring(&setup, Pruning::Off)).run(rng)
             }
             Subject::Coordinators(_)
             | Subject::Membership(_)

@@ -8,7 +8,7 @@ use std::fmt::Debug;
 use std::hash::Hash;
 
 /// The current path: its action indices, and the prefix of its states computed so far.
-struct Way<S> {
+struct Path<S> {
     places: Vec<usize>,
     states: Vec<S>,
 }
@@ -20,26 +20,26 @@ pub(super) fn audit<W: Model<State: Hash, Action: Debug>>(
     certificate: &Certificate,
 ) -> Result<Confirmed, Fault> {
     let claims = Claims::new(model, certificate)?;
-    let mut dice = SeededRng::new(sample.seed);
-    let mut way = Way { places: Vec::new(), states: Vec::new() };
+    let mut rng = SeededRng::new(sample.seed);
+    let mut path = Path { places: Vec::new(), states: Vec::new() };
     let mut looked_at = 0;
-    let beginnings = way.confirm_steps(&claims, &steps(model, None));
-    beginnings.map_err(|what| Fault::at(model, 0, &way.places, what))?;
+    let beginnings = path.confirm_steps(&claims, &steps(model, None));
+    beginnings.map_err(|what| Fault::at(model, 0, &path.places, what))?;
     for (number, record) in certificate.records().enumerate() {
-        let kept = way.places.len().checked_sub(record.up);
-        way.places.truncate(kept.ok_or_else(|| Fault::new("the tree is damaged"))?);
-        way.states.truncate(way.places.len());
-        way.places.push(record.place);
-        if dice.chance(sample.in_a_million) || claims.is_example(number) {
-            let confirmed = way.confirm(model, &claims, number);
-            confirmed.map_err(|what| Fault::at(model, number, &way.places, &what))?;
+        let kept = path.places.len().checked_sub(record.up);
+        path.places.truncate(kept.ok_or_else(|| Fault::new("the tree is damaged"))?);
+        path.states.truncate(path.places.len());
+        path.places.push(record.place);
+        if rng.chance(sample.in_a_million) || claims.is_example(number) {
+            let confirmed = path.confirm(model, &claims, number);
+            confirmed.map_err(|what| Fault::at(model, number, &path.places, &what))?;
             looked_at += 1;
         }
     }
     Ok(claims.confirmed(looked_at))
 }
 
-impl<S: Hash> Way<S> {
+impl<S: Hash> Path<S> {
     /// Computes the last state of the path, and checks its properties and successors.
     fn confirm<W>(&mut self, model: &W, claims: &Claims<'_, W>, number: usize) -> Result<(), String>
     where

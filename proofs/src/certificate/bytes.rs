@@ -26,9 +26,9 @@ pub(super) fn take(bytes: &mut &[u8], length: usize) -> Option<Vec<u8>> {
 }
 
 /// An iterator over LEB128 varints. It stops at the end of the input or at a malformed number.
-pub(super) struct Numbers<'a>(pub(super) &'a [u8]);
+pub(super) struct Varints<'a>(pub(super) &'a [u8]);
 
-impl Iterator for Numbers<'_> {
+impl Iterator for Varints<'_> {
     type Item = usize;
 
     fn next(&mut self) -> Option<usize> {
@@ -72,7 +72,7 @@ impl Marks {
     pub(super) fn read(states: usize, bytes: &[u8]) -> Option<Self> {
         let mut marks = Marks(vec![0; states]);
         let mut at: usize = 0;
-        for (count, gap) in Numbers(bytes).enumerate() {
+        for (count, gap) in Varints(bytes).enumerate() {
             at = at.checked_add(gap).filter(|_| count < states)?;
             *marks.0.get_mut(at / 64)? |= 1 << (at % 64);
         }
@@ -108,11 +108,11 @@ mod tests {
     fn numbers_are_read_as_they_were_written() {
         let numbers = [0, 1, 127, 128, 300, 1 << 35, (1 << 63) - 1];
         let bytes = to_bytes(numbers);
-        assert_eq!(Numbers(&bytes).collect::<Vec<_>>(), numbers);
+        assert_eq!(Varints(&bytes).collect::<Vec<_>>(), numbers);
         assert_eq!(bytes.len(), 1 + 1 + 1 + 2 + 2 + 6 + 9);
         // An unterminated varint is ignored.
-        assert_eq!(Numbers(&[5, 0x80]).collect::<Vec<_>>(), [5]);
-        assert_eq!(Numbers(&[0xff; 30]).next(), None);
+        assert_eq!(Varints(&[5, 0x80]).collect::<Vec<_>>(), [5]);
+        assert_eq!(Varints(&[0xff; 30]).next(), None);
     }
 
     #[test]

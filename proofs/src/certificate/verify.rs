@@ -1,6 +1,6 @@
 //! Verifies a certificate by replaying its tree, without a search.
 
-use super::bytes::{Marks, Numbers};
+use super::bytes::{Marks, Varints};
 use super::{Certificate, Confirmed, Fault, Fingerprint, Fingerprints, Finished, steps};
 use crate::checker::intern::{Mix, digest};
 use stateright::{Expectation, Model, Property};
@@ -13,7 +13,7 @@ pub(super) struct Claims<'a, W: Model> {
     model: &'a W,
     always: Vec<Property<W>>,
     /// The properties that must hold in states without successors.
-    at_last: Vec<Property<W>>,
+    terminal: Vec<Property<W>>,
     /// The reachability properties, each with the index of its example state.
     sometimes: Vec<(usize, Property<W>)>,
     marks: Marks,
@@ -32,7 +32,7 @@ impl<'a, W: Model<State: Hash>> Claims<'a, W> {
         // file's size.
         let marks = Marks::read(count, &certificate.marks);
         let marks = marks.ok_or_else(|| Fault::new("its hash filter is damaged"))?;
-        let (mut always, mut at_last, mut sometimes) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut always, mut terminal, mut sometimes) = (Vec::new(), Vec::new(), Vec::new());
         for property in model.properties() {
             let name = property.name;
             let example = heading.examples.get(name).filter(|example| **example < count);
@@ -42,10 +42,10 @@ impl<'a, W: Model<State: Hash>> Claims<'a, W> {
                 (Expectation::Sometimes, None) => {
                     return Err(Fault::new(format!("it has no state in which `{name}` holds")));
                 }
-                (Expectation::Eventually, _) => at_last.push(property),
+                (Expectation::Eventually, _) => terminal.push(property),
             }
         }
-        Ok(Claims { model, always, at_last, sometimes, marks })
+        Ok(Claims { model, always, terminal, sometimes, marks })
     }
 
     /// Returns whether a state is the example of a property.
@@ -70,8 +70,8 @@ impl<'a, W: Model<State: Hash>> Claims<'a, W> {
         }
         let holds = |property: &&Property<W>| (property.condition)(self.model, state);
         let is_last = steps.iter().all(Option::is_none);
-        let at_last = self.at_last.iter().filter(|_| is_last);
-        if let Some(property) = self.always.iter().chain(at_last).find(|property| !holds(property))
+        let terminal = self.terminal.iter().filter(|_| is_last);
+        if let Some(property) = self.always.iter().chain(terminal).find(|property| !holds(property))
         {
             return Err(format!("`{}` does not hold", property.name));
         }
@@ -84,7 +84,7 @@ impl<'a, W: Model<State: Hash>> Claims<'a, W> {
 
     /// Summarizes a successful check of this many states.
     pub(super) fn confirmed(&self, states: usize) -> Confirmed {
-        let always = self.always.len() + self.at_last.len();
+        let always = self.always.len() + self.terminal.len();
         Confirmed { states, always, sometimes: self.sometimes.len() }
     }
 }
@@ -116,12 +116,12 @@ pub(super) fn verify<W: Model<State: Clone + Hash, Action: Debug>>(
 ) -> Result<Confirmed, Fault> {
     let mut claims = Claims::new(model, certificate)?;
     if finished.is_some() {
-        claims.at_last.clear(); // "can always finish" implies these
+        claims.terminal.clear(); // "can always finish" implies these
     }
     let (reached, fingerprints) = (HashMap::default(), Fingerprints::default());
     let mut walk = Walk { model, finished, fingerprints, reached, levels: Vec::new() };
     walk.enter(steps(model, None), 0);
-    let mut distances = Numbers(&certificate.distances);
+    let mut distances = Varints(&certificate.distances);
     for (number, record) in certificate.records().enumerate() {
         let distance = if finished.is_some() { distances.next().unwrap_or(0) } else { 0 };
         let mut step = || -> Result<(), String> {

@@ -13,10 +13,10 @@
 //!
 //! - *false suspicions*, by the number of views. Suspicions of crashed members are not bounded;
 //! - *heartbeats of members*, which are numbered. Where announcements are certain, one heartbeat of
-//!   each start is enough. Where they [may be lost](PermanentFaults::announcements), there are a few
-//!   heartbeats, each of which may be lost with its answer, and a last one. The last one is sent
-//!   when no false suspicion can come any more. It stands for all later ones, and arrives again and
-//!   again;
+//!   each start is enough. Where they [may be lost](PermanentFaults::announcements), there are a
+//!   few heartbeats, each of which may be lost with its answer, and a last one. The last one is
+//!   sent when no false suspicion can come any more. It stands for all later ones, and arrives
+//!   again and again;
 //! - *ballots*: a coordinator waits for its own proposal, whose view another ballot would not
 //!   change. (There is one coordinator here. How several decide is asked of coordinators by
 //!   themselves.)
@@ -84,12 +84,13 @@ impl Setup {
             fair = fair.claim(Claim::SuspicionsEnd, |state: &State| is_suspecting(&state.system));
         }
         if self.coordinators > 0 {
-            fair = fair.claim(Claim::ViewsKnown, |state: &State| is_one_behind(&state.system));
+            fair = fair.claim(Claim::ViewsKnown, |state: &State| has_stale_view(&state.system));
         }
         if self.joiners > 0 || self.views > 0 && !self.absent.crashed {
             let this = self.clone();
-            fair = fair
-                .claim(Claim::LearnersJoin, move |state: &State| this.is_one_out(&state.system));
+            fair = fair.claim(Claim::LearnersJoin, move |state: &State| {
+                this.has_replica_outside_chain(&state.system)
+            });
         }
         (model, fair)
     }
@@ -106,14 +107,18 @@ impl Setup {
                 (
                     ChainState::Coordinator(state),
                     Msg::Views(coordinator::Msg::Report(Report::Silent { .. })),
-                ) => self.is_restless(&state.decided) || state.decided.learner() == Some(*src),
+                ) => {
+                    self.allows_false_suspicion(&state.decided)
+                        || state.decided.learner() == Some(*src)
+                }
                 _ => true,
             },
             ActorModelAction::Timeout(id, timer) => match (timer, state(*id)) {
                 (Timer::Heartbeat, ChainState::Replica(state)) => {
                     let is_numbered =
                         state.view.chain.contains(id) || state.view.learner() == Some(*id);
-                    let is_settled = || newest(system).is_some_and(|view| !self.is_restless(&view));
+                    let is_settled =
+                        || newest(system).is_some_and(|view| !self.allows_false_suspicion(&view));
                     // The last heartbeat is reserved until no false suspicion can follow.
                     let (n, last) = (state.lease.n, self.heartbeats);
                     !is_numbered || n < last || n == last && is_settled()
@@ -129,7 +134,9 @@ impl Setup {
                         self.may_be_suspected(*member)
                             && state.proposal.is_none()
                             && state.decided.chain.iter().any(remains)
-                            && (is_down || !self.absent.crashed && self.is_restless(&state.decided))
+                            && (is_down
+                                || !self.absent.crashed
+                                    && self.allows_false_suspicion(&state.decided))
                     }
                     coordinator::Timer::Expire(member) => awaits_end(system, *id, *member),
                     coordinator::Timer::GiveUp => false, // only rings set this timer
@@ -161,7 +168,7 @@ impl Setup {
     }
 
     /// Returns whether the bounds allow a false suspicion in this view.
-    fn is_restless(&self, view: &View) -> bool {
+    fn allows_false_suspicion(&self, view: &View) -> bool {
         view.epoch < FIRST_EPOCH + self.views
     }
 
@@ -192,7 +199,7 @@ impl Setup {
     }
 
     /// Returns whether a running replica is outside the newest chain.
-    fn is_one_out(&self, system: &System) -> bool {
+    fn has_replica_outside_chain(&self, system: &System) -> bool {
         let Some(newest) = newest(system) else { return false };
         let mut replicas = (0..self.all_replicas()).map(Id::from);
         replicas.any(|id| !newest.chain.contains(&id) && !system.crashed[usize::from(id)])
@@ -210,7 +217,7 @@ fn is_suspecting(system: &System) -> bool {
 }
 
 /// Returns whether a running gateway, member or learner has not installed the newest view.
-fn is_one_behind(system: &System) -> bool {
+fn has_stale_view(system: &System) -> bool {
     let Some(newest) = newest(system) else { return false };
     let concerns = |id: Id| newest.chain.contains(&id) || newest.learner() == Some(id);
     system.actor_states.iter().enumerate().any(|(id, state)| match &**state {

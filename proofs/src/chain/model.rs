@@ -37,17 +37,17 @@ impl Setup {
         if self.plan().is_some() {
             model = self.with_plan(model);
         } else if !self.decoded().force_removed.is_empty() {
-            model = model.in_flight(self.reform());
+            model = model.in_flight(self.force_remove_requests());
         }
         if self.anew {
-            model = model.in_flight([self.word()]);
+            model = model.in_flight([self.rebootstrap_request()]);
         }
         if self.behind {
             model = model.in_flight([self.late_view()]);
         }
         if self.voted {
             let second = self.view().coordinators[1];
-            model = model.last_to_start(second).in_flight(self.late_words());
+            model = model.last_to_start(second).in_flight(self.late_grants_and_promise());
         }
         if self.granted {
             model = model.in_flight([self.late_grant()]);
@@ -67,7 +67,7 @@ impl Setup {
             model = model.witness(witness).measured(measured);
         }
         if self.has_listener() {
-            model = model.witness(witness_with_listener);
+            model = model.witness(record_step_with_listener);
         }
         if self.is_unbounded() {
             model = model.unbounded().pruning(Pruning::Off); // walks use no reductions
@@ -87,7 +87,7 @@ impl Setup {
         for (actor, store) in actors.into_iter().zip(stores) {
             model = model.actor(actor, store);
         }
-        if self.is_contradicted() {
+        if self.is_rebootstrap_disputed() {
             model = model.property(nothing_given_up());
         }
         let reached = self.reached.iter().map(|reached| reached.property());
@@ -100,7 +100,7 @@ impl Setup {
         };
         let leases = (self.coordinators > 0).then(leases_end);
         let claimed = without(of_chain().into_iter().chain(leases).collect(), not_claimed);
-        let claimed = self.with_claims_of_batches(self.despite_faults(claimed));
+        let claimed = self.with_claims_of_batches(self.adjust_claims_for_faults(claimed));
         let model = claimed.into_iter().fold(model, Checked::property);
         reached.fold(model.persisting_before_sending(may_leave_early), Checked::property)
     }
@@ -123,7 +123,7 @@ impl Setup {
 }
 
 /// Whether a save changed the decided or installed view. Other steps need no recording.
-static MOVES: Remembered<Saves<ProofStore>, bool> = Remembered::new(|saves| {
+static CHANGES_VIEW: Remembered<Saves<ProofStore>, bool> = Remembered::new(|saves| {
     let [before, after] = saves.map(|store| store.map(Interned::get));
     before.and_then(decided) != after.and_then(decided)
         || before.and_then(installed) != after.and_then(installed)
@@ -135,7 +135,7 @@ fn witness<Msg>(
     _: Option<&ActorModelAction<Msg, Timer, ()>>,
     after: &System,
 ) -> Option<History> {
-    if !after.saved_since(before).any(|saves| MOVES.of(saves)) {
+    if !after.saved_since(before).any(|saves| CHANGES_VIEW.of(saves)) {
         return None;
     }
     let mut decisions = after.history.decisions().clone();
@@ -153,7 +153,7 @@ fn witness<Msg>(
 }
 
 /// Records a step's view changes, and resets the commit listeners of crashed replicas.
-fn witness_with_listener<Msg>(
+fn record_step_with_listener<Msg>(
     before: &System,
     action: Option<&ActorModelAction<Msg, Timer, ()>>,
     after: &System,

@@ -61,7 +61,7 @@ pub struct SearchBounds {
 }
 
 /// The most rows that an actor's store may have.
-const MOST_ROWS: usize = 10_000;
+const MAX_ROWS: usize = 10_000;
 
 impl ClusterSnapshot {
     /// Adds an actor's state to the snapshot. If it no longer `runs`, this is its last state.
@@ -74,7 +74,7 @@ impl ClusterSnapshot {
         state: &ChainState<S>,
         runs: bool,
     ) -> Result<(), String> {
-        self.states.insert(id, translated(state)?);
+        self.states.insert(id, to_model_state(state)?);
         if !runs {
             self.down.insert(id);
         }
@@ -299,7 +299,9 @@ fn store(state: &ChainState<ProofStore>) -> Option<ProofStore> {
 }
 
 /// Converts an actor's state to use the checker's in-memory store.
-fn translated<S: Store<Key, Row>>(state: &ChainState<S>) -> Result<ChainState<ProofStore>, String> {
+fn to_model_state<S: Store<Key, Row>>(
+    state: &ChainState<S>,
+) -> Result<ChainState<ProofStore>, String> {
     Ok(match state.clone() {
         ChainState::Stopped => ChainState::Stopped,
         ChainState::Script(state) => ChainState::Script(state),
@@ -375,9 +377,9 @@ fn translated<S: Store<Key, Row>>(state: &ChainState<S>) -> Result<ChainState<Pr
 
 /// Copies a store's rows into memory, or fails if there are too many.
 fn copied<S: Store<Key, Row>>(store: &S) -> Result<ProofStore, String> {
-    let rows = store.scan(Bound::Unbounded, Bound::Unbounded, MOST_ROWS + 1);
-    if rows.len() > MOST_ROWS {
-        return Err(format!("a store has more than {MOST_ROWS} rows: too many to be explored"));
+    let rows = store.scan(Bound::Unbounded, Bound::Unbounded, MAX_ROWS + 1);
+    if rows.len() > MAX_ROWS {
+        return Err(format!("a store has more than {MAX_ROWS} rows: too many to be explored"));
     }
     let mut copy = ProofStore::default();
     rows.into_iter().for_each(|(key, row)| copy.put(key, row));

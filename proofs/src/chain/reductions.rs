@@ -84,7 +84,7 @@ impl Setup {
     ///
     /// - suspicions and heartbeats beyond their limits, ballots beyond those that a crash or an
     ///   impatient proposer needs, and other reports while [a re-bootstrap is
-    ///   disputed](Self::is_contradicted). These are the model's bounds;
+    ///   disputed](Self::is_rebootstrap_disputed). These are the model's bounds;
     /// - in the last view, a handover by a tail that `min-copies` keeps and that does not know its
     ///   commit index. Writes would then need one more view, so this is a bound too;
     /// - suspecting every member, since the coordinator would only wait for one to respond;
@@ -129,7 +129,7 @@ impl Setup {
                         Msg::Views(coordinator::Msg::Report(report)),
                     ) => {
                         let is_word = matches!(report, Report::BeginAnew { .. });
-                        self.is_open(&state.decided) && (is_word || !self.is_contradicted())
+                        self.is_open(&state.decided) && (is_word || !self.is_rebootstrap_disputed())
                     }
                     (ChainState::Replica(tail), Msg::Caught(caught)) => {
                         let is_kept = (2..=self.copies).contains(&tail.view.chain.len());
@@ -155,13 +155,13 @@ impl Setup {
                     let mut chain = state.decided.chain.iter();
                     let remains = |id: &Id| id != member && !state.suspects.contains(id);
                     self.may_begin(state)
-                        && self.may_suspect(place_of(*id, state), *member)
+                        && self.may_suspect(coordinator_index(*id, state), *member)
                         && (self.anew || chain.any(remains))
                 }
                 coordinator::Timer::Expire(member) => awaits_end(system, *id, *member),
                 coordinator::Timer::GiveUp => false, // only rings set this timer
                 coordinator::Timer::Drive => {
-                    let rounds = self.rounds_of(place_of(*id, state));
+                    let rounds = self.rounds_of(coordinator_index(*id, state));
                     self.may_begin(state)
                         && state.promised.is_none_or(|promised| promised.round < rounds)
                 }
@@ -183,7 +183,7 @@ impl Setup {
 }
 
 /// Returns a coordinator's index in its decided view.
-fn place_of(id: Id, state: &ChainCoordinatorState) -> usize {
+fn coordinator_index(id: Id, state: &ChainCoordinatorState) -> usize {
     state.decided.coordinators.iter().take_while(|other| **other != id).count()
 }
 

@@ -19,6 +19,9 @@ use chainring_model::coordinator::{self, Ballot};
 use chainring_model::kv::{Key, Op, OpId};
 use stateright::actor::{Envelope, Id};
 
+// Names of earlier releases.
+pub use self::{CrashTargets as Mortal, PermanentFaults as Absent, Retention as Since};
+
 /// A client's operations and read settings.
 #[derive(Clone, Debug)]
 pub struct Client {
@@ -56,8 +59,9 @@ pub struct Setup {
     pub crashes: u8,
     /// Which actors may crash.
     pub mortal: CrashTargets,
-    /// Whether an actor that crashes loses its store. Without crashes, the one [`CrashTargets::Replica`]
-    /// starts with a faulty disk: it lacks a [`Stored::Value`], or differs in [`Stored::Values`].
+    /// Whether an actor that crashes loses its store. Without crashes, the one
+    /// [`CrashTargets::Replica`] starts with a faulty disk: it lacks a [`Stored::Value`], or
+    /// differs in [`Stored::Values`].
     pub disks_lost: bool,
     /// Whether an update of an earlier epoch is in flight at the start; see [`Setup::late`].
     pub late: bool,
@@ -405,7 +409,7 @@ impl Setup {
 
     /// Returns whether a majority of coordinators still reach the member that an operator declares
     /// lost. The model is then bounded by delivering no other report.
-    pub(super) fn is_contradicted(&self) -> bool {
+    pub(super) fn is_rebootstrap_disputed(&self) -> bool {
         self.anew && self.proposers * 2 <= self.coordinators
     }
 
@@ -476,7 +480,7 @@ impl Setup {
 
     /// Returns the messages in flight for [`Setup::voted`]: two grants to the last member, and a
     /// promise to the third coordinator.
-    pub(super) fn late_words(&self) -> [Envelope<Msg>; 3] {
+    pub(super) fn late_grants_and_promise(&self) -> [Envelope<Msg>; 3] {
         let [first, second, third] = [0, 1, 2].map(|place| self.view().coordinators[place]);
         let grant = coordinator::Msg::Lease(coordinator::msg::Lease { boot: 1, n: 1 });
         let (epoch, ballot) = (FIRST_EPOCH + 1, Ballot { round: 1, proposer: third });
@@ -507,7 +511,7 @@ impl Setup {
     }
 
     /// Returns the operator's re-bootstrap request to the joiner.
-    pub(super) fn word(&self) -> Envelope<Msg> {
+    pub(super) fn rebootstrap_request(&self) -> Envelope<Msg> {
         let src = Id::from(self.all_replicas() + self.clients.len());
         let report = chain::Report::BeginAnew { epoch: FIRST_EPOCH };
         let msg = Msg::Views(coordinator::Msg::Report(report));
@@ -526,7 +530,7 @@ impl Setup {
     }
 
     /// Returns the operator's force-remove request to each coordinator, sent from the first client.
-    pub(super) fn reform(&self) -> impl Iterator<Item = Envelope<Msg>> {
+    pub(super) fn force_remove_requests(&self) -> impl Iterator<Item = Envelope<Msg>> {
         let src = Id::from(self.all_replicas() + self.clients.len());
         let lost = self.decoded().force_removed.iter().copied().map(Id::from).collect();
         let report = chain::Report::Reform { epoch: FIRST_EPOCH, lost };

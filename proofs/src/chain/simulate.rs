@@ -8,7 +8,7 @@ use crate::chain::world::{
 use crate::claim::{Claim, without};
 use crate::history::History;
 use crate::never_explored;
-use crate::simulate::clients::{Habits, reconsidered};
+use crate::simulate::clients::{OperationMix, uncontended_key};
 use crate::simulate::dice::SeededRng;
 use crate::simulate::scene::{Counters, Link, Role, SimState, Subject};
 use chainring_model::chain::msg::{Invoke, Opened, Reply, Resumed, Return};
@@ -31,13 +31,13 @@ const GATEWAYS: usize = 3;
 const COORDINATORS: usize = 3;
 
 /// The clients' mix of keys and operations.
-const HABITS: Habits =
-    Habits { names: &["a", "b", "c"], same_keys: 8, below: [30, 40, 55, 75, 82, 88, 94] };
+const OPERATION_MIX: OperationMix =
+    OperationMix { names: &["a", "b", "c"], same_keys: 8, below: [30, 40, 55, 75, 82, 88, 94] };
 
 /// A client's operations, in order, for each request slot.
 type Lanes = Vec<Vec<(Key, Op)>>;
 
-type ChainScene = SimState<ProofActor, History>;
+type ChainSimState = SimState<ProofActor, History>;
 
 /// A randomly configured chain and its workload.
 pub struct Simulated {
@@ -45,20 +45,20 @@ pub struct Simulated {
     actors: Vec<ProofActor>,
     stores: Vec<Option<ProofStore>>,
     /// Whether a node is one process with a replica, a gateway and a coordinator, as in production.
-    is_together: bool,
+    shares_processes: bool,
 }
 
 impl Simulated {
     /// Draws a random chain configuration.
-    pub fn draw(mechanisms: Without, dice: &mut SeededRng) -> Self {
-        let timeouts = timeouts(dice);
-        let members = dice.pick(&[REPLICAS, REPLICAS, REPLICAS - 1]);
+    pub fn draw(mechanisms: Without, rng: &mut SeededRng) -> Self {
+        let timeouts = timeouts(rng);
+        let members = rng.pick(&[REPLICAS, REPLICAS, REPLICAS - 1]);
         let coordinators = REPLICAS + 2 * GATEWAYS..REPLICAS + 2 * GATEWAYS + COORDINATORS;
         let view = View::new(FIRST_EPOCH, (0..members).map(Id::from).collect())
             .decided_by(coordinators.map(Id::from).collect());
-        let window = dice.pick(&[None, Some(3), Some(8)]);
-        let parts = dice.pick(&[1, 3, 10]);
-        let retained = dice.pick(&[0, 200, 1000, 100_000]);
+        let window = rng.pick(&[None, Some(3), Some(8)]);
+        let parts = rng.pick(&[1, 3, 10]);
+        let retained = rng.pick(&[0, 200, 1000, 100_000]);
         // Either a cluster file's defaults, or `min-copies = 1` without retention.
         let copies = if retained > 0 { 2 } else { 1 };
         let builder = ChainActors::new(timeouts, copies, retained, mechanisms);
@@ -75,14 +75,14 @@ impl Simulated {
         for number in 0..GATEWAYS {
             let mut store = ProofStore::default();
             Gateway::init(&mut store);
-            let nearest = Some(Id::from(dice.below(REPLICAS as u64) as usize));
+            let nearest = Some(Id::from(rng.below(REPLICAS as u64) as usize));
             let gateway = builder.gateway(script(number), nearest, view.clone());
             cast.push((ProofActor::Gateway(gateway), Some(store)));
         }
         let mut value = 0;
         for number in 0..GATEWAYS {
-            let reads = dice.pick(&[Reads::Any, Reads::Any, Reads::Tail]);
-            let (gateway, lanes) = (gateway(number), lanes(dice, &mut value));
+            let reads = rng.pick(&[Reads::Any, Reads::Any, Reads::Tail]);
+            let (gateway, lanes) = (gateway(number), lanes(rng, &mut value));
             cast.push((ProofActor::Script(Script { gateway, reads, lanes, lists: None }), None));
         }
         for number in 0..COORDINATORS {
@@ -93,49 +93,49 @@ impl Simulated {
             cast.push((ProofActor::Coordinator(coordinator), Some(store.0)));
         }
         let (actors, stores) = cast.into_iter().unzip();
-        let is_together = dice.below(3) == 0;
-        Simulated { mechanisms, actors, stores, is_together }
+        let shares_processes = rng.below(3) == 0;
+        Simulated { mechanisms, actors, stores, shares_processes }
     }
 }
 
 /// Draws timeouts: production values, possibly with rarer heartbeats, faster suspicion or other
 /// deadlines. Without a deadline, every write must complete.
-fn timeouts(dice: &mut SeededRng) -> Timeouts {
+fn timeouts(rng: &mut SeededRng) -> Timeouts {
     let ms = Duration::from_millis;
     let mut timeouts = Timeouts::default();
-    timeouts.deadline = dice.pick(&[None, None, timeouts.deadline, Some(ms(400))]);
-    match dice.below(4) {
+    timeouts.deadline = rng.pick(&[None, None, timeouts.deadline, Some(ms(400))]);
+    match rng.below(4) {
         0 => timeouts.views.heartbeat = ms(100)..ms(200),
         1 => timeouts.views.suspect = ms(100)..ms(160), // shorter than a lease
         _ => {}
     }
-    timeouts.views.pause = dice.pick(&[timeouts.views.pause, 2]);
+    timeouts.views.pause = rng.pick(&[timeouts.views.pause, 2]);
     timeouts.views.doublings = 0; // views are to change often
     timeouts
 }
 
 /// Generates one client's operations.
-fn lanes(dice: &mut SeededRng, value: &mut i64) -> Lanes {
-    let count = dice.within(2..5);
-    (0..count).map(|_| HABITS.ops(dice, 60 / count as usize, value)).collect()
+fn lanes(rng: &mut SeededRng, value: &mut i64) -> Lanes {
+    let count = rng.within(2..5);
+    (0..count).map(|_| OPERATION_MIX.ops(rng, 60 / count as usize, value)).collect()
 }
 
 impl Model for Simulated {
-    type State = ChainScene;
+    type State = ChainSimState;
     type Action = ();
 
     never_explored!();
 
     fn properties(&self) -> Vec<Property<Self>> {
         // As in the models, a disk that is lost takes its copies with it.
-        let copies = Claim::Copies.always(|world: &Self, scene: &ChainScene| {
+        let copies = Claim::Copies.always(|world: &Self, scene: &ChainSimState| {
             !scene.lost.is_empty() || (copies::<Self>().condition)(world, scene)
         });
         without(of_chain(), &[Claim::Copies]).into_iter().chain([copies]).collect()
     }
 }
 
-impl SystemAccess for ChainScene {
+impl SystemAccess for ChainSimState {
     fn history(&self) -> &History {
         &self.history
     }
@@ -162,9 +162,9 @@ impl SystemAccess for ChainScene {
 }
 
 impl World for Simulated {
-    type System = ChainScene;
+    type System = ChainSimState;
 
-    fn system(state: &ChainScene) -> &ChainScene {
+    fn system(state: &ChainSimState) -> &ChainSimState {
         state
     }
 
@@ -172,11 +172,11 @@ impl World for Simulated {
         &self.actors
     }
 
-    fn crashes(state: &ChainScene) -> u8 {
+    fn crashes(state: &ChainSimState) -> u8 {
         u8::try_from(state.crashes).unwrap_or(u8::MAX)
     }
 
-    fn is_mid_step(_: &ChainScene, _: Id) -> bool {
+    fn is_mid_step(_: &ChainSimState, _: Id) -> bool {
         false
     }
 }
@@ -200,7 +200,7 @@ impl Subject for Simulated {
                 name: format!("{letter}{place}"),
                 actor: actor.clone(),
                 store: store.clone(),
-                process: if self.is_together { together } else { alone },
+                process: if self.shares_processes { together } else { alone },
             }
         });
         roles.collect()
@@ -218,16 +218,16 @@ impl Subject for Simulated {
         }
     }
 
-    fn reconsider(&self, scene: &ChainScene, mut msg: Msg) -> Msg {
+    fn reconsider(&self, scene: &ChainSimState, mut msg: Msg) -> Msg {
         if let Msg::Invoke(Invoke { key, op, .. }) = &mut msg {
-            *key = reconsidered(&scene.history, key.clone(), op);
+            *key = uncontended_key(&scene.history, key.clone(), op);
         }
         msg
     }
 
     fn saved(
         &self,
-        scene: &ChainScene,
+        scene: &ChainSimState,
         id: Id,
         before: &ProofStore,
         figures: &mut Counters,
@@ -249,7 +249,7 @@ impl Subject for Simulated {
         (decisions != *scene.history.decisions()).then(|| scene.history.decided(decisions))
     }
 
-    fn count(&self, scene: &ChainScene, envelope: Envelope<&Msg>, figures: &mut Counters) {
+    fn count(&self, scene: &ChainSimState, envelope: Envelope<&Msg>, figures: &mut Counters) {
         let is_replica = |id: Id| usize::from(id) < REPLICAS;
         match envelope.msg {
             Msg::Return(Return { outcome, .. }) => figures.add(
@@ -292,15 +292,15 @@ impl Subject for Simulated {
         }
     }
 
-    fn can_spare(&self, scene: &ChainScene, process: &[Id]) -> bool {
+    fn can_spare(&self, scene: &ChainSimState, process: &[Id]) -> bool {
         // Only replicas may lose disks: coordinators are not replaced here, and a chain survives
         // while one member does.
-        !self.is_together
+        !self.shares_processes
             && process.iter().all(|id| usize::from(*id) < REPLICAS)
             && newest(scene).is_some_and(|view| view.chain.len() > 2)
     }
 
-    fn is_finished(&self, scene: &ChainScene) -> bool {
+    fn is_finished(&self, scene: &ChainSimState) -> bool {
         let states = self.actors.iter().zip(&scene.states);
         states.into_iter().all(|(actor, state)| match (actor, state) {
             (ProofActor::Script(script), ChainState::Script(state)) => script.is_finished(state),

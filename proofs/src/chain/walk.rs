@@ -21,53 +21,53 @@ use std::rc::Rc;
 const LENGTHS: [usize; 2] = [500, 2_000];
 
 /// Draws a random configuration.
-pub fn draw(dice: &mut SeededRng) -> Setup {
-    let mut workload = Workload::draw(dice);
-    let (replicas, joiners) = dice.pick(&[(3, 0), (3, 0), (3, 1), (2, 1), (2, 0), (1, 1)]);
-    let clients: Vec<_> = (0..dice.within(2..4))
+pub fn draw(rng: &mut SeededRng) -> Setup {
+    let mut workload = Workload::draw(rng);
+    let (replicas, joiners) = rng.pick(&[(3, 0), (3, 0), (3, 1), (2, 1), (2, 0), (1, 1)]);
+    let clients: Vec<_> = (0..rng.within(2..4))
         .map(|number| Client {
-            nearest: Some(dice.below((replicas + joiners) as u64) as usize),
-            reads: dice.pick(&[Reads::Any, Reads::Any, Reads::Tail]),
-            lanes: (0..if number == 0 { dice.pick(&[1, 2]) } else { 1 })
-                .map(|_| workload.ops(dice, 5))
+            nearest: Some(rng.below((replicas + joiners) as u64) as usize),
+            reads: rng.pick(&[Reads::Any, Reads::Any, Reads::Tail]),
+            lanes: (0..if number == 0 { rng.pick(&[1, 2]) } else { 1 })
+                .map(|_| workload.ops(rng, 5))
                 .collect(),
-            lists: (dice.below(4) == 0).then_some(8),
+            lists: (rng.below(4) == 0).then_some(8),
         })
         .collect();
-    let coordinators = dice.pick(&[1, 3, 3]);
+    let coordinators = rng.pick(&[1, 3, 3]);
     let setup = Setup::new(replicas, clients).shipped(coordinators, u64::from(u8::MAX));
-    let given_up = (dice.below(8) == 0).then(|| dice.below(replicas as u64) as usize);
+    let given_up = (rng.below(8) == 0).then(|| rng.below(replicas as u64) as usize);
     let setup = Setup {
         joiners,
         // By default, a chain that starts with fewer than three members keeps one copy.
-        copies: if replicas < 3 { dice.pick(&[1, 2]).min(replicas) } else { 2 },
-        retained: dice.pick(&[1, 3, 100]),
-        stored: dice.pick(&[Stored::Nothing, Stored::Value]),
-        parts: dice.pick(&[None, Some(1), Some(2)]),
-        window: dice.pick(&[None, Some(2)]),
+        copies: if replicas < 3 { rng.pick(&[1, 2]).min(replicas) } else { 2 },
+        retained: rng.pick(&[1, 3, 100]),
+        stored: rng.pick(&[Stored::Nothing, Stored::Value]),
+        parts: rng.pick(&[None, Some(1), Some(2)]),
+        window: rng.pick(&[None, Some(2)]),
         proposers: coordinators,
         given_up: given_up.into_iter().collect(),
         reached: Vec::new(),
-        ..setup.slow_leases(0).unbounded(dice.pick(&[CrashTargets::Whole, CrashTargets::All]))
+        ..setup.slow_leases(0).unbounded(rng.pick(&[CrashTargets::Whole, CrashTargets::All]))
     };
-    let setup = if dice.below(3) == 0 { with_batches(setup, dice) } else { setup };
-    let changes = coordinators == 3 && given_up.is_none() && dice.below(2) == 0;
+    let setup = if rng.below(3) == 0 { with_batches(setup, rng) } else { setup };
+    let changes = coordinators == 3 && given_up.is_none() && rng.below(2) == 0;
     if changes { setup.changing(Change::Walk) } else { setup }
 }
 
 /// Replaces each client operation with a random batch.
-fn with_batches(mut setup: Setup, dice: &mut SeededRng) -> Setup {
+fn with_batches(mut setup: Setup, rng: &mut SeededRng) -> Setup {
     for client in &mut setup.clients {
         client.lists = None;
         for (key, op) in client.lanes.iter_mut().flatten() {
-            (*key, *op) = draw_batch(dice);
+            (*key, *op) = draw_batch(rng);
         }
     }
     setup
 }
 
 /// Draws a random batch or, occasionally, a single operation.
-fn draw_batch(dice: &mut SeededRng) -> (Key, Op) {
+fn draw_batch(rng: &mut SeededRng) -> (Key, Op) {
     const READS: [&str; 4] = ["get x", "get y", "list", "get x, get y"];
     const WRITES: [&str; 12] = [
         "incr x",
@@ -83,23 +83,20 @@ fn draw_batch(dice: &mut SeededRng) -> (Key, Op) {
         "exec",
         "publish",
     ];
-    let is_read = dice.below(3) == 0;
-    if !is_read && dice.below(12) == 0 {
+    let is_read = rng.below(3) == 0;
+    if !is_read && rng.below(12) == 0 {
         // A watch does not notice a put of the current value, so each put has a distinct one.
-        return (
-            "x".into(),
-            Op::Put((100 * dice.within(1..1_000_000)).to_string().as_str().into()),
-        );
+        return ("x".into(), Op::Put((100 * rng.within(1..1_000_000)).to_string().as_str().into()));
     }
-    let command = |dice: &mut SeededRng| match is_read || dice.below(4) == 0 {
-        true => dice.pick(&READS),
-        false => dice.pick(&WRITES),
+    let command = |rng: &mut SeededRng| match is_read || rng.below(4) == 0 {
+        true => rng.pick(&READS),
+        false => rng.pick(&WRITES),
     };
-    let run = |dice: &mut SeededRng| {
-        let commands: Vec<_> = (0..dice.within(1..3)).map(|_| command(dice)).collect();
-        dice.pick(&["", "", "late "]).to_string() + &commands.join(", ")
+    let run = |rng: &mut SeededRng| {
+        let commands: Vec<_> = (0..rng.within(1..3)).map(|_| command(rng)).collect();
+        rng.pick(&["", "", "late "]).to_string() + &commands.join(", ")
     };
-    let runs = (0..dice.within(1..3)).map(|_| run(dice)).collect::<Vec<_>>().join(" | ");
+    let runs = (0..rng.within(1..3)).map(|_| run(rng)).collect::<Vec<_>>().join(" | ");
     if is_read { reading(&runs) } else { writing(&runs) }
 }
 

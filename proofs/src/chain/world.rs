@@ -8,7 +8,8 @@ use crate::claim::Claim;
 use crate::history::History;
 use chainring_model::Without;
 use chainring_model::chain::{
-    ChainActor, ChainState, Entry, Key, Msg, Nested, Place, ReplicaState, Row, Term, Transfer, View,
+    ChainActor, ChainState, Cursor, Entry, Key, Msg, Nested, ReplicaState, Row, Term, Transfer,
+    View,
 };
 use chainring_model::coordinator::{self, StateOf};
 use chainring_model::kv::{self, OpId, Outcome, Value};
@@ -224,7 +225,7 @@ impl Member {
         }
         member.log = member.log.split_off(&(member.committed + 1));
         member.retained.split_off(&(member.committed + 1));
-        if matches!(member.transfer, Some(Transfer::Learning { place: Place::Emptying, .. })) {
+        if matches!(member.transfer, Some(Transfer::Learning { place: Cursor::Emptying, .. })) {
             member.log.clear(); // it is about to be removed
         }
         Some(member)
@@ -253,7 +254,7 @@ impl Member {
     }
 
     /// Returns the epoch that made this replica a learner, and its scan position, if it is one.
-    pub fn learns(&self) -> Option<(u64, &Place)> {
+    pub fn learns(&self) -> Option<(u64, &Cursor)> {
         match &self.transfer {
             Some(Transfer::Learning { since, place })
                 if self.view.learner == Some((self.id, *since)) =>
@@ -326,13 +327,13 @@ struct Saved {
 /// distinct stores occur.
 pub fn member(id: Id, store: &ProofStore) -> Option<Rc<Member>> {
     /// Maximum number of cache entries per thread.
-    const REMEMBERED: usize = 1 << 16;
-    type Known = QuickMap<(Id, u64), Option<Rc<Member>>>;
+    const MAX_CACHED: usize = 1 << 16;
+    type Cache = QuickMap<(Id, u64), Option<Rc<Member>>>;
     thread_local! {
-        static KNOWN: RefCell<Known> = RefCell::default();
+        static CACHE: RefCell<Cache> = RefCell::default();
     }
-    KNOWN.with_borrow_mut(|known| {
-        if known.len() > REMEMBERED {
+    CACHE.with_borrow_mut(|known| {
+        if known.len() > MAX_CACHED {
             known.clear();
         }
         let member = known.entry((id, store.digest()));
@@ -347,29 +348,31 @@ fn saved(system: &impl SystemAccess) -> Rc<Saved> {
     thread_local! {
         static NEWEST: RefCell<Newest> = const { RefCell::new((Vec::new(), None)) };
     }
-    let Some(System { actor_storages, .. }) = system.interned() else { return by_digests(system) };
+    let Some(System { actor_storages, .. }) = system.interned() else {
+        return saved_by_digests(system);
+    };
     NEWEST.with_borrow_mut(|(stores, saved)| {
         if stores != actor_storages {
             stores.clone_from(actor_storages);
             *saved = None;
         }
-        Rc::clone(saved.get_or_insert_with(|| by_digests(system)))
+        Rc::clone(saved.get_or_insert_with(|| saved_by_digests(system)))
     })
 }
 
 /// Returns the facts derived from the stores, cached by their digests, since many states share
 /// them.
-fn by_digests(system: &impl SystemAccess) -> Rc<Saved> {
+fn saved_by_digests(system: &impl SystemAccess) -> Rc<Saved> {
     /// Maximum number of cache entries per thread.
-    const REMEMBERED: usize = 1 << 13;
+    const MAX_CACHED: usize = 1 << 13;
     type Digests = SmallVec<[u64; 12]>;
     thread_local! {
-        static KNOWN: RefCell<QuickMap<Digests, Rc<Saved>>> = RefCell::default();
+        static CACHE: RefCell<QuickMap<Digests, Rc<Saved>>> = RefCell::default();
     }
     // A missing store is treated like an empty one, whose digest is 0.
     let digests = system.stores().map(|store| store.map_or(0, MapStore::digest));
-    KNOWN.with_borrow_mut(|known| {
-        if known.len() > REMEMBERED {
+    CACHE.with_borrow_mut(|known| {
+        if known.len() > MAX_CACHED {
             known.clear();
         }
         let saved = known.entry(digests.collect()).or_insert_with(|| {

@@ -18,7 +18,7 @@ impl Setup {
         };
         let mut reached = vec![
             decided,
-            Property::sometimes("a proposer takes up another's vote", takes_up),
+            Property::sometimes("a proposer takes up another's vote", adopts_vote),
             Property::sometimes("a ballot is overtaken", is_overtaken),
         ];
         if self.rounds > 1 && self.proposers > 1 {
@@ -41,7 +41,7 @@ fn all_know<const EPOCHS: u64>(_: &CoordinatorsModel, state: &State) -> bool {
 }
 
 /// Returns whether a coordinator proposes a view that it adopted from another's vote.
-fn takes_up(_: &CoordinatorsModel, state: &State) -> bool {
+fn adopts_vote(_: &CoordinatorsModel, state: &State) -> bool {
     states(state).any(|coordinator| {
         let proposed = coordinator.proposal.as_ref().and_then(|this| this.view.as_ref());
         proposed.is_some_and(|view| {

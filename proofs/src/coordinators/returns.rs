@@ -44,7 +44,7 @@ impl Setup {
         let install = Msg::Install(Install { view: self.known_to(0) });
         let install = Envelope { src: first, dst: last, msg: install };
         let model = model.crashes(1, [last]).in_flight([join(first), join(second), install]);
-        let model = model.scope(move |system, action| this.is_of_return(system, action));
+        let model = model.scope(move |system, action| this.is_in_rejoin_scope(system, action));
         let properties = [
             missed_wait(),
             Property::sometimes("a report is passed over", |_, state: &State| {
@@ -59,7 +59,7 @@ impl Setup {
 
     /// Returns whether an action is within this model's bounds. The last coordinator takes part in
     /// no ballot.
-    fn is_of_return(
+    fn is_in_rejoin_scope(
         &self,
         system: &System<ProofActor, Decisions>,
         action: &ActionOf<ProofActor>,
@@ -92,7 +92,7 @@ impl Setup {
         let (this, node) = (self.clone(), self.suspect(0));
         let model = self.model(mechanisms, Pruning::Senders).scope(move |system, action| {
             let ActorModelAction::Deliver { msg, .. } = action else {
-                return this.is_of_return(system, action);
+                return this.is_in_rejoin_scope(system, action);
             };
             !matches!(&**msg, Msg::Prepare(_))
         });

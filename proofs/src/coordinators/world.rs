@@ -53,7 +53,7 @@ fn decided(saved: &Option<Interned<ProofStore>>) -> Option<&View> {
 }
 
 /// Whether a save changed the decided view. Other steps need no recording.
-static MOVES: Remembered<Saves<ProofStore>, bool> =
+static CHANGES_VIEW: Remembered<Saves<ProofStore>, bool> =
     Remembered::new(|[before, after]| decided(&before) != decided(&after));
 
 /// Records a step's view decisions in the history.
@@ -62,7 +62,7 @@ pub fn witness<Msg>(
     _: Option<&ActorModelAction<Msg, Timer, ()>>,
     after: &System<ProofActor, Decisions>,
 ) -> Option<Decisions> {
-    if !after.saved_since(before).any(|saves| MOVES.of(saves)) {
+    if !after.saved_since(before).any(|saves| CHANGES_VIEW.of(saves)) {
         return None;
     }
     let mut decisions = after.history.clone();

@@ -12,7 +12,7 @@ use stateright::actor::Id;
 use std::collections::BTreeMap;
 
 /// How many bytes of a run, a reply or a row are shown.
-const SHOWN: usize = 40;
+const MAX_SHOWN_BYTES: usize = 40;
 
 /// The abstract state of the keys `x` and `y`.
 #[derive(Clone, Copy, Default)]
@@ -27,7 +27,7 @@ struct Object {
 
 /// One possible partial execution of a batch.
 #[derive(Clone)]
-struct Course {
+struct Execution {
     object: Object,
     /// The replies so far, grouped by run (the commands of one connection).
     replies: Vec<Vec<String>>,
@@ -66,23 +66,23 @@ pub fn as_batch(key: &Key, op: &Op) -> Op {
 /// Returns each possible state and outcome after a batch.
 pub fn apply(batch: &Batch, current: Option<&Value>) -> Vec<(Option<Value>, Outcome)> {
     let object = current.map_or_else(Object::default, Object::decode);
-    let mut courses = vec![Course { object, replies: Vec::new(), has_ended: false }];
+    let mut executions = vec![Execution { object, replies: Vec::new(), has_ended: false }];
     for run in &batch.runs {
-        for course in &mut courses {
-            course.replies.push(Vec::new());
-            course.has_ended &= !batch.is_read;
+        for execution in &mut executions {
+            execution.replies.push(Vec::new());
+            execution.has_ended &= !batch.is_read;
         }
         let (is_late, commands) = parse(run);
         for words in commands {
-            let next = |course: Course| course.next(&words, is_late, batch.is_read);
-            courses = courses.into_iter().flat_map(next).collect();
+            let next = |execution: Execution| execution.next(&words, is_late, batch.is_read);
+            executions = executions.into_iter().flat_map(next).collect();
         }
     }
-    let end = |Course { object, replies, .. }| {
+    let end = |Execution { object, replies, .. }| {
         let replies = replies.iter().map(|run| Some(run.join(" ").as_str().into()));
         (Some(object.encode()), Outcome::of_runs(replies.collect()))
     };
-    courses.into_iter().map(end).collect()
+    executions.into_iter().map(end).collect()
 }
 
 /// Returns whether the reply `told` is consistent with `outcome`. A run deferred to the tail
@@ -99,28 +99,28 @@ pub fn fits(outcome: &Outcome, told: &Outcome) -> bool {
     }
 }
 
-impl Course {
+impl Execution {
     /// Returns the possible executions after one more command. A log entry may end after a watch,
     /// and a read of an expired key may ask to be retried as a write.
-    fn next(self, words: &[&str], is_late: bool, is_read: bool) -> Vec<Course> {
+    fn next(self, words: &[&str], is_late: bool, is_read: bool) -> Vec<Execution> {
         if self.has_ended {
             return vec![self];
         }
         let with = |object, reply: &str, has_ended| {
             let mut replies = self.replies.clone();
             replies.last_mut().into_iter().for_each(|run| run.push(reply.to_string()));
-            Course { object, replies, has_ended }
+            Execution { object, replies, has_ended }
         };
         let mut object = self.object;
         let reply = object.apply(words, is_late);
-        let mut courses = vec![with(object, &reply, false)];
+        let mut executions = vec![with(object, &reply, false)];
         if words[0] == "watch" {
-            courses.push(with(object, &reply, true));
+            executions.push(with(object, &reply, true));
         }
         if is_read && object.y != self.object.y {
-            courses.push(with(self.object, "again", true));
+            executions.push(with(self.object, "again", true));
         }
-        courses
+        executions
     }
 }
 
@@ -227,8 +227,8 @@ pub fn spell_replies(outcome: &Outcome) -> Option<String> {
 }
 
 fn text(bytes: &[u8]) -> String {
-    let more = if bytes.len() > SHOWN { "…" } else { "" };
-    format!("{}{more}", bytes[..bytes.len().min(SHOWN)].escape_ascii())
+    let more = if bytes.len() > MAX_SHOWN_BYTES { "…" } else { "" };
+    format!("{}{more}", bytes[..bytes.len().min(MAX_SHOWN_BYTES)].escape_ascii())
 }
 
 #[cfg(test)]

@@ -31,12 +31,12 @@ pub struct Linearizations {
     /// The operations that have begun and not ended, and whether a client waits for them.
     open: BTreeMap<OpId, (Command, bool)>,
     /// The possible states. Invariant: closed under applying any further pending operation.
-    worlds: BTreeSet<World>,
+    candidates: BTreeSet<Candidate>,
 }
 
 /// One possible state of a key, with the pending operations applied so far.
 #[derive(Clone, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
-struct World {
+struct Candidate {
     value: Option<Value>,
     /// The pending operations that have taken effect, with their outcomes; `None` for abandoned
     /// ones.
@@ -70,28 +70,28 @@ impl Command {
 impl Default for Linearizations {
     /// Starts with an absent key.
     fn default() -> Self {
-        Linearizations { open: BTreeMap::new(), worlds: BTreeSet::from([World::default()]) }
+        Linearizations { open: BTreeMap::new(), candidates: BTreeSet::from([Candidate::default()]) }
     }
 }
 
 impl Linearizations {
     /// Starts with a key that holds `value`.
     pub fn holding(value: Value) -> Self {
-        let world = World { value: Some(value), ..World::default() };
-        Linearizations { worlds: BTreeSet::from([world]), ..Linearizations::default() }
+        let candidate = Candidate { value: Some(value), ..Candidate::default() };
+        Linearizations { candidates: BTreeSet::from([candidate]), ..Linearizations::default() }
     }
 
     /// Records an invocation. The operation may take effect from now on.
     pub fn invoke(&mut self, id: OpId, command: impl Into<Command>) {
         self.open.insert(id, (command.into(), true));
-        let mut fresh: Vec<_> = self.worlds.iter().cloned().collect();
-        while let Some(world) = fresh.pop() {
-            let left = self.open.iter().filter(|(id, _)| !world.done.contains_key(id));
+        let mut fresh: Vec<_> = self.candidates.iter().cloned().collect();
+        while let Some(candidate) = fresh.pop() {
+            let left = self.open.iter().filter(|(id, _)| !candidate.done.contains_key(id));
             for (id, (op, is_awaited)) in left {
-                for (value, outcome) in op.apply(world.value.as_ref()) {
-                    let mut next = World { value, done: world.done.clone() };
+                for (value, outcome) in op.apply(candidate.value.as_ref()) {
+                    let mut next = Candidate { value, done: candidate.done.clone() };
                     next.done.insert(*id, Some(outcome).filter(|_| *is_awaited));
-                    if self.worlds.insert(next.clone()) {
+                    if self.candidates.insert(next.clone()) {
                         fresh.push(next);
                     }
                 }
@@ -108,11 +108,11 @@ impl Linearizations {
     /// `fits`.
     pub fn end_as(&mut self, id: OpId, fits: impl Fn(&Outcome) -> bool) {
         self.open.remove(&id);
-        let worlds = std::mem::take(&mut self.worlds).into_iter();
-        self.worlds = worlds
-            .filter_map(|mut world| {
-                let done = world.done.remove(&id)?;
-                done.as_ref().is_some_and(&fits).then_some(world)
+        let candidates = std::mem::take(&mut self.candidates).into_iter();
+        self.candidates = candidates
+            .filter_map(|mut candidate| {
+                let done = candidate.done.remove(&id)?;
+                done.as_ref().is_some_and(&fits).then_some(candidate)
             })
             .collect();
     }
@@ -125,16 +125,16 @@ impl Linearizations {
         if is_read {
             self.open.remove(&id);
         }
-        let worlds = std::mem::take(&mut self.worlds).into_iter();
-        let forget = |mut world: World| {
+        let candidates = std::mem::take(&mut self.candidates).into_iter();
+        let forget = |mut candidate: Candidate| {
             if is_read {
-                world.done.remove(&id);
-            } else if let Some(outcome) = world.done.get_mut(&id) {
+                candidate.done.remove(&id);
+            } else if let Some(outcome) = candidate.done.get_mut(&id) {
                 *outcome = None;
             }
-            world
+            candidate
         };
-        self.worlds = worlds.map(forget).collect();
+        self.candidates = candidates.map(forget).collect();
     }
 
     /// Counts the pending operations. There can be one possible state for each of their orders.
@@ -144,7 +144,7 @@ impl Linearizations {
 
     /// Returns the value that the key may have if no open operation has taken effect.
     pub(super) fn settled(&self) -> Option<&Value> {
-        self.worlds.iter().find(|world| world.done.is_empty())?.value.as_ref()
+        self.candidates.iter().find(|candidate| candidate.done.is_empty())?.value.as_ref()
     }
 
     /// Returns the single operations that have begun and not ended.
@@ -157,7 +157,7 @@ impl Linearizations {
 
     /// Returns whether the history is linearizable.
     pub fn is_possible(&self) -> bool {
-        !self.worlds.is_empty()
+        !self.candidates.is_empty()
     }
 }
 
@@ -192,16 +192,16 @@ mod tests {
         }
     }
 
-    fn any_op(dice: &mut SeededRng) -> Op {
-        let value = |dice: &mut SeededRng| Value::from(["1", "2"][dice.below(2)]);
-        match dice.below(9) {
+    fn any_op(rng: &mut SeededRng) -> Op {
+        let value = |rng: &mut SeededRng| Value::from(["1", "2"][rng.below(2)]);
+        match rng.below(9) {
             0..3 => Op::Get,
-            3 => Op::Put(value(dice)),
+            3 => Op::Put(value(rng)),
             4 => Op::Increment(1),
-            5 => Op::Create(value(dice)),
+            5 => Op::Create(value(rng)),
             6 => Op::Delete,
-            7 => Op::Update(value(dice)),
-            _ => Op::CompareAndSwap { expected: value(dice), new: value(dice) },
+            7 => Op::Update(value(rng)),
+            _ => Op::CompareAndSwap { expected: value(rng), new: value(rng) },
         }
     }
 
@@ -211,28 +211,28 @@ mod tests {
     fn we_judge_as_stateright_does() {
         let (mut legal, mut illegal) = (0, 0);
         for seed in 0..3000 {
-            let mut dice = SeededRng(seed);
+            let mut rng = SeededRng(seed);
             let mut ours = Linearizations::default();
             let mut theirs = LinearizabilityTester::new(Register(None));
             let mut truth = Register(None);
             let mut open: [Option<(OpId, Op, Option<Outcome>)>; 3] = [None, None, None];
             let mut threads = [0; 3];
             for seq in 0..12 {
-                let client = dice.below(3);
+                let client = rng.below(3);
                 let thread = (client, threads[client]);
                 match open[client].take() {
                     None => {
                         let gateway = Id::from(client);
                         let id = OpId { gateway, incarnation: 1, lane: 0, seq };
-                        let op = any_op(&mut dice);
+                        let op = any_op(&mut rng);
                         ours.invoke(id, op.clone());
                         theirs.on_invoke(thread, op.clone()).expect("the thread is idle");
                         open[client] = Some((id, op, None));
                     }
-                    Some((id, op, None)) if dice.below(3) > 0 => {
-                        let lie = dice.below(4) == 0;
+                    Some((id, op, None)) if rng.below(3) > 0 => {
+                        let lie = rng.below(4) == 0;
                         let other = [None, Some(Value::from("1")), Some(Value::from("2"))];
-                        let other = Register(other[dice.below(3)].clone());
+                        let other = Register(other[rng.below(3)].clone());
                         let mut at = if lie { other } else { truth.clone() };
                         let outcome = at.invoke(&op);
                         if !lie {
@@ -240,7 +240,7 @@ mod tests {
                         }
                         open[client] = Some((id, op, Some(outcome)));
                     }
-                    Some((id, ..)) if dice.below(6) == 0 => {
+                    Some((id, ..)) if rng.below(6) == 0 => {
                         ours.give_up(id);
                         threads[client] += 1;
                     }

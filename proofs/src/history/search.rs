@@ -76,7 +76,7 @@ pub enum Verdict {
 }
 
 /// Maximum number of configurations to search.
-const MOST: usize = 10_000_000;
+const MAX_CONFIGURATIONS: usize = 10_000_000;
 
 /// How many operations may be open at once.
 pub const OPEN: usize = u128::BITS as usize;
@@ -116,18 +116,18 @@ fn explains(calls: &[Call]) -> Option<bool> {
         return Some(false);
     }
     let finds = |counting| Search::new(&history, counting).run();
-    if finds(Counting::Roughly)? {
+    if finds(Counting::Approximate)? {
         return Some(true);
     }
-    if history.unknown.is_empty() || !finds(Counting::Not)? {
+    if history.unknown.is_empty() || !finds(Counting::Unlimited)? {
         return Some(false);
     }
-    finds(Counting::Exactly)
+    finds(Counting::Exact)
 }
 
 impl Call {
     /// Returns whether the client knows that the call changed nothing.
-    fn is_still(&self) -> bool {
+    fn is_read_only(&self) -> bool {
         match &self.told {
             Response::Refused | Response::Outcome(Outcome::Refused(_)) => true,
             Response::Before(before) => self.op.apply(before.as_ref()).0 == *before,
@@ -153,11 +153,11 @@ impl Call {
 enum Counting {
     /// Applies each at most once, but merges configurations that differ only in these counts. An
     /// order that it finds is valid, but it may miss one.
-    Roughly,
+    Approximate,
     /// Applies each any number of times. If even this finds no order, there is none.
-    Not,
+    Unlimited,
     /// Tracks the counts exactly, so both verdicts are reliable.
-    Exactly,
+    Exact,
 }
 
 /// The index of a key's value in the search's table, or 0 if the key is absent.
@@ -168,7 +168,7 @@ type Used = Rc<[u32]>;
 
 /// A configuration of the search.
 #[derive(Clone)]
-struct Place {
+struct Configuration {
     /// The index of the next return to explain.
     next: usize,
     /// A bit set of the pending operations already applied.
@@ -179,7 +179,7 @@ struct Place {
 
 /// A choice point, with its untried steps, the most promising last.
 struct Branch {
-    place: Place,
+    place: Configuration,
     untried: Vec<(Step, State)>,
 }
 
@@ -202,7 +202,7 @@ struct Search<'a> {
     needed: Vec<u64>,
     /// The visited configurations, each with its counts of applied unknown operations.
     seen: HashMap<(usize, u128, State), Vec<Used>>,
-    places: usize,
+    configurations: usize,
 }
 
 impl<'a> Search<'a> {
@@ -214,14 +214,14 @@ impl<'a> Search<'a> {
             numbers: HashMap::new(),
             needed: vec![0],
             seen: HashMap::new(),
-            places: 0,
+            configurations: 0,
         }
     }
 
     /// Returns whether a valid order exists, or `None` if the search gives up.
     fn run(&mut self) -> Option<bool> {
         let used = self.history.unknown.iter().map(|_| 0).collect();
-        let mut place = Place { next: 0, done: 0, state: 0, used };
+        let mut place = Configuration { next: 0, done: 0, state: 0, used };
         self.advance(&mut place);
         let mut branches = vec![self.branch(place)];
         while let Some(Branch { place, untried }) = branches.last_mut() {
@@ -232,18 +232,18 @@ impl<'a> Search<'a> {
                 branches.pop();
                 continue;
             };
-            let mut place = Place { state, ..place.clone() };
+            let mut place = Configuration { state, ..place.clone() };
             match step {
                 Step::Known(of) => place.done |= self.history.known[of].bit,
-                Step::Unknown(kind) if self.counting != Counting::Not => {
+                Step::Unknown(kind) if self.counting != Counting::Unlimited => {
                     Rc::make_mut(&mut place.used)[kind] += 1;
                 }
                 Step::Unknown(_) | Step::Swap => {}
             }
             self.advance(&mut place);
-            if self.is_news(&place) {
-                self.places += 1;
-                if self.places > MOST {
+            if self.mark_visited(&place) {
+                self.configurations += 1;
+                if self.configurations > MAX_CONFIGURATIONS {
                     return None;
                 }
                 branches.push(self.branch(place));
@@ -253,12 +253,12 @@ impl<'a> Search<'a> {
     }
 
     /// Skips ahead to the next return whose operation has not been applied.
-    fn advance(&mut self, place: &mut Place) {
+    fn advance(&mut self, place: &mut Configuration) {
         while let Some(next) = self.history.returns.get(place.next) {
             let value = self.values[place.state as usize].as_ref();
             for of in &next.open {
-                let Known { call, is_still, bit, .. } = &self.history.known[*of];
-                if *is_still && place.done & bit == 0 && call.apply(value).is_some() {
+                let Known { call, is_read_only, bit, .. } = &self.history.known[*of];
+                if *is_read_only && place.done & bit == 0 && call.apply(value).is_some() {
                     place.done |= bit;
                 }
             }
@@ -273,26 +273,26 @@ impl<'a> Search<'a> {
 
     /// Marks a configuration as visited, and returns whether it is new. One visited with at least
     /// as many unknown operations left subsumes it.
-    fn is_news(&mut self, place: &Place) -> bool {
+    fn mark_visited(&mut self, place: &Configuration) -> bool {
         let seen = self.seen.entry((place.next, place.done, place.state)).or_default();
         let is_as_good = |used: &Used| used.iter().zip(&*place.used).all(|(one, it)| one <= it);
-        let is_exact = self.counting == Counting::Exactly;
-        let is_news = !seen.iter().any(|used| !is_exact || is_as_good(used));
-        if is_news {
+        let is_exact = self.counting == Counting::Exact;
+        let mark_visited = !seen.iter().any(|used| !is_exact || is_as_good(used));
+        if mark_visited {
             seen.push(Rc::clone(&place.used));
         }
-        is_news
+        mark_visited
     }
 
     /// Returns the operations with unknown outcomes that could change the value now.
-    fn unknown(&self, place: &Place, value: Option<&Value>) -> Vec<(Step, Option<Value>)> {
+    fn unknown(&self, place: &Configuration, value: Option<&Value>) -> Vec<(Step, Option<Value>)> {
         let (history, time) = (self.history, self.history.returns[place.next].time);
         let mut steps = Vec::new();
         for (kind, Unknown { op, began }) in history.unknown.iter().enumerate() {
-            let began = began.get(place.used[kind] as usize); // index 0 under `Counting::Not`
+            let began = began.get(place.used[kind] as usize); // index 0 under `Counting::Unlimited`
             let (after, outcome) = op.apply(value);
             let helps = if let Outcome::Number(sum) = outcome {
-                value.is_none() || self.leads_on(place, sum)
+                value.is_none() || self.can_increment_help(place, sum)
             } else {
                 after.as_ref() != value
             };
@@ -307,7 +307,7 @@ impl<'a> Search<'a> {
     }
 
     /// Ranks the operations that may be applied next.
-    fn branch(&mut self, place: Place) -> Branch {
+    fn branch(&mut self, place: Configuration) -> Branch {
         let history = self.history;
         let Some(next) = history.returns.get(place.next) else {
             return Branch { place, untried: Vec::new() };
@@ -319,8 +319,8 @@ impl<'a> Search<'a> {
         let asked = &history.known[next.of].call;
         let mut ranked = Vec::new();
         for of in &next.open {
-            let Known { call, is_still, bit, .. } = &history.known[*of];
-            if *is_still || place.done & bit != 0 {
+            let Known { call, is_read_only, bit, .. } = &history.known[*of];
+            if *is_read_only || place.done & bit != 0 {
                 continue;
             }
             if let Some(after) = call.apply(value.as_ref()) {
@@ -343,7 +343,7 @@ impl<'a> Search<'a> {
     /// forever. It helps only on the way to a number that a pending operation found, or away from
     /// one that it failed to find. So `sum` must be within the total of all unknown increments of
     /// such a number.
-    fn leads_on(&self, place: &Place, sum: i64) -> bool {
+    fn can_increment_help(&self, place: &Configuration, sum: i64) -> bool {
         let history = self.history;
         let open = history.returns[place.next].open.iter().map(|of| &history.known[*of]);
         let mut numbers = open.filter(|it| place.done & it.bit == 0).filter_map(|it| it.number);

@@ -5,12 +5,12 @@ use crate::checker::entry::{Entry, Steps};
 
 /// Returns the failure detector's safety models.
 pub fn all() -> Vec<Entry<Setup>> {
-    let families = [sure(), lossy(), three()];
+    let families = [lossless(), lossy(), three()];
     families.into_iter().flatten().collect()
 }
 
 /// Returns the models whose network only delays and duplicates messages.
-fn sure() -> Vec<Entry<Setup>> {
+fn lossless() -> Vec<Entry<Setup>> {
     vec![
         Entry::new(
             "members-two",

@@ -4,7 +4,7 @@ use super::world::{MembershipModel, State, agree};
 use crate::checker::intern::Interned;
 use chainring_model::membership::msg::Ack;
 use chainring_model::membership::msg::Gossip;
-use chainring_model::membership::{MemberState, Msg, Say, Status};
+use chainring_model::membership::{GossipKind, MemberState, Msg, Status};
 use stateright::Property;
 use stateright::actor::Envelope;
 
@@ -73,11 +73,11 @@ impl Reached {
 }
 
 fn wrongly_suspected(_: &MembershipModel, state: &State) -> bool {
-    is_held(state, |status| matches!(status, Status::Suspect { .. }), true)
+    is_seen_as(state, |status| matches!(status, Status::Suspect { .. }), true)
 }
 
 fn wrongly_dead(_: &MembershipModel, state: &State) -> bool {
-    is_held(state, |status| status == Status::Dead, true)
+    is_seen_as(state, |status| status == Status::Dead, true)
 }
 
 fn dead_to_each_other(_: &MembershipModel, state: &State) -> bool {
@@ -98,7 +98,7 @@ fn refuted(_: &MembershipModel, state: &State) -> bool {
 }
 
 fn found(_: &MembershipModel, state: &State) -> bool {
-    is_held(state, |status| status == Status::Dead, false)
+    is_seen_as(state, |status| status == Status::Dead, false)
 }
 
 fn stale_under_way(_: &MembershipModel, state: &State) -> bool {
@@ -138,7 +138,8 @@ fn joined(_: &MembershipModel, state: &State) -> bool {
 
 fn relayed(_: &MembershipModel, state: &State) -> bool {
     state.system.network.iter_deliverable().any(|Envelope { src, dst, msg }| {
-        let Msg::Gossip(Gossip { say: Say::Ack(Ack { origin, target, .. }), .. }) = msg else {
+        let Msg::Gossip(Gossip { say: GossipKind::Ack(Ack { origin, target, .. }), .. }) = msg
+        else {
             return false;
         };
         *origin == dst && *target != src
@@ -152,7 +153,7 @@ fn confirmed(_: &MembershipModel, state: &State) -> bool {
 
 /// Returns whether some member assigns a matching `status` to another that is running (`is_up`) or
 /// crashed.
-fn is_held(state: &State, status: fn(Status) -> bool, is_up: bool) -> bool {
+fn is_seen_as(state: &State, status: fn(Status) -> bool, is_up: bool) -> bool {
     state.system.up().any(|(id, member)| {
         member.table.iter().any(|(other, entry)| {
             other != id && status(entry.status) && state.system.crashed[usize::from(other)] != is_up

@@ -33,7 +33,7 @@ const EDGE: f64 = 24.0;
 const BAR: f64 = 12.0;
 
 /// How many bars of one client stand side by side. Further ones are drawn over these.
-const ABREAST: usize = 4;
+const MAX_PARALLEL_BARS: usize = 4;
 
 /// The width of a full-page diagram, unless its actors need more.
 pub const WIDTH: f64 = 1360.0;
@@ -55,21 +55,21 @@ svg.run { font: 12px system-ui, sans-serif; background: #fff }
 ";
 
 /// The horizontal layout of a diagram.
-struct Place {
+struct Layout {
     left: f64,
     column: f64,
     /// Where the last column ends.
     right: f64,
 }
 
-impl Place {
+impl Layout {
     /// Computes the layout for approximately this total width.
     fn of(picture: &Picture, width: f64) -> Self {
         let has_times = picture.rows.iter().any(|row| row.at.is_some());
         let left = if has_times { TIMES } else { NUMBERS };
         let count = picture.actors.len().max(1) as f64;
         let column = ((width - left - EDGE) / count).clamp(COLUMN.start, COLUMN.end);
-        Place { left, column, right: left + column * count }
+        Layout { left, column, right: left + column * count }
     }
 
     fn x(&self, actor: usize) -> f64 {
@@ -84,9 +84,9 @@ impl Place {
 impl Picture {
     /// Renders a self-contained SVG of approximately this width in pixels.
     pub fn to_svg(&self, width: f64) -> String {
-        let place = Place::of(self, width);
-        let (width, bottom) = (place.right + EDGE, Place::y(self.rows.len()));
-        let (class, ending) = self.ending_lines(width - place.left);
+        let layout = Layout::of(self, width);
+        let (width, bottom) = (layout.right + EDGE, Layout::y(self.rows.len()));
+        let (class, ending) = self.ending_lines(width - layout.left);
         let height = bottom + if ending.is_empty() { 0.0 } else { ROW - LINE };
         let height = height + LINE * ending.len() as f64;
         let head = svg::node::element::Marker::new()
@@ -107,14 +107,14 @@ impl Picture {
             .set("height", height)
             .add(Style::new(STYLE))
             .add(svg::node::element::Definitions::new().add(head))
-            .add(self.lives(&place, bottom))
-            .add(self.bars(&place, bottom));
+            .add(self.lifelines(&layout, bottom))
+            .add(self.bars(&layout, bottom));
         // Draw the arrows first, so that labels cover them.
         let rows = || self.rows.iter().enumerate();
-        drawn = rows().fold(drawn, |drawn, (number, row)| drawn.add(arrow(&place, number, row)));
+        drawn = rows().fold(drawn, |drawn, (number, row)| drawn.add(arrow(&layout, number, row)));
         let mut steps = 0;
         for (number, row) in rows() {
-            drawn = drawn.add(said(&place, number, row));
+            drawn = drawn.add(row_labels(&layout, number, row));
             steps += usize::from(row.is_step);
             let when = match row.at {
                 Some(at) if at.as_secs() > 0 => format!("{:.3} s", at.as_secs_f64()),
@@ -122,18 +122,18 @@ impl Picture {
                 None if row.is_step => steps.to_string(),
                 None => continue,
             };
-            let y = Place::y(number) + 4.0;
+            let y = Layout::y(number) + 4.0;
             drawn = drawn.add(Text::new(when).set("class", "time").set("x", 4).set("y", y));
         }
         if let Some(first) = self.rows.iter().position(|row| row.is_again) {
-            let (from, until) = (Place::y(first) - ROW * 0.6, bottom - ROW * 0.4);
-            let x = place.right - 6.0;
+            let (from, until) = (Layout::y(first) - ROW * 0.6, bottom - ROW * 0.4);
+            let x = layout.right - 6.0;
             let again = Text::new("repeats forever").set("class", "fell");
             let again = again.set("x", x - 4.0).set("y", from + 4.0).set("text-anchor", "end");
             drawn = drawn.add(line("again", (x, from), (x, until))).add(again);
         }
         for (number, text) in ending.into_iter().enumerate() {
-            let text = Text::new(text).set("class", class).set("x", place.left);
+            let text = Text::new(text).set("class", class).set("x", layout.left);
             drawn = drawn.add(text.set("y", bottom + 8.0 + LINE * number as f64));
         }
         drawn.to_string()
@@ -162,15 +162,15 @@ impl Picture {
     /// Renders only the actors' names, aligned with a diagram of this width and using its style
     /// sheet. A page shows this as a sticky header.
     pub fn names_to_svg(&self, width: f64) -> String {
-        let place = Place::of(self, width);
-        let width = place.right + EDGE;
+        let layout = Layout::of(self, width);
+        let width = layout.right + EDGE;
         let mut drawn = Document::new()
             .set("class", "run")
             .set("viewBox", (0, 0, width, NAMES))
             .set("width", width)
             .set("height", NAMES);
         for (actor, name) in self.actors.iter().enumerate() {
-            for text in named(&place, actor, name) {
+            for text in named(&layout, actor, name) {
                 drawn = drawn.add(text);
             }
         }
@@ -178,18 +178,18 @@ impl Picture {
     }
 
     /// Draws each actor's name and lifeline, which is dashed while the actor is down.
-    fn lives(&self, place: &Place, bottom: f64) -> Group {
+    fn lifelines(&self, layout: &Layout, bottom: f64) -> Group {
         let mut drawn = Group::new();
         for (actor, name) in self.actors.iter().enumerate() {
-            let x = place.x(actor);
-            for text in named(place, actor, name) {
+            let x = layout.x(actor);
+            for text in named(layout, actor, name) {
                 drawn = drawn.add(text);
             }
             let (mut from, mut is_up) = (HEAD - 8.0, true);
             let own = self.rows.iter().enumerate().filter(|(_, row)| row.actor == actor);
             let changes = own.filter(|(_, row)| matches!(row.kind, Kind::Crashed | Kind::Started));
             let changes =
-                changes.map(|(number, row)| (Place::y(number), row.kind == Kind::Started));
+                changes.map(|(number, row)| (Layout::y(number), row.kind == Kind::Started));
             for (until, starts) in changes.chain([(bottom - ROW * 0.3, true)]) {
                 let class = if is_up { "life" } else { "down" };
                 drawn = drawn.add(line(class, (x, from), (x, until)));
@@ -200,7 +200,7 @@ impl Picture {
     }
 
     /// Draws the clients' operations as bars.
-    fn bars(&self, place: &Place, bottom: f64) -> Group {
+    fn bars(&self, layout: &Layout, bottom: f64) -> Group {
         let last = |it: &Operation| it.ended.as_ref().map_or(usize::MAX, |(row, _)| *row);
         // Each bar takes the first free slot beside its client's lifeline.
         let mut placed: Vec<(&Operation, usize)> = Vec::new();
@@ -209,7 +209,7 @@ impl Picture {
                 let mut others = placed.iter().filter(|(_, taken)| taken == slot);
                 others.any(|(it, _)| it.client == operation.client && last(it) >= operation.from)
             };
-            let slot = (0..ABREAST).find(|slot| !is_taken(slot)).unwrap_or(0);
+            let slot = (0..MAX_PARALLEL_BARS).find(|slot| !is_taken(slot)).unwrap_or(0);
             placed.push((operation, slot));
         }
         let mut drawn = Group::new();
@@ -220,19 +220,19 @@ impl Picture {
                     it.client == operation.client && (it.from..=last(it)).contains(&row)
                 });
                 let slots = there.map(|(_, slot)| *slot).max().unwrap_or(0);
-                place.x(operation.client) + BAR * slots as f64 + 10.0
+                layout.x(operation.client) + BAR * slots as f64 + 10.0
             };
             let text = |row: usize, y: f64, text: &str| {
-                let text = Text::new(fitted(text, place)).set("class", "said");
+                let text = Text::new(truncated(text, layout)).set("class", "said");
                 text.set("x", beside(row)).set("y", y)
             };
-            let x = place.x(operation.client) + BAR * *slot as f64;
-            let (top, end) = (Place::y(operation.from) - 8.0, bottom - ROW * 0.3);
+            let x = layout.x(operation.client) + BAR * *slot as f64;
+            let (top, end) = (Layout::y(operation.from) - 8.0, bottom - ROW * 0.3);
             let (until, class, outcome) = match &operation.ended {
                 Some((row, outcome)) if is_definite(outcome) => {
-                    (Place::y(*row) + 8.0, "bar", outcome.as_str())
+                    (Layout::y(*row) + 8.0, "bar", outcome.as_str())
                 }
-                Some((row, outcome)) => (Place::y(*row) + 8.0, "bar open", outcome.as_str()),
+                Some((row, outcome)) => (Layout::y(*row) + 8.0, "bar open", outcome.as_str()),
                 None => (end, "bar open", "no answer"),
             };
             let bar = Rectangle::new().set("class", class).set("rx", 3);
@@ -254,7 +254,7 @@ impl Picture {
                     what += &format!(" → {outcome}")
                 }
                 // Put the outcome below the gateway's label, which may extend this far.
-                Some((row, _)) => answer = Some((*row, (Place::y(*row) + 11.0).max(y + 14.0))),
+                Some((row, _)) => answer = Some((*row, (Layout::y(*row) + 11.0).max(y + 14.0))),
                 None => {}
             }
             group = group.add(text(operation.from, y, &what));
@@ -268,9 +268,9 @@ impl Picture {
 }
 
 /// Draws an actor's name and role above its lifeline.
-fn named(place: &Place, actor: usize, name: &str) -> [Text; 2] {
+fn named(layout: &Layout, actor: usize, name: &str) -> [Text; 2] {
     let text = |class: &str, text: &str, y: i32| {
-        Text::new(text).set("class", class).set("x", place.x(actor) - 4.0).set("y", y)
+        Text::new(text).set("class", class).set("x", layout.x(actor) - 4.0).set("y", y)
     };
     [text("name", name, 12), text("time", kind(name), 25)]
 }
@@ -297,8 +297,8 @@ pub(crate) fn kind(name: &str) -> &'static str {
 }
 
 /// Truncates a text to the width of a column.
-fn fitted(text: &str, place: &Place) -> String {
-    let most = (place.column / 6.6) as usize;
+fn truncated(text: &str, layout: &Layout) -> String {
+    let most = (layout.column / 6.6) as usize;
     match text.char_indices().nth(most) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_string(),
@@ -311,7 +311,7 @@ fn line(class: &str, from: (f64, f64), to: (f64, f64)) -> Line {
 }
 
 /// Draws the arrow for a row's message.
-fn arrow(place: &Place, number: usize, row: &Row) -> Group {
+fn arrow(layout: &Layout, number: usize, row: &Row) -> Group {
     let (Kind::Heard { from, sent } | Kind::Lost { from, sent }) = row.kind else {
         return Group::new();
     };
@@ -319,16 +319,16 @@ fn arrow(place: &Place, number: usize, row: &Row) -> Group {
         return Group::new(); // a message to itself, or a call shown as a bar
     }
     let class = if matches!(row.kind, Kind::Lost { .. }) { "arrow lost" } else { "arrow" };
-    let (y, to) = (Place::y(number), place.x(row.actor));
+    let (y, to) = (Layout::y(number), layout.x(row.actor));
     // A message sent before the first shown row starts slightly above its arrival.
-    let start = sent.map_or(y - ROW * 0.4, Place::y);
-    let beside = if place.x(from) > to { 5.0 } else { -5.0 };
-    Group::new().add(line(class, (place.x(from), start), (to + beside, y)))
+    let start = sent.map_or(y - ROW * 0.4, Layout::y);
+    let beside = if layout.x(from) > to { 5.0 } else { -5.0 };
+    Group::new().add(line(class, (layout.x(from), start), (to + beside, y)))
 }
 
 /// Draws a row's label and annotations, on the side of the lifeline opposite the arrow.
-fn said(place: &Place, number: usize, row: &Row) -> Group {
-    let (x, y) = (place.x(row.actor), Place::y(number));
+fn row_labels(layout: &Layout, number: usize, row: &Row) -> Group {
+    let (x, y) = (layout.x(row.actor), Layout::y(number));
     let is_left = match row.kind {
         Kind::Heard { from, .. } | Kind::Lost { from, .. } => from > row.actor && row.actor > 0,
         Kind::Crashed | Kind::Started | Kind::Own => false,
@@ -338,7 +338,8 @@ fn said(place: &Place, number: usize, row: &Row) -> Group {
     let dot = Circle::new().set("cx", x).set("cy", y).set("r", 2.5).set("class", "dot");
     let mut drawn = Group::new().add(Title::new(row.line.as_str())).add(dot);
     let mut write = |class: &str, text: &str, y: f64| {
-        let text = Text::new(fitted(text, place)).set("class", class).set("text-anchor", anchor);
+        let text =
+            Text::new(truncated(text, layout)).set("class", class).set("text-anchor", anchor);
         drawn = drawn.clone().add(text.set("x", x_of_text).set("y", y));
     };
     write(class, &row.label, y - 3.0);

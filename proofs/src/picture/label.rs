@@ -1,10 +1,10 @@
 //! Short labels for messages and timers.
 
 /// Maximum number of characters in a label.
-const LONGEST: usize = 32;
+const MAX_LABEL_CHARS: usize = 32;
 
 /// The fields that labels omit: they only number operations, starts, terms and heartbeats.
-const UNTOLD: [&str; 4] = ["id", "boot", "last", "n"];
+const OMITTED_FIELDS: [&str; 4] = ["id", "boot", "last", "n"];
 
 /// Rewrites a printed message or timer for a schedule: strips the `Views` wrapper, and replaces ids
 /// with actor names.
@@ -22,7 +22,7 @@ pub fn named(text: &str, names: &[String]) -> String {
 pub(crate) fn short(text: &str, names: &[String]) -> String {
     let mut label = String::new();
     for word in words(&named(text, names)) {
-        if label.chars().count() + word.chars().count() >= LONGEST {
+        if label.chars().count() + word.chars().count() >= MAX_LABEL_CHARS {
             return label + " …";
         }
         if !label.is_empty() {
@@ -61,7 +61,7 @@ pub(crate) fn timer(text: &str, names: &[String]) -> String {
 /// Extracts the informative words from `Debug` output.
 fn words(text: &str) -> Vec<&str> {
     let mut words = Vec::new();
-    let (mut rest, mut is_told) = (text, true);
+    let (mut rest, mut is_shown) = (text, true);
     while let Some(first) = rest.chars().next() {
         let (word, behind) = rest.split_at(length(rest).max(first.len_utf8()));
         rest = behind;
@@ -74,12 +74,12 @@ fn words(text: &str) -> Vec<&str> {
             continue;
         }
         if value.is_some() {
-            is_told = !UNTOLD.contains(&word);
+            is_shown = !OMITTED_FIELDS.contains(&word);
         }
-        if is_told && !(value.is_some() && !is_number || is_type || is_large || is_nothing) {
+        if is_shown && !(value.is_some() && !is_number || is_type || is_large || is_nothing) {
             words.push(word.trim_matches('"'));
         }
-        is_told |= value.is_none(); // an omitted field ends after one word
+        is_shown |= value.is_none(); // an omitted field ends after one word
     }
     words
 }

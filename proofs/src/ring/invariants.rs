@@ -113,7 +113,7 @@ fn properties<const RECENT: usize>() -> Vec<Property<RingModel>> {
 
 /// The results of the invariants on register contents, for one state.
 #[derive(Clone, Copy)]
-struct Judged {
+struct ContentVerdicts {
     one_value_per_ballot: bool,
     one_lineage: bool,
     held: bool,
@@ -123,25 +123,26 @@ struct Judged {
 
 /// Evaluates the invariants on register contents. Keeps the last result, since all properties
 /// inspect the same state in turn.
-fn judged(system: &System, recent: usize) -> Judged {
+fn content_verdicts(system: &System, recent: usize) -> ContentVerdicts {
     thread_local! {
-        static NEWEST: Cell<Option<(u64, Judged)>> = const { Cell::new(None) };
+        static NEWEST: Cell<Option<(u64, ContentVerdicts)>> = const { Cell::new(None) };
     }
     let System { history, actor_storages, network, .. } = system;
     let parts = fingerprint((history, recent, actor_storages, network.fingerprint()));
     let newest = NEWEST.get().filter(|(of, _)| *of == parts);
-    let judged = newest.map_or_else(|| judge(system, recent), |(_, judged)| judged);
-    NEWEST.set(Some((parts, judged)));
-    judged
+    let content_verdicts =
+        newest.map_or_else(|| judge(system, recent), |(_, content_verdicts)| content_verdicts);
+    NEWEST.set(Some((parts, content_verdicts)));
+    content_verdicts
 }
 
 /// Evaluates the invariants on register contents. Memoized by stores, proposals in flight and
 /// history, which many states share.
-fn judge(system: &System, recent: usize) -> Judged {
+fn judge(system: &System, recent: usize) -> ContentVerdicts {
     /// Maximum number of cache entries per thread.
-    const REMEMBERED: usize = 1 << 20;
+    const MAX_CACHED: usize = 1 << 20;
     thread_local! {
-        static KNOWN: RefCell<QuickMap<u64, Judged>> = RefCell::default();
+        static CACHE: RefCell<QuickMap<u64, ContentVerdicts>> = RefCell::default();
     }
     let mut hasher = Mix::default();
     (&system.history, recent).hash(&mut hasher);
@@ -152,23 +153,23 @@ fn judge(system: &System, recent: usize) -> Judged {
         Interned::address(envelope.msg).hash(&mut hasher);
     }
     let digest = hasher.finish();
-    if let Some(known) = KNOWN.with_borrow(|known| known.get(&digest).copied()) {
+    if let Some(known) = CACHE.with_borrow(|known| known.get(&digest).copied()) {
         return known;
     }
-    let judged = Judged {
+    let content_verdicts = ContentVerdicts {
         one_value_per_ballot: is_one_value_per_ballot(system),
         one_lineage: is_one_lineage(system, recent),
         held: is_held(system, recent),
         at_most_once: is_at_most_once(system),
         refused_for_good: is_refused_for_good(system),
     };
-    KNOWN.with_borrow_mut(|known| {
-        if known.len() > REMEMBERED {
+    CACHE.with_borrow_mut(|known| {
+        if known.len() > MAX_CACHED {
             known.clear();
         }
-        known.insert(digest, judged);
+        known.insert(digest, content_verdicts);
     });
-    judged
+    content_verdicts
 }
 
 /// Returns whether `judge` holds for every content that a node has accepted or that is proposed in

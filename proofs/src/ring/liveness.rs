@@ -53,7 +53,7 @@ impl Setup {
             fair = fair.claim(Claim::JointViewsEnd, |state: &State| {
                 newest(&state.system).is_some_and(|view| !view.is_stable())
             });
-            fair = fair.claim(Claim::ViewsKnown, |state: &State| is_one_behind(&state.system));
+            fair = fair.claim(Claim::ViewsKnown, |state: &State| has_stale_view(&state.system));
         }
         if self.coordinators > 0 && self.leaver.is_none() {
             let nodes = self.nodes;
@@ -64,7 +64,8 @@ impl Setup {
             });
         }
         if self.stays {
-            fair = fair.claim(Claim::WishesKnown, |state: &State| is_wish_unknown(&state.system));
+            fair =
+                fair.claim(Claim::WishesKnown, |state: &State| has_unknown_request(&state.system));
         }
         (model, fair)
     }
@@ -141,7 +142,7 @@ fn newest(system: &System) -> Option<View> {
 }
 
 /// Returns whether a running node or gateway has not installed the newest view.
-fn is_one_behind(system: &System) -> bool {
+fn has_stale_view(system: &System) -> bool {
     let Some(newest) = newest(system) else { return false };
     system.actor_states.iter().any(|state| match &**state {
         RingState::Node(state) => state.view.epoch < newest.epoch,
@@ -151,7 +152,7 @@ fn is_one_behind(system: &System) -> bool {
 }
 
 /// Returns whether a coordinator is wrong about whether a running node wants to join or leave.
-fn is_wish_unknown(system: &System) -> bool {
+fn has_unknown_request(system: &System) -> bool {
     let councils = system.actor_states.iter().filter_map(|state| match &**state {
         RingState::Coordinator(state) => Some(&state.reports),
         _ => None,

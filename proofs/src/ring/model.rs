@@ -77,7 +77,7 @@ impl Setup {
         if self.is_unbounded() {
             model = model.property(invariants::listed_is_chosen());
         }
-        if self.tells() {
+        if self.are_outcomes_known() {
             model = model.property(invariants::known());
         }
         if self.clients.iter().any(|client| client.lists) {
@@ -140,7 +140,7 @@ impl Setup {
 
     /// Returns whether every outcome must be known: registers remember an operation and all that
     /// can follow it, no gateway crashes, no deadline passes, and nothing is purged.
-    fn tells(&self) -> bool {
+    fn are_outcomes_known(&self) -> bool {
         let updates = |client: &Client| client.ops.iter().filter(|(_, op)| !op.is_read()).count();
         let all: usize = self.clients.iter().map(updates).sum();
         let others = self.clients.iter().map(|client| all - updates(client));
@@ -164,7 +164,7 @@ impl Setup {
 }
 
 /// Whether a save changed the decided or installed view. Other steps need no recording.
-static MOVES: Remembered<Saves<ProofStore>, bool> = Remembered::new(|saves| {
+static CHANGES_VIEW: Remembered<Saves<ProofStore>, bool> = Remembered::new(|saves| {
     let [before, after] = saves.map(|store| store.map(Interned::get));
     before.and_then(decided) != after.and_then(decided)
         || before.and_then(installed) != after.and_then(installed)
@@ -173,7 +173,7 @@ static MOVES: Remembered<Saves<ProofStore>, bool> = Remembered::new(|saves| {
 /// Records a step's view changes and completed listing in the history.
 fn witness(before: &System, _: Option<&Action>, after: &System) -> Option<History> {
     let listed = listed(before, after);
-    if !after.saved_since(before).any(|saves| MOVES.of(saves)) {
+    if !after.saved_since(before).any(|saves| CHANGES_VIEW.of(saves)) {
         return listed;
     }
     let history = listed.as_ref().unwrap_or(&after.history);

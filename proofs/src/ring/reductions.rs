@@ -7,7 +7,7 @@
 //! effect when it is dropped ([`Checked::spent`](crate::checker::model::Checked::spent)), and a
 //! reply is postponed only if its receiver merely counts it. So the same reductions apply to
 //! mutants and to buggy code. A fact that is permanent only because of some mechanism is not
-//! assumed without it (`Lasts`).
+//! assumed without it (`Permanence`).
 
 pub(super) mod scope;
 
@@ -44,7 +44,7 @@ pub struct Reductions {
     /// The actors that count replies: nodes and gateways.
     counting: Vec<Id>,
     /// Whether promises and epoch changes are permanent in this variant of the protocol.
-    lasts: Lasts,
+    permanence: Permanence,
     is_lossy: bool,
     /// Whether each fetch reply must be a separate step, because it raises purge floors or a crash
     /// may follow it.
@@ -56,16 +56,16 @@ pub struct Reductions {
     /// Caches the results of `only_counts`.
     steps: Memo<Arrival, bool>,
     /// Caches the results of `counts`.
-    orderly: Memo<(Arrival, Kin), Option<bool>>,
-    /// Caches the results of `occupied`, by an actor's state and timers.
-    occupations: Memo<(Id, usize, usize), Option<Occupation>>,
+    in_order: Memo<(Arrival, Replies), Option<bool>>,
+    /// Caches the results of `activity`, by an actor's state and timers.
+    activities: Memo<(Id, usize, usize), Option<Activity>>,
     /// Caches a node's state after a permutation of the nodes.
     renamed: Memo<(usize, Places), Interned<RingState<ProofStore>>>,
 }
 
 /// The facts that stay true once they hold. A mutant may break either.
 #[derive(Clone, Copy)]
-struct Lasts {
+struct Permanence {
     /// A node never forgets a promise.
     promises: bool,
     /// A node never again serves a past epoch.
@@ -73,7 +73,7 @@ struct Lasts {
 }
 
 /// The in-flight messages of one kind to one actor, with their senders.
-type Kin = SmallVec<[(Id, Interned<Msg>); 3]>;
+type Replies = SmallVec<[(Id, Interned<Msg>); 3]>;
 
 /// The kind of replies that an actor is counting.
 enum Count<'a> {
@@ -95,7 +95,7 @@ impl Reductions {
         symmetric: Vec<Vec<usize>>,
     ) -> Self {
         let has = |all: &[Mechanism]| all.iter().all(|mechanism| mechanisms.has(*mechanism));
-        let lasts = Lasts {
+        let permanence = Permanence {
             promises: has(&[
                 Mechanism::PromiseKept,
                 Mechanism::PromiseDurable,
@@ -113,14 +113,14 @@ impl Reductions {
             actors,
             ids,
             counting,
-            lasts,
+            permanence,
             is_lossy,
             one_by_one,
             symmetric,
             obsolete: Memo::default(),
             steps: Memo::default(),
-            orderly: Memo::default(),
-            occupations: Memo::default(),
+            in_order: Memo::default(),
+            activities: Memo::default(),
             renamed: Memo::default(),
         }
     }
@@ -145,7 +145,7 @@ impl Reductions {
 
     /// Returns one reply that represents all replies, if the message can never change its receiver.
     pub fn answer(&self, state: &RingState<ProofStore>, msg: &Msg) -> Option<Msg> {
-        is_question(msg).then(|| answer(state, msg, self.lasts))?
+        is_request(msg).then(|| answer(state, msg, self.permanence))?
     }
 
     /// Returns whether a reply is obsolete at the requester, or is a view that is already in
@@ -167,27 +167,29 @@ impl Reductions {
     /// Removes the actions that the partial-order reduction postpones.
     pub fn postpone(&self, system: &System, actions: &mut Vec<ActionIn<ProofActor>>) {
         if !self.is_lossy {
-            let who = self.who_is_occupied(system);
+            let who = self.first_busy_actor(system);
             actions.retain(|it| it.step().is_none_or(|step| self.is_in_order(system, who, step)));
         }
     }
 
     /// Returns whether an action is in the persistent set, given the actor that must move next, if
     /// any.
-    fn is_in_order(&self, system: &System, who: Option<(Id, Occupation)>, action: &Action) -> bool {
+    fn is_in_order(&self, system: &System, who: Option<(Id, Activity)>, action: &Action) -> bool {
         match (who, action) {
-            (Some((id, Occupation::Waits(lane))), action) => match action {
+            (Some((id, Activity::Waits(lane))), action) => match action {
                 ActorModelAction::Timeout(of, timer) => *of == id && *timer == Timer::Backoff(lane),
                 ActorModelAction::Deliver { dst, msg, .. } => {
                     *dst == id && matches!(&**msg, Msg::Views(coordinator::Msg::Install(_)))
                 }
                 _ => false,
             },
-            (Some((id, Occupation::Counts)), ActorModelAction::Deliver { src, dst, msg }) => {
+            (Some((id, Activity::Counts)), ActorModelAction::Deliver { src, dst, msg }) => {
                 *dst == id && self.counts(system, *src, *dst, *msg) == Some(true)
             }
-            (Some((id, Occupation::Counts)), ActorModelAction::Timeout(of, timer)) => {
-                *of == id && matches!(timer, Timer::Resend(_)) && is_read_through(self, system, id)
+            (Some((id, Activity::Counts)), ActorModelAction::Timeout(of, timer)) => {
+                *of == id
+                    && matches!(timer, Timer::Resend(_))
+                    && has_conflicting_read_quorum(self, system, id)
             }
             (Some(_), _) => false,
             (None, ActorModelAction::Deliver { src, dst, msg }) => {
@@ -222,7 +224,7 @@ impl Reductions {
     }
 
     /// Returns the first actor that must move before any other, and why.
-    fn who_is_occupied(&self, system: &System) -> Option<(Id, Occupation)> {
+    fn first_busy_actor(&self, system: &System) -> Option<(Id, Activity)> {
         self.counting.iter().find_map(|id| {
             let index = usize::from(*id);
             let (state, timers) = (system.actor_states[index], system.timers_set[index]);
@@ -233,7 +235,7 @@ impl Reductions {
                 return None; // fast path for an idle node
             }
             let key = (*id, Interned::address(state), Interned::address(timers));
-            Some((*id, (*self.occupations.get(key, || self.occupied(system, *id)))?))
+            Some((*id, (*self.activities.get(key, || self.activity(system, *id)))?))
         })
     }
 
@@ -241,7 +243,7 @@ impl Reductions {
     /// Nodes are sorted by a hash of their state and messages. Any order is sound; this one merges
     /// most symmetric states.
     pub fn representative(&self, system: &System) -> Option<Places> {
-        if self.symmetric.is_empty() || self.is_lossy || self.who_is_occupied(system).is_some() {
+        if self.symmetric.is_empty() || self.is_lossy || self.first_busy_actor(system).is_some() {
             return None;
         }
         let nodes = 0..1 + self.symmetric.iter().flatten().max().copied().unwrap_or(0);
@@ -340,7 +342,7 @@ impl Reductions {
     }
 
     /// Returns the activity that an actor must finish before any other actor moves.
-    fn occupied(&self, system: &System, id: Id) -> Option<Occupation> {
+    fn activity(&self, system: &System, id: Id) -> Option<Activity> {
         let index = usize::from(id);
         match &*system.actor_states[index] {
             RingState::Gateway(state) => {
@@ -349,11 +351,11 @@ impl Reductions {
                     let timers = &system.timers_set[index];
                     let pending = lane.pending.as_ref()?;
                     if !counted(pending).is_empty() {
-                        return Some(Occupation::Counts);
+                        return Some(Activity::Counts);
                     }
                     let waits = matches!(pending.phase, Phase::Waiting);
                     let again = waits && is_alone && timers.contains(&Timer::Backoff(*number));
-                    again.then_some(Occupation::Waits(*number))
+                    again.then_some(Activity::Waits(*number))
                 })
             }
             RingState::Node(state) => {
@@ -364,7 +366,7 @@ impl Reductions {
                 let mut transfers = state.transfers.values();
                 let fetches = !self.one_by_one
                     && transfers.any(|transfer| transfer.done.iter().any(|done| *done != id));
-                (counts || fetches).then_some(Occupation::Counts)
+                (counts || fetches).then_some(Activity::Counts)
             }
             _ => None,
         }
@@ -373,7 +375,7 @@ impl Reductions {
     /// Implements `counts` for the replies to a joining replica's fetch.
     fn counts_rows(
         &self,
-        kin: &Kin,
+        replies: &Replies,
         state: &NodeState<ProofStore>,
         src: Id,
         dst: Id,
@@ -392,7 +394,7 @@ impl Reductions {
         if is_enough(&known) {
             return Some(true);
         }
-        let others = Count::Rows(*epoch, *span).senders(kin);
+        let others = Count::Rows(*epoch, *span).senders(replies);
         let mut later = known;
         later.extend(others.iter().filter(|other| **other > src));
         let with = |one: &Id| {
@@ -415,16 +417,16 @@ impl Reductions {
         }
         let state = *system.actor_states.get(usize::from(dst))?;
         let others = system.network.iter().filter(|it| it.dst == dst && it.src != src);
-        let kin = others.filter(|it| discriminant(&*it.msg) == discriminant(&*msg));
-        let kin: Kin = kin.map(|it| (it.src, it.msg)).collect();
-        let key = (Arrival::of(state, &Envelope { src, dst, msg }), Kin::from_slice(&kin));
-        *self.orderly.get(key, || self.counts_among(&kin, &state, src, dst, &msg))
+        let replies = others.filter(|it| discriminant(&*it.msg) == discriminant(&*msg));
+        let replies: Replies = replies.map(|it| (it.src, it.msg)).collect();
+        let key = (Arrival::of(state, &Envelope { src, dst, msg }), Replies::from_slice(&replies));
+        *self.in_order.get(key, || self.counts_among(&replies, &state, src, dst, &msg))
     }
 
     /// Computes `counts`, given the replies of the same kind in flight from other senders.
     fn counts_among(
         &self,
-        kin: &Kin,
+        replies: &Replies,
         state: &RingState<ProofStore>,
         src: Id,
         dst: Id,
@@ -449,7 +451,7 @@ impl Reductions {
                 if known.last() > Some(&src) {
                     return Some(false);
                 }
-                let others = count.senders(kin);
+                let others = count.senders(replies);
                 all.extend(others.iter().filter(|other| **other > src));
                 let with = |last: &Id| {
                     let mut all = all.clone();
@@ -461,7 +463,7 @@ impl Reductions {
             (RingActor::Node(_), RingState::Node(state)) => {
                 let (key, ballot) = match msg {
                     Msg::Held(Held { key, ballot, .. }) => (key, ballot),
-                    Msg::Rows(_) => return self.counts_rows(kin, state, src, dst, msg),
+                    Msg::Rows(_) => return self.counts_rows(replies, state, src, dst, msg),
                     _ => return None,
                 };
                 let (swept, held) = state.sweeping.get(key)?;
@@ -469,7 +471,7 @@ impl Reductions {
                 if swept != ballot || held.contains(&src) || !awaited.contains(&src) {
                     return None;
                 }
-                let mut all = Count::Held(key, *ballot).senders(kin);
+                let mut all = Count::Held(key, *ballot).senders(replies);
                 all.retain(|other| *other > src);
                 all.extend(held);
                 all.insert(src);
@@ -481,7 +483,7 @@ impl Reductions {
 }
 
 #[derive(Clone, Copy)]
-enum Occupation {
+enum Activity {
     /// The actor has started counting a quorum.
     Counts,
     /// The operation in this request slot was refused, and awaits its retry.
@@ -490,8 +492,8 @@ enum Occupation {
 
 impl Count<'_> {
     /// Returns the senders of the messages that belong to this count.
-    fn senders(&self, kin: &Kin) -> BTreeSet<Id> {
-        kin.iter().filter(|(_, msg)| self.is_one(msg)).map(|(src, _)| *src).collect()
+    fn senders(&self, replies: &Replies) -> BTreeSet<Id> {
+        replies.iter().filter(|(_, msg)| self.is_one(msg)).map(|(src, _)| *src).collect()
     }
 
     /// Returns whether a message belongs to this count.
@@ -539,7 +541,7 @@ fn counted(pending: &Pending) -> BTreeSet<Id> {
 }
 
 /// Returns whether a gateway has a quorum of conflicting replies to a read.
-fn is_read_through(this: &Reductions, system: &System, id: Id) -> bool {
+fn has_conflicting_read_quorum(this: &Reductions, system: &System, id: Id) -> bool {
     let index = usize::from(id);
     let (RingActor::Gateway(gateway), RingState::Gateway(state)) =
         (&this.actors[index], &*system.actor_states[index])
@@ -564,7 +566,7 @@ fn awaited<S>(state: &NodeState<S>, id: Id, key: &chainring_model::kv::Key) -> B
 }
 
 /// Returns whether [`answer`] can apply to this kind of message.
-fn is_question(msg: &Msg) -> bool {
+fn is_request(msg: &Msg) -> bool {
     matches!(
         msg,
         Msg::Read(_)
@@ -579,12 +581,12 @@ fn is_question(msg: &Msg) -> bool {
 
 /// Returns a representative reply, if the request can never change its receiver, even after a
 /// crash. If that reply is obsolete at the requester, so is every other.
-fn answer(state: &RingState<ProofStore>, msg: &Msg, lasts: Lasts) -> Option<Msg> {
+fn answer(state: &RingState<ProofStore>, msg: &Msg, permanence: Permanence) -> Option<Msg> {
     let install = |view: &chainring_model::ring::View| {
         Msg::Views(coordinator::Msg::Install(Install { view: view.clone() }))
     };
     match (state, msg) {
-        (RingState::Node(node), msg) => answer_of(node, msg, install(&node.view), lasts),
+        (RingState::Node(node), msg) => answer_of(node, msg, install(&node.view), permanence),
         (RingState::Gateway(gateway), Msg::Views(coordinator::Msg::Ask(_))) => {
             Some(install(&gateway.view))
         }
@@ -601,7 +603,12 @@ fn answer(state: &RingState<ProofStore>, msg: &Msg, lasts: Lasts) -> Option<Msg>
 /// Implements [`answer`] for a node. A request from an older epoch, or with a ballot up to the
 /// promised one, never changes it. A refusal represents all replies, since a proposer that ignores
 /// it has abandoned the ballot.
-fn answer_of(node: &NodeState<ProofStore>, msg: &Msg, install: Msg, lasts: Lasts) -> Option<Msg> {
+fn answer_of(
+    node: &NodeState<ProofStore>,
+    msg: &Msg,
+    install: Msg,
+    permanence: Permanence,
+) -> Option<Msg> {
     let epoch = match msg {
         Msg::Views(coordinator::Msg::Ask(_)) => return Some(install),
         Msg::Read(Read { epoch, .. })
@@ -612,7 +619,7 @@ fn answer_of(node: &NodeState<ProofStore>, msg: &Msg, install: Msg, lasts: Lasts
         _ => return None,
     };
     if epoch != node.view.epoch {
-        return (epoch < node.view.epoch && lasts.epochs).then_some(install);
+        return (epoch < node.view.epoch && permanence.epochs).then_some(install);
     }
     match msg {
         Msg::Read(Read { epoch, id, .. }) => {
@@ -622,14 +629,14 @@ fn answer_of(node: &NodeState<ProofStore>, msg: &Msg, install: Msg, lasts: Lasts
         Msg::Prepare(Prepare { id, key, ballot }) => {
             let promised = node.register(position(key), key).promised;
             let (id, ballot) = (*id, *ballot);
-            let is_refused = promised >= ballot && lasts.promises;
+            let is_refused = promised >= ballot && permanence.promises;
             is_refused.then_some(Msg::Refuse(Refuse { id, ballot, promised }))
         }
         Msg::Accept(Accept { id, key, ballot, rider, .. }) => {
             let Register { promised, accepted, voted, .. } = node.register(position(key), key);
             let is_done = accepted == *ballot && voted && rider.is_none();
             let refuse = Msg::Refuse(Refuse { id: *id, ballot: *ballot, promised });
-            ((promised > *ballot || is_done) && lasts.promises).then_some(refuse)
+            ((promised > *ballot || is_done) && permanence.promises).then_some(refuse)
         }
         Msg::Fetch(Fetch { epoch, span, after }) => Some(Msg::Rows(Rows {
             epoch: *epoch,

@@ -16,6 +16,9 @@ use chainring_model::ring::{Ballot, Content, Copied, Floors, Msg, Register, Repo
 use stateright::actor::{Envelope, Id};
 use std::collections::BTreeMap;
 
+// Names of earlier releases.
+pub use self::{CrashTargets as Mortal, InitialRegister as Planted, WriteProgress as How};
+
 /// A key that immediately precedes `x` on the hash ring.
 const KEY_BEFORE: &str = "x0";
 
@@ -530,18 +533,18 @@ impl Setup {
         }
         said.extend(self.late.map(|(src, dst, planted)| {
             let (src, dst) = (Id::from(src), Id::from(dst));
-            Envelope { src, dst, msg: self.said_late(planted) }
+            Envelope { src, dst, msg: self.late_message(planted) }
         }));
         said
     }
 
     /// Builds the `Copies` or `Accept` message that carries a delayed register.
-    fn said_late(&self, planted: InitialRegister) -> Msg {
+    fn late_message(&self, planted: InitialRegister) -> Msg {
         let Register { accepted, voted, content, .. } = self.register(planted);
         let key = self.key.into();
         match planted.how {
             WriteProgress::Proposed => {
-                let id = of_gone(planted);
+                let id = orphan_op_id(planted);
                 Msg::Accept(Accept { id, key, ballot: accepted, content, rider: None })
             }
             WriteProgress::Chosen | WriteProgress::HalfDone | WriteProgress::Promised => {
@@ -618,7 +621,7 @@ impl Setup {
         let half_done = self.held().filter(|planted| planted.how == WriteProgress::HalfDone);
         let half_done: BTreeMap<_, _> = half_done.map(|planted| (planted.n, planted)).collect();
         half_done.into_values().fold(history, |history, planted| {
-            let id = of_gone(planted);
+            let id = orphan_op_id(planted);
             let op = Op::Increment(number(planted.value) - number(newest));
             let called = history.call(id.gateway, id, &self.key.into(), &op);
             called.begin(id).expect("it is called")
@@ -627,6 +630,6 @@ impl Setup {
 }
 
 /// Returns an operation id for a write whose gateway has died.
-fn of_gone(planted: InitialRegister) -> OpId {
+fn orphan_op_id(planted: InitialRegister) -> OpId {
     OpId { gateway: Id::from(OUTSIDE + planted.n as usize), incarnation: 1, lane: 0, seq: 1 }
 }

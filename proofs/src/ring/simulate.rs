@@ -18,7 +18,7 @@ use crate::ring::invariants::{
 };
 use crate::ring::world::{ProofActor, ProofStore};
 use crate::ring::world::{StoredNode, SystemAccess, decided, installed};
-use crate::simulate::clients::{Habits, reconsidered};
+use crate::simulate::clients::{OperationMix, uncontended_key};
 use crate::simulate::dice::SeededRng;
 use crate::simulate::scene::{Counters, Link, Role, SimState, Subject};
 use crate::simulate::weather::{MS, Micros};
@@ -61,10 +61,10 @@ const WATCH: Micros = 300 * MS;
 const OPERATIONS: usize = 60;
 
 /// The clients' mix of keys and operations.
-const HABITS: Habits =
-    Habits { names: &["a", "b"], same_keys: 10, below: [25, 32, 45, 62, 70, 80, 84] };
+const OPERATION_MIX: OperationMix =
+    OperationMix { names: &["a", "b"], same_keys: 10, below: [25, 32, 45, 62, 70, 80, 84] };
 
-type RingScene = SimState<ProofActor, Chronicle>;
+type RingSimState = SimState<ProofActor, KeyedHistory>;
 
 /// A randomly configured ring and its workload.
 pub struct Simulated {
@@ -78,16 +78,16 @@ pub struct Simulated {
     /// How many operations a register remembers.
     recent: usize,
     /// The probability of a false failure report, in parts per million.
-    slander: u64,
+    false_report_rate: u64,
     /// The probability that an injected message is an operator's request, in parts per million.
     orders: u64,
     /// Whether a node, a gateway and a coordinator are one process, as in production.
-    is_together: bool,
+    shares_processes: bool,
 }
 
 /// A history that also tracks the acknowledged updates of each key.
 #[derive(Clone, Debug, Default, Hash, PartialEq)]
-pub struct Chronicle {
+pub struct KeyedHistory {
     history: History,
     /// The key of each update that was invoked and not acknowledged.
     begun: Arc<BTreeMap<OpId, Key>>,
@@ -97,16 +97,16 @@ pub struct Chronicle {
 
 impl Simulated {
     /// Draws a random ring configuration.
-    pub fn draw(mechanisms: Without, dice: &mut SeededRng) -> Self {
-        let timeouts = timeouts(dice);
-        let recent = dice.pick(&[RECENT, RECENT, 2]);
-        let lanes: Vec<usize> = (0..GATEWAYS).map(|_| dice.within(2..5) as usize).collect();
-        let nodes = 0..dice.pick(&[5, 6]);
+    pub fn draw(mechanisms: Without, rng: &mut SeededRng) -> Self {
+        let timeouts = timeouts(rng);
+        let recent = rng.pick(&[RECENT, RECENT, 2]);
+        let lanes: Vec<usize> = (0..GATEWAYS).map(|_| rng.within(2..5) as usize).collect();
+        let nodes = 0..rng.pick(&[5, 6]);
         let gateways = nodes.end..nodes.end + GATEWAYS;
         let scripts = gateways.end..gateways.end + lanes.iter().sum::<usize>();
         let coordinators = scripts.end..scripts.end + COORDINATORS;
         let watchers = coordinators.end..coordinators.end + WATCHERS;
-        let ring = Ring::with((0..MEMBERS).map(Id::from), dice.within(1..5) as u32, REPLICAS);
+        let ring = Ring::with((0..MEMBERS).map(Id::from), rng.within(1..5) as u32, REPLICAS);
         let view = View::stable(1, ring).decided_by(coordinators.clone().map(Id::from).collect());
         let builder = RingActors::new(timeouts, recent, mechanisms);
         let mut cast: Vec<(ProofActor, Option<ProofStore>)> = Vec::new();
@@ -127,7 +127,7 @@ impl Simulated {
         let mut value = 0;
         for (gateway, lanes) in gateways.clone().map(Id::from).zip(lanes) {
             for lane in 0..lanes as u32 {
-                let ops = HABITS.ops(dice, OPERATIONS / lanes, &mut value);
+                let ops = OPERATION_MIX.ops(rng, OPERATIONS / lanes, &mut value);
                 cast.push((RingActor::Script(Script { gateway, lane, ops, lists: None }), None));
             }
         }
@@ -144,9 +144,9 @@ impl Simulated {
             cast.push((RingActor::Script(script), None));
         }
         let (actors, stores) = cast.into_iter().unzip();
-        let slander = dice.pick(&[0, 20_000, 100_000, 300_000]);
-        let orders = dice.pick(&[0, 50_000, 200_000]);
-        let is_together = dice.below(3) == 0;
+        let false_report_rate = rng.pick(&[0, 20_000, 100_000, 300_000]);
+        let orders = rng.pick(&[0, 50_000, 200_000]);
+        let shares_processes = rng.below(3) == 0;
         Simulated {
             actors,
             stores,
@@ -155,29 +155,29 @@ impl Simulated {
             coordinators,
             watchers,
             recent,
-            slander,
+            false_report_rate,
             orders,
-            is_together,
+            shares_processes,
         }
     }
 }
 
 /// Draws timeouts: production values, possibly with other deadlines, faster sweeps and a shorter
 /// rejoin delay.
-fn timeouts(dice: &mut SeededRng) -> Timeouts {
+fn timeouts(rng: &mut SeededRng) -> Timeouts {
     let ms = Duration::from_millis;
     let mut timeouts = Timeouts::default();
-    timeouts.deadline = dice.pick(&[None, timeouts.deadline, Some(ms(400))]);
-    timeouts.sweep = dice.pick(&[None, Some(ms(50)..ms(150)), Some(ms(300)..ms(1000))]);
-    timeouts.repair = dice.pick(&[None, timeouts.repair, Some(ms(100)..ms(300))]);
+    timeouts.deadline = rng.pick(&[None, timeouts.deadline, Some(ms(400))]);
+    timeouts.sweep = rng.pick(&[None, Some(ms(50)..ms(150)), Some(ms(300)..ms(1000))]);
+    timeouts.repair = rng.pick(&[None, timeouts.repair, Some(ms(100)..ms(300))]);
     timeouts.slice = ms(10)..ms(30);
-    timeouts.views.pause = dice.pick(&[timeouts.views.pause, 2, 0]);
+    timeouts.views.pause = rng.pick(&[timeouts.views.pause, 2, 0]);
     timeouts
 }
 
 /// Returns whether every quorum of the newest stable view reflects all acknowledged updates. Each
 /// must have raised the version, and the latest must be recorded unless a purge erased them.
-fn held(scene: &RingScene, recent: usize) -> bool {
+fn held(scene: &RingSimState, recent: usize) -> bool {
     let nodes = scene.nodes();
     let Some(view) = newest_view(&nodes).filter(View::is_stable) else { return true };
     let is_purged = nodes.iter().any(|node| node.floors.version > 0);
@@ -197,7 +197,7 @@ fn held(scene: &RingScene, recent: usize) -> bool {
 }
 
 impl Model for Simulated {
-    type State = RingScene;
+    type State = RingSimState;
     type Action = ();
 
     never_explored!();
@@ -205,7 +205,7 @@ impl Model for Simulated {
     /// Returns the models' invariants, with `held` checked per key.
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
-            Claim::Linearizable.always(|_, scene: &RingScene| scene.history().is_linearizable()),
+            Claim::Linearizable.always(|_, scene: &RingSimState| scene.history().is_linearizable()),
             Claim::OneValuePerBallot.always(|_, scene| is_one_value_per_ballot(scene)),
             Claim::OneLineage.always(|this: &Self, scene| is_one_lineage(scene, this.recent)),
             Claim::Held.always(|this: &Self, scene| held(scene, this.recent)),
@@ -213,14 +213,14 @@ impl Model for Simulated {
             Claim::RefusedForGood.always(|_, scene| is_refused_for_good(scene)),
             Claim::OneView.always(|_, scene| is_one_view(scene)),
             Claim::EpochsAdvance
-                .always(|_, scene: &RingScene| scene.history().decisions().advance()),
-            Claim::IncarnationsGrow.always(|_, scene: &RingScene| scene.history().starts_grow()),
+                .always(|_, scene: &RingSimState| scene.history().decisions().advance()),
+            Claim::IncarnationsGrow.always(|_, scene: &RingSimState| scene.history().starts_grow()),
             Claim::Durable.always(|_, scene| is_durable(scene, |_| false)),
         ]
     }
 }
 
-impl SystemAccess for RingScene {
+impl SystemAccess for RingSimState {
     fn history(&self) -> &History {
         &self.history.history
     }
@@ -239,11 +239,11 @@ impl SystemAccess for RingScene {
 
     /// Decodes the nodes' stores. Caches the last result per node, since a step changes only one.
     fn nodes(&self) -> Vec<Rc<StoredNode>> {
-        type Known = BTreeMap<usize, (ProofStore, Option<Rc<StoredNode>>)>;
+        type Cache = BTreeMap<usize, (ProofStore, Option<Rc<StoredNode>>)>;
         thread_local! {
-            static KNOWN: RefCell<Known> = RefCell::default();
+            static CACHE: RefCell<Cache> = RefCell::default();
         }
-        KNOWN.with_borrow_mut(|known| {
+        CACHE.with_borrow_mut(|known| {
             let stores = self.stores.iter().enumerate();
             let nodes = stores.filter_map(|(id, store)| {
                 let store = store.as_ref()?;
@@ -261,10 +261,10 @@ impl SystemAccess for RingScene {
     }
 }
 
-impl Recorder<Msg> for Chronicle {
+impl Recorder<Msg> for KeyedHistory {
     fn sent(&self, envelope: Envelope<&Msg>) -> Option<Self> {
         let history = self.history.sent(envelope)?;
-        let mut next = Chronicle { history, ..self.clone() };
+        let mut next = KeyedHistory { history, ..self.clone() };
         if let Msg::Invoke(Invoke { id, key, op }) = envelope.msg
             && !op.is_read()
         {
@@ -275,7 +275,7 @@ impl Recorder<Msg> for Chronicle {
 
     fn received(&self, envelope: Envelope<&Msg>) -> Option<Self> {
         let history = self.history.received(envelope)?;
-        let mut next = Chronicle { history, ..self.clone() };
+        let mut next = KeyedHistory { history, ..self.clone() };
         if let Msg::Return(Return { id, .. }) = envelope.msg
             && next.history.acknowledged().contains(id)
             && let Some(key) = self.begun.get(id)
@@ -293,7 +293,7 @@ impl Recorder<Msg> for Chronicle {
 
 impl Subject for Simulated {
     type Actor = ProofActor;
-    type History = Chronicle;
+    type History = KeyedHistory;
 
     fn cast(&self) -> Vec<Role<ProofActor>> {
         let mut processes = 0..;
@@ -308,7 +308,7 @@ impl Subject for Simulated {
             let process = match letter {
                 's' => None,
                 // The node, gateway and coordinator with the same index share a process.
-                'g' | 'c' if self.is_together => Some(place),
+                'g' | 'c' if self.shares_processes => Some(place),
                 _ => processes.next(),
             };
             let (actor, store) = (actor.clone(), store.clone());
@@ -317,8 +317,8 @@ impl Subject for Simulated {
         roles.collect()
     }
 
-    fn history(&self) -> Chronicle {
-        Chronicle::default()
+    fn history(&self) -> KeyedHistory {
+        KeyedHistory::default()
     }
 
     fn link(&self, envelope: Envelope<&Msg>) -> Link {
@@ -329,20 +329,20 @@ impl Subject for Simulated {
         }
     }
 
-    fn reconsider(&self, scene: &RingScene, mut msg: Msg) -> Msg {
+    fn reconsider(&self, scene: &RingSimState, mut msg: Msg) -> Msg {
         if let Msg::Invoke(Invoke { key, op, .. }) = &mut msg {
-            *key = reconsidered(scene.history(), key.clone(), op);
+            *key = uncontended_key(scene.history(), key.clone(), op);
         }
         msg
     }
 
     fn saved(
         &self,
-        scene: &RingScene,
+        scene: &RingSimState,
         id: Id,
         before: &ProofStore,
         figures: &mut Counters,
-    ) -> Option<Chronicle> {
+    ) -> Option<KeyedHistory> {
         let after = scene.stores[usize::from(id)].as_ref()?;
         let mut decisions = scene.history().decisions().clone();
         match (decided(before), decided(after), installed(before), installed(after)) {
@@ -364,11 +364,11 @@ impl Subject for Simulated {
         }
         (decisions != *scene.history().decisions()).then(|| {
             let history = scene.history().decided(decisions);
-            Chronicle { history, ..scene.history.clone() }
+            KeyedHistory { history, ..scene.history.clone() }
         })
     }
 
-    fn count(&self, _: &RingScene, envelope: Envelope<&Msg>, figures: &mut Counters) {
+    fn count(&self, _: &RingSimState, envelope: Envelope<&Msg>, figures: &mut Counters) {
         let what = match envelope.msg {
             Msg::Return(Return { outcome: Outcome::Unknown, .. }) => "operations unknown",
             Msg::Return(Return { outcome: Outcome::Refused(Refusal::Unavailable), .. }) => {
@@ -392,11 +392,11 @@ impl Subject for Simulated {
         figures.add(what, 1);
     }
 
-    fn can_spare(&self, _: &RingScene, _: &[Id]) -> bool {
+    fn can_spare(&self, _: &RingSimState, _: &[Id]) -> bool {
         false
     }
 
-    fn is_finished(&self, scene: &RingScene) -> bool {
+    fn is_finished(&self, scene: &RingSimState) -> bool {
         let mut clients = self.actors.iter().zip(&scene.states);
         let is_done = clients.all(|(actor, state)| match (actor, state) {
             (RingActor::Script(script), RingState::Script(state)) => script.is_finished(state),
@@ -428,22 +428,21 @@ impl Subject for Simulated {
         Some(WATCH)
     }
 
-    fn say(&self, scene: &RingScene, is_calm: bool, dice: &mut SeededRng) -> Vec<Envelope<Msg>> {
-        let any = |dice: &mut SeededRng, of: &Range<usize>| {
-            of.start + dice.below(of.len() as u64) as usize
-        };
-        if !is_calm && dice.chance(self.orders) {
-            let (src, dst) = (Id::from(self.watchers.start), Id::from(any(dice, &self.nodes)));
-            let wanted = dice.below(3) > 0;
+    fn say(&self, scene: &RingSimState, is_calm: bool, rng: &mut SeededRng) -> Vec<Envelope<Msg>> {
+        let any =
+            |rng: &mut SeededRng, of: &Range<usize>| of.start + rng.below(of.len() as u64) as usize;
+        if !is_calm && rng.chance(self.orders) {
+            let (src, dst) = (Id::from(self.watchers.start), Id::from(any(rng, &self.nodes)));
+            let wanted = rng.below(3) > 0;
             let is_up = !scene.down[usize::from(src)];
             let order = Envelope { src, dst, msg: Msg::Belong(Belong { wanted }) };
             return is_up.then_some(order).into_iter().collect();
         }
-        let watcher = any(dice, &self.watchers);
+        let watcher = any(rng, &self.watchers);
         let mut gone: BTreeSet<Id> = self.nodes.clone().map(Id::from).collect();
-        gone.retain(|id| scene.down[usize::from(*id)] && dice.below(4) > 0);
-        if !is_calm && dice.chance(self.slander) {
-            gone.insert(Id::from(any(dice, &self.nodes)));
+        gone.retain(|id| scene.down[usize::from(*id)] && rng.below(4) > 0);
+        if !is_calm && rng.chance(self.false_report_rate) {
+            gone.insert(Id::from(any(rng, &self.nodes)));
         }
         if scene.down[watcher] {
             return Vec::new();
@@ -458,7 +457,7 @@ impl Subject for Simulated {
 }
 
 /// Returns whether the newest view is stable, and its members and all gateways know it.
-fn is_settled(this: &Simulated, scene: &RingScene) -> bool {
+fn is_settled(this: &Simulated, scene: &RingSimState) -> bool {
     let view = |id: usize| scene.states[id].view();
     let newest = this.coordinators.clone().filter_map(view).max_by_key(|view| view.epoch);
     newest.is_some_and(|newest| {

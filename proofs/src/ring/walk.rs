@@ -26,50 +26,49 @@ const LENGTHS: [usize; 4] = [250, 250, 250, 1_000];
 const ATTEMPTS: u32 = 1_000;
 
 /// Draws a random configuration.
-pub fn draw(dice: &mut SeededRng) -> Setup {
-    let mut workload = Workload::draw(dice);
-    let gateways = dice.pick(&[2, 3, 4]);
-    let clients: Vec<_> = (0..dice.pick(&[3, 3, 4]))
+pub fn draw(rng: &mut SeededRng) -> Setup {
+    let mut workload = Workload::draw(rng);
+    let gateways = rng.pick(&[2, 3, 4]);
+    let clients: Vec<_> = (0..rng.pick(&[3, 3, 4]))
         .map(|number| Client {
             gateway: number % gateways,
-            ops: workload.ops(dice, 3),
+            ops: workload.ops(rng, 3),
             // A script treats the first page as the whole listing.
-            lists: dice.below(4) == 0 && workload.fits_one_page(),
+            lists: rng.below(4) == 0 && workload.fits_one_page(),
         })
         .collect();
-    let setup =
-        Setup::new(clients).attempts(ATTEMPTS).recent(dice.pick(&[1, 2, 3, DEFAULT_RECENT]));
-    let setup = match dice.below(5) {
+    let setup = Setup::new(clients).attempts(ATTEMPTS).recent(rng.pick(&[1, 2, 3, DEFAULT_RECENT]));
+    let setup = match rng.below(5) {
         0 | 1 => setup,
-        2 | 3 => planned(setup, dice),
-        _ => coordinated(setup, dice),
+        2 | 3 => planned(setup, rng),
+        _ => coordinated(setup, rng),
     };
     let replicas = setup.replicas_of_key();
-    let holders = dice.pick(&[0, 2, 2, 3]);
-    let skipped = dice.below(3) as usize;
+    let holders = rng.pick(&[0, 2, 2, 3]);
+    let skipped = rng.below(3) as usize;
     let holders = replicas.into_iter().cycle().skip(skipped).take(holders);
     let nodes = 0..setup.nodes;
     let setup = setup.planted(holders, InitialRegister::value(0, "1")).shipped(nodes);
-    let mortal = dice.pick(&[CrashTargets::Whole, CrashTargets::All]);
-    let has_standby = setup.plan.is_empty() && setup.coordinators == 3 && dice.below(2) == 0;
+    let mortal = rng.pick(&[CrashTargets::Whole, CrashTargets::All]);
+    let has_standby = setup.plan.is_empty() && setup.coordinators == 3 && rng.below(2) == 0;
     Setup { reached: Vec::new(), ..setup.unbounded(mortal, has_standby) }
 }
 
 /// Adds an oracle that replaces a node once or twice. Its views are known beforehand, so clients
 /// can list keys in any of them.
-fn planned(setup: Setup, dice: &mut SeededRng) -> Setup {
+fn planned(setup: Setup, rng: &mut SeededRng) -> Setup {
     let mut rings = vec![vec![0, 1, 2], vec![1, 2, 3]];
-    rings.extend(dice.pick(&[None, None, Some(vec![0, 2, 3]), Some(vec![2, 3, 4])]));
+    rings.extend(rng.pick(&[None, None, Some(vec![0, 2, 3]), Some(vec![2, 3, 4])]));
     let steps = rings.windows(2).flat_map(|pair| [(&*pair[0], &*pair[1]), (&*pair[1], &*pair[1])]);
     let plan: Vec<_> = steps.collect();
-    setup.plan(&plan).views(0, dice.below(plan.len() as u64 + 1))
+    setup.plan(&plan).views(0, rng.below(plan.len() as u64 + 1))
 }
 
 /// Adds three coordinators, and nodes that join, leave and are reported as failed.
-fn coordinated(setup: Setup, dice: &mut SeededRng) -> Setup {
-    let (members, nodes) = dice.pick(&[(3, 4), (4, 4), (4, 5)]);
+fn coordinated(setup: Setup, rng: &mut SeededRng) -> Setup {
+    let (members, nodes) = rng.pick(&[(3, 4), (4, 4), (4, 5)]);
     let setup = Setup { ring: (0..members).collect(), ..setup.nodes(nodes).views(3, 0) };
-    let mut any = || dice.below(nodes as u64) as usize;
+    let mut any = || rng.below(nodes as u64) as usize;
     let setup = setup.gone([any()]).gone([]);
     if any() < 2 { setup.leaves(any()).stays() } else { setup }
 }
@@ -131,11 +130,11 @@ impl SystemAccess for System {
 
     /// Decodes the nodes' stores. Caches the last result per node, since a step changes only one.
     fn nodes(&self) -> Vec<Rc<StoredNode>> {
-        type Known = QuickMap<usize, (u64, Option<Rc<StoredNode>>)>;
+        type Cache = QuickMap<usize, (u64, Option<Rc<StoredNode>>)>;
         thread_local! {
-            static KNOWN: RefCell<Known> = RefCell::default();
+            static CACHE: RefCell<Cache> = RefCell::default();
         }
-        KNOWN.with_borrow_mut(|known| {
+        CACHE.with_borrow_mut(|known| {
             let nodes = self.disks.iter().enumerate().filter_map(|(id, disk)| {
                 let (disk, (digest, held)) = (disk.as_ref()?, known.entry(id).or_default());
                 if *digest != disk.digest() {

@@ -134,13 +134,13 @@ impl StoredNode {
 /// Returns each node's decoded store, by id. Cached, since few distinct stores occur.
 pub fn nodes(system: &System) -> Vec<Rc<StoredNode>> {
     /// Maximum number of cache entries per thread.
-    const REMEMBERED: usize = 1 << 16;
-    type Known = QuickMap<(Id, Interned<ProofStore>), Option<Rc<StoredNode>>>;
+    const MAX_CACHED: usize = 1 << 16;
+    type Cache = QuickMap<(Id, Interned<ProofStore>), Option<Rc<StoredNode>>>;
     thread_local! {
-        static KNOWN: RefCell<Known> = RefCell::default();
+        static CACHE: RefCell<Cache> = RefCell::default();
     }
-    KNOWN.with_borrow_mut(|known| {
-        if known.len() > REMEMBERED {
+    CACHE.with_borrow_mut(|known| {
+        if known.len() > MAX_CACHED {
             known.clear();
         }
         let stores = system.actor_storages.iter().enumerate();

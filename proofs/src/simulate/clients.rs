@@ -6,10 +6,10 @@ use chainring_model::kv::{Key, Op, Value};
 
 /// Maximum number of operations on a key that are pending or have an unknown outcome, before
 /// clients switch keys. Each one multiplies the possible linearizations.
-const OPEN: usize = 5;
+const MAX_PENDING: usize = 5;
 
 /// The mix of keys and operations in a workload.
-pub(crate) struct Habits {
+pub(crate) struct OperationMix {
     /// The prefixes of the keys in use at any one time.
     pub names: &'static [&'static str],
     /// How many operations work on the same few keys, before a client goes on to others.
@@ -19,9 +19,9 @@ pub(crate) struct Habits {
     pub below: [u64; 7],
 }
 
-impl Habits {
+impl OperationMix {
     /// Generates a client's operations. Written values are distinct multiples of 1,000.
-    pub fn ops(&self, dice: &mut SeededRng, count: usize, value: &mut i64) -> Vec<(Key, Op)> {
+    pub fn ops(&self, rng: &mut SeededRng, count: usize, value: &mut i64) -> Vec<(Key, Op)> {
         let mut fresh = || {
             *value += 1000;
             Value::from(*value)
@@ -29,12 +29,12 @@ impl Habits {
         let mut before = Value::from(0);
         let ops = (0..count).map(|place| {
             let age = place / self.same_keys;
-            let name = dice.pick(self.names);
+            let name = rng.pick(self.names);
             let key = |age| Key::from(format!("{name}{age}").as_str());
-            let drawn = dice.below(100);
+            let drawn = rng.below(100);
             let op = match self.below.iter().take_while(|below| drawn >= **below).count() {
                 0 => Op::Get,
-                1 => return (key(dice.below(age as u64 + 1) as usize), Op::Get),
+                1 => return (key(rng.below(age as u64 + 1) as usize), Op::Get),
                 2 => Op::Put(fresh()),
                 3 => Op::Increment(1),
                 4 => Op::CompareAndSwap { expected: before.clone(), new: fresh() },
@@ -52,8 +52,8 @@ impl Habits {
 }
 
 /// Returns `key`, or a substitute if too many operations on it are pending.
-pub(crate) fn reconsidered(history: &History, mut key: Key, op: &Op) -> Key {
-    let open = OPEN + usize::from(op.is_read());
+pub(crate) fn uncontended_key(history: &History, mut key: Key, op: &Op) -> Key {
+    let open = MAX_PENDING + usize::from(op.is_read());
     while history.open(&key) >= open {
         key = Key::from([&key, &b"'"[..]].concat());
     }

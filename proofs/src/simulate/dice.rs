@@ -54,10 +54,10 @@ mod tests {
 
     #[test]
     fn a_seed_means_the_same_numbers_for_ever() {
-        let mut dice = SeededRng::new(7);
-        let drawn: Vec<_> = (0..6).map(|_| dice.below(1000)).collect();
+        let mut rng = SeededRng::new(7);
+        let drawn: Vec<_> = (0..6).map(|_| rng.below(1000)).collect();
         assert_eq!(drawn, PINNED);
-        assert_eq!((dice.below(0), dice.within(5..5), dice.chance(0)), (0, 5, false));
+        assert_eq!((rng.below(0), rng.within(5..5), rng.chance(0)), (0, 5, false));
     }
 
     const PINNED: [u64; 6] = [157, 167, 704, 726, 601, 359];

@@ -55,26 +55,25 @@ pub struct FaultProfile {
 
 impl FaultProfile {
     /// Draws a random profile.
-    pub fn draw(dice: &mut SeededRng) -> Self {
-        let often = |dice: &mut SeededRng| {
-            dice.pick(&[None, Some(4 * SECOND), Some(SECOND), Some(400 * MS)])
-        };
+    pub fn draw(rng: &mut SeededRng) -> Self {
+        let often =
+            |rng: &mut SeededRng| rng.pick(&[None, Some(4 * SECOND), Some(SECOND), Some(400 * MS)]);
         FaultProfile {
-            calm: dice.within(6 * SECOND..14 * SECOND),
-            turn: dice.pick(&[0..20, 10..300, 10..300, 100..3 * MS]),
-            commit: dice.pick(&[0..10, 50..500, 200..4 * MS]),
-            delay: dice.pick(&[50..100, 50..500, 100..2 * MS, 500..12 * MS]),
-            lost: dice.pick(&[0, 5_000, 50_000, 200_000]),
-            doubled: dice.pick(&[0, 20_000, 200_000]),
-            slow: dice.pick(&[0, 10_000, 100_000]),
-            late: dice.pick(&[0, 1_000, 5_000, 20_000]),
-            lateness: dice.pick(&[SECOND, 8 * SECOND]),
-            drift: dice.pick(&[0, 10_000, 50_000]),
-            crash: often(dice),
-            disk: dice.pick(&[0, 0, 100_000]),
-            pause: often(dice),
-            cut: often(dice),
-            drag: often(dice),
+            calm: rng.within(6 * SECOND..14 * SECOND),
+            turn: rng.pick(&[0..20, 10..300, 10..300, 100..3 * MS]),
+            commit: rng.pick(&[0..10, 50..500, 200..4 * MS]),
+            delay: rng.pick(&[50..100, 50..500, 100..2 * MS, 500..12 * MS]),
+            lost: rng.pick(&[0, 5_000, 50_000, 200_000]),
+            doubled: rng.pick(&[0, 20_000, 200_000]),
+            slow: rng.pick(&[0, 10_000, 100_000]),
+            late: rng.pick(&[0, 1_000, 5_000, 20_000]),
+            lateness: rng.pick(&[SECOND, 8 * SECOND]),
+            drift: rng.pick(&[0, 10_000, 50_000]),
+            crash: often(rng),
+            disk: rng.pick(&[0, 0, 100_000]),
+            pause: often(rng),
+            cut: often(rng),
+            drag: often(rng),
         }
     }
 
@@ -100,25 +99,25 @@ impl FaultProfile {
     }
 
     /// Draws a message's latency. `is_calm` means that faults have stopped.
-    pub fn journey(&self, dice: &mut SeededRng, is_calm: bool) -> Micros {
+    pub fn journey(&self, rng: &mut SeededRng, is_calm: bool) -> Micros {
         if is_calm {
-            return dice.within(50..MS);
+            return rng.within(50..MS);
         }
-        let usual = dice.within(self.delay.clone());
+        let usual = rng.within(self.delay.clone());
         let more = match () {
-            () if dice.chance(self.late) => dice.below(self.lateness),
-            () if dice.chance(self.slow) => dice.below(100 * MS),
+            () if rng.chance(self.late) => rng.below(self.lateness),
+            () if rng.chance(self.slow) => rng.below(100 * MS),
             () => 0,
         };
         usual + more
     }
 
     /// Draws a fault's duration, from too short to notice to long enough to cause a suspicion.
-    pub fn spell(&self, dice: &mut SeededRng) -> Micros {
-        match dice.below(3) {
-            0 => dice.within(MS..100 * MS),
-            1 => dice.within(100 * MS..600 * MS),
-            _ => dice.within(400 * MS..2500 * MS),
+    pub fn spell(&self, rng: &mut SeededRng) -> Micros {
+        match rng.below(3) {
+            0 => rng.within(MS..100 * MS),
+            1 => rng.within(100 * MS..600 * MS),
+            _ => rng.within(400 * MS..2500 * MS),
         }
     }
 }

@@ -36,13 +36,13 @@ enum Kind {
 }
 
 impl Workload {
-    pub fn draw(dice: &mut SeededRng) -> Self {
+    pub fn draw(rng: &mut SeededRng) -> Self {
         use Kind::*;
-        let keys = &KEYS[..dice.pick(&[1, 1, 1, 2, 3])];
-        let mut kinds = vec![Get, Get, Get, Delete, Delete, dice.pick(&[Put, Increment])];
+        let keys = &KEYS[..rng.pick(&[1, 1, 1, 2, 3])];
+        let mut kinds = vec![Get, Get, Get, Delete, Delete, rng.pick(&[Put, Increment])];
         let others = [Put, Increment, Create, Update, Swap, Rewrite];
-        kinds.extend(others.into_iter().filter(|_| dice.below(3) == 0));
-        let long = match dice.below(500) {
+        kinds.extend(others.into_iter().filter(|_| rng.below(3) == 0));
+        let long = match rng.below(500) {
             0..40 => Some(LONG[0]),
             40..50 => Some(LONG[1]),
             50 => Some(LONG[2]),
@@ -57,29 +57,29 @@ impl Workload {
     }
 
     /// Generates between 1 and `most` operations for one client.
-    pub fn ops(&mut self, dice: &mut SeededRng, most: u64) -> Vec<(Key, Op)> {
-        let count = dice.within(1..most + 1);
-        (0..count).map(|_| (dice.pick(self.keys).into(), self.op(dice))).collect()
+    pub fn ops(&mut self, rng: &mut SeededRng, most: u64) -> Vec<(Key, Op)> {
+        let count = rng.within(1..most + 1);
+        (0..count).map(|_| (rng.pick(self.keys).into(), self.op(rng))).collect()
     }
 
-    fn op(&mut self, dice: &mut SeededRng) -> Op {
-        let expected = dice.pick(&self.values);
-        match dice.pick(&self.kinds) {
+    fn op(&mut self, rng: &mut SeededRng) -> Op {
+        let expected = rng.pick(&self.values);
+        match rng.pick(&self.kinds) {
             Kind::Get => Op::Get,
-            Kind::Put => Op::Put(self.value(dice)),
+            Kind::Put => Op::Put(self.value(rng)),
             Kind::Delete => Op::Delete,
             Kind::Increment => Op::Increment(1),
-            Kind::Create => Op::Create(self.value(dice)),
-            Kind::Update => Op::Update(self.value(dice)),
-            Kind::Swap => Op::CompareAndSwap { expected, new: self.value(dice) },
+            Kind::Create => Op::Create(self.value(rng)),
+            Kind::Update => Op::Update(self.value(rng)),
+            Kind::Swap => Op::CompareAndSwap { expected, new: self.value(rng) },
             Kind::Rewrite => Op::CompareAndSwap { new: expected.clone(), expected },
         }
     }
 
     /// Generates a value that no other operation writes.
-    fn value(&mut self, dice: &mut SeededRng) -> Value {
+    fn value(&mut self, rng: &mut SeededRng) -> Value {
         let mut bytes = (100 * self.values.len()).to_string().into_bytes();
-        if let Some(long) = self.long.filter(|_| dice.below(2) == 0) {
+        if let Some(long) = self.long.filter(|_| rng.below(2) == 0) {
             bytes.resize(long, b'.');
         }
         self.values.push(bytes.into());

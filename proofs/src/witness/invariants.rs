@@ -15,13 +15,14 @@ use stateright::Property;
 /// Returns the rollback detector's safety properties. If it does not wait for silent peers
 /// (`impatient`), a rolled-back node may serve, but must ignore the peers that have seen more.
 pub fn of_witnesses(impatient: bool) -> Vec<Property<WitnessModel>> {
-    let first = if impatient { older_copies_hear_nobody() } else { older_copies_do_not_serve() };
+    let first =
+        if impatient { rolled_back_node_ignores_peer() } else { older_copies_do_not_serve() };
     vec![first, seen_stays_seen(), only_older_copies_are_refused(), durable()]
 }
 
 /// Checks that a node which lacks records that a peer has seen ignores some peer. With two nodes,
 /// it is that peer.
-fn older_copies_hear_nobody() -> Property<WitnessModel> {
+fn rolled_back_node_ignores_peer() -> Property<WitnessModel> {
     Claim::OlderCopiesDoNotServe.always(|model: &WitnessModel, state: &State| {
         let (seen, witness) = (&state.system.history.at_start, &model.actors()[0].witness);
         first(state)

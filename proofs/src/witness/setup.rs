@@ -6,7 +6,7 @@ use super::world::{Disk, Node, PeerHistory, Timer, WitnessModel, witness};
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
 use chainring_model::Without;
-use chainring_model::witness::{self, Memory, Msg, Past, Timeouts, Witness};
+use chainring_model::witness::{self, DiskHistory, Memory, Msg, RollbackDetector, Timeouts};
 use stateright::actor::{ActorModelAction, Id};
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
@@ -54,14 +54,14 @@ impl Setup {
         for id in ids() {
             // The other nodes talk only to the first, since only its disk is checked.
             let others = ids().filter(|it| *it != id && usize::from(id.min(*it)) == 0);
-            let witness = Witness::with(others, Timeouts::default(), mechanisms);
+            let witness = RollbackDetector::with(others, Timeouts::default(), mechanisms);
             let store = 10 * (1 + usize::from(id) as u128);
-            let own = Past { store, starts: vec![], records: 0 };
+            let own = DiskHistory { store, starts: vec![], records: 0 };
             let memory = Memory { own, seen: BTreeMap::new() };
             let disk =
                 Disk { memory, records: vec![], copy: None, went_back: false, starts: vec![] };
             let is_first = usize::from(id) == 0;
-            let alone = Witness::with([], Timeouts::default(), mechanisms);
+            let alone = RollbackDetector::with([], Timeouts::default(), mechanisms);
             let alone = (is_first && self.joined).then_some(alone);
             model = model.actor(Node { witness, goes_back: is_first, alone }, Some(disk));
         }

@@ -15,7 +15,9 @@ use crate::picture::Depict;
 use chainring_model::Without;
 use chainring_model::prune::Prune;
 use chainring_model::release::Release;
-use chainring_model::witness::{self, Mark, Memory, Msg, Past, Verdict, Witness, WitnessState};
+use chainring_model::witness::{
+    self, DiskHistory, Mark, Memory, Msg, RollbackDetector, RollbackDetectorState, Verdict,
+};
 use stateright::actor::{Actor, ActorModelAction, Command, Id, Out, model_timeout};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -27,11 +29,11 @@ pub use self::PeerHistory as Seen;
 #[derive(Clone, Debug)]
 pub struct Node {
     /// The rollback detector.
-    pub witness: Witness<Without>,
+    pub witness: RollbackDetector<Without>,
     /// Whether the disk may be copied and restored.
     pub goes_back: bool,
     /// The peerless detector used for the first start, if the other nodes join later.
-    pub alone: Option<Witness<Without>>,
+    pub alone: Option<RollbackDetector<Without>>,
 }
 
 /// A timeout or disk event at a node.
@@ -90,7 +92,7 @@ impl Disk {
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct NodeState {
     /// The rollback detector's state.
-    pub witness: WitnessState,
+    pub witness: RollbackDetectorState,
     /// The node's disk.
     pub disk: Disk,
 }
@@ -136,7 +138,12 @@ impl Node {
     }
 
     /// Forwards the detector's commands as the node's own.
-    fn carry_out(&self, inner: Out<Witness<Without>>, disk: &mut Disk, out: &mut Out<Self>) {
+    fn carry_out(
+        &self,
+        inner: Out<RollbackDetector<Without>>,
+        disk: &mut Disk,
+        out: &mut Out<Self>,
+    ) {
         for command in inner {
             match command {
                 Command::Send(to, msg) => out.send(to, msg),
@@ -156,7 +163,7 @@ impl Node {
         &self,
         state: &mut Cow<'_, NodeState>,
         out: &mut Out<Self>,
-        handle: impl FnOnce(&mut Cow<'_, WitnessState>, &mut Out<Witness<Without>>),
+        handle: impl FnOnce(&mut Cow<'_, RollbackDetectorState>, &mut Out<RollbackDetector<Without>>),
     ) {
         let (mut witness, mut inner) = (Cow::Borrowed(&state.witness), Out::new());
         handle(&mut witness, &mut inner);
@@ -231,7 +238,8 @@ impl Actor for Node {
                 out.set_timer(Timer::Restore, model_timeout());
             }
             Timer::Restore | Timer::Renew => {
-                let own = Past { store: disk.memory.own.store + 1, starts: vec![], records: 2 };
+                let own =
+                    DiskHistory { store: disk.memory.own.store + 1, starts: vec![], records: 2 };
                 let new = (Memory { own, seen: BTreeMap::new() }, vec![disk.start() + 1; 2]);
                 let copy = disk.copy.filter(|_| *timer == Timer::Restore);
                 let (memory, records) = copy.unwrap_or(new);

@@ -104,7 +104,7 @@ fn a_fault_names_the_step_and_the_way() {
 fn a_changed_byte_fails() {
     for name in ["chain-one", "chain-lossy", "members-join", "chain-reads"] {
         // A generator per model, so that one model's size does not affect another's test.
-        let mut dice = SeededRng::new(1);
+        let mut rng = SeededRng::new(1);
         let file = [opening(), certificate(name).to_bytes()].concat();
         let mut lines = file.split_inclusive(|byte| *byte == b'\n');
         let (first, heading) = (lines.next().expect("a line"), lines.next().expect("a line"));
@@ -114,7 +114,7 @@ fn a_changed_byte_fails() {
         let mut passed = 0;
         for place in start..start + length(0) + length(1) {
             let mut changed = file.clone();
-            changed[place] ^= 1 << dice.below(8);
+            changed[place] ^= 1 << rng.below(8);
             let (_, certificates) = read(&changed).expect("its lengths are as they were");
             passed += usize::from(certificates[0].verify(None, None).is_ok());
         }
@@ -139,12 +139,12 @@ fn no_bytes_make_a_verifier_panic_or_work_for_long() {
         let whole_lines = verify(&file[..end]).is_ok_and(|count| count > 0);
         assert!(!whole_lines, "the first {end} bytes pass");
     }
-    let mut dice = SeededRng::new(2);
+    let mut rng = SeededRng::new(2);
     for _ in 0..2_000 {
         let mut changed = file.clone();
-        for _ in 0..1 + dice.below(4) {
-            let place = dice.below(changed.len() as u64) as usize;
-            changed[place] = dice.below(256) as u8;
+        for _ in 0..1 + rng.below(4) {
+            let place = rng.below(changed.len() as u64) as usize;
+            changed[place] = rng.below(256) as u8;
         }
         let _ = verify(&changed); // must not panic or hang
     }

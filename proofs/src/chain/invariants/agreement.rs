@@ -3,7 +3,7 @@
 
 use crate::chain::world::{Member, SystemAccess, World, chain, holds, teachings};
 use crate::claim::Claim;
-use chainring_model::chain::Place;
+use chainring_model::chain::Cursor;
 use chainring_model::kv::Table;
 use stateright::Property;
 
@@ -22,7 +22,7 @@ fn agree(system: &impl SystemAccess) -> bool {
     let mut pairs = pairs.filter(|(one, other)| one.committed == other.committed);
     pairs.all(|(one, other)| equal(one, other))
         && teachings.iter().all(|(tail, learner)| {
-            let done = learner.learns().is_some_and(|(_, place)| *place == Place::Done);
+            let done = learner.learns().is_some_and(|(_, place)| *place == Cursor::Done);
             !done || tail.committed != learner.committed || equal(tail, learner)
         })
 }

@@ -2,7 +2,7 @@
 
 use crate::chain::world::{World, teachings};
 use crate::claim::Claim;
-use chainring_model::chain::Place;
+use chainring_model::chain::Cursor;
 use stateright::Property;
 
 /// Checks that a tail hands over only to a learner with every row, and that until then the learner
@@ -11,11 +11,11 @@ use stateright::Property;
 pub fn handover<W: World>() -> Property<W> {
     Claim::Handover.always(|_, state| {
         teachings(W::system(state)).iter().all(|(tail, learner)| {
-            let is = |at: Place| learner.learns().is_some_and(|(_, place)| *place == at);
+            let is = |at: Cursor| learner.learns().is_some_and(|(_, place)| *place == at);
             if tail.has_handed_over() {
-                return is(Place::Done);
+                return is(Cursor::Done);
             }
-            let known = if is(Place::Resuming) { tail.last() } else { tail.committed };
+            let known = if is(Cursor::Resuming) { tail.last() } else { tail.committed };
             learner.committed <= known
         })
     })

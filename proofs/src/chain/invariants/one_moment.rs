@@ -5,14 +5,14 @@ use crate::chain::world::{ProofStore, SystemAccess, World, replicas};
 use crate::claim::of_batches::ONE_MOMENT;
 use crate::machine::Snapshot;
 use chainring_model::chain::encoding::consistent_at;
-use chainring_model::chain::{Key, Place, ReplicaState, Row, Transfer};
+use chainring_model::chain::{Cursor, Key, ReplicaState, Row, Transfer};
 use stateright::Property;
 
 /// Checks that a complete learner has exactly the rows produced by the entries up to its commit
 /// index. Applies whenever some replica retains all of those entries.
 pub fn one_moment<W: World>() -> Property<W> {
     Property::always(ONE_MOMENT, |_, state| {
-        scanned_learners(W::system(state)).all(|it| !it.is_whole || it.is_of_one_moment)
+        scanned_learners(W::system(state)).all(|it| !it.is_whole || it.is_consistent)
     })
 }
 
@@ -21,7 +21,7 @@ pub struct Scanned {
     /// Whether the learner counts as complete, or would if a new view named it now.
     pub is_whole: bool,
     /// Whether the learner's rows match its commit index.
-    pub is_of_one_moment: bool,
+    pub is_consistent: bool,
     /// Whether the learner had to wait for later entries to become consistent.
     pub has_waited: bool,
 }
@@ -29,7 +29,7 @@ pub struct Scanned {
 /// Returns the learners whose scan is done and whose expected rows can be computed.
 pub fn scanned_learners(system: &impl SystemAccess) -> impl Iterator<Item = Scanned> {
     replicas(system).filter_map(|(_, learner)| {
-        let Some(Transfer::Learning { since, place: Place::Done | Place::Resuming }) =
+        let Some(Transfer::Learning { since, place: Cursor::Done | Cursor::Resuming }) =
             learner.transfer
         else {
             return None;
@@ -39,10 +39,10 @@ pub fn scanned_learners(system: &impl SystemAccess) -> impl Iterator<Item = Scan
             let (Key::Data(key), Row::Data { index, value }) = row else { return None };
             Some((key.clone(), (*index, value.clone())))
         });
-        let transfer = Some(Transfer::Learning { since, place: Place::Resuming });
+        let transfer = Some(Transfer::Learning { since, place: Cursor::Resuming });
         Some(Scanned {
             is_whole: ReplicaState { transfer, ..learner.clone() }.is_whole(),
-            is_of_one_moment: own.eq(rows.0),
+            is_consistent: own.eq(rows.0),
             has_waited: consistent_at(&learner.store) > 0,
         })
     })

@@ -33,17 +33,17 @@ pub fn vouched<W: World>() -> Property<W> {
         };
         messages(system).all(|envelope| {
             let Msg::Durable(durable) = envelope.msg else { return true };
-            let Some(teller) = member(envelope.src) else { return true };
+            let Some(sender) = member(envelope.src) else { return true };
             let has = |member: &Rc<Member>| has_it(member, durable);
-            if teller.view.epoch != durable.term.epoch {
+            if sender.view.epoch != durable.term.epoch {
                 return true;
             }
-            let route = encoding::route(envelope.src, envelope.dst, &teller.view);
-            let mut before = teller.view.chain.iter().take_while(|id| **id != teller.id);
+            let route = encoding::route(envelope.src, envelope.dst, &sender.view);
+            let mut before = sender.view.chain.iter().take_while(|id| **id != sender.id);
             match Message::decode(Msg::Durable(*durable), route) {
-                Message::Committed { index, .. } => teller.last() >= index,
-                Message::Synced { .. } => has(teller),
-                _ => before.all(|id| member(*id).is_none_or(has)) && has(teller),
+                Message::Committed { index, .. } => sender.last() >= index,
+                Message::Synced { .. } => has(sender),
+                _ => before.all(|id| member(*id).is_none_or(has)) && has(sender),
             }
         })
     })

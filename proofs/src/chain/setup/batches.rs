@@ -112,7 +112,7 @@ impl Setup {
                 W::system(state).history().deliveries().entries.len() > 1
             }),
             (learns, "a learner holds rows of two moments", |_, state| {
-                scanned_learners(W::system(state)).any(|it| !it.is_of_one_moment)
+                scanned_learners(W::system(state)).any(|it| !it.is_consistent)
             }),
             (learns, "a learner is whole after waiting", |_, state| {
                 scanned_learners(W::system(state)).any(|it| it.is_whole && it.has_waited)

@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 type State = CheckedState<ProofActor, History>;
 
 /// A set of coordinators, by index.
-type Places = &'static [usize];
+type Indices = &'static [usize];
 
 /// Identifies a plan for changing the coordinators, by its index in [`PLANS`].
 #[derive(Clone, Copy)]
@@ -33,26 +33,26 @@ pub(in crate::chain) enum Change {
 /// How the coordinators of a model change. Views are numbered from 0.
 pub(in crate::chain) struct Plan {
     /// The coordinators of each view. After the last change, a member may be removed.
-    sets: &'static [Places],
+    sets: &'static [Indices],
     /// Which coordinators propose the successor of each view.
-    proposers: &'static [Places],
+    proposers: &'static [Indices],
     /// A competing set of coordinators, which the last proposer of the first change proposes
     /// instead.
-    rival: Option<Places>,
+    rival: Option<Indices>,
     /// Each coordinator's initial view number. Unlisted coordinators start with view 0.
     known: &'static [usize],
     /// The view that the members start with.
     pub known_to_members: usize,
     /// The coordinators that receive nothing but heartbeats.
-    cut_off: Places,
+    cut_off: Indices,
     /// The coordinators that receive no heartbeat of the tail.
-    deaf: Places,
+    miss_heartbeats: Indices,
     /// The members that receive view announcements.
-    informed: Places,
+    informed: Indices,
     /// The coordinators whose disks are lost. An operator then imposes the second set.
-    lost: Places,
+    lost: Indices,
     /// The plan's description in reports.
-    pub words: &'static str,
+    pub description: &'static str,
 }
 
 const PLAIN: Plan = Plan {
@@ -62,28 +62,28 @@ const PLAIN: Plan = Plan {
     known: &[],
     known_to_members: 0,
     cut_off: &[],
-    deaf: &[],
+    miss_heartbeats: &[],
     informed: &[0, 1],
     lost: &[],
-    words: "",
+    description: "",
 };
 
 const PLANS: [Plan; 8] = [
     Plan {
         sets: &[&[0], &[1]],
         proposers: &[&[0], &[1]],
-        words: "the only coordinator is replaced, and the new one removes the tail",
+        description: "the only coordinator is replaced, and the new one removes the tail",
         ..PLAIN
     },
     Plan {
         sets: &[&[0, 1, 2], &[0, 1, 3]],
         proposers: &[&[0], &[0]],
         cut_off: &[2],
-        deaf: &[0],
+        miss_heartbeats: &[0],
         informed: &[],
-        words: "coordinator 2 of three receives only heartbeats and is replaced, then 0, which \
-                misses the tail's heartbeats, removes the tail; one ballot each, members receive \
-                no view, only the tail's second heartbeat arrives",
+        description: "coordinator 2 of three receives only heartbeats and is replaced, then 0, \
+                      which misses the tail's heartbeats, removes the tail; one ballot each, \
+                      members receive no view, only the tail's second heartbeat arrives",
         ..PLAIN
     },
     Plan {
@@ -91,16 +91,16 @@ const PLANS: [Plan; 8] = [
         proposers: &[&[0, 2], &[3]],
         rival: Some(&[1, 2, 3]),
         informed: &[],
-        words: "two of three coordinators each propose to replace the other, then the new one \
-                removes the tail; one round of ballots, members receive no view",
+        description: "two of three coordinators each propose to replace the other, then the new \
+                      one removes the tail; one round of ballots, members receive no view",
         ..PLAIN
     },
     Plan {
         sets: &[&[0, 1], &[1]],
         proposers: &[&[0, 1], &[0, 1]],
         informed: &[],
-        words: "one of two coordinators is removed, then both suspect any member; one round of \
-                ballots, members receive no view",
+        description: "one of two coordinators is removed, then both suspect any member; one round \
+                      of ballots, members receive no view",
         ..PLAIN
     },
     Plan {
@@ -108,10 +108,10 @@ const PLANS: [Plan; 8] = [
         proposers: &[&[], &[], &[0]],
         known: &[2, 2, 2],
         cut_off: &[2, 3, 4],
-        deaf: &[2],
+        miss_heartbeats: &[2],
         informed: &[1],
-        words: "five coordinators have become 0, 1 and 4, while 3 and 4 get only heartbeats; 0 \
-                removes the tail in one ballot, the head receives no view",
+        description: "five coordinators have become 0, 1 and 4, while 3 and 4 get only heartbeats; \
+                      0 removes the tail in one ballot, the head receives no view",
         ..PLAIN
     },
     Plan {
@@ -120,24 +120,24 @@ const PLANS: [Plan; 8] = [
         known: &[1, 0, 0, 1],
         known_to_members: 1,
         informed: &[],
-        words: "a change that two of three coordinators have missed is undone, then one of these \
-                removes the tail; one ballot each, members receive no later view",
+        description: "a change that two of three coordinators have missed is undone, then one of \
+                      these removes the tail; one ballot each, members receive no later view",
         ..PLAIN
     },
     Plan {
         sets: &[&[0, 1, 2], &[2]],
         proposers: &[&[], &[2]],
         lost: &[0, 1],
-        words: "two of three coordinators are lost, an operator imposes the third alone, and that \
-                one may remove the tail",
+        description: "two of three coordinators are lost, an operator imposes the third alone, and \
+                      that one may remove the tail",
         ..PLAIN
     },
     Plan {
         sets: &[&[0, 1, 2], &[0, 1, 3], &[1, 2, 3], &[0, 1, 2, 3], &[0, 2, 3], &[2, 3], &[0, 3]],
         proposers: &[&[0, 1, 2, 3]],
         informed: &[0, 1, 2, 3],
-        words: "3 coordinators and a standby, a request to change them in each of 6 epochs, any \
-                number of view changes",
+        description: "3 coordinators and a standby, a request to change them in each of 6 epochs, \
+                      any number of view changes",
         ..PLAIN
     },
 ];
@@ -149,7 +149,7 @@ impl Plan {
     }
 
     /// Returns the coordinators that propose the successor of this view.
-    fn proposers_of(&self, view: usize) -> Places {
+    fn proposers_of(&self, view: usize) -> Indices {
         self.proposers[view.min(self.proposers.len() - 1)]
     }
 }
@@ -193,7 +193,7 @@ impl Setup {
         Id::from(self.all_replicas() + 2 * self.clients.len() + place)
     }
 
-    fn coordinators_at(&self, places: Places) -> BTreeSet<Id> {
+    fn coordinators_at(&self, places: Indices) -> BTreeSet<Id> {
         places.iter().map(|place| self.coordinator_at(*place)).collect()
     }
 
@@ -207,7 +207,7 @@ impl Setup {
 
     /// Returns the operator's requests. Each change has its own sender id, outside the model.
     fn requests(&self, plan: &Plan) -> Vec<Envelope<Msg>> {
-        let mut said = Vec::new();
+        let mut requests = Vec::new();
         for (number, set) in plan.sets[1..].iter().enumerate() {
             let src = self.coordinator_at(self.coordinators + number);
             let proposers = plan.proposers_of(number);
@@ -216,16 +216,20 @@ impl Setup {
                 let wanted = self.coordinators_at(rival.unwrap_or(set));
                 let request = View::request(FIRST_EPOCH + number as u64, wanted);
                 let msg = request.map(|report| Msg::Views(coordinator::Msg::Report(report)));
-                said.extend(msg.map(|msg| Envelope { src, dst: self.coordinator_at(*place), msg }));
+                requests.extend(msg.map(|msg| Envelope {
+                    src,
+                    dst: self.coordinator_at(*place),
+                    msg,
+                }));
             }
             let imposed = coordinator::recovered(&self.view(), &self.coordinators_at(set));
             if let Some(view) = imposed.filter(|_| !plan.lost.is_empty()) {
                 let dst = view.coordinators[0];
                 let msg = Msg::Views(coordinator::Msg::Install(Install { view }));
-                said.push(Envelope { src, dst, msg });
+                requests.push(Envelope { src, dst, msg });
             }
         }
-        said
+        requests
     }
 
     /// Adds the plan's operator requests and reachability checks to a model.
@@ -253,12 +257,12 @@ impl Setup {
         action: &ActionOf<ProofActor>,
     ) -> bool {
         let Some(plan) = self.plan() else { return true };
-        let is_among = |places: Places, id| places.iter().any(|it| self.coordinator_at(*it) == id);
+        let is_among = |places: Indices, id| places.iter().any(|it| self.coordinator_at(*it) == id);
         if let ActorModelAction::Deliver { dst, msg, .. } = action {
             let Msg::Views(msg) = &**msg else { return true };
             if let coordinator::Msg::Heartbeat(heartbeat) = msg {
                 let is_early = !self.swift_leases && heartbeat.n <= self.heartbeats;
-                return !is_early && !is_among(plan.deaf, *dst);
+                return !is_early && !is_among(plan.miss_heartbeats, *dst);
             }
             let is_unheard = matches!(msg, coordinator::Msg::Install(_))
                 && usize::from(*dst) < self.replicas

@@ -58,7 +58,7 @@ impl Display for Setup {
         if self.anew {
             f.write_str(", re-bootstrapped by an operator at any time")?;
         }
-        if self.is_contradicted() {
+        if self.is_rebootstrap_disputed() {
             f.write_str(" if a majority of coordinators agree, no other report delivered")?;
         }
         if self.copies > 1 {
@@ -173,7 +173,7 @@ impl Setup {
             return Ok(());
         }
         if let Some(plan) = self.plan() {
-            return write!(f, ", {}", plan.words);
+            return write!(f, ", {}", plan.description);
         }
         let (count, views) = (self.coordinators, self.views);
         if self.is_unbounded() {

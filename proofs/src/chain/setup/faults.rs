@@ -46,7 +46,7 @@ impl Setup {
 
     /// Removes the properties that a faulty disk violates, and adds those about detecting the
     /// fault.
-    pub(in crate::chain) fn despite_faults(
+    pub(in crate::chain) fn adjust_claims_for_faults(
         &self,
         mut claims: Vec<Property<ChainModel>>,
     ) -> Vec<Property<ChainModel>> {
@@ -93,14 +93,14 @@ fn only_older_copies_are_refused() -> Property<ChainModel> {
 
 /// Returns whether a diverged member has been notified and no longer waits for its removal. Nothing
 /// crashes in these models, so only the notification increments `started`.
-fn has_moved_on(system: &System) -> bool {
+fn has_begun_resync(system: &System) -> bool {
     members(system).iter().any(|member| member.started > 1 && member.transfer != Some(DIVERGED))
 }
 
 /// Checks that a diverged member never rejoins with its old rows.
 fn agreement_after_finding() -> Property<ChainModel> {
     Claim::Agreement.always(|model: &ChainModel, state: &State| {
-        !has_moved_on(&state.system) || (agreement::<ChainModel>().condition)(model, state)
+        !has_begun_resync(&state.system) || (agreement::<ChainModel>().condition)(model, state)
     })
 }
 

@@ -4,7 +4,7 @@ use super::{Retention, Setup, Stored};
 use crate::chain::world::FIRST_EPOCH;
 use crate::chain::world::ProofStore;
 use crate::history::History;
-use chainring_model::chain::{Entry, Key as RowKey, Place, Replica, Row, Transfer};
+use chainring_model::chain::{Cursor, Entry, Key as RowKey, Replica, Row, Transfer};
 use chainring_model::kv::{Key, Op, OpId, Outcome};
 use chainring_model::store::Store;
 use stateright::actor::Id;
@@ -128,7 +128,7 @@ impl Setup {
             store.put(RowKey::Log(index + 1), Row::Entry(entry));
         }
         if joins && self.taught && self.stored != Stored::OldDisk {
-            let (since, place) = (FIRST_EPOCH, Place::Emptying);
+            let (since, place) = (FIRST_EPOCH, Cursor::Emptying);
             let transfer = Transfer::Learning { since, place };
             store.put(RowKey::Transfer, Row::Transfer(transfer));
             store.put(RowKey::Committed, Row::Committed { index: 0, keys: 0 });

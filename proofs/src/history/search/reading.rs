@@ -20,14 +20,14 @@ pub struct History {
     /// For each value with a single writer, the start time of its last reader.
     pub needed: HashMap<Value, u64>,
     /// For each value with a single writer, the interval in which the key must have held it.
-    there: Vec<(u64, u64)>,
+    intervals: Vec<(u64, u64)>,
 }
 
 /// An operation that has to take effect.
 pub struct Known {
     pub call: Call,
     /// Whether the operation is known to have changed nothing.
-    pub is_still: bool,
+    pub is_read_only: bool,
     /// The numeric value that the operation found or expected, if any.
     pub number: Option<i64>,
     /// The operation's bit in a set of pending operations.
@@ -53,7 +53,7 @@ pub struct Return {
 impl History {
     /// Preprocesses the calls. Returns `None` if too many are pending at once.
     pub fn of(calls: &[Call]) -> Option<History> {
-        let seen = Seen::of(calls);
+        let seen = ValueIndex::of(calls);
         let (mut known, mut unknown) = (Vec::new(), BTreeMap::<Op, Vec<u64>>::new());
         let mut swaps = HashMap::<Value, Vec<(u64, Value)>>::new();
         for call in calls {
@@ -68,8 +68,8 @@ impl History {
                 known.push(Call { ended: Some(by.max(call.began)), ..call.clone() });
                 continue;
             }
-            let is_nobodys = alone.is_some_and(|value| !value.is_asked_for);
-            let op = if is_nobodys { unseen(&call.op) } else { call.op.clone() };
+            let is_unobserved = alone.is_some_and(|value| !value.is_asked_for);
+            let op = if is_unobserved { unseen(&call.op) } else { call.op.clone() };
             if let Op::CompareAndSwap { expected, new } = &op
                 && seen.writers(expected) < 2
             {
@@ -88,17 +88,17 @@ impl History {
             by.unsigned_abs().saturating_mul(began.len() as u64)
         });
         let steps = steps.fold(0, u64::saturating_add);
-        let there = seen.there(&known);
+        let intervals = seen.intervals(&known);
         let (known, returns) = in_order(known)?;
         let once = seen.values.into_iter().filter(|(_, value)| value.writers == 1);
         let needed = once.filter_map(|(value, seen)| Some((value, seen.last?))).collect();
-        Some(History { known, returns, unknown, swaps, steps, needed, there })
+        Some(History { known, returns, unknown, swaps, steps, needed, intervals })
     }
 
     /// Returns whether the key must have held two values at once, which refutes the history without
     /// a search (Gibbons & Korach, "Testing Shared Memories", SIAM J. Comput. 1997).
     pub fn has_two_values_at_once(&self) -> bool {
-        self.there.windows(2).any(|pair| pair[1].0 < pair[0].1)
+        self.intervals.windows(2).any(|pair| pair[1].0 < pair[0].1)
     }
 }
 
@@ -130,19 +130,19 @@ fn in_order(calls: Vec<Call>) -> Option<(Vec<Known>, Vec<Return>)> {
             (Op::CompareAndSwap { expected, .. }, _) => expected.as_number(),
             _ => saw(&call).and_then(Value::as_number),
         };
-        Known { is_still: call.is_still(), number, call, bit }
+        Known { is_read_only: call.is_read_only(), number, call, bit }
     });
     Some((known.collect(), returns))
 }
 
 /// The writers and readers of each value.
-struct Seen {
-    values: HashMap<Value, SeenValue>,
+struct ValueIndex {
+    values: HashMap<Value, ValueUses>,
 }
 
 /// A summary of one value's writers and readers.
 #[derive(Default)]
-struct SeenValue {
+struct ValueUses {
     /// The number of operations that could write the value.
     writers: usize,
     /// The earliest return of an operation that read the value.
@@ -153,9 +153,9 @@ struct SeenValue {
     is_asked_for: bool,
 }
 
-impl Seen {
-    fn of(calls: &[Call]) -> Seen {
-        let mut values = HashMap::<Value, SeenValue>::new();
+impl ValueIndex {
+    fn of(calls: &[Call]) -> ValueIndex {
+        let mut values = HashMap::<Value, ValueUses>::new();
         for call in calls {
             let [new, expected] = call.op.values();
             if let Some(new) = new {
@@ -171,7 +171,7 @@ impl Seen {
             value.first = Some(value.first.map_or(ended, |first| first.min(ended)));
             value.last = value.last.max(Some(call.began));
         }
-        Seen { values }
+        ValueIndex { values }
     }
 
     /// Counts the operations that could write a value.
@@ -180,21 +180,21 @@ impl Seen {
     }
 
     /// Returns the summary of the value that `call` writes, if it is the only writer.
-    fn alone(&self, call: &Call) -> Option<&SeenValue> {
+    fn alone(&self, call: &Call) -> Option<&ValueUses> {
         let [new, _] = call.op.values();
         self.values.get(new?).filter(|value| value.writers == 1)
     }
 
     /// Returns, in time order, the interval in which each single-writer value must have been
     /// present: from its write or first read to its last read.
-    fn there(&self, known: &[Call]) -> Vec<(u64, u64)> {
-        let there = known.iter().filter(|call| !call.is_still()).filter_map(|call| {
-            let SeenValue { first, last, .. } = self.alone(call)?;
+    fn intervals(&self, known: &[Call]) -> Vec<(u64, u64)> {
+        let intervals = known.iter().filter(|call| !call.is_read_only()).filter_map(|call| {
+            let ValueUses { first, last, .. } = self.alone(call)?;
             Some((call.ended?.min((*first)?), (*last)?))
         });
-        let mut there: Vec<_> = there.filter(|(from, to)| from < to).collect();
-        there.sort_unstable();
-        there
+        let mut intervals: Vec<_> = intervals.filter(|(from, to)| from < to).collect();
+        intervals.sort_unstable();
+        intervals
     }
 }
 

@@ -99,7 +99,7 @@ fn less_may_be_told_than_the_outcome() {
 /// A correct register, on which each operation takes effect at a random time between its call and
 /// its return.
 struct Key {
-    dice: SeededRng,
+    rng: SeededRng,
     time: u64,
     value: Option<Value>,
     written: u64,
@@ -108,7 +108,7 @@ struct Key {
 
 impl Key {
     fn new(seed: u64) -> Self {
-        Key { dice: SeededRng::new(seed), time: 0, value: None, written: 0, calls: Vec::new() }
+        Key { rng: SeededRng::new(seed), time: 0, value: None, written: 0, calls: Vec::new() }
     }
 
     /// Generates calls. `unknown` is the chance per step of abandoning one, in parts per million.
@@ -118,14 +118,14 @@ impl Key {
         let mut busy: Vec<Busy> = vec![None; clients as usize];
         while self.calls.len() < calls {
             self.time += 1;
-            let client = self.dice.below(clients) as usize;
+            let client = self.rng.below(clients) as usize;
             busy[client] = match busy[client] {
                 None => {
                     let (op, began) = (op(self), self.time);
                     self.calls.push(Call { op, began, ended: None, told: Response::Nothing });
                     Some((self.calls.len() - 1, false))
                 }
-                Some(_) if self.dice.chance(unknown) => None,
+                Some(_) if self.rng.chance(unknown) => None,
                 Some((place, false)) => {
                     let call = &mut self.calls[place];
                     let (value, outcome) = call.op.apply(self.value.as_ref());
@@ -147,7 +147,7 @@ impl Key {
     fn any_op(&mut self) -> Op {
         self.written += 1;
         let new = Value::from(format!("v{}", self.written).as_str());
-        match self.dice.below(20) {
+        match self.rng.below(20) {
             0..8 => Op::Get,
             8..13 => Op::Put(new),
             13 => Op::Delete,
@@ -163,17 +163,17 @@ impl Key {
 
     /// Draws an operation over only three values, so that they repeat.
     fn narrow_op(&mut self) -> Op {
-        let value = |dice: &mut SeededRng| Value::from(dice.pick(&["1", "2", "x"]));
-        match self.dice.below(10) {
+        let value = |rng: &mut SeededRng| Value::from(rng.pick(&["1", "2", "x"]));
+        match self.rng.below(10) {
             0..3 => Op::Get,
-            3 => Op::Put(value(&mut self.dice)),
+            3 => Op::Put(value(&mut self.rng)),
             4 | 5 => Op::Increment(1),
-            6 => Op::Create(value(&mut self.dice)),
+            6 => Op::Create(value(&mut self.rng)),
             7 => Op::Delete,
-            8 => Op::Update(value(&mut self.dice)),
+            8 => Op::Update(value(&mut self.rng)),
             _ => {
-                let expected = value(&mut self.dice);
-                Op::CompareAndSwap { expected, new: value(&mut self.dice) }
+                let expected = value(&mut self.rng);
+                Op::CompareAndSwap { expected, new: value(&mut self.rng) }
             }
         }
     }
@@ -212,7 +212,7 @@ fn a_search_says_what_following_every_order_does() {
         key.run(3, 9, 100_000, op);
         if seed % 4 < 3 {
             // Corrupt the history by giving one call another's reply.
-            let (one, other) = (key.dice.below(9) as usize, key.dice.below(9) as usize);
+            let (one, other) = (key.rng.below(9) as usize, key.rng.below(9) as usize);
             if key.calls[one].ended.is_some() && key.calls[other].ended.is_some() {
                 key.calls[one].told = key.calls[other].told.clone();
             }

@@ -1,6 +1,6 @@
 //! RIFL (Lee et al., SOSP '15): an operation is not executed twice.
 
-use super::{contents, judged};
+use super::{content_verdicts, contents};
 use crate::claim::Claim;
 use crate::ring::world::SystemAccess;
 use crate::ring::world::{RingModel, State};
@@ -9,7 +9,8 @@ use std::collections::BTreeSet;
 
 /// Checks that no register records an operation twice.
 pub fn at_most_once<const RECENT: usize>() -> Property<RingModel> {
-    Claim::AtMostOnce.always(|_, state: &State| judged(&state.system, RECENT).at_most_once)
+    Claim::AtMostOnce
+        .always(|_, state: &State| content_verdicts(&state.system, RECENT).at_most_once)
 }
 
 /// Returns whether each register's recent operations are distinct.

@@ -1,7 +1,7 @@
 //! Durability, as for the chain (van Renesse & Schneider, OSDI '04, section 3.2): a write is
 //! acknowledged only once every quorum would find it.
 
-use super::{judged, newest_view, quorums};
+use super::{content_verdicts, newest_view, quorums};
 use crate::claim::Claim;
 use crate::ring::world::SystemAccess;
 use crate::ring::world::{RingModel, State};
@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 /// Checks that reading any quorum of the newest stable view finds every acknowledged write.
 pub fn held<const RECENT: usize>() -> Property<RingModel> {
-    Claim::Held.always(|_, state: &State| judged(&state.system, RECENT).held)
+    Claim::Held.always(|_, state: &State| content_verdicts(&state.system, RECENT).held)
 }
 
 /// Returns whether, for every quorum of the newest stable view, the highest register records each

@@ -1,7 +1,7 @@
 //! Rystsov, "CASPaxos", arXiv 1802.07000, appendix A: of two chosen contents, one is made from the
 //! other.
 
-use super::{contents, judged, newest_view};
+use super::{content_verdicts, contents, newest_view};
 use crate::claim::Claim;
 use crate::ring::world::SystemAccess;
 use crate::ring::world::{RingModel, State};
@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Checks that every higher ballot builds on a chosen content.
 pub fn one_lineage<const RECENT: usize>() -> Property<RingModel> {
-    Claim::OneLineage.always(|_, state: &State| judged(&state.system, RECENT).one_lineage)
+    Claim::OneLineage.always(|_, state: &State| content_verdicts(&state.system, RECENT).one_lineage)
 }
 
 /// Returns whether each content that a quorum has voted for is equal to, or an ancestor of, every

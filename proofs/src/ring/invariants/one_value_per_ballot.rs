@@ -1,7 +1,7 @@
 //! Rystsov, "CASPaxos", arXiv 1802.07000, section 2.2: a ballot belongs to one proposer, which
 //! proposes one value with it.
 
-use super::{contents, judged};
+use super::{content_verdicts, contents};
 use crate::claim::Claim;
 use crate::ring::world::SystemAccess;
 use crate::ring::world::{RingModel, State};
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 /// Checks that all copies of a key's ballot, stored or in flight, have the same content.
 pub fn one_value_per_ballot<const RECENT: usize>() -> Property<RingModel> {
     Claim::OneValuePerBallot
-        .always(|_, state: &State| judged(&state.system, RECENT).one_value_per_ballot)
+        .always(|_, state: &State| content_verdicts(&state.system, RECENT).one_value_per_ballot)
 }
 
 /// Returns whether each ballot of a key has only one content.

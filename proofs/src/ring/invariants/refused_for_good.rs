@@ -1,7 +1,7 @@
 //! A definite answer is definite (jepsen-io/maelstrom, `doc/protocol.md`: definite and indefinite
 //! errors).
 
-use super::{contents, judged};
+use super::{content_verdicts, contents};
 use crate::claim::Claim;
 use crate::ring::world::SystemAccess;
 use crate::ring::world::{RingModel, State};
@@ -9,7 +9,8 @@ use stateright::Property;
 
 /// Checks that no register contains a write that was refused as unavailable.
 pub fn refused_for_good<const RECENT: usize>() -> Property<RingModel> {
-    Claim::RefusedForGood.always(|_, state: &State| judged(&state.system, RECENT).refused_for_good)
+    Claim::RefusedForGood
+        .always(|_, state: &State| content_verdicts(&state.system, RECENT).refused_for_good)
 }
 
 /// Returns whether every write refused as unavailable is absent from all registers and proposals.
