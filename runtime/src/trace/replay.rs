@@ -429,13 +429,14 @@ impl<P: Traced> FileReplay<'_, P> {
         if replayed == recorded && replayed_state == recorded_state {
             return Ok(());
         }
+        // The flag `-` asks a `Debug` implementation to name encoded values by their meaning.
         Err(ReplayError::Disagrees {
             path: self.path.to_path_buf(),
             step: self.step,
             actor: usize::from(id),
-            event: shorten(format!("{event:?}")),
-            recorded: shorten(format!("state {recorded_state:016x}, {recorded:?}")),
-            replayed: shorten(format!("state {replayed_state:016x}, {replayed:?}")),
+            event: shorten(format!("{event:-?}")),
+            recorded: shorten(format!("state {recorded_state:016x}, {recorded:-?}")),
+            replayed: shorten(format!("state {replayed_state:016x}, {replayed:-?}")),
         })
     }
 
