@@ -240,3 +240,21 @@ fn a_schedule_names_a_message_as_released_or_by_its_meaning() {
     assert!(!printed.contains("Put"), "{printed}");
     assert_eq!(run(&printed).path, released.path);
 }
+
+#[test]
+fn a_reply_to_the_heads_probe_is_shown_and_followed_as_committed() {
+    let setup = Setup::new(2, []).like_a_node().faulty(0, super::setup::Fault::WentBack);
+    let model = setup.model(Without(None), Pruning::Steps);
+    let run = |schedule: &str| {
+        let followed = follow(&model, &model.names(), schedule, None);
+        assert_eq!(followed.stuck, None);
+        followed.trace.path
+    };
+    let path = run("r0 > r1: Unsure; r1 > r0: Durable");
+    let picture = model.picture(&path).expect("the model has this path");
+    let steps: Vec<_> = picture.steps().collect();
+    assert!(steps[1].starts_with("r1 > r0: Committed {"), "{steps:?}");
+    assert_eq!(run(&steps.join("\n")), path);
+    let next = model.look(&run(steps[0])).expect("the model has this path").next;
+    assert!(next.iter().any(|step| step.line == steps[1]), "{next:?}");
+}

@@ -59,7 +59,7 @@ where
         let names = self.names();
         let changes = |(place, action): (usize, _)| {
             self.next_state(state, Clone::clone(&action))?;
-            let line = self.format_action(&action);
+            let line = self.format_in(state, &action);
             let (who, what) = line.split_once(": ")?;
             Some(Next { place, label: format!("{who}: {}", short(what, &names)), line })
         };

@@ -52,6 +52,14 @@ where
         schedule::names(self.actors())
     }
 
+    /// Formats an action, and names its message by what it means to the receiver in `state`.
+    pub(super) fn format_in(&self, state: &CheckedState<A, H>, action: &ActionIn<A>) -> String {
+        schedule::show_with(action, &self.names(), &|src, dst, msg| {
+            let receiver = state.system.actor_states.get(usize::from(dst));
+            A::print(msg, receiver.map_or(Route::ToPeer, |it| A::route(src, dst, it)))
+        })
+    }
+
     /// Returns the initial states, each with its start-up events.
     pub(crate) fn beginnings(&self) -> Vec<Beginning<A, H>> {
         let doomed = self.doomed().into_iter();

@@ -129,12 +129,15 @@ where
     };
     let released = |action: &W::Action| show(action, names);
     let decoded = |action: &W::Action| show_decoded(model.format_action(action), released(action));
+    // This name depends on the receiver's view, which `format_action` cannot see.
+    let to_head = |action: &W::Action| decoded(action).replacen(": Durable ", ": Committed ", 1);
     for (line, pattern) in patterns {
         let steps = possible(&state);
         let find = |print: &dyn Fn(&W::Action) -> String| {
             steps.iter().rfind(|(.., action)| pattern.fits(action, &|| print(action)))
         };
-        let Some((place, next, action)) = find(&released).or_else(|| find(&decoded)) else {
+        let found = find(&released).or_else(|| find(&decoded)).or_else(|| find(&to_head));
+        let Some((place, next, action)) = found else {
             let can = steps.iter().map(|(.., action)| format!("\n    {}", decoded(action)));
             let (number, can) = (trace.steps.len() + 1, can.collect::<String>());
             let stuck = format!("step {number}, `{line}`, is not possible; possible steps:{can}");

@@ -281,8 +281,6 @@ where
         })
     }
 
-    /// Prints `Committed` as the `Durable` that carries it. The text is also a step of a schedule,
-    /// and those are printed and matched without the receiver's view.
     fn print(msg: &chain::Msg, route: Route) -> String {
         let batch = |name: &str, Request { id, op, reads, .. }: &Request| {
             format!("{name} {{ id: {id:?}, batch: {}, reads: {reads:?} }}", print_decoded(op))
@@ -294,6 +292,7 @@ where
             Message::Synced { .. }
             | Message::CommitNotice { .. }
             | Message::CommitQuery { .. }
+            | Message::Committed { .. }
             | Message::DataDiverged { .. } => print_decoded(&decoded),
             _ => print_decoded(msg),
         }

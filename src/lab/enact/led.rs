@@ -96,8 +96,9 @@ impl Lead for Led {
                 None => format!("{}: {what}", name(offer.id)),
             }
         };
-        // The runtime prints released names, and a picture prints this one by its meaning.
-        let wanted = without_starts(&asked.replace(": CommitQuery ", ": Unsure "));
+        // The runtime prints released names, and a picture prints these by their meaning.
+        let released = asked.replace(": CommitQuery ", ": Unsure ");
+        let wanted = without_starts(&released.replace(": Committed ", ": Durable "));
         let is_wanted = |offer: &Offer| match wanted.strip_suffix('…') {
             Some(start) => without_starts(&line(offer)).starts_with(start),
             None => without_starts(&line(offer)) == wanted,

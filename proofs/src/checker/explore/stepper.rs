@@ -183,7 +183,7 @@ where
     }
 
     fn action(&self, place: usize) -> String {
-        self.model.format_action(&self.possible()[place])
+        self.model.format_in(&self.state, &self.possible()[place])
     }
 
     fn after(&self, place: usize) -> Option<Arc<dyn Position>> {
@@ -229,7 +229,7 @@ where
         let mut messages = Vec::new();
         for &Envelope { src, dst, msg } in system.network.iter() {
             let delivery: ActionIn<A> = Action::Step(ActorModelAction::Deliver { src, dst, msg });
-            messages.push(self.model.format_action(&delivery));
+            messages.push(self.model.format_in(&self.state, &delivery));
         }
         let rest = vec![
             ("crashes so far", self.state.crashes.to_string()),
