@@ -134,7 +134,7 @@ pub struct Confirmed {
     pub sometimes: usize,
 }
 
-/// Which part of a certificate an audit looks at.
+/// The sample of states that an audit checks.
 #[derive(Clone, Copy, Debug)]
 pub struct Sample {
     /// The fraction of states to check, in parts per million.

@@ -57,7 +57,7 @@ pub struct Setup {
     /// The total number of crashes, each followed by a recovery. `u8::MAX` selects a random walk:
     /// crashes and timers are unbounded, and every disk is slow.
     pub crashes: u8,
-    /// Which actors may crash.
+    /// The actors that may crash.
     pub mortal: CrashTargets,
     /// Whether an actor that crashes loses its store. Without crashes, the one
     /// [`CrashTargets::Replica`] starts with a faulty disk: it lacks a [`Stored::Value`], or
@@ -178,7 +178,7 @@ pub struct PermanentFaults {
     pub crashed: bool,
 }
 
-/// Which actors may crash.
+/// The actors that may crash.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum CrashTargets {
     /// Replicas, gateways and coordinators.

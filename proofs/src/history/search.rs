@@ -43,7 +43,7 @@ pub struct Call {
     pub op: Op,
     /// The time of the invocation, on a clock that all clients share.
     pub began: u64,
-    /// When the client was answered; `None` if the outcome is unknown.
+    /// The time of the reply, or `None` if the outcome is unknown.
     pub ended: Option<u64>,
     /// The information in the reply.
     pub told: Response,

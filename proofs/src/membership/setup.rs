@@ -22,7 +22,7 @@ pub struct Setup {
     pub tries: u32,
     /// The total number of crashes, each followed by a recovery.
     pub crashes: u8,
-    /// Which actors may crash.
+    /// The members that may crash.
     pub mortal: Vec<usize>,
     /// The member that receives no messages, if any.
     pub cut_off: Option<usize>,

@@ -58,7 +58,7 @@ svg.run { font: 12px system-ui, sans-serif; background: #fff }
 struct Layout {
     left: f64,
     column: f64,
-    /// Where the last column ends.
+    /// The right edge of the last column.
     right: f64,
 }
 

@@ -57,7 +57,7 @@ pub struct Setup {
     pub views: u64,
     /// Failure reports that may arrive at any time, each a set of nodes.
     pub gone: Vec<Vec<usize>>,
-    /// Which node is told to leave, at any time.
+    /// The node that an operator tells to leave, at any time.
     pub leaver: Option<usize>,
     /// Whether `leaver` is also told to stay or rejoin. Both requests may arrive at any time,
     /// repeatedly.
@@ -78,7 +78,7 @@ pub struct Setup {
     /// The total number of crashes, each followed by a recovery. `u8::MAX` selects a random walk:
     /// crashes and timers are unbounded, and every disk is slow.
     pub crashes: u8,
-    /// Which actors may crash.
+    /// The actors that may crash.
     pub mortal: CrashTargets,
     /// Whether actors that may crash have slow disks, so that a crash loses unsynced saves. With
     /// [`CrashTargets::All`] or [`CrashTargets::Whole`], all disks are slow for the whole run.
@@ -149,7 +149,7 @@ pub enum WriteProgress {
     Promised,
 }
 
-/// Which actors may crash.
+/// The actors that may crash.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum CrashTargets {
     /// Nodes and gateways.

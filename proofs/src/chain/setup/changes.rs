@@ -34,7 +34,7 @@ pub(in crate::chain) enum Change {
 pub(in crate::chain) struct Plan {
     /// The coordinators of each view. After the last change, a member may be removed.
     sets: &'static [Indices],
-    /// Which coordinators propose the successor of each view.
+    /// The coordinators that propose the successor of each view.
     proposers: &'static [Indices],
     /// A competing set of coordinators, which the last proposer of the first change proposes
     /// instead.

@@ -44,7 +44,7 @@ pub struct Unknown {
 /// The end of an operation.
 pub struct Return {
     pub time: u64,
-    /// Which operation returns.
+    /// The index of the returning operation in [`History::known`].
     pub of: usize,
     /// The operations pending just before this return, including the returning one.
     pub open: Vec<usize>,
