@@ -139,6 +139,8 @@ pub(super) struct Representative<A: Internable, H> {
 /// A permutation of the first actors of a system: the old index of the actor at each new index.
 pub type Places = SmallVec<[usize; 8]>;
 
+pub use self::Places as Permutation;
+
 /// Returns the permutation that makes a system canonical, or `None` if it already is.
 type OrderOf<A, H> = Arc<dyn Fn(&System<A, H>) -> Option<Places> + Send + Sync>;
 

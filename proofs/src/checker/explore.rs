@@ -34,6 +34,8 @@ pub struct Sight {
     pub sometimes: Vec<&'static str>,
 }
 
+pub use self::Sight as StateSummary;
+
 /// An enabled step.
 #[derive(Clone, Debug)]
 pub struct Next {

@@ -104,6 +104,8 @@ pub enum Deed<Message, Timer> {
 /// The event type of a system of actors `A`.
 pub type DeedOf<A> = Deed<EnvelopeOf<A>, <A as stateright::actor::Actor>::Timer>;
 
+pub use self::{Deed as Event, DeedOf as EventOf};
+
 /// A predicate on states.
 type Asked<A, H> = Arc<dyn Fn(&CheckedState<A, H>) -> bool + Send + Sync>;
 

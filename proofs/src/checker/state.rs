@@ -40,6 +40,8 @@ pub type EnvelopeOf<A> = Envelope<Interned<<A as Actor>::Msg>>;
 /// An actor's id, in-memory state and newest save.
 pub type Mind<A> = (Id, Interned<<A as Actor>::State>, Option<Interned<<A as Actor>::Storage>>);
 
+pub use self::Mind as ActorSnapshot;
+
 /// A disk's contents before and after a step.
 pub type Saves<Storage> = [Option<Interned<Storage>>; 2];
 

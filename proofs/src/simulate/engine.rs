@@ -16,7 +16,7 @@
 
 mod led;
 
-pub use led::Lead;
+pub use led::{Lead, Lead as ScriptedEvent};
 
 use super::dice::Dice;
 use super::scene::{Figures, Link, MsgOf, Role, Scene, SceneOf, Sent, Subject};
