@@ -163,7 +163,7 @@ impl Node {
         &self,
         state: &mut Cow<'_, NodeState>,
         out: &mut Out<Self>,
-        handle: impl FnOnce(&mut Cow<'_, RollbackDetectorState>, &mut Out<RollbackDetector<Without>>),
+        handle: impl FnOnce(&mut Cow<RollbackDetectorState>, &mut Out<RollbackDetector<Without>>),
     ) {
         let (mut witness, mut inner) = (Cow::Borrowed(&state.witness), Out::new());
         handle(&mut witness, &mut inner);

@@ -68,7 +68,7 @@ impl Display for Setup {
             write!(f, ", registers remember the last {}", self.recent)?;
         }
         if self.riders {
-            f.write_str(", piggybacked prepares")?;
+            f.write_str(", one-round writes")?;
         }
         write!(f, ", duplicating network{}", if self.lossy { " with loss" } else { "" })?;
         if self.crashes > 0 {
