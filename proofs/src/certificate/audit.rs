@@ -1,54 +1,53 @@
-//! Looks at a part of a certificate.
+//! Audits a random sample of a certificate's states.
 
 use super::verify::Claims;
 use super::{Certificate, Confirmed, Fault, Sample, step, steps};
-use crate::simulate::dice::Dice;
+use crate::simulate::dice::SeededRng;
 use stateright::Model;
 use std::fmt::Debug;
 use std::hash::Hash;
 
-/// The way from the beginning to a state: the places of its steps, and where they lead, as far as
-/// that was asked.
-struct Way<S> {
+/// The current path: its action indices, and the prefix of its states computed so far.
+struct Path<S> {
     places: Vec<usize>,
     states: Vec<S>,
 }
 
-/// Walks to some states at random, and to every example, and confirms what is claimed there.
+/// Checks a random sample of states, and the example of every `sometimes` property.
 pub(super) fn audit<W: Model<State: Hash, Action: Debug>>(
     model: &W,
     sample: Sample,
     certificate: &Certificate,
 ) -> Result<Confirmed, Fault> {
     let claims = Claims::new(model, certificate)?;
-    let mut dice = Dice::new(sample.seed);
-    let mut way = Way { places: Vec::new(), states: Vec::new() };
+    let mut rng = SeededRng::new(sample.seed);
+    let mut path = Path { places: Vec::new(), states: Vec::new() };
     let mut looked_at = 0;
-    let beginnings = way.confirm_steps(&claims, &steps(model, None));
-    beginnings.map_err(|what| Fault::at(model, 0, &way.places, what))?;
+    let beginnings = path.confirm_steps(&claims, &steps(model, None));
+    beginnings.map_err(|what| Fault::at(model, 0, &path.places, what))?;
     for (number, record) in certificate.records().enumerate() {
-        let kept = way.places.len().checked_sub(record.up);
-        way.places.truncate(kept.ok_or_else(|| Fault::new("the tree is damaged"))?);
-        way.states.truncate(way.places.len());
-        way.places.push(record.place);
-        if dice.chance(sample.in_a_million) || claims.is_example(number) {
-            let confirmed = way.confirm(model, &claims, number);
-            confirmed.map_err(|what| Fault::at(model, number, &way.places, &what))?;
+        let kept = path.places.len().checked_sub(record.up);
+        path.places.truncate(kept.ok_or_else(|| Fault::new("the tree is damaged"))?);
+        path.states.truncate(path.places.len());
+        path.places.push(record.place);
+        if rng.chance(sample.in_a_million) || claims.is_example(number) {
+            let confirmed = path.confirm(model, &claims, number);
+            confirmed.map_err(|what| Fault::at(model, number, &path.places, &what))?;
             looked_at += 1;
         }
     }
     Ok(claims.confirmed(looked_at))
 }
 
-impl<S: Hash> Way<S> {
-    /// Goes to the end of the way, and confirms what is claimed there.
+impl<S: Hash> Path<S> {
+    /// Computes the last state of the path, and checks its properties and successors.
     fn confirm<W>(&mut self, model: &W, claims: &Claims<'_, W>, number: usize) -> Result<(), String>
     where
         W: Model<State = S>,
     {
         for place in &self.places[self.states.len()..] {
             let next = step(model, self.states.last(), *place);
-            self.states.push(next.ok_or("on the way there is no such step")?);
+            self.states.push(next.ok_or("the model has no such step")?);
         }
         let state = self.states.last().ok_or("the tree is damaged")?;
         let steps = steps(model, Some(state));
@@ -56,7 +55,8 @@ impl<S: Hash> Way<S> {
         Ok(self.confirm_steps(claims, &steps)?)
     }
 
-    /// Confirms that the certificate has what these steps lead to. If not, the way goes there.
+    /// Checks that the certificate has each successor. On failure, extends the path to the missing
+    /// one.
     fn confirm_steps<W>(
         &mut self,
         claims: &Claims<'_, W>,

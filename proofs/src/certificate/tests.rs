@@ -1,13 +1,13 @@
-//! Certificates of a model whose states can be counted. `proofs/tests/proofs/` has those of
-//! the protocols: here they would all be compiled once more.
+//! Certificate tests on a toy model. Those on the protocols are in `proofs/tests/proofs/`, to avoid
+//! compiling every model again.
 
 use super::*;
 use stateright::Property;
 
-/// All states, in the way of an audit.
+/// An audit sample that includes every state.
 const ALL: Sample = Sample { in_a_million: 1_000_000, seed: 0 };
 
-/// Steps to the right and upwards, on a board of so many columns.
+/// A model that moves right or up on a board with this many columns.
 struct Board(u8);
 
 impl Model for Board {
@@ -49,5 +49,5 @@ fn a_certificate_that_lacks_states_or_has_others_fails() {
     let lacks = verify(Board(8), &less).expect_err("it lacks the last column");
     assert!(lacks.ends_with("the certificate lacks this state"), "{lacks}");
     let others = verify(Board(7), &whole).expect_err("it has a column that is not there");
-    assert!(others.ends_with("there is no such step"), "{others}");
+    assert!(others.ends_with("the model has no such step"), "{others}");
 }

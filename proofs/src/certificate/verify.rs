@@ -1,6 +1,6 @@
-//! Confirms a certificate: the walk is the certificate's, and nothing is searched for.
+//! Verifies a certificate by replaying its tree, without a search.
 
-use super::bytes::{Marks, Numbers};
+use super::bytes::{Marks, Varints};
 use super::{Certificate, Confirmed, Fault, Fingerprint, Fingerprints, Finished, steps};
 use crate::checker::intern::{Mix, digest};
 use stateright::{Expectation, Model, Property};
@@ -8,30 +8,31 @@ use std::collections::HashMap;
 use std::fmt::Debug;
 use std::hash::{BuildHasherDefault, Hash};
 
-/// What has to hold of each state by itself.
+/// The checks that apply to each single state.
 pub(super) struct Claims<'a, W: Model> {
     model: &'a W,
     always: Vec<Property<W>>,
-    /// What holds where no step is possible.
-    at_last: Vec<Property<W>>,
-    /// With the number of the state in which each of them holds.
+    /// The properties that must hold in states without successors.
+    terminal: Vec<Property<W>>,
+    /// The reachability properties, each with the index of its example state.
     sometimes: Vec<(usize, Property<W>)>,
     marks: Marks,
 }
 
 impl<'a, W: Model<State: Hash>> Claims<'a, W> {
-    /// What this program claims of the model, with the examples and marks of a certificate.
+    /// Combines the model's properties with a certificate's examples and hash filter.
     pub(super) fn new(model: &'a W, certificate: &Certificate) -> Result<Self, Fault> {
         let heading = &certificate.heading;
         let count = certificate.records().count();
         if count != heading.states {
             let said = heading.states;
-            return Err(Fault::new(format!("it has {count} states, and says that it has {said}")));
+            return Err(Fault::new(format!("it has {count} states, but its header says {said}")));
         }
-        // A state has a byte of the tree at least, so this reserves no more than 8 times the file.
+        // Each state takes at least one byte of the tree, so this allocates at most 8 times the
+        // file's size.
         let marks = Marks::read(count, &certificate.marks);
-        let marks = marks.ok_or_else(|| Fault::new("its marks are damaged"))?;
-        let (mut always, mut at_last, mut sometimes) = (Vec::new(), Vec::new(), Vec::new());
+        let marks = marks.ok_or_else(|| Fault::new("its hash filter is damaged"))?;
+        let (mut always, mut terminal, mut sometimes) = (Vec::new(), Vec::new(), Vec::new());
         for property in model.properties() {
             let name = property.name;
             let example = heading.examples.get(name).filter(|example| **example < count);
@@ -41,23 +42,23 @@ impl<'a, W: Model<State: Hash>> Claims<'a, W> {
                 (Expectation::Sometimes, None) => {
                     return Err(Fault::new(format!("it has no state in which `{name}` holds")));
                 }
-                (Expectation::Eventually, _) => at_last.push(property),
+                (Expectation::Eventually, _) => terminal.push(property),
             }
         }
-        Ok(Claims { model, always, at_last, sometimes, marks })
+        Ok(Claims { model, always, terminal, sometimes, marks })
     }
 
-    /// Whether a state is the example of a property.
+    /// Returns whether a state is the example of a property.
     pub(super) fn is_example(&self, number: usize) -> bool {
         self.sometimes.iter().any(|(example, _)| *example == number)
     }
 
-    /// Whether a state may be one of the certificate's.
+    /// Returns whether a state passes the certificate's hash filter.
     pub(super) fn has_mark(&self, state: &W::State) -> bool {
         self.marks.has(digest(state))
     }
 
-    /// Confirms what is claimed of the state of this number, from which these steps are possible.
+    /// Checks the properties of state `number`, whose successors are `steps`.
     pub(super) fn confirm(
         &self,
         number: usize,
@@ -65,12 +66,12 @@ impl<'a, W: Model<State: Hash>> Claims<'a, W> {
         steps: &[Option<W::State>],
     ) -> Result<(), String> {
         if !self.has_mark(state) {
-            return Err("here this is another state than where the certificate was written".into());
+            return Err("this state differs from the one that the certificate recorded".into());
         }
         let holds = |property: &&Property<W>| (property.condition)(self.model, state);
         let is_last = steps.iter().all(Option::is_none);
-        let at_last = self.at_last.iter().filter(|_| is_last);
-        if let Some(property) = self.always.iter().chain(at_last).find(|property| !holds(property))
+        let terminal = self.terminal.iter().filter(|_| is_last);
+        if let Some(property) = self.always.iter().chain(terminal).find(|property| !holds(property))
         {
             return Err(format!("`{}` does not hold", property.name));
         }
@@ -81,20 +82,20 @@ impl<'a, W: Model<State: Hash>> Claims<'a, W> {
         }
     }
 
-    /// What was confirmed in so many states.
+    /// Summarizes a successful check of this many states.
     pub(super) fn confirmed(&self, states: usize) -> Confirmed {
-        let always = self.always.len() + self.at_last.len();
+        let always = self.always.len() + self.terminal.len();
         Confirmed { states, always, sometimes: self.sometimes.len() }
     }
 }
 
-/// A state that the walk has not left yet.
+/// A state on the traversal's current path.
 struct Level<S> {
-    /// Where its steps lead, by their places.
+    /// The state's successors, by action index.
     steps: Vec<Option<(Fingerprint, S)>>,
-    /// The step that the walk has taken.
+    /// The index of the action being followed.
     taken: usize,
-    /// How many steps it is away from a state in which all is finished, where that is asked.
+    /// The claimed distance to a finished state, or 0 if that is not checked.
     distance: usize,
 }
 
@@ -107,7 +108,7 @@ struct Walk<'a, W: Model> {
     levels: Vec<Level<W::State>>,
 }
 
-/// Confirms everything that a certificate says of a model.
+/// Verifies a whole certificate against a model.
 pub(super) fn verify<W: Model<State: Clone + Hash, Action: Debug>>(
     model: &W,
     finished: Finished<'_, W>,
@@ -115,12 +116,12 @@ pub(super) fn verify<W: Model<State: Clone + Hash, Action: Debug>>(
 ) -> Result<Confirmed, Fault> {
     let mut claims = Claims::new(model, certificate)?;
     if finished.is_some() {
-        claims.at_last.clear(); // that it can always finish is more
+        claims.terminal.clear(); // "can always finish" implies these
     }
     let (reached, fingerprints) = (HashMap::default(), Fingerprints::default());
     let mut walk = Walk { model, finished, fingerprints, reached, levels: Vec::new() };
     walk.enter(steps(model, None), 0);
-    let mut distances = Numbers(&certificate.distances);
+    let mut distances = Varints(&certificate.distances);
     for (number, record) in certificate.records().enumerate() {
         let distance = if finished.is_some() { distances.next().unwrap_or(0) } else { 0 };
         let mut step = || -> Result<(), String> {
@@ -147,24 +148,24 @@ impl<W: Model<State: Clone + Hash, Action: Debug>> Walk<'_, W> {
         let level = self.levels.last_mut().ok_or("the tree is damaged")?;
         level.taken = place;
         let step = level.steps.get(place).and_then(Option::as_ref);
-        let (fingerprint, state) = step.ok_or("here there is no such step")?;
+        let (fingerprint, state) = step.ok_or("the model has no such step")?;
         if self.reached.insert(*fingerprint, distance).is_some() {
-            return Err("this state was there before".into());
+            return Err("the certificate lists this state twice".into());
         }
         if distance == 0 && self.finished.is_some_and(|finished| !finished(self.model, state)) {
-            return Err("not all is finished here, as the certificate says".into());
+            return Err("the certificate wrongly marks this state as finished".into());
         }
         Ok(state.clone())
     }
 
-    /// The walk is at a state from which these steps are possible.
+    /// Pushes a state with these successors on the path.
     fn enter(&mut self, steps: Vec<Option<W::State>>, distance: usize) {
         let steps = steps.into_iter();
         let steps = steps.map(|step| step.map(|state| (self.fingerprints.of(&state), state)));
         self.levels.push(Level { steps: steps.collect(), taken: 0, distance });
     }
 
-    /// The walk leaves a state for good: all that its steps lead to has to have been reached.
+    /// Pops a state off the path, and checks that all its successors were reached.
     fn leave(&mut self) -> Result<(), String> {
         let level = self.levels.last_mut().ok_or("the tree is damaged")?;
         let mut is_nearer = level.distance == 0;
@@ -175,15 +176,13 @@ impl<W: Model<State: Clone + Hash, Action: Debug>> Walk<'_, W> {
             is_nearer |= *distance.ok_or("the certificate lacks this state")? < level.distance;
         }
         if !is_nearer {
-            return Err(
-                "the state before it has no step towards one in which all is finished".into()
-            );
+            return Err("the previous state has no step towards a finished state".into());
         }
         self.levels.pop();
         Ok(())
     }
 
-    /// What is wrong where the step leads that was taken last.
+    /// Builds an error for the end of the current path.
     fn fault(&self, number: usize, what: String) -> Fault {
         let places: Vec<_> = self.levels.iter().map(|level| level.taken).collect();
         Fault::at(self.model, number, &places, &what)

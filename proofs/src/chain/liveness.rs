@@ -1,27 +1,28 @@
-//! What ends in a chain, where the world is fair: see [`liveness`](crate::checker::liveness).
+//! The chain's liveness claims and fairness assumptions: see
+//! [`liveness`](crate::checker::liveness).
 //!
 //! | claim | open while |
 //! |---|---|
-//! | every operation ends | a script has not heard of all that it has to do |
-//! | every learner becomes a member | a replica that is up is in no chain, and would be |
+//! | every operation ends | a client has an unfinished operation |
+//! | every learner becomes a member | a running replica is outside the chain |
 //! | every suspicion is refuted or decided | a coordinator suspects a member of the view that it follows |
 //! | every view is known | a member of the newest view that is up, or a gateway, follows an older |
 //! | every older copy is found out | a member that started with an older disk still runs |
 //!
-//! What these models bound, beside crashes:
+//! Besides crashes, these models bound:
 //!
-//! - *suspicions* of live members, by the number of views; of members that are down, by nothing;
+//! - *false suspicions*, by the number of views. Suspicions of crashed members are not bounded;
 //! - *heartbeats of members*, which are numbered. Where announcements are certain, one heartbeat of
-//!   each start is enough. Where they [may be lost](Absent::announcements), there are a few
-//!   heartbeats, each of which may be lost with its answer, and a last one. The last one is sent
-//!   when no false suspicion can come any more. It stands for all later ones, and arrives again and
-//!   again;
+//!   each start is enough. Where they [may be lost](PermanentFaults::announcements), there are a
+//!   few heartbeats, each of which may be lost with its answer, and a last one. The last one is
+//!   sent when no false suspicion can come any more. It stands for all later ones, and arrives
+//!   again and again;
 //! - *ballots*: a coordinator waits for its own proposal, whose view another ballot would not
 //!   change. (There is one coordinator here. How several decide is asked of coordinators by
 //!   themselves.)
 
 use super::reductions::{awaits_end, measured};
-use super::setup::{Absent, Client, Fault, Mortal, Setup, Since, Stored};
+use super::setup::{Client, CrashTargets, Fault, PermanentFaults, Retention, Setup, Stored};
 use super::world::{ChainModel, FIRST_EPOCH, ProofActor, System, newest};
 use crate::checker::entry::{Entry, Steps};
 use crate::checker::intern::Interned;
@@ -40,7 +41,7 @@ use std::sync::Arc;
 type State = CheckedState<ProofActor, History>;
 
 impl Setup {
-    /// The model in which it is asked whether all ends, and what is asked.
+    /// Builds the liveness model, with its fairness assumptions and claims.
     pub fn fair(&self, mechanisms: Without) -> (ChainModel, Fair<ProofActor, History>) {
         let mut model = self.model(mechanisms, Pruning::Senders);
         if self.coordinators > 0 {
@@ -49,7 +50,7 @@ impl Setup {
             model = model.measured(measured);
         }
         if self.absent.announcements {
-            // Other than elsewhere a heartbeat may be lost; a grant is swift still.
+            // Unlike in other models, heartbeats may be lost. Grants still arrive immediately.
             model = model.local(|envelope| {
                 let is_a_grant = matches!(envelope.msg, Msg::Views(coordinator::Msg::Lease(_)));
                 is_a_grant
@@ -83,17 +84,18 @@ impl Setup {
             fair = fair.claim(Claim::SuspicionsEnd, |state: &State| is_suspecting(&state.system));
         }
         if self.coordinators > 0 {
-            fair = fair.claim(Claim::ViewsKnown, |state: &State| is_one_behind(&state.system));
+            fair = fair.claim(Claim::ViewsKnown, |state: &State| has_stale_view(&state.system));
         }
         if self.joiners > 0 || self.views > 0 && !self.absent.crashed {
             let this = self.clone();
-            fair = fair
-                .claim(Claim::LearnersJoin, move |state: &State| this.is_one_out(&state.system));
+            fair = fair.claim(Claim::LearnersJoin, move |state: &State| {
+                this.has_replica_outside_chain(&state.system)
+            });
         }
         (model, fair)
     }
 
-    /// Whether an action belongs to the model; see the [module](self).
+    /// Returns whether an action is within the bounds that the [module](self) lists.
     fn is_fair_step(
         &self,
         system: &System,
@@ -105,15 +107,19 @@ impl Setup {
                 (
                     ChainState::Coordinator(state),
                     Msg::Views(coordinator::Msg::Report(Report::Silent { .. })),
-                ) => self.is_restless(&state.decided) || state.decided.learner() == Some(*src),
+                ) => {
+                    self.allows_false_suspicion(&state.decided)
+                        || state.decided.learner() == Some(*src)
+                }
                 _ => true,
             },
             ActorModelAction::Timeout(id, timer) => match (timer, state(*id)) {
                 (Timer::Heartbeat, ChainState::Replica(state)) => {
                     let is_numbered =
                         state.view.chain.contains(id) || state.view.learner() == Some(*id);
-                    let is_settled = || newest(system).is_some_and(|view| !self.is_restless(&view));
-                    // The last one is for when nothing is suspected wrongly any more.
+                    let is_settled =
+                        || newest(system).is_some_and(|view| !self.allows_false_suspicion(&view));
+                    // The last heartbeat is reserved until no false suspicion can follow.
                     let (n, last) = (state.lease.n, self.heartbeats);
                     !is_numbered || n < last || n == last && is_settled()
                 }
@@ -128,10 +134,12 @@ impl Setup {
                         self.may_be_suspected(*member)
                             && state.proposal.is_none()
                             && state.decided.chain.iter().any(remains)
-                            && (is_down || !self.absent.crashed && self.is_restless(&state.decided))
+                            && (is_down
+                                || !self.absent.crashed
+                                    && self.allows_false_suspicion(&state.decided))
                     }
                     coordinator::Timer::Expire(member) => awaits_end(system, *id, *member),
-                    coordinator::Timer::GiveUp => false, // a ring's
+                    coordinator::Timer::GiveUp => false, // only rings set this timer
                     coordinator::Timer::Drive => state.proposal.is_none(),
                 },
                 _ => true,
@@ -147,16 +155,20 @@ impl Setup {
 
     fn may_members_crash(&self) -> bool {
         let are_mortal = match self.mortal {
-            Mortal::All | Mortal::Members | Mortal::Replicas | Mortal::Replica(_) => true,
-            Mortal::Coordinators | Mortal::Coordinator(_) | Mortal::Gateways | Mortal::Whole => {
-                false
-            }
+            CrashTargets::All
+            | CrashTargets::Members
+            | CrashTargets::Replicas
+            | CrashTargets::Replica(_) => true,
+            CrashTargets::Coordinators
+            | CrashTargets::Coordinator(_)
+            | CrashTargets::Gateways
+            | CrashTargets::Whole => false,
         };
         self.crashes > 0 && are_mortal
     }
 
-    /// Whether there may still be a false suspicion, after this view.
-    fn is_restless(&self, view: &View) -> bool {
+    /// Returns whether the bounds allow a false suspicion in this view.
+    fn allows_false_suspicion(&self, view: &View) -> bool {
         view.epoch < FIRST_EPOCH + self.views
     }
 
@@ -164,7 +176,7 @@ impl Setup {
         self.decoded().may_suspect(usize::from(id))
     }
 
-    /// Whether something happens at last if it stays possible.
+    /// Returns whether weak fairness applies to an event.
     fn is_due(&self, system: &System, deed: &DeedOf<ProofActor>) -> bool {
         use coordinator::{Msg::Heartbeat, Msg::Install, Timer::Suspect};
         match deed {
@@ -173,7 +185,7 @@ impl Setup {
             Deed::Fires(_, Timer::Views(Suspect(member))) => system.crashed[usize::from(*member)],
             Deed::Fires(..) => true,
             Deed::Recovers(id) => !self.absent.crashed || usize::from(*id) >= self.all_replicas(),
-            // The first probe and its answer stand for those before later heartbeats.
+            // The first rollback probe and its reply represent the retries before later heartbeats.
             Deed::Arrives(_) if self.decoded().faulty_disk.is_some() => true,
             // The last heartbeat stands for all that would come after it, and so arrives again and
             // again.
@@ -186,15 +198,15 @@ impl Setup {
         }
     }
 
-    /// Whether a replica that is up is in no chain.
-    fn is_one_out(&self, system: &System) -> bool {
+    /// Returns whether a running replica is outside the newest chain.
+    fn has_replica_outside_chain(&self, system: &System) -> bool {
         let Some(newest) = newest(system) else { return false };
         let mut replicas = (0..self.all_replicas()).map(Id::from);
         replicas.any(|id| !newest.chain.contains(&id) && !system.crashed[usize::from(id)])
     }
 }
 
-/// Whether a coordinator suspects a member of the view that it follows.
+/// Returns whether a coordinator suspects a member of the view that it follows.
 fn is_suspecting(system: &System) -> bool {
     system.actor_states.iter().any(|state| match &**state {
         ChainState::Coordinator(state) => {
@@ -204,8 +216,8 @@ fn is_suspecting(system: &System) -> bool {
     })
 }
 
-/// Whether an actor that is up, and that the newest view concerns, follows an older one.
-fn is_one_behind(system: &System) -> bool {
+/// Returns whether a running gateway, member or learner has not installed the newest view.
+fn has_stale_view(system: &System) -> bool {
     let Some(newest) = newest(system) else { return false };
     let concerns = |id: Id| newest.chain.contains(&id) || newest.learner() == Some(id);
     system.actor_states.iter().enumerate().any(|(id, state)| match &**state {
@@ -223,66 +235,67 @@ fn put(value: &str) -> Op {
     Op::Put(value.into())
 }
 
-/// The models in which it is asked whether all ends.
+/// Returns the chain's liveness models.
 pub fn models() -> Vec<Entry<Setup>> {
     [of_sound_chains(), of_outages()].concat()
 }
 
-/// A member that cannot be removed is down, or one has an older disk.
+/// Returns the models in which an irremovable member is down, or a disk was rolled back.
 fn of_outages() -> Vec<Entry<Setup>> {
-    let absent = Absent { announcements: false, crashed: true };
+    let absent = PermanentFaults { announcements: false, crashed: true };
     let two = Setup { absent, ..Setup::new(2, [Client::new([Op::Increment(1)])]) };
     let two = two.like_a_node().teaching(8).views(1, 0);
     let older = |place| Setup::new(3, []).like_a_node().faulty(place, Fault::WentBack);
     vec![
         entry(
             "ends-copies-head",
-            "two copies are kept of two: the head crashes for good, and the tail starts in doubt",
-            two.clone().stored(Stored::Lost).suspects([0]).crashes(1, Mortal::Replica(0)),
+            "both copies are required: the head dies, and the tail has an unsettled entry",
+            two.clone().stored(Stored::Lost).suspects([0]).crashes(1, CrashTargets::Replica(0)),
         ),
         entry(
             "ends-copies-tail",
-            "the tail crashes for good, and the head teaches in its place",
+            "the tail dies, and the head transfers the state to the learner instead",
             Setup { complaints: true, clients: Vec::new(), ..two }
                 .stored(Stored::Value)
                 .suspects([1])
-                .crashes(1, Mortal::Replica(1)),
+                .crashes(1, CrashTargets::Replica(1)),
         ),
         entry("ends-older-head", "the head of an idle chain starts with an older disk", older(0)),
-        entry("ends-older-tail", "the same of its tail", older(2)),
+        entry("ends-older-tail", "the tail of an idle chain starts with an older disk", older(2)),
     ]
 }
 
 fn of_sound_chains() -> Vec<Entry<Setup>> {
     let one = || Client::new([Op::Increment(1)]);
-    let announcements = Absent { announcements: true, crashed: false };
-    let crashed = Absent { announcements: false, crashed: true };
+    let announcements = PermanentFaults { announcements: true, crashed: false };
+    let crashed = PermanentFaults { announcements: false, crashed: true };
     vec![
         entry(
             "ends-chain",
             "any message may be lost, and any actor may crash and come back: every operation ends",
             Setup::new(2, [Client::new([Op::Increment(1), Op::Get]), Client::new([put("a")])])
-                .crashes(1, Mortal::All),
+                .crashes(1, CrashTargets::All),
         ),
         entry(
             "ends-chain-three",
-            "the same with three replicas, whose middle one neither logs first nor commits",
+            "message loss and a crash in a chain with a middle replica",
             Setup::new(3, [Client::new([Op::Increment(1), Op::Get]).near(1)])
-                .crashes(1, Mortal::All),
+                .crashes(1, CrashTargets::All),
         ),
         entry(
             "ends-chain-full",
-            "windows of one entry: what does not fit is asked for again, and fits",
+            "windows of one entry: a write that does not fit is retried until it does",
             Setup { window: Some(1), ..Setup::new(2, [one(), one()]) },
         ),
         entry(
             "ends-chain-full-crash",
-            "the same where a crash fills a window again with what was committed",
-            Setup { window: Some(1), ..Setup::new(2, [one(), one()]) }.crashes(1, Mortal::Replicas),
+            "windows of one entry, which a crash refills with a committed entry",
+            Setup { window: Some(1), ..Setup::new(2, [one(), one()]) }
+                .crashes(1, CrashTargets::Replicas),
         ),
         entry(
             "ends-chain-lanes",
-            "two lanes of one gateway: each sends its own operation again",
+            "two request slots of one gateway: each retries its own operation",
             Setup::new(1, [one().beside(one())]),
         ),
         entry(
@@ -295,18 +308,18 @@ fn of_sound_chains() -> Vec<Entry<Setup>> {
             "a member crashes and need not come back: it is suspected, and removed",
             Setup { absent: crashed, ..Setup::new(3, [one()]) }
                 .views(1, 1)
-                .crashes(1, Mortal::Replicas),
+                .crashes(1, CrashTargets::Replicas),
         ),
         entry(
             "ends-chain-alone",
-            "the same in a chain of two: the only member that is left commits what it has",
+            "one of two members dies, and the survivor commits its log",
             Setup { absent: crashed, ..Setup::new(2, [one()]) }
                 .views(1, 1)
-                .crashes(1, Mortal::Replicas),
+                .crashes(1, CrashTargets::Replicas),
         ),
         entry(
             "ends-chain-told",
-            "announcements of views are lost: heartbeats and questions of gateways bring them",
+            "view announcements are lost: heartbeats and gateways' queries recover them",
             Setup { absent: announcements, ..Setup::new(2, [one()]) }
                 .views(1, 1)
                 .suspects([1])
@@ -314,12 +327,12 @@ fn of_sound_chains() -> Vec<Entry<Setup>> {
         ),
         entry(
             "ends-chain-back",
-            "the same with a crash of the gateway, whose next start has to ask, too",
+            "view announcements are lost, and a restarted gateway must query the view",
             Setup { absent: announcements, ..Setup::new(2, [one()]) }
                 .views(1, 1)
                 .suspects([1])
                 .retaining(8)
-                .crashes(1, Mortal::Gateways),
+                .crashes(1, CrashTargets::Gateways),
         ),
         entry(
             "ends-grow",
@@ -328,22 +341,22 @@ fn of_sound_chains() -> Vec<Entry<Setup>> {
                 .stored(Stored::Value)
                 .teaching(1)
                 .views(1, 0)
-                .crashes(1, Mortal::Members),
+                .crashes(1, CrashTargets::Members),
         ),
         entry(
             "ends-grow-join",
-            "a replica in no view asks to join, learns, and becomes a member",
-            Setup::new(1, [one()]).joining(1).views(1, 0).crashes(1, Mortal::Coordinators),
+            "a new replica asks to join, copies the data, and becomes a member",
+            Setup::new(1, [one()]).joining(1).views(1, 0).crashes(1, CrashTargets::Coordinators),
         ),
         entry(
             "ends-return",
-            "a member that was away goes on where it was, and becomes a member",
+            "a removed member resumes from its old data, and rejoins",
             Setup::new(1, [one()])
-                .stored(Stored::Away(Since::All))
+                .stored(Stored::Away(Retention::All))
                 .teaching(2)
                 .retaining(8)
                 .views(1, 0)
-                .crashes(1, Mortal::Members),
+                .crashes(1, CrashTargets::Members),
         ),
     ]
 }

@@ -1,4 +1,4 @@
-//! The model of a chain: what checks a configuration.
+//! Builds the model for a chain configuration.
 
 use super::invariants::{leases_end, may_leave_early, nothing_given_up, of_chain};
 use super::reductions::{Senders, equivalent_senders, is_in_order, is_unseen, measured};
@@ -17,7 +17,7 @@ use chainring_model::{Mechanism, Mechanisms, Without};
 use stateright::actor::{ActorModelAction, Id};
 
 impl Setup {
-    /// The model that checks this.
+    /// Builds the model for this configuration, with its properties.
     pub fn model(&self, mechanisms: Without, pruning: Pruning) -> ChainModel {
         let mut model =
             Checked::new(self.history()).crashes(self.crashes, self.mortal()).pruning(pruning);
@@ -37,17 +37,17 @@ impl Setup {
         if self.plan().is_some() {
             model = self.with_plan(model);
         } else if !self.decoded().force_removed.is_empty() {
-            model = model.in_flight(self.reform());
+            model = model.in_flight(self.force_remove_requests());
         }
         if self.anew {
-            model = model.in_flight([self.word()]);
+            model = model.in_flight([self.rebootstrap_request()]);
         }
         if self.behind {
             model = model.in_flight([self.late_view()]);
         }
         if self.voted {
             let second = self.view().coordinators[1];
-            model = model.last_to_start(second).in_flight(self.late_words());
+            model = model.last_to_start(second).in_flight(self.late_grants_and_promise());
         }
         if self.granted {
             model = model.in_flight([self.late_grant()]);
@@ -67,10 +67,10 @@ impl Setup {
             model = model.witness(witness).measured(measured);
         }
         if self.has_listener() {
-            model = model.witness(witness_with_listener);
+            model = model.witness(record_step_with_listener);
         }
         if self.is_unbounded() {
-            model = model.unbounded().pruning(Pruning::Off); // as a walk takes it
+            model = model.unbounded().pruning(Pruning::Off); // walks use no reductions
         }
         if !self.lossy {
             model = model.unseen(is_unseen).persistent_set(|system, actions| {
@@ -87,11 +87,11 @@ impl Setup {
         for (actor, store) in actors.into_iter().zip(stores) {
             model = model.actor(actor, store);
         }
-        if self.is_contradicted() {
+        if self.is_rebootstrap_disputed() {
             model = model.property(nothing_given_up());
         }
         let reached = self.reached.iter().map(|reached| reached.property());
-        // Where disks are lost for good, a chain may be, too, and copies are.
+        // Losing disks destroys copies, and may leave the chain stuck for good.
         let resting = [Claim::NoDeadEnd, Claim::Copies];
         let not_claimed = match (self.disks_lost, self.ends_early) {
             (true, _) => &resting[..],
@@ -100,13 +100,12 @@ impl Setup {
         };
         let leases = (self.coordinators > 0).then(leases_end);
         let claimed = without(of_chain().into_iter().chain(leases).collect(), not_claimed);
-        let claimed = self.with_claims_of_batches(self.despite_faults(claimed));
+        let claimed = self.with_claims_of_batches(self.adjust_claims_for_faults(claimed));
         let model = claimed.into_iter().fold(model, Checked::property);
         reached.fold(model.persisting_before_sending(may_leave_early), Checked::property)
     }
 
-    /// Whether a run may end here: every script has done what it had to do, and a chain that
-    /// is to grow has grown.
+    /// Returns whether all clients have finished and, if the chain must grow, it has grown.
     pub fn is_finished<W: World>(&self, world: &W, state: &W::State) -> bool {
         let members = members(W::system(state));
         let mut joiners = (self.replicas..self.all_replicas()).map(Id::from);
@@ -117,26 +116,26 @@ impl Setup {
         finished(world, state) && (!self.grows || joiners.any(is_known))
     }
 
-    /// Explores this, of the protocol as it is, or without a mechanism.
+    /// Checks this configuration. `lacks` selects a mutant.
     pub fn check(&self, lacks: Option<Mechanism>, pruning: Pruning, options: &Options) -> Report {
         run(|| self.model(Without(lacks), pruning), options)
     }
 }
 
-/// Whether a disk has another view than before. Without that a step does nothing to views.
-static MOVES: Remembered<Saves<ProofStore>, bool> = Remembered::new(|saves| {
+/// Whether a save changed the decided or installed view. Other steps need no recording.
+static CHANGES_VIEW: Remembered<Saves<ProofStore>, bool> = Remembered::new(|saves| {
     let [before, after] = saves.map(|store| store.map(Interned::get));
     before.and_then(decided) != after.and_then(decided)
         || before.and_then(installed) != after.and_then(installed)
 });
 
-/// What a step does to views.
+/// Records a step's view changes in the history.
 fn witness<Msg>(
     before: &System,
     _: Option<&ActorModelAction<Msg, Timer, ()>>,
     after: &System,
 ) -> Option<History> {
-    if !after.saved_since(before).any(|saves| MOVES.of(saves)) {
+    if !after.saved_since(before).any(|saves| CHANGES_VIEW.of(saves)) {
         return None;
     }
     let mut decisions = after.history.decisions().clone();
@@ -153,8 +152,8 @@ fn witness<Msg>(
     (decisions != *after.history.decisions()).then(|| after.history.decided(decisions))
 }
 
-/// The same, and what it does to the listeners of replicas.
-fn witness_with_listener<Msg>(
+/// Records a step's view changes, and resets the commit listeners of crashed replicas.
+fn record_step_with_listener<Msg>(
     before: &System,
     action: Option<&ActorModelAction<Msg, Timer, ()>>,
     after: &System,
@@ -165,7 +164,7 @@ fn witness_with_listener<Msg>(
     })
 }
 
-/// Notes what a change of one disk does to views.
+/// Records the view changes between an old and a new store.
 pub(super) fn note_views(decisions: &mut Decisions, before: &ProofStore, after: &ProofStore) {
     match (decided(before), decided(after), installed(before), installed(after)) {
         (Some(before), Some(after), ..) => {
@@ -173,6 +172,6 @@ pub(super) fn note_views(decisions: &mut Decisions, before: &ProofStore, after: 
             decisions.decide(before, after);
         }
         (_, _, Some(before), Some(after)) => decisions.move_on(before, after),
-        _ => {} // a gateway's first other view than the one that it is configured with
+        _ => {} // a gateway saves a view for the first time
     }
 }

@@ -1,16 +1,15 @@
-//! A moment of a real run, from which a model goes on: what could still go wrong?
+//! Model checking from a snapshot of a real cluster's trace.
 //!
-//! What the actors of a traced cluster believed and had saved at that moment, what was under way
-//! between them, and which timers were set, is the first state of a model. Ids are those of a
-//! [`Setup`], for clusters are numbered alike. From there on every order of messages and timers is
-//! explored, with so many more crashes and view changes, and one operation of each gateway's client
-//! on the key that was written last.
+//! The initial state has the traced actors' states, stores, timers and in-flight messages. Clusters
+//! number their actors as a [`Setup`] does. The search explores every order of messages and timers,
+//! with a bounded number of further crashes and view changes. Each gateway's client runs one
+//! operation on the key written last.
 //!
-//! The model executes none of the real clients' batches. One that is in a log goes on from there,
-//! as a write that may take effect at any time; any other is as good as lost.
+//! The model executes none of the real clients' batches. A logged batch counts as a write that may
+//! take effect at any time; any other counts as lost.
 
 use super::reductions::measured;
-use super::setup::{Client, Mortal, Setup};
+use super::setup::{Client, CrashTargets, Setup};
 use super::world::{FIRST_EPOCH, ProofActor, ProofStore, System};
 use crate::checker::intern::Interned;
 use crate::checker::reduce::Pruning;
@@ -32,79 +31,82 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Range};
 use std::time::Duration;
 
-/// A moment of a run.
+// Names of earlier releases.
+pub use self::{ClusterSnapshot as Moment, SearchBounds as Future};
+
+/// A snapshot of a traced cluster at one instant.
 #[derive(Clone, Debug, Default)]
-pub struct Moment {
-    /// What each actor believes, or believed when its node was killed.
+pub struct ClusterSnapshot {
+    /// Each actor's state, or its last state if its node was killed.
     states: BTreeMap<Id, ChainState<ProofStore>>,
     /// The actors whose nodes do not run.
     down: BTreeSet<Id>,
     /// The timers that are set, in the order in which that was done.
     timers: Vec<(Id, Timer, Range<Duration>)>,
-    /// What was sent, and has not arrived.
+    /// The messages in flight.
     under_way: Vec<Envelope<Msg>>,
 }
 
-/// What may still happen.
+/// The bounds of a search from a snapshot.
 #[derive(Clone, Copy, Debug)]
-pub struct Future {
+pub struct SearchBounds {
     /// How many replicas crash, and come back.
     pub crashes: u8,
-    /// How many view changes there are, because of members that are suspected.
+    /// The number of view changes that suspicions may cause.
     pub views: u64,
     /// How many copies the chain keeps.
     pub copies: usize,
-    /// For how long it is explored.
+    /// The time limit of the search.
     pub most: Duration,
 }
 
 /// The most rows that an actor's store may have.
-const MOST_ROWS: usize = 10_000;
+const MAX_ROWS: usize = 10_000;
 
-impl Moment {
-    /// An actor believes this, or did when it still ran.
+impl ClusterSnapshot {
+    /// Adds an actor's state to the snapshot. If it no longer `runs`, this is its last state.
     ///
     /// # Errors
-    /// When it holds too much to be explored: a sentence.
+    /// When the actor's store has too many rows to explore.
     pub fn believes<S: Store<Key, Row>>(
         &mut self,
         id: Id,
         state: &ChainState<S>,
         runs: bool,
     ) -> Result<(), String> {
-        self.states.insert(id, translated(state)?);
+        self.states.insert(id, to_model_state(state)?);
         if !runs {
             self.down.insert(id);
         }
         Ok(())
     }
 
-    /// An actor's timer is set, after those that were named before.
+    /// Adds a pending timer. Call this in the order in which the timers were set.
     pub fn set(&mut self, id: Id, timer: Timer, lasts: Range<Duration>) {
         self.timers.push((id, timer, lasts));
     }
 
-    /// A message is under way.
+    /// Adds a message in flight.
     pub fn send(&mut self, src: Id, dst: Id, msg: Msg) {
         self.under_way.push(Envelope { src, dst, msg });
     }
 
-    /// Explores what may still happen, of the protocol as it is or without a mechanism; and shows
-    /// what falls, if anything does.
+    /// Searches from the snapshot, and draws a counterexample if there is one. `lacks` selects a
+    /// mutant.
     ///
     /// # Errors
-    /// When there is nothing to go on from: a sentence.
+    /// When the snapshot does not contain every actor of a cluster with one chain.
     pub fn explore(
         &self,
         lacks: Option<Mechanism>,
-        future: Future,
+        future: SearchBounds,
         options: &Options,
     ) -> Result<(Report, Option<Picture>), String> {
         let setup = self.setup(future)?;
         let system = self.system(&setup, Without(lacks))?;
         let model = || {
             let model = setup.model(Without(lacks), Pruning::On).begun(system.clone());
-            // A process that slept then had not counted yet that its lease was over.
+            // A paused process may not have noticed yet that its lease expired.
             model.not_claiming(Claim::LeasesEnd)
         };
         // One thread finds the shortest run.
@@ -122,18 +124,23 @@ impl Moment {
         Ok((report, picture))
     }
 
-    fn configuration(&self, setup: &Setup, Future { crashes, views, .. }: Future) -> String {
+    fn configuration(
+        &self,
+        setup: &Setup,
+        SearchBounds { crashes, views, .. }: SearchBounds,
+    ) -> String {
         let (replicas, coordinators) = (setup.replicas, setup.coordinators);
         let key = self.newest_key();
         format!(
-            "{replicas} replicas and {coordinators} coordinators as they were; one client writes `{}`, the \
+            "{replicas} replicas and {coordinators} coordinators as they were; one client writes \
+             `{}`, the \
              others read it; {crashes} crashes, {views} view changes",
             key.escape_ascii()
         )
     }
 
-    /// The chain, and a client at each gateway: the first one writes, the others read.
-    fn setup(&self, future: Future) -> Result<Setup, String> {
+    /// Builds the configuration, with a client at each gateway: the first writes, the others read.
+    fn setup(&self, future: SearchBounds) -> Result<Setup, String> {
         let count = |wanted: fn(&ChainState<ProofStore>) -> bool| {
             self.states.values().filter(|state| wanted(state)).count()
         };
@@ -148,7 +155,7 @@ impl Moment {
             ChainState::Gateway(GatewayState { lanes, .. }) => lanes.last_key_value(),
             _ => None,
         });
-        // Lanes that real clients have used are left alone.
+        // Skip the request slots that real clients have used.
         let used = lanes.map(|(lane, _)| *lane as usize + 1).max().unwrap_or(0);
         let clients = (0..gateways).map(|number| {
             let op = if number == 0 { Op::Put(Value::from("new")) } else { Op::Get };
@@ -161,12 +168,12 @@ impl Moment {
         let setup = Setup::new(replicas, clients.collect::<Vec<_>>());
         let mut setup = setup
             .views(coordinators, epoch.saturating_add(future.views).saturating_sub(FIRST_EPOCH));
-        setup = setup.crashes(future.crashes, Mortal::Replicas).copies(future.copies);
+        setup = setup.crashes(future.crashes, CrashTargets::Replicas).copies(future.copies);
         (setup.ends_early, setup.reached) = (true, Vec::new());
         Ok(setup)
     }
 
-    /// The key that was written last; `x` if none was.
+    /// Returns the key written last, or `x` if there is none.
     fn newest_key(&self) -> kv::Key {
         let rows = self.states.values().filter_map(|state| match state {
             ChainState::Replica(state) => Some(state.store.iter()),
@@ -180,7 +187,7 @@ impl Moment {
         written.max().map_or_else(|| kv::Key::from("x"), |(_, key)| key)
     }
 
-    /// The first state.
+    /// Builds the model's initial state.
     fn system(&self, setup: &Setup, mechanisms: Without) -> Result<System, String> {
         let actors = setup.actors(mechanisms);
         let mut history = History::default();
@@ -189,7 +196,7 @@ impl Moment {
             let known = self.states.get(&Id::from(id));
             let state = match (actor, known) {
                 (ProofActor::Script(script), _) => {
-                    // It waits in its last lane, and calls when it hears that its gateway is open.
+                    // The client waits in its last slot, and starts on its gateway's `Opened`.
                     let mut state = ScriptState { incarnation: 0, lanes: Vec::new() };
                     state.lanes.resize_with(script.lanes.len(), Default::default);
                     state.lanes.last_mut().into_iter().for_each(|lane| lane.waiting = true);
@@ -226,7 +233,7 @@ impl Moment {
         for (id, state) in &self.states {
             let ChainState::Gateway(gateway) = state else { continue };
             if self.down.contains(id) {
-                continue; // its client calls when it is back
+                continue; // the client starts when the gateway recovers
             }
             let client = Id::from(usize::from(*id) + setup.clients.len());
             for (lane, it) in &gateway.lanes {
@@ -243,8 +250,8 @@ impl Moment {
         Ok(system)
     }
 
-    /// The same history, in which what logged batches write at the newest key has begun, and
-    /// never ends.
+    /// Adds the logged batches' writes to the newest key to a history, as operations that never
+    /// return.
     fn with_logged_batches(&self, mut history: History) -> History {
         let replicas = self.states.values().filter_map(|state| {
             let ChainState::Replica(state) = state else { return None };
@@ -263,7 +270,7 @@ impl Moment {
         history
     }
 
-    /// What the chain holds: the replica that has committed most.
+    /// Returns the keys and values of the replica with the highest commit index.
     fn values(&self) -> Vec<(kv::Key, Value)> {
         let replicas = self.states.values().filter_map(|state| match state {
             ChainState::Replica(state) => Some(state),
@@ -281,7 +288,7 @@ impl Moment {
     }
 }
 
-/// What an actor in this state has saved.
+/// Returns the store within an actor's state.
 fn store(state: &ChainState<ProofStore>) -> Option<ProofStore> {
     match state {
         ChainState::Replica(state) => Some(state.store.clone()),
@@ -291,8 +298,10 @@ fn store(state: &ChainState<ProofStore>) -> Option<ProofStore> {
     }
 }
 
-/// The same state over a store of proofs.
-fn translated<S: Store<Key, Row>>(state: &ChainState<S>) -> Result<ChainState<ProofStore>, String> {
+/// Converts an actor's state to use the checker's in-memory store.
+fn to_model_state<S: Store<Key, Row>>(
+    state: &ChainState<S>,
+) -> Result<ChainState<ProofStore>, String> {
     Ok(match state.clone() {
         ChainState::Stopped => ChainState::Stopped,
         ChainState::Script(state) => ChainState::Script(state),
@@ -366,11 +375,11 @@ fn translated<S: Store<Key, Row>>(state: &ChainState<S>) -> Result<ChainState<Pr
     })
 }
 
-/// The rows of a store.
+/// Copies a store's rows into memory, or fails if there are too many.
 fn copied<S: Store<Key, Row>>(store: &S) -> Result<ProofStore, String> {
-    let rows = store.scan(Bound::Unbounded, Bound::Unbounded, MOST_ROWS + 1);
-    if rows.len() > MOST_ROWS {
-        return Err(format!("a store has more than {MOST_ROWS} rows: too many to be explored"));
+    let rows = store.scan(Bound::Unbounded, Bound::Unbounded, MAX_ROWS + 1);
+    if rows.len() > MAX_ROWS {
+        return Err(format!("a store has more than {MAX_ROWS} rows: too many to be explored"));
     }
     let mut copy = ProofStore::default();
     rows.into_iter().for_each(|(key, row)| copy.put(key, row));

@@ -1,4 +1,4 @@
-//! How a key may stand, as far as its clients can tell: linearizability as a state.
+//! An incremental linearizability check, small enough to be part of a model's state.
 //!
 //! A history is linearizable if some order of its operations explains it, in which each takes
 //! effect between its invocation and its return. Instead of searching for an order at the end,
@@ -8,39 +8,38 @@
 //! returns, only those remain in which it has taken effect with the outcome that the client saw. A
 //! history is linearizable as long as one remains.
 //!
-//! What remains says all about what may follow: two histories with the same remainder go on to be
-//! linearizable or not in the same ways. So this, and not the history, is what a state of a model
-//! needs to hold.
+//! The remaining pairs determine which continuations are linearizable. So a model's state needs
+//! only them, and not the full history.
 
 use super::batches;
 use chainring_model::front::Exchange;
 use chainring_model::kv::{Op, OpId, Outcome, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a client asks of a key, and what takes effect at one instant.
+/// An atomic client command on one key.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub enum Command {
-    /// An operation.
+    /// A single operation or batch.
     Operation(Op),
-    /// Several, which count as one.
+    /// A get-and-set, which consists of several operations but must appear atomic.
     Exchange(Exchange),
 }
 
-/// How a key may stand.
+/// All states of a key that are consistent with its history so far.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Linearizations {
     /// The operations that have begun and not ended, and whether a client waits for them.
     open: BTreeMap<OpId, (Command, bool)>,
-    /// Closed under one more open operation taking effect.
-    worlds: BTreeSet<World>,
+    /// The possible states. Invariant: closed under applying any further pending operation.
+    candidates: BTreeSet<Candidate>,
 }
 
-/// One way in which it may stand.
+/// One possible state of a key, with the pending operations applied so far.
 #[derive(Clone, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
-struct World {
+struct Candidate {
     value: Option<Value>,
-    /// The open operations that have taken effect, and how; nothing where no client will hear of
-    /// it.
+    /// The pending operations that have taken effect, with their outcomes; `None` for abandoned
+    /// ones.
     done: BTreeMap<OpId, Option<Outcome>>,
 }
 
@@ -51,7 +50,8 @@ impl From<Op> for Command {
 }
 
 impl Command {
-    /// What it may do. Only a batch has a choice: where a run ends early.
+    /// Returns the possible new values and outcomes. Only a batch has several, since it may stop
+    /// early.
     fn apply(&self, current: Option<&Value>) -> Vec<(Option<Value>, Outcome)> {
         match self {
             Command::Operation(op) => match op.batch() {
@@ -68,30 +68,30 @@ impl Command {
 }
 
 impl Default for Linearizations {
-    /// A key that is absent.
+    /// Starts with an absent key.
     fn default() -> Self {
-        Linearizations { open: BTreeMap::new(), worlds: BTreeSet::from([World::default()]) }
+        Linearizations { open: BTreeMap::new(), candidates: BTreeSet::from([Candidate::default()]) }
     }
 }
 
 impl Linearizations {
-    /// A key that holds a value.
+    /// Starts with a key that holds `value`.
     pub fn holding(value: Value) -> Self {
-        let world = World { value: Some(value), ..World::default() };
-        Linearizations { worlds: BTreeSet::from([world]), ..Linearizations::default() }
+        let candidate = Candidate { value: Some(value), ..Candidate::default() };
+        Linearizations { candidates: BTreeSet::from([candidate]), ..Linearizations::default() }
     }
 
-    /// An operation begins: it may take effect from now on.
+    /// Records an invocation. The operation may take effect from now on.
     pub fn invoke(&mut self, id: OpId, command: impl Into<Command>) {
         self.open.insert(id, (command.into(), true));
-        let mut fresh: Vec<_> = self.worlds.iter().cloned().collect();
-        while let Some(world) = fresh.pop() {
-            let left = self.open.iter().filter(|(id, _)| !world.done.contains_key(id));
+        let mut fresh: Vec<_> = self.candidates.iter().cloned().collect();
+        while let Some(candidate) = fresh.pop() {
+            let left = self.open.iter().filter(|(id, _)| !candidate.done.contains_key(id));
             for (id, (op, is_awaited)) in left {
-                for (value, outcome) in op.apply(world.value.as_ref()) {
-                    let mut next = World { value, done: world.done.clone() };
+                for (value, outcome) in op.apply(candidate.value.as_ref()) {
+                    let mut next = Candidate { value, done: candidate.done.clone() };
                     next.done.insert(*id, Some(outcome).filter(|_| *is_awaited));
-                    if self.worlds.insert(next.clone()) {
+                    if self.candidates.insert(next.clone()) {
                         fresh.push(next);
                     }
                 }
@@ -99,25 +99,25 @@ impl Linearizations {
         }
     }
 
-    /// An operation ends with this outcome: it has taken effect, so.
+    /// Records a return, keeping the states in which the operation took effect with this outcome.
     pub fn end(&mut self, id: OpId, outcome: &Outcome) {
         self.end_as(id, |done| batches::fits(done, outcome));
     }
 
-    /// An operation ends with an outcome of which no more is known than this: it has taken effect,
-    /// so.
+    /// Records a return, keeping the states in which the operation took effect with an outcome that
+    /// `fits`.
     pub fn end_as(&mut self, id: OpId, fits: impl Fn(&Outcome) -> bool) {
         self.open.remove(&id);
-        let worlds = std::mem::take(&mut self.worlds).into_iter();
-        self.worlds = worlds
-            .filter_map(|mut world| {
-                let done = world.done.remove(&id)?;
-                done.as_ref().is_some_and(&fits).then_some(world)
+        let candidates = std::mem::take(&mut self.candidates).into_iter();
+        self.candidates = candidates
+            .filter_map(|mut candidate| {
+                let done = candidate.done.remove(&id)?;
+                done.as_ref().is_some_and(&fits).then_some(candidate)
             })
             .collect();
     }
 
-    /// No client waits for an operation any more: it may take effect at any later time, or never.
+    /// Records that a client abandoned an operation, which may take effect later or never.
     pub fn give_up(&mut self, id: OpId) {
         let Some((op, is_awaited)) = self.open.get_mut(&id) else { return };
         *is_awaited = false;
@@ -125,30 +125,29 @@ impl Linearizations {
         if is_read {
             self.open.remove(&id);
         }
-        let worlds = std::mem::take(&mut self.worlds).into_iter();
-        let forget = |mut world: World| {
+        let candidates = std::mem::take(&mut self.candidates).into_iter();
+        let forget = |mut candidate: Candidate| {
             if is_read {
-                world.done.remove(&id);
-            } else if let Some(outcome) = world.done.get_mut(&id) {
+                candidate.done.remove(&id);
+            } else if let Some(outcome) = candidate.done.get_mut(&id) {
                 *outcome = None;
             }
-            world
+            candidate
         };
-        self.worlds = worlds.map(forget).collect();
+        self.candidates = candidates.map(forget).collect();
     }
 
-    /// How many operations have begun and not ended. The ways in which the key may stand can be as
-    /// many as the orders of these.
+    /// Counts the pending operations. There can be one possible state for each of their orders.
     pub fn open(&self) -> usize {
         self.open.len()
     }
 
-    /// The value that the key may have if no open operation has taken effect.
+    /// Returns the value that the key may have if no open operation has taken effect.
     pub(super) fn settled(&self) -> Option<&Value> {
-        self.worlds.iter().find(|world| world.done.is_empty())?.value.as_ref()
+        self.candidates.iter().find(|candidate| candidate.done.is_empty())?.value.as_ref()
     }
 
-    /// The single operations that have begun and not ended.
+    /// Returns the single operations that have begun and not ended.
     pub(super) fn open_operations(&self) -> impl Iterator<Item = &Op> {
         self.open.values().filter_map(|(command, _)| match command {
             Command::Operation(op) => Some(op),
@@ -156,9 +155,9 @@ impl Linearizations {
         })
     }
 
-    /// Whether what clients saw is linearizable.
+    /// Returns whether the history is linearizable.
     pub fn is_possible(&self) -> bool {
-        !self.worlds.is_empty()
+        !self.candidates.is_empty()
     }
 }
 
@@ -184,56 +183,56 @@ mod tests {
     }
 
     /// A generator of numbers that looks random enough.
-    struct Dice(u64);
+    struct SeededRng(u64);
 
-    impl Dice {
+    impl SeededRng {
         fn below(&mut self, bound: usize) -> usize {
             self.0 = self.0.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(0x1405_7b7e_f767_814f);
             (self.0 >> 33) as usize % bound
         }
     }
 
-    fn any_op(dice: &mut Dice) -> Op {
-        let value = |dice: &mut Dice| Value::from(["1", "2"][dice.below(2)]);
-        match dice.below(9) {
+    fn any_op(rng: &mut SeededRng) -> Op {
+        let value = |rng: &mut SeededRng| Value::from(["1", "2"][rng.below(2)]);
+        match rng.below(9) {
             0..3 => Op::Get,
-            3 => Op::Put(value(dice)),
+            3 => Op::Put(value(rng)),
             4 => Op::Increment(1),
-            5 => Op::Create(value(dice)),
+            5 => Op::Create(value(rng)),
             6 => Op::Delete,
-            7 => Op::Update(value(dice)),
-            _ => Op::CompareAndSwap { expected: value(dice), new: value(dice) },
+            7 => Op::Update(value(rng)),
+            _ => Op::CompareAndSwap { expected: value(rng), new: value(rng) },
         }
     }
 
-    /// Histories of three clients, with outcomes that are true, or of another state, or unknown: we
-    /// and stateright's tester say the same of each beginning of each.
+    /// Our verdict equals that of stateright's tester on every prefix of random three-client
+    /// histories with correct, wrong and unknown outcomes.
     #[test]
     fn we_judge_as_stateright_does() {
         let (mut legal, mut illegal) = (0, 0);
         for seed in 0..3000 {
-            let mut dice = Dice(seed);
+            let mut rng = SeededRng(seed);
             let mut ours = Linearizations::default();
             let mut theirs = LinearizabilityTester::new(Register(None));
             let mut truth = Register(None);
             let mut open: [Option<(OpId, Op, Option<Outcome>)>; 3] = [None, None, None];
             let mut threads = [0; 3];
             for seq in 0..12 {
-                let client = dice.below(3);
+                let client = rng.below(3);
                 let thread = (client, threads[client]);
                 match open[client].take() {
                     None => {
                         let gateway = Id::from(client);
                         let id = OpId { gateway, incarnation: 1, lane: 0, seq };
-                        let op = any_op(&mut dice);
+                        let op = any_op(&mut rng);
                         ours.invoke(id, op.clone());
                         theirs.on_invoke(thread, op.clone()).expect("the thread is idle");
                         open[client] = Some((id, op, None));
                     }
-                    Some((id, op, None)) if dice.below(3) > 0 => {
-                        let lie = dice.below(4) == 0;
+                    Some((id, op, None)) if rng.below(3) > 0 => {
+                        let lie = rng.below(4) == 0;
                         let other = [None, Some(Value::from("1")), Some(Value::from("2"))];
-                        let other = Register(other[dice.below(3)].clone());
+                        let other = Register(other[rng.below(3)].clone());
                         let mut at = if lie { other } else { truth.clone() };
                         let outcome = at.invoke(&op);
                         if !lie {
@@ -241,7 +240,7 @@ mod tests {
                         }
                         open[client] = Some((id, op, Some(outcome)));
                     }
-                    Some((id, ..)) if dice.below(6) == 0 => {
+                    Some((id, ..)) if rng.below(6) == 0 => {
                         ours.give_up(id);
                         threads[client] += 1;
                     }

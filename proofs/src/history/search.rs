@@ -1,29 +1,27 @@
-//! Whether a long history of one key is linearizable: a search for one order that explains it.
+//! A linearizability check for long histories of one key, which searches for one valid order.
 //!
-//! [`Linearizations`](super::linearizable::Linearizations) follows *every* order, because a state
-//! of a model has to say all that may follow; so it grows with the orders of what is open, and is
-//! for histories of a few operations. A recorded run has a hundred thousand operations on a key,
-//! and one order is enough. This is the search of Wing & Gong ("Testing and Verifying Concurrent
-//! Objects", JPDC 1993) as Lowe made it fit for long histories ("Testing for Linearizability",
-//! 2017): depth first, an operation takes effect no sooner than some return asks for it, and no
-//! place is searched twice. A place is the next return, the value, and those of the *open*
-//! operations that have taken effect: a few words, however long the history is.
-//! (`todc-utils` and the ports of `porcupine` keep a bit for every operation at every place, which
-//! is more than a gigabyte here.)
+//! [`Linearizations`](super::linearizable::Linearizations) tracks *every* order, as a model's state
+//! must, so it suits only a few operations. A recorded run has 100,000 operations on a key, and one
+//! order is enough. This is the search of Wing & Gong ("Testing and Verifying Concurrent Objects",
+//! JPDC 1993) with Lowe's improvements ("Testing for Linearizability", 2017): it is depth first,
+//! applies an operation only when a return requires it, and visits no configuration twice. A
+//! configuration is the next return, the value, and the *pending* operations already applied, so
+//! its size does not grow with the history. (`todc-utils` and the ports of `porcupine` keep a bit
+//! per operation in every configuration, which takes over a gigabyte here.)
 //!
-//! What keeps it from trying all orders of concurrent writes:
+//! Two rules avoid trying all orders of concurrent writes:
 //!
-//! - An operation that was told something by which it changed nothing takes effect as soon as that
-//!   is true: if it can do so later, it can do so now.
-//! - A value that was written once, and that an operation saw which has not begun yet, cannot be
-//!   replaced now. Of concurrent writes those go first that make true what the next return tells,
-//!   and of these the one whose value is needed no longer.
+//! - An operation whose reply shows that it changed nothing is applied as soon as the value
+//!   matches, since waiting gains nothing.
+//! - A value that was written once cannot be overwritten before its last reader has begun. Among
+//!   concurrent writes, those that explain the next return are tried first, starting with the one
+//!   whose value is needed for the shortest time.
 //!
-//! An operation whose outcome is unknown stays open for ever: it may take effect at any time since,
-//! or never. If another operation saw what it alone wrote, it had taken effect by then. The others
-//! are of few kinds, since one value that was never seen is as good as another. How many of each
-//! kind have taken effect is a part of a place, too, and would make places many: so it is looked at
-//! as little as possible, see `Counting`.
+//! An operation with an unknown outcome may take effect at any time after it began, or never. If
+//! another operation read a value that only it writes, it had taken effect by then. The rest fall
+//! into a few classes, since values that nobody read are interchangeable. The number applied from
+//! each class is part of a configuration and would multiply their count, so it is tracked only when
+//! necessary: see `Counting`.
 
 mod reading;
 #[cfg(test)]
@@ -35,160 +33,163 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::rc::Rc;
 
+// Names of earlier releases.
+pub use self::Response as Told;
+
 /// An operation as its client saw it.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Call {
-    /// What was asked.
+    /// The requested operation.
     pub op: Op,
-    /// When, on a clock that all clients share.
+    /// The time of the invocation, on a clock that all clients share.
     pub began: u64,
-    /// When the client was answered; `None` if the outcome is unknown.
+    /// The time of the reply, or `None` if the outcome is unknown.
     pub ended: Option<u64>,
-    /// What the answer was.
-    pub told: Told,
+    /// The information in the reply.
+    pub told: Response,
 }
 
-/// What an answer tells.
+/// The information that a reply gives about its operation.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub enum Told {
-    /// The outcome.
+pub enum Response {
+    /// The exact outcome.
     Outcome(Outcome),
-    /// That the operation changed nothing, and not why.
+    /// The operation changed nothing, for an unknown reason.
     Refused,
-    /// What the key held before, and not whether the operation changed it.
+    /// The key's previous value, but not whether the operation changed it.
     Before(Option<Value>),
-    /// That the operation has taken effect, or nothing at all if it has not ended.
+    /// Only that the operation took effect; or no information, if it never returned.
     Nothing,
 }
 
-/// What is said of a history.
+/// The result of a linearizability check.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Verdict {
-    /// Some order explains it.
+    /// Some order of the operations explains all replies.
     Linearizable,
-    /// No order does. The number is that of the first answer that none explains: the call's place
-    /// in the history.
+    /// No order explains all replies. Holds the index of the first call whose reply is
+    /// inexplicable.
     Wrong(usize),
-    /// The search was given up: after ten million places, or because more than [`OPEN`] operations
-    /// were open at once.
+    /// The search gave up: after ten million configurations, or because more than [`OPEN`]
+    /// operations were pending at once.
     GivenUp,
 }
 
-/// How many places are searched.
-const MOST: usize = 10_000_000;
+/// Maximum number of configurations to search.
+const MAX_CONFIGURATIONS: usize = 10_000_000;
 
 /// How many operations may be open at once.
 pub const OPEN: usize = u128::BITS as usize;
 
-/// Judges a history of one key, which is absent at first. The order of the calls does not matter.
+/// Checks whether the history of one initially absent key is linearizable. The calls may be in any
+/// order.
 pub fn judge(calls: &[Call]) -> Verdict {
     match explains(calls) {
         Some(true) => return Verdict::Linearizable,
         None => return Verdict::GivenUp,
         Some(false) => {}
     }
-    // The beginning of a linearizable history is linearizable, so there is a first answer with
-    // which it is not.
+    // Every prefix of a linearizable history is linearizable, so bisect for the first wrong reply.
     let answers = (0..calls.len()).filter_map(|place| Some((calls[place].ended?, place)));
     let mut answers: Vec<_> = answers.collect();
     answers.sort_unstable();
     let is_right = |(time, _): &(u64, usize)| explains(&until(calls, *time)) != Some(false);
     let first = answers.partition_point(is_right);
-    // Where the search of a beginning was given up, it is the first that is known to be wrong.
+    // If the search of a prefix gave up, this is only the first reply known to be wrong.
     answers.get(first).map_or(Verdict::GivenUp, |(_, place)| Verdict::Wrong(*place))
 }
 
-/// The history as it was at a time: what had not ended then may have taken effect, or may yet.
+/// Returns the history up to `time`. Calls that had not returned by then get an unknown outcome.
 fn until(calls: &[Call], time: u64) -> Vec<Call> {
     let begun = calls.iter().filter(|call| call.began <= time);
     let at_that_time = |call: &Call| match call.ended {
         Some(ended) if ended <= time => call.clone(),
-        _ => Call { ended: None, told: Told::Nothing, ..call.clone() },
+        _ => Call { ended: None, told: Response::Nothing, ..call.clone() },
     };
     begun.map(at_that_time).collect()
 }
 
-/// Whether some order explains a history; `None` if that was not found out.
+/// Returns whether some order explains a history, or `None` if the search gave up.
 fn explains(calls: &[Call]) -> Option<bool> {
     let history = History::of(calls)?;
     if history.has_two_values_at_once() {
         return Some(false);
     }
     let finds = |counting| Search::new(&history, counting).run();
-    if finds(Counting::Roughly)? {
+    if finds(Counting::Approximate)? {
         return Some(true);
     }
-    if history.unknown.is_empty() || !finds(Counting::Not)? {
+    if history.unknown.is_empty() || !finds(Counting::Unlimited)? {
         return Some(false);
     }
-    finds(Counting::Exactly)
+    finds(Counting::Exact)
 }
 
 impl Call {
-    /// Whether its client knows that it changed nothing.
-    fn is_still(&self) -> bool {
+    /// Returns whether the client knows that the call changed nothing.
+    fn is_read_only(&self) -> bool {
         match &self.told {
-            Told::Refused | Told::Outcome(Outcome::Refused(_)) => true,
-            Told::Before(before) => self.op.apply(before.as_ref()).0 == *before,
-            Told::Outcome(_) | Told::Nothing => self.op.is_read(),
+            Response::Refused | Response::Outcome(Outcome::Refused(_)) => true,
+            Response::Before(before) => self.op.apply(before.as_ref()).0 == *before,
+            Response::Outcome(_) | Response::Nothing => self.op.is_read(),
         }
     }
 
-    /// What becomes of a value, if the client would have been told what it was.
+    /// Returns the value after the call, or `None` if its reply is inconsistent with `before`.
     fn apply(&self, before: Option<&Value>) -> Option<Option<Value>> {
         let (after, outcome) = self.op.apply(before);
         let fits = match &self.told {
-            Told::Outcome(told) => outcome == *told,
-            Told::Refused => matches!(outcome, Outcome::Refused(_)),
-            Told::Before(told) => told.as_ref() == before,
-            Told::Nothing => true,
+            Response::Outcome(told) => outcome == *told,
+            Response::Refused => matches!(outcome, Outcome::Refused(_)),
+            Response::Before(told) => told.as_ref() == before,
+            Response::Nothing => true,
         };
         fits.then_some(after)
     }
 }
 
-/// How unknown operations are counted.
+/// How the search tracks the operations with unknown outcomes that it has applied.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Counting {
-    /// When no more of them take effect than there are, but a place that was searched with more of
-    /// them left is taken for the same. An order that is found is one; there may be others.
-    Roughly,
-    /// When as many take effect as help. Where no order is found even so, there is none.
-    Not,
-    /// When both are right.
-    Exactly,
+    /// Applies each at most once, but merges configurations that differ only in these counts. An
+    /// order that it finds is valid, but it may miss one.
+    Approximate,
+    /// Applies each any number of times. If even this finds no order, there is none.
+    Unlimited,
+    /// Tracks the counts exactly, so both verdicts are reliable.
+    Exact,
 }
 
-/// A value of the key, by its number: 0 if it is absent.
+/// The index of a key's value in the search's table, or 0 if the key is absent.
 type State = u32;
 
-/// How many of each kind of unknown operations have taken effect.
+/// The number of applied operations from each class with unknown outcomes.
 type Used = Rc<[u32]>;
 
-/// Where the search is.
+/// A configuration of the search.
 #[derive(Clone)]
-struct Place {
-    /// The next return.
+struct Configuration {
+    /// The index of the next return to explain.
     next: usize,
-    /// The open operations that have taken effect.
+    /// A bit set of the pending operations already applied.
     done: u128,
     state: State,
     used: Used,
 }
 
-/// A place where some operation has to take effect, and what has not been tried: the best one last.
+/// A choice point, with its untried steps, the most promising last.
 struct Branch {
-    place: Place,
+    place: Configuration,
     untried: Vec<(Step, State)>,
 }
 
-/// What takes effect.
+/// The operation to apply next.
 #[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
 enum Step {
     Known(usize),
-    /// The next unknown operation of a kind.
+    /// The next operation from this class with unknown outcomes.
     Unknown(usize),
-    /// An unknown compare-and-swap that can do so here alone.
+    /// A compare-and-swap with an unknown outcome, which can succeed only on the current value.
     Swap,
 }
 
@@ -197,11 +198,11 @@ struct Search<'a> {
     counting: Counting,
     values: Vec<Option<Value>>,
     numbers: HashMap<Value, State>,
-    /// Of each state: until when it is needed.
+    /// For each value, the time until which a reader still needs it.
     needed: Vec<u64>,
-    /// The places that were searched, and how many unknown operations had taken effect there.
+    /// The visited configurations, each with its counts of applied unknown operations.
     seen: HashMap<(usize, u128, State), Vec<Used>>,
-    places: usize,
+    configurations: usize,
 }
 
 impl<'a> Search<'a> {
@@ -213,14 +214,14 @@ impl<'a> Search<'a> {
             numbers: HashMap::new(),
             needed: vec![0],
             seen: HashMap::new(),
-            places: 0,
+            configurations: 0,
         }
     }
 
-    /// Whether an order is found; nothing if the search is given up.
+    /// Returns whether a valid order exists, or `None` if the search gives up.
     fn run(&mut self) -> Option<bool> {
         let used = self.history.unknown.iter().map(|_| 0).collect();
-        let mut place = Place { next: 0, done: 0, state: 0, used };
+        let mut place = Configuration { next: 0, done: 0, state: 0, used };
         self.advance(&mut place);
         let mut branches = vec![self.branch(place)];
         while let Some(Branch { place, untried }) = branches.last_mut() {
@@ -231,18 +232,18 @@ impl<'a> Search<'a> {
                 branches.pop();
                 continue;
             };
-            let mut place = Place { state, ..place.clone() };
+            let mut place = Configuration { state, ..place.clone() };
             match step {
                 Step::Known(of) => place.done |= self.history.known[of].bit,
-                Step::Unknown(kind) if self.counting != Counting::Not => {
+                Step::Unknown(kind) if self.counting != Counting::Unlimited => {
                     Rc::make_mut(&mut place.used)[kind] += 1;
                 }
                 Step::Unknown(_) | Step::Swap => {}
             }
             self.advance(&mut place);
-            if self.is_news(&place) {
-                self.places += 1;
-                if self.places > MOST {
+            if self.mark_visited(&place) {
+                self.configurations += 1;
+                if self.configurations > MAX_CONFIGURATIONS {
                     return None;
                 }
                 branches.push(self.branch(place));
@@ -251,13 +252,13 @@ impl<'a> Search<'a> {
         Some(false)
     }
 
-    /// Goes on until a return asks for an operation that has not taken effect.
-    fn advance(&mut self, place: &mut Place) {
+    /// Skips ahead to the next return whose operation has not been applied.
+    fn advance(&mut self, place: &mut Configuration) {
         while let Some(next) = self.history.returns.get(place.next) {
             let value = self.values[place.state as usize].as_ref();
             for of in &next.open {
-                let Known { call, is_still, bit, .. } = &self.history.known[*of];
-                if *is_still && place.done & bit == 0 && call.apply(value).is_some() {
+                let Known { call, is_read_only, bit, .. } = &self.history.known[*of];
+                if *is_read_only && place.done & bit == 0 && call.apply(value).is_some() {
                     place.done |= bit;
                 }
             }
@@ -270,27 +271,28 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Whether this place was not searched, nor one that left as many unknown operations.
-    fn is_news(&mut self, place: &Place) -> bool {
+    /// Marks a configuration as visited, and returns whether it is new. One visited with at least
+    /// as many unknown operations left subsumes it.
+    fn mark_visited(&mut self, place: &Configuration) -> bool {
         let seen = self.seen.entry((place.next, place.done, place.state)).or_default();
         let is_as_good = |used: &Used| used.iter().zip(&*place.used).all(|(one, it)| one <= it);
-        let is_exact = self.counting == Counting::Exactly;
-        let is_news = !seen.iter().any(|used| !is_exact || is_as_good(used));
-        if is_news {
+        let is_exact = self.counting == Counting::Exact;
+        let mark_visited = !seen.iter().any(|used| !is_exact || is_as_good(used));
+        if mark_visited {
             seen.push(Rc::clone(&place.used));
         }
-        is_news
+        mark_visited
     }
 
-    /// The unknown operations that may take effect here, and make another value of this one.
-    fn unknown(&self, place: &Place, value: Option<&Value>) -> Vec<(Step, Option<Value>)> {
+    /// Returns the operations with unknown outcomes that could change the value now.
+    fn unknown(&self, place: &Configuration, value: Option<&Value>) -> Vec<(Step, Option<Value>)> {
         let (history, time) = (self.history, self.history.returns[place.next].time);
         let mut steps = Vec::new();
         for (kind, Unknown { op, began }) in history.unknown.iter().enumerate() {
-            let began = began.get(place.used[kind] as usize); // none is used where none is counted
+            let began = began.get(place.used[kind] as usize); // index 0 under `Counting::Unlimited`
             let (after, outcome) = op.apply(value);
             let helps = if let Outcome::Number(sum) = outcome {
-                value.is_none() || self.leads_on(place, sum)
+                value.is_none() || self.can_increment_help(place, sum)
             } else {
                 after.as_ref() != value
             };
@@ -304,8 +306,8 @@ impl<'a> Search<'a> {
         steps
     }
 
-    /// What may take effect here.
-    fn branch(&mut self, place: Place) -> Branch {
+    /// Ranks the operations that may be applied next.
+    fn branch(&mut self, place: Configuration) -> Branch {
         let history = self.history;
         let Some(next) = history.returns.get(place.next) else {
             return Branch { place, untried: Vec::new() };
@@ -317,8 +319,8 @@ impl<'a> Search<'a> {
         let asked = &history.known[next.of].call;
         let mut ranked = Vec::new();
         for of in &next.open {
-            let Known { call, is_still, bit, .. } = &history.known[*of];
-            if *is_still || place.done & bit != 0 {
+            let Known { call, is_read_only, bit, .. } = &history.known[*of];
+            if *is_read_only || place.done & bit != 0 {
                 continue;
             }
             if let Some(after) = call.apply(value.as_ref()) {
@@ -337,11 +339,11 @@ impl<'a> Search<'a> {
         Branch { place, untried }
     }
 
-    /// Whether it can help that an unknown increment makes this number of another. They could count
-    /// for ever. They help where they lead to a number that an open operation found, or away from
-    /// one that it looked for in vain; and for that they need go no further from it than all of
-    /// them together can.
-    fn leads_on(&self, place: &Place, sum: i64) -> bool {
+    /// Returns whether an unknown increment to `sum` can help, which keeps the search from counting
+    /// forever. It helps only on the way to a number that a pending operation found, or away from
+    /// one that it failed to find. So `sum` must be within the total of all unknown increments of
+    /// such a number.
+    fn can_increment_help(&self, place: &Configuration, sum: i64) -> bool {
         let history = self.history;
         let open = history.returns[place.next].open.iter().map(|of| &history.known[*of]);
         let mut numbers = open.filter(|it| place.done & it.bit == 0).filter_map(|it| it.number);
@@ -353,7 +355,7 @@ impl<'a> Search<'a> {
         if let Some(number) = self.numbers.get(&value) {
             return *number;
         }
-        let number = self.values.len() as State; // no more than there are places
+        let number = self.values.len() as State; // bounded by the search's limit
         self.needed.push(self.history.needed.get(&value).copied().unwrap_or(0));
         self.values.push(Some(value.clone()));
         self.numbers.insert(value, number);

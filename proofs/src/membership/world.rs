@@ -1,4 +1,4 @@
-//! What properties of members by themselves look at.
+//! Types, accessors and history for the failure detector's properties.
 
 use crate::checker::intern::Interned;
 use crate::checker::model::Checked;
@@ -11,48 +11,51 @@ use chainring_model::store::{MapStore, Store};
 use stateright::actor::{ActorModelAction, Id};
 use std::collections::BTreeMap;
 
-/// A member's store in proofs.
+// Names of earlier releases.
+pub use self::TableHistory as Lives;
+
+/// A member's in-memory store.
 pub type ProofStore = MapStore<Key, Row>;
 
-/// A member as it is checked.
+/// A failure detector with an in-memory store and switches for mutants.
 pub type ProofActor = Member<ProofStore, Without>;
 
-/// A model of members by themselves.
-pub type MembershipModel = Checked<ProofActor, Lives>;
+/// A model with only failure detectors.
+pub type MembershipModel = Checked<ProofActor, TableHistory>;
 
-/// A state of it.
-pub type State = CheckedState<ProofActor, Lives>;
+/// A state of a [`MembershipModel`].
+pub type State = CheckedState<ProofActor, TableHistory>;
 
-/// What happened to rows, as far as it can still matter.
+/// The history of the member tables, as far as the invariants need it.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
-pub struct Lives {
-    /// In which life a member, to another one, has died or left; the newest, until it is known in a
-    /// later one.
+pub struct TableHistory {
+    /// For each observer and member, the newest incarnation seen as dead or departed, until a later
+    /// one is seen alive.
     pub buried: BTreeMap<(Id, Id), u64>,
-    /// Whether one was held alive again in that life.
+    /// Whether a member was seen alive again in an incarnation in which it had died.
     pub has_revived: bool,
-    /// Whether a row went back.
+    /// Whether a row returned to an older incarnation.
     pub went_back: bool,
-    /// Whether a member started in a life in which it was known.
+    /// Whether a member restarted with an incarnation that was already in use.
     pub has_reused: bool,
-    /// Whether a member let something pass that was said of it.
+    /// Whether a member failed to refute a rumour about itself.
     pub was_silent: bool,
 }
 
-impl Recorder<Msg> for Lives {
+impl Recorder<Msg> for TableHistory {
     fn heeds(_: &Msg) -> bool {
         false
     }
 }
 
-impl Lives {
-    /// What becomes of this when a member's rows change.
+impl TableHistory {
+    /// Records a change of an observer's table.
     fn see(&mut self, observer: Id, before: &[(Id, Entry)], after: &[(Id, Entry)]) {
         let after: BTreeMap<_, _> = after.iter().copied().collect();
         self.went_back |= before.iter().any(|(member, before)| {
             after.get(member).is_some_and(|after| after.incarnation < before.incarnation)
         });
-        // A member that is dropped from a table has died as far as that table goes.
+        // Removal from a table counts as a death for that observer.
         for (member, before) in before.iter().filter(|(member, _)| !after.contains_key(member)) {
             let buried = self.buried.entry((observer, *member)).or_default();
             *buried = before.incarnation.max(*buried);
@@ -71,7 +74,7 @@ impl Lives {
     }
 }
 
-/// The rows that a member has saved of others.
+/// Returns a member's saved rows about other members.
 pub fn saved(store: &ProofStore) -> impl Iterator<Item = (Id, Entry)> {
     store.iter().filter_map(|(key, row)| match (key, row) {
         (Key::Member(member), Row::Member(entry)) => Some((*member, *entry)),
@@ -79,7 +82,7 @@ pub fn saved(store: &ProofStore) -> impl Iterator<Item = (Id, Entry)> {
     })
 }
 
-/// The newest incarnation that a member has saved of itself.
+/// Returns a member's own saved incarnation.
 pub fn own(store: &ProofStore) -> u64 {
     match store.get(&Key::Own) {
         Some(Row::Own { incarnation }) => incarnation,
@@ -87,8 +90,8 @@ pub fn own(store: &ProofStore) -> u64 {
     }
 }
 
-/// Every row of one member about another one, saved or not: of which member, and what.
-pub fn rows(system: &System<ProofActor, Lives>) -> Vec<(Id, Id, Entry)> {
+/// Returns every row about another member, saved or in memory, as observer, subject and entry.
+pub fn rows(system: &System<ProofActor, TableHistory>) -> Vec<(Id, Id, Entry)> {
     let stores = system
         .actor_storages
         .iter()
@@ -103,7 +106,7 @@ pub fn rows(system: &System<ProofActor, Lives>) -> Vec<(Id, Id, Entry)> {
     stored.chain(believed).filter(|(id, member, _)| id != member).collect()
 }
 
-/// Whether all are up, and each knows each as that one knows itself.
+/// Returns whether all members are up and every table agrees with each member's own row.
 pub fn agree(state: &State) -> bool {
     let members: Vec<_> = state.system.up().collect();
     members.len() == state.system.actor_states.len()
@@ -112,12 +115,12 @@ pub fn agree(state: &State) -> bool {
         })
 }
 
-/// What a step does to rows.
+/// Records a step's table changes in the history.
 pub fn witness(
-    before: &System<ProofActor, Lives>,
+    before: &System<ProofActor, TableHistory>,
     action: Option<&ActorModelAction<Interned<Msg>, Timer, ()>>,
-    after: &System<ProofActor, Lives>,
-) -> Option<Lives> {
+    after: &System<ProofActor, TableHistory>,
+) -> Option<TableHistory> {
     let mut lives = after.history.clone();
     for index in 0..after.actor_states.len() {
         let id = Id::from(index);
@@ -129,7 +132,7 @@ pub fn witness(
             lives.see(id, &rows(before), &rows(after));
             lives.went_back |= own(&before) > own(&after);
         }
-        // A table that is lost in a crash is looked at again when it is back.
+        // A table lost in a crash is checked again after the recovery.
         if before.actor_states[index] != after.actor_states[index] && !after.crashed[index] {
             let rows = |state: Interned<Option<MemberState<ProofStore>>>| -> Vec<_> {
                 let state = Interned::get(state).iter();
@@ -138,7 +141,7 @@ pub fn witness(
             lives.see(id, &rows(before.actor_states[index]), &rows(after.actor_states[index]));
         }
     }
-    let entry_of = |system: &System<ProofActor, Lives>, id: Id| {
+    let entry_of = |system: &System<ProofActor, TableHistory>, id: Id| {
         let state = Interned::get(system.actor_states[usize::from(id)]).as_ref()?;
         state.table.get(id).copied()
     };

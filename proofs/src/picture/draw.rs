@@ -5,37 +5,37 @@ use super::{EARLIER, Ending, Kind, Operation, Picture, Row};
 use svg::Document;
 use svg::node::element::{Circle, Group, Line, Rectangle, Style, Text, Title};
 
-/// How far it is from row to row.
+/// The vertical distance between rows, in pixels.
 const ROW: f64 = 29.0;
 
-/// How high a line of text below the run is.
+/// The line height of the text below the diagram.
 const LINE: f64 = 17.0;
 
-/// How high the names of actors are.
+/// The height of the header above the first row.
 const HEAD: f64 = 34.0;
 
-/// How high the names stand: the actors' lines begin behind them.
+/// The height of the actors' names, below which their lifelines start.
 const NAMES: f64 = 28.0;
 
-/// How wide the column of times is, where there are any.
+/// The width of the column of timestamps.
 const TIMES: f64 = 70.0;
 
-/// How wide the column of the steps' numbers is, where there are no times.
+/// The width of the column of step numbers, used if there are no timestamps.
 const NUMBERS: f64 = 30.0;
 
-/// How wide a column is, at least and at most.
+/// The minimum and maximum width of an actor's column.
 const COLUMN: std::ops::Range<f64> = 115.0..230.0;
 
-/// How much room there is behind the last column, whose texts have no other column to go on into.
+/// The right margin, into which the last column's labels may extend.
 const EDGE: f64 = 24.0;
 
 /// How wide a bar is, with the gap to the next one of the same client.
 const BAR: f64 = 12.0;
 
 /// How many bars of one client stand side by side. Further ones are drawn over these.
-const ABREAST: usize = 4;
+const MAX_PARALLEL_BARS: usize = 4;
 
-/// How wide a picture is that has a page of its own, if its actors have room.
+/// The width of a full-page diagram, unless its actors need more.
 pub const WIDTH: f64 = 1360.0;
 
 const STYLE: &str = "
@@ -54,22 +54,22 @@ svg.run { font: 12px system-ui, sans-serif; background: #fff }
 .run .crash { fill: #c2410c; font-weight: 600 } .run .fell { fill: #b91c1c; font-weight: 700 }
 ";
 
-/// Where things are.
-struct Place {
+/// The horizontal layout of a diagram.
+struct Layout {
     left: f64,
     column: f64,
-    /// Where the last column ends.
+    /// The right edge of the last column.
     right: f64,
 }
 
-impl Place {
-    /// In a drawing of about this width.
+impl Layout {
+    /// Computes the layout for approximately this total width.
     fn of(picture: &Picture, width: f64) -> Self {
         let has_times = picture.rows.iter().any(|row| row.at.is_some());
         let left = if has_times { TIMES } else { NUMBERS };
         let count = picture.actors.len().max(1) as f64;
         let column = ((width - left - EDGE) / count).clamp(COLUMN.start, COLUMN.end);
-        Place { left, column, right: left + column * count }
+        Layout { left, column, right: left + column * count }
     }
 
     fn x(&self, actor: usize) -> f64 {
@@ -82,11 +82,11 @@ impl Place {
 }
 
 impl Picture {
-    /// This picture, as one drawing that needs nothing else, of about this width in pixels.
+    /// Renders a self-contained SVG of approximately this width in pixels.
     pub fn to_svg(&self, width: f64) -> String {
-        let place = Place::of(self, width);
-        let (width, bottom) = (place.right + EDGE, Place::y(self.rows.len()));
-        let (class, ending) = self.ending_lines(width - place.left);
+        let layout = Layout::of(self, width);
+        let (width, bottom) = (layout.right + EDGE, Layout::y(self.rows.len()));
+        let (class, ending) = self.ending_lines(width - layout.left);
         let height = bottom + if ending.is_empty() { 0.0 } else { ROW - LINE };
         let height = height + LINE * ending.len() as f64;
         let head = svg::node::element::Marker::new()
@@ -107,14 +107,14 @@ impl Picture {
             .set("height", height)
             .add(Style::new(STYLE))
             .add(svg::node::element::Definitions::new().add(head))
-            .add(self.lives(&place, bottom))
-            .add(self.bars(&place, bottom));
-        // All arrows first: so what is written stands before those that cross it.
+            .add(self.lifelines(&layout, bottom))
+            .add(self.bars(&layout, bottom));
+        // Draw the arrows first, so that labels cover them.
         let rows = || self.rows.iter().enumerate();
-        drawn = rows().fold(drawn, |drawn, (number, row)| drawn.add(arrow(&place, number, row)));
+        drawn = rows().fold(drawn, |drawn, (number, row)| drawn.add(arrow(&layout, number, row)));
         let mut steps = 0;
         for (number, row) in rows() {
-            drawn = drawn.add(said(&place, number, row));
+            drawn = drawn.add(row_labels(&layout, number, row));
             steps += usize::from(row.is_step);
             let when = match row.at {
                 Some(at) if at.as_secs() > 0 => format!("{:.3} s", at.as_secs_f64()),
@@ -122,24 +122,24 @@ impl Picture {
                 None if row.is_step => steps.to_string(),
                 None => continue,
             };
-            let y = Place::y(number) + 4.0;
+            let y = Layout::y(number) + 4.0;
             drawn = drawn.add(Text::new(when).set("class", "time").set("x", 4).set("y", y));
         }
         if let Some(first) = self.rows.iter().position(|row| row.is_again) {
-            let (from, until) = (Place::y(first) - ROW * 0.6, bottom - ROW * 0.4);
-            let x = place.right - 6.0;
+            let (from, until) = (Layout::y(first) - ROW * 0.6, bottom - ROW * 0.4);
+            let x = layout.right - 6.0;
             let again = Text::new("repeats forever").set("class", "fell");
             let again = again.set("x", x - 4.0).set("y", from + 4.0).set("text-anchor", "end");
             drawn = drawn.add(line("again", (x, from), (x, until))).add(again);
         }
         for (number, text) in ending.into_iter().enumerate() {
-            let text = Text::new(text).set("class", class).set("x", place.left);
+            let text = Text::new(text).set("class", class).set("x", layout.left);
             drawn = drawn.add(text.set("y", bottom + 8.0 + LINE * number as f64));
         }
         drawn.to_string()
     }
 
-    /// The class of what is said below the run, and its lines within this width.
+    /// Returns the CSS class of the conclusion, and its text wrapped to `width`.
     fn ending_lines(&self, width: f64) -> (&'static str, Vec<String>) {
         let (class, text) = match &self.ending {
             None => return ("", Vec::new()),
@@ -148,7 +148,7 @@ impl Picture {
             }
             Some(Ending::Reached(name)) => ("reached", format!("✓ {name}")),
         };
-        let most = (width / 7.4) as usize; // bold letters are at most so wide, on average
+        let most = (width / 7.4) as usize; // pixels per bold letter, rounded up
         let mut lines: Vec<String> = Vec::new();
         for word in text.split_whitespace() {
             match lines.last_mut().filter(|line| line.len() + word.len() < most) {
@@ -159,37 +159,37 @@ impl Picture {
         (class, lines)
     }
 
-    /// The names of the actors alone, as they stand in a drawing of this width, whose style they
-    /// take: a page keeps them in sight where the drawing is higher than a screen.
+    /// Renders only the actors' names, aligned with a diagram of this width and using its style
+    /// sheet. A page shows this as a sticky header.
     pub fn names_to_svg(&self, width: f64) -> String {
-        let place = Place::of(self, width);
-        let width = place.right + EDGE;
+        let layout = Layout::of(self, width);
+        let width = layout.right + EDGE;
         let mut drawn = Document::new()
             .set("class", "run")
             .set("viewBox", (0, 0, width, NAMES))
             .set("width", width)
             .set("height", NAMES);
         for (actor, name) in self.actors.iter().enumerate() {
-            for text in named(&place, actor, name) {
+            for text in named(&layout, actor, name) {
                 drawn = drawn.add(text);
             }
         }
         drawn.to_string()
     }
 
-    /// The names of the actors, and a line for each, broken where it is down.
-    fn lives(&self, place: &Place, bottom: f64) -> Group {
+    /// Draws each actor's name and lifeline, which is dashed while the actor is down.
+    fn lifelines(&self, layout: &Layout, bottom: f64) -> Group {
         let mut drawn = Group::new();
         for (actor, name) in self.actors.iter().enumerate() {
-            let x = place.x(actor);
-            for text in named(place, actor, name) {
+            let x = layout.x(actor);
+            for text in named(layout, actor, name) {
                 drawn = drawn.add(text);
             }
             let (mut from, mut is_up) = (HEAD - 8.0, true);
             let own = self.rows.iter().enumerate().filter(|(_, row)| row.actor == actor);
             let changes = own.filter(|(_, row)| matches!(row.kind, Kind::Crashed | Kind::Started));
             let changes =
-                changes.map(|(number, row)| (Place::y(number), row.kind == Kind::Started));
+                changes.map(|(number, row)| (Layout::y(number), row.kind == Kind::Started));
             for (until, starts) in changes.chain([(bottom - ROW * 0.3, true)]) {
                 let class = if is_up { "life" } else { "down" };
                 drawn = drawn.add(line(class, (x, from), (x, until)));
@@ -199,40 +199,40 @@ impl Picture {
         drawn
     }
 
-    /// The operations of clients.
-    fn bars(&self, place: &Place, bottom: f64) -> Group {
+    /// Draws the clients' operations as bars.
+    fn bars(&self, layout: &Layout, bottom: f64) -> Group {
         let last = |it: &Operation| it.ended.as_ref().map_or(usize::MAX, |(row, _)| *row);
-        // Each takes the first place beside its client's line that is free.
+        // Each bar takes the first free slot beside its client's lifeline.
         let mut placed: Vec<(&Operation, usize)> = Vec::new();
         for operation in &self.operations {
             let is_taken = |slot: &usize| {
                 let mut others = placed.iter().filter(|(_, taken)| taken == slot);
                 others.any(|(it, _)| it.client == operation.client && last(it) >= operation.from)
             };
-            let slot = (0..ABREAST).find(|slot| !is_taken(slot)).unwrap_or(0);
+            let slot = (0..MAX_PARALLEL_BARS).find(|slot| !is_taken(slot)).unwrap_or(0);
             placed.push((operation, slot));
         }
         let mut drawn = Group::new();
         for (operation, slot) in &placed {
-            // A text stands to the right of all bars in its row.
+            // A label goes to the right of all bars in its row.
             let beside = |row: usize| {
                 let there = placed.iter().filter(|(it, _)| {
                     it.client == operation.client && (it.from..=last(it)).contains(&row)
                 });
                 let slots = there.map(|(_, slot)| *slot).max().unwrap_or(0);
-                place.x(operation.client) + BAR * slots as f64 + 10.0
+                layout.x(operation.client) + BAR * slots as f64 + 10.0
             };
             let text = |row: usize, y: f64, text: &str| {
-                let text = Text::new(fitted(text, place)).set("class", "said");
+                let text = Text::new(truncated(text, layout)).set("class", "said");
                 text.set("x", beside(row)).set("y", y)
             };
-            let x = place.x(operation.client) + BAR * *slot as f64;
-            let (top, end) = (Place::y(operation.from) - 8.0, bottom - ROW * 0.3);
+            let x = layout.x(operation.client) + BAR * *slot as f64;
+            let (top, end) = (Layout::y(operation.from) - 8.0, bottom - ROW * 0.3);
             let (until, class, outcome) = match &operation.ended {
                 Some((row, outcome)) if is_definite(outcome) => {
-                    (Place::y(*row) + 8.0, "bar", outcome.as_str())
+                    (Layout::y(*row) + 8.0, "bar", outcome.as_str())
                 }
-                Some((row, outcome)) => (Place::y(*row) + 8.0, "bar open", outcome.as_str()),
+                Some((row, outcome)) => (Layout::y(*row) + 8.0, "bar open", outcome.as_str()),
                 None => (end, "bar open", "no answer"),
             };
             let bar = Rectangle::new().set("class", class).set("rx", 3);
@@ -243,7 +243,7 @@ impl Picture {
                 .set("class", "operation")
                 .add(Title::new(whole))
                 .add(bar.set("height", (until - top).max(16.0)));
-            // Where the client itself takes the step, the row's label stands in the first line.
+            // If the row is the client's own step, its label already occupies the first line.
             let first = self.rows.get(operation.from);
             let is_taken =
                 first.is_some_and(|it| it.actor == operation.client && !it.label.is_empty());
@@ -253,8 +253,8 @@ impl Picture {
                 Some((row, _)) if is_taken && *row == operation.from => {
                     what += &format!(" → {outcome}")
                 }
-                // Below what its gateway hears in that row, which may reach as far as this.
-                Some((row, _)) => answer = Some((*row, (Place::y(*row) + 11.0).max(y + 14.0))),
+                // Put the outcome below the gateway's label, which may extend this far.
+                Some((row, _)) => answer = Some((*row, (Layout::y(*row) + 11.0).max(y + 14.0))),
                 None => {}
             }
             group = group.add(text(operation.from, y, &what));
@@ -267,15 +267,15 @@ impl Picture {
     }
 }
 
-/// What an actor is called, and what it is, above its line.
-fn named(place: &Place, actor: usize, name: &str) -> [Text; 2] {
+/// Draws an actor's name and role above its lifeline.
+fn named(layout: &Layout, actor: usize, name: &str) -> [Text; 2] {
     let text = |class: &str, text: &str, y: i32| {
-        Text::new(text).set("class", class).set("x", place.x(actor) - 4.0).set("y", y)
+        Text::new(text).set("class", class).set("x", layout.x(actor) - 4.0).set("y", y)
     };
     [text("name", name, 12), text("time", kind(name), 25)]
 }
 
-/// What an actor of Chainring is, by its name.
+/// Returns the role of a Chainring actor, given its name.
 pub(crate) fn kind(name: &str) -> &'static str {
     if name == EARLIER {
         return "before this run";
@@ -290,15 +290,15 @@ pub(crate) fn kind(name: &str) -> &'static str {
             "m" => "failure detector",
             "o" => "oracle",
             "x" => "operator",
-            _ => "", // of another system
+            _ => "", // a user's own actor
         },
         _ => "",
     }
 }
 
-/// A text that fits into a column.
-fn fitted(text: &str, place: &Place) -> String {
-    let most = (place.column / 6.6) as usize;
+/// Truncates a text to the width of a column.
+fn truncated(text: &str, layout: &Layout) -> String {
+    let most = (layout.column / 6.6) as usize;
     match text.char_indices().nth(most) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_string(),
@@ -310,25 +310,25 @@ fn line(class: &str, from: (f64, f64), to: (f64, f64)) -> Line {
     line.set("x2", to.0).set("y2", to.1)
 }
 
-/// The message that is heard in a row.
-fn arrow(place: &Place, number: usize, row: &Row) -> Group {
+/// Draws the arrow for a row's message.
+fn arrow(layout: &Layout, number: usize, row: &Row) -> Group {
     let (Kind::Heard { from, sent } | Kind::Lost { from, sent }) = row.kind else {
         return Group::new();
     };
     if from == row.actor || row.label.is_empty() {
-        return Group::new(); // it talks to itself, or a client's bar begins here
+        return Group::new(); // a message to itself, or a call shown as a bar
     }
     let class = if matches!(row.kind, Kind::Lost { .. }) { "arrow lost" } else { "arrow" };
-    let (y, to) = (Place::y(number), place.x(row.actor));
-    // What was sent before the picture begins comes from a little above.
-    let start = sent.map_or(y - ROW * 0.4, Place::y);
-    let beside = if place.x(from) > to { 5.0 } else { -5.0 };
-    Group::new().add(line(class, (place.x(from), start), (to + beside, y)))
+    let (y, to) = (Layout::y(number), layout.x(row.actor));
+    // A message sent before the first shown row starts slightly above its arrival.
+    let start = sent.map_or(y - ROW * 0.4, Layout::y);
+    let beside = if layout.x(from) > to { 5.0 } else { -5.0 };
+    Group::new().add(line(class, (layout.x(from), start), (to + beside, y)))
 }
 
-/// What is written in a row: on the side of the actor's line that the message does not come from.
-fn said(place: &Place, number: usize, row: &Row) -> Group {
-    let (x, y) = (place.x(row.actor), Place::y(number));
+/// Draws a row's label and annotations, on the side of the lifeline opposite the arrow.
+fn row_labels(layout: &Layout, number: usize, row: &Row) -> Group {
+    let (x, y) = (layout.x(row.actor), Layout::y(number));
     let is_left = match row.kind {
         Kind::Heard { from, .. } | Kind::Lost { from, .. } => from > row.actor && row.actor > 0,
         Kind::Crashed | Kind::Started | Kind::Own => false,
@@ -338,7 +338,8 @@ fn said(place: &Place, number: usize, row: &Row) -> Group {
     let dot = Circle::new().set("cx", x).set("cy", y).set("r", 2.5).set("class", "dot");
     let mut drawn = Group::new().add(Title::new(row.line.as_str())).add(dot);
     let mut write = |class: &str, text: &str, y: f64| {
-        let text = Text::new(fitted(text, place)).set("class", class).set("text-anchor", anchor);
+        let text =
+            Text::new(truncated(text, layout)).set("class", class).set("text-anchor", anchor);
         drawn = drawn.clone().add(text.set("x", x_of_text).set("y", y));
     };
     write(class, &row.label, y - 3.0);

@@ -1,24 +1,23 @@
-//! What ends in a ring, where the world is fair: see [`liveness`](crate::checker::liveness).
+//! The ring's liveness claims and fairness assumptions: see [`liveness`](crate::checker::liveness).
 //!
 //! | claim | open while |
 //! |---|---|
-//! | every operation ends | a script has not heard of all it has to do (of rivals, and has attempts) |
+//! | every operation ends | a client has an unfinished operation (under contention: with attempts left) |
 //! | every joint view becomes stable | the newest view is joint |
 //! | every view is known | a node or gateway that is up follows an older view than the newest |
-//! | every learner becomes a member | a node that is up is in no ring, and would be |
-//! | every wish is known | a node is up, and a coordinator takes it to wish something else |
+//! | every learner becomes a member | a running node is outside the ring |
+//! | every wish is known | a coordinator is wrong about whether a running node wants to join or leave |
 //!
-//! Nothing here that is sent again has a new number: nodes and gateways ask for views, and
-//! newcomers for registers, with the same words. So announcements may be lost, as everything may.
-//! What these models bound, beside crashes, is reports of nodes that are gone, by the number of
-//! views; and, where gateways are rivals, their attempts. An oracle need not begin a joint view,
-//! and has to end one.
+//! Retries of view queries and register fetches are identical messages, so any message may be lost,
+//! announcements included. Besides crashes, these models bound failure reports by the number of
+//! views, and the attempts of competing gateways. An oracle need not start a joint view, but must
+//! complete one.
 //!
-//! An operator may tell a node to leave, and to stay, without end. Where a ring could follow each
-//! order, there would be views without end. So wishes are asked about in a ring that is as small as
-//! it may be, where none is carried out, and of one coordinator: none hears of a wish from another.
+//! An operator may alternate `leave` and `stay` forever, and following each request would create
+//! endless views. These requests are therefore checked in a ring of minimum size, which executes
+//! none. One coordinator suffices, since coordinators do not forward them.
 
-use super::setup::{Client, Mortal, Planted, Setup};
+use super::setup::{Client, CrashTargets, InitialRegister, Setup};
 use super::world::{Action, EPOCH, ProofActor, RingModel, State, System, decided, installed};
 use crate::checker::entry::{Entry, Steps};
 use crate::checker::liveness::{Deed, DeedOf, Fair};
@@ -33,7 +32,7 @@ use stateright::actor::{ActorModelAction, Id};
 use std::sync::Arc;
 
 impl Setup {
-    /// The model in which it is asked whether all ends, and what is asked.
+    /// Builds the liveness model, with its fairness assumptions and claims.
     pub fn fair(&self, mechanisms: Without) -> (RingModel, Fair<ProofActor, History>) {
         let this = self.clone();
         let model = self
@@ -54,7 +53,7 @@ impl Setup {
             fair = fair.claim(Claim::JointViewsEnd, |state: &State| {
                 newest(&state.system).is_some_and(|view| !view.is_stable())
             });
-            fair = fair.claim(Claim::ViewsKnown, |state: &State| is_one_behind(&state.system));
+            fair = fair.claim(Claim::ViewsKnown, |state: &State| has_stale_view(&state.system));
         }
         if self.coordinators > 0 && self.leaver.is_none() {
             let nodes = self.nodes;
@@ -65,12 +64,13 @@ impl Setup {
             });
         }
         if self.stays {
-            fair = fair.claim(Claim::WishesKnown, |state: &State| is_wish_unknown(&state.system));
+            fair =
+                fair.claim(Claim::WishesKnown, |state: &State| has_unknown_request(&state.system));
         }
         (model, fair)
     }
 
-    /// Whether an action belongs to the model; see the [module](self).
+    /// Returns whether an action is within the bounds that the [module](self) lists.
     fn is_fair_step(&self, system: &System, action: &Action) -> bool {
         let state = |id: &Id| &*system.actor_states[usize::from(*id)];
         match action {
@@ -88,8 +88,8 @@ impl Setup {
         }
     }
 
-    /// Whether something happens at last if it stays possible. A node need not come back where a
-    /// majority is left without it.
+    /// Returns whether weak fairness applies to an event. A node need not recover if a majority
+    /// remains without it.
     fn is_due(&self, system: &System, deed: &DeedOf<ProofActor>) -> bool {
         match deed {
             Deed::Syncs(_) => true,
@@ -104,8 +104,8 @@ impl Setup {
     }
 }
 
-/// Whether a script has not heard of all that it has to do, and what it waits for has an attempt
-/// left, if it has rivals.
+/// Returns whether a client has an unfinished operation. With competing gateways, one that has run
+/// out of attempts does not count.
 fn is_waiting(actors: &[ProofActor], state: &State) -> bool {
     let states = &state.system.actor_states;
     let gateways = actors.iter().filter(|actor| matches!(actor, RingActor::Gateway(_)));
@@ -130,7 +130,7 @@ fn is_waiting(actors: &[ProofActor], state: &State) -> bool {
     })
 }
 
-/// The newest view that is decided, as far as any actor has saved.
+/// Returns the newest view that any actor has saved or the oracle has decided.
 fn newest(system: &System) -> Option<View> {
     let stores = system.actor_storages.iter().flatten();
     let saved = stores.filter_map(|store| installed(store).or_else(|| decided(store))).cloned();
@@ -141,8 +141,8 @@ fn newest(system: &System) -> Option<View> {
     saved.chain(told).max_by_key(|view| view.epoch)
 }
 
-/// Whether an actor that is up follows an older view than the newest.
-fn is_one_behind(system: &System) -> bool {
+/// Returns whether a running node or gateway has not installed the newest view.
+fn has_stale_view(system: &System) -> bool {
     let Some(newest) = newest(system) else { return false };
     system.actor_states.iter().any(|state| match &**state {
         RingState::Node(state) => state.view.epoch < newest.epoch,
@@ -151,8 +151,8 @@ fn is_one_behind(system: &System) -> bool {
     })
 }
 
-/// Whether a coordinator takes a node that is up to wish something else than it does.
-fn is_wish_unknown(system: &System) -> bool {
+/// Returns whether a coordinator is wrong about whether a running node wants to join or leave.
+fn has_unknown_request(system: &System) -> bool {
     let councils = system.actor_states.iter().filter_map(|state| match &**state {
         RingState::Coordinator(state) => Some(&state.reports),
         _ => None,
@@ -175,7 +175,7 @@ fn entry(name: &'static str, about: &'static str, setup: Setup) -> Entry<Setup> 
     Entry { steps: Steps::Fair, ..Entry::new(name, about, setup) }
 }
 
-/// The models in which it is asked whether all ends.
+/// Returns the ring's liveness models.
 pub fn models() -> Vec<Entry<Setup>> {
     operations().into_iter().chain(moves()).collect()
 }
@@ -188,7 +188,7 @@ fn read(gateway: usize) -> Client {
     Client::new(gateway, [Op::Get])
 }
 
-/// The models that ask chiefly about operations.
+/// Returns the liveness models for client operations.
 fn operations() -> Vec<Entry<Setup>> {
     let twice = || Client::new(0, [Op::Increment(1), Op::Increment(1)]);
     let around_a_read = Client::new(0, [Op::Increment(1), Op::Get, Op::Increment(1)]);
@@ -198,44 +198,44 @@ fn operations() -> Vec<Entry<Setup>> {
         entry(
             "ends-ring",
             "any message may be lost, and any node or gateway may crash: every operation ends",
-            Setup::new([write()]).attempts(4).crashes(1, Mortal::All).of_two(),
+            Setup::new([write()]).attempts(4).crashes(1, CrashTargets::All).of_two(),
         ),
         entry(
             "ends-ring-three",
-            "the same with three nodes, one of which may crash and need not come back",
-            Setup::new([write()]).attempts(2).crashes(1, Mortal::Nodes),
+            "any message may be lost, and one of three nodes may crash and stay down",
+            Setup::new([write()]).attempts(2).crashes(1, CrashTargets::Nodes),
         ),
         entry(
             "ends-ring-read",
             "a read that finds a write half done completes it, though a node may be down",
             Setup::new([read(0)])
-                .planted([0], Planted::value(1, "a"))
+                .planted([0], InitialRegister::value(1, "a"))
                 .attempts(2)
-                .crashes(1, Mortal::Nodes),
+                .crashes(1, CrashTargets::Nodes),
         ),
         entry(
             "ends-ring-lanes",
-            "two lanes of one gateway, on a key each: each asks again, whatever it waits for",
+            "two request slots of one gateway, on different keys: each retries in every phase",
             Setup::new([beside, Client::new(0, [Op::Get, Op::Increment(1)])]).of_two(),
         ),
         entry(
             "ends-ring-rivals",
-            "two gateways write one key: each has its way, or has used up its attempts",
+            "two gateways write one key: each succeeds or runs out of attempts",
             Setup::new([put(0, "a"), put(1, "b")]).attempts(2).of_two(),
         ),
         entry(
             "ends-ring-rider",
             "a second write may take one round; any message may be lost, and any actor may crash",
-            Setup::new([twice()]).riders().attempts(4).crashes(1, Mortal::All).of_two(),
+            Setup::new([twice()]).riders().attempts(4).crashes(1, CrashTargets::All).of_two(),
         ),
         entry(
             "ends-ring-rider-rival",
-            "a write in one round has a rival: each has its way, or has used up its attempts",
+            "a one-round write competes with another: each succeeds or runs out of attempts",
             Setup { nodes: 1, ring: vec![0], ..Setup::new([twice(), put(1, "5")]).riders() },
         ),
         entry(
             "ends-ring-rider-move",
-            "a ring moves, while a gateway keeps a rider from one write, over a read, to the next",
+            "the ring changes while a gateway keeps a prepared ballot between two writes",
             Setup { nodes: 1, ring: vec![0], ..Setup::new([around_a_read]).riders() }
                 .plan(&[(&[0], &[1]), (&[1], &[1])])
                 .attempts(3),
@@ -243,26 +243,28 @@ fn operations() -> Vec<Entry<Setup>> {
     ]
 }
 
-/// The models that ask chiefly about views.
+/// Returns the liveness models for view changes.
 fn moves() -> Vec<Entry<Setup>> {
-    let planted = Planted::value(1, "1");
+    let planted = InitialRegister::value(1, "1");
     let pair = |clients: &[Client]| Setup::new(clients.to_vec()).of_two().planted([0, 1], planted);
     vec![
         entry(
             "ends-ring-joint",
-            "a ring moves under a read; announcements and all else may be lost",
+            "the ring changes during a read; any message may be lost",
             pair(&[read(0)]).plan(&[(&[0, 1], &[1, 2]), (&[1, 2], &[1, 2])]),
         ),
         entry(
             "ends-ring-joint-write",
-            "the same under a write",
+            "the ring changes during a write; any message may be lost",
             pair(&[write()]).plan(&[(&[0, 1], &[1, 2]), (&[1, 2], &[1, 2])]).attempts(3),
         )
         .deep(),
         entry(
             "ends-ring-joint-crash",
-            "a ring moves, and a node crashes and comes back",
-            pair(&[]).plan(&[(&[0, 1], &[1, 2]), (&[1, 2], &[1, 2])]).crashes(1, Mortal::Nodes),
+            "the ring changes, and a node crashes and comes back",
+            pair(&[])
+                .plan(&[(&[0, 1], &[1, 2]), (&[1, 2], &[1, 2])])
+                .crashes(1, CrashTargets::Nodes),
         ),
         entry(
             "ends-ring-join",
@@ -276,9 +278,9 @@ fn moves() -> Vec<Entry<Setup>> {
         ),
         entry(
             "ends-ring-stay",
-            "a member is told to leave, which has to wait, and to stay, and a node crashes: the \
-             coordinator does not go on with a wish that was taken back",
-            Setup::new([]).views(1, 0).leaves(0).stays().crashes(1, Mortal::Nodes),
+            "a pending request to leave is withdrawn, and a node crashes: the coordinator drops \
+             the request",
+            Setup::new([]).views(1, 0).leaves(0).stays().crashes(1, CrashTargets::Nodes),
         ),
     ]
 }

@@ -1,13 +1,13 @@
-//! What the clients of a random walk do: a few operations on a few keys.
+//! The workload of a random walk: a few operations on a few keys.
 
-use super::dice::Dice;
+use super::dice::SeededRng;
 use chainring_model::kv::{Key, Op, Value};
 
 /// The keys, of which a run uses the first one, two or three.
 pub(crate) const KEYS: [&str; 3] = ["x", "y", "z"];
 
-/// Lengths of long values. They are just above what a retained entry of a chain keeps, what a ring
-/// writes in one round, and what fills a part of a transfer.
+/// Lengths of long values, each just above a limit: that of a chain's retained entry, of a ring's
+/// one-round write, and of one part of a state transfer.
 const LONG: [usize; 3] = [300, 5_000, 263_000];
 
 /// Draws the operations of one run. Each run leaves some kinds of operations out, so that those
@@ -16,9 +16,9 @@ pub(crate) struct Workload {
     keys: &'static [&'static str],
     /// The kinds of operations, the likelier ones more than once.
     kinds: Vec<Kind>,
-    /// How long half of the values are, where any are long.
+    /// The length to which half of the values are padded, if this run has long values.
     long: Option<usize>,
-    /// The values that were drawn, after the one that key `x` may hold at the start.
+    /// The possible initial value of key `x`, followed by all values generated so far.
     values: Vec<Value>,
 }
 
@@ -31,18 +31,18 @@ enum Kind {
     Create,
     Update,
     Swap,
-    /// A swap of a value for itself: what a node's client does when it is asked for a rewrite.
+    /// A compare-and-swap of a value with itself, which is how a node rewrites a key.
     Rewrite,
 }
 
 impl Workload {
-    pub fn draw(dice: &mut Dice) -> Self {
+    pub fn draw(rng: &mut SeededRng) -> Self {
         use Kind::*;
-        let keys = &KEYS[..dice.pick(&[1, 1, 1, 2, 3])];
-        let mut kinds = vec![Get, Get, Get, Delete, Delete, dice.pick(&[Put, Increment])];
+        let keys = &KEYS[..rng.pick(&[1, 1, 1, 2, 3])];
+        let mut kinds = vec![Get, Get, Get, Delete, Delete, rng.pick(&[Put, Increment])];
         let others = [Put, Increment, Create, Update, Swap, Rewrite];
-        kinds.extend(others.into_iter().filter(|_| dice.below(3) == 0));
-        let long = match dice.below(500) {
+        kinds.extend(others.into_iter().filter(|_| rng.below(3) == 0));
+        let long = match rng.below(500) {
             0..40 => Some(LONG[0]),
             40..50 => Some(LONG[1]),
             50 => Some(LONG[2]),
@@ -51,35 +51,35 @@ impl Workload {
         Workload { keys, kinds, long, values: vec!["1".into()] }
     }
 
-    /// Whether a listing of a ring has all keys on its first page, which ends after so many bytes.
+    /// Returns whether all keys fit within the byte limit of one page of a ring's listing.
     pub fn fits_one_page(&self) -> bool {
         self.keys.len() == 1 || self.long != Some(LONG[2])
     }
 
-    /// Up to so many operations of one client, and at least one.
-    pub fn ops(&mut self, dice: &mut Dice, most: u64) -> Vec<(Key, Op)> {
-        let count = dice.within(1..most + 1);
-        (0..count).map(|_| (dice.pick(self.keys).into(), self.op(dice))).collect()
+    /// Generates between 1 and `most` operations for one client.
+    pub fn ops(&mut self, rng: &mut SeededRng, most: u64) -> Vec<(Key, Op)> {
+        let count = rng.within(1..most + 1);
+        (0..count).map(|_| (rng.pick(self.keys).into(), self.op(rng))).collect()
     }
 
-    fn op(&mut self, dice: &mut Dice) -> Op {
-        let expected = dice.pick(&self.values);
-        match dice.pick(&self.kinds) {
+    fn op(&mut self, rng: &mut SeededRng) -> Op {
+        let expected = rng.pick(&self.values);
+        match rng.pick(&self.kinds) {
             Kind::Get => Op::Get,
-            Kind::Put => Op::Put(self.value(dice)),
+            Kind::Put => Op::Put(self.value(rng)),
             Kind::Delete => Op::Delete,
             Kind::Increment => Op::Increment(1),
-            Kind::Create => Op::Create(self.value(dice)),
-            Kind::Update => Op::Update(self.value(dice)),
-            Kind::Swap => Op::CompareAndSwap { expected, new: self.value(dice) },
+            Kind::Create => Op::Create(self.value(rng)),
+            Kind::Update => Op::Update(self.value(rng)),
+            Kind::Swap => Op::CompareAndSwap { expected, new: self.value(rng) },
             Kind::Rewrite => Op::CompareAndSwap { new: expected.clone(), expected },
         }
     }
 
-    /// A value that no other operation writes.
-    fn value(&mut self, dice: &mut Dice) -> Value {
+    /// Generates a value that no other operation writes.
+    fn value(&mut self, rng: &mut SeededRng) -> Value {
         let mut bytes = (100 * self.values.len()).to_string().into_bytes();
-        if let Some(long) = self.long.filter(|_| dice.below(2) == 0) {
+        if let Some(long) = self.long.filter(|_| rng.below(2) == 0) {
             bytes.resize(long, b'.');
         }
         self.values.push(bytes.into());

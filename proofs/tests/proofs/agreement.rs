@@ -1,9 +1,9 @@
-//! The checker checked: pinned counts, and ways of exploring that must agree.
+//! Tests of the checker itself: pinned state counts, and searches that must agree.
 
 use chainring_model::Without;
 use chainring_model::kv::Op;
 use chainring_proofs::catalogue::{self, Effort};
-use chainring_proofs::chain::{Client, Mortal, Setup};
+use chainring_proofs::chain::{Client, CrashTargets, Setup};
 use chainring_proofs::checker::graph::Graph;
 use chainring_proofs::checker::reduce::Pruning;
 use chainring_proofs::checker::run::{Options, Search};
@@ -30,7 +30,7 @@ fn every_model_holds_with_its_pinned_number_of_states() {
     assert!(others.is_empty(), "other numbers of states (`cargo xtask regen models`):\n{others}");
 }
 
-/// Of each kind of system, and of each way to take steps.
+/// Covers one model of each family and of each kind of step.
 #[test]
 fn the_checker_of_stateright_finds_the_pinned_numbers_too() {
     for name in [
@@ -53,15 +53,15 @@ fn the_checker_of_stateright_finds_the_pinned_numbers_too() {
     }
 }
 
-/// Small systems with crashes, in which nothing has to be left out to visit all states.
+/// Returns systems with crashes that are small enough to search without reductions.
 fn small() -> Vec<Setup> {
     let put = |value: &str| Op::Put(value.into());
     vec![
-        Setup::new(2, [Client::new([put("a"), Op::Get]).near(0)]).crashes(1, Mortal::All),
+        Setup::new(2, [Client::new([put("a"), Op::Get]).near(0)]).crashes(1, CrashTargets::All),
         Setup::new(2, [Client::new([Op::Increment(1)]), Client::new([Op::Get]).near(0)])
-            .crashes(1, Mortal::Replicas),
+            .crashes(1, CrashTargets::Replicas),
         Setup::new(1, [Client::new([put("a"), Op::Get]), Client::new([Op::Delete])])
-            .crashes(1, Mortal::Gateways),
+            .crashes(1, CrashTargets::Gateways),
     ]
 }
 
@@ -97,14 +97,15 @@ fn pruned_and_unpruned_agree_on_verdicts_and_on_the_set_of_histories() {
         pruned_states += pruned.unique_states;
         unpruned_states += unpruned.unique_states;
     }
-    // Not of each system: what was dropped can be sent again, to a receiver that is down.
+    // This holds only for the total: a dropped message can be resent to a receiver that is down.
     assert!(pruned_states < unpruned_states, "{pruned_states} and {unpruned_states}");
 }
 
 #[test]
 fn what_was_called_obsolete_stays_obsolete() {
-    // A middle replica forgets what its predecessor has said of its disk.
-    let middle = Setup::new(3, [Client::new([Op::Increment(1)])]).crashes(1, Mortal::Replica(1));
+    // A crash makes a middle replica forget its predecessor's `Durable`.
+    let middle =
+        Setup::new(3, [Client::new([Op::Increment(1)])]).crashes(1, CrashTargets::Replica(1));
     for setup in small().into_iter().chain([middle]) {
         let model = setup.model(Without(None), Pruning::Audit);
         let graph = Graph::of(&model);
@@ -113,7 +114,7 @@ fn what_was_called_obsolete_stays_obsolete() {
     }
 }
 
-/// Local messages that arrive at once make no history that slow ones do not, and the same verdicts.
+/// Delivering local messages immediately adds no history and changes no verdict.
 #[test]
 fn clients_that_hear_at_once_stand_for_those_that_hear_later() {
     for setup in small() {

@@ -1,15 +1,15 @@
-//! Certificates that hold, and many that do not.
+//! Tests of valid and invalid certificates.
 
 use chainring_model::Mechanism;
 use chainring_proofs::certificate::{Certificate, Sample, opening, read};
-use chainring_proofs::simulate::dice::Dice;
+use chainring_proofs::simulate::dice::SeededRng;
 use chainring_proofs::{catalogue, mutants};
 
-/// All states, in the way of an audit.
+/// An audit sample that includes every state.
 const ALL: Sample = Sample { in_a_million: 1_000_000, seed: 0 };
 
-/// Of every kind: a chain, a ring, members, disks; with several beginnings, where messages are lost
-/// for good, and with torn steps.
+/// Small models of several families, covering multiple initial states, message loss and crash
+/// points.
 const SMALL: [&str; 7] = [
     "chain-one",
     "chain-lossy",
@@ -44,7 +44,7 @@ fn what_was_written_is_verified() {
     }
 }
 
-/// Whatever a search finds in a mutant, the certificate of the whole protocol does not cover.
+/// The real protocol's certificate fails for each mutant that the same model catches.
 #[test]
 fn a_certificate_fails_for_every_mutant_that_its_model_shows() {
     const MODELS: [&str; 16] = [
@@ -84,10 +84,10 @@ fn a_certificate_of_saves_first_is_none_of_sends_first() {
     let mut torn = certificate("ring-torn");
     torn.heading.model = "chain-torn".to_string();
     let fault = torn.verify(Some(Mechanism::SaveThenSend), None).expect_err("of another model");
-    assert!(fault.what.ends_with("torn steps, sends first"), "{fault}");
+    assert!(fault.what.ends_with("crashes within steps, sends first"), "{fault}");
 }
 
-/// What is wrong is said of a state, in words, and with the way to it.
+/// An error describes the offending step and gives the path to it.
 #[test]
 fn a_fault_names_the_step_and_the_way() {
     let fault = certificate("chain-full").verify(Some(Mechanism::WindowBound), None);
@@ -98,13 +98,13 @@ fn a_fault_names_the_step_and_the_way() {
     assert!(path.starts_with("0/") && path.split('/').all(|it| it.parse::<u8>().is_ok()), "{path}");
 }
 
-/// A byte of the tree may say another step that leads to the same state, and a distance may be
-/// greater than it has to be. Everything else is refused.
+/// Any changed byte is rejected, unless it selects another action to the same state or only
+/// overstates a distance.
 #[test]
 fn a_changed_byte_fails() {
     for name in ["chain-one", "chain-lossy", "members-join", "chain-reads"] {
-        // Of its own, so that the length of one model does not decide about another.
-        let mut dice = Dice::new(1);
+        // A generator per model, so that one model's size does not affect another's test.
+        let mut rng = SeededRng::new(1);
         let file = [opening(), certificate(name).to_bytes()].concat();
         let mut lines = file.split_inclusive(|byte| *byte == b'\n');
         let (first, heading) = (lines.next().expect("a line"), lines.next().expect("a line"));
@@ -114,7 +114,7 @@ fn a_changed_byte_fails() {
         let mut passed = 0;
         for place in start..start + length(0) + length(1) {
             let mut changed = file.clone();
-            changed[place] ^= 1 << dice.below(8);
+            changed[place] ^= 1 << rng.below(8);
             let (_, certificates) = read(&changed).expect("its lengths are as they were");
             passed += usize::from(certificates[0].verify(None, None).is_ok());
         }
@@ -139,14 +139,14 @@ fn no_bytes_make_a_verifier_panic_or_work_for_long() {
         let whole_lines = verify(&file[..end]).is_ok_and(|count| count > 0);
         assert!(!whole_lines, "the first {end} bytes pass");
     }
-    let mut dice = Dice::new(2);
+    let mut rng = SeededRng::new(2);
     for _ in 0..2_000 {
         let mut changed = file.clone();
-        for _ in 0..1 + dice.below(4) {
-            let place = dice.below(changed.len() as u64) as usize;
-            changed[place] = dice.below(256) as u8;
+        for _ in 0..1 + rng.below(4) {
+            let place = rng.below(changed.len() as u64) as usize;
+            changed[place] = rng.below(256) as u8;
         }
-        let _ = verify(&changed); // whatever it says
+        let _ = verify(&changed); // must not panic or hang
     }
     let text = String::from_utf8_lossy(&file).into_owned();
     for (said, instead) in [

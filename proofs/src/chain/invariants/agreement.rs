@@ -1,14 +1,14 @@
 //! State machine replication (Schneider, "Implementing Fault-Tolerant Services Using the State
 //! Machine Approach", Computing Surveys 1990): equal prefixes of one history have equal effects.
 
-use crate::chain::world::{Member, Sight, World, chain, holds, teachings};
+use crate::chain::world::{Member, SystemAccess, World, chain, holds, teachings};
 use crate::claim::Claim;
-use chainring_model::chain::Place;
+use chainring_model::chain::Cursor;
 use chainring_model::kv::Table;
 use stateright::Property;
 
-/// Two members that have committed as much as each other hold equal data and equal operation
-/// tables; and so do a tail and its learner, when that has finished its scan.
+/// Checks that members with the same commit index have equal data and operation tables. Also
+/// compares a tail with its learner, once the learner's scan is done.
 pub fn agreement<W: World>() -> Property<W> {
     Claim::Agreement.always(|_, state| {
         let system = W::system(state);
@@ -16,13 +16,13 @@ pub fn agreement<W: World>() -> Property<W> {
     })
 }
 
-fn agree(system: &impl Sight) -> bool {
+fn agree(system: &impl SystemAccess) -> bool {
     let (chain, teachings) = (chain(system), teachings(system));
     let pairs = chain.iter().flat_map(|one| chain.iter().map(move |other| (one, other)));
     let mut pairs = pairs.filter(|(one, other)| one.committed == other.committed);
     pairs.all(|(one, other)| equal(one, other))
         && teachings.iter().all(|(tail, learner)| {
-            let done = learner.learns().is_some_and(|(_, place)| *place == Place::Done);
+            let done = learner.learns().is_some_and(|(_, place)| *place == Cursor::Done);
             !done || tail.committed != learner.committed || equal(tail, learner)
         })
 }

@@ -1,12 +1,12 @@
 //! Durability, van Renesse & Schneider, OSDI '04, section 3.2: replies are only sent for what every
 //! member has.
 
-use crate::chain::world::{Sight, World, chain};
+use crate::chain::world::{SystemAccess, World, chain};
 use crate::claim::Claim;
 use stateright::Property;
 
-/// Every acknowledged update is in the operation table or the log of every member of the newest
-/// chain.
+/// Checks that every acknowledged update is in the operation table or the log of every member of
+/// the newest chain.
 pub fn held<W: World>() -> Property<W> {
     Claim::Held.always(|_, state| {
         let system = W::system(state);

@@ -1,11 +1,11 @@
 //! A definite answer is definite (jepsen-io/maelstrom, `doc/protocol.md`: definite and indefinite
 //! errors).
 
-use crate::chain::world::{Sight, World, members};
+use crate::chain::world::{SystemAccess, World, members};
 use crate::claim::Claim;
 use stateright::Property;
 
-/// What a client was told did not happen is in no log and no operation table, and never will be.
+/// Checks that an operation refused to its client never appears in a log or operation table.
 pub fn refused<W: World>() -> Property<W> {
     Claim::RefusedIsRefused.always(|_, state| {
         let system = W::system(state);

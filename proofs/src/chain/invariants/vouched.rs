@@ -1,6 +1,6 @@
-//! A replica that says that something is durable speaks for all disks up to its own.
+//! A replica's `Durable` message covers its own disk and those of all its predecessors.
 
-use crate::chain::world::{Member, Sight, World, members, messages};
+use crate::chain::world::{Member, SystemAccess, World, members, messages};
 use crate::claim::Claim;
 use chainring_model::chain::encoding::{self, Message};
 use chainring_model::chain::msg::Durable;
@@ -9,11 +9,11 @@ use stateright::Property;
 use stateright::actor::Id;
 use std::rc::Rc;
 
-/// Of whatever a replica is told to be durable, every member of that view up to its teller has as
-/// much on its disk, in that term or a later one; or it has installed a later view. An entry that a
-/// replica takes to be committed counts in whatever term the disk has it: that committed entries
-/// are the same everywhere, *agreement* and *held* claim. What a replica tells itself it has
-/// itself, and so it has what it tells a head. (Disks that are lost for good are not asked.)
+/// Checks each `Durable` in flight: the sender and its predecessors must have synced the log up to
+/// that index, in that term or a later one, or have installed a later view. An entry that some
+/// replica has committed counts in any term, since *agreement* and *held* check that such entries
+/// are equal. A message to oneself or to the head covers only the sender's disk. Lost disks are
+/// exempt.
 pub fn vouched<W: World>() -> Property<W> {
     Claim::Vouched.always(|_, state| {
         let system = W::system(state);
@@ -33,17 +33,17 @@ pub fn vouched<W: World>() -> Property<W> {
         };
         messages(system).all(|envelope| {
             let Msg::Durable(durable) = envelope.msg else { return true };
-            let Some(teller) = member(envelope.src) else { return true };
+            let Some(sender) = member(envelope.src) else { return true };
             let has = |member: &Rc<Member>| has_it(member, durable);
-            if teller.view.epoch != durable.term.epoch {
+            if sender.view.epoch != durable.term.epoch {
                 return true;
             }
-            let route = encoding::route(envelope.src, envelope.dst, &teller.view);
-            let mut before = teller.view.chain.iter().take_while(|id| **id != teller.id);
+            let route = encoding::route(envelope.src, envelope.dst, &sender.view);
+            let mut before = sender.view.chain.iter().take_while(|id| **id != sender.id);
             match Message::decode(Msg::Durable(*durable), route) {
-                Message::Committed { index, .. } => teller.last() >= index,
-                Message::Synced { .. } => has(teller),
-                _ => before.all(|id| member(*id).is_none_or(has)) && has(teller),
+                Message::Committed { index, .. } => sender.last() >= index,
+                Message::Synced { .. } => has(sender),
+                _ => before.all(|id| member(*id).is_none_or(has)) && has(sender),
             }
         })
     })

@@ -14,10 +14,10 @@ use std::collections::BTreeSet;
 
 type State = CheckedState<ProofActor, History>;
 
-/// Some coordinators, by their places.
-type Places = &'static [usize];
+/// A set of coordinators, by index.
+type Indices = &'static [usize];
 
-/// The plans, in the order of [`PLANS`].
+/// Identifies a plan for changing the coordinators, by its index in [`PLANS`].
 #[derive(Clone, Copy)]
 pub(in crate::chain) enum Change {
     Only,
@@ -33,25 +33,26 @@ pub(in crate::chain) enum Change {
 /// How the coordinators of a model change. Views are numbered from 0.
 pub(in crate::chain) struct Plan {
     /// The coordinators of each view. After the last change, a member may be removed.
-    sets: &'static [Places],
-    /// Which coordinators propose the successor of each view.
-    proposers: &'static [Places],
-    /// What the last proposer of the first change asks for instead.
-    rival: Option<Places>,
-    /// The view that each coordinator starts with; the first, where this is too short.
+    sets: &'static [Indices],
+    /// The coordinators that propose the successor of each view.
+    proposers: &'static [Indices],
+    /// A competing set of coordinators, which the last proposer of the first change proposes
+    /// instead.
+    rival: Option<Indices>,
+    /// Each coordinator's initial view number. Unlisted coordinators start with view 0.
     known: &'static [usize],
     /// The view that the members start with.
     pub known_to_members: usize,
     /// The coordinators that receive nothing but heartbeats.
-    cut_off: Places,
+    cut_off: Indices,
     /// The coordinators that receive no heartbeat of the tail.
-    deaf: Places,
-    /// The members that hear of views.
-    informed: Places,
+    miss_heartbeats: Indices,
+    /// The members that receive view announcements.
+    informed: Indices,
     /// The coordinators whose disks are lost. An operator then imposes the second set.
-    lost: Places,
-    /// All this in words.
-    pub words: &'static str,
+    lost: Indices,
+    /// The plan's description in reports.
+    pub description: &'static str,
 }
 
 const PLAIN: Plan = Plan {
@@ -61,28 +62,28 @@ const PLAIN: Plan = Plan {
     known: &[],
     known_to_members: 0,
     cut_off: &[],
-    deaf: &[],
+    miss_heartbeats: &[],
     informed: &[0, 1],
     lost: &[],
-    words: "",
+    description: "",
 };
 
 const PLANS: [Plan; 8] = [
     Plan {
         sets: &[&[0], &[1]],
         proposers: &[&[0], &[1]],
-        words: "the only coordinator is replaced, and the new one removes the tail",
+        description: "the only coordinator is replaced, and the new one removes the tail",
         ..PLAIN
     },
     Plan {
         sets: &[&[0, 1, 2], &[0, 1, 3]],
         proposers: &[&[0], &[0]],
         cut_off: &[2],
-        deaf: &[0],
+        miss_heartbeats: &[0],
         informed: &[],
-        words: "coordinator 2 of three hears only heartbeats and is replaced, then 0, which \
-                does not hear the tail, removes it; one ballot each, members hear of no view, only \
-                the tail's second heartbeat arrives",
+        description: "coordinator 2 of three receives only heartbeats and is replaced, then 0, \
+                      which misses the tail's heartbeats, removes the tail; one ballot each, \
+                      members receive no view, only the tail's second heartbeat arrives",
         ..PLAIN
     },
     Plan {
@@ -90,16 +91,16 @@ const PLANS: [Plan; 8] = [
         proposers: &[&[0, 2], &[3]],
         rival: Some(&[1, 2, 3]),
         informed: &[],
-        words: "two of three coordinators each propose to replace the other, then the new one \
-                removes the tail; one round of ballots, members hear of no view",
+        description: "two of three coordinators each propose to replace the other, then the new \
+                      one removes the tail; one round of ballots, members receive no view",
         ..PLAIN
     },
     Plan {
         sets: &[&[0, 1], &[1]],
         proposers: &[&[0, 1], &[0, 1]],
         informed: &[],
-        words: "one of two coordinators is removed, then both suspect any member; one round of \
-                ballots, members hear of no view",
+        description: "one of two coordinators is removed, then both suspect any member; one round \
+                      of ballots, members receive no view",
         ..PLAIN
     },
     Plan {
@@ -107,10 +108,10 @@ const PLANS: [Plan; 8] = [
         proposers: &[&[], &[], &[0]],
         known: &[2, 2, 2],
         cut_off: &[2, 3, 4],
-        deaf: &[2],
+        miss_heartbeats: &[2],
         informed: &[1],
-        words: "five coordinators have become 0, 1 and 4, while 3 and 4 hear only heartbeats; 0 \
-                removes the tail in one ballot, the head hears of no view",
+        description: "five coordinators have become 0, 1 and 4, while 3 and 4 get only heartbeats; \
+                      0 removes the tail in one ballot, the head receives no view",
         ..PLAIN
     },
     Plan {
@@ -119,42 +120,42 @@ const PLANS: [Plan; 8] = [
         known: &[1, 0, 0, 1],
         known_to_members: 1,
         informed: &[],
-        words: "a change that two of three coordinators have missed is undone, then one of these \
-                removes the tail; one ballot each, members hear of no later view",
+        description: "a change that two of three coordinators have missed is undone, then one of \
+                      these removes the tail; one ballot each, members receive no later view",
         ..PLAIN
     },
     Plan {
         sets: &[&[0, 1, 2], &[2]],
         proposers: &[&[], &[2]],
         lost: &[0, 1],
-        words: "two of three coordinators are lost, an operator imposes the third alone, and that \
-                one may remove the tail",
+        description: "two of three coordinators are lost, an operator imposes the third alone, and \
+                      that one may remove the tail",
         ..PLAIN
     },
     Plan {
         sets: &[&[0, 1, 2], &[0, 1, 3], &[1, 2, 3], &[0, 1, 2, 3], &[0, 2, 3], &[2, 3], &[0, 3]],
         proposers: &[&[0, 1, 2, 3]],
         informed: &[0, 1, 2, 3],
-        words: "3 coordinators and a standby, a request to change them in each of 6 epochs, any \
-                number of view changes",
+        description: "3 coordinators and a standby, a request to change them in each of 6 epochs, \
+                      any number of view changes",
         ..PLAIN
     },
 ];
 
 impl Plan {
-    /// The view that the coordinator at this place starts with.
+    /// Returns the initial view number of the coordinator with this index.
     pub fn known_to(&self, place: usize) -> usize {
         self.known.get(place).copied().unwrap_or(0)
     }
 
-    /// Which coordinators propose the successor of this view.
-    fn proposers_of(&self, view: usize) -> Places {
+    /// Returns the coordinators that propose the successor of this view.
+    fn proposers_of(&self, view: usize) -> Indices {
         self.proposers[view.min(self.proposers.len() - 1)]
     }
 }
 
 impl Setup {
-    /// With coordinators that change by this plan.
+    /// Makes the coordinators change according to a plan.
     pub(in crate::chain) fn changing(mut self, change: Change) -> Self {
         let plan = &PLANS[change as usize];
         let places = plan.sets.iter().flat_map(|set| set.iter());
@@ -167,23 +168,23 @@ impl Setup {
         Setup { views: plan.sets.len() as u64, ends_early: true, ..self.rounds(1) }
     }
 
-    /// How its coordinators change, if they do.
+    /// Returns the plan for changing the coordinators, if any.
     pub(in crate::chain) fn plan(&self) -> Option<&'static Plan> {
         PLANS.get(self.decoded().coordinator_plan?)
     }
 
-    /// Whether this is a member that hears of views with other coordinators. It believes some
-    /// senders of such a view, and not others.
+    /// Returns whether a member receives views that change the coordinators. It then trusts only
+    /// some senders, so they are not interchangeable.
     pub(in crate::chain) fn is_informed(&self, id: Id) -> bool {
         self.plan().is_some_and(|plan| plan.informed.contains(&usize::from(id)))
     }
 
-    /// How many epochs before this view were skipped by a recovery.
+    /// Returns how many epochs before this view were skipped by a recovery.
     pub(in crate::chain) fn skipped(&self, view: &View) -> u64 {
         if self.plan().is_some() && view.epoch > RECOVERY_GAP { RECOVERY_GAP - 1 } else { 0 }
     }
 
-    /// Whether the plan has the coordinator at this place lose its disk.
+    /// Returns whether the coordinator with this index has lost its disk in the plan.
     pub(super) fn is_lost(&self, place: usize) -> bool {
         self.plan().is_some_and(|plan| plan.lost.contains(&place))
     }
@@ -192,11 +193,11 @@ impl Setup {
         Id::from(self.all_replicas() + 2 * self.clients.len() + place)
     }
 
-    fn coordinators_at(&self, places: Places) -> BTreeSet<Id> {
+    fn coordinators_at(&self, places: Indices) -> BTreeSet<Id> {
         places.iter().map(|place| self.coordinator_at(*place)).collect()
     }
 
-    /// The view of this number in the plan.
+    /// Returns the plan's view with this number.
     pub(super) fn planned_view(&self, number: usize) -> View {
         let set = self.plan().map_or(&[][..], |plan| plan.sets[number]);
         let chain = (0..self.replicas).map(Id::from).collect();
@@ -204,9 +205,9 @@ impl Setup {
             .decided_by(self.coordinators_at(set).into_iter().collect())
     }
 
-    /// What the operator says, each from an `Id` of its own that is no actor's.
+    /// Returns the operator's requests. Each change has its own sender id, outside the model.
     fn requests(&self, plan: &Plan) -> Vec<Envelope<Msg>> {
-        let mut said = Vec::new();
+        let mut requests = Vec::new();
         for (number, set) in plan.sets[1..].iter().enumerate() {
             let src = self.coordinator_at(self.coordinators + number);
             let proposers = plan.proposers_of(number);
@@ -215,19 +216,23 @@ impl Setup {
                 let wanted = self.coordinators_at(rival.unwrap_or(set));
                 let request = View::request(FIRST_EPOCH + number as u64, wanted);
                 let msg = request.map(|report| Msg::Views(coordinator::Msg::Report(report)));
-                said.extend(msg.map(|msg| Envelope { src, dst: self.coordinator_at(*place), msg }));
+                requests.extend(msg.map(|msg| Envelope {
+                    src,
+                    dst: self.coordinator_at(*place),
+                    msg,
+                }));
             }
             let imposed = coordinator::recovered(&self.view(), &self.coordinators_at(set));
             if let Some(view) = imposed.filter(|_| !plan.lost.is_empty()) {
                 let dst = view.coordinators[0];
                 let msg = Msg::Views(coordinator::Msg::Install(Install { view }));
-                said.push(Envelope { src, dst, msg });
+                requests.push(Envelope { src, dst, msg });
             }
         }
-        said
+        requests
     }
 
-    /// Adds the operator's requests to a model, and what must be reachable in it.
+    /// Adds the plan's operator requests and reachability checks to a model.
     pub(in crate::chain) fn with_plan(&self, model: ChainModel) -> ChainModel {
         let Some(plan) = self.plan() else { return model };
         let model = model.in_flight(self.requests(plan));
@@ -245,19 +250,19 @@ impl Setup {
             .property(Property::sometimes("the tail has a lease", is_leased))
     }
 
-    /// Whether the plan, if there is one, lets this happen.
+    /// Returns whether the plan, if any, allows an action.
     pub(in crate::chain) fn is_planned(
         &self,
         system: &System,
         action: &ActionOf<ProofActor>,
     ) -> bool {
         let Some(plan) = self.plan() else { return true };
-        let is_among = |places: Places, id| places.iter().any(|it| self.coordinator_at(*it) == id);
+        let is_among = |places: Indices, id| places.iter().any(|it| self.coordinator_at(*it) == id);
         if let ActorModelAction::Deliver { dst, msg, .. } = action {
             let Msg::Views(msg) = &**msg else { return true };
             if let coordinator::Msg::Heartbeat(heartbeat) = msg {
                 let is_early = !self.swift_leases && heartbeat.n <= self.heartbeats;
-                return !is_early && !is_among(plan.deaf, *dst);
+                return !is_early && !is_among(plan.miss_heartbeats, *dst);
             }
             let is_unheard = matches!(msg, coordinator::Msg::Install(_))
                 && usize::from(*dst) < self.replicas

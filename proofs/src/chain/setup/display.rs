@@ -1,6 +1,6 @@
-//! Configurations of a chain in words, as `chainring check -v` and reports print them.
+//! Descriptions of chain configurations, as `chainring check -v` and reports print them.
 
-use super::{Fault, Mortal, Setup, Since, Stored};
+use super::{CrashTargets, Fault, Retention, Setup, Stored};
 use crate::history::spell;
 use chainring_model::chain::Reads;
 use std::fmt::{self, Display, Formatter};
@@ -12,12 +12,12 @@ impl Display for Setup {
         match (self.joiners, self.taught) {
             (0, _) => {}
             (_, true) => f.write_str(", a learner")?,
-            (1, false) => f.write_str(", one that joins")?,
-            (joiners, false) => write!(f, ", {joiners} that join")?,
+            (1, false) => f.write_str(", 1 joining replica")?,
+            (joiners, false) => write!(f, ", {joiners} joining replicas")?,
         }
         match self.stored {
             Stored::Nothing => {}
-            Stored::Lost => f.write_str(", an entry that the head has lost in the tail's log")?,
+            Stored::Lost => f.write_str(", the tail has an entry that the head lost")?,
             Stored::Value => f.write_str(", a value stored")?,
             Stored::Lanes => f.write_str(", values written and deleted")?,
             Stored::Values => f.write_str(", two values stored")?,
@@ -25,21 +25,21 @@ impl Display for Setup {
             Stored::Away(since) => {
                 f.write_str(", two values stored, the learner has been away, ")?;
                 f.write_str(match since {
-                    Since::All => "all that came since retained",
-                    Since::Some => "the first that came since not retained",
-                    Since::AllOfAnother => "its store of another history",
+                    Retention::All => "all missed entries retained",
+                    Retention::Some => "the first missed entry not retained",
+                    Retention::AllOfAnother => "its log has diverged",
                 })?;
             }
         }
         if let Some(parts) = self.parts {
-            write!(f, ", parts of {parts} row{}", plural(parts))?;
+            write!(f, ", state transfer in parts of {parts} row{}", plural(parts))?;
         }
         if self.retained > 0 {
             write!(f, ", {} entries retained", self.retained)?;
         }
         f.write_str(", duplicating network")?;
         if self.lossy {
-            f.write_str(" that loses")?;
+            f.write_str(" with loss")?;
         }
         self.fmt_crashes(f)?;
         if self.deadlines {
@@ -49,43 +49,43 @@ impl Display for Setup {
             write!(f, ", windows of {window}")?;
         }
         if self.hears_late {
-            f.write_str(", hearing late of their own disks")?;
+            f.write_str(", delayed sync notices")?;
         }
         if self.slow_clients {
             f.write_str(", slow clients")?;
         }
         self.fmt_views(f)?;
         if self.anew {
-            f.write_str(", begun anew by an operator's word at any time")?;
+            f.write_str(", re-bootstrapped by an operator at any time")?;
         }
-        if self.is_contradicted() {
-            f.write_str(" if most coordinators believe it, no other report heard")?;
+        if self.is_rebootstrap_disputed() {
+            f.write_str(" if a majority of coordinators agree, no other report delivered")?;
         }
         if self.copies > 1 {
             write!(f, ", {} copies", self.copies)?;
         }
         if self.lax {
-            f.write_str(" but for the first coordinator, which keeps one")?;
+            f.write_str(" (the first coordinator requires only one)")?;
         }
         if self.behind {
-            f.write_str(", of which the last is two views behind")?;
+            f.write_str(", the last coordinator two views behind")?;
         }
         if self.voted {
             f.write_str(
-                ", the first coordinator lost, the second back with a vote against the head",
+                ", the first coordinator lost, the second restarted after voting out the head",
             )?;
         }
         if self.granted {
-            f.write_str(", the second coordinator lost, its grant of the second heartbeat late")?;
+            f.write_str(", the second coordinator lost, its grant of heartbeat 2 delayed")?;
         }
         if self.overtaken {
-            f.write_str(", and its ballot, too")?;
+            f.write_str(", its Prepare delayed")?;
         }
         if let removed @ [_, ..] = self.decoded().force_removed {
-            write!(f, ", {removed:?} given up by an operator at any time")?;
+            write!(f, ", {removed:?} force-removed by an operator at any time")?;
         }
         if self.complaints {
-            f.write_str(", whoever is not heard is reported")?;
+            f.write_str(", silent neighbours are reported")?;
         }
         if self.cut {
             f.write_str(", no update arrives between the first two replicas")?;
@@ -108,7 +108,7 @@ fn plural(count: usize) -> &'static str {
 }
 
 impl Setup {
-    /// What the clients do.
+    /// Describes the clients' operations.
     fn fmt_clients(&self, f: &mut Formatter<'_>) -> fmt::Result {
         for client in &self.clients {
             let lanes = client.lanes.iter().map(|ops| {
@@ -133,25 +133,25 @@ impl Setup {
         Ok(())
     }
 
-    /// What may crash, and what is left of it.
+    /// Describes the crashes and disk faults.
     fn fmt_crashes(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self.decoded().faulty_disk {
-            Some((place, Fault::WentBack)) => write!(f, ", an older disk at replica {place}")?,
-            Some((place, Fault::Differs)) => write!(f, ", another value at replica {place}")?,
+            Some((place, Fault::WentBack)) => write!(f, ", a rolled-back disk at replica {place}")?,
+            Some((place, Fault::Differs)) => write!(f, ", diverged data at replica {place}")?,
             None => {}
         }
         if self.crashes == 0 {
             return Ok(());
         }
         let who = match self.mortal {
-            Mortal::Replica(place) => &format!("replica {place}"),
-            Mortal::All => "any actor",
-            Mortal::Members => "a replica or coordinator",
-            Mortal::Coordinators => "a coordinator",
-            Mortal::Coordinator(place) => &format!("coordinator {place}"),
-            Mortal::Replicas => "a replica",
-            Mortal::Gateways => "a gateway",
-            Mortal::Whole => "a whole node",
+            CrashTargets::Replica(place) => &format!("replica {place}"),
+            CrashTargets::All => "any actor",
+            CrashTargets::Members => "a replica or coordinator",
+            CrashTargets::Coordinators => "a coordinator",
+            CrashTargets::Coordinator(place) => &format!("coordinator {place}"),
+            CrashTargets::Replicas => "a replica",
+            CrashTargets::Gateways => "a gateway",
+            CrashTargets::Whole => "a whole node",
         };
         let (crashes, s) = (self.crashes, if self.crashes == 1 { "" } else { "es" });
         if self.is_unbounded() {
@@ -167,13 +167,13 @@ impl Setup {
         Ok(())
     }
 
-    /// How views may change.
+    /// Describes the coordinators and view changes.
     fn fmt_views(&self, f: &mut Formatter<'_>) -> fmt::Result {
         if self.coordinators == 0 {
             return Ok(());
         }
         if let Some(plan) = self.plan() {
-            return write!(f, ", {}", plan.words);
+            return write!(f, ", {}", plan.description);
         }
         let (count, views) = (self.coordinators, self.views);
         if self.is_unbounded() {
@@ -195,7 +195,7 @@ impl Setup {
         write!(f, ", {views} view change{}", plural(views as usize))?;
         if let Some(rounds) = self.rounds {
             let s = plural(rounds as usize);
-            write!(f, ", {rounds} round{s} of ballots by those that suspect")?;
+            write!(f, ", {rounds} round{s} of ballots by suspecting coordinators")?;
         }
         match self.swift_leases {
             true => f.write_str(", leases granted at once")?,

@@ -3,7 +3,7 @@
 //! `Setup` cannot take a new field, so some values of its fields stand for later options. The
 //! builders here write those values, and [`Setup::decoded`] alone reads them.
 
-use super::{Fault, Mortal, Setup, Stored};
+use super::{CrashTargets, Fault, Setup, Stored};
 
 /// The number of `crashes` of a random walk.
 const UNBOUNDED: u8 = u8::MAX;
@@ -11,7 +11,7 @@ const UNBOUNDED: u8 = u8::MAX;
 /// The number in `given_up` that names the first plan for changing the coordinators.
 const FIRST_PLAN: usize = 1 << 16;
 
-/// The only one of `suspects` where no member is suspected. An empty list means any member.
+/// The sole entry of `suspects` if no member may be suspected. An empty list means any member.
 const NO_MEMBER: usize = 9;
 
 /// The options that a [`Setup`] encodes.
@@ -35,7 +35,8 @@ pub(in crate::chain) struct Decoded<'a> {
 }
 
 impl Setup {
-    /// Returns the encoded options. A search asks at each step: inlining drops the unused ones.
+    /// Returns the encoded options. Inlined, because a search calls it at each step and needs only
+    /// some.
     #[inline(always)]
     pub(in crate::chain) fn decoded(&self) -> Decoded<'_> {
         let is_walk = self.crashes == UNBOUNDED;
@@ -43,7 +44,10 @@ impl Setup {
         let fault = if self.stored == Stored::Value { Fault::WentBack } else { Fault::Differs };
         let coordinators_crash_alone = matches!(
             self.mortal,
-            Mortal::All | Mortal::Members | Mortal::Coordinators | Mortal::Coordinator(_)
+            CrashTargets::All
+                | CrashTargets::Members
+                | CrashTargets::Coordinators
+                | CrashTargets::Coordinator(_)
         );
         let like_a_node = self.copies > 1 && self.retained > 0;
         Decoded {
@@ -51,7 +55,7 @@ impl Setup {
             coordinator_plan,
             force_removed: if coordinator_plan.is_some() { &[] } else { &self.given_up },
             faulty_disk: match (self.mortal, self.disks_lost, self.crashes) {
-                (Mortal::Replica(member), true, 0) => Some((member, fault)),
+                (CrashTargets::Replica(member), true, 0) => Some((member, fault)),
                 _ => None,
             },
             suspects: match self.suspects[..] {
@@ -66,7 +70,7 @@ impl Setup {
     }
 
     /// Makes this a system for random walks, in which these actors crash any number of times.
-    pub(in crate::chain) fn unbounded(self, targets: Mortal) -> Self {
+    pub(in crate::chain) fn unbounded(self, targets: CrashTargets) -> Self {
         self.crashes(UNBOUNDED, targets)
     }
 
@@ -83,12 +87,12 @@ impl Setup {
     /// Starts a member with a faulty disk.
     pub(in crate::chain) fn faulty(self, member: usize, fault: Fault) -> Self {
         let stored = if fault == Fault::WentBack { Stored::Value } else { Stored::Values };
-        Setup { disks_lost: true, ..self.stored(stored).crashes(0, Mortal::Replica(member)) }
+        Setup { disks_lost: true, ..self.stored(stored).crashes(0, CrashTargets::Replica(member)) }
     }
 
-    /// Uses a node's settings: two copies, and entries retained for members that return. Replicas
-    /// that have both need a lease when they are alone, and probe each other unless one joins.
-    /// Only joiners complain: no member can be removed for it.
+    /// Applies a node's settings: two copies, and entries retained for returning members. With
+    /// both, a lone replica needs a lease, and replicas probe each other for rollbacks unless there
+    /// is a joiner. Only joiners report silent peers, since no member could be removed.
     pub(in crate::chain) fn like_a_node(self) -> Self {
         self.copies(2).retaining(8)
     }

@@ -1,20 +1,20 @@
-//! What stores hold at the start of a model of a chain.
+//! The initial contents of the stores in a chain model.
 
-use super::{Setup, Since, Stored};
+use super::{Retention, Setup, Stored};
 use crate::chain::world::FIRST_EPOCH;
 use crate::chain::world::ProofStore;
 use crate::history::History;
-use chainring_model::chain::{Entry, Key as RowKey, Place, Replica, Row, Transfer};
+use chainring_model::chain::{Cursor, Entry, Key as RowKey, Replica, Row, Transfer};
 use chainring_model::kv::{Key, Op, OpId, Outcome};
 use chainring_model::store::Store;
 use stateright::actor::Id;
 
 impl Setup {
-    /// What clients have seen when nothing has happened yet.
+    /// Returns the initial history, which knows the stored values.
     pub(in crate::chain) fn history(&self) -> History {
         let mut history = History::default();
         if self.anew {
-            // What the joiner has, and has received.
+            // The joiner's committed and logged values, which a re-bootstrap may expose.
             history = history.or_anew("x", "9").or_anew("y", "7").or_anew("z", "8");
         }
         let history = match self.stored {
@@ -27,13 +27,13 @@ impl Setup {
         if self.has_batches() { history.of_one_object() } else { history }
     }
 
-    /// Whether the joiner has the store of an earlier time.
+    /// Returns whether the joiner starts with a store from an earlier view.
     fn has_old_disk(&self) -> bool {
         matches!(self.stored, Stored::OldDisk | Stored::Away(_))
     }
 
-    /// Fills the store of a replica that has been away, or of one that has not.
-    fn fill_away(&self, since: Since, joins: bool, store: &mut ProofStore) {
+    /// Fills a store for [`Stored::Away`]: the returning replica's if `joins`, or else a member's.
+    fn fill_away(&self, since: Retention, joins: bool, store: &mut ProofStore) {
         let gateway = Id::from(self.all_replicas());
         let operation = |seq| OpId { gateway, incarnation: 0, lane: 0, seq };
         let mut write = |index, key: &str, value: &str| {
@@ -41,7 +41,7 @@ impl Setup {
             store.put(key, Row::Data { index, value });
         };
         let (entries, committed) = match (joins, since) {
-            (true, Since::AllOfAnother) => {
+            (true, Retention::AllOfAnother) => {
                 write(1, "y", "7");
                 write(2, "w", "8");
                 (2..=2, 2)
@@ -53,12 +53,12 @@ impl Setup {
             }
             (false, _) => {
                 write(4, "x", "1");
-                write(5, "y", "2"); // and z was deleted, by the third
-                (if since == Since::Some { 4..=5 } else { 2..=5 }, 5)
+                write(5, "y", "2"); // entry 3 deleted z
+                (if since == Retention::Some { 4..=5 } else { 2..=5 }, 5)
             }
         };
         for index in entries {
-            let other = joins && since == Since::AllOfAnother;
+            let other = joins && since == Retention::AllOfAnother;
             let id = operation(if other { 1 } else { index });
             let key = Key::from(["z", "z", "x", "y"][index as usize - 2]);
             store.put(RowKey::Log(index), Row::Touched { id, key });
@@ -73,7 +73,7 @@ impl Setup {
         store.put(RowKey::Committed, Row::Committed { index: committed, keys: 2 });
     }
 
-    /// Fills the store of the replica at this place.
+    /// Fills the initial store of the replica with this index.
     pub(super) fn fill(&self, place: usize, store: &mut ProofStore) {
         let mut view = self.view();
         let joins = place >= self.replicas;
@@ -128,7 +128,7 @@ impl Setup {
             store.put(RowKey::Log(index + 1), Row::Entry(entry));
         }
         if joins && self.taught && self.stored != Stored::OldDisk {
-            let (since, place) = (FIRST_EPOCH, Place::Emptying);
+            let (since, place) = (FIRST_EPOCH, Cursor::Emptying);
             let transfer = Transfer::Learning { since, place };
             store.put(RowKey::Transfer, Row::Transfer(transfer));
             store.put(RowKey::Committed, Row::Committed { index: 0, keys: 0 });

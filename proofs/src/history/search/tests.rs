@@ -1,8 +1,8 @@
-//! Controls: histories that are right, wrong, right by an unknown operation, and huge.
+//! Tests on valid, invalid and huge histories, and on unknown outcomes.
 
 use super::*;
 use crate::history::linearizable::Linearizations;
-use crate::simulate::dice::Dice;
+use crate::simulate::dice::SeededRng;
 use chainring_model::kv::{OpId, Refusal};
 use stateright::actor::Id;
 
@@ -10,22 +10,22 @@ fn put(value: &str) -> Op {
     Op::Put(value.into())
 }
 
-/// Calls one after the other; `None` is an outcome that stays unknown.
-fn in_turn(steps: &[(Op, Option<Told>)]) -> Vec<Call> {
-    let call = |(place, (op, told)): (usize, &(Op, Option<Told>))| {
+/// Builds a history of sequential calls. `None` is an unknown outcome.
+fn in_turn(steps: &[(Op, Option<Response>)]) -> Vec<Call> {
+    let call = |(place, (op, told)): (usize, &(Op, Option<Response>))| {
         let began = 2 * place as u64;
         let ended = told.as_ref().map(|_| began + 1);
-        Call { op: op.clone(), began, ended, told: told.clone().unwrap_or(Told::Nothing) }
+        Call { op: op.clone(), began, ended, told: told.clone().unwrap_or(Response::Nothing) }
     };
     steps.iter().enumerate().map(call).collect()
 }
 
-fn done() -> Option<Told> {
-    Some(Told::Outcome(Outcome::Done))
+fn done() -> Option<Response> {
+    Some(Response::Outcome(Outcome::Done))
 }
 
-fn saw(value: &str) -> Option<Told> {
-    Some(Told::Outcome(Outcome::Value(value.into())))
+fn saw(value: &str) -> Option<Response> {
+    Some(Response::Outcome(Outcome::Value(value.into())))
 }
 
 #[test]
@@ -42,8 +42,8 @@ fn a_wrong_history_is_wrong_from_its_first_wrong_answer_on() {
     assert_eq!(judge(&history("a")), Verdict::Wrong(2));
 }
 
-/// The control: right only because an operation whose outcome is unknown did happen, long
-/// after its client went on.
+/// This history is linearizable only because an operation with an unknown outcome took effect long
+/// after its client moved on.
 #[test]
 fn an_unknown_operation_may_explain_what_others_see_and_does_so_once() {
     let history = |unknown, last: &str| {
@@ -60,7 +60,7 @@ fn an_unknown_operation_may_explain_what_others_see_and_does_so_once() {
     assert_eq!(judge(&history(done(), "c")), Verdict::Wrong(3));
     assert_eq!(judge(&history(None, "a")), Verdict::Wrong(5));
 
-    let absent = Some(Told::Outcome(Outcome::Refused(Refusal::Absent)));
+    let absent = Some(Response::Outcome(Outcome::Refused(Refusal::Absent)));
     let deleted = |unknown| {
         in_turn(&[
             (put("a"), done()),
@@ -77,16 +77,16 @@ fn an_unknown_operation_may_explain_what_others_see_and_does_so_once() {
 
 #[test]
 fn less_may_be_told_than_the_outcome() {
-    let before = |value: Option<&str>| Some(Told::Before(value.map(Value::from)));
+    let before = |value: Option<&str>| Some(Response::Before(value.map(Value::from)));
     let swap = Op::CompareAndSwap { expected: "b".into(), new: "c".into() };
     let history = |last| {
         in_turn(&[
             (put("a"), before(None)),
             (Op::Create("x".into()), before(Some("a"))),
             (put("b"), before(Some("a"))),
-            (Op::Create("y".into()), Some(Told::Refused)),
-            (Op::Delete, Some(Told::Nothing)),
-            (swap.clone(), Some(Told::Refused)),
+            (Op::Create("y".into()), Some(Response::Refused)),
+            (Op::Delete, Some(Response::Nothing)),
+            (swap.clone(), Some(Response::Refused)),
             (put("b"), before(None)),
             (swap.clone(), before(Some("b"))),
             (Op::Get, saw(last)),
@@ -96,10 +96,10 @@ fn less_may_be_told_than_the_outcome() {
     assert_eq!(judge(&history("b")), Verdict::Wrong(8));
 }
 
-/// A key that is what it should be: operations take effect between their beginning and their
-/// end, in an order of chance.
+/// A correct register, on which each operation takes effect at a random time between its call and
+/// its return.
 struct Key {
-    dice: Dice,
+    rng: SeededRng,
     time: u64,
     value: Option<Value>,
     written: u64,
@@ -108,28 +108,28 @@ struct Key {
 
 impl Key {
     fn new(seed: u64) -> Self {
-        Key { dice: Dice::new(seed), time: 0, value: None, written: 0, calls: Vec::new() }
+        Key { rng: SeededRng::new(seed), time: 0, value: None, written: 0, calls: Vec::new() }
     }
 
-    /// Lets clients call; of a million outcomes, so many stay unknown at each step.
+    /// Generates calls. `unknown` is the chance per step of abandoning one, in parts per million.
     fn run(&mut self, clients: u64, calls: usize, unknown: u64, op: fn(&mut Self) -> Op) {
-        /// What a client does: the place of its call, and whether that took effect.
+        /// A client's pending call: its index, and whether it has taken effect.
         type Busy = Option<(usize, bool)>;
         let mut busy: Vec<Busy> = vec![None; clients as usize];
         while self.calls.len() < calls {
             self.time += 1;
-            let client = self.dice.below(clients) as usize;
+            let client = self.rng.below(clients) as usize;
             busy[client] = match busy[client] {
                 None => {
                     let (op, began) = (op(self), self.time);
-                    self.calls.push(Call { op, began, ended: None, told: Told::Nothing });
+                    self.calls.push(Call { op, began, ended: None, told: Response::Nothing });
                     Some((self.calls.len() - 1, false))
                 }
-                Some(_) if self.dice.chance(unknown) => None,
+                Some(_) if self.rng.chance(unknown) => None,
                 Some((place, false)) => {
                     let call = &mut self.calls[place];
                     let (value, outcome) = call.op.apply(self.value.as_ref());
-                    (self.value, call.told) = (value, Told::Outcome(outcome));
+                    (self.value, call.told) = (value, Response::Outcome(outcome));
                     Some((place, true))
                 }
                 Some((place, true)) => {
@@ -139,15 +139,15 @@ impl Key {
             };
         }
         for call in self.calls.iter_mut().filter(|call| call.ended.is_none()) {
-            call.told = Told::Nothing;
+            call.told = Response::Nothing;
         }
     }
 
-    /// What clients of a test that wants to see much do: every value is another one.
+    /// Draws an operation that writes a unique value, if any.
     fn any_op(&mut self) -> Op {
         self.written += 1;
         let new = Value::from(format!("v{}", self.written).as_str());
-        match self.dice.below(20) {
+        match self.rng.below(20) {
             0..8 => Op::Get,
             8..13 => Op::Put(new),
             13 => Op::Delete,
@@ -161,25 +161,25 @@ impl Key {
         }
     }
 
-    /// What leads to the same values again and again.
+    /// Draws an operation over only three values, so that they repeat.
     fn narrow_op(&mut self) -> Op {
-        let value = |dice: &mut Dice| Value::from(dice.pick(&["1", "2", "x"]));
-        match self.dice.below(10) {
+        let value = |rng: &mut SeededRng| Value::from(rng.pick(&["1", "2", "x"]));
+        match self.rng.below(10) {
             0..3 => Op::Get,
-            3 => Op::Put(value(&mut self.dice)),
+            3 => Op::Put(value(&mut self.rng)),
             4 | 5 => Op::Increment(1),
-            6 => Op::Create(value(&mut self.dice)),
+            6 => Op::Create(value(&mut self.rng)),
             7 => Op::Delete,
-            8 => Op::Update(value(&mut self.dice)),
+            8 => Op::Update(value(&mut self.rng)),
             _ => {
-                let expected = value(&mut self.dice);
-                Op::CompareAndSwap { expected, new: value(&mut self.dice) }
+                let expected = value(&mut self.rng);
+                Op::CompareAndSwap { expected, new: value(&mut self.rng) }
             }
         }
     }
 }
 
-/// Follows every order.
+/// Checks linearizability with the checker that tracks every order.
 fn follow(calls: &[Call]) -> bool {
     let id =
         |place: usize| OpId { gateway: Id::from(0), incarnation: 1, lane: 0, seq: place as u64 };
@@ -192,7 +192,7 @@ fn follow(calls: &[Call]) -> bool {
     for (_, is_end, place) in events {
         let Call { op, ended, told, .. } = &calls[place];
         match told {
-            Told::Outcome(outcome) if is_end => possible.end(id(place), outcome),
+            Response::Outcome(outcome) if is_end => possible.end(id(place), outcome),
             _ => possible.invoke(id(place), op.clone()),
         }
         if !is_end && ended.is_none() {
@@ -202,8 +202,7 @@ fn follow(calls: &[Call]) -> bool {
     possible.is_possible()
 }
 
-/// Short histories, right and wrong, of three clients: a search says what following every order
-/// does.
+/// Both checkers agree on short valid and invalid histories of three clients.
 #[test]
 fn a_search_says_what_following_every_order_does() {
     let (mut right, mut wrong) = (0, 0);
@@ -212,8 +211,8 @@ fn a_search_says_what_following_every_order_does() {
         let op = if seed % 2 == 0 { Key::any_op } else { Key::narrow_op };
         key.run(3, 9, 100_000, op);
         if seed % 4 < 3 {
-            // One answer is another one's.
-            let (one, other) = (key.dice.below(9) as usize, key.dice.below(9) as usize);
+            // Corrupt the history by giving one call another's reply.
+            let (one, other) = (key.rng.below(9) as usize, key.rng.below(9) as usize);
             if key.calls[one].ended.is_some() && key.calls[other].ended.is_some() {
                 key.calls[one].told = key.calls[other].told.clone();
             }
@@ -240,7 +239,7 @@ fn a_huge_history_is_judged_within_seconds() {
     assert_eq!(judge(&key.calls), Verdict::Linearizable);
 
     // One read in the middle returns what was there a hundred operations before.
-    let is_read = |call: &&Call| matches!(call.told, Told::Outcome(Outcome::Value(_)));
+    let is_read = |call: &&Call| matches!(call.told, Response::Outcome(Outcome::Value(_)));
     let reads = (0..key.calls.len()).filter(|place| is_read(&&key.calls[*place]));
     let reads: Vec<_> = reads.collect();
     let (old, new) = (reads[reads.len() / 2 - 30], reads[reads.len() / 2]);

@@ -1,19 +1,20 @@
 //! RIFL (Lee et al., SOSP '15): an operation is not executed twice.
 
-use super::{contents, judged};
+use super::{content_verdicts, contents};
 use crate::claim::Claim;
-use crate::ring::world::Sight;
+use crate::ring::world::SystemAccess;
 use crate::ring::world::{RingModel, State};
 use stateright::Property;
 use std::collections::BTreeSet;
 
-/// No operation is twice in a content.
+/// Checks that no register records an operation twice.
 pub fn at_most_once<const RECENT: usize>() -> Property<RingModel> {
-    Claim::AtMostOnce.always(|_, state: &State| judged(&state.system, RECENT).at_most_once)
+    Claim::AtMostOnce
+        .always(|_, state: &State| content_verdicts(&state.system, RECENT).at_most_once)
 }
 
-/// Whether no content remembers an operation twice.
-pub fn is_at_most_once(system: &impl Sight) -> bool {
+/// Returns whether each register's recent operations are distinct.
+pub fn is_at_most_once(system: &impl SystemAccess) -> bool {
     contents(system, &system.nodes(), |_, _, content| {
         let mut seen = BTreeSet::new();
         content.recent.iter().all(|(id, _)| seen.insert(id))

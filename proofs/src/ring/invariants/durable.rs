@@ -1,17 +1,17 @@
-//! Persist, then speak (etcd-io/raft, `doc.go`; Lamport, "Paxos Made Simple", section 2.5:
-//! acceptors answer from stable storage).
+//! Persist, then send (etcd-io/raft, `doc.go`; Lamport, "Paxos Made Simple", section 2.5: acceptors
+//! answer from stable storage).
 
 use crate::checker::memo::Remembered;
 use crate::checker::state::Mind;
 use crate::claim::Claim;
-use crate::ring::world::{Held, ProofActor, ProofStore, RingModel, State};
-use crate::ring::world::{Sight, decided};
+use crate::ring::world::{ProofActor, ProofStore, RingModel, State, StoredNode};
+use crate::ring::world::{SystemAccess, decided};
 use chainring_model::ring::RingState;
 use stateright::Property;
 use stateright::actor::Id;
 use std::rc::Rc;
 
-/// What an actor acts on is what it has saved, where its disk has that.
+/// Checks that the memory of each fully synced actor matches its disk.
 pub fn durable() -> Property<RingModel> {
     Claim::Durable.always(|_, state: &State| {
         let is_unsaved = |id| state.system.disks.newest(id).is_some();
@@ -21,13 +21,13 @@ pub fn durable() -> Property<RingModel> {
 }
 
 static IS_SAVED: Remembered<Mind<ProofActor>, bool> = Remembered::new(|(id, actor, saved)| {
-    let held = saved.and_then(|saved| Held::of(id, &saved));
+    let held = saved.and_then(|saved| StoredNode::of(id, &saved));
     is_saved(&actor, saved.as_deref(), held.as_ref())
 });
 
-/// Whether a live actor's store equals its saved one, and what it mirrors in memory equals
-/// its store. An actor that is between two of its commands is not asked.
-pub fn is_durable(system: &impl Sight, is_mid_step: impl Fn(Id) -> bool) -> bool {
+/// Returns whether each running actor's store equals its saved one, and its in-memory copies match
+/// the store. Skips actors in mid-step.
+pub fn is_durable(system: &impl SystemAccess, is_mid_step: impl Fn(Id) -> bool) -> bool {
     let nodes = system.nodes();
     let actors = system.states().zip(system.stores()).enumerate();
     let mut whole = actors.filter(|(id, _)| !is_mid_step(Id::from(*id)));
@@ -37,11 +37,11 @@ pub fn is_durable(system: &impl Sight, is_mid_step: impl Fn(Id) -> bool) -> bool
     })
 }
 
-/// The same of one actor. `held` is what its saved store holds, if it is a node's.
+/// Returns whether one actor's memory matches `saved`. For a node, `held` is that store decoded.
 fn is_saved(
     actor: &RingState<ProofStore>,
     saved: Option<&ProofStore>,
-    held: Option<&Held>,
+    held: Option<&StoredNode>,
 ) -> bool {
     match actor {
         RingState::Stopped | RingState::Script(_) | RingState::Oracle(_) => true,

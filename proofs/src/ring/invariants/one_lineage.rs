@@ -1,23 +1,23 @@
 //! Rystsov, "CASPaxos", arXiv 1802.07000, appendix A: of two chosen contents, one is made from the
 //! other.
 
-use super::{contents, judged, newest_view};
+use super::{content_verdicts, contents, newest_view};
 use crate::claim::Claim;
-use crate::ring::world::Sight;
+use crate::ring::world::SystemAccess;
 use crate::ring::world::{RingModel, State};
 use chainring_model::ring::Ballot;
 use chainring_model::ring::place::position;
 use stateright::Property;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What is chosen is built upon by every higher ballot.
+/// Checks that every higher ballot builds on a chosen content.
 pub fn one_lineage<const RECENT: usize>() -> Property<RingModel> {
-    Claim::OneLineage.always(|_, state: &State| judged(&state.system, RECENT).one_lineage)
+    Claim::OneLineage.always(|_, state: &State| content_verdicts(&state.system, RECENT).one_lineage)
 }
 
-/// What a quorum holds here and now is chosen; whatever has a higher ballot must be made from it,
-/// or be it.
-pub fn is_one_lineage(system: &impl Sight, recent: usize) -> bool {
+/// Returns whether each content that a quorum has voted for is equal to, or an ancestor of, every
+/// content with a higher ballot.
+pub fn is_one_lineage(system: &impl SystemAccess, recent: usize) -> bool {
     let nodes = system.nodes();
     let Some(view) = newest_view(&nodes) else { return true };
     let keys: BTreeSet<_> = nodes.iter().flat_map(|node| node.registers.keys()).collect();

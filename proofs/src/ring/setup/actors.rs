@@ -1,6 +1,6 @@
 //! The actors of a configuration: those of a node, with smaller sizes and some features off.
 
-use super::{KEY_BEFORE, Planted, Setup};
+use super::{InitialRegister, KEY_BEFORE, Setup};
 use crate::ring::machine::OfRegister;
 use crate::ring::world::{ProofActor, ProofStore};
 use chainring_model::Without;
@@ -14,12 +14,13 @@ use stateright::actor::{Id, model_timeout};
 use std::time::Duration;
 
 impl Setup {
-    /// With every feature of a node. These nodes compare their registers with the others'.
+    /// Enables every feature of a node. The nodes in `repairing` compare their registers with
+    /// others.
     pub(crate) fn shipped(self, repairing: impl IntoIterator<Item = usize>) -> Self {
         Setup { deadlines: true, ..self.riders().sweeps().repairs(repairing) }
     }
 
-    /// What builds the actors. A feature that has no field is on where all others are.
+    /// Returns the actor builder. Features without a field are enabled only if all others are.
     fn builder(&self, mechanisms: Without) -> RingActors<Without> {
         let timeouts = Timeouts {
             deadline: Some(Duration::ZERO),
@@ -43,12 +44,12 @@ impl Setup {
         off.fold(all, |builder, (feature, _)| builder.without(feature))
     }
 
-    /// The features of a node that are off here.
+    /// Returns the features of a node that are off here.
     pub(crate) fn switched_off(&self) -> Vec<Feature> {
         self.builder(Without(None)).switched_off()
     }
 
-    /// The actors and their initialised stores.
+    /// Builds the actors and their initial stores.
     pub fn actors(&self, mechanisms: Without) -> Vec<(ProofActor, Option<ProofStore>)> {
         let builder = self.builder(mechanisms);
         let view = self.view();
@@ -62,7 +63,7 @@ impl Setup {
                 Node::plant(&mut store, &self.key.into(), self.register(*planted));
             }
             if self.parts && self.ring.contains(&number) {
-                let before = self.before.unwrap_or(Planted::value(1, "0")).register(1);
+                let before = self.before.unwrap_or(InitialRegister::value(1, "0")).register(1);
                 Node::plant(&mut store, &KEY_BEFORE.into(), before);
             }
             if self.floored == Some(number) {
@@ -70,13 +71,13 @@ impl Setup {
                 store.put(Key::Floors, Row::Floors(floors));
             }
             for other in self.crowd() {
-                Node::plant(&mut store, &other, Planted::value(1, "0").register(1));
+                Node::plant(&mut store, &other, InitialRegister::value(1, "0").register(1));
             }
             let repairs = self.repairs.as_ref().is_some_and(|nodes| nodes.contains(&number));
             let own = builder.clone();
             let own = if repairs { own } else { own.without(Feature::Repairs) };
-            // A script ignores the request. What a node's client does about it is an ordinary
-            // compare-and-swap, which the scripts of a walk do at random.
+            // A script ignores the node's rewrite request. A real client responds with an ordinary
+            // compare-and-swap, which the scripts of a walk issue at random.
             let mut node = own.node(self.clients.first().map(|_| script(0)));
             if let Some(spans) = self.fetching {
                 node = node.fetching(spans);
